@@ -43,18 +43,14 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
   const folder = new OpFolder({ views: scratch, reducers, clock, log: SILENT_LOG });
   const writesOf = (ops: readonly SeenOp[]) =>
     ops.map((one) => one.op && reducers.reduce(one)).flatMap((one) => (one?.kind === 'folded' ? one.changes : []));
-  const [kinds, unsure, wrong] = [
-    new Set(options.reducers.flatMap((one) => one.kinds ?? [])),
-    new Set<string>(),
-    new Set<string>(),
-  ];
+  const [unsure, wrong] = [new Set<string>(), new Set<string>()];
   await scratch.saveMark(stream, FIRST_EPOCH, NOTHING_FOLDED, 0, mark.revisions);
   for await (const ops of pagesOf(options, stream, 0n, foldedThrough)) {
     await folder.fold(stream, FIRST_EPOCH, ops);
-    for (const { kind } of writesOf(ops)) kinds.add(kind);
     const parked = new Set((await views.parked(stream, mark.epoch, ops[0]!.seq - 1n, PAGE)).map(({ seq }) => seq));
     for (const write of writesOf(ops.filter(({ seq }) => parked.has(seq)))) unsure.add(nameOf(write));
   }
+  const kinds = new Set([...(await views.kinds(stream, mark.epoch)), ...(await scratch.kinds(stream, FIRST_EPOCH))]);
   for (const kind of kinds) for await (const name of differences(views, scratch, stream, kind)) wrong.add(name);
   for await (const ops of pagesOf(options, stream, foldedThrough, await opStore.head(stream)))
     for (const write of writesOf(ops)) wrong.delete(nameOf(write));

@@ -143,6 +143,13 @@ export class MemoryViews implements Views {
     );
   }
 
+  async kinds(stream: string, epoch: number): Promise<readonly string[]> {
+    const keys = [...this.store.rows].flatMap(([key, rows]) =>
+      rows.size > 0 ? [JSON.parse(key) as [string, number, string]] : [],
+    );
+    return keys.filter((key) => key[0] === stream && key[1] === epoch).map((key) => key[2]);
+  }
+
   async park(stream: string, epoch: number, op: ParkedOp): Promise<void> {
     this.parkedOps(stream, epoch).set(op.seq, op);
   }

@@ -71,6 +71,9 @@ export interface Views {
   /** Whether an op of the range wrote or removed a member of the epoch; a change that lost to another may not count. Reads all its rows. */
   hasRowsOf(stream: string, epoch: number, seqs: SeqRange): Promise<boolean>;
 
+  /** The kinds that have rows in the epoch, in no order. Costs one look-up for each. */
+  kinds(stream: string, epoch: number): Promise<readonly string[]>;
+
   /** Stores the op as parked, and replaces one with the same seq. */
   park(stream: string, epoch: number, op: ParkedOp): Promise<void>;
 

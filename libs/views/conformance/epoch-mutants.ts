@@ -15,6 +15,12 @@ class FindsNoRows extends MemoryViews {
   }
 }
 
+class FindsNoKinds extends MemoryViews {
+  override async kinds(): Promise<string[]> {
+    return [];
+  }
+}
+
 class ShowsUnmarkedRows extends MemoryViews {
   protected override shownEpoch(stream: string): number | null {
     return super.shownEpoch(stream) ?? FIRST_EPOCH;
@@ -67,6 +73,7 @@ class SwitchesForItselfAlone extends MemoryViews {
 }
 
 export const epochMutants: Mutants = {
+  findsNoKinds: (store) => new FindsNoKinds(store),
   findsNoRows: (store) => new FindsNoRows(store),
   showsUnmarkedRows: (store) => new ShowsUnmarkedRows(store),
   readsTheNewestRows: (store) => new ReadsTheNewestRows(store),

@@ -36,6 +36,21 @@ export const epochCases: readonly ConformanceCase<ViewsHarness>[] = [
     },
   },
   {
+    title: 'LIF-17: each kind of a stream and epoch is listed once',
+    kills: 'findsNoKinds',
+    async run({ open }) {
+      const views = await open();
+      const kinds = ['', 'a', 'a b', 'a#b', 'a$', 'a%23', 'é'];
+      await views.apply(
+        STREAM,
+        EPOCH,
+        kinds.flatMap((kind) => [change({ kind }), change({ kind, id: 'x#y' })]),
+      );
+      deepEqual((await views.kinds(STREAM, EPOCH)).toSorted().join(), kinds.join());
+      deepEqual([...(await views.kinds('other', EPOCH)), ...(await views.kinds(STREAM, 2))], []);
+    },
+  },
+  {
     title: 'FLD-7: rows of a stream without a mark are not shown until a mark names their epoch',
     kills: 'showsUnmarkedRows',
     async run({ open }) {

@@ -12,6 +12,7 @@ import {
   fitsKey,
   isStream,
   kindKeys,
+  kindOf,
 } from './views-table.ts';
 
 /** A switch of epochs during a read is rare. */
@@ -96,6 +97,16 @@ export async function hasRowsOf(
     after = next;
   } while (after !== undefined);
   return false;
+}
+
+export async function listKinds(table: ViewsTable, stream: string, epoch: number): Promise<string[]> {
+  const kinds: string[] = [];
+  for (let keys = epochKeys(epoch, epoch); ;) {
+    const sk = (await table.query(stream, keys, 1, undefined, 'sk')).items[0]?.['sk']?.S;
+    if (sk === undefined) return kinds;
+    kinds.push(kindOf(sk));
+    keys = { ...keys, from: kindKeys(epoch, kindOf(sk), null).to };
+  }
 }
 
 /** An epoch's rows are dropped only after another epoch is shown: an answer is complete if its epoch is still shown afterwards. */

@@ -3,7 +3,7 @@ import { connect, type DynamoClient, type DynamodbPlace } from '@tidemark/driver
 import { Fault, type Random, type Sleeper } from '@tidemark/kernel';
 import type { Views } from '../port.ts';
 import { apply } from './apply.ts';
-import { hasRowsOf, readDocument, readPage } from './documents.ts';
+import { hasRowsOf, listKinds, readDocument, readPage } from './documents.ts';
 import { abandonBuild, dropEpochs, listMarks, readMark, saveMark, startBuild, switchTo } from './marks.ts';
 import { listParked, park, unpark } from './parked.ts';
 import { probeViewsTable } from './tables.ts';
@@ -81,6 +81,7 @@ export function dynamoViews({ client, table: name, parallelMax = PARALLEL_MAX, w
     abandonBuild: (...epoch) => open(() => abandonBuild(table, ...epoch)),
     dropEpochs: (...drop) => open(() => dropEpochs(table, ...drop, parallelMax)),
     hasRowsOf: (...seqs) => open(() => hasRowsOf(table, ...seqs)),
+    kinds: (...epoch) => open(() => listKinds(table, ...epoch)),
     park: (...op) => open(() => park(table, ...op)),
     parked: (...page) => open(() => listParked(table, ...page)),
     unpark: (...op) => open(() => unpark(table, ...op)),

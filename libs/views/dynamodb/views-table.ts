@@ -191,6 +191,10 @@ export function documentKey(epoch: number, kind: string, id: string): string {
   return `${epochText(epoch)}#${escaped(kind)}#${id}`;
 }
 
+export function kindOf(sk: string): string {
+  return unescaped(sk.split('#', 2)[1]!);
+}
+
 export function idOf(sk: string): string {
   return sk.slice(sk.indexOf('#', EPOCH_DIGITS + 1) + 1);
 }

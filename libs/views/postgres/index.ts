@@ -48,6 +48,13 @@ export function connectPostgresViews({ indexes = [], ...options }: PostgresViews
 const ROW_OF = 'SELECT 1 FROM view_cells WHERE stream = $1 AND epoch = $2 AND seq BETWEEN $3 AND $4 LIMIT 1';
 const SEARCH_MS_MAX = 3_600_000;
 
+const KINDS = `
+  WITH RECURSIVE found (name) AS (
+    SELECT min(kind) FROM view_cells WHERE stream = $1 AND epoch = $2
+    UNION ALL
+    SELECT (SELECT min(kind) FROM view_cells WHERE stream = $1 AND epoch = $2 AND kind > name) FROM found WHERE name IS NOT NULL)
+  SELECT name FROM found WHERE name IS NOT NULL`;
+
 function postgresViews(connection: PostgresConnection): Views {
   return {
     mark: (stream) => readMark(connection, stream, 'shown'),
@@ -60,6 +67,7 @@ function postgresViews(connection: PostgresConnection): Views {
     dropEpochs: (...given) => dropEpochs(connection, ...given),
     hasRowsOf: async (stream, epoch, { from, to }) =>
       (await connection.read({ text: ROW_OF, values: [stream, epoch, from, to] }, SEARCH_MS_MAX)).length > 0,
+    kinds: async (...values) => (await connection.read<[string]>({ text: KINDS, values })).flat(),
     park: (...given) => park(connection, ...given),
     parked: (...given) => listParked(connection, ...given),
     unpark: (...given) => unpark(connection, ...given),

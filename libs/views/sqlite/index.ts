@@ -43,6 +43,13 @@ export async function connectSqliteViews(options: SqliteViewsOptions): Promise<V
   }
 }
 
+const KINDS = `
+  WITH RECURSIVE found (name) AS (
+    SELECT min(kind) FROM cells WHERE stream = @stream AND epoch = @epoch
+    UNION ALL
+    SELECT (SELECT min(kind) FROM cells WHERE stream = @stream AND epoch = @epoch AND kind > name) FROM found WHERE name IS NOT NULL)
+  SELECT name FROM found WHERE name IS NOT NULL`;
+
 function sqliteViews(file: string, handle: Handle, indexes: readonly FieldIndex[]): Views {
   const { apply } = prepareApply(handle);
   const marks = prepareMarks(handle);
@@ -50,6 +57,7 @@ function sqliteViews(file: string, handle: Handle, indexes: readonly FieldIndex[
   const parked = prepareParked(handle);
   const documents = prepareDocuments(handle, indexes);
   const rowOf = handle.prepare('SELECT 1 FROM cells WHERE stream = ? AND epoch = ? AND seq BETWEEN ? AND ? LIMIT 1');
+  const kinds = handle.prepare<object, string>(KINDS).pluck();
   const probe = handle.prepare('SELECT 1 FROM marks LIMIT 1');
   const run = async <T>(work: () => T): Promise<T> => {
     try {
@@ -68,6 +76,7 @@ function sqliteViews(file: string, handle: Handle, indexes: readonly FieldIndex[
     abandonBuild: (...given) => run(() => epochs.abandonBuild(...given)),
     dropEpochs: (...given) => run(() => epochs.dropEpochs(...given)),
     hasRowsOf: (stream, epoch, { from, to }) => run(() => rowOf.get(stream, epoch, from, to) !== undefined),
+    kinds: (stream, epoch) => run(() => kinds.all({ stream, epoch })),
     park: (...given) => run(() => parked.park(...given)),
     parked: (...given) => run(() => parked.parked(...given)),
     unpark: (...given) => run(() => parked.unpark(...given)),
