@@ -1,3 +1,4 @@
+export * from './bigints.ts';
 export * from './environment.ts';
 export * from './fault.ts';
 export * from './limits.ts';

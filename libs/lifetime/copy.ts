@@ -1,10 +1,10 @@
 /** What a copy does to its own database before it serves anyone. It only reads the archive (LIF-15). */
 import type { Archive } from '@tidemark/archive';
-import { asFault } from '@tidemark/kernel';
+import { asFault, highest, lowest } from '@tidemark/kernel';
 import type { LogLifetime } from '@tidemark/op-store';
 import { type Erasure, notedErasure } from './erasure.ts';
 import { readMarker, timelineBeside } from './ownership.ts';
-import { changeLog, changeStream, enabledLog, highest, type LifetimeParts, lowest } from './parts.ts';
+import { changeLog, changeStream, enabledLog, type LifetimeParts } from './parts.ts';
 import { isStreamFolder } from './segment.ts';
 import { lastBefore } from './timelines.ts';
 
@@ -42,12 +42,16 @@ async function compareWith(parts: LifetimeParts, archive: Archive): Promise<bool
   }
   // An empty log with a used archive most likely replaces a lost database.
   const isReplacement = before.id === '' && (await database.streams(null, 1)).length === 0;
-  const hasBegun = await lifetime.beginTimeline((log) =>
-    isReplacement && log.unrecovered === null ? {} : timelineBeside(log, marker),
-  );
+  const hasBegun = await lifetime.beginTimeline((log) => {
+    if (isReplacement && log.unrecovered === null) return {};
+    const changes = timelineBeside(log, marker);
+    // No other timeline has taken the archive, and this log was its owner when it last ran.
+    const isSnapshot = log.unrecovered === null && marker.base === (log.bases.at(-1) ?? 0n);
+    return changes && isSnapshot ? { mayBeOriginal: true } : changes;
+  });
   const log = await enabledLog(lifetime);
   if (log.id !== marker.id) await mayFork(parts);
-  else if (log.unrecovered !== null && !log.hasRepeatedErasures && !log.mayHaveForked)
+  else if (log.unrecovered !== null && !log.hasRepeatedErasures && !log.mayHaveForked && !log.mayBeOriginal)
     await repeatErasures(parts, archive, log);
   return hasBegun;
 }
@@ -86,11 +90,17 @@ export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, eras
   const life = await lifetime.stream(stream);
   const end = highest(last, lowest(through, base));
   const isNewer = last > highest(through, erasure.base);
-  if (log.mayHaveForked && last > life.erasure && (life.erasure < through || !isNewer)) {
+  const mayHaveForked = log.mayHaveForked || (log.mayBeOriginal && isNewer);
+  if (mayHaveForked && last > life.erasure && (life.erasure < through || !isNewer)) {
     await changeStream(lifetime, stream, () => ({ erasureWarning: 'it was left alone, because its ops may be new' }));
     return;
   }
-  if (isNewer || life.erased >= end || (life.erasure >= end && life.erasedAtMs >= atMs)) return;
+  if (isNewer || life.erased >= end || (life.erasure >= end && life.erasedAtMs >= atMs)) {
+    // The queue may have been copied before the erasure, and the log after it.
+    if (life.erasure >= through && life.erasedAtMs < atMs)
+      await changeStream(lifetime, stream, () => ({ erasedAtMs: atMs }));
+    return;
+  }
   await lifetime.eraseThrough(stream, end);
   await lifetime.forgetIds(stream, end);
   let erasureWarning: string | null = null;

@@ -1,4 +1,4 @@
-import { asFault, Fault } from '@tidemark/kernel';
+import { asFault, Fault, lowest } from '@tidemark/kernel';
 import {
   CHAIN_START,
   type LifetimeEffect,
@@ -8,7 +8,7 @@ import {
 } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
 import { agedThrough, type Holder, holdersOf, isSurplus, noted, reachedBy, restMs } from './due.ts';
-import { changeStream, enabledLog, type LifetimeParts, lowest, provedPage } from './parts.ts';
+import { changeStream, enabledLog, type LifetimeParts, provedPage } from './parts.ts';
 import type { Rule } from './rules.ts';
 import { readSegment } from './segment-cache.ts';
 import { fileOf, lineOf, SegmentDraft } from './segment.ts';

@@ -1,6 +1,6 @@
 /** Decides what may leave the database. Ops have no time that can be trusted, so their age is known from notes of the head. */
+import { lowest } from '@tidemark/kernel';
 import type { Hold, Note, Segment, StreamLifetime } from '@tidemark/op-store';
-import { lowest } from './parts.ts';
 import type { Rule } from './rules.ts';
 
 const NOTES_PER_AGE = 16;

@@ -59,7 +59,7 @@ export async function purge({ lifetime, archive }: LifetimeParts, stream: string
   return erased;
 }
 
-function noteErasure(archive: Archive, { stream, through, base, atMs }: Erasure): Promise<void> {
+export function noteErasure(archive: Archive, { stream, through, base, atMs }: Erasure): Promise<void> {
   const text = JSON.stringify({ format: 1, stream, through: String(through), base: String(base), at_ms: atMs });
   return archive.put(`${folderOf(stream)}/${ERASED}`, Buffer.from(`${text}\n`));
 }

@@ -87,9 +87,6 @@ export async function provedPage(
   return page;
 }
 
-export const highest = (...seqs: readonly bigint[]): bigint => seqs.reduce((a, b) => (a > b ? a : b));
-export const lowest = (...seqs: readonly bigint[]): bigint => seqs.reduce((a, b) => (a < b ? a : b));
-
 /** The members of a small JSON file; none if it is not an object. */
 export function membersOf(text: Buffer | string): Readonly<Record<string, unknown>> {
   try {

@@ -1,7 +1,7 @@
-import { asFault, Fault } from '@tidemark/kernel';
+import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
 import type { Views } from '@tidemark/views';
 import { type Holder, holdersOf } from './due.ts';
-import { byStream, changeLog, changeStream, enabledLog, highest, type LifetimeParts, lowest } from './parts.ts';
+import { byStream, changeLog, changeStream, enabledLog, type LifetimeParts } from './parts.ts';
 import { Gone } from './whole-log.ts';
 
 export const LEASE_SECS_MAX = 30 * 86_400;
@@ -80,6 +80,8 @@ export class FoldReporter {
   /** The watermarks of the pass before. Only they are reported: a power cut or a failover may still undo the newest. */
   readonly #before = new Map<string, bigint>();
   #isNeeded = false;
+  /** To register. Without retention a fold may have a log that it can only read, and tries once. */
+  #hasTried = false;
 
   constructor(parts: LifetimeParts, name: string, views: Pick<Views, 'marks' | 'build'>) {
     this.#parts = parts;
@@ -93,7 +95,7 @@ export class FoldReporter {
     while (!signal.aborted) {
       const isDone = await this.report(signal).catch((thrown: unknown) => {
         const { code, message: reason } = asFault(thrown);
-        if (reason !== problem && (this.#isNeeded || code !== 'unavailable'))
+        if (reason !== problem && (this.#isNeeded || (!this.#hasTried && code !== 'unavailable')))
           log.warn(
             { reason },
             'this fold cannot tell retention which ops it needs: it must be able to write to the log',
@@ -104,13 +106,18 @@ export class FoldReporter {
     }
   }
 
-  /** One pass. False: the log has no retention, and nothing was written. */
+  /** One pass. False: retention has never run, so the fold is at most registered. */
   async report(signal?: AbortSignal): Promise<boolean> {
     const { lifetime, sleeper } = this.#parts;
     const name = this.#name;
-    this.#isNeeded = (await lifetime.log()) !== null;
+    const log = await lifetime.log();
+    if (log === null) return false;
+    this.#isNeeded = log.firstRunMs !== null || log.run > 0;
+    if (!log.folds.includes(name) && (this.#isNeeded || !this.#hasTried)) {
+      this.#hasTried = true;
+      await changeLog(lifetime, ({ folds }) => (folds.includes(name) ? null : { folds: [...folds, name] }));
+    }
     if (!this.#isNeeded) return false;
-    await changeLog(lifetime, ({ folds }) => (folds.includes(name) ? null : { folds: [...folds, name] }));
     for await (const { stream, mark } of byStream((after, limit) => this.#views.marks(after, limit))) {
       if (signal?.aborted) break;
       const build = (await this.#views.build(stream)) ?? mark;

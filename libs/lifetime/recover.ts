@@ -1,11 +1,11 @@
 import type { Archive } from '@tidemark/archive';
-import { Fault, asFault, PUSH_OPS_MAX } from '@tidemark/kernel';
+import { asFault, Fault, highest, PUSH_OPS_MAX } from '@tidemark/kernel';
 import type { LogLifetime, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
 import { repeatErasure } from './copy.ts';
 import { notedErasure, purge } from './erasure.ts';
 import { readMarker, writeMarker } from './ownership.ts';
-import { changeLog, changeStream, enabledLog, highest, type LifetimeParts, membersOf } from './parts.ts';
+import { changeLog, changeStream, enabledLog, type LifetimeParts, membersOf } from './parts.ts';
 import { appendRestored } from './restored-events.ts';
 import { chained, fileOf, isStreamFolder, opIn, rangeOf, SegmentText } from './segment.ts';
 import { lastBefore } from './timelines.ts';
@@ -52,7 +52,7 @@ export async function recover(parts: LifetimeParts, request: RecoveryRequest = {
     log = await takeArchive(parts, archive, request.adopt);
     const step = await new Recovery(parts, archive, log, request).step();
     if (step.next === null && log.unrecovered !== null)
-      await changeLog(lifetime, () => ({ unrecovered: null, mayHaveForked: false }));
+      await changeLog(lifetime, () => ({ unrecovered: null, mayHaveForked: false, mayBeOriginal: false }));
     return step;
   } catch (cause) {
     const { message, outcome } = asFault(cause);

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
-import { Fault } from '@tidemark/kernel';
+import { Fault, highest, lowest } from '@tidemark/kernel';
 import type { Segment, SequencedOp, StreamLifetime } from '@tidemark/op-store';
-import { enabledLog, highest, type LifetimeParts, lowest } from './parts.ts';
+import { enabledLog, type LifetimeParts } from './parts.ts';
 import { readSegment } from './segment-cache.ts';
 import { lineOf, type SegmentText } from './segment.ts';
 

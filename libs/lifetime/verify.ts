@@ -1,6 +1,6 @@
-import { asFault, Fault } from '@tidemark/kernel';
+import { asFault, Fault, highest } from '@tidemark/kernel';
 import { CHAIN_START, type SeenOp, type Segment, type SequencedOp, type StreamLifetime } from '@tidemark/op-store';
-import { highest, type LifetimeParts, provedPage } from './parts.ts';
+import { type LifetimeParts, provedPage } from './parts.ts';
 import { readSegment } from './segment-cache.ts';
 import { chained, lineOf, opIn, type SegmentText } from './segment.ts';
 

@@ -1,8 +1,8 @@
-import { asFault, Fault, LruMap, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
+import { asFault, Fault, highest, LruMap, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
 import type { EncodedPage, OpStore, SeenOp, SequencedOp, StreamLifetime } from '@tidemark/op-store';
 import { opTextBytes } from '@tidemark/wire';
 import { erase } from './erasure.ts';
-import { highest, type LifetimeParts } from './parts.ts';
+import type { LifetimeParts } from './parts.ts';
 import { SegmentCache } from './segment-cache.ts';
 import type { SegmentText } from './segment.ts';
 import { jumpsOf } from './timelines.ts';

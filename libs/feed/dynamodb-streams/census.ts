@@ -6,7 +6,7 @@ import {
   type ScanCommandOutput,
 } from '@aws-sdk/client-dynamodb';
 import { type DynamoClient, faultOf, nameOf } from '@tidemark/driver/dynamodb';
-import { backoffMs, type Clock, type Random } from '@tidemark/kernel';
+import { backoffMs, type Clock, highest, type Random } from '@tidemark/kernel';
 import { I64_MAX, parseInt64 } from '@tidemark/wire';
 import type { FeedChange } from '../port.ts';
 import {
@@ -283,19 +283,20 @@ export function streamsOf(items: readonly Record<string, AttributeValue>[]): See
     const seq = parseInt64(item['seq']?.N ?? '');
     if (stream === undefined || seq === null) continue;
     const before = seen.get(stream) ?? { stream, counter: 'unseen' as const, top: 0n };
-    seen.set(stream, seq === 0n ? { ...before, counter: counterOf(item) } : { ...before, top: max(before.top, seq) });
+    seen.set(
+      stream,
+      seq === 0n ? { ...before, counter: counterOf(item) } : { ...before, top: highest(before.top, seq) },
+    );
   }
   return [...seen.values()];
 }
 
 /** The counter may be behind the ops: it was lost and made again, or a relay of the older protocol has not moved it yet. */
 export function headOf({ counter, top }: SeenStream): bigint {
-  return typeof counter === 'bigint' ? max(counter, top) : top;
+  return typeof counter === 'bigint' ? highest(counter, top) : top;
 }
 
 function counterOf(item: Record<string, AttributeValue>): bigint | 'unreadable' {
   const next = parseInt64(item['next_seq']?.N ?? '');
   return next === null || next < 0n ? 'unreadable' : next;
 }
-
-const max = (a: bigint, b: bigint) => (a > b ? a : b);

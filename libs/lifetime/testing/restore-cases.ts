@@ -1,5 +1,7 @@
 import { anOp, idsOf as idsIn } from '@tidemark/op-store/testing';
 import { recogniseCopy } from '../copy.ts';
+import { noteErasure } from '../erasure.ts';
+import { writeMarker } from '../ownership.ts';
 import { recover, type RecoveryRequest } from '../recover.ts';
 import { appendQueued, appendRestored } from '../restored-events.ts';
 import { Timelines } from '../timelines.ts';
@@ -150,6 +152,39 @@ const recoverCases: readonly LifetimeCase[] = [
       expect([await restored.ids(), await timelines.lostAfter('s', 3n)]).toEqual([['later'], null]);
       expect(await recover(parts)).toMatchObject({ erased: 1, warnings: [] });
       expect([await restored.ids(), announceErasure.mock.calls]).toEqual([['later'], [['s']]]);
+    },
+  },
+  {
+    title: 'LIF-10: an erasure between the copies of queue and log holds for the queued events',
+    async run(rig) {
+      await rig.push(2);
+      const queued = eventAt(rig.time.now(), 'queued');
+      await rig.retain({});
+      await rig.log.erase('s');
+      const later = eventAt(rig.time.now() + 1, 'later');
+      const restored = await restore(rig, await rig.place.copy());
+      await appendQueued(restored.log, restored.parts, 's', [queued, later], (await basesOf(restored))[0]!);
+      expect(await restored.ids()).toEqual(['later']);
+    },
+  },
+  {
+    title:
+      'LIF-10: on a snapshot that only its archive gives away, recover repeats erasures, unless a stream has more ops',
+    async run(rig) {
+      for (const stream of ['s', 'longer']) await rig.push(2, 'op', stream);
+      await rig.retain({});
+      // What the original wrote after the snapshot.
+      const log = (await rig.parts.lifetime.log())!;
+      await writeMarker(rig.archive, { ...log, run: log.run + 1 });
+      for (const [stream, through] of Object.entries({ s: 3n, longer: 1n }))
+        await noteErasure(rig.archive, { stream, through, base: 0n, atMs: rig.time.now() });
+      const snapshot = await restore(rig, rig.place);
+      expect(await snapshot.ids()).toEqual(idsOf(2));
+      expect(await recover(snapshot.parts)).toMatchObject({
+        erased: 1,
+        warnings: [expect.stringMatching(/longer.*left alone/)],
+      });
+      expect([await snapshot.ids(), await snapshot.ids('longer')]).toEqual([[], idsOf(2)]);
     },
   },
   {

@@ -1,4 +1,4 @@
-import { LruMap } from '@tidemark/kernel';
+import { highest, lowest, LruMap } from '@tidemark/kernel';
 
 /** Inclusive. */
 export interface SeqRange {
@@ -43,7 +43,7 @@ export class BurnedSeqs {
     let end = first;
     while (end < this.#ranges && this.#from(end) <= to + 1n) end++;
     const merged =
-      first === end ? { from, to } : { from: min(from, this.#from(first)), to: max(to, this.#to(end - 1)) };
+      first === end ? { from, to } : { from: lowest(from, this.#from(first)), to: highest(to, this.#to(end - 1)) };
     this.#replace(first, end, merged);
   }
 
@@ -234,12 +234,4 @@ function longRun({ from, to }: SeqRange, above: bigint): Group {
 /** For a log line. */
 export function shownRange({ from, to }: SeqRange): Readonly<Record<string, string>> {
   return { from: String(from), to: String(to) };
-}
-
-function min(a: bigint, b: bigint): bigint {
-  return a < b ? a : b;
-}
-
-function max(a: bigint, b: bigint): bigint {
-  return a > b ? a : b;
 }

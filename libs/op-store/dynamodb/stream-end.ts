@@ -1,4 +1,4 @@
-import { LruMap } from '@tidemark/kernel';
+import { highest, LruMap } from '@tidemark/kernel';
 import type { Position, Round } from './append-round.ts';
 
 /** Lets one append of a stream run at a time in this process, with what the process knows of the stream's end. */
@@ -82,10 +82,10 @@ export class StreamEnd {
 
   /** The position for the next round. `top`: seq of the newest op, if it was needed. */
   plan(counter: bigint, top: bigint | null): Position {
-    const base = top === null ? counter : max(counter, top);
+    const base = top === null ? counter : highest(counter, top);
     this.#counter = counter;
     this.#isFloored ||= top !== null;
-    this.#seen = max(this.#seen, base);
+    this.#seen = highest(this.#seen, base);
     return { counter, base, flip: this.#flip };
   }
 
@@ -102,7 +102,7 @@ export class StreamEnd {
 
   /** One of the round's seqs is occupied; the known counter stays. */
   taken(base: bigint): void {
-    this.#seen = max(this.#seen, base + 1n);
+    this.#seen = highest(this.#seen, base + 1n);
     this.#flip = null;
   }
 
@@ -116,10 +116,6 @@ export class StreamEnd {
     this.#counter = null;
     this.#flip = null;
   }
-}
-
-function max(a: bigint, b: bigint): bigint {
-  return a > b ? a : b;
 }
 
 /** A process pauses after it has written a stream for this many times the length of a pause. */

@@ -1,5 +1,5 @@
 import { inParallel } from '@tidemark/driver/dynamodb';
-import { type Clock, LruMap } from '@tidemark/kernel';
+import { type Clock, highest, LruMap } from '@tidemark/kernel';
 import { claimSeq } from '@tidemark/wire';
 import type { Gap, LifetimeStore } from '../lifetime.ts';
 import { Items } from './items.ts';
@@ -41,7 +41,7 @@ export class TornEnds {
 
   async #claimThrough(stream: string, top: bigint): Promise<void> {
     const { floor, erasure } = await this.#lifetime.stream(stream);
-    const { items } = await this.#table.lastOps(stream, max(floor, erasure), top, END_OPS);
+    const { items } = await this.#table.lastOps(stream, highest(floor, erasure), top, END_OPS);
     const ops = items.flatMap((item) => (item['op_id']?.S ? { seq: toSeq(item), opId: item['op_id'].S } : []));
     const claimed = await this.#lifetime.seqsOf(
       stream,
@@ -67,7 +67,7 @@ export class TornEnds {
     const key = `${after} ${last} ${stream}`;
     const [known, nowMs] = [this.#holes.get(key), this.#clock.monotonic()];
     if (known !== undefined && nowMs < known.untilMs) return known.holes;
-    const holes = await this.#findHoles(stream, max(after, last - BigInt(END_OPS)), last);
+    const holes = await this.#findHoles(stream, highest(after, last - BigInt(END_OPS)), last);
     this.#holes.set(key, { holes, untilMs: holes.length > 0 ? nowMs + HOLES_MS : Infinity });
     return holes;
   }
@@ -83,15 +83,13 @@ export class TornEnds {
       const segment = await this.#lifetime.segmentAbove(stream, at);
       const isCut = segment !== null && segment.last <= floor;
       for (const [from, to] of (isCut && segment.burned) || [])
-        if (to > at && to < last) holes.push([max(from, at + 1n), to]);
+        if (to > at && to < last) holes.push([highest(from, at + 1n), to]);
       at = isCut ? segment.last : floor;
     }
     for (const seq of seqs) {
       if (seq > at + 1n) holes.push([at + 1n, seq - 1n]);
-      at = max(at, seq);
+      at = highest(at, seq);
     }
     return holes;
   }
 }
-
-const max = (a: bigint, b: bigint): bigint => (a > b ? a : b);
