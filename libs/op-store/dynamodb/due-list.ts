@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import type { DueList } from '../lifetime.ts';
-import { keyOf, LOG } from './items.ts';
+import { keyOf, LOG, OLDER_PROBE } from './items.ts';
 import type { OpsTable } from './ops-table.ts';
 import { streamsOf } from './streams.ts';
 import type { LogState } from './timelines.ts';
@@ -45,6 +45,6 @@ export class DynamoDueList implements DueList {
   }
 
   async *all(): AsyncGenerator<string> {
-    for await (const streams of streamsOf(this.#table, SCAN_ITEMS)) yield* streams;
+    for await (const streams of streamsOf(this.#table, SCAN_ITEMS)) yield* streams.filter((one) => one !== OLDER_PROBE);
   }
 }

@@ -123,8 +123,8 @@ export interface DynamoOpStoreOptions extends OlderRelaysOptions {
 /** Of all streams together; a range takes 16 bytes. */
 const BURNED_RANGES_MAX = 262_144;
 
-/** Does not exist; reading its counter shows that the table answers. */
-const PROBED_STREAM = 'tidemark probe';
+/** Does not exist; reading its counter shows that the table answers. Not the one of 0.1.0: see LogState. */
+const PROBED_STREAM = 'tidemark ping';
 
 /**
  * The op log in one DynamoDB table, which any number of processes share. No I/O happens before the first call. The rules for writers and

@@ -19,6 +19,8 @@ import type { Item } from './op-row.ts';
 
 /** The partition key, in both tables, of what concerns the whole log. A stream with this id uses other sort keys and attributes. */
 export const LOG = '.log';
+/** The stream whose counter version 0.1.0 reads to see whether it is ready. */
+export const OLDER_PROBE = 'tidemark probe';
 
 export interface Versioned {
   /** 0: nothing is stored. */

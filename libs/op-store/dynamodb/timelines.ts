@@ -2,8 +2,8 @@ import { DescribeTableCommand, UpdateItemCommand } from '@aws-sdk/client-dynamod
 import { mapError, mapWriteError } from '@tidemark/driver/dynamodb';
 import { asFault, type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import { type LogLifetime, NEW_LOG, withTimeline } from '../lifetime.ts';
-import { Items, keyOf, LOG, stateIn } from './items.ts';
-import { COUNTER_SEQ, itemKey } from './op-row.ts';
+import { Items, keyOf, LOG, OLDER_PROBE, stateIn } from './items.ts';
+import { COUNTER_SEQ, itemKey, TRUNCATED_THROUGH } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
 import type { DynamoLog } from './report.ts';
 
@@ -33,6 +33,11 @@ interface Label {
 
 const LOG_KEY = keyOf(LOG, 'timelines');
 const LABEL_KEY = itemKey(LOG, COUNTER_SEQ);
+/** Version 0.1.0 knows no timelines, and would give old seqs again. Its readiness check reads this counter, and fails at the text. */
+const NOT_FOR_OLDER = {
+  ...itemKey(OLDER_PROBE, COUNTER_SEQ),
+  [TRUNCATED_THROUGH]: { S: 'this log was restored, and needs a newer version than 0.1.0' },
+};
 
 /** A round is sent only this soon after the base was read. Relays read it every 10 s anyway. */
 const FRESH_MS = 12_000;
@@ -143,6 +148,7 @@ export class LogState {
       const next = withTimeline({ ...log, ...changes }, clock.now());
       if (log.opsId !== opsId || pausedAt === log.bases.length) {
         const registryId = await this.#registryFor(log, opsId);
+        await this.#items(this.#parts.table.name)?.put(NOT_FOR_OLDER);
         if (await this.save({ ...next, opsId, registryId, isPaused: false })) hasBegun = true;
       } else if (log.isPaused || (await this.save({ ...log, isPaused: true }))) {
         pausedAt = await this.#pause(log.bases.length);

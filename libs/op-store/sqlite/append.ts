@@ -7,6 +7,7 @@ import { prepareRowids } from './changes.ts';
 import type { Append, Appended } from './commands.ts';
 import type { SqliteConnection } from './connection.ts';
 import { prepareLifetime } from './lifetime.ts';
+import type { Fitted } from './raised-format.ts';
 import { prepareHead } from './streams.ts';
 
 /** Stored whole or not at all. */
@@ -35,10 +36,10 @@ const STORE = `
  * For the writer, in its transaction. A seq is taken here, under the write lock, and only by an op that is stored: a repeat answers its old seq and
  * burns none (RLY-4, RLY-5).
  */
-export function prepareAppend(handle: Handle, heads: Heads): (append: Append) => Appended {
+export function prepareAppend(handle: Handle, heads: Heads, fitted: Fitted): (append: Append) => Appended {
   const rowids = prepareRowids(handle);
   const { cutSeqOf } = prepareLifetime(handle);
-  const store = handle.prepare(STORE);
+  const store = handle.prepare(fitted(STORE));
   const stored = handle.prepare<[string, string], bigint>(
     'SELECT seq FROM stream_ops WHERE stream_id = ? AND op_id = ?',
   );

@@ -5,6 +5,7 @@ import { append } from './append.ts';
 import { prepareChanges } from './changes.ts';
 import { SqliteConnection } from './connection.ts';
 import { sqliteLifetime } from './lifetime.ts';
+import { inEitherFormat } from './raised-format.ts';
 import { prepareRead } from './read.ts';
 import { prepareReadEncoded } from './read-encoded.ts';
 import { sqlitePrefixRegistry, sqlitePresenceBoard } from './replicas.ts';
@@ -62,7 +63,7 @@ export function sqliteOpStore(connection: SqliteConnection, clock: Clock): Index
   const { handle } = connection;
   const head = prepareHead(handle);
   const read = prepareRead(handle, head);
-  const readEncoded = prepareReadEncoded(handle);
+  const readEncoded = inEitherFormat(handle, (fitted) => prepareReadEncoded(handle, fitted));
   const changes = prepareChanges(handle, head);
   const list = prepareList(handle, head);
   const look = handle.prepare('SELECT 1 FROM stream_ops LIMIT 1');

@@ -6,6 +6,7 @@ import { sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
 import { REMEMBER_ROWID } from './changes.ts';
 import type { Statements } from './commands.ts';
 import type { SqliteConnection } from './connection.ts';
+import { raiseFormat } from './raised-format.ts';
 
 /** The trigger keeps every writer from storing a cut op again, also one that began before these tables existed. */
 const TABLES = [
@@ -43,6 +44,8 @@ const TABLES = [
 ];
 
 const HAS_TABLES = sql`SELECT 1 FROM sqlite_schema WHERE name = 'log_lifetime'`;
+/** Stands for raiseFormat, which is no single statement. */
+const RAISE_FORMAT = sql`-- raise the format`;
 
 export function sqliteLifetime(connection: SqliteConnection, clock: Clock): LifetimeStore {
   const prepared = preparing(connection.handle);
@@ -52,7 +55,7 @@ export function sqliteLifetime(connection: SqliteConnection, clock: Clock): Life
     createTables: async () => void (await database.write(null, TABLES)),
     hasTables: HAS_TABLES,
     storeId: sql`'original'`,
-    raiseFormat: sql`PRAGMA user_version = 4`,
+    raiseFormat: RAISE_FORMAT,
     beforeErasure: [{ text: REMEMBER_ROWID, values: [] }],
     beforeTimeline: [],
     jsonElements: sql`json_each`,
@@ -81,7 +84,10 @@ export function prepareLifetime(handle: Handle) {
       ),
     run({ statements }: Statements): boolean {
       let changes = 0;
-      for (const { text, values } of statements) changes = prepared(text).run(values).changes;
+      for (const { text, values } of statements) {
+        if (text === RAISE_FORMAT.text) raiseFormat(handle);
+        else changes = prepared(text).run(values).changes;
+      }
       return changes > 0;
     },
   };

@@ -20,6 +20,7 @@ import {
   type Written,
 } from './commands.ts';
 import { prepareLifetime } from './lifetime.ts';
+import { inEitherFormat } from './raised-format.ts';
 import { prepareAnnounce, prepareClaim } from './replicas.ts';
 import { prepareErase } from './streams.ts';
 
@@ -150,7 +151,7 @@ export class LogWriter {
 
 function prepareLog(handle: Handle): OpenLog {
   const heads = new Heads(handle);
-  const append = prepareAppend(handle, heads);
+  const append = inEitherFormat(handle, (fitted) => prepareAppend(handle, heads, fitted));
   const erase = prepareErase(handle);
   const claim = prepareClaim(handle);
   const announce = prepareAnnounce(handle);

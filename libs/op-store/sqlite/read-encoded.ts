@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { Handle } from '@tidemark/driver/sqlite';
 import { OP_FIELDS, OP_FRAME_BYTES, type OpField } from '@tidemark/wire';
 import type { EncodedPage } from '../port.ts';
+import type { Fitted } from './raised-format.ts';
 
 const PAGE = 'FROM stream_ops WHERE stream_id = @stream AND seq > @after ORDER BY seq LIMIT @limit';
 
@@ -36,11 +37,12 @@ const ENCODE = `SELECT CAST(group_concat(op) AS blob) FROM (SELECT ${OP} AS op, 
 /** See OpStore.readEncoded. SQLite writes the JSON, which saves fourteen JavaScript values for each op. */
 export function prepareReadEncoded(
   handle: Handle,
+  fitted: Fitted,
 ): (stream: string, after: bigint, limit: number, bytesMax: number) => EncodedPage | null {
   if (handle.pragma('encoding', { simple: true }) !== 'UTF-8') return () => null;
   const promising = handle.prepare(PROMISING);
-  const measure = handle.prepare(MEASURE).raw().safeIntegers();
-  const encode = handle.prepare(ENCODE).pluck();
+  const measure = handle.prepare(fitted(MEASURE)).raw().safeIntegers();
+  const encode = handle.prepare(fitted(ENCODE)).pluck();
   // One transaction, so one state.
   return handle.transaction((stream: string, after: bigint, limit: number, bytesMax: number) => {
     if (after < 0n || limit < 1 || promising.get({ stream, after, share: bytesMax / limit }) === undefined) return null;

@@ -2,6 +2,7 @@ import type { Handle } from '@tidemark/driver/sqlite';
 import { type Op, opTextBytes } from '@tidemark/wire';
 import { OP_COLUMN_NAMES, type OpRow, textUnits, toSequencedOp } from '../op-columns.ts';
 import { type ReadPage, seen, type SeenOp } from '../port.ts';
+import { inEitherFormat } from './raised-format.ts';
 
 /** See the methods of OpStore. */
 export interface Read {
@@ -17,27 +18,27 @@ const ABOVE = `
 
 /** A page is one statement, so one state of the log. Rows are fetched one by one: memory holds a page and one op more, however large ops are. */
 export function prepareRead(handle: Handle, head: (stream: string) => bigint): Read {
-  const above = handle.prepare<[string, bigint, number], OpRow>(ABOVE).raw().safeIntegers();
-  const fill = <T extends SeenOp>(
-    toOp: (row: OpRow) => T,
-    [stream, after, limit, bytesMax]: Parameters<Read['page']>,
-  ): T[] => {
-    const ops: T[] = [];
-    const fits = byteBound(bytesMax);
-    for (const row of above.iterate(stream, after > 0n ? after : 0n, Math.max(limit, 0))) {
-      const next = toOp(row);
-      if (next.op !== null && !fits(next.op, row, ops) && ops.length > 0) break;
-      ops.push(next);
-    }
-    return ops;
-  };
+  const filling = <T extends SeenOp>(toOp: (stream: string, row: OpRow) => T) =>
+    inEitherFormat(handle, (fitted) => {
+      const above = handle.prepare<[string, bigint, number], OpRow>(fitted(ABOVE)).raw().safeIntegers();
+      return (stream: string, after: bigint, limit: number, bytesMax: number): T[] => {
+        const ops: T[] = [];
+        const fits = byteBound(bytesMax);
+        for (const row of above.iterate(stream, after > 0n ? after : 0n, Math.max(limit, 0))) {
+          const next = toOp(stream, row);
+          if (next.op !== null && !fits(next.op, row, ops) && ops.length > 0) break;
+          ops.push(next);
+        }
+        return ops;
+      };
+    });
+  const fill = filling(toSequencedOp);
   return {
     page(...asked) {
-      const [stream, after] = asked;
-      const ops = fill((row) => toSequencedOp(stream, row), asked);
-      return { ops, next: ops.at(-1)?.seq ?? after };
+      const ops = fill(...asked);
+      return { ops, next: ops.at(-1)?.seq ?? asked[1] };
     },
-    ahead: (...asked) => fill((row) => seen(row[0], () => toSequencedOp(asked[0], row)), asked),
+    ahead: filling((stream, row) => seen(row[0], () => toSequencedOp(stream, row))),
     ...preparePlaces(handle, head),
   };
 }

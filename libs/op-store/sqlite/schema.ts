@@ -78,6 +78,6 @@ export const SCHEMA: SqliteSchema = {
   applicationId: 0x544d4f50,
   takesUnmarked: true,
   ...migrations([CreateOpLog, AddErasures, AddRemovedRowids]),
-  // Set by the first cut or restore (lifetime.ts).
+  // Set by the first cut or restore (raised-format.ts).
   formatMax: 4,
 };

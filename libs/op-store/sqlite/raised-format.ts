@@ -1,0 +1,35 @@
+/**
+ * The first cut or restore raises the format to 4, so that 0.1.0 does not open the file. A process that has it open already would still skip cut
+ * ops. So a column that every read and append names is renamed too, and its statements fail.
+ */
+import type { Handle } from '@tidemark/driver/sqlite';
+
+/** For the writer, in its transaction. Idempotent. */
+export function raiseFormat(handle: Handle): void {
+  if (isRenamed(handle)) return;
+  handle.exec('ALTER TABLE stream_ops RENAME COLUMN envelope_version TO envelope; PRAGMA user_version = 4');
+}
+
+/** Gives the column in a statement the name that it has in the file. */
+export type Fitted = (sql: string) => string;
+
+/** A function on statements that name the column. `prepare` runs again when any process has renamed it. */
+export function inEitherFormat<Given extends unknown[], Result>(
+  handle: Handle,
+  prepare: (fitted: Fitted) => (...given: Given) => Result,
+): (...given: Given) => Result {
+  const fitted: Fitted = (sql) => (isRenamed(handle) ? sql.replace(/envelope_version(?!')/g, 'envelope') : sql);
+  let run = prepare(fitted);
+  return (...given) => {
+    try {
+      return run(...given);
+    } catch (thrown) {
+      if (!/(no such column:|no column named) envelope/.test(String(thrown))) throw thrown;
+      run = prepare(fitted);
+      return run(...given);
+    }
+  };
+}
+
+const isRenamed = (handle: Handle): boolean =>
+  handle.prepare(`SELECT 1 FROM pragma_table_info('stream_ops') WHERE name = 'envelope'`).get() !== undefined;
