@@ -37,6 +37,7 @@ import { AppModule } from './app.module.ts';
 import { type RelaySettings, sqliteFile, usesOf } from './config.ts';
 import { type NatsPlace, openFormerBroker } from './former-broker.ts';
 import { openLifetime } from './lifetime.ts';
+import { guardingErasures, newOwner } from './older-relay.ts';
 import {
   dynamodbMetrics,
   intakeMetrics,
@@ -66,7 +67,7 @@ export async function openRelay(settings: RelaySettings, parts: ServiceParts): P
   const logs = { queued: wakingAppends(life.eventLog, wakeups), replayed: wakingAppends(life.replayLog, wakeups) };
   const events = settings.RELAY_INTAKE && broker !== null ? await openEvents(broker, logs, settings, parts) : null;
   const module = AppModule.create({
-    opStore,
+    opStore: events === null || broker === null ? opStore : guardingErasures(opStore, broker, parts.sleeper),
     lifetime: life.parts,
     push: new PushService(opStore, openWriter(wakingAppends(opStore, wakeups), settings, parts)),
     pull: openPulls(opStore, life.timelines, wakeups, settings, parts),
@@ -289,7 +290,7 @@ async function openEvents(
     openNats: (place) => openNats(place, parts),
     openPostgres: () => openPostgresBroker(settings, undefined, parts),
   });
-  const owner = Buffer.from(random.bytes(8)).toString('hex');
+  const owner = newOwner(random);
   const options = { opStore, clock, sleeper, random, log, tracer, owner, metrics: intakeMetrics(metrics) };
   const current = new Intake({ ...options, broker });
   const intake =

@@ -155,6 +155,10 @@ class EmbeddedBroker implements Broker {
     return this.#leases.acquire(name, owner, ttlMs);
   }
 
+  async leaseOwner(name: string): Promise<string | null> {
+    return this.#parts.file.read(() => this.#leases.owner(name));
+  }
+
   async leaseTerm(name: string): Promise<bigint> {
     return this.#parts.file.read(() => this.#leases.term(name));
   }

@@ -12,6 +12,7 @@ export class Leases {
   readonly #renew;
   readonly #release;
   readonly #term;
+  readonly #owner;
 
   constructor(db: Handle, writes: JoinedWrites) {
     this.#writes = writes;
@@ -28,6 +29,7 @@ export class Leases {
     );
     this.#release = db.prepare<[string, bigint]>('UPDATE leases SET ends_at_ms = 0 WHERE name = ? AND term = ?');
     this.#term = db.prepare<[string], bigint>('SELECT term FROM leases WHERE name = ?').pluck().safeIntegers();
+    this.#owner = db.prepare<[string], string>('SELECT owner FROM leases WHERE name = ?').pluck();
   }
 
   async acquire(name: string, owner: string, ttl: number): Promise<Lease | null> {
@@ -42,6 +44,10 @@ export class Leases {
 
   term(name: string): bigint {
     return this.#term.get(name) ?? 0n;
+  }
+
+  owner(name: string): string | null {
+    return this.#owner.get(name) ?? null;
   }
 
   #write<T>(work: (nowMs: number) => T): Promise<T> {

@@ -189,6 +189,11 @@ class JetStreamBroker implements Broker {
     return this.#leases.acquire(name, owner, Math.ceil(ttlMs));
   }
 
+  async leaseOwner(name: string): Promise<string | null> {
+    this.#checkOpen();
+    return this.#leases.owner(name);
+  }
+
   async leaseTerm(name: string): Promise<bigint> {
     this.#checkOpen();
     return this.#leases.term(name);

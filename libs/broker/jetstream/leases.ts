@@ -60,6 +60,10 @@ export class Leases {
     return BigInt((await this.#read(this.#session.names.leaseSubject(name)))?.seq ?? 0);
   }
 
+  async owner(name: string): Promise<string | null> {
+    return (await this.#read(this.#session.names.leaseSubject(name)))?.state.owner ?? null;
+  }
+
   #isFree(subject: string, state: LeaseState, owner: string): boolean {
     if (state.released || state.owner === owner) return true;
     return this.#sightings.ageMs(subject, state.nonce) >= state.ttlMs;
