@@ -10,9 +10,8 @@ import { Problem, say } from './terminal.mjs';
 const OPTIONS = {
   preset: { type: 'string' },
   updates: { type: 'string' },
-  long: { type: 'boolean' },
-  release: { type: 'boolean' },
-  all: { type: 'boolean' },
+  only: { type: 'string' },
+  measure: { type: 'boolean' },
   'load-image': { type: 'string' },
   help: { type: 'boolean' },
 };

@@ -3,10 +3,9 @@ import type { Preset } from './installation.ts';
 export const usage = `npm run test:kubernetes [-- options]     the chart on the cluster that KUBECONFIG names, with faults under load
 
   --preset NAME         dev, postgres or aws, or several with commas; default: all, one after the other
-  --updates N           rolling updates of all services; default 2
-  --long                20 updates, and with postgres the CPU and memory for 1,000 events/s
-  --release             instead of faults: updates from the last release to this version and back
-  --all                 the faults, and then those updates
+  --only PART           faults, or release (updates from the last release to this version and back); default: both
+  --updates N           rolling updates of all services among the faults; default 20
+  --measure             with postgres, also the CPU and memory for 1,000 events/s
   --load-image COMMAND  gives the cluster an image of the Docker engine, whose name is added: 'kind load docker-image',
                         'minikube image load'. Default: the cluster sees the engine's images
   --help                this text
@@ -21,7 +20,7 @@ export interface Arguments {
   readonly help: boolean;
   readonly presets: readonly Preset[];
   readonly updates: number;
-  readonly long: boolean;
+  readonly measure: boolean;
   readonly faults: boolean;
   readonly release: boolean;
   readonly loadImage: string | null;
@@ -31,19 +30,20 @@ const PRESETS: readonly Preset[] = ['dev', 'postgres', 'aws'];
 
 /** The arguments, or what is wrong with them. */
 export function readArguments(values: Readonly<Record<string, string | boolean | undefined>>): Arguments | string {
-  const { preset, updates, long, release, all, 'load-image': loadImage = null, help } = values;
+  const { preset, only, updates = 20, measure, 'load-image': loadImage = null, help } = values;
   const asked: readonly string[] = preset === undefined ? PRESETS : String(preset).split(',');
   const presets = PRESETS.filter((one) => asked.includes(one));
   if (presets.length < new Set(asked).size) return `--preset: expected one of ${PRESETS.join(', ')}`;
-  const count = updates === undefined ? (long ? 20 : 2) : Number(updates);
+  if (only !== undefined && only !== 'faults' && only !== 'release') return '--only: expected faults or release';
+  const count = Number(updates);
   if (!Number.isInteger(count) || count < 0 || count > 1000) return '--updates: expected a whole number from 0 to 1000';
   return {
     help: help === true,
     presets,
     updates: count,
-    long: long === true,
-    faults: all === true || release !== true,
-    release: all === true || release === true,
+    measure: measure === true,
+    faults: only !== 'release',
+    release: only !== 'faults',
     loadImage: loadImage as string | null,
   };
 }

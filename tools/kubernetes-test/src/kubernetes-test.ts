@@ -74,7 +74,7 @@ function trialsOf(args: Arguments): Trial[] {
   return [...(args.faults ? withFaults(args) : []), ...(args.release ? rollouts : [])];
 }
 
-function withFaults({ presets, updates, long }: Arguments): Trial[] {
+function withFaults({ presets, updates, measure }: Arguments): Trial[] {
   const ofPods = [...Array.from({ length: updates }, () => update), drain, kill, outOfMemory];
   const faults = {
     dev: [{ ...update, name: 'update of the one pod', mayFail: 'cuts' } as const],
@@ -92,7 +92,7 @@ function withFaults({ presets, updates, long }: Arguments): Trial[] {
       ...(preset === 'postgres' ? await consoleProblems(cluster) : []),
     ],
     faults: faults[preset],
-    measured: long && preset === 'postgres',
+    measured: measure && preset === 'postgres',
     values: [],
   }));
 }
@@ -245,7 +245,7 @@ async function stand(
     if (open === null) tally.skipped += 1;
     else judge(open);
     if (inspect) judge(await inspect(cluster));
-    if (measured) await measure(cluster, client, step);
+    if (measured) await measureUsage(cluster, client, step);
     await prepare?.(system);
     await client.ask('start');
     for (const fault of faults) judge(await inTime(fault.name, suffer(fault, system, client, step)));
@@ -274,7 +274,7 @@ function inTime<T>(what: string, work: Promise<T>): Promise<T> {
 }
 
 /** Tells the cores for 1,000 events a second and the memory of each service. */
-async function measure(cluster: Cluster, client: RemoteClient, step: Bench['step']): Promise<void> {
+async function measureUsage(cluster: Cluster, client: RemoteClient, step: Bench['step']): Promise<void> {
   await sleep(COUNTED_WITHIN_MS);
   const before = await usageIn(cluster);
   const { events, seconds } = await client.ask('measure');
