@@ -23,6 +23,7 @@ export async function openLifetime(settings: RelaySettings, parts: LifetimeParts
   await rules?.();
   const retention = (rules ?? archive) && openRetention(parts, rules, 1000 * settings.RELAY_RETENTION_SECS, metrics);
   if (retention !== null || restored !== undefined) await lifetime.enable();
+  else if (settings.RELAY_STORE === 'postgres') await tryToEnable(parts);
   await recogniseCopy(parts, restored);
   const timelines = new Timelines(parts);
   await timelines.refresh();
@@ -47,6 +48,16 @@ export async function openLifetime(settings: RelaySettings, parts: LifetimeParts
     ...(retention === null ? [] : [(signal: AbortSignal) => retention.run(signal)]),
   ];
   return { parts, opStore, eventLog, replayLog, timelines, background };
+}
+
+/** Postgres recognises a copy only by these tables (LIF-12). A role that was enough for 0.1.0 may not create them, and must still start. */
+async function tryToEnable({ lifetime, log }: LifetimeParts): Promise<void> {
+  await lifetime.enable().catch((thrown: unknown) => {
+    log.warn(
+      { reason: asFault(thrown).message },
+      'a restore or failover of this log would go unnoticed, and give seqs again: start a relay once as the owner of its tables',
+    );
+  });
 }
 
 async function readRules(file: string, hasArchive: boolean): Promise<Rule[]> {

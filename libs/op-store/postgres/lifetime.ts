@@ -14,10 +14,13 @@ const STORE_ID = sql`CASE WHEN pg_is_in_recovery() THEN store_id ELSE concat_ws(
 const NEEDS_LIFETIME = 'TM001';
 
 /**
- * The usual statements of an append do not know these tables, so a log without them pays nothing. The trigger refuses the rare append that has to
+ * The usual statements of an append do not know these tables, which may be missing. The trigger refuses the rare append that has to
  * know them, whichever program sends it. Its plan is kept, and must not be one for empty tables.
+ *
+ * The tables get the owner and the rights of stream_ops, so that services with other roles go on. Appends wait while the trigger waits for its lock.
  */
 const TABLES = (schema: string): string => `
+  SET LOCAL lock_timeout = '3s';
   CREATE TABLE ${schema}.log_lifetime (
     only_row integer PRIMARY KEY CHECK (only_row = 1),
     version  bigint NOT NULL,
@@ -57,6 +60,20 @@ const TABLES = (schema: string): string => `
         HINT = 'A current Tidemark relay handles this by itself.';
     END IF;
     RETURN NULL;
+  END $$;
+  DO $$
+  DECLARE
+    log pg_class := (SELECT pg_class FROM pg_class WHERE oid = 'stream_ops'::regclass);
+    name text;
+    given record;
+  BEGIN
+    FOREACH name IN ARRAY ARRAY['log_lifetime', 'stream_lifetimes', 'stream_segments', 'cut_ops'] LOOP
+      EXECUTE format('ALTER TABLE %I OWNER TO %s', name, log.relowner::regrole);
+      FOR given IN SELECT * FROM aclexplode(log.relacl) WHERE privilege_type IN ('SELECT', 'INSERT') LOOP
+        EXECUTE format('GRANT %s ON %I TO %s', replace(given.privilege_type, 'INSERT', 'INSERT, UPDATE, DELETE'), name,
+          coalesce(nullif(given.grantee, 0)::regrole::text, 'PUBLIC'));
+      END LOOP;
+    END LOOP;
   END $$;
   CREATE TRIGGER check_lifetime AFTER INSERT ON ${schema}.stream_ops
     REFERENCING NEW TABLE AS appended FOR EACH STATEMENT EXECUTE FUNCTION ${schema}.check_lifetime()`;

@@ -44,6 +44,11 @@ function onEachStore(title: string, work: (installation: Installation) => Promis
 const saying = (text: string) => expect.stringContaining(text);
 const NO_LIFETIME = { TIDEMARK_ARCHIVE: undefined, RELAY_RETENTION_FILE: undefined, RELAY_RETENTION_SECS: undefined };
 
+const forReleased = (env: NodeJS.ProcessEnv) => ({
+  ...{ ...env, ...NO_LIFETIME },
+  ...{ TIDEMARK_STORE: undefined, RELAY_STORE: env.RELAY_STORE ?? env.TIDEMARK_STORE },
+});
+
 /** An op and a document for each letter. */
 const push = (relay: string, ids: string) =>
   ask(
@@ -164,12 +169,7 @@ onEachStore(
         Array(3).fill(`${ids} pushed`),
       );
     };
-    const old = {
-      ...env,
-      ...NO_LIFETIME,
-      TIDEMARK_STORE: undefined,
-      RELAY_STORE: env.RELAY_STORE ?? env.TIDEMARK_STORE,
-    };
+    const old = forReleased(env);
     for (const [ids, settings, build] of [
       ['a', old, released],
       ['ab', { ...env, RELAY_RETENTION_FILE: undefined }, undefined],
@@ -191,6 +191,23 @@ onEachStore(
     await reads(url, 5, 'efg');
     await reads(url, 0, 'abcdefg');
     expect((await pullAll(url, 's')).ops).toHaveLength(7);
+  },
+);
+
+onEachStore(
+  'LIF-12, LIF-22: a copy is recognised without any setting, and the last release is not ready on it',
+  async ({ env, copy }) => {
+    const relay = await start('relay', { ...env, ...NO_LIFETIME });
+    await push(relay.url, 'a');
+    const restored = { ...(await copy(relay.service)), ...NO_LIFETIME };
+    await push(relay.url, 'x');
+    const { url } = await start('relay', restored);
+    await push(url, 'b');
+    expect((await pullAll(url, 's', 2)).ops).toMatchObject([{ op_id: 'b' }]);
+    await ask(`${url}/readyz`);
+    expect(await tidemarkLog(restored, 'verify')).toMatchObject({ code: 0 });
+    const older = start('relay', forReleased(restored), released).then((old) => ask(`${old.url}/readyz`));
+    await expect(older).rejects.toThrow(/has format|readyz: 503/);
   },
 );
 

@@ -146,6 +146,8 @@ describe('a fold', () => {
       `UPDATE stream_ops SET value = '[]' WHERE seq = 1; UPDATE stream_ops SET target_id = 'z' WHERE seq = 3`,
     );
     expect(await wrong()).toEqual(['a', 'c', 'z'].map((id) => `["item","${id}"]`));
+    await rig.place.sql(`UPDATE stream_ops SET target_kind = 'other'`);
+    expect(await wrong()).toContain('["item","b"]');
     await expect(wrong([])).rejects.toThrow('other reducers');
   });
 });

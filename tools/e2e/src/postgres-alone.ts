@@ -103,8 +103,8 @@ export class Site {
    * asynchronous standby.
    */
   async verify({ mayLose = false } = {}): Promise<void> {
-    const log = await this.#readLog(mayLose);
-    const documents = await this.#readDocuments(log.size);
+    const [log, head] = await this.#readLog(mayLose);
+    const documents = await this.#readDocuments(head);
     const wrong = [...log].find(([id, event]) => !isDeepStrictEqual(documents.get(id), event));
     if (wrong !== undefined)
       throw new Error(`the document of ${wrong[0]} is ${JSON.stringify(documents.get(wrong[0]))}`);
@@ -165,12 +165,13 @@ export class Site {
     throw new Error(`${id} was not answered within ${GIVE_UP_MS} ms`);
   }
 
-  /** The events of the log by their ids. */
-  async #readLog(mayLose: boolean): Promise<Map<string, unknown>> {
+  /** The events of the log by their ids, and the seq of the last. */
+  async #readLog(mayLose: boolean): Promise<[Map<string, unknown>, bigint]> {
     const events = new Map<string, unknown>();
     const next = this.#answered.map(() => 0);
     const untilMs = performance.now() + GIVE_UP_MS;
-    for (let since = 0n; next.some((n, producer) => n < this.#answered[producer]!);) {
+    let since = 0n;
+    while (next.some((n, producer) => n < this.#answered[producer]!)) {
       if (performance.now() > untilMs) throw new Error(`the log has ${next.join()} events of ${this.#answered.join()}`);
       const answer = await fetch(`${this.#urlOf('relay')}/streams/${STREAM}/ops?since=${since}&wait=5`);
       const page = decodePage(new Uint8Array(await answer.arrayBuffer()));
@@ -185,14 +186,14 @@ export class Site {
         events.set(event.event_id, event);
       }
     }
-    return events;
+    return [events, since];
   }
 
-  /** The documents by their ids, when so many ops are folded. */
-  async #readDocuments(ops: number): Promise<Map<string, unknown>> {
+  /** The documents by their ids, when the seq is folded. */
+  async #readDocuments(seq: bigint): Promise<Map<string, unknown>> {
     const documents = new Map<string, unknown>();
     for (let after: string | null = ''; after !== null;) {
-      const query = new URLSearchParams({ min_seq: String(ops), wait: '30', ...(after && { after }) });
+      const query = new URLSearchParams({ min_seq: String(seq), wait: '30', ...(after && { after }) });
       const answer = await fetch(`${this.#urlOf('fold-worker')}/v1/streams/${STREAM}/documents/events?${query}`);
       const text = await answer.text();
       if (answer.status !== 200) throw new Error(`documents: ${answer.status} ${text}`);

@@ -5,6 +5,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import type { Broker } from '@tidemark/broker';
+import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
 import { serverTests } from '@tidemark/tools-services/testing';
@@ -13,11 +15,13 @@ import { connect as connectNats } from 'nats';
 import pg from 'pg';
 import { closedAfterTest, newFolder } from './lifetime-places.ts';
 import { pushOf } from './monitored-services.ts';
+import { query } from './postgres-address.ts';
 import { buildRelease, current } from './release.ts';
 import { ServiceProcess, buildServices } from './service-process.ts';
 
 const CASE_MS = 180_000;
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-released-'));
+const world = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: { info() {}, warn() {} } };
 let released: string;
 const natsTest = serverTests('nats');
 const postgresTest = serverTests('postgres');
@@ -37,7 +41,7 @@ async function start(build: string, name: 'relay' | 'fold-worker', settings: Nod
   const ask = async (route: string, request?: RequestInit) => (await fetch(url + route, request)).text();
   const idsIn = async (stream: string) =>
     (JSON.parse(await ask(`/streams/${stream}/ops`)) as { ops: { target_id: string }[] }).ops.map((op) => op.target_id);
-  return { service, ask, idsIn };
+  return { service, url, ask, idsIn };
 }
 
 /** A database of its own: a session of the last release stops the first cut in all schemas. */
@@ -53,32 +57,118 @@ async function onPostgres(endpoint: string): Promise<NodeJS.ProcessEnv> {
 }
 
 describe('a cut', () => {
-  async function cutBeside(stores: NodeJS.ProcessEnv, isRunning: boolean): Promise<void> {
+  async function cutBeside(stores: NodeJS.ProcessEnv, waits: boolean): Promise<void> {
     const old = await start(released, 'relay', stores);
     for (const id of 'abc') await old.ask('/streams/s/ops', pushOf(id));
-    if (!isRunning) await old.service.stop();
     const RELAY_RETENTION_FILE = path.join(newFolder(), 'retention.json');
     writeFileSync(RELAY_RETENTION_FILE, '{"rules":[{"streams":["*"],"age":"1s"}]}');
     const retention = { TIDEMARK_ARCHIVE: `file://${newFolder()}`, RELAY_RETENTION_FILE, RELAY_RETENTION_SECS: '1' };
     const relay = await start(current, 'relay', { ...stores, ...retention });
-    if (isRunning) {
+    if (waits) {
       await relay.service.logs(({ reason }) => /version 0\.1\.0 is connected.*upgrade or stop/.test(String(reason)));
       expect(await old.idsIn('s')).toEqual([...'abc']);
       await old.service.stop();
     }
     while (!/^tidemark_retention_cut_total\S* 2$/m.test(await relay.ask('/metrics')));
     expect(await relay.idsIn('s')).toEqual([...'abc']);
+    if (!waits) {
+      const answers = [await fetch(`${old.url}/streams/s/ops`), await fetch(`${old.url}/streams/s/ops`, pushOf('x'))];
+      expect(answers.map(({ status }) => status)).toEqual([500, 500]);
+    }
+    await relay.ask('/streams/s/ops', pushOf('d'));
+    expect(await relay.idsIn('s')).toEqual([...'abcd']);
     await expect(start(released, 'relay', stores)).rejects.toThrow(/format/);
     await expect(start(released, 'fold-worker', stores)).rejects.toThrow(/format/);
   }
 
-  test('LIF-22: on SQLite locks the last release out', () => cutBeside({ TIDEMARK_DATA: newFolder() }, false), CASE_MS);
+  test(
+    'LIF-22: on SQLite locks the last release out, also one that runs',
+    () => cutBeside({ TIDEMARK_DATA: newFolder() }, false),
+    CASE_MS,
+  );
   postgresTest(
     'LIF-22: on Postgres is refused while the last release runs, and locks it out afterwards',
     async ({ endpoint }) => cutBeside(await onPostgres(endpoint), true),
     CASE_MS,
   );
 });
+
+describe('RLY-19: the stream of a table is not erased while the last release drains its queue', () => {
+  async function eraseBeside(settings: NodeJS.ProcessEnv, broker: Broker): Promise<void> {
+    await closedAfterTest(broker).openQueue('0', 10_000_000n);
+    const old = await start(released, 'relay', settings);
+    while ((await broker.leaseTerm('intake/0')) === 0n) await old.ask('/v1/intake');
+    const relay = await start(current, 'relay', settings);
+    const erase = async (stream: string) => {
+      await relay.ask(`/streams/${stream}/ops`, pushOf('a'));
+      return [await relay.ask(`/v1/streams/${stream}`, { method: 'DELETE' }), await relay.idsIn(stream)];
+    };
+    const erased = [expect.stringContaining('"erased":1'), []];
+    expect([await erase('0.events'), await erase('s')]).toEqual([
+      [expect.stringContaining('upgrade all relays'), ['a']],
+      erased,
+    ]);
+    await old.service.stop();
+    expect(await erase('0.events')).toEqual(erased);
+  }
+
+  test(
+    'embedded',
+    async () => {
+      const TIDEMARK_DATA = newFolder();
+      await eraseBeside(
+        { TIDEMARK_DATA },
+        await connectEmbeddedBroker({ ...world, folder: path.join(TIDEMARK_DATA, 'queue') }),
+      );
+    },
+    CASE_MS,
+  );
+  natsTest(
+    'on NATS',
+    async ({ endpoint: servers }) => {
+      const prefix = `t${randomBytes(6).toString('hex')}`;
+      const settings = {
+        TIDEMARK_DATA: newFolder(),
+        TIDEMARK_BROKER: 'nats',
+        NATS_URL: servers,
+        TIDEMARK_NATS_PREFIX: prefix,
+      };
+      await eraseBeside(settings, await connectJetStreamBroker({ ...world, servers, prefix }));
+    },
+    CASE_MS,
+  );
+});
+
+postgresTest(
+  'LIF-12, LIF-22: roles that were enough for the last release go on, before and after the owner adds timelines',
+  async ({ endpoint }) => {
+    const stores = await onPostgres(endpoint);
+    await (await start(released, 'relay', stores)).service.stop();
+    const roleWith = async (rights: string) => {
+      const username = `role_${randomBytes(6).toString('hex')}`;
+      await query(
+        stores.DATABASE_URL!,
+        `CREATE ROLE ${username} LOGIN PASSWORD 'secret'`,
+        `GRANT ${rights} ON ALL TABLES IN SCHEMA public TO ${username}`,
+      );
+      return {
+        ...stores,
+        DATABASE_URL: Object.assign(new URL(stores.DATABASE_URL!), { username, password: 'secret' }).href,
+      };
+    };
+    const [writer, reader] = [await roleWith('SELECT, INSERT, UPDATE, DELETE'), await roleWith('SELECT')];
+    const relay = await start(current, 'relay', writer);
+    await relay.service.logs(({ message }) => String(message).includes('start a relay once as the owner'));
+    await relay.ask('/streams/s/ops', pushOf('a'));
+    await (await start(current, 'relay', stores)).service.stop();
+    await query(stores.DATABASE_URL!, `UPDATE log_lifetime SET store_id = 'before a failover'`);
+    const seq = (await fetch(`${relay.url}/streams/s/ops`, pushOf('b'))).headers.get('tidemark-seq');
+    expect(Number(seq)).toBeGreaterThan(1e15);
+    const fold = await start(current, 'fold-worker', { ...reader, FOLD_VIEWS: 'sqlite' });
+    expect(await fold.ask(`/v1/streams/s/watermark?min_seq=${seq}&wait=50`)).toContain(`"folded_through":${seq}`);
+  },
+  CASE_MS,
+);
 
 postgresTest(
   'FLD-7: a fold-worker of the last release shares the views until they are rebuilt, and writes nothing afterwards',
@@ -130,7 +220,6 @@ describe('one relay on NATS, whose messages arrive one by one', () => {
   /** Whether each of some bursts of events reached the log in order. */
   async function keepsOrder(build: string, servers: string, inFlightMax: number, bursts: number): Promise<boolean> {
     const prefix = `t${randomBytes(6).toString('hex')}`;
-    const world = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: { info() {}, warn() {} } };
     const broker = closedAfterTest(await connectJetStreamBroker({ ...world, servers, prefix }));
     await broker.openQueue('0', 10_000_000n);
     const queue = await broker.consume('0', { name: 'relay-intake', ackWaitMs: 2000 });
