@@ -9,10 +9,24 @@ terraform {
   }
 }
 
+data "aws_partition" "current" {}
+
 variable "prefix" {
   description = "Begins the names of the tables, before an underscore."
   type        = string
   default     = "tidemark"
+}
+
+variable "archive_bucket" {
+  description = "The existing bucket of TIDEMARK_ARCHIVE. Empty: no policies for an archive."
+  type        = string
+  default     = ""
+}
+
+variable "archive_prefix" {
+  description = "The prefix of TIDEMARK_ARCHIVE, with a slash at its end."
+  type        = string
+  default     = ""
 }
 
 resource "aws_dynamodb_table" "ops" {
@@ -246,13 +260,61 @@ resource "aws_iam_policy" "fold_worker" {
   policy = data.aws_iam_policy_document.fold_worker.json
 }
 
+data "aws_iam_policy_document" "relay_archive" {
+  statement {
+    actions = [
+      "s3:ListBucket",
+    ]
+    resources = ["arn:${data.aws_partition.current.partition}:s3:::${var.archive_bucket}"]
+  }
+
+  statement {
+    actions = [
+      "s3:GetObject",
+      "s3:PutObject",
+      "s3:DeleteObject",
+    ]
+    resources = ["arn:${data.aws_partition.current.partition}:s3:::${var.archive_bucket}/${var.archive_prefix}*"]
+  }
+}
+
+resource "aws_iam_policy" "relay_archive" {
+  count  = var.archive_bucket == "" ? 0 : 1
+  name   = "${var.prefix}-relay-archive"
+  policy = data.aws_iam_policy_document.relay_archive.json
+}
+
+data "aws_iam_policy_document" "fold_worker_archive" {
+  statement {
+    actions = [
+      "s3:ListBucket",
+    ]
+    resources = ["arn:${data.aws_partition.current.partition}:s3:::${var.archive_bucket}"]
+  }
+
+  statement {
+    actions = [
+      "s3:GetObject",
+    ]
+    resources = ["arn:${data.aws_partition.current.partition}:s3:::${var.archive_bucket}/${var.archive_prefix}*"]
+  }
+}
+
+resource "aws_iam_policy" "fold_worker_archive" {
+  count  = var.archive_bucket == "" ? 0 : 1
+  name   = "${var.prefix}-fold-worker-archive"
+  policy = data.aws_iam_policy_document.fold_worker_archive.json
+}
+
 output "policy_arns" {
   description = "The policy of each service, for its role."
 
   value = {
-    relay          = aws_iam_policy.relay.arn
-    relay_operator = aws_iam_policy.relay_operator.arn
-    ingest         = aws_iam_policy.ingest.arn
-    fold_worker    = aws_iam_policy.fold_worker.arn
+    relay               = aws_iam_policy.relay.arn
+    relay_operator      = aws_iam_policy.relay_operator.arn
+    ingest              = aws_iam_policy.ingest.arn
+    fold_worker         = aws_iam_policy.fold_worker.arn
+    relay_archive       = one(aws_iam_policy.relay_archive[*].arn)
+    fold_worker_archive = one(aws_iam_policy.fold_worker_archive[*].arn)
   }
 }

@@ -32,6 +32,19 @@ const RIGHTS = {
   },
 };
 
+/** The actions on the files of an archive in S3. Both need ListBucket too: without it, S3 calls a missing file forbidden. */
+const ARCHIVE_RIGHTS = {
+  'relay-archive': ['GetObject', 'PutObject', 'DeleteObject'],
+  'fold-worker-archive': ['GetObject'],
+};
+
+/** Their defaults and descriptions. */
+const PARAMETERS = {
+  prefix: ['tidemark', 'Begins the names of the tables, before an underscore.'],
+  'archive-bucket': ['', 'The existing bucket of TIDEMARK_ARCHIVE. Empty: no policies for an archive.'],
+  'archive-prefix': ['', 'The prefix of TIDEMARK_ARCHIVE, with a slash at its end.'],
+};
+
 /** Texts by file name. They have the tables that `tidemark tables` creates, with the default names. */
 export async function awsTemplates() {
   const tables = await notedTables();
@@ -60,6 +73,18 @@ async function notedTables() {
   return [...tables].map(([name, definition]) => [name.replace('tidemark_', ''), definition]);
 }
 
+/** The statements of a policy, each as its actions and an ARN. */
+const onTables = (rights, arnOf) =>
+  Object.entries(rights).map(([resource, actions]) => [
+    actions.map((action) => `dynamodb:${action}`),
+    resource.replace(/^\w+/, arnOf),
+  ]);
+
+const onArchive = (actions, bucket, prefix) => [
+  [['s3:ListBucket'], bucket],
+  [actions.map((action) => `s3:${action}`), `${bucket}/${prefix}*`],
+];
+
 const pascal = (name) => name.replace(/(^|-)(\w)/g, (_, _dash, letter) => letter.toUpperCase());
 
 function cloudFormation(tables) {
@@ -79,31 +104,39 @@ function cloudFormation(tables) {
       },
     },
   ]);
-  const policies = Object.entries(RIGHTS).map(([service, rights]) => {
-    const Statement = Object.entries(rights).map(([resource, actions]) => {
-      const [table, ...part] = resource.split('/');
-      const Resource = { 'Fn::Sub': [`\${${pascal(table)}Table.Arn}`, ...part].join('/') };
-      return { Effect: 'Allow', Action: actions.map((action) => `dynamodb:${action}`), Resource };
-    });
-    const Properties = { PolicyDocument: { Version: '2012-10-17', Statement } };
-    return [`${pascal(service)}Policy`, { Type: 'AWS::IAM::ManagedPolicy', Properties }];
-  });
+  const bucket = 'arn:${AWS::Partition}:s3:::${ArchiveBucket}';
+  const policies = [
+    ...Object.entries(RIGHTS).map(([name, rights]) =>
+      managedPolicy(
+        name,
+        onTables(rights, (table) => `\${${pascal(table)}Table.Arn}`),
+      ),
+    ),
+    ...Object.entries(ARCHIVE_RIGHTS).map(([name, actions]) =>
+      managedPolicy(name, onArchive(actions, bucket, '${ArchivePrefix}'), 'HasArchive'),
+    ),
+  ];
+  const parameters = Object.entries(PARAMETERS).map(([name, [Default, Description]]) => [
+    pascal(name),
+    { Type: 'String', Default, Description },
+  ]);
   return {
     AWSTemplateFormatVersion: '2010-09-09',
     Description: 'Tidemark: its DynamoDB tables, and a policy with the least rights for each service.',
-    Parameters: {
-      Prefix: {
-        Type: 'String',
-        Default: 'tidemark',
-        Description: 'Begins the names of the tables, before an underscore.',
-      },
-    },
+    Parameters: Object.fromEntries(parameters),
+    Conditions: { HasArchive: { 'Fn::Not': [{ 'Fn::Equals': [{ Ref: 'ArchiveBucket' }, ''] }] } },
     Resources: Object.fromEntries([...resources, ...policies]),
-    Outputs: Object.fromEntries(policies.map(([name]) => [name, { Value: { Ref: name } }])),
+    Outputs: Object.fromEntries(policies.map(([name, { Condition }]) => [name, { Condition, Value: { Ref: name } }])),
   };
 }
 
-const snake = (name) => name.replace('-', '_');
+function managedPolicy(name, statements, Condition) {
+  const Statement = statements.map(([Action, arn]) => ({ Effect: 'Allow', Action, Resource: { 'Fn::Sub': arn } }));
+  const Properties = { PolicyDocument: { Version: '2012-10-17', Statement } };
+  return [`${pascal(name)}Policy`, { Type: 'AWS::IAM::ManagedPolicy', Condition, Properties }];
+}
+
+const snake = (name) => name.replaceAll('-', '_');
 
 const HEAD = `# Tidemark: its DynamoDB tables, and a policy with the least rights for each service.
 # Made by \`npm run tables -- --templates docker/aws\`.
@@ -116,21 +149,38 @@ terraform {
   }
 }
 
-variable "prefix" {
-  description = "Begins the names of the tables, before an underscore."
-  type        = string
-  default     = "tidemark"
-}
+data "aws_partition" "current" {}
 `;
 
 function terraform(tables) {
-  const policies = Object.keys(RIGHTS).map((service) => [snake(service), `aws_iam_policy.${snake(service)}.arn`]);
+  const variables = Object.entries(PARAMETERS).map(
+    ([name, [value, description]]) =>
+    block(`variable "${snake(name)}"`, [['description', `"${description}"`], ['type', 'string'], ['default', `"${value}"`]], []), // prettier-ignore
+  );
+  const bucket = 'arn:${data.aws_partition.current.partition}:s3:::${var.archive_bucket}';
+  const policies = [
+    ...Object.entries(RIGHTS).map(([name, rights]) =>
+      policyBlocks(
+        name,
+        onTables(rights, (table) => `\${aws_dynamodb_table.${table}.arn}`),
+      ),
+    ),
+    ...Object.entries(ARCHIVE_RIGHTS).map(([name, actions]) =>
+      policyBlocks(name, onArchive(actions, bucket, '${var.archive_prefix}'), [
+        ['count', 'var.archive_bucket == "" ? 0 : 1'],
+      ]),
+    ),
+  ];
+  const arns = [
+    ...Object.keys(RIGHTS).map((name) => [snake(name), `aws_iam_policy.${snake(name)}.arn`]),
+    ...Object.keys(ARCHIVE_RIGHTS).map((name) => [snake(name), `one(aws_iam_policy.${snake(name)}[*].arn)`]),
+  ];
   const output = block(
     'output "policy_arns"',
     [['description', '"The policy of each service, for its role."']],
-    [['value = {', ...lines(policies), '}']],
+    [['value = {', ...lines(arns), '}']],
   );
-  return [HEAD, ...tables.map(tableBlock), ...Object.entries(RIGHTS).map(policyBlocks), output].join('\n');
+  return [HEAD, ...variables, ...tables.map(tableBlock), ...policies, output].join('\n');
 }
 
 function tableBlock([name, table]) {
@@ -153,23 +203,19 @@ function tableBlock([name, table]) {
   return block(`resource "aws_dynamodb_table" "${name}"`, settings, blocks);
 }
 
-function policyBlocks([service, rights]) {
-  const statements = Object.entries(rights).map(([resource, actions]) => {
-    const [table, ...part] = resource.split('/');
-    const arn = `aws_dynamodb_table.${table}.arn`;
-    return [
-      'statement {',
-      '  actions = [',
-      ...actions.map((action) => `    "dynamodb:${action}",`),
-      '  ]',
-      `  resources = [${part.length > 0 ? `"\${${arn}}/${part.join('/')}"` : arn}]`,
-      '}',
-    ];
-  });
+function policyBlocks(service, statements, more = []) {
+  const blocks = statements.map(([actions, arn]) => [
+    'statement {',
+    '  actions = [',
+    ...actions.map((action) => `    "${action}",`),
+    '  ]',
+    `  resources = [${/^\$\{([^}]*)\}$/.exec(arn)?.[1] ?? `"${arn}"`}]`,
+    '}',
+  ]);
   const policy = [['name', `"\${var.prefix}-${service}"`], ['policy', `data.aws_iam_policy_document.${snake(service)}.json`]]; // prettier-ignore
   return [
-    block(`data "aws_iam_policy_document" "${snake(service)}"`, [], statements),
-    block(`resource "aws_iam_policy" "${snake(service)}"`, policy, []),
+    block(`data "aws_iam_policy_document" "${snake(service)}"`, [], blocks),
+    block(`resource "aws_iam_policy" "${snake(service)}"`, [...more, ...policy], []),
   ].join('\n');
 }
 

@@ -9,7 +9,14 @@ import { createStack, rightsIn, templateFolder } from './aws-templates.ts';
 const dynamodbTest = serverTests('dynamodb');
 const TITLE = 'Terraform creates the same tables and policies as CloudFormation';
 const TABLES = ['ops', 'registry', 'dedupe', 'leases', 'views'];
-const POLICIES = { relay: 'Relay', relay_operator: 'RelayOperator', ingest: 'Ingest', fold_worker: 'FoldWorker' };
+const POLICIES = {
+  relay: 'Relay',
+  relay_operator: 'RelayOperator',
+  ingest: 'Ingest',
+  fold_worker: 'FoldWorker',
+  relay_archive: 'RelayArchive',
+  fold_worker_archive: 'FoldWorkerArchive',
+};
 
 /** The stand-in has no point-in-time recovery: this answers for it, and notes the tables. */
 function recovery(tables: Set<string>): Rule {
@@ -62,7 +69,7 @@ interface Policy {
 function rightsOf({ Statement }: Policy): string[] {
   return Statement.flatMap(({ Action, Resource }) => {
     const place = Resource.endsWith('/stream/*') ? 'stream' : Resource.split('_').at(-1);
-    return [Action].flat().map((action) => `${place} ${action.replace('dynamodb:', '')}`);
+    return [Action].flat().map((action) => action.replace('dynamodb:', `${place} `).replace('s3:', 'archive '));
   }).sort();
 }
 
@@ -98,7 +105,7 @@ dynamodbTest(
       await call('init', `-plugin-dir=${terraform.plugins}`);
       // Here is no IAM: its policies are only planned.
       await call('apply', '-auto-approve', ...TABLES.map((name) => `-target=aws_dynamodb_table.${name}`));
-      await call('plan', '-out=plan');
+      await call('plan', '-out=plan', '-var=archive_bucket=old-ops');
       const plan = JSON.parse(await call('show', '-json', 'plan')) as Plan;
 
       await createStack(client, 'stack');

@@ -49,3 +49,10 @@ test.each([
   const granted = [...rightsIn(...policies)].filter((right) => places.test(right)).map((right) => right.split(' ')[1]);
   expect([...new Set(granted)].sort()).toEqual([...actionsIn(adapter)].sort());
 });
+
+test('a relay may do all that the archive in S3 can ask for, and a fold-worker may only read', () => {
+  const code = readFileSync(path.join(root, 'libs/archive/s3/index.ts'), 'utf8');
+  const asked = [...code.matchAll(/#call\('(\w+)'/g)].map(([, action]) => `archive ${action}`);
+  expect(rightsIn('RelayArchive')).toEqual(new Set(asked));
+  expect(rightsIn('FoldWorkerArchive')).toEqual(new Set(['archive GetObject', 'archive ListBucket']));
+});

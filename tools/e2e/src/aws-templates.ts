@@ -49,7 +49,7 @@ export async function createStack(client: DynamoDBClient, prefix: string): Promi
   }
 }
 
-/** The actions of some policies, such as `ops Query`; those on the stream of the ops table are `stream GetRecords` and the like. */
+/** The actions of some policies, such as `ops Query`; also `stream GetRecords` and `archive GetObject`. */
 export function rightsIn(...policies: readonly string[]): ReadonlySet<string> {
   return new Set(
     policies.flatMap((name) => {
@@ -58,7 +58,7 @@ export function rightsIn(...policies: readonly string[]): ReadonlySet<string> {
       return policy.Properties.PolicyDocument.Statement.flatMap(({ Action, Resource }) => {
         const [, table = '', part] = /^\$\{(\w+)Table\.Arn\}(\/stream\/\*)?$/.exec(Resource['Fn::Sub']) ?? [];
         const place = part === undefined ? table.toLowerCase() : 'stream';
-        return Action.map((action) => `${place} ${action.replace('dynamodb:', '')}`);
+        return Action.map((action) => action.replace('dynamodb:', `${place} `).replace('s3:', 'archive '));
       });
     }),
   );
