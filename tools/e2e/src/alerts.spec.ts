@@ -83,6 +83,31 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 2,
     firing: 60,
   },
+  ...Object.entries({
+    TidemarkOpsParked: 'tidemark_fold_ops_total{outcome="parked"}',
+    TidemarkViewIncomplete: 'tidemark_fold_seqs_total{end="truncated"}',
+  }).map(([alert, counter]) => ({
+    alert,
+    // Counted before the first scrape.
+    series: { [counter]: '_x8 1x99', process_start_time_seconds: '_x8 470x99' },
+    quiet: 69,
+    firing: 8,
+  })),
+  {
+    alert: 'TidemarkErrors',
+    series: { 'tidemark_http_request_seconds_count{status="500"}': '_x8 3x20', up: '1x30' },
+    quiet: 14,
+    firing: 10,
+  },
+  ...['2', '2.0'].map((le) => ({
+    alert: 'TidemarkSlow',
+    series: {
+      'tidemark_http_request_seconds_count{method="POST"}': '0+60x20',
+      [`tidemark_http_request_seconds_bucket{method="POST",le="${le}"}`]: '0x20',
+    },
+    quiet: 5,
+    firing: 7,
+  })),
   { alert: 'TidemarkRetentionFailing', series: { tidemark_retention_problems: '1x20' }, quiet: 14, firing: 15 },
   {
     alert: 'TidemarkRetentionHeld',

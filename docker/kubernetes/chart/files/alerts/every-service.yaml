@@ -41,8 +41,14 @@ groups:
           summary: '{{ $labels.tidemark_service }} on {{ or $labels.pod $labels.instance }} is not ready: its check "{{ $labels.check }}" fails.'
           runbook_url: docs/operating/alerts.md#tidemarkcheckfailing
 
+      # The first 500 of a route begins its series, which has no rate yet.
       - alert: TidemarkErrors
-        expr: sum by (namespace, tidemark_service, route) (rate(tidemark_http_request_seconds_count{status="500"}[5m])) > 0
+        expr: |
+          sum by (namespace, tidemark_service, route) (
+            rate(tidemark_http_request_seconds_count{status="500"}[5m]) > 0
+            or (tidemark_http_request_seconds_count{status="500"} unless tidemark_http_request_seconds_count{status="500"} offset 5m)
+              and on (job, instance) up offset 5m == 1
+          )
         for: 2m
         labels:
           severity: warning
@@ -62,9 +68,10 @@ groups:
           summary: '{{ $labels.tidemark_service }} refuses {{ $value | humanizePercentage }} of its requests with 503.'
           runbook_url: docs/operating/alerts.md#tidemarkunavailable
 
+      # Prometheus 3 stores the bound as 2.0.
       - alert: TidemarkSlow
         expr: |
-          1 - sum by (namespace, tidemark_service) (rate(tidemark_http_request_seconds_bucket{method="POST", le="2"}[5m]))
+          1 - sum by (namespace, tidemark_service) (rate(tidemark_http_request_seconds_bucket{method="POST", le=~"2|2.0"}[5m]))
             / sum by (namespace, tidemark_service) (rate(tidemark_http_request_seconds_count{method="POST"}[5m]))
             > 0.05
         for: 5m

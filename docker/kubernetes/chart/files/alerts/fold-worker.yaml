@@ -2,16 +2,21 @@ groups:
   - name: tidemark-fold-worker
     rules:
       - alert: TidemarkFoldLagging
-        expr: max by (namespace, instance) (tidemark_fold_oldest_seconds) > 5 * 60
+        expr: max by (namespace, pod, instance) (tidemark_fold_oldest_seconds) > 5 * 60
         for: 2m
         labels:
           severity: critical
         annotations:
-          summary: 'Documents are {{ $value | humanizeDuration }} behind the log.'
+          summary: 'Documents are {{ $value | humanizeDuration }} behind the log on {{ or $labels.pod $labels.instance }}.'
           runbook_url: docs/operating/alerts.md#tidemarkfoldlagging
 
+      # Here and in the next rule: what a new pod counts before its first scrape is no increase.
       - alert: TidemarkOpsParked
-        expr: sum by (namespace) (increase(tidemark_fold_ops_total{outcome="parked"}[60m])) > 0
+        expr: |
+          sum by (namespace) (
+            increase(tidemark_fold_ops_total{outcome="parked"}[60m]) > 0
+            or tidemark_fold_ops_total{outcome="parked"} > 0 and on (job, instance) time() - process_start_time_seconds < 60 * 60
+          )
         labels:
           severity: warning
         annotations:
@@ -19,7 +24,11 @@ groups:
           runbook_url: docs/operating/alerts.md#tidemarkopsparked
 
       - alert: TidemarkViewIncomplete
-        expr: sum by (namespace, end) (increase(tidemark_fold_seqs_total{end=~"late|truncated"}[60m])) > 0
+        expr: |
+          sum by (namespace, end) (
+            increase(tidemark_fold_seqs_total{end=~"late|truncated"}[60m]) > 0
+            or tidemark_fold_seqs_total{end=~"late|truncated"} > 0 and on (job, instance) time() - process_start_time_seconds < 60 * 60
+          )
         labels:
           severity: critical
         annotations:
@@ -27,9 +36,9 @@ groups:
           runbook_url: docs/operating/alerts.md#tidemarkviewincomplete
 
       - alert: TidemarkFeedBehind
-        expr: max by (namespace, instance) (max_over_time(tidemark_feed_record_age_seconds[10m])) > 720 * 60
+        expr: max by (namespace, pod, instance) (max_over_time(tidemark_feed_record_age_seconds[10m])) > 720 * 60
         labels:
           severity: critical
         annotations:
-          summary: 'The fold-worker reads changes that are {{ $value | humanizeDuration }} old. DynamoDB deletes them after 24 hours.'
+          summary: 'The fold-worker on {{ or $labels.pod $labels.instance }} reads changes that are {{ $value | humanizeDuration }} old. DynamoDB deletes them after 24 hours.'
           runbook_url: docs/operating/alerts.md#tidemarkfeedbehind
