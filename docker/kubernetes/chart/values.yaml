@@ -35,10 +35,12 @@ files: {}
 # Empty: tenant 0 with one open table, events.
 tenants: {}
 
-# Options of all pods. `relay`, `ingest` and `foldWorker` below accept the same ones, which take precedence there.
+# Options of all pods. `relay`, `ingest` and `foldWorker` below accept the same ones, which take precedence there. A list
+# there replaces the one here.
 pod:
   # replicas: 1 with the preset dev, otherwise 2
-  # by: cpu (a HorizontalPodAutoscaler), or lag (a ScaledObject of KEDA, which also asks the service how many replicas help).
+  # by: cpu (a HorizontalPodAutoscaler), or lag (a ScaledObject of KEDA, which asks the service how many replicas help).
+  # cpuPercent: of resources.requests.cpu, so raise that to what one replica should carry, such as 500m.
   # token: for lag with authentication, a token with the right `observe`: {secret: NAME, key: KEY}
   autoscaling: { by: none, min: 2, max: 6, cpuPercent: 70, token: null }
   resources:
@@ -48,9 +50,18 @@ pod:
   terminationGracePeriodSeconds: null
   # For IRSA: {eks.amazonaws.com/role-arn: arn:aws:iam::...}. EKS Pod Identity needs none.
   serviceAccount: { create: true, name: '', annotations: {} }
+  # On OpenShift, set the user and both groups to null.
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 1000
+    runAsGroup: 1000
+    fsGroup: 1000
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: { type: RuntimeDefault }
   annotations: {}
   labels: {}
-  # More environment variables, as in a container. Settings of Tidemark belong into `settings` and `files`.
+  # More environment variables, as in a container. Settings of Tidemark belong into `settings` and `files`. A setting can
+  # refer to one of these as $(NAME).
   env: []
   volumes: []
   volumeMounts: []
@@ -90,7 +101,8 @@ networkPolicy:
   # Who resolves names.
   dns:
     - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
-      podSelector: { matchLabels: { k8s-app: kube-dns } }
+      # Not matchLabels, to which kustomize would add your own labels.
+      podSelector: { matchExpressions: [{ key: k8s-app, operator: In, values: [kube-dns] }] }
     # NodeLocal DNSCache
     - ipBlock: { cidr: 169.254.20.10/32 }
   # The port in a DATABASE_URL that is in a Secret.

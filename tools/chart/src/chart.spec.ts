@@ -1,4 +1,5 @@
-import { readFileSync, readdirSync } from 'node:fs';
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { findProgram, run } from '@tidemark/tools-services';
 import { programTests, skipped } from '@tidemark/tools-services/testing';
@@ -144,6 +145,21 @@ helmTest('every container is confined, and no pod gets a token', async (helm) =>
   }
 });
 
+helmTest('the user can be left to the platform, and a pod can be stopped for a restore', async (helm) => {
+  const securityContext = { runAsUser: null, runAsGroup: null, fsGroup: null };
+  const objects = await render(helm.file, {
+    pod: { securityContext, labels: null, replicas: 0 },
+    console: { enabled: true },
+  });
+  expect(named(objects, 'Deployment', 'tidemark').spec.replicas).toBe(0);
+  for (const name of ['tidemark', 'tidemark-console'])
+    expect(Object.keys(podOf(objects, name).securityContext)).toEqual([
+      'fsGroupChangePolicy',
+      'runAsNonRoot',
+      'seccompProfile',
+    ]);
+});
+
 helmTest('a pod gets the time that its services need to stop', async (helm) => {
   const graceOf = async (values: object, pod: string) =>
     podOf(await render(helm.file, values), pod).terminationGracePeriodSeconds;
@@ -180,7 +196,9 @@ helmTest('each service gets every setting of its own and the shared ones, as the
   const chosen =
     /_(STORE|BROKER|DEDUPE|VIEWS|ADDR|SECS|AUTH)$|^(NATS_URL|TIDEMARK_JWKS_URL|.*_ENDPOINT|TIDEMARK_JWT_(KEY|SECRET))$/;
   const names = [...new Set(documented())].filter((name) => !chosen.test(name));
-  const settings = Object.fromEntries(names.map((name) => [name, `/data/a ${name}`]));
+  const settings = Object.fromEntries(
+    names.map((name) => [name, `/data/a ${name.replace('FOLD_SQLITE', 'RELAY_SQLITE')}`]),
+  );
   const numbers = {
     TIDEMARK_BODIES_BYTES: 268435456,
     INGEST_QUEUE_BYTES: '900000000000000001',
@@ -274,6 +292,17 @@ helmTest('pods may call the addresses in their settings and DNS, and nothing els
     [{ podSelector: {} }],
     9000,
   ]);
+  const vpc = { ...archived.settings, TIDEMARK_ARCHIVE_ENDPOINT: 'https://bucket.s3.vpce.amazonaws.com' };
+  expect(await egressOf({ preset: 'postgres', settings: vpc }, 'tidemark-relay')).toContainEqual([
+    [{ ipBlock: { cidr: '169.254.170.23/32' } }],
+    80,
+  ]);
+  const onNode = {
+    pod: { env: [{ name: 'HOST_IP', valueFrom: { fieldRef: { fieldPath: 'status.hostIP' } } }] },
+    settings: { OTEL_EXPORTER_OTLP_ENDPOINT: 'http://$(HOST_IP):4318' },
+  };
+  expect(await egressOf(onNode, 'tidemark')).toEqual([[undefined, 4318]]);
+  expect(podOf(await render(helm.file, onNode), 'tidemark').containers[0].env[0].name).toBe('HOST_IP');
   const irsa = { preset: 'aws', pod: { serviceAccount: { annotations: role } } };
   expect(await egressOf(irsa, 'tidemark-ingest')).toEqual([
     [undefined, 443],
@@ -337,13 +366,13 @@ helmTest('an autoscaler owns the number of replicas, and KEDA asks the service',
   const values = {
     preset: 'postgres',
     relay: { autoscaling: { by: 'cpu', max: 9 } },
+    ingest: { autoscaling: { by: 'lag', token: { secret: 'tidemark', key: 'scale' } } },
     foldWorker: { autoscaling: { by: 'lag', token: { secret: 'tidemark', key: 'scale' } } },
   };
   const objects = await render(helm.file, values);
   expect(named(objects, 'Deployment', 'tidemark-relay').spec).not.toHaveProperty('replicas');
   expect(named(objects, 'HorizontalPodAutoscaler', 'tidemark-relay').spec).toMatchObject({ maxReplicas: 9 });
   expect(named(objects, 'ScaledObject', 'tidemark-fold-worker').spec.triggers).toEqual([
-    { type: 'cpu', metricType: 'Utilization', metadata: { value: '70' } },
     {
       type: 'metrics-api',
       metadata: {
@@ -355,6 +384,13 @@ helmTest('an autoscaler owns the number of replicas, and KEDA asks the service',
       authenticationRef: { name: 'tidemark-fold-worker' },
     },
   ]);
+  expect(named(objects, 'ScaledObject', 'tidemark-ingest').spec.triggers).toMatchObject([
+    { type: 'cpu', metricType: 'Utilization', metadata: { value: '70' } },
+    { type: 'metrics-api' },
+  ]);
+  expect(named(objects, 'NetworkPolicy', 'tidemark-fold-worker').spec.ingress[0].from).toContainEqual({
+    namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'keda' } },
+  });
   expect(named(objects, 'TriggerAuthentication', 'tidemark-fold-worker').spec.secretTargetRef).toEqual([
     { parameter: 'token', name: 'tidemark', key: 'scale' },
   ]);
@@ -522,6 +558,45 @@ const REFUSED: readonly (readonly [string, object, readonly RegExp[]])[] = [
     ],
   ],
   [
+    'services on different tables and queues, and credentials in addresses',
+    {
+      preset: 'aws',
+      settings: {
+        RELAY_DYNAMODB_TABLE: 'staging_ops',
+        NATS_URL: 'nats://me:word@nats',
+        DATABASE_URL: 'postgres://me@db/x?password=word',
+        OTEL_EXPORTER_OTLP_HEADERS: 'authorization=word',
+      },
+      pod: { serviceAccount: { name: 'all' }, autoscaling: { by: 'cpu' }, resources: { requests: { cpu: null } } },
+      relay: { settings: { TIDEMARK_NATS_PREFIX: 'a' }, serviceAccount: { annotations: { role: 'relay' } } },
+    },
+    [
+      /^settings\.FOLD_OPS_TABLE: .*read tidemark_ops, and the relay write staging_ops: give it/m,
+      /^settings\.TIDEMARK_NATS_PREFIX: .*for all/m,
+      /^settings\.NATS_URL: everyone .*use files\.TIDEMARK_NATS_PASSWORD_FILE/m,
+      /^settings\.DATABASE_URL: everyone/m,
+      /^settings\.OTEL_EXPORTER_OTLP_HEADERS: everyone .*secretKeyRef/m,
+      /^pod\.serviceAccount\.name: .*leave the name empty/m,
+      /^relay\.resources\.requests\.cpu: must be set/m,
+    ],
+  ],
+  [
+    'services on different files, tokens that nobody checks, and a setting that the chart would not see',
+    {
+      settings: { RELAY_SQLITE_FILE: '/log.sqlite' },
+      files: { TIDEMARK_TOKENS_FILE: { secret: 'tidemark' } },
+      pod: { env: [{ name: 'TIDEMARK_ARCHIVE', value: 's3://ops' }] },
+      ingest: { settings: { TIDEMARK_DATA: '/data/ingest' } },
+    },
+    [
+      /^settings\.FOLD_SQLITE_FILE: .*value of RELAY_SQLITE_FILE/m,
+      /^settings\.RELAY_SQLITE_FILE: .* not on the volume/m,
+      /^settings\.TIDEMARK_DATA: .*for all/m,
+      /^files\.TIDEMARK_TOKENS_FILE: has no effect.*TIDEMARK_AUTH=tokens/m,
+      /^pod\.env: .*use settings\.TIDEMARK_ARCHIVE/m,
+    ],
+  ],
+  [
     'an archive in a folder that each pod has for itself',
     { preset: 'postgres', settings: { TIDEMARK_ARCHIVE: 'file:///data/archive' } },
     [/^settings\.TIDEMARK_ARCHIVE: a folder must outlive the pod.*use s3:/m],
@@ -564,6 +639,22 @@ helmTest('each overlay builds the objects that Helm installs with the preset of 
     const built = objectsOf(await run(kubectl.file, ['kustomize', overlay]));
     expect(inOrder(built)).toEqual(inOrder((await render(helm.file, { preset })).map(withoutHelm)));
   }
+});
+
+helmTest('the base is the preset postgres, and labels that a team adds leave the way to DNS open', async (helm) => {
+  const kubectl = await findProgram('kubectl', 'kubernetes-client=1.34');
+  if ('kind' in kubectl) return skipped('the base', kubectl.reason);
+  const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-kustomize-'));
+  const resources = [path.relative(folder, path.join(kubernetesFolder, 'kustomize/base'))];
+  const labels = [{ pairs: { team: 'data' }, includeSelectors: true }];
+  writeFileSync(path.join(folder, 'kustomization.yaml'), JSON.stringify({ resources, labels }));
+  const built = objectsOf(
+    await run(kubectl.file, ['kustomize', folder]).finally(() => rmSync(folder, { recursive: true })),
+  );
+  const egressIn = (objects: readonly KubernetesObject[]) =>
+    named(objects, 'NetworkPolicy', 'tidemark-relay').spec.egress;
+  expect(egressIn(built)).toEqual(egressIn(await render(helm.file, { preset: 'postgres' })));
+  expect(environment(podOf(built, 'tidemark-relay').containers[0])).toMatchObject({ TIDEMARK_STORE: 'postgres' });
 });
 
 /** The order of objects and of variables has no meaning. */

@@ -15,6 +15,7 @@ export const imageOf = (app: App) => `tidemark-test-${app}`;
 
 /** Megabytes of files in an image; more would be an accident. */
 const MEGABYTES_MAX = 220;
+const TITLE = 'org.opencontainers.image.title';
 const WORDS_SHOWN = 20;
 const STEP_CHARS_SHOWN = 120;
 
@@ -33,10 +34,13 @@ export async function buildImage(
   signal: AbortSignal,
 ): Promise<void> {
   await dockerBuild([...optionsOf(app, from, engine), '--tag', tag], engine, say, signal);
-  const size = await run('docker', ['image', 'inspect', '--format', '{{.Size}}', tag], { env: engine.env, signal });
-  const megabytes = Math.round(Number(size) / 1e6);
+  const described = await run('docker', ['image', 'inspect', tag], { env: engine.env, signal });
+  const [{ Size, Config }] = JSON.parse(described) as [{ Size: number; Config: { Labels?: Record<string, string> } }];
+  const megabytes = Math.round(Size / 1e6);
   say(`  ${tag}: ${megabytes} MB`);
-  if (from === root && megabytes > MEGABYTES_MAX)
+  if (from !== root) return;
+  if (Config.Labels?.[TITLE] !== `tidemark-${app}`) throw new Error(`the image of ${app} lacks the label ${TITLE}`);
+  if (megabytes > MEGABYTES_MAX)
     throw new Error(`the image of ${app} has ${megabytes} MB, and ${MEGABYTES_MAX} are allowed: what came into it?`);
 }
 

@@ -1,6 +1,5 @@
 # Everything in one Postgres. Needs a Secret with the name `tidemark` and the keys DATABASE_URL and, unless TIDEMARK_AUTH is
-# changed, TIDEMARK_TOKENS_FILE. During an update, three replicas of each service open at most 81 of the 97 connections that
-# a new server accepts.
+# changed, TIDEMARK_TOKENS_FILE. One replica of each service opens at most 27 connections, and during an update there can be four.
 settings:
   TIDEMARK_AUTH: tokens
   TIDEMARK_STORE: postgres

@@ -11,7 +11,7 @@
   {{- if eq $settings.TIDEMARK_AUTH "none" }}
     {{- $_ := set $settings "CONSOLE_HOSTS" (list $name .values.hosts.console | compact | join ",") }}
   {{- end }}
-  {{- $placement := pick .values.pod "annotations" "labels" "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+  {{- $placement := pick .values.pod "securityContext" "annotations" "labels" "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
   {{- $options := merge (dict "autoscaling" (dict "by" "none")) $own $placement }}
   {{- $service := dict "key" "console" "name" "console" "options" $options "settings" $settings "files" dict "address" $settings.CONSOLE_ADDR "path" $own.path }}
   {{- $graceSeconds := add ($settings.TIDEMARK_PRESTOP_SECS | default 0) 18 }}

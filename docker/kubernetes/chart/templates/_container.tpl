@@ -7,6 +7,10 @@ name: {{ .service.name }}
 image: {{ $options.image | default (printf "%stidemark-%s:%s" $registry .service.name ($image.tag | default .version)) | quote }}
 imagePullPolicy: {{ $image.pullPolicy }}
 env:
+  {{- /* First, so that settings can refer to them. */}}
+  {{- with $options.env }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   {{- range $name, $value := .service.settings }}
   - { name: {{ $name }}, value: {{ quote $value }} }
   {{- end }}
@@ -15,9 +19,6 @@ env:
   {{- end }}
   {{- if and .values.tenants (eq .service.key "ingest") }}
   - { name: INGEST_SETTINGS_DIR, value: /etc/tidemark-tenants }
-  {{- end }}
-  {{- with $options.env }}
-  {{- toYaml . | nindent 2 }}
   {{- end }}
 ports:
   - { name: {{ .service.name }}, containerPort: {{ include "tidemark.port" .service.address }} }

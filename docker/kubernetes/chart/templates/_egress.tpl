@@ -32,9 +32,10 @@
     {{- range $name, $url := $settings }}
       {{- if hasPrefix "AWS_ENDPOINT_URL" $name }}{{ $_ := set $urls $name $url }}{{ end }}
     {{- end }}
-    {{- if index $settings $endpoint }}
-      {{- $_ := set $urls $endpoint (index $settings $endpoint) }}
-    {{- else }}
+    {{- $url := index $settings $endpoint | default "" }}
+    {{- if $url }}{{ $_ := set $urls $endpoint $url }}{{ end }}
+    {{- /* Credentials for a VPC endpoint come from AWS too. */}}
+    {{- if or (not $url) (contains ".amazonaws.com" $url) }}
       {{- $_ := set $urls "AWS_REGION" "https://anywhere" }}
       {{- if not (hasKey $.service.options.serviceAccount.annotations "eks.amazonaws.com/role-arn") }}
         {{- /* The agent of EKS Pod Identity. */}}
@@ -47,7 +48,7 @@
 
 {{/*
 The rule for one URL, as JSON: its port, and as far as the host tells it, the address or the namespace. A host without a dot is a Service of the
-same namespace.
+same namespace, unless it is a variable.
 */}}
 {{- define "tidemark.egressRule" }}
   {{- $standard := dict "http" 80 "https" 443 "nats" 4222 "tls" 4222 "postgres" 5432 "postgresql" 5432 }}
@@ -62,7 +63,7 @@ same namespace.
     {{- $peer = dict "ipBlock" (dict "cidr" (printf "%s/128" (trimAll "[]" $host))) }}
   {{- else if $namespace }}
     {{- $peer = dict "namespaceSelector" (dict "matchLabels" (dict "kubernetes.io/metadata.name" $namespace)) }}
-  {{- else if and (ne $host "anywhere") (not (contains "." $host)) }}
+  {{- else if and (ne $host "anywhere") (not (regexMatch "[.$]" $host)) }}
     {{- $peer = dict "podSelector" dict }}
   {{- end }}
   {{- $rule := dict "ports" (list (dict "protocol" "TCP" "port" (int $port))) }}

@@ -12,6 +12,11 @@ pod.settings: has no effect: use `settings` for all services, or relay.settings,
 {{- if .model.values.pod.image }}
 pod.image: each service has its own image: use image.registry and image.tag, or relay.image, ingest.image and foldWorker.image
 {{- end }}
+{{- $mounted := dict }}
+{{- range .services }}{{ $mounted = merge $mounted .files }}{{ end }}
+{{- if and .given.files.TIDEMARK_TOKENS_FILE (not .given.settings.TIDEMARK_AUTH) (not $mounted.TIDEMARK_TOKENS_FILE) }}
+files.TIDEMARK_TOKENS_FILE: has no effect, because no service checks tokens: set settings.TIDEMARK_AUTH=tokens
+{{- end }}
 {{- if not (regexMatch "^[a-z]" .model.name) }}
 the name of the release, {{ .model.name }}, must begin with a letter, because Services are named after it
 {{- end }}
@@ -20,6 +25,11 @@ the name of the release, {{ .model.name }}, must begin with a letter, because Se
 {{- include "tidemark.serviceProblems" (dict "service" . "pod" $pod "values" $.model.values "known" $.known) }}
 {{- end }}
 {{- include "tidemark.replicaProblems" . }}
+{{- range $.model.pods }}
+{{- if and .options.serviceAccount.create (eq .serviceAccount $pod.serviceAccount) (not (deepEqual .options.serviceAccount.annotations $pod.options.serviceAccount.annotations)) }}
+pod.serviceAccount.name: the services share the account {{ .serviceAccount }}, so its annotations cannot differ: leave the name empty
+{{- end }}
+{{- end }}
 {{- $ports := list }}
 {{- range .services }}{{ $ports = concat $ports (list (include "tidemark.port" .address)) (compact (list (include "tidemark.port" .metricsAddress))) }}{{ end }}
 {{- if ne (len $ports) (len (uniq $ports)) }}
@@ -35,7 +45,7 @@ settings: the services of {{ $pod.name }} listen on the ports {{ join ", " $port
 {{- $values := .model.values }}
 {{- $prefixes := dict "relay" "RELAY_" "ingest" "INGEST_" "foldWorker" "FOLD_" }}
 {{- /* Names with their values. A key in PEM is a public one. */}}
-{{- $secrets := "^(AWS_SECRET_ACCESS_KEY|AWS_SESSION_TOKEN|TIDEMARK_JWT_SECRET)=.|^TIDEMARK_JWT_KEY=[^-]|^DATABASE_URL=[^/]*//[^/]*:[^/]*@" }}
+{{- $secrets := "^(AWS_SECRET_ACCESS_KEY|AWS_SESSION_TOKEN|TIDEMARK_JWT_SECRET)=.|^TIDEMARK_JWT_KEY=[^-]|^DATABASE_URL=([^/]*//[^/]*:[^/]*@|.*[?&]password=)|^NATS_URL=.*@|^OTEL_.*_HEADERS=." }}
 {{- range $at := list "settings" "files" "relay" "ingest" "foldWorker" }}
 {{- $isOwn := has $at (list "relay" "ingest" "foldWorker") }}
 {{- range $name, $value := ternary (index $values $at).settings (index $values $at) $isOwn }}
@@ -50,7 +60,8 @@ settings: the services of {{ $pod.name }} listen on the ports {{ join ", " $port
 {{- else if and $isAddress (not (contains "://" (include "tidemark.text" $value))) }}
 {{ $path }}: must be a URL with its scheme, such as http://host:port, for the NetworkPolicy too; it is {{ toString $value | quote }}
 {{- else if and (ne $at "files") (regexMatch $secrets (printf "%s=%s" $name (include "tidemark.text" $value))) }}
-{{ $path }}: everyone who may read the Deployment could read this secret: use {{ ternary "pod.env with a secretKeyRef" (printf "files.%s.secret=NAME" $name) (hasPrefix "AWS_" $name) }}
+{{- $file := printf "files.%s.secret=NAME" (ternary "TIDEMARK_NATS_PASSWORD_FILE" $name (eq $name "NATS_URL")) }}
+{{ $path }}: everyone who may read the Deployment could read this secret: use {{ ternary "pod.env with a secretKeyRef" $file (regexMatch "^(AWS|OTEL)_" $name) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -75,6 +86,24 @@ settings.FOLD_OP_STORE: the fold-worker would read a log in {{ $fold.stores.FOLD
 {{- if ne $relay.stores.TIDEMARK_BROKER $ingest.stores.TIDEMARK_BROKER }}
 settings.TIDEMARK_BROKER: ingest would queue events in {{ $ingest.stores.TIDEMARK_BROKER }}, and the relay look for them in {{ $relay.stores.TIDEMARK_BROKER }}: set it for all services
 {{- end }}
+{{- if and (eq $relay.stores.TIDEMARK_BROKER "nats") (ne ($relay.settings.TIDEMARK_NATS_PREFIX | default "tidemark") ($ingest.settings.TIDEMARK_NATS_PREFIX | default "tidemark")) }}
+settings.TIDEMARK_NATS_PREFIX: the relay would not find the queues of ingest: set it for all services
+{{- end }}
+{{- $data := $relay.settings.TIDEMARK_DATA | default "/data" }}
+{{- if and (eq $relay.stores.TIDEMARK_BROKER "embedded") (ne $data ($ingest.settings.TIDEMARK_DATA | default "/data")) }}
+settings.TIDEMARK_DATA: the relay would not find the queues of ingest: set it for all services
+{{- end }}
+{{- $written := $relay.settings.RELAY_SQLITE_FILE | default (printf "%s/relay.sqlite" $data) | clean }}
+{{- $read := $fold.settings.FOLD_SQLITE_FILE | default (printf "%s/relay.sqlite" ($fold.settings.TIDEMARK_DATA | default "/data")) | clean }}
+{{- if and (eq $relay.stores.RELAY_STORE "sqlite") (ne $written $read) }}
+settings.FOLD_SQLITE_FILE: the fold-worker would read {{ $read }}, and the relay write {{ $written }}: give it the value of RELAY_SQLITE_FILE
+{{- end }}
+{{- /* Either may be an ARN. */}}
+{{- $written = $relay.settings.RELAY_DYNAMODB_TABLE | default "tidemark_ops" | base }}
+{{- $read = $fold.settings.FOLD_OPS_TABLE | default "tidemark_ops" | base }}
+{{- if and (eq $relay.stores.RELAY_STORE "dynamodb") (ne $written $read) }}
+settings.FOLD_OPS_TABLE: the fold-worker would read {{ $read }}, and the relay write {{ $written }}: give it the value of RELAY_DYNAMODB_TABLE
+{{- end }}
 {{- if ne ($relay.settings.TIDEMARK_ARCHIVE | default "") ($fold.settings.TIDEMARK_ARCHIVE | default "") }}
 settings.TIDEMARK_ARCHIVE: relay and fold-worker must read the same archive: set it for all services
 {{- end }}
@@ -85,6 +114,9 @@ settings.TIDEMARK_ARCHIVE: relay and fold-worker must read the same archive: set
 {{- $isScaled := ne .options.autoscaling.by "none" }}
 {{- if and $isScaled (gt (int .options.autoscaling.min) (int .options.autoscaling.max)) }}
 {{ .at }}.autoscaling.max: must be at least autoscaling.min, which is {{ .options.autoscaling.min }}
+{{- end }}
+{{- if and $isScaled (not (or (dig "resources" "requests" "cpu" "" .options) (dig "resources" "limits" "cpu" "" .options))) }}
+{{ .at }}.resources.requests.cpu: must be set, because autoscaling.cpuPercent is a share of it
 {{- end }}
 {{- if and .hasVolume (or $isScaled (gt (int .options.replicas) 1)) }}
 {{- $files := list }}
@@ -114,8 +146,10 @@ settings.{{ $name }}: unknown value {{ index $set $name | quote }}: use one of {
 settings.{{ $name }}: the grace period cannot be computed from {{ quote $value }}: use a whole number of seconds, such as 20
 {{- end }}
 {{- end }}
-{{- if and .pod.hasVolume (not (regexMatch "^/data(/|$)" ($set.TIDEMARK_DATA | default "/data"))) }}
-settings.TIDEMARK_DATA: {{ $set.TIDEMARK_DATA }} is not on the volume: leave it empty, or use a folder in /data
+{{- range $name, $path := pick $set "TIDEMARK_DATA" "RELAY_SQLITE_FILE" }}
+{{- if and $.pod.hasVolume (not (regexMatch "^/data(/|$)" $path)) }}
+settings.{{ $name }}: {{ $path }} is not on the volume: leave it empty, or use a path in /data
+{{- end }}
 {{- end }}
 {{- range $choice, $store := .service.stores }}
 {{- if has $store (list "embedded" "sqlite") }}
@@ -159,13 +193,15 @@ files.{{ $name }}: is in the settings too, and a service takes only one: remove 
 settings.INGEST_SETTINGS_DIR: must be empty, because the files of `tenants` have a folder of their own
 {{- end }}
 {{- range $name := list "name" "instance" "component" }}
-{{- if hasKey $options.labels (printf "app.kubernetes.io/%s" $name) }}
+{{- if hasKey ($options.labels | default dict) (printf "app.kubernetes.io/%s" $name) }}
 {{ $.pod.at }}.labels: the chart finds its pods by app.kubernetes.io/{{ $name }}: use another label
 {{- end }}
 {{- end }}
 {{- range $options.env }}
 {{- if or (hasKey $set .name) (hasKey $files .name) (hasKey $files (trimSuffix "_FILE" .name)) }}
 {{ $.pod.at }}.env: {{ .name }} is set by `settings` or `files` already: change it there
+{{- else if regexMatch "^(TIDEMARK_(ARCHIVE|DATA|JWKS_URL)|NATS_URL|(TIDEMARK|RELAY|INGEST|FOLD)_(OP_)?(STORE|BROKER|DEDUPE|VIEWS)|(DYNAMODB|TIDEMARK_ARCHIVE|OTEL_.*)_ENDPOINT|AWS_ENDPOINT_URL.*)$" .name }}
+{{ $.pod.at }}.env: volumes and the NetworkPolicy depend on {{ .name }}: use settings.{{ .name }}
 {{- end }}
 {{- if and (regexMatch "^(TIDEMARK|RELAY|INGEST|FOLD)_" .name) (not (has .name $.known)) }}
 {{ $.pod.at }}.env: the services refuse {{ .name }}, which begins like a setting and is none: use another name

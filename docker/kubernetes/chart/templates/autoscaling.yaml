@@ -39,8 +39,11 @@ spec:
   minReplicaCount: {{ $scaling.min }}
   maxReplicaCount: {{ $scaling.max }}
   triggers:
+    {{- /* On SQL every fold-worker folds every stream, so more of them would not lower the CPU. */}}
+    {{- if ne .component "fold-worker" }}
     # The higher number counts: that for requests and readers, or that for the backlog, which the service tells.
     - { type: cpu, metricType: Utilization, metadata: { value: {{ $scaling.cpuPercent | quote }} } }
+    {{- end }}
     {{- range .services }}
     - type: metrics-api
       metadata:

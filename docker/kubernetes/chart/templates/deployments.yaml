@@ -17,7 +17,7 @@ spec:
     matchLabels: {{- $selector | nindent 6 }}
   template:
     metadata:
-      labels: {{- mustMergeOverwrite (fromYaml $selector) .options.labels | toYaml | nindent 8 }}
+      labels: {{- mustMergeOverwrite (fromYaml $selector) (.options.labels | default dict) | toYaml | nindent 8 }}
       {{- with .options.annotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -26,14 +26,7 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .graceSeconds }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
-      {{- range $name := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+      {{- range $name := list "securityContext" "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
       {{- with index $pod.options $name }}
       {{ $name }}: {{ toJson . }}
       {{- end }}

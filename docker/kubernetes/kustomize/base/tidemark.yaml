@@ -30,6 +30,27 @@ spec:
       ports:
         - protocol: TCP
           port: relay-metrics
+  egress:
+    - to:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: kube-system
+          podSelector:
+            matchExpressions:
+              - key: k8s-app
+                operator: In
+                values:
+                  - kube-dns
+        - ipBlock:
+            cidr: 169.254.20.10/32
+      ports:
+        - protocol: UDP
+          port: 53
+        - protocol: TCP
+          port: 53
+    - ports:
+        - port: 5432
+          protocol: TCP
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -62,6 +83,27 @@ spec:
       ports:
         - protocol: TCP
           port: ingest-metrics
+  egress:
+    - to:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: kube-system
+          podSelector:
+            matchExpressions:
+              - key: k8s-app
+                operator: In
+                values:
+                  - kube-dns
+        - ipBlock:
+            cidr: 169.254.20.10/32
+      ports:
+        - protocol: UDP
+          port: 53
+        - protocol: TCP
+          port: 53
+    - ports:
+        - port: 5432
+          protocol: TCP
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -94,6 +136,27 @@ spec:
       ports:
         - protocol: TCP
           port: fold-metrics
+  egress:
+    - to:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: kube-system
+          podSelector:
+            matchExpressions:
+              - key: k8s-app
+                operator: In
+                values:
+                  - kube-dns
+        - ipBlock:
+            cidr: 169.254.20.10/32
+      ports:
+        - protocol: UDP
+          port: 53
+        - protocol: TCP
+          port: 53
+    - ports:
+        - port: 5432
+          protocol: TCP
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -275,11 +338,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 28
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -310,6 +373,8 @@ spec:
           env:
             - name: RELAY_ADDR
               value: 0.0.0.0:8787
+            - name: RELAY_PG_POOL_MAX
+              value: "8"
             - name: TIDEMARK_AUTH
               value: tokens
             - name: TIDEMARK_DRAIN_SECS
@@ -318,8 +383,12 @@ spec:
               value: 0.0.0.0:9787
             - name: TIDEMARK_PRESTOP_SECS
               value: "5"
+            - name: TIDEMARK_STORE
+              value: postgres
             - name: TIDEMARK_STORE_GRACE_SECS
               value: "60"
+            - name: DATABASE_URL_FILE
+              value: /etc/tidemark/DATABASE_URL
             - name: TIDEMARK_TOKENS_FILE
               value: /etc/tidemark/TIDEMARK_TOKENS_FILE
           ports:
@@ -362,7 +431,21 @@ spec:
             - mountPath: /etc/tidemark
               name: files
               readOnly: true
-      volumes: []
+      volumes:
+        - name: files
+          projected:
+            defaultMode: 288
+            sources:
+              - secret:
+                  items:
+                    - key: DATABASE_URL
+                      path: DATABASE_URL
+                  name: tidemark
+              - secret:
+                  items:
+                    - key: TIDEMARK_TOKENS_FILE
+                      path: TIDEMARK_TOKENS_FILE
+                  name: tidemark
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -397,11 +480,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 28
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -440,8 +523,12 @@ spec:
               value: 0.0.0.0:9788
             - name: TIDEMARK_PRESTOP_SECS
               value: "5"
+            - name: TIDEMARK_STORE
+              value: postgres
             - name: TIDEMARK_STORE_GRACE_SECS
               value: "60"
+            - name: DATABASE_URL_FILE
+              value: /etc/tidemark/DATABASE_URL
             - name: TIDEMARK_TOKENS_FILE
               value: /etc/tidemark/TIDEMARK_TOKENS_FILE
           ports:
@@ -484,7 +571,21 @@ spec:
             - mountPath: /etc/tidemark
               name: files
               readOnly: true
-      volumes: []
+      volumes:
+        - name: files
+          projected:
+            defaultMode: 288
+            sources:
+              - secret:
+                  items:
+                    - key: DATABASE_URL
+                      path: DATABASE_URL
+                  name: tidemark
+              - secret:
+                  items:
+                    - key: TIDEMARK_TOKENS_FILE
+                      path: TIDEMARK_TOKENS_FILE
+                  name: tidemark
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -519,11 +620,11 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 28
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:
@@ -554,6 +655,8 @@ spec:
           env:
             - name: FOLD_ADDR
               value: 0.0.0.0:8789
+            - name: FOLD_PG_POOL_MAX
+              value: "6"
             - name: TIDEMARK_AUTH
               value: tokens
             - name: TIDEMARK_DRAIN_SECS
@@ -562,8 +665,12 @@ spec:
               value: 0.0.0.0:9789
             - name: TIDEMARK_PRESTOP_SECS
               value: "5"
+            - name: TIDEMARK_STORE
+              value: postgres
             - name: TIDEMARK_STORE_GRACE_SECS
               value: "60"
+            - name: DATABASE_URL_FILE
+              value: /etc/tidemark/DATABASE_URL
             - name: TIDEMARK_TOKENS_FILE
               value: /etc/tidemark/TIDEMARK_TOKENS_FILE
           ports:
@@ -606,4 +713,18 @@ spec:
             - mountPath: /etc/tidemark
               name: files
               readOnly: true
-      volumes: []
+      volumes:
+        - name: files
+          projected:
+            defaultMode: 288
+            sources:
+              - secret:
+                  items:
+                    - key: DATABASE_URL
+                      path: DATABASE_URL
+                  name: tidemark
+              - secret:
+                  items:
+                    - key: TIDEMARK_TOKENS_FILE
+                      path: TIDEMARK_TOKENS_FILE
+                  name: tidemark

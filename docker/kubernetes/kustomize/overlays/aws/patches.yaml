@@ -10,8 +10,11 @@ spec:
             matchLabels:
               kubernetes.io/metadata.name: kube-system
           podSelector:
-            matchLabels:
-              k8s-app: kube-dns
+            matchExpressions:
+              - key: k8s-app
+                operator: In
+                values:
+                  - kube-dns
         - ipBlock:
             cidr: 169.254.20.10/32
       ports:
@@ -51,8 +54,11 @@ spec:
             matchLabels:
               kubernetes.io/metadata.name: kube-system
           podSelector:
-            matchLabels:
-              k8s-app: kube-dns
+            matchExpressions:
+              - key: k8s-app
+                operator: In
+                values:
+                  - kube-dns
         - ipBlock:
             cidr: 169.254.20.10/32
       ports:
@@ -92,8 +98,11 @@ spec:
             matchLabels:
               kubernetes.io/metadata.name: kube-system
           podSelector:
-            matchLabels:
-              k8s-app: kube-dns
+            matchExpressions:
+              - key: k8s-app
+                operator: In
+                values:
+                  - kube-dns
         - ipBlock:
             cidr: 169.254.20.10/32
       ports:
@@ -138,10 +147,15 @@ spec:
               value: dynamodb
             - name: TIDEMARK_BROKER
               value: nats
+            - name: RELAY_PG_POOL_MAX
+              $patch: delete
+            - name: TIDEMARK_STORE
+              $patch: delete
+            - name: DATABASE_URL_FILE
+              $patch: delete
       volumes:
         - name: files
           projected:
-            defaultMode: 288
             sources:
               - secret:
                   items:
@@ -165,10 +179,13 @@ spec:
               value: nats://nats:4222
             - name: TIDEMARK_BROKER
               value: nats
+            - name: TIDEMARK_STORE
+              $patch: delete
+            - name: DATABASE_URL_FILE
+              $patch: delete
       volumes:
         - name: files
           projected:
-            defaultMode: 288
             sources:
               - secret:
                   items:
@@ -194,10 +211,15 @@ spec:
               value: nats://nats:4222
             - name: TIDEMARK_BROKER
               value: nats
+            - name: FOLD_PG_POOL_MAX
+              $patch: delete
+            - name: TIDEMARK_STORE
+              $patch: delete
+            - name: DATABASE_URL_FILE
+              $patch: delete
       volumes:
         - name: files
           projected:
-            defaultMode: 288
             sources:
               - secret:
                   items:
