@@ -42,16 +42,12 @@ async function compareWith(parts: LifetimeParts, archive: Archive): Promise<bool
   }
   // An empty log with a used archive most likely replaces a lost database.
   const isReplacement = before.id === '' && (await database.streams(null, 1)).length === 0;
-  const hasBegun = await lifetime.beginTimeline((log) => {
-    if (isReplacement && log.unrecovered === null) return {};
-    const changes = timelineBeside(log, marker);
-    // No other timeline has taken the archive, and this log was its owner when it last ran.
-    const isSnapshot = log.unrecovered === null && marker.base === (log.bases.at(-1) ?? 0n);
-    return changes && isSnapshot ? { mayBeOriginal: true } : changes;
-  });
+  const hasBegun = await lifetime.beginTimeline((log) =>
+    isReplacement && log.unrecovered === null ? {} : timelineBeside(log, marker),
+  );
   const log = await enabledLog(lifetime);
   if (log.id !== marker.id) await mayFork(parts);
-  else if (log.unrecovered !== null && !log.hasRepeatedErasures && !log.mayHaveForked && !log.mayBeOriginal)
+  else if (log.unrecovered !== null && !log.hasRepeatedErasures && !log.mayHaveForked)
     await repeatErasures(parts, archive, log);
   return hasBegun;
 }
@@ -90,8 +86,7 @@ export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, eras
   const life = await lifetime.stream(stream);
   const end = highest(last, lowest(through, base));
   const isNewer = last > highest(through, erasure.base);
-  const mayHaveForked = log.mayHaveForked || (log.mayBeOriginal && isNewer);
-  if (mayHaveForked && last > life.erasure && (life.erasure < through || !isNewer)) {
+  if (log.mayHaveForked && last > life.erasure && (life.erasure < through || !isNewer)) {
     await changeStream(lifetime, stream, () => ({ erasureWarning: 'it was left alone, because its ops may be new' }));
     return;
   }

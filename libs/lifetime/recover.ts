@@ -7,7 +7,7 @@ import { notedErasure, purge } from './erasure.ts';
 import { readMarker, writeMarker } from './ownership.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeParts, membersOf } from './parts.ts';
 import { appendRestored } from './restored-events.ts';
-import { chained, fileOf, isStreamFolder, opIn, rangeOf, SegmentText } from './segment.ts';
+import { chained, fileOf, folderOf, isStreamFolder, opIn, rangeOf, SegmentText } from './segment.ts';
 import { lastBefore } from './timelines.ts';
 import { wholeLog } from './whole-log.ts';
 
@@ -37,6 +37,8 @@ export interface RecoveryStep {
 const STEP_MS = 5000;
 /** Above the size of any segment. */
 const PAGE_BYTES = 2 ** 26;
+/** Of ops whose ids are held in memory, because the log has forgotten them. */
+const FORGOTTEN_MAX = 500_000;
 
 /**
  * One step of what follows a restore: takes the archive from the original, repeats the erasures that the copy has missed (LIF-10), and appends the
@@ -52,7 +54,7 @@ export async function recover(parts: LifetimeParts, request: RecoveryRequest = {
     log = await takeArchive(parts, archive, request.adopt);
     const step = await new Recovery(parts, archive, log, request).step();
     if (step.next === null && log.unrecovered !== null)
-      await changeLog(lifetime, () => ({ unrecovered: null, mayHaveForked: false, mayBeOriginal: false }));
+      await changeLog(lifetime, () => ({ unrecovered: null, mayHaveForked: false }));
     return step;
   } catch (cause) {
     const { message, outcome } = asFault(cause);
@@ -134,11 +136,14 @@ class Recovery {
     if (base !== null && !this.#request.skipsMissing)
       assertWhole(folder, names, highest(from, await lastBefore(lifetime, stream, base)));
     const whole = await this.#wholeThrough(stream, life);
+    let forgotten: ReadonlySet<string> | undefined;
     for (const name of names.filter((one) => one > afterFile && rangeOf(one)!.last > from)) {
       const { after, last } = rangeOf(name)!;
       const listed = last <= whole && (await lifetime.segmentAbove(stream, after));
-      if (!listed || fileOf(stream, listed) !== `${folder}/${name}`)
-        await this.#append(stream, (await this.#read(folder, name)).text, from);
+      if (!listed || fileOf(stream, listed) !== `${folder}/${name}`) {
+        forgotten ??= await this.#forgottenSinceFork(stream, life, names);
+        await this.#append(stream, (await this.#read(folder, name)).text, from, forgotten);
+      }
       if (this.#endsAt(`${folder}/${name}`)) return;
     }
     if (life.erased < life.erasure) {
@@ -155,6 +160,32 @@ class Recovery {
     const last = await lifetime.lastOp(stream, listed);
     const [hole] = await lifetime.holes(stream, floor, last);
     return hole ? hole[0] - 1n : highest(floor, last);
+  }
+
+  /**
+   * A restore of an older copy has archived ops of this log again, at higher seqs. Its first file begins where that copy ends. Answers the ops
+   * above there that the log has, and would not recognise.
+   */
+  async #forgottenSinceFork(
+    stream: string,
+    { forgotten }: StreamLifetime,
+    names: readonly string[],
+  ): Promise<Set<string>> {
+    const fork = names.find((name) => rangeOf(name)!.last > forgotten)!;
+    const keys = new Set<string>();
+    for (let at = rangeOf(fork)!.after; at < forgotten;) {
+      const page = await this.#log.readAhead(stream, at, PUSH_OPS_MAX, PAGE_BYTES);
+      for (const { seq, op } of page) if (op !== null && seq <= forgotten) keys.add(keyOf(op));
+      if (keys.size > FORGOTTEN_MAX) {
+        const what = `is from the restore of an older copy, and may repeat more than ${FORGOTTEN_MAX} ops whose ids this log has forgotten`;
+        throw new Fault(
+          'conflict',
+          `${folderOf(stream)}/${fork} in the archive ${what}: move it and the files that continue it away`,
+        );
+      }
+      at = page.at(-1)?.seq ?? forgotten;
+    }
+    return keys;
   }
 
   /** The name of a folder has only a part of it. */
@@ -184,15 +215,17 @@ class Recovery {
     );
   }
 
-  async #append(stream: string, text: SegmentText, after: bigint): Promise<void> {
+  async #append(stream: string, text: SegmentText, after: bigint, forgotten: ReadonlySet<string>): Promise<void> {
     const isErased = async () => (await this.#parts.lifetime.stream(stream)).erasure > after;
     const all = Array.from(text.lines(after), opIn);
     for (let at = 0; at < all.length; at += PUSH_OPS_MAX) {
       const part = all.slice(at, at + PUSH_OPS_MAX);
       // On DynamoDB an op of an older relay has no claim, and would be stored again.
       const page = await this.#log.readAhead(stream, part[0]!.seq - 1n, part.length, PAGE_BYTES);
-      const held = new Map(page.map(({ seq, op }) => [seq, op]));
-      const ops = part.filter(({ seq, op }) => !isSame(op, held.get(seq))).map(({ op }) => op);
+      const held = new Map(page.map(({ seq, op }) => [seq, op && keyOf(op)]));
+      const ops = part
+        .filter(({ seq, op }) => held.get(seq) !== keyOf(op) && !forgotten.has(keyOf(op)))
+        .map(({ op }) => op);
       if (ops.length === 0 || (await isErased())) continue;
       const outcomes = await appendRestored(this.#log, this.#parts.lifetime, stream, ops);
       if (await isErased()) this.#warnings.set(stream, 'ops from the archive were appended at the same time');
@@ -206,8 +239,8 @@ class Recovery {
   }
 }
 
-const isSame = (op: Op, other: Op | null | undefined): boolean =>
-  op.opId === other?.opId && op.wallClock === other.wallClock;
+/** Two events of restored queues may have one op id. */
+const keyOf = ({ opId, wallClock }: Op): string => JSON.stringify([opId, wallClock]);
 
 /** Each file begins where the log or an earlier file ends. */
 function assertWhole(folder: string, names: readonly string[], end: bigint): void {

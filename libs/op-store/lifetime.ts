@@ -22,8 +22,6 @@ export interface LogLifetime {
   readonly unrecovered: bigint | null;
   /** It may have taken appends as a copy that was not recognised: below that base, seqs need not name the ops of the original. */
   readonly mayHaveForked: boolean;
-  /** At its start only the archive showed that it is behind. It is a snapshot or the original of one, so only `recover` repeats erasures. */
-  readonly mayBeOriginal: boolean;
   /** In this timeline a relay has repeated all erasures of the archive. */
   readonly hasRepeatedErasures: boolean;
   /** The values of RELAY_RESTORED that began a timeline. */
@@ -176,7 +174,7 @@ export interface DueList {
 export const NEW_LOG: LogLifetime = {
   ...{ version: 0n, id: '', run: 0, firstRunMs: null, notedMs: 0, worker: null },
   ...{ folds: [], bases: [], unrecovered: null, restored: [] },
-  ...{ mayHaveForked: false, mayBeOriginal: false, hasRepeatedErasures: false },
+  ...{ mayHaveForked: false, hasRepeatedErasures: false },
 };
 
 /** The log with a timeline that begins now. Fault `misconfigured`: the clock is behind the log's. */

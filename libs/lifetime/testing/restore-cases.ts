@@ -168,23 +168,40 @@ const recoverCases: readonly LifetimeCase[] = [
     },
   },
   {
-    title:
-      'LIF-10: on a snapshot that only its archive gives away, recover repeats erasures, unless a stream has more ops',
+    title: 'LIF-15: recover names what a snapshot beside the log has erased, and leaves it alone',
     async run(rig) {
-      for (const stream of ['s', 'longer']) await rig.push(2, 'op', stream);
+      await rig.push(2);
       await rig.retain({});
-      // What the original wrote after the snapshot.
+      // What the snapshot wrote.
       const log = (await rig.parts.lifetime.log())!;
       await writeMarker(rig.archive, { ...log, run: log.run + 1 });
-      for (const [stream, through] of Object.entries({ s: 3n, longer: 1n }))
-        await noteErasure(rig.archive, { stream, through, base: 0n, atMs: rig.time.now() });
-      const snapshot = await restore(rig, rig.place);
-      expect(await snapshot.ids()).toEqual(idsOf(2));
-      expect(await recover(snapshot.parts)).toMatchObject({
-        erased: 1,
-        warnings: [expect.stringMatching(/longer.*left alone/)],
+      await noteErasure(rig.archive, { stream: 's', through: 3n, base: 0n, atMs: rig.time.now() });
+      const original = await restore(rig, rig.place);
+      expect(await recover(original.parts)).toMatchObject({
+        erased: 0,
+        warnings: [expect.stringContaining('left alone')],
       });
-      expect([await snapshot.ids(), await snapshot.ids('longer')]).toEqual([[], idsOf(2)]);
+      expect(await original.ids()).toEqual(idsOf(2));
+    },
+  },
+  {
+    title: 'LIF-8: recover doubles no op whose id is forgotten, after an older copy was restored first',
+    async run(rig) {
+      const rule = { ops: 1, ids: '1s' };
+      await rig.push(1);
+      await rig.retain({});
+      const monday = await rig.place.copy();
+      await rig.push(13);
+      for (let runs = 0; runs < 2; runs++) await rig.retain(rule);
+      expect((await rig.parts.lifetime.stream('s')).forgotten).toBe(8n);
+      const tuesday = await rig.place.copy();
+      const first = await restore(rig, monday);
+      await recoverAll(first);
+      await first.push(5, 'new');
+      await first.retain({});
+      const second = await restore(rig, tuesday);
+      await recoverAll(second);
+      expect(await second.ids()).toEqual([...idsOf(13), ...idsOf(4, 'new')]);
     },
   },
   {
