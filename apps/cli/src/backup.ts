@@ -57,6 +57,10 @@ function storesOf(env: NodeJS.ProcessEnv, json: boolean, mark: string): Store[] 
     throw new Problem(
       `nothing to copy: found no ${stores.map(({ file }) => file).join(' and no ')}; set TIDEMARK_DATA to the data folder`,
     );
+  if (!isElsewhere && !found.includes(log))
+    throw new Problem(
+      `nothing was copied: found no log in ${log.file}; set RELAY_SQLITE_FILE or RELAY_STORE as for the relay`,
+    );
   return found;
 }
 

@@ -55,7 +55,7 @@ async function tryToEnable({ lifetime, log }: LifetimeParts): Promise<void> {
   await lifetime.enable().catch((thrown: unknown) => {
     log.warn(
       { reason: asFault(thrown).message },
-      'a restore or failover of this log would go unnoticed, and give seqs again: start a relay once as the owner of its tables',
+      'a restore or failover of this log would go unnoticed, and give seqs again: start a relay once as the owner of its tables, while nothing locks them',
     );
   });
 }

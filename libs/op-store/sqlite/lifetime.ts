@@ -64,8 +64,8 @@ export function sqliteLifetime(connection: SqliteConnection, clock: Clock): Life
   return new SqlLifetimeStore(database, clock);
 }
 
-/** Makes a copy of a log begin a timeline when a relay opens it. */
-export const MARK_AS_COPY = [...TABLES, sql`UPDATE log_lifetime SET store_id = 'copy'`]
+/** Makes a copy of a log begin a timeline when a relay opens it. Version 0.1.0 would not, so it gets a format that 0.1.0 refuses. */
+export const MARK_AS_COPY = [...TABLES, sql`UPDATE log_lifetime SET store_id = 'copy'`, sql`PRAGMA user_version = 4`]
   .map(({ text }) => text)
   .join(';');
 

@@ -91,3 +91,11 @@ test('a backup leaves out a file that is not the log in force, and says where th
     expect(readdirSync(copy)).toEqual(['queue']);
   }
 }, 120_000);
+
+test('a backup that does not find the log is refused', async () => {
+  const data = path.join(folder, 'elsewhere');
+  await start(data);
+  const env = { ...process.env, TIDEMARK_DATA: data, RELAY_SQLITE_FILE: path.join(data, 'mistyped.sqlite') };
+  const said = await operatorCommand('backup', env)(path.join(folder, 'without-log'));
+  expect(said).toMatchObject({ code: 1, stderr: expect.stringContaining('found no log in') });
+}, 120_000);

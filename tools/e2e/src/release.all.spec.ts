@@ -1,7 +1,7 @@
 /** The last release, built from its commit, beside this build: what docs/operating/running.md says under Upgrade. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -166,6 +166,22 @@ postgresTest(
     expect(Number(seq)).toBeGreaterThan(1e15);
     const fold = await start(current, 'fold-worker', { ...reader, FOLD_VIEWS: 'sqlite' });
     expect(await fold.ask(`/v1/streams/s/watermark?min_seq=${seq}&wait=50`)).toContain(`"folded_through":${seq}`);
+  },
+  CASE_MS,
+);
+
+postgresTest(
+  'LIF-22: after the steps for going back, the last release appends to a restored log',
+  async ({ endpoint }) => {
+    const stores = await onPostgres(endpoint);
+    await (await start(current, 'relay', stores)).service.stop();
+    await query(stores.DATABASE_URL!, `UPDATE log_lifetime SET store_id = 'before a failover'`);
+    const old = await start(released, 'relay', stores);
+    await old.ask('/streams/s/ops', pushOf('refused'));
+    const manual = readFileSync(path.join(import.meta.dirname, '../../../docs/operating/running.md'), 'utf8');
+    await query(stores.DATABASE_URL!, /^DROP FUNCTION[^`]+/m.exec(manual)![0]);
+    await old.ask('/streams/s/ops', pushOf('a'));
+    expect(await old.idsIn('s')).toEqual(['a']);
   },
   CASE_MS,
 );
