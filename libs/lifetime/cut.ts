@@ -10,12 +10,12 @@ import { I64_MAX } from '@tidemark/wire';
 import { agedThrough, type Holder, holdersOf, isSurplus, noted, reachedBy, restMs } from './due.ts';
 import { changeStream, enabledLog, type LifetimeParts, provedPage } from './parts.ts';
 import type { Rule } from './rules.ts';
-import { readSegment } from './segment-cache.ts';
-import { fileOf, lineOf, SegmentDraft } from './segment.ts';
+import { checkSegment, readSegment } from './segment-cache.ts';
+import { chained, fileOf, lineOf, SegmentDraft } from './segment.ts';
 import { printOf, Sweep } from './sweep.ts';
 
 export interface CutParts extends LifetimeParts {
-  /** Ops of a full segment, and of one transaction of a cut. Defaults 10,000 and 250. */
+  /** Ops of a full segment, and of one transaction of a cut. Defaults: 10,000, and the pace of the store or 250. */
   readonly segmentOps?: number;
   readonly partOps?: number;
   readonly metrics: { cut(how: 'archived' | 'deleted', ops: number): void };
@@ -53,6 +53,7 @@ export class StreamCut {
   #aged = 0n;
   /** The segment that was compared last, with the seqs that the database had of it. */
   #compared: { readonly segment: Segment; readonly seqs: readonly bigint[] } | null = null;
+  #drafted: SegmentDraft | undefined;
   #hasUnlisted = false;
   /** Why ops could not be listed. Those before them are still cut. */
   #unreadable: Fault | null = null;
@@ -111,16 +112,26 @@ export class StreamCut {
   /** The file may have been written months ago (LIF-2). */
   async #compare(life: StreamLifetime, segment: Segment): Promise<void> {
     try {
-      const lines = (await readSegment(this.#parts.archive, this.#stream, segment)).lines(life.floor);
+      let chain = await this.#chainAtFloor(life, segment);
       const seqs: bigint[] = [];
-      await this.#eachOp(life.floor, segment.last, (op) => lineOf(op) === lines.next().value && seqs.push(op.seq) > 0);
-      if (seqs.at(-1) !== segment.last)
+      await this.#eachOp(life.floor, segment.last, (op) => {
+        chain = chained(chain, lineOf(op));
+        return seqs.push(op.seq) <= segment.ops;
+      });
+      if (chain !== segment.chain)
         throw new Fault('corrupt', `the database differs from ${fileOf(this.#stream, segment)}`);
       this.#compared = { segment, seqs };
     } catch (thrown) {
       if (asFault(thrown).code !== 'corrupt') throw thrown;
       await this.#unlist(life, segment, asFault(thrown).message);
     }
+  }
+
+  /** Checks the file too. The floor is within it if a cut broke off. */
+  async #chainAtFloor({ floor }: StreamLifetime, segment: Segment): Promise<string> {
+    const { archive } = this.#parts;
+    if (floor <= segment.after) return checkSegment(archive, this.#stream, segment).then(() => segment.prev);
+    return (await readSegment(archive, this.#stream, segment)).lines(0n, floor).reduce(chained, segment.prev);
   }
 
   /** Takes the oldest segment above the floor and all later ones off the list, so that they are written again. */
@@ -144,7 +155,7 @@ export class StreamCut {
 
   async #move(life: StreamLifetime, segment: Segment, seqs: readonly bigint[]): Promise<void> {
     const first = seqs.findIndex((seq) => seq > life.floor);
-    const { lifetime, partOps = PART_OPS } = this.#parts;
+    const { lifetime, partOps = (await lifetime.pace?.()) ?? PART_OPS } = this.#parts;
     const part = seqs.slice(first, lifetime.remove ? undefined : first + partOps);
     const next = { ...raised(life, segment, part.at(-1)!), archivedOps: life.archivedOps + part.length };
     if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('archived', part.length);
@@ -185,7 +196,7 @@ export class StreamCut {
   }
 
   async #draft(life: StreamLifetime, through: bigint, opsMax: number): Promise<SegmentDraft> {
-    const draft = new SegmentDraft(life.listed, life.chain);
+    const draft = (this.#drafted = new SegmentDraft(life.listed, life.chain, this.#drafted));
     await this.#eachOp(life.listed, through, (op) => {
       draft.add(op.seq, lineOf(op));
       return !isFull(draft, opsMax);
@@ -219,7 +230,7 @@ export class StreamCut {
     const { archive } = this.#parts;
     const { segment, file } = await draft.pack(this.#stream);
     await archive?.put(fileOf(this.#stream, segment), file);
-    await readSegment(archive, this.#stream, segment);
+    await checkSegment(archive, this.#stream, segment);
     return segment;
   }
 
@@ -245,27 +256,34 @@ export class StreamCut {
 
   /** Visits ops of the database while `visit` answers true, up to an unproved hole. Fault `corrupt` at an unreadable one. */
   async #eachOp(after: bigint, through: bigint, visit: (op: SequencedOp) => boolean): Promise<void> {
-    for (let from = after; from < through; await this.#parts.sleeper.sleep(0)) {
-      const limit = Number(lowest(BigInt(PART_OPS), through - from));
+    const { lifetime, clock, sleeper } = this.#parts;
+    for (let from = after; from < through;) {
+      const startedAtMs = clock.monotonic();
+      const limit = Number(lowest(BigInt((await lifetime.pace?.()) ?? PART_OPS), through - from));
       const page = await provedPage(this.#parts, this.#stream, from, limit, SEGMENT_BYTES);
       for (const seen of page) {
         if (seen.seq > through) return;
         if (seen.op === null) throw new Fault('corrupt', seen.problem);
         if (!visit(seen)) return;
         // A push needs several turns of the event loop, and would wait for a whole page in each.
-        if (seen.seq % 16n === 0n) await this.#parts.sleeper.sleep(0);
+        if (seen.seq % 16n === 0n) await sleeper.sleep(0);
       }
       from = page.at(-1)?.seq ?? through;
+      await (lifetime.pace ? this.#rest(startedAtMs) : sleeper.sleep(0));
     }
   }
 
-  /** Then leaves the log to appends for as long as it took. */
   async #save(life: StreamLifetime, effect?: LifetimeEffect): Promise<boolean> {
-    const { lifetime, clock, sleeper } = this.#parts;
-    const startedAtMs = clock.monotonic();
-    const isSaved = await lifetime.save(this.#stream, life, effect);
-    await sleeper.sleep(Math.min(clock.monotonic() - startedAtMs, 1000));
+    const startedAtMs = this.#parts.clock.monotonic();
+    const isSaved = await this.#parts.lifetime.save(this.#stream, life, effect);
+    await this.#rest(startedAtMs);
     return isSaved;
+  }
+
+  /** Leaves the log to appends for as long as the step took. */
+  #rest(startedAtMs: number): Promise<void> {
+    const { clock, sleeper } = this.#parts;
+    return sleeper.sleep(Math.min(clock.monotonic() - startedAtMs, 1000));
   }
 }
 

@@ -2,16 +2,28 @@ import type { Archive } from '@tidemark/archive';
 import { Fault, LruMap, Semaphore } from '@tidemark/kernel';
 import type { Segment } from '@tidemark/op-store';
 import { MARKER } from './ownership.ts';
-import { fileOf, SegmentText } from './segment.ts';
+import { digestIn, fileOf, SegmentText } from './segment.ts';
 
 /** The file of a listed segment, checked (LIF-7). Faults: `corrupt` if it is missing or altered, `unavailable` if the whole archive is. */
-export async function readSegment(archive: Archive | null, stream: string, segment: Segment): Promise<SegmentText> {
+export const readSegment = (archive: Archive | null, stream: string, segment: Segment): Promise<SegmentText> =>
+  checked(archive, stream, segment, SegmentText.unpack);
+
+/** Only checks it. */
+export const checkSegment = (archive: Archive | null, stream: string, segment: Segment): Promise<unknown> =>
+  checked(archive, stream, segment, digestIn);
+
+async function checked<Text extends Pick<SegmentText, 'digest'>>(
+  archive: Archive | null,
+  stream: string,
+  segment: Segment,
+  unpack: (file: Buffer) => Promise<Text | null>,
+): Promise<Text> {
   const name = fileOf(stream, segment);
   if (archive === null) throw new Fault('unavailable', `${name} is in an archive, but TIDEMARK_ARCHIVE is not set`);
   const file = await archive.get(name);
   if (file === null && (await archive.get(MARKER)) === null)
     throw new Fault('unavailable', `${archive.where} has no ${MARKER}: mount it, or correct TIDEMARK_ARCHIVE`);
-  const text = file && (await SegmentText.unpack(file));
+  const text = file && (await unpack(file));
   if (text !== null && text.digest === segment.digest) return text;
   const what = file === null ? 'is missing' : text === null ? 'is truncated or damaged' : 'was altered';
   throw new Fault('corrupt', `${name} in ${archive.where} ${what}: put it back from a copy of the archive`);

@@ -2,9 +2,11 @@
  * A segment is NDJSON in gzip. The first line describes it; each further line is `{"seq":1,"op":{...}}` with the op as a pull returns it.
  * chain(n) = SHA-256(chain(op before), line n without its line feed), so the chain does not depend on where segments end.
  */
-import { createHash, hash, subtle } from 'node:crypto';
+import { createHash, type Hash, hash, subtle } from 'node:crypto';
+import { buffer } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
 import { promisify } from 'node:util';
-import { gunzip, gunzipSync, gzip, gzipSync } from 'node:zlib';
+import { createGunzip, createGzip, gunzip, gunzipSync, gzipSync } from 'node:zlib';
 import type { EncodedPage, Gap, Segment, SequencedOp } from '@tidemark/op-store';
 import { encodeOp } from '@tidemark/wire';
 
@@ -28,39 +30,47 @@ export function rangeOf(name: string): Pick<Segment, 'after' | 'last'> | null {
 
 export const lineOf = ({ seq, op }: SequencedOp): string => `{"seq":${seq},"op":${encodeOp(op)}}`;
 
-export const chained = (chain: string, line: string): string =>
-  createHash('sha256').update(chain, 'hex').update(line).digest('hex');
+/** Without createHash: the garbage collector would stop the process to free one native object for each op. */
+export function chained(chain: string, line: string): string {
+  const bytes = Buffer.allocUnsafe(32 + Buffer.byteLength(line));
+  bytes.write(line, bytes.write(chain, 'hex'));
+  return hash('sha256', bytes);
+}
 
-/** A segment while its ops are collected. */
+/**
+ * A segment while its ops are collected. Every few megabytes of new buffers start a full garbage collection, for which appends wait. So a draft
+ * takes over the buffer of the one before, and files are packed and checked in slices.
+ */
 export class SegmentDraft {
   readonly after: bigint;
   readonly prev: string;
   readonly burned: Gap[] = [];
-  readonly #lines: Buffer[] = [];
+  /** The lines are its first `bytes`. */
+  #text: Buffer;
   last: bigint;
   chain: string;
+  ops = 0;
   bytes = 0;
 
-  constructor(after: bigint, prev: string) {
+  /** `used` loses its lines. */
+  constructor(after: bigint, prev: string, used?: SegmentDraft) {
+    this.#text = used ? used.#text : Buffer.alloc(0);
     this.after = this.last = after;
     this.prev = this.chain = prev;
   }
 
-  get ops(): number {
-    return this.#lines.length;
-  }
-
   add(seq: bigint, line: string): void {
     if (seq > this.last + 1n) this.burned.push([this.last + 1n, seq - 1n]);
-    const bytes = Buffer.from(`${line}\n`);
-    this.#lines.push(bytes);
-    this.bytes += bytes.length;
+    const end = this.bytes + Buffer.byteLength(line) + 1;
+    if (end > this.#text.length) this.#text = Buffer.concat([this.#text], 2 * end);
+    this.bytes += this.#text.write(`${line}\n`, this.bytes);
+    this.ops += 1;
     this.chain = chained(this.chain, line);
     this.last = seq;
   }
 
   lines(): string[] {
-    return this.#lines.map((bytes) => bytes.toString().slice(0, -1));
+    return this.#text.toString('utf8', 0, this.bytes).split('\n').slice(0, -1);
   }
 
   withoutFile(): Segment {
@@ -72,9 +82,33 @@ export class SegmentDraft {
     const { after, last, ops, prev, chain } = this;
     const seqs = `"after":${after},"last":${last},"ops":${ops},"burned":[${this.burned.map((gap) => `[${gap}]`)}]`;
     const first = `{"format":1,"stream":${JSON.stringify(stream)},${seqs},"prev":"${prev}","chain":"${chain}"}\n`;
-    const text = Buffer.concat([Buffer.from(first), ...this.#lines]);
-    const file = text.length < SMALL_BYTES ? gzipSync(text) : await promisify(gzip)(text, { chunkSize: CHUNK_BYTES });
-    return { segment: { ...this.withoutFile(), digest: await digestOf(text) }, file };
+    const digest = createHash('sha256');
+    const slices = hashedSlices([Buffer.from(first), this.#text.subarray(0, this.bytes)], digest);
+    const file =
+      this.bytes < SMALL_BYTES ? gzipSync(Buffer.concat([...slices])) : await pipeline(slices, createGzip(), buffer);
+    return { segment: { ...this.withoutFile(), digest: digest.digest('hex') }, file };
+  }
+}
+
+function* hashedSlices(texts: readonly Buffer[], digest: Hash): Generator<Buffer> {
+  for (const text of texts) {
+    for (let at = 0; at < text.length; at += SLICE_BYTES) {
+      const slice = text.subarray(at, at + SLICE_BYTES);
+      digest.update(slice);
+      yield slice;
+    }
+  }
+}
+
+/** As SegmentText.unpack, but keeps no text. */
+export async function digestIn(file: Buffer): Promise<Pick<SegmentText, 'digest'> | null> {
+  if (file.length < SMALL_BYTES) return SegmentText.unpack(file);
+  const digest = createHash('sha256');
+  try {
+    for await (const slice of createGunzip({ chunkSize: SLICE_BYTES }).end(file)) digest.update(slice);
+    return { digest: digest.digest('hex') };
+  } catch {
+    return null;
   }
 }
 
@@ -85,6 +119,7 @@ const digestOf = async (text: Buffer<ArrayBuffer>): Promise<string> =>
 const COMMA = 0x2c;
 /** Less is not worth another thread. The simulator relies on that: a thread would make its runs differ. */
 const SMALL_BYTES = 4096;
+const SLICE_BYTES = 64 * 1024;
 const CHUNK_BYTES = 1024 * 1024;
 /** Far above a full segment that ends with the largest op. */
 const TEXT_BYTES_MAX = 128 * 1024 * 1024;
@@ -119,9 +154,10 @@ export class SegmentText {
     return this.bytes.toString('utf8', 0, this.#ends[0]);
   }
 
-  /** The lines of the ops above the seq. */
-  *lines(after = 0n): Generator<string, undefined> {
-    for (let nth = this.#firstAbove(after); nth < this.#ends.length; nth++) yield this.#line(nth);
+  /** The lines of the ops above `after`, up to `through`. */
+  *lines(after = 0n, through?: bigint): Generator<string, undefined> {
+    const end = through === undefined ? this.#ends.length : this.#firstAbove(through);
+    for (let nth = this.#firstAbove(after); nth < end; nth++) yield this.#line(nth);
   }
 
   /** The answer to a pull, copied from the lines. null: it would not end within this segment, or might reach `bytesMax`. */

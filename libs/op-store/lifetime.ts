@@ -141,6 +141,8 @@ export interface LifetimeStore {
   /** Of a store whose backups tear transactions: missing seqs above `after` and shortly before `last`, the last op of a timeline. Ascending. */
   holes?(stream: string, after: bigint, last: bigint): Promise<readonly Gap[]>;
   readonly due?: DueList;
+  /** Of a store in which all appends wait for a cut: how many ops its next read or transaction should have. Ask once before each. */
+  pace?(): Promise<number>;
   /** The first listed segment that ends above the seq, which must be below `listed`. */
   segmentAbove(stream: string, seq: bigint): Promise<Segment | null>;
   /** Streams with a stored lifetime whose last erasure is not purged. */

@@ -6,7 +6,7 @@ import { sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
 import { REMEMBER_ROWID } from './changes.ts';
 import type { Statements } from './commands.ts';
 import type { SqliteConnection } from './connection.ts';
-import { raiseFormat } from './raised-format.ts';
+import { prepareRaiseFormat } from './raised-format.ts';
 
 /** The trigger keeps every writer from storing a cut op again, also one that began before these tables existed. */
 const TABLES = [
@@ -61,7 +61,28 @@ export function sqliteLifetime(connection: SqliteConnection, clock: Clock): Life
     jsonElements: sql`json_each`,
     isStorable: () => true,
   };
-  return new SqlLifetimeStore(database, clock);
+  const newest = sql`SELECT coalesce(max(rowid), 0) FROM stream_ops`;
+  const pace = pacing(clock);
+  return Object.assign(new SqlLifetimeStore(database, clock), {
+    pace: async () => pace((await database.read(newest))[0]![0] as bigint),
+  });
+}
+
+/** Of one step of a cut. The smallest takes about as long as an append. */
+const [STEP_OPS_MIN, STEP_OPS_MAX] = [32, 1000];
+/** A cut reads each op twice and then removes it, and has to be faster than appends. */
+const STEPS_PER_OP = 4;
+const QUIET_MS = 10_000;
+
+/** Answers the size of a step for the newest rowid: small beside few appends, and large beside many or none. */
+function pacing(clock: Clock): (rowid: bigint) => number {
+  let last: { readonly rowid: bigint; readonly atMs: number } | undefined;
+  return (rowid) => {
+    const appended = Number(rowid - (last?.rowid ?? rowid));
+    if (last?.rowid !== rowid) last = { rowid, atMs: clock.monotonic() };
+    if (clock.monotonic() - last.atMs >= QUIET_MS) return STEP_OPS_MAX;
+    return Math.min(Math.max(STEPS_PER_OP * appended, STEP_OPS_MIN), STEP_OPS_MAX);
+  };
 }
 
 /** Makes a copy of a log begin a timeline when a relay opens it. Version 0.1.0 would not, so it gets a format that 0.1.0 refuses. */
@@ -72,6 +93,7 @@ export const MARK_AS_COPY = [...TABLES, sql`UPDATE log_lifetime SET store_id = '
 /** For the writer. Another process may create the tables at any time. */
 export function prepareLifetime(handle: Handle) {
   const prepared = preparing(handle);
+  const raiseFormat = prepareRaiseFormat(handle);
   const cell = (text: string, ...values: string[]) =>
     (prepared(HAS_TABLES.text).get() && prepared(text).pluck().get(values)) as bigint | undefined;
   return {
@@ -85,7 +107,7 @@ export function prepareLifetime(handle: Handle) {
     run({ statements }: Statements): boolean {
       let changes = 0;
       for (const { text, values } of statements) {
-        if (text === RAISE_FORMAT.text) raiseFormat(handle);
+        if (text === RAISE_FORMAT.text) raiseFormat();
         else changes = prepared(text).run(values).changes;
       }
       return changes > 0;

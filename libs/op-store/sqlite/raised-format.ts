@@ -4,10 +4,15 @@
  */
 import type { Handle } from '@tidemark/driver/sqlite';
 
+const IS_RENAMED = `SELECT 1 FROM pragma_table_info('stream_ops') WHERE name = 'envelope'`;
+
 /** For the writer, in its transaction. Idempotent. */
-export function raiseFormat(handle: Handle): void {
-  if (isRenamed(handle)) return;
-  handle.exec('ALTER TABLE stream_ops RENAME COLUMN envelope_version TO envelope; PRAGMA user_version = 4');
+export function prepareRaiseFormat(handle: Handle): () => void {
+  const isRenamed = handle.prepare(IS_RENAMED);
+  return () => {
+    if (!isRenamed.get())
+      handle.exec('ALTER TABLE stream_ops RENAME COLUMN envelope_version TO envelope; PRAGMA user_version = 4');
+  };
 }
 
 /** Gives the column in a statement the name that it has in the file. */
@@ -18,7 +23,8 @@ export function inEitherFormat<Given extends unknown[], Result>(
   handle: Handle,
   prepare: (fitted: Fitted) => (...given: Given) => Result,
 ): (...given: Given) => Result {
-  const fitted: Fitted = (sql) => (isRenamed(handle) ? sql.replace(/envelope_version(?!')/g, 'envelope') : sql);
+  const fitted: Fitted = (sql) =>
+    handle.prepare(IS_RENAMED).get() ? sql.replace(/envelope_version(?!')/g, 'envelope') : sql;
   let run = prepare(fitted);
   return (...given) => {
     try {
@@ -30,6 +36,3 @@ export function inEitherFormat<Given extends unknown[], Result>(
     }
   };
 }
-
-const isRenamed = (handle: Handle): boolean =>
-  handle.prepare(`SELECT 1 FROM pragma_table_info('stream_ops') WHERE name = 'envelope'`).get() !== undefined;
