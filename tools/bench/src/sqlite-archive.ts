@@ -1,8 +1,8 @@
 // A stream of 10,000,000 ops in a relay on SQLite, of which retention keeps a tenth and moves the rest to a folder: what the cut costs appends,
 // what the archive costs pulls, and what stays in the database.
-//   node tools/bench/src/sqlite-archive.ts [--quick | --million]
+//   node tools/bench/src/sqlite-archive.ts [--quick | --million] [--random-ids]
 import { strict as assert } from 'node:assert';
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -18,6 +18,10 @@ import { buildRelay } from './sqlite/relay-builds.ts';
 
 const size = process.argv.includes('--quick') ? 200_000 : process.argv.includes('--million') ? 1_000_000 : 10_000_000;
 const kept = size / 10;
+/** As those of events: each is on another page of the index. */
+const hasRandomIds = process.argv.includes('--random-ids');
+/** Pushes are measured beside the cut and alone by turns, because the speed of a machine drifts. */
+const [TURNS, TURN_MS] = size > 1_000_000 ? [5, 20_000] : size > 200_000 ? [3, 10_000] : [1, 10_000];
 /** Ops of one measured pull. */
 const RANGE = 20_000;
 const CUT = `SELECT min(seq) - 1 FROM stream_ops WHERE stream_id = 's'`;
@@ -42,14 +46,30 @@ const keptPages = (usedPages() * kept) / size;
 const digests = new Map<number, string>();
 for (let since = 0; since < size; since += RANGE) await pull(since);
 
-// The first pushes warm the relay up.
-const before = (await pushTimes((count) => count < 3000)).slice(1000);
-retain({});
 console.error(`${size} ops are stored; the cut begins`);
-const cutAtMs = performance.now();
-const beside = p99(await pushTimes(() => cell(CUT) < size - kept));
-console.error(`the cut took ${((performance.now() - cutAtMs) / 1000).toFixed(0)} s`);
-const alone = p99([...before, ...(await pushTimes((count) => count < 2000))]);
+retain({});
+// As many ops as stay are archived before the first is cut.
+while (cell(CUT) === 0) await setTimeout(100);
+const [beside, alone]: [number[], number[]] = [[], []];
+let cutBeside = 0;
+for (let turn = 0; turn < TURNS; turn++) {
+  retain({});
+  // Also warms the relay up.
+  await pushTimes(3000);
+  const floor = cell(CUT);
+  beside.push(...(await pushTimes(TURN_MS)));
+  cutBeside += cell(CUT) - floor;
+  assert.ok(cell(CUT) > floor && cell(CUT) < size - kept, 'the cut did not run during the whole turn');
+  retain({ streams: ['none'] });
+  // A run looks at its rules every 5 s.
+  await pushTimes(6000);
+  alone.push(...(await pushTimes(TURN_MS / 2)));
+}
+console.error(`beside the pushes, ${Math.round((1000 * cutBeside) / TURNS / TURN_MS)} ops were cut a second`);
+retain({});
+const [restAtMs, rest] = [performance.now(), size - kept - cell(CUT)];
+while (cell(CUT) < size - kept) await setTimeout(100);
+console.error(`without pushes, ${Math.round((1000 * rest) / (performance.now() - restAtMs))}`);
 assert.ok((await fetch(`${relay.url}/v1/streams/other`, { method: 'DELETE' })).ok);
 
 // No segment is read twice, so none is in the cache.
@@ -68,7 +88,7 @@ await relay.stop();
 rmSync(folder, { recursive: true });
 
 const pulls = new Map(Object.entries({ 'from the archive': median(below), 'from the database': median(above) }));
-const appends = new Map(Object.entries({ 'beside the cut': beside, alone }));
+const appends = new Map(Object.entries({ 'beside the cut': p99(beside), alone: p99(alone) }));
 printTable(`${RANGE} ops of ${size}, in pages of 500 (goal: at least 0.67 x)`, pulls, 'from the database');
 printTable('p99 of a push (goal: at least 0.5 x)', appends, 'alone');
 console.log(
@@ -78,12 +98,13 @@ printJson('sqlite-archive', new Map([...pulls, ...appends]), median(above) / med
 process.exit();
 
 async function push(stream: string, ops: number): Promise<void> {
-  assert.equal((await connection.post(`/streams/${stream}/ops`, encodePush(freshOps(ops)))).status, 200);
+  const fresh = freshOps(ops).map((op) => (hasRandomIds ? { ...op, opId: randomBytes(16).toString('hex') } : op));
+  assert.equal((await connection.post(`/streams/${stream}/ops`, encodePush(fresh))).status, 200);
 }
 
-async function pushTimes(goesOn: (count: number) => boolean): Promise<number[]> {
+async function pushTimes(forMs: number): Promise<number[]> {
   const times: number[] = [];
-  for (; goesOn(times.length); await setTimeout(2)) {
+  for (const endMs = performance.now() + forMs; performance.now() < endMs; await setTimeout(2)) {
     const startMs = performance.now();
     await push('other', 1);
     times.push(performance.now() - startMs);
