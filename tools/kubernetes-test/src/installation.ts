@@ -52,12 +52,23 @@ export class Installation {
     this.#backing = { objects, values: [...own, ...values] };
   }
 
-  async startServers({ makeTables }: Hands): Promise<void> {
+  async startServers({ makeTables, complain }: Hands): Promise<void> {
     const { cluster } = this;
     const { objects } = this.#backing;
-    for (const file of objects) await cluster.kubectl('apply', '--server-side', '--filename', backing(file));
-    for (const [server] of objects.flatMap((file) => SERVERS[file] ?? []))
-      await cluster.kubectl('rollout', 'status', server, '--timeout=5m');
+    const files = objects.flatMap((file) => ['--filename', backing(file)]);
+    const start = async (timeout: string) => {
+      await cluster.kubectl('apply', '--server-side', ...files);
+      for (const [server] of objects.flatMap((file) => SERVERS[file] ?? []))
+        await cluster.kubectl('rollout', 'status', server, `--timeout=${timeout}`);
+    };
+    // Now and then three new NATS servers never get ready. Nothing of Tidemark runs yet.
+    await start('90s').catch(async (error: Error) => {
+      const logs = await cluster.kubectl('logs', '--selector=app', '--tail=10', '--prefix').catch(String);
+      complain(`the servers are started once more: ${error.message}\n${logs}`);
+      await cluster.kubectl('delete', ...files, '--cascade=foreground');
+      await cluster.kubectl('delete', 'persistentvolumeclaims', '--all');
+      await start('5m');
+    });
     if (!objects.includes('aws.yaml')) return;
     const leave = new AbortController();
     try {
