@@ -131,7 +131,8 @@ export class StreamCut {
   async #chainAtFloor({ floor }: StreamLifetime, segment: Segment): Promise<string> {
     const { archive } = this.#parts;
     if (floor <= segment.after) return checkSegment(archive, this.#stream, segment).then(() => segment.prev);
-    return (await readSegment(archive, this.#stream, segment)).lines(0n, floor).reduce(chained, segment.prev);
+    const text = await readSegment(archive, this.#stream, segment);
+    return [...text.lines(0n, floor)].reduce(chained, segment.prev);
   }
 
   /** Takes the oldest segment above the floor and all later ones off the list, so that they are written again. */
