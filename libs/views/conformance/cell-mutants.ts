@@ -228,7 +228,9 @@ class EscapesOneWay extends MemoryViews {
 
 class JoinsKeys extends MemoryViews {
   protected override rowsKey(stream: string, epoch: number, kind: string): string {
-    return kind === 'events' ? super.rowsKey(stream, epoch, kind) : `${epoch}#${stream}#${kind}`;
+    return stream === '0.events' || kind === 'events'
+      ? super.rowsKey(stream, epoch, kind)
+      : `${epoch}#${stream}#${kind}`;
   }
 }
 
