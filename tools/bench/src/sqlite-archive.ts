@@ -35,7 +35,7 @@ const relay = await IdleProcess.start(await buildRelay('archive', null), {
   ...{ RELAY_SQLITE_FILE: file, TIDEMARK_ARCHIVE: `file://${folder}/archive` },
   ...{ RELAY_RETENTION_FILE: rules, RELAY_RETENTION_SECS: '1' },
 });
-const connection = await Connection.open(relay.url);
+let connection = await Connection.open(relay.url);
 const database = new Database(file, { readonly: true });
 const cell = (sql: string) => database.prepare(sql).pluck().get() as number;
 const usedPages = () => cell('PRAGMA page_count') - cell('PRAGMA freelist_count');
@@ -49,7 +49,7 @@ for (let since = 0; since < size; since += RANGE) await pull(since);
 console.error(`${size} ops are stored; the cut begins`);
 retain({});
 // As many ops as stay are archived before the first is cut.
-while (cell(CUT) === 0) await setTimeout(100);
+await cutThrough(1);
 const [beside, alone]: [number[], number[]] = [[], []];
 let cutBeside = 0;
 for (let turn = 0; turn < TURNS; turn++) {
@@ -65,10 +65,12 @@ for (let turn = 0; turn < TURNS; turn++) {
   await pushTimes(6000);
   alone.push(...(await pushTimes(TURN_MS / 2)));
 }
+const appends = new Map(Object.entries({ 'beside the cut': p99(beside), alone: p99(alone) }));
+printTable('p99 of a push (goal: at least 0.5 x)', appends, 'alone');
 console.error(`beside the pushes, ${Math.round((1000 * cutBeside) / TURNS / TURN_MS)} ops were cut a second`);
 retain({});
 const [restAtMs, rest] = [performance.now(), size - kept - cell(CUT)];
-while (cell(CUT) < size - kept) await setTimeout(100);
+await cutThrough(size - kept);
 console.error(`without pushes, ${Math.round((1000 * rest) / (performance.now() - restAtMs))}`);
 assert.ok((await fetch(`${relay.url}/v1/streams/other`, { method: 'DELETE' })).ok);
 
@@ -88,14 +90,19 @@ await relay.stop();
 rmSync(folder, { recursive: true });
 
 const pulls = new Map(Object.entries({ 'from the archive': median(below), 'from the database': median(above) }));
-const appends = new Map(Object.entries({ 'beside the cut': p99(beside), alone: p99(alone) }));
 printTable(`${RANGE} ops of ${size}, in pages of 500 (goal: at least 0.67 x)`, pulls, 'from the database');
-printTable('p99 of a push (goal: at least 0.5 x)', appends, 'alone');
 console.log(
   `\ndatabase against its kept ops (goal: at most 1.2 x): ${withIds.toFixed(2)} x, without ids ${withoutIds.toFixed(2)} x`,
 );
 printJson('sqlite-archive', new Map([...pulls, ...appends]), median(above) / median(below));
 process.exit();
+
+/** May take longer than the relay keeps an idle connection. */
+async function cutThrough(seq: number): Promise<void> {
+  connection.close();
+  while (cell(CUT) < seq) await setTimeout(100);
+  connection = await Connection.open(relay.url);
+}
 
 async function push(stream: string, ops: number): Promise<void> {
   const fresh = freshOps(ops).map((op) => (hasRandomIds ? { ...op, opId: randomBytes(16).toString('hex') } : op));
