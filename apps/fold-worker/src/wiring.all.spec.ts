@@ -31,6 +31,8 @@ test('LIF-4, LIF-14: a running worker notices that retention and a timeline begi
   };
   try {
     await lifetime.enable();
+    // As the first run of retention does.
+    while (!(await lifetime.saveLog({ ...(await lifetime.log())!, firstRunMs: time.now() })));
     await lifetime.save('s', await lifetime.stream('s'));
     await reported(3n);
     await lifetime.beginTimeline(() => ({}));
