@@ -55,6 +55,7 @@ export class Installation {
   async startServers({ makeTables, complain }: Hands): Promise<void> {
     const { cluster } = this;
     const { objects } = this.#backing;
+    if (objects.length === 0) return;
     const files = objects.flatMap((file) => ['--filename', backing(file)]);
     const start = async (timeout: string) => {
       await cluster.kubectl('apply', '--server-side', ...files);
