@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { makeCertificates, serverTests, startedHere } from '@tidemark/tools-services/testing';
 import { nkeys } from 'nats';
-import { checkVersion } from './connect.ts';
+import { checkVersion, warnOfDuplicates } from './connect.ts';
 import type { JetStreamBrokerOptions } from './index.ts';
 import { SpecBroker, TENANT, drain, publish } from './spec-broker.ts';
 
@@ -197,7 +197,8 @@ describe('with the tokens of an operator', () => {
 
 function warnings(version: string, copies: number): number {
   let count = 0;
-  checkVersion(version, copies, { info: () => {}, warn: () => count++ });
+  checkVersion(version);
+  warnOfDuplicates(version, copies, { info: () => {}, warn: () => count++ });
   return count;
 }
 

@@ -321,13 +321,16 @@ const OLDEST = '2.10.23';
 /** In older versions a new leader accepts publishes before it knows all ids. */
 const OLDEST_FOR_COPIES = '2.11.0';
 
-/** Refuses servers that are known to lose messages, and warns of clusters that may store some twice. */
-export function checkVersion(version: string, copies: number, log: BrokerLog): void {
+/** Refuses servers that are known to lose messages. */
+export function checkVersion(version: string): void {
   if (isBefore(version, OLDEST))
     throw new Fault(
       'misconfigured',
       `broker version ${JSON.stringify(version)} can lose messages: upgrade to ${OLDEST} or newer`,
     );
+}
+
+export function warnOfDuplicates(version: string, copies: number, log: BrokerLog): void {
   if (copies > 1 && isBefore(version, OLDEST_FOR_COPIES))
     log.warn(
       { version },

@@ -104,6 +104,12 @@ test.each([
   expect(faultOf(thrown)).toMatchObject({ code, outcome });
 });
 
+test('a cluster with too few servers for the copies is told with the cure', () => {
+  expect(faultOf(refusal(10005, 'no suitable peers for placement')).message).toMatch(
+    /restart the missing one, or ask for fewer copies$/,
+  );
+});
+
 test('BRK-6: no fault names the technology', () => {
   const thrown = [
     new NatsError('503', '503'),

@@ -49,6 +49,13 @@ const NOT_ALLOWED = new Map<number, string>([
   [10121, 'allow the account as many, or create the consumer yourself'],
   [10122, 'allow the account larger streams, or give the queue a smaller budget'],
 ]);
+const CURES = new Map<number, string>([
+  ...NOT_ALLOWED,
+  [
+    10005,
+    'each copy needs a server that has joined the cluster and has room; start or restart the missing one, or ask for fewer copies',
+  ],
+]);
 
 const WRONG_ACCESS = new Set<string>([
   ErrorCode.AuthorizationViolation,
@@ -171,7 +178,7 @@ function isCertificateError(thrown: unknown): boolean {
 function textOf(thrown: unknown): string {
   if (!(thrown instanceof NatsError)) return thrown instanceof Error ? thrown.message : String(thrown);
   const number = refusalNumber(thrown);
-  const cure = NOT_ALLOWED.get(number ?? 0);
+  const cure = CURES.get(number ?? 0);
   if (number !== undefined) return `${descriptionOf(thrown)} (${number})${cure === undefined ? '' : `: ${cure}`}`;
   if (thrown.code === ErrorCode.Timeout) return 'timed out waiting for an answer';
   if (thrown.code === ErrorCode.NoResponders) return 'no server is ready to answer';

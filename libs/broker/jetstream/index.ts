@@ -23,6 +23,7 @@ import {
   type Session,
   checkVersion,
   connectionOptions,
+  warnOfDuplicates,
 } from './connect.ts';
 import { JetStreamConsumer } from './consume.ts';
 import { DeadLetters } from './dead-letters.ts';
@@ -70,7 +71,8 @@ export async function connectJetStreamBroker(options: JetStreamBrokerOptions): P
   const linkParts = { clock, sleeper, log, requestPatienceMs: 2 * timeoutMs };
   const link = await Link.open(connectionOptions(options, names.prefix, random), linkParts);
   try {
-    checkVersion(link.connection.info?.version ?? '', replicas, log);
+    const version = link.connection.info?.version ?? '';
+    checkVersion(version);
     const session: Session = {
       ...{ link, names, managed, clock, sleeper, random, log, timeoutMs },
       client: link.connection.jetstream({ timeout: timeoutMs }),
@@ -82,6 +84,8 @@ export async function connectJetStreamBroker(options: JetStreamBrokerOptions): P
     const { tenants = [], consumers = [] } = options.expected ?? {};
     if (managed) await queues.ensure(leaseStream(names, session.settings));
     else await queues.verifyExpected(tenants, consumers);
+    // Only now: a start that is tried again and again would bury its reason under this warning.
+    warnOfDuplicates(version, replicas, log);
     return new JetStreamBroker(session, queues, await Leases.open(session), bodyLimit(options, link));
   } catch (thrown) {
     await link.close();
