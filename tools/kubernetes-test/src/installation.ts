@@ -2,7 +2,7 @@ import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { type Hands, apps, root } from '@tidemark/tools-compose-test';
-import { findProgram, onPath, run } from '@tidemark/tools-services';
+import { findProgram, onPath, run, takesThreeCopies } from '@tidemark/tools-services';
 import { connect } from 'nats';
 import { type Cluster, TIDEMARK, replaced } from './cluster.ts';
 import { RemoteClient } from './remote-client.ts';
@@ -12,6 +12,13 @@ const backing = (name: string) => path.join(import.meta.dirname, '../backing', n
 
 const HELM = ['helm', 'kubernetes-helm'] as const;
 const SERVICES = { RELAY_URL: 'relay', INGEST_URL: 'ingest', FOLD_URL: 'fold-worker' } as const;
+
+/**
+ * Three new servers of NATS 2.10 do not always become one cluster. They may never get ready, or all get ready while the leader counts only two of them,
+ * and refuses streams of three copies for good.
+ */
+const STARTS_MAX = 5;
+const JOINED_WITHIN_MS = 20_000;
 
 export type Preset = 'dev' | 'postgres' | 'aws';
 
@@ -57,19 +64,16 @@ export class Installation {
     const { objects } = this.#backing;
     if (objects.length === 0) return;
     const files = objects.flatMap((file) => ['--filename', backing(file)]);
-    const start = async (timeout: string) => {
+    for (let start = 1; ; start++) {
       await cluster.kubectl('apply', '--server-side', ...files);
-      for (const [server] of objects.flatMap((file) => SERVERS[file] ?? []))
-        await cluster.kubectl('rollout', 'status', server, `--timeout=${timeout}`);
-    };
-    // Now and then three new NATS servers never get ready. Nothing of Tidemark runs yet.
-    await start('90s').catch(async (error: Error) => {
+      const failure = await this.#serversReady().catch((error: Error) => error);
+      if (failure === undefined) break;
+      if (start === STARTS_MAX) throw failure;
       const logs = await cluster.kubectl('logs', '--selector=app', '--tail=10', '--prefix').catch(String);
-      complain(`the servers are started once more: ${error.message}\n${logs}`);
+      complain(`the servers are started again: ${failure.message}\n${logs}`);
       await cluster.kubectl('delete', ...files, '--cascade=foreground');
       await cluster.kubectl('delete', 'persistentvolumeclaims', '--all');
-      await start('5m');
-    });
+    }
     if (!objects.includes('aws.yaml')) return;
     const leave = new AbortController();
     try {
@@ -92,16 +96,12 @@ export class Installation {
 
   /** Lets NATS deliver an event only when the one before it is acknowledged. */
   async deliverOneByOne(): Promise<void> {
-    const leave = new AbortController();
-    try {
-      const { host } = new URL(await this.cluster.forward('nats', 4222, leave.signal));
-      const nats = await connect({ servers: host, reconnect: false });
+    await this.#onNats(async (servers) => {
+      const nats = await connect({ servers, reconnect: false });
       const { consumers } = await nats.jetstreamManager({ timeout: 30_000 });
       await consumers.update('tidemark_INGEST_0', 'relay-intake', { max_ack_pending: 1 });
       await nats.close();
-    } finally {
-      leave.abort();
-    }
+    });
   }
 
   /** Installs an overlay without Helm, as the documentation says. */
@@ -144,6 +144,22 @@ export class Installation {
     ];
     const told = await Promise.all(asked.map((words) => words.catch((error: Error) => error.message)));
     return told.join('\n\n');
+  }
+
+  async #serversReady(): Promise<void> {
+    const { objects } = this.#backing;
+    for (const [server] of objects.flatMap((file) => SERVERS[file] ?? []))
+      await this.cluster.kubectl('rollout', 'status', server, '--timeout=90s');
+    if (objects.includes('aws.yaml')) await this.#onNats((servers) => takesThreeCopies(servers, JOINED_WITHIN_MS));
+  }
+
+  async #onNats(work: (servers: string[]) => Promise<void>): Promise<void> {
+    const leave = new AbortController();
+    try {
+      await work([new URL(await this.cluster.forward('nats', 4222, leave.signal)).host]);
+    } finally {
+      leave.abort();
+    }
   }
 }
 

@@ -14,7 +14,7 @@ export interface NatsMember {
 
 const MEMBERS = ['n1', 'n2', 'n3'];
 const readyWithinMs = 60_000;
-const portAttempts = 3;
+const startsMax = 3;
 
 /** Three servers that keep each other's streams. Each may be crashed, paused and restarted by itself. */
 export class NatsCluster {
@@ -34,9 +34,9 @@ export class NatsCluster {
         await cluster.ready();
         return cluster;
       } catch (error) {
-        // Somebody took one of the ports in between.
+        // Somebody took one of the ports in between, or the three did not become one cluster.
         await cluster.stop();
-        if (attempt === portAttempts) throw error;
+        if (attempt === startsMax) throw error;
       }
     }
   }
@@ -46,33 +46,24 @@ export class NatsCluster {
   }
 
   async leaderOf(stream: string): Promise<NatsMember> {
-    const leader = await this.#ask((manager) => manager.streams.info(stream).then(({ cluster }) => cluster?.leader));
+    const leader = await ask(this.endpoints, (manager) =>
+      manager.streams.info(stream).then(({ cluster }) => cluster?.leader),
+    );
     const member = this.members.find(({ name }) => name === leader);
     if (!member) throw new Error(`stream ${stream} has no leader among the members`);
     return member;
   }
 
   /** Resolves when every member that the cluster knows of is up with the leader. */
-  async ready(): Promise<void> {
-    const deadline = performance.now() + readyWithinMs;
-    for (;;) {
-      const failure = await this.#ask(async (manager) => {
-        await manager.streams.add({ name: 'READY', subjects: ['ready'], num_replicas: 3 });
-        await manager.streams.delete('READY');
-      })
-        .then(() => undefined)
-        .catch((error: unknown) => error);
-      if (failure === undefined) break;
-      if (performance.now() > deadline) throw failure;
-      await sleep(100);
-    }
+  ready(): Promise<void> {
+    return takesThreeCopies(this.endpoints, readyWithinMs);
   }
 
   /** Resolves when every copy of the stream has what its leader has. */
   async inStep(stream: string): Promise<void> {
     const deadline = performance.now() + readyWithinMs;
     for (;;) {
-      const lagging = await this.#ask(async (manager) => {
+      const lagging = await ask(this.endpoints, async (manager) => {
         const { cluster } = await manager.streams.info(stream);
         const replicas = cluster?.replicas ?? [];
         return cluster?.leader === undefined || replicas.length < 2 || replicas.some(({ current }) => !current);
@@ -86,14 +77,30 @@ export class NatsCluster {
   async stop(): Promise<void> {
     await Promise.all(this.members.map(({ server }) => server.stop()));
   }
+}
 
-  async #ask<T>(question: (manager: JetStreamManager) => Promise<T>): Promise<T> {
-    const connection: NatsConnection = await connect({ servers: [...this.endpoints], timeout: 2000 });
+/** Resolves when the cluster of these servers has taken a stream of three copies. Rejects with its last refusal. */
+export async function takesThreeCopies(endpoints: readonly string[], withinMs: number): Promise<void> {
+  const deadline = performance.now() + withinMs;
+  for (;;) {
     try {
-      return await question(await connection.jetstreamManager({ checkAPI: false, timeout: 2000 }));
-    } finally {
-      await connection.close();
+      return await ask(endpoints, async (manager) => {
+        await manager.streams.add({ name: 'READY', subjects: ['ready'], num_replicas: 3 });
+        await manager.streams.delete('READY');
+      });
+    } catch (failure) {
+      if (performance.now() > deadline) throw failure;
     }
+    await sleep(100);
+  }
+}
+
+async function ask<T>(endpoints: readonly string[], question: (manager: JetStreamManager) => Promise<T>): Promise<T> {
+  const connection: NatsConnection = await connect({ servers: [...endpoints], timeout: 2000 });
+  try {
+    return await question(await connection.jetstreamManager({ checkAPI: false, timeout: 2000 }));
+  } finally {
+    await connection.close();
   }
 }
 
