@@ -156,7 +156,7 @@ export class StreamCut {
 
   async #move(life: StreamLifetime, segment: Segment, seqs: readonly bigint[]): Promise<void> {
     const first = seqs.findIndex((seq) => seq > life.floor);
-    const { lifetime, partOps = (await lifetime.pace?.()) ?? PART_OPS } = this.#parts;
+    const { lifetime, partOps = (await lifetime.pace?.('cut')) ?? PART_OPS } = this.#parts;
     const part = seqs.slice(first, lifetime.remove ? undefined : first + partOps);
     const next = { ...raised(life, segment, part.at(-1)!), archivedOps: life.archivedOps + part.length };
     if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('archived', part.length);
@@ -260,7 +260,7 @@ export class StreamCut {
     const { lifetime, clock, sleeper } = this.#parts;
     for (let from = after; from < through;) {
       const startedAtMs = clock.monotonic();
-      const limit = Number(lowest(BigInt((await lifetime.pace?.()) ?? PART_OPS), through - from));
+      const limit = Number(lowest(BigInt((await lifetime.pace?.('read')) ?? PART_OPS), through - from));
       const page = await provedPage(this.#parts, this.#stream, from, limit, SEGMENT_BYTES);
       for (const seen of page) {
         if (seen.seq > through) return;

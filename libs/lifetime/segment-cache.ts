@@ -2,7 +2,7 @@ import type { Archive } from '@tidemark/archive';
 import { Fault, LruMap, Semaphore } from '@tidemark/kernel';
 import type { Segment } from '@tidemark/op-store';
 import { MARKER } from './ownership.ts';
-import { digestIn, fileOf, SegmentText } from './segment.ts';
+import { unpackToDigest, fileOf, SegmentText } from './segment.ts';
 
 /** The file of a listed segment, checked (LIF-7). Faults: `corrupt` if it is missing or altered, `unavailable` if the whole archive is. */
 export const readSegment = (archive: Archive | null, stream: string, segment: Segment): Promise<SegmentText> =>
@@ -10,7 +10,7 @@ export const readSegment = (archive: Archive | null, stream: string, segment: Se
 
 /** Only checks it. */
 export const checkSegment = (archive: Archive | null, stream: string, segment: Segment): Promise<unknown> =>
-  checked(archive, stream, segment, digestIn);
+  checked(archive, stream, segment, unpackToDigest);
 
 async function checked<Text extends Pick<SegmentText, 'digest'>>(
   archive: Archive | null,

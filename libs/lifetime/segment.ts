@@ -101,7 +101,7 @@ function* hashedSlices(texts: readonly Buffer[], digest: Hash): Generator<Buffer
 }
 
 /** As SegmentText.unpack, but keeps no text. */
-export async function digestIn(file: Buffer): Promise<Pick<SegmentText, 'digest'> | null> {
+export async function unpackToDigest(file: Buffer): Promise<Pick<SegmentText, 'digest'> | null> {
   if (file.length < SMALL_BYTES) return SegmentText.unpack(file);
   const digest = createHash('sha256');
   try {

@@ -142,7 +142,7 @@ export interface LifetimeStore {
   holes?(stream: string, after: bigint, last: bigint): Promise<readonly Gap[]>;
   readonly due?: DueList;
   /** Of a store in which all appends wait for a cut: how many ops its next read or transaction should have. Ask once before each. */
-  pace?(): Promise<number>;
+  pace?(step: 'read' | 'cut'): Promise<number>;
   /** The first listed segment that ends above the seq, which must be below `listed`. */
   segmentAbove(stream: string, seq: bigint): Promise<Segment | null>;
   /** Streams with a stored lifetime whose last erasure is not purged. */

@@ -64,12 +64,14 @@ export function sqliteLifetime(connection: SqliteConnection, clock: Clock): Life
   const newest = sql`SELECT coalesce(max(rowid), 0) FROM stream_ops`;
   const pace = pacing(clock);
   return Object.assign(new SqlLifetimeStore(database, clock), {
-    pace: async () => pace((await database.read(newest))[0]![0] as bigint),
+    pace: async (step: keyof typeof STEP_OPS_MIN) =>
+      Math.max(pace((await database.read(newest))[0]![0] as bigint), STEP_OPS_MIN[step]),
   });
 }
 
-/** Of one step of a cut. The smallest takes about as long as an append. */
-const [STEP_OPS_MIN, STEP_OPS_MAX] = [32, 1000];
+/** Such a step takes about as long as an append, also if each op id is on another page of its indexes. */
+const STEP_OPS_MIN = { read: 32, cut: 8 };
+const STEP_OPS_MAX = 1000;
 /** A cut reads each op twice and then removes it, and has to be faster than appends. */
 const STEPS_PER_OP = 4;
 const QUIET_MS = 10_000;
@@ -81,7 +83,7 @@ function pacing(clock: Clock): (rowid: bigint) => number {
     const appended = Number(rowid - (last?.rowid ?? rowid));
     if (last?.rowid !== rowid) last = { rowid, atMs: clock.monotonic() };
     if (clock.monotonic() - last.atMs >= QUIET_MS) return STEP_OPS_MAX;
-    return Math.min(Math.max(STEPS_PER_OP * appended, STEP_OPS_MIN), STEP_OPS_MAX);
+    return Math.min(STEPS_PER_OP * appended, STEP_OPS_MAX);
   };
 }
 

@@ -1,7 +1,8 @@
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, rmSync, statSync } from 'node:fs';
 import type { Handle } from '@tidemark/driver/sqlite';
 import { anOp, someOps } from '../testing.ts';
 import Database from 'better-sqlite3';
+import { REMEMBER_ROWID } from './changes.ts';
 import { LogWriter, openToWrite } from './log-writer.ts';
 import { anAppend, Scratch, stored } from './scratch.ts';
 
@@ -74,6 +75,17 @@ const idsAt = () => {
   return ids;
 };
 const failed = (code: string, outcome: string) => ({ kind: 'failed', fault: { code, outcome } });
+
+test('a step of a cut moves a short write-ahead log to the main file, and appends let it grow', () => {
+  const grows = (write: () => unknown) => {
+    const { size } = statSync(scratch.file);
+    write();
+    return statSync(scratch.file).size > size;
+  };
+  const manyPages = (opId: string) => () => writer.write([anAppend('s', anOp({ opId, author: 'x'.repeat(500_000) }))]);
+  const step = () => writer.write([{ kind: 'statements', statements: [{ text: REMEMBER_ROWID, values: [] }] }]);
+  expect([manyPages('a'), step, manyPages('b')].map(grows)).toEqual([false, true, false]);
+});
 
 describe('a head that is remembered', () => {
   it('RLY-4: is asked for again when another connection has written', () => {

@@ -31,6 +31,8 @@ const BUSY_SLICE_MS = 20;
  * is written again and again is moved once. More than 4000 gains nothing and blocks writes for longer.
  */
 const LOG_PAGES = 4000;
+/** The same beside a cut. Random op ids make it write each page only once, and appends would wait some 50 ms for 4000 of them to be moved. */
+const LOG_PAGES_IN_CUT = 100;
 /** The write-ahead log shrinks to this after it has grown. */
 const LOG_BYTES_KEPT = 64 * 1024 * 1024;
 
@@ -50,6 +52,8 @@ interface OpenLog {
   readonly handle: Handle;
   readonly transaction: Transaction;
   run(command: Command): Answer;
+  /** Sets the size of the write-ahead log from which a COMMIT moves it to the main file. */
+  checkpointAt(pages: number): void;
 }
 
 /** After that nothing is written any more, and the process should end. */
@@ -97,7 +101,8 @@ export class LogWriter {
   #join(batch: readonly Command[]): Outcome[] {
     try {
       return this.#patiently(() => {
-        const { transaction, run } = this.#ready();
+        const { transaction, run, checkpointAt } = this.#ready();
+        checkpointAt(batch.some(({ kind }) => kind === 'statements') ? LOG_PAGES_IN_CUT : LOG_PAGES);
         return transaction(() => batch.map((command): Outcome => ({ kind: 'done', answer: run(command) })));
       });
     } catch (thrown) {
@@ -171,7 +176,12 @@ function prepareLog(handle: Handle): OpenLog {
         return lifetime.run(command);
     }
   };
-  return { handle, transaction: heads.within(prepareTransaction(handle)), run };
+  let logPages = LOG_PAGES;
+  const checkpointAt = (pages: number) => {
+    if (pages !== logPages) handle.pragma(`wal_autocheckpoint = ${pages}`);
+    logPages = pages;
+  };
+  return { handle, transaction: heads.within(prepareTransaction(handle)), run, checkpointAt };
 }
 
 function emptyLog(handle: Handle, file: string): void {

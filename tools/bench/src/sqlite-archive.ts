@@ -2,7 +2,7 @@
 // what the archive costs pulls, and what stays in the database.
 //   node tools/bench/src/sqlite-archive.ts [--quick | --million] [--random-ids]
 import { strict as assert } from 'node:assert';
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash, randomBytes, randomInt } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -51,6 +51,7 @@ retain({});
 // As many ops as stay are archived before the first is cut.
 await cutThrough(1);
 const [beside, alone]: [number[], number[]] = [[], []];
+const clients: Connection[] = [];
 let cutBeside = 0;
 for (let turn = 0; turn < TURNS; turn++) {
   retain({});
@@ -65,6 +66,7 @@ for (let turn = 0; turn < TURNS; turn++) {
   await pushTimes(6000);
   alone.push(...(await pushTimes(TURN_MS / 2)));
 }
+for (const client of clients) client.close();
 const appends = new Map(Object.entries({ 'beside the cut': p99(beside), alone: p99(alone) }));
 printTable('p99 of a push (goal: at least 0.5 x)', appends, 'alone');
 console.error(`beside the pushes, ${Math.round((1000 * cutBeside) / TURNS / TURN_MS)} ops were cut a second`);
@@ -81,19 +83,22 @@ for (let since = 0; since + RANGE <= cell(CUT); since += RANGE) {
   above.push(await pull(size - kept + (since % kept)));
 }
 
-const withIds = usedPages() / keptPages;
+// An id with its seq of 64 bits, without anything that the database adds.
+const idPages = cell('SELECT sum(length(op_id) + 8) FROM cut_ops') / cell('PRAGMA page_size');
+const withIds = usedPages();
 retain({ ids: '1s' });
 while (cell('SELECT EXISTS (SELECT 1 FROM cut_ops)') === 1) await setTimeout(100);
-const withoutIds = usedPages() / keptPages;
+const withoutIds = usedPages();
 connection.close();
 await relay.stop();
 rmSync(folder, { recursive: true });
 
 const pulls = new Map(Object.entries({ 'from the archive': median(below), 'from the database': median(above) }));
 printTable(`${RANGE} ops of ${size}, in pages of 500 (goal: at least 0.67 x)`, pulls, 'from the database');
-console.log(
-  `\ndatabase against its kept ops (goal: at most 1.2 x): ${withIds.toFixed(2)} x, without ids ${withoutIds.toFixed(2)} x`,
-);
+console.log(`
+database against the ops and ids that it keeps (goal: at most 1.2 x)
+  with all ids           ${(withIds / (keptPages + idPages)).toFixed(2)} x; ${(withIds / keptPages).toFixed(2)} x of the ops alone
+  after \`ids\` has ended  ${(withoutIds / keptPages).toFixed(2)} x`);
 printJson('sqlite-archive', new Map([...pulls, ...appends]), median(above) / median(below));
 process.exit();
 
@@ -104,19 +109,25 @@ async function cutThrough(seq: number): Promise<void> {
   connection = await Connection.open(relay.url);
 }
 
-async function push(stream: string, ops: number): Promise<void> {
+async function push(stream: string, ops: number, client = connection): Promise<void> {
   const fresh = freshOps(ops).map((op) => (hasRandomIds ? { ...op, opId: randomBytes(16).toString('hex') } : op));
-  assert.equal((await connection.post(`/streams/${stream}/ops`, encodePush(fresh))).status, 200);
+  assert.equal((await client.post(`/streams/${stream}/ops`, encodePush(fresh))).status, 200);
 }
 
+/** As of clients that know nothing of each other. One that waits for each answer would meet a long pause only once, and hide it from the p99. */
 async function pushTimes(forMs: number): Promise<number[]> {
-  const times: number[] = [];
-  for (const endMs = performance.now() + forMs; performance.now() < endMs; await setTimeout(2)) {
-    const startMs = performance.now();
-    await push('other', 1);
-    times.push(performance.now() - startMs);
-  }
-  return times;
+  const times: Promise<number>[] = [];
+  for (const endMs = performance.now() + forMs; performance.now() < endMs; await setTimeout(randomInt(1, 7)))
+    times.push(timedPush());
+  return Promise.all(times);
+}
+
+async function timedPush(): Promise<number> {
+  const client = clients.shift() ?? (await Connection.open(relay.url));
+  const startMs = performance.now();
+  await push('other', 1, client);
+  clients.push(client);
+  return performance.now() - startMs;
 }
 
 function p99(times: number[]): number {
