@@ -212,6 +212,16 @@ onEachStore(
 );
 
 test(
+  'LIF-12, LIF-22: the last release refuses a backup, on which it would give seqs again',
+  async () => {
+    const env = { ...eagerRetention(), ...NO_LIFETIME } as NodeJS.ProcessEnv;
+    await push((await start('relay', env)).url, 'a');
+    await expect(start('relay', forReleased(await backedUp(env)), released)).rejects.toThrow(/has format 4/);
+  },
+  TEST_MS,
+);
+
+test(
   'LIF-16: copies fit together in the order queue, views, log and without ids, and each wrong order is caught',
   async () => {
     const env = { ...eagerRetention(), ...NO_LIFETIME } as NodeJS.ProcessEnv;
