@@ -90,7 +90,9 @@ export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, eras
     await changeStream(lifetime, stream, () => ({ erasureWarning: 'it was left alone, because its ops may be new' }));
     return;
   }
-  if (isNewer || life.erased >= end || (life.erasure >= end && life.erasedAtMs >= atMs)) {
+  const isKnown = life.erased >= end || (life.erasure >= end && life.erasedAtMs >= atMs);
+  // On DynamoDB the registry may be from after the erasure, and the ops from before it.
+  if (isNewer || (isKnown && (await lifetime.lastOp(stream, end)) === 0n)) {
     // The queue may have been copied before the erasure, and the log after it.
     if (life.erasure >= through && life.erasedAtMs < atMs)
       await changeStream(lifetime, stream, () => ({ erasedAtMs: atMs }));

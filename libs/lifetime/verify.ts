@@ -47,10 +47,11 @@ class StreamCheck {
     const { database, lifetime } = this.#options;
     const head = await database.head(this.#stream);
     this.#bases = (await lifetime.log())?.bases ?? [];
-    const { floor, listed } = await this.#life();
-    // A store with `remove` has such ops during each cut.
-    const stray = lifetime.remove ? 0n : await lifetime.lastOp(this.#stream, floor);
-    if (stray > 0n) this.#options.found(stray, 'the database has an op below its floor, which no reader gets');
+    const { floor, listed, erased } = await this.#life();
+    // A store with `remove` has ops below its floor during each cut.
+    const stray = await lifetime.lastOp(this.#stream, lifetime.remove ? erased : floor);
+    if (stray > erased) this.#options.found(stray, 'the database has an op below its floor, which no reader gets');
+    else if (stray > 0n) this.#options.found(stray, 'the database still has this erased op: erase the stream again');
     while (this.#at < highest(head, listed)) await this.#step(head);
     return { ops: this.#ops, through: this.#at, chain: this.#chain };
   }

@@ -45,7 +45,7 @@ export class DynamoLifetime implements LifetimeStore {
   constructor(parts: TimelineParts & EraseParts) {
     this.state = new LogState(parts);
     this.due = new DynamoDueList(parts.table, this.state);
-    this.torn = new TornEnds(parts.table, this, parts.clock);
+    this.torn = new TornEnds(parts.table, this, (stream) => this.#stored(stream), parts.clock);
     this.#parts = parts;
     this.#ops = new Items(parts.table.client, parts.table.name);
     this.#claims = new ClaimReader(parts.table, parts.clock, parts.log);
@@ -75,6 +75,10 @@ export class DynamoLifetime implements LifetimeStore {
   }
 
   async #row(stream: string): Promise<StreamLifetime> {
+    return this.torn.withoutLaterCuts(stream, await this.#stored(stream), this.state.seenBase);
+  }
+
+  async #stored(stream: string): Promise<StreamLifetime> {
     const item = await (await this.state.registry())?.get(lifetimeKey(stream));
     return { ...NO_LIFETIME, ...(item && stateIn<StreamLifetime>(item)) };
   }
@@ -199,12 +203,16 @@ export class DynamoLifetime implements LifetimeStore {
     const { table } = this.#parts;
     const registry = (await this.state.registry())!;
     const doneKey = keyOf(stream, 'forgotten');
-    const done = BigInt((await registry.get(doneKey))?.['through']?.N ?? 0);
+    const bases = (await this.log())?.bases ?? [];
+    const base = { N: String(bases.at(-1) ?? 0n) };
+    const noted = await registry.get(doneKey);
+    // A restored ops table is older than its registry, and may have those claims again.
+    const done = (noted?.['base']?.N ?? '0') === base.N ? BigInt(noted?.['through']?.N ?? 0) : 0n;
     const { erasure, erased } = await this.stream(stream);
     await this.#dropSegments(stream, 0n, erased, () => true);
     if (through <= done) return;
     const top = await table.top(stream);
-    const isOld = (await this.log())?.bases.some((base) => through <= base && base < top);
+    const isOld = bases.some((one) => through <= one && one < top);
     if (through > erasure && !isOld && (through - done) * FORGOTTEN_SHARE < top - done) return;
     for (let from = -I64_MAX - 1n; from < 0n;) {
       const { items, isLast } = await table.keysBetween(stream, from, -1n, ['op_id', 'op_seq']);
@@ -219,7 +227,7 @@ export class DynamoLifetime implements LifetimeStore {
       }
       from = isLast ? 0n : toSeq(items.at(-1)!) + 1n;
     }
-    await registry.put({ ...doneKey, through: { N: String(through) } });
+    await registry.put({ ...doneKey, through: { N: String(through) }, base });
   }
 
   async lastOp(stream: string, through: bigint): Promise<bigint> {

@@ -1,7 +1,7 @@
 import { inParallel } from '@tidemark/driver/dynamodb';
-import { type Clock, highest, LruMap } from '@tidemark/kernel';
+import { type Clock, highest, lowest, LruMap } from '@tidemark/kernel';
 import { claimSeq } from '@tidemark/wire';
-import type { Gap, LifetimeStore } from '../lifetime.ts';
+import { type Gap, type LifetimeStore, type Segment, type StreamLifetime, untilSaved } from '../lifetime.ts';
 import { Items } from './items.ts';
 import { itemKey, toSeq } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
@@ -15,25 +15,68 @@ const CALLS_MAX = 8;
 
 /**
  * A backup has each item as of a moment of its own, usually much less than a second apart. So among the last ops before a restore some may
- * be missing, and some may lack their claims (LIF-13).
+ * be missing, and some may lack their claims (LIF-13). The registry is from a later second, and may have cut ops that the ops table never had.
  */
 export class TornEnds {
   readonly #table: OpsTable;
   readonly #lifetime: LifetimeStore;
+  /** A lifetime as it is stored. */
+  readonly #stored: (stream: string) => Promise<StreamLifetime>;
   readonly #clock: Clock;
   /** By stream, the base for which `claim` has run. */
   readonly #claimed = new LruMap<string, bigint>(STREAMS_MAX);
   readonly #holes = new LruMap<string, { readonly holes: readonly Gap[]; readonly untilMs: number }>(STREAMS_MAX);
 
-  constructor(table: OpsTable, lifetime: LifetimeStore, clock: Clock) {
+  constructor(
+    table: OpsTable,
+    lifetime: LifetimeStore,
+    stored: (stream: string) => Promise<StreamLifetime>,
+    clock: Clock,
+  ) {
+    this.#stored = stored;
     this.#clock = clock;
     this.#table = table;
     this.#lifetime = lifetime;
   }
 
-  /** Gives those ops their claims back. Call it before the stream's first round and first cut in a timeline. Idempotent. */
+  /**
+   * A cut that has reached the newest op of the table is from after its backup, and its ops have no claims. So the floor goes back below that op,
+   * and the later segments leave the list: `recover` appends their ops. Answers `life` itself if there was no such cut.
+   */
+  async withoutLaterCuts(stream: string, life: StreamLifetime, base: bigint): Promise<StreamLifetime> {
+    const gone = highest(life.erasure, life.deleted);
+    if (life.floor <= gone || life.floor > base) return life;
+    const top = await this.#table.top(stream);
+    if (top > life.floor) return life;
+    const from = highest(top - 1n, gone, (await this.#table.removed(stream)).truncated);
+    const first = from < life.floor ? await this.#lifetime.segmentAbove(stream, from) : null;
+    if (first === null || first.after > from) return life;
+    let { archivedOps } = life;
+    for (
+      let one: Segment | null = first;
+      one !== null && one.last <= life.floor;
+      one = await this.#lifetime.segmentAbove(stream, one.last)
+    )
+      archivedOps -= one.ops;
+    const { after: floor, prev: chain } = first;
+    return {
+      ...{ ...life, floor, listed: floor, chain, archivedOps, keptOps: 0, keptBytes: 0, lookAt: 0n },
+      forgotten: lowest(life.forgotten, floor),
+      floors: life.floors.filter(({ seq }) => seq <= floor),
+    };
+  }
+
+  /**
+   * Gives the last ops their claims back, and stores a floor that went back: after an append nothing would show that it has to. Call it before the
+   * stream's first round and first cut in a timeline. Idempotent.
+   */
   async claim(stream: string, base: bigint): Promise<void> {
     if (base <= (this.#claimed.get(stream) ?? 0n)) return;
+    await untilSaved(async () => {
+      const stored = await this.#stored(stream);
+      const life = await this.withoutLaterCuts(stream, stored, base);
+      return life === stored || this.#lifetime.save(stream, life);
+    });
     const top = await this.#table.top(stream);
     if (top > 0n && top <= base) await this.#claimThrough(stream, top);
     this.#claimed.set(stream, base);

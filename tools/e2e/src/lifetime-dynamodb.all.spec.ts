@@ -1,6 +1,6 @@
 import { DeleteTableCommand } from '@aws-sdk/client-dynamodb';
 import { ManualTime } from '@tidemark/kernel/testing';
-import { recover, Retention, Timelines, wholeLog } from '@tidemark/lifetime';
+import { recogniseCopy, recover, Retention, Timelines, wholeLog } from '@tidemark/lifetime';
 import { HOUR, idsOf, lifetimeCases, Rig, rulesOf, type WrongRule } from '@tidemark/lifetime/testing';
 import { dynamoLog, dynamoOpStore } from '@tidemark/op-store/dynamodb';
 import { createTables } from '@tidemark/op-store/dynamodb/tables';
@@ -260,15 +260,62 @@ describe('a restore', () => {
 
   caseTest('LIF-3: whose registry is from after a deletion brings no deleted op back', async (rig, place) => {
     await rig.push(14);
-    const copy = await place.empty();
-    await place.copyTable(place.opsTable, copy.opsTable);
-    await rig.cut('s', { ops: 1, then: 'delete' });
-    await place.copyTable(place.registryTable, copy.registryTable);
-    const restored = await rig.beside(copy);
+    const restored = await registryAhead(rig, place, () => rig.cut('s', { ops: 1, then: 'delete' }));
     await restored.parts.lifetime.beginTimeline();
     await restored.cut('s', { ops: 1, then: 'delete' });
     expect([await restored.parts.lifetime.lastOp('s', 9n), await restored.log.head('s')]).toEqual([0n, 14n]);
   });
+
+  /** A copy whose registry knows what happened `between`, and whose ops table does not. */
+  async function registryAhead(rig: Rig, place: DynamodbPlace, between: () => Promise<unknown>): Promise<Rig> {
+    const copy = await place.empty();
+    await place.copyTable(place.opsTable, copy.opsTable);
+    await between();
+    await place.copyTable(place.registryTable, copy.registryTable);
+    return rig.beside(copy);
+  }
+
+  caseTest('LIF-10: whose registry is from after an erasure erases the ops and their ids again', async (rig, place) => {
+    await rig.push(14);
+    await rig.retain(ARCHIVE);
+    const restored = await registryAhead(rig, place, () => rig.log.erase('s'));
+    await restored.parts.lifetime.beginTimeline();
+    expect(await restored.findings()).toEqual(['14: the database still has this erased op: erase the stream again']);
+    await recogniseCopy(restored.parts, undefined);
+    const copy = restored.place as DynamodbPlace;
+    const left = (await copy.items(copy.opsTable)).filter((item) => 'op_id' in item);
+    expect([left, await restored.ids(), await restored.findings()]).toEqual([[], [], []]);
+  });
+
+  for (const [had, first] of [
+    [0, 'recover'],
+    [8, 'push'],
+    [10, 'recover'],
+    [10, 'push'],
+  ] as const)
+    caseTest(
+      `LIF-8, LIF-13: of ${had} ops, whose registry has cut 16, has each op once if ${first} comes first`,
+      async (rig, place) => {
+        await rig.push(1, 'op', 'other');
+        if (had > 0) await rig.push(had);
+        await rig.retain(ARCHIVE);
+        const restored = await registryAhead(rig, place, async () => {
+          await rig.push(22);
+          await rig.cut('s', ARCHIVE);
+          expect(await rig.floor()).toBe(16n);
+        });
+        await recogniseCopy(restored.parts, undefined);
+        const timelines = new Timelines(restored.parts);
+        await timelines.refresh();
+        expect([await restored.ids(), await timelines.lostAfter('s', 22n)]).toEqual([idsOf(had), BigInt(had)]);
+        if (first === 'push') await restored.push(22);
+        await recover(restored.parts);
+        expect(await restored.ids()).toEqual(idsOf(first === 'push' ? 22 : 20));
+        await restored.push(22);
+        await restored.cut('s', ARCHIVE);
+        expect([await restored.ids(), await restored.findings()]).toEqual([idsOf(22), []]);
+      },
+    );
 
   caseTest('LIF-13: gets back the ops that only its listed segments have', async (rig, place) => {
     await rig.push(13);
