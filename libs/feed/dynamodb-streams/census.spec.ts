@@ -62,6 +62,25 @@ test('FLD-3: a stream whose counter is missing or cannot be read counts with its
   expect(worker.logged.find(({ level }) => level === 'warn')?.fields).toEqual({ stream: 'broken' });
 });
 
+test.each([1, 250])("FLD-3: a relay's notes on the log are no streams, in pages of %i items", async (pageItemsMax) => {
+  const rig = new SpecRig();
+  rig.streams.shard('a');
+  rig.dynamo.pageItemsMax = pageItemsMax;
+  rig.dynamo.put('ops', item('.log', 0n, { table_id: { S: 'id' } }));
+  rig.dynamo.put('ops', item('tidemark probe', 0n, { truncated_through: { S: 'this log was restored' } }));
+  rig.op('z', 1n);
+  const worker = rig.start();
+  await rig.pass(5000);
+  expect(worker.heads).toEqual(new Map([['z', 1n]]));
+  expect(worker.logged.filter(({ level }) => level === 'warn')).toEqual([]);
+});
+
+test('FLD-3: a stream that shares its id with a note is read like any other', () => {
+  const counters = [{ N: '2' }, { S: 'x' }].map((next_seq) => streamsOf([item('.log', 0n, { next_seq })])[0]?.counter);
+  expect(counters).toEqual([2n, 'unreadable']);
+  expect(streamsOf([item('.log', 0n), item('.log', 3n)]).map(headOf)).toEqual([3n]);
+});
+
 test('FLD-3: a counter may stand behind the ops, and items that are no items are left out', () => {
   const page = [
     item('s', 0n, { next_seq: { N: '2' } }),

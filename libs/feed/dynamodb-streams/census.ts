@@ -24,7 +24,7 @@ import {
   staleSegments,
 } from './lease-table.ts';
 import type { StreamsLog, StreamsMetrics } from './report.ts';
-import type { Step } from './shard.ts';
+import { isRelayNote, type Step } from './shard.ts';
 
 export interface CensusesParts {
   readonly table: LeaseTable;
@@ -285,7 +285,7 @@ export function streamsOf(items: readonly Record<string, AttributeValue>[]): See
     const before = seen.get(stream) ?? { stream, counter: 'unseen' as const, top: 0n };
     seen.set(
       stream,
-      seq === 0n ? { ...before, counter: counterOf(item) } : { ...before, top: highest(before.top, seq) },
+      seq === 0n ? { ...before, counter: counterOf(stream, item) } : { ...before, top: highest(before.top, seq) },
     );
   }
   return [...seen.values()];
@@ -296,7 +296,8 @@ export function headOf({ counter, top }: SeenStream): bigint {
   return typeof counter === 'bigint' ? highest(counter, top) : top;
 }
 
-function counterOf(item: Record<string, AttributeValue>): bigint | 'unreadable' {
+function counterOf(stream: string, item: Record<string, AttributeValue>): SeenStream['counter'] {
+  if (isRelayNote(stream, item)) return 'unseen';
   const next = parseInt64(item['next_seq']?.N ?? '');
   return next === null || next < 0n ? 'unreadable' : next;
 }

@@ -24,6 +24,13 @@ test('FLD-4: the counter names the highest seq given', () => {
   expect(readRecord(record('0'))).toEqual({ kind: 'counter', change: null });
 });
 
+test.each(['.log', 'tidemark probe'])("FLD-4: a relay's note at %s is no item of another program", (id) => {
+  const read = (NewImage: object) =>
+    readRecord(record('0', { Keys: { stream_id: { S: id }, seq: { N: '0' } }, NewImage }));
+  expect(read({ table_id: { S: 'id' } })).toEqual({ kind: 'counter', change: null });
+  expect(read({ next_seq: { N: '2' } }).change).toEqual({ stream: id, head: 2n });
+});
+
 test('FLD-4: what is removed, by hand or by a time to live, names nothing; nor does a claim', () => {
   for (const seq of ['-5', '0', '7']) expect(readRecord(record(seq, {}, 'REMOVE')).kind).toBe('removed');
   expect(readRecord(record('-5'))).toEqual({ kind: 'claim', change: null });

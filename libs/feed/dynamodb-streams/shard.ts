@@ -267,8 +267,15 @@ export function readRecord({ eventName, dynamodb = {} }: _Record): ReadRecord {
   if (seq < 0n) return { kind: 'claim', change: null };
   if (seq > 0n) return { kind: 'op', change: { stream, head: seq } };
   // A stream of keys alone, or of old images, does not show the counter; the records of its ops are enough.
-  if (NewImage === undefined) return { kind: 'counter', change: null };
+  if (NewImage === undefined || isRelayNote(stream, NewImage)) return { kind: 'counter', change: null };
   const head = parseInt64(NewImage['next_seq']?.N ?? '');
   if (head === null || head < 0n) return { kind: 'unknown', change: null };
   return { kind: 'counter', change: head === 0n ? null : { stream, head } };
 }
+
+/** LOG and OLDER_PROBE of the op store: the label of the table, and what keeps version 0.1.0 from a restored one. */
+const NOTE_KEYS: readonly string[] = ['.log', 'tidemark probe'];
+
+/** Whether an item at a counter's key only holds a relay's note on the whole log. A stream with such an id adds its counter to the item. */
+export const isRelayNote = (stream: string, item: { readonly next_seq?: unknown }): boolean =>
+  NOTE_KEYS.includes(stream) && item.next_seq === undefined;
