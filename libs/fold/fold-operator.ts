@@ -1,5 +1,5 @@
-import { type Clock, Fault } from '@tidemark/kernel';
-import type { OpStore } from '@tidemark/op-store';
+import { type Clock, Fault, highest } from '@tidemark/kernel';
+import type { Gap, OpStore } from '@tidemark/op-store';
 import type { ParkedOp, Revisions, StoredMark, StreamMark, Views } from '@tidemark/views';
 import type { FoldWorker } from './fold-worker.ts';
 import { MarkSaver } from './mark-saver.ts';
@@ -72,13 +72,25 @@ export class FoldOperator {
 
   /** Every stream that has a mark, in UTF-8 order. */
   async streams(after: string | null, limit: number): Promise<Page<StreamStatus>> {
-    const { opStore, views, timelines } = this.#options;
+    const { opStore, views } = this.#options;
     return this.#page(after, limit, async ({ stream, mark }) => {
       const head = await opStore.head(stream);
       const build = await views.build(stream);
-      const lagOps = lagOf(mark, head - (timelines ? await jumpedAbove(timelines, stream, mark) : 0n));
+      const lagOps = await this.#lagOf(stream, mark, head);
       return { stream, mark, head, lagOps, oldestHoleMs: this.#oldestHoleMs(mark), build };
     });
+  }
+
+  /** The lag of one stream, also before it has a mark, and all seqs that it has skipped at restores. */
+  async lag(stream: string): Promise<{ readonly lagOps: bigint; readonly jumps: readonly Gap[] }> {
+    const { opStore, views, timelines } = this.#options;
+    const mark = await views.mark(stream);
+    // Another worker may have moved the mark to a timeline that this one has not seen yet.
+    await timelines?.refresh();
+    const head = await opStore.head(stream);
+    const jumps = (await timelines?.jumps(stream, 0n)) ?? [];
+    if (mark !== null) return { lagOps: await this.#lagOf(stream, mark, head), jumps };
+    return { lagOps: highest(0n, head - countOf(jumps.map(([from, to]) => ({ from, to })))), jumps };
   }
 
   /** The streams whose mark has holes. */
@@ -195,6 +207,11 @@ export class FoldOperator {
     }
     const isLast = marks.length < Math.min(limit, MARKS_MAX);
     return { streams: items, next: isLast ? null : (marks.at(-1)?.stream ?? null) };
+  }
+
+  async #lagOf(stream: string, mark: StoredMark, head: bigint): Promise<bigint> {
+    const { timelines } = this.#options;
+    return lagOf(mark, head - (timelines ? await jumpedAbove(timelines, stream, mark) : 0n));
   }
 
   #oldestHoleMs({ watermark: { holes } }: StoredMark): number | null {

@@ -1,8 +1,11 @@
 import { Readable } from 'node:stream';
+import { highest } from '@tidemark/kernel';
 import type { Service } from './addresses.ts';
 import { Api, type Int64, streamRoute } from './api.ts';
+import type { StreamLag } from './fold.ts';
 import { Upload, waitUntilFolded } from './ingest.ts';
 import type { Input } from './input.ts';
+import { sum } from './survey.ts';
 import { complain, EXIT, say, sayAll, sayJson, sayTable, shortened, withProgress } from './terminal.ts';
 
 export type Urls = Readonly<Record<Service, string>>;
@@ -32,7 +35,7 @@ export async function playDemo(urls: Urls, input: Input = sample(), json = false
   );
   const seconds = Math.round(performance.now() - startedMs) / 1000;
   const { accepted, duplicates, failed } = upload.counts;
-  const counts = { accepted, duplicates, failed, folded: head - BigInt(before.folded_through) };
+  const counts = { accepted, duplicates, failed, folded: await seqsBetween(fold, BigInt(before.folded_through), head) };
   const rate = Math.round((accepted + duplicates + failed) / seconds);
   const document = await firstDocument(fold);
   if (json) sayJson({ ...counts, seconds, records_per_second: rate, failures, document });
@@ -46,6 +49,14 @@ export async function playDemo(urls: Urls, input: Input = sample(), json = false
   if (accepted + duplicates > 0) return EXIT.ok;
   complain(`no record of ${input.name} was accepted`);
   return EXIT.failed;
+}
+
+/** How many seqs of the stream follow `after` up to `last`, without those that a restore has skipped. */
+async function seqsBetween(fold: Api, after: bigint, last: bigint): Promise<bigint> {
+  const { jumps } = await fold.ask<StreamLag>('GET', `${streamRoute(STREAM)}/lag`);
+  const skippedAbove = (seq: bigint) =>
+    sum(jumps.map(([from, to]) => highest(0n, BigInt(to) - highest(BigInt(from) - 1n, seq))));
+  return last - after - (skippedAbove(after) - skippedAbove(last));
 }
 
 /** A thousand small orders, the same every time, so that a second demo finds only duplicates. */

@@ -47,6 +47,12 @@ export interface FoldedStream {
   readonly build: { readonly epoch: number; readonly folded_through: Int64 } | null;
 }
 
+/** `GET /v1/streams/{stream}/lag`. */
+export interface StreamLag {
+  /** The seqs that the stream has skipped at restores. Each range ends at the base of a timeline. */
+  readonly jumps: readonly (readonly [Int64, Int64])[];
+}
+
 interface Hole {
   readonly from: Int64;
   readonly to: Int64;

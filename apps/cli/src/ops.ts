@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { highest } from '@tidemark/kernel';
 import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
 import { decodePush, encodeOp, encodePage, JsonObject, type Op, readJson, writeJson } from '@tidemark/wire';
-import { segment } from './api.ts';
+import { type Api, type Int64, segment } from './api.ts';
 import { type Call, type Command, type Options, wholeOption } from './command.ts';
 import { targetOf, targetOptions } from './contexts.ts';
 import { type Entry, type Input, openInput, utf8Of } from './input.ts';
@@ -136,10 +137,7 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
         `--since: ${stream} ends at seq ${head}: check its name; if it was erased or restored, begin at 0`,
       );
   }
-  if (follow && since === undefined) {
-    const first = (await api.head(stream)) - (last ?? 10n);
-    cursor = first > 0n ? first : 0n;
-  }
+  if (follow && since === undefined) cursor = await beforeLast(api, stream, last ?? 10n);
   const relay = connectRelay({ ...api.connection, ...(follow && { retry: { attemptsMax: 1 } }) });
   const nextPage = async (): Promise<Page | void> => {
     const options = { limit: Number(limit !== undefined && limit - count < PAGE_OPS ? limit - count : PAGE_OPS) };
@@ -159,6 +157,20 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
     }
     complain(`${count} ops; continue with --since ${cursor}`);
   });
+}
+
+/** The cursor before the last `count` seqs of a stream, without those that a restore has skipped. */
+async function beforeLast(api: Api, stream: string, count: bigint): Promise<bigint> {
+  let cursor = (await api.head(stream)) - count;
+  while (count > 0n && cursor > 0n) {
+    // To a cursor within a jump, the relay tells the seq before the jump. The first op is the one behind it.
+    const answer = await api.send('GET', `/streams/${segment(stream)}/ops?since=${cursor}&limit=1`);
+    const before = answer.headers.get('tidemark-lost-after');
+    if (answer.status !== 200 || before === null) return cursor;
+    const skipped = BigInt(api.jsonOf<{ next: Int64 }>(answer).next) - 1n - cursor;
+    cursor = BigInt(before) - highest(0n, skipped);
+  }
+  return highest(0n, cursor);
 }
 
 async function patiently<T>(work: () => Promise<T>): Promise<T> {

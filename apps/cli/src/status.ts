@@ -25,8 +25,11 @@ export const status: Command = {
 };
 
 function totalsOf({ queues, streams }: Survey) {
+  // A view that is ahead of its log must not hide the lag of others.
   const total = (key: 'lag' | 'parked') =>
-    streams?.every((one) => one[key] !== null) ? sum(streams.map((one) => one[key] ?? 0)) : null;
+    streams?.every((one) => one[key] !== null)
+      ? sum(streams.map((one) => one[key] ?? 0).filter((count) => count > 0))
+      : null;
   return {
     streams: streams?.length ?? null,
     queued: queues && sum(queues.map(({ messages }) => messages)),

@@ -1,7 +1,7 @@
-import { compareUtf8 } from '@tidemark/kernel';
+import { compareUtf8, highest } from '@tidemark/kernel';
 import type { Service } from './addresses.ts';
 import type { Api, Int64 } from './api.ts';
-import type { FoldedStream, WorkerStatus } from './fold.ts';
+import type { FoldedStream, StreamLag, WorkerStatus } from './fold.ts';
 import { EXIT, Problem, type Progress } from './terminal.ts';
 
 /** What the public routes of a deployment tell. `status` shows it, and `doctor` judges it. null: that part could not be read. */
@@ -39,6 +39,7 @@ export interface Stream {
   readonly stream: string;
   readonly head: bigint;
   readonly folded_through: bigint | null;
+  /** Negative: the view is ahead of the relay's log. */
   readonly lag: bigint | null;
   /** Counted up to 1000. */
   readonly parked: number | null;
@@ -73,12 +74,14 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
     all<FoldedStream>('fold', '/v1/fold/streams'),
     all<{ stream: string; parked: number }>('fold', '/v1/fold/parked'),
   ]);
-  // After the watermarks, so that none is above its head.
+  // After the watermarks, so that only a restore puts one above its head.
   const heads = (await all<{ stream: string; head: Int64 }>('relay', '/v1/streams')) ?? marks;
   const [markOf, parkedOf] = [marks && byStream(marks), parked && byStream(parked)];
+  const isInDoubt = markOf && heads?.some(({ stream, head }) => needsBases(BigInt(head), markOf.get(stream)));
+  const bases = isInDoubt ? await part('fold', basesOf) : [];
   const streams = heads?.map(({ stream, head }): Stream => {
     const folded = markOf && BigInt(markOf.get(stream)?.folded_through ?? 0);
-    const lag = folded === null ? null : BigInt(head) - folded;
+    const lag = markOf && lagOf(BigInt(head), markOf.get(stream), bases);
     return {
       stream,
       head: BigInt(head),
@@ -89,6 +92,28 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
   });
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
   return { services, queues, worker, streams: streams?.sort(byUrgency) ?? null, gaps: missing };
+}
+
+const needsBases = (head: bigint, mark: FoldedStream | undefined): boolean =>
+  mark === undefined || BigInt(mark.folded_through) > head;
+
+/** Where the timelines of the log begin. */
+async function basesOf(fold: Api): Promise<bigint[]> {
+  // The jumps of every stream end there, also those of an unknown one.
+  const answer = await fold.send('GET', '/v1/fold/lag/any');
+  // An older release knows no timelines.
+  if (answer.status === 404) return [];
+  if (answer.status !== 200) throw fold.refusal(answer);
+  return fold.jsonOf<StreamLag>(answer).jumps.map(([, to]) => BigInt(to));
+}
+
+/** `head` is the relay's. Seqs jump at a restore, so the count is the fold-worker's, which knows where. null: not known. */
+function lagOf(head: bigint, mark: FoldedStream | undefined, bases: readonly bigint[] | null): bigint | null {
+  if (mark === undefined) return bases?.every((base) => head <= base) ? head : null;
+  const folded = BigInt(mark.folded_through);
+  if (folded <= head) return BigInt(mark.lag_ops) + highest(0n, head - BigInt(mark.head));
+  // A watermark moves to the base of a new timeline, while the head stays until the next append.
+  return bases && (bases.includes(folded) ? 0n : head - folded);
 }
 
 const byStream = <T extends { stream: string }>(rows: readonly T[]) => new Map(rows.map((row) => [row.stream, row]));

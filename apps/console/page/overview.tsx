@@ -1,6 +1,7 @@
 import type { ComponentChildren as Children } from 'preact';
 import { type Page, SERVICES, type Service, get, path, whole } from './api.ts';
 import { Chart, type Point } from './chart.tsx';
+import { isAfterRestore } from './log.ts';
 import { PARKED_STREAMS, parkedTotal } from './parked.tsx';
 import { QUEUES } from './queues.tsx';
 import { type Replica, type Stats, rateOf, totalOf, withAnswer } from './replicas.ts';
@@ -158,6 +159,7 @@ const Alarm = ({ to, text }: { to: string; text: string }) =>
 function EventPath({ ingest, relay, 'fold-worker': fold, queues, streams, parked }: System) {
   const [stored, duplicates] = [ingest.total('stored'), ingest.total('duplicate')];
   const oldestMs = queues.value?.items.reduce((most, { oldest_ms: ms }) => (ms > most ? ms : most), 0n);
+  const isRestored = streams.value?.items.some(({ head }) => isAfterRestore(head));
   return (
     <ol class="path">
       <Stage name="Ingest" value={count(stored)} unit="accepted since its start" flow={ingest.rate('stored') ?? null}>
@@ -181,8 +183,8 @@ function EventPath({ ingest, relay, 'fold-worker': fold, queues, streams, parked
       </Stage>
       <Stage
         name="Log"
-        value={total(streams, (one) => one.head)}
-        unit="ops appended"
+        value={isRestored ? count(relay.total('appended')) : total(streams, (one) => one.head)}
+        unit={isRestored ? 'events appended since its start' : 'ops appended'}
         flow={fold.rate('folded') ?? null}
       >
         {{
@@ -191,7 +193,11 @@ function EventPath({ ingest, relay, 'fold-worker': fold, queues, streams, parked
           Redeliveries: count(relay.total('repeated')),
         }}
       </Stage>
-      <Stage name="Documents" value={total(streams, (one) => one.folded_through)} unit="ops the fold has passed">
+      <Stage
+        name="Documents"
+        value={isRestored ? count(fold.total('folded')) : total(streams, (one) => one.folded_through)}
+        unit={isRestored ? 'ops folded since its start' : 'ops the fold has passed'}
+      >
         {{
           Lag: total(streams, (one) => one.lag_ops),
           Holes: total(streams, (one) => BigInt(one.holes.length)),

@@ -1,17 +1,10 @@
-import { type List, Refusal, get, list, path } from './api.ts';
+import { get, list, path } from './api.ts';
+import { type Op, opsBetween, opsOf, progressOf, seqOf } from './log.ts';
 import { ParkedOps } from './parked.tsx';
 import { route, useLoad } from './state.ts';
 import { type Progress, Strip } from './streams.tsx';
-import { count, jsonText, parseJson, sum } from './text.ts';
+import { count, jsonText, parseJson } from './text.ts';
 import { Card, type Column, Facts, Go, Heading, Json, Link, Listing, Loaded, Search, Table, Text } from './widgets.tsx';
-
-interface Op {
-  readonly seq: bigint;
-  /** As the relay returned it. */
-  readonly op: Readonly<
-    Record<'op_id' | 'op_type' | 'target_kind' | 'target_id' | 'field' | 'author' | 'wall_clock', string>
-  > & { readonly value?: string | null };
-}
 
 interface Document {
   readonly id: string;
@@ -21,7 +14,6 @@ interface Document {
 
 interface Watermark extends Omit<Progress, 'head' | 'lag_ops'> {
   readonly epoch: bigint;
-  readonly ahead: readonly [bigint, bigint][];
 }
 
 const TABS = { ops: 'Ops', documents: 'Documents', parked: 'Parked ops' };
@@ -51,15 +43,8 @@ export function Stream({ stream }: { stream: string }) {
   );
 }
 
-const endsOf = (stream: string) => get<{ head: bigint; floor: bigint }>('relay', path`/v1/streams/${stream}/head`);
-
 function Summary({ stream }: { stream: string }) {
-  const progress = useLoad(async () => {
-    // In this order the watermark is never above the head.
-    const mark = await get<Watermark>('fold-worker', path`/v1/streams/${stream}/watermark`);
-    const { head } = await endsOf(stream);
-    return { ...mark, head, lag_ops: head - mark.folded_through - sum(mark.ahead, ([from, to]) => to - from + 1n) };
-  });
+  const progress = useLoad(() => progressOf<Watermark>(stream));
   return (
     <Card>
       <Loaded of={progress}>
@@ -87,46 +72,6 @@ function Summary({ stream }: { stream: string }) {
     </Card>
   );
 }
-
-/**
- * The ops with a seq above `since`, up to `last`. A pull only tells the seq of its last op. That gives all others unless the page has gaps;
- * then it is read again in halves.
- */
-async function opsBetween(stream: string, since: bigint, last: bigint): Promise<Op[]> {
-  const found: Op[] = [];
-  for (let limit = last - since; since < last;) {
-    const { ops, next } = await get<{ ops: Op['op'][]; next: bigint }>('relay', path`/streams/${stream}/ops`, {
-      since,
-      limit,
-    });
-    const length = BigInt(ops.length);
-    if (next <= since) break;
-    if (length > 0n && limit > 1n && next - since !== length) {
-      limit = (length + 1n) / 2n;
-      continue;
-    }
-    found.push(...ops.map((op, i) => ({ op, seq: next - length + 1n + BigInt(i) })));
-    [since, limit] = [next, 2n * limit < last - next ? 2n * limit : last - next];
-  }
-  return found.filter(({ seq }) => seq <= last);
-}
-
-function seqOf(text: string): bigint {
-  if (!/^[1-9]\d{0,18}$/.test(text))
-    throw new Refusal(`${text} is not a seq: use a whole number from 1`, 400, 'not-done');
-  return BigInt(text);
-}
-
-/** Newest first. */
-const opsOf = (stream: string): List<Op> => ({
-  key: ({ seq }) => `${seq}`,
-  async page(after, limit) {
-    const { head, floor } = await endsOf(stream);
-    const last = after === null ? head : seqOf(after) - 1n;
-    const since = last - BigInt(limit) > floor ? last - BigInt(limit) : floor;
-    return { items: (await opsBetween(stream, since, last)).reverse(), next: since > floor ? `${since + 1n}` : null };
-  },
-});
 
 const documentLink = (stream: string, { target_kind: kind, target_id: id }: Op['op']) => (
   <Link to={path`#/streams/${stream}/documents/${kind}/${id}`} text={`${kind}/${id}`} />

@@ -40,7 +40,7 @@ const SERVICES = [
     setting: 'CONSOLE_FOLD_URL',
     routes: routes(
       'GET /v1/fold(/(streams|holes|parked|leases))?',
-      'GET /v1/streams/*/(watermark|parked|documents/*(/*)?)',
+      'GET /v1/streams/*/(watermark|lag|parked|documents/*(/*)?)',
       'POST /v1/streams/*/parked/\\d+/retry',
       'DELETE /v1/streams/*/parked/\\d+',
     ),

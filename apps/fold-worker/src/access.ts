@@ -4,6 +4,7 @@ import { parseStreamName } from '@tidemark/wire';
 /** Routes of one stream, with the right that they need on it. Whoever may read a stream may read its documents. */
 const STREAM_ROUTES: Readonly<Record<string, Action>> = {
   'GET /v1/streams/:stream/watermark': 'read',
+  'GET /v1/streams/:stream/lag': 'read',
   'GET /v1/streams/:stream/changes/:kind': 'read',
   'GET /v1/streams/:stream/documents/:kind': 'read',
   'GET /v1/streams/:stream/documents/:kind/:id': 'read',
@@ -17,6 +18,7 @@ const STREAM_ROUTES: Readonly<Record<string, Action>> = {
 const WORKER_ROUTES: Readonly<Record<string, Action>> = {
   'GET /v1/fold': 'observe',
   'GET /v1/fold/streams': 'observe',
+  'GET /v1/fold/lag/:stream': 'observe',
   'GET /v1/fold/holes': 'observe',
   'GET /v1/fold/parked': 'observe',
   'GET /v1/fold/leases': 'observe',

@@ -42,6 +42,7 @@ describe('what the fold worker answers', () => {
     expect(await ofStream('/watermark?min_op=b-1&wait=1')).toBe(200);
     expect(await ofStream('/watermark?min_seq=99')).toBe(504);
     expect(await ofStream('/watermark?min_seq=x')).toBe(400);
+    expect(await ofStream('/lag')).toBe(200);
     jest.spyOn(fold.views, 'mark').mockRejectedValueOnce(new Fault('unavailable', 'no server'));
     expect(await ofStream('/watermark')).toBe(503);
     jest.spyOn(fold.views, 'mark').mockRejectedValueOnce(new Fault('corrupt', 'no mark'));
@@ -59,6 +60,7 @@ describe('what the fold worker answers', () => {
     expect(await ofStream('/parked/2', 'DELETE')).toBe(204);
     expect(await ofStream('/parked/2', 'DELETE')).toBe(404);
     for (const place of ['/v1/fold', '/v1/fold/streams', '/v1/fold/holes']) expect(await ask('GET', place)).toBe(200);
+    expect(await ask('GET', `/v1/fold/lag/${STREAM}`)).toBe(200);
     expect(await ask('POST', '/v1/streams/none/rebuild')).toBe(404);
     expect(await ofStream('/rebuild', 'POST')).toBe(202);
     expect(await ofStream('/rebuild', 'POST')).toBe(409);

@@ -42,6 +42,14 @@ export class OperatorController {
     return send(reply, json(`{"streams":[${streams.map(statusText).join()}],"next":${JSON.stringify(next)}}`));
   }
 
+  /** `{"stream","lag_ops","jumps":[[from,to]]}`. One path is for readers of the stream, the other for observers of all. */
+  @Get(['streams/:stream/lag', 'fold/lag/:stream'])
+  async lag(@Param('stream') stream: string, @Res() reply: FastifyReply) {
+    const { lagOps, jumps } = await this.#operator.lag(stream);
+    const ranges = jumps.map(([from, to]) => `[${from},${to}]`).join();
+    return send(reply, json(`{"stream":${JSON.stringify(stream)},"lag_ops":${lagOps},"jumps":[${ranges}]}`));
+  }
+
   /** `{"streams":[{"stream","folded_through","holes"}],"next":<last stream, null on the last page>}`. */
   @Get('fold/holes')
   async holes(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {

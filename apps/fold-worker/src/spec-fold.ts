@@ -25,6 +25,7 @@ export const STREAM = '0.events';
 export async function startFold(
   reducers: readonly Reducer[] = [eventReducer],
   gate?: Parameters<typeof createHttp>[2]['gate'],
+  timelines?: ConstructorParameters<typeof FoldOperator>[0]['timelines'],
 ) {
   const changes = new MemoryChangeLog();
   const opStore = new MemoryOpStore();
@@ -33,7 +34,7 @@ export async function startFold(
   const feed = new MemoryFeed(changes, systemSleeper);
   const options = { feed, opStore, views, reducers, ...real };
   const worker = new FoldWorker(options);
-  const operator = new FoldOperator({ ...options, worker });
+  const operator = new FoldOperator({ ...options, worker, timelines });
   const stop = new AbortController();
   const stopping = stop.signal;
   const log = createLog('fold-worker', 'silent');

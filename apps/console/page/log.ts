@@ -1,0 +1,75 @@
+import { type List, Refusal, get, path } from './api.ts';
+
+export interface Op {
+  readonly seq: bigint;
+  /** As the relay returned it. */
+  readonly op: Readonly<
+    Record<'op_id' | 'op_type' | 'target_kind' | 'target_id' | 'field' | 'author' | 'wall_clock', string>
+  > & { readonly value?: string | null };
+}
+
+/** Seqs jump at a restore, to the microseconds since 1970. No stream gets this far by counting. */
+export const isAfterRestore = (seq: bigint): boolean => seq >= 10n ** 15n;
+
+const endsOf = (stream: string) => get<{ head: bigint; floor: bigint }>('relay', path`/v1/streams/${stream}/head`);
+
+/** `jumps`: the seqs that restores have skipped, ascending. */
+const lagOf = (stream: string) =>
+  get<{ lag_ops: bigint; jumps: [bigint, bigint][] }>('fold-worker', path`/v1/streams/${stream}/lag`);
+
+/** The watermark of a stream, with its head and lag. */
+export async function progressOf<Mark>(stream: string): Promise<Mark & { head: bigint; lag_ops: bigint }> {
+  // In this order only a restore puts the watermark above the head.
+  const mark = await get<Mark>('fold-worker', path`/v1/streams/${stream}/watermark`);
+  const [{ head }, { lag_ops }] = await Promise.all([endsOf(stream), lagOf(stream)]);
+  return { ...mark, head, lag_ops };
+}
+
+/**
+ * The ops with a seq above `since`, up to `last`. A pull only tells the seq of its last op. That gives all others unless the page has gaps;
+ * then it is read again in halves.
+ */
+export async function opsBetween(stream: string, since: bigint, last: bigint): Promise<Op[]> {
+  const found: Op[] = [];
+  for (let limit = last - since; since < last;) {
+    const { ops, next } = await get<{ ops: Op['op'][]; next: bigint }>('relay', path`/streams/${stream}/ops`, {
+      since,
+      limit,
+    });
+    const length = BigInt(ops.length);
+    if (next <= since) break;
+    if (length > 0n && limit > 1n && next - since !== length) {
+      limit = (length + 1n) / 2n;
+      continue;
+    }
+    found.push(...ops.map((op, i) => ({ op, seq: next - length + 1n + BigInt(i) })));
+    [since, limit] = [next, 2n * limit < last - next ? 2n * limit : last - next];
+  }
+  return found.filter(({ seq }) => seq <= last);
+}
+
+export function seqOf(text: string): bigint {
+  if (!/^[1-9]\d{0,18}$/.test(text))
+    throw new Refusal(`${text} is not a seq: use a whole number from 1`, 400, 'not-done');
+  return BigInt(text);
+}
+
+/** Newest first. */
+export const opsOf = (stream: string): List<Op> => ({
+  key: ({ seq }) => `${seq}`,
+  async page(after, limit) {
+    const { head, floor } = await endsOf(stream);
+    const last = after === null ? head : seqOf(after) - 1n;
+    const since = last - BigInt(limit) > floor ? last - BigInt(limit) : floor;
+    const items = (await opsBetween(stream, since, last)).reverse();
+    const older = isAfterRestore(last) && items.length < limit ? await beforeJumps(stream, since) : since;
+    return { items, next: older > floor ? `${older + 1n}` : null };
+  },
+});
+
+/** The highest seq up to this one that no restore has skipped. */
+async function beforeJumps(stream: string, seq: bigint): Promise<bigint> {
+  // The ops since the restore can be read without the fold-worker.
+  const { jumps } = await lagOf(stream).catch(() => ({ jumps: [] as [bigint, bigint][] }));
+  return jumps.reduceRight((at, [from, to]) => (from <= at && at <= to ? from - 1n : at), seq);
+}
