@@ -7,7 +7,7 @@ test('a cut takes small steps beside few appends, outruns many, and hurries when
   const [scratch, time] = [new Scratch(), new ManualTime()];
   const { opStore, lifetime, close } = await connectSqliteInline(scratch.file, time);
   const steps = [await lifetime.pace!('read'), await lifetime.pace!('cut')];
-  for (const [nth, ops] of [1, 100, 900].entries()) {
+  for (const [nth, ops] of [1, 100, 250].entries()) {
     await opStore.append(`s${nth}`, someOps(ops));
     steps.push(await lifetime.pace!('cut'));
   }
@@ -18,4 +18,21 @@ test('a cut takes small steps beside few appends, outruns many, and hurries when
   await close();
   await scratch.remove();
   expect(steps).toEqual([32, 8, 8, 400, 1000, 8, 1000]);
+});
+
+test.each([
+  { title: 'a batch enlarges the following steps too', pauseMs: 999, ops: 600, large: [1000, 1000, 400] },
+  { title: 'a batch enlarges at most 40 steps', pauseMs: 0, ops: 10_500, large: Array<number>(40).fill(1000) },
+  { title: 'appends between two runs enlarge only one step', pauseMs: 1000, ops: 600, large: [1000] },
+])('$title', async ({ pauseMs, ops, large }) => {
+  const [scratch, time] = [new Scratch(), new ManualTime()];
+  const { opStore, lifetime, close } = await connectSqliteInline(scratch.file, time);
+  await lifetime.pace!('cut');
+  time.advance(pauseMs);
+  await opStore.append('s', someOps(ops));
+  const steps = [];
+  while (steps.length <= large.length) steps.push(await lifetime.pace!('cut'));
+  await close();
+  await scratch.remove();
+  expect(steps).toEqual([...large, 8]);
 });

@@ -75,15 +75,24 @@ const STEP_OPS_MAX = 1000;
 /** A cut reads each op twice and then removes it, and has to be faster than appends. */
 const STEPS_PER_OP = 4;
 const QUIET_MS = 10_000;
+/** What batches earn beyond one step goes to the next steps, but not across a pause: beside single appends a run would begin with many large ones. */
+const CREDIT_OPS_MAX = 40 * STEP_OPS_MAX;
+const PAUSE_MS = 1000;
 
 /** Answers the size of a step for the newest rowid: small beside few appends, and large beside many or none. */
 function pacing(clock: Clock): (rowid: bigint) => number {
   let last: { readonly rowid: bigint; readonly atMs: number } | undefined;
+  let [credit, askedAtMs] = [0, -Infinity];
   return (rowid) => {
-    const appended = Number(rowid - (last?.rowid ?? rowid));
-    if (last?.rowid !== rowid) last = { rowid, atMs: clock.monotonic() };
-    if (clock.monotonic() - last.atMs >= QUIET_MS) return STEP_OPS_MAX;
-    return Math.min(STEPS_PER_OP * appended, STEP_OPS_MAX);
+    const nowMs = clock.monotonic();
+    // An erasure may lower the rowid.
+    const appended = Math.max(Number(rowid - (last?.rowid ?? rowid)), 0);
+    if (last?.rowid !== rowid) last = { rowid, atMs: nowMs };
+    credit = Math.min(credit + STEPS_PER_OP * appended, nowMs - askedAtMs < PAUSE_MS ? CREDIT_OPS_MAX : STEP_OPS_MAX);
+    askedAtMs = nowMs;
+    const step = Math.min(credit, STEP_OPS_MAX);
+    credit -= step;
+    return nowMs - last.atMs >= QUIET_MS ? STEP_OPS_MAX : step;
   };
 }
 
