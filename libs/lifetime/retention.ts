@@ -50,10 +50,21 @@ export class Retention {
   readonly #name: string;
   /** The last one that ended. */
   #scan: { readonly atMs: number; readonly rules: string } | null = null;
+  /** The start of the current run, earlier by the runs that were broken off, and whether the lease has its length; null: this relay has no run. */
+  #work: { readonly sinceMs: number; readonly isStored: boolean } | null = null;
+  #lastRunMs = 0;
 
   constructor(options: RetentionOptions) {
     this.#options = options;
     this.#name = Buffer.from(options.random.bytes(8)).toString('hex');
+  }
+
+  /**
+   * How long the current run has lasted, or the last one if that is longer; 0 in a relay that leaves the work to another. A run that was broken
+   * off, in whichever relay, counts as the beginning of the next. Runs grow longer while appends are faster than cuts.
+   */
+  get runMs(): number {
+    return Math.max(this.#lastRunMs, this.#workedMs());
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -65,7 +76,13 @@ export class Retention {
   async tick(signal?: AbortSignal): Promise<RetentionStatus> {
     const status = newStatus();
     await this.#guard(status, null, () => this.#run(status, signal));
+    this.#lastRunMs = this.#workedMs();
+    this.#work = null;
     return (this.status = status);
+  }
+
+  #workedMs(): number {
+    return this.#work === null ? 0 : this.#options.clock.monotonic() - this.#work.sinceMs;
   }
 
   async #run(status: RetentionStatus, signal: AbortSignal | undefined): Promise<void> {
@@ -83,6 +100,10 @@ export class Retention {
       mayDelete: clock.now() - log.firstRunMs! >= Math.max(everyMs, REGISTER_MS),
     };
     await (due ? this.#visitDue(run, due) : this.#visitAll(run));
+    if (!this.#work?.isStored || !(await run.mayGoOn())) return;
+    await changeLog(lifetime, ({ worker }) =>
+      worker?.name === this.#name ? { worker: { name: worker.name, untilMs: worker.untilMs } } : null,
+    );
   }
 
   async #visitAll(run: Run): Promise<void> {
@@ -140,11 +161,17 @@ export class Retention {
   async #lease(): Promise<boolean> {
     const { lifetime, clock, everyMs } = this.#options;
     const [name, nowMs] = [this.#name, clock.now()];
+    // Only a run that asks again stores its length, so that a short run needs no write at its end.
+    const worked = this.#work && { workedMs: this.#workedMs() };
     const { worker } = await changeLog(lifetime, ({ worker, firstRunMs }) => {
-      if (worker !== null && worker.name !== name && worker.untilMs > nowMs) return null;
-      return { worker: { name, untilMs: nowMs + everyMs }, firstRunMs: firstRunMs ?? nowMs };
+      if (worker !== null && worker.name !== name && worker.untilMs > nowMs)
+        return worked && { worker: { ...worker, ...worked } };
+      return { worker: { ...worker, ...worked, name, untilMs: nowMs + everyMs }, firstRunMs: firstRunMs ?? nowMs };
     });
-    return worker?.name === name;
+    if (worker?.name !== name) return false;
+    const sinceMs = this.#work?.sinceMs ?? clock.monotonic() - (worker.workedMs ?? 0);
+    this.#work = { sinceMs, isStored: worker.workedMs !== undefined };
+    return true;
   }
 
   /** Whether the run may go on. An operator who corrects a rule stops the run that follows the wrong one. */
@@ -155,7 +182,7 @@ export class Retention {
       if (signal?.aborted) return false;
       if (options.clock.monotonic() - checkedAtMs < RECHECK_MS) return true;
       if (options.archive !== null) await assertOwner(options, options.archive);
-      if (JSON.stringify(await options.rules?.()) !== JSON.stringify(rules) || !(await this.#lease())) return false;
+      if (!(await this.#lease()) || JSON.stringify(await options.rules?.()) !== JSON.stringify(rules)) return false;
       checkedAtMs = options.clock.monotonic();
       return true;
     };

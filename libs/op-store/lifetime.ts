@@ -12,8 +12,8 @@ export interface LogLifetime {
   /** When retention first ran, and the latest time that a relay has noted. */
   readonly firstRunMs: number | null;
   readonly notedMs: number;
-  /** The relay that runs retention. This only saves work. */
-  readonly worker: { readonly name: string; readonly untilMs: number } | null;
+  /** The relay that runs retention. This only saves work. `workedMs`: how long runs have lasted since one last did all its work. */
+  readonly worker: { readonly name: string; readonly untilMs: number; readonly workedMs?: number } | null;
   /** Names of the registered folds. */
   readonly folds: readonly string[];
   /** Of all timelines but the first, ascending. New ops get seqs above the last. */

@@ -105,6 +105,55 @@ test('LIF-4, LIF-6: readers hold ops, and below deleted ones they get a 410', as
   expect([await ask('GET', '/streams/s/ops?since=4'), await ask('POST', '/v1/log/recover')]).toEqual([200, 200]);
 });
 
+test('the length of a retention run includes the runs that were broken off before it, also in another relay', async () => {
+  const { parts, time } = await start(new MemoryArchive());
+  await parts.database.append('s', someOps(20, 'more'));
+  const file = Buffer.from('{"rules":[{"streams":["*"],"ops":1}]}');
+  const seen: number[] = [];
+  /** Each step of its cuts takes 5 s. */
+  const relay = (afterStep = () => {}, rules = () => parseRules(file, true)) => {
+    const cut = () => {
+      time.advance(5000);
+      seen.push(retention.runMs);
+      afterStep();
+    };
+    const retention: Retention = new Retention({
+      ...{ ...parts, sleeper: { sleep: async () => {} }, segmentOps: 4, everyMs: 1000 },
+      ...{ rules: async () => rules(), metrics: { cut } },
+    });
+    return retention;
+  };
+  const corrected = relay(undefined, () => (seen.length === 0 ? parseRules(file, true) : []));
+  await corrected.tick();
+  time.advance(1000);
+  const stop = new AbortController();
+  await relay(() => stop.abort()).tick(stop.signal);
+  time.advance(1000);
+  const last = relay();
+  await last.tick();
+  // Pauses do not count, nor does the step after which a relay stopped.
+  expect(seen).toEqual([5000, 10_000, 10_000, 15_000, 20_000]);
+
+  await corrected.tick();
+  time.advance(1000);
+  expect([corrected.runMs, last.runMs]).toEqual([0, 20_000]);
+  await last.tick();
+  expect(last.runMs).toBe(0);
+});
+
+test('a retention run that loses its lease to another relay leaves its length to the next', async () => {
+  const { parts, time } = await start(new MemoryArchive());
+  const options = { ...parts, everyMs: 1000, metrics: { cut() {} }, rules: async () => [] };
+  const other = new Retention({ ...options, sleeper: { sleep: async () => {} } });
+  const sleep = async () => {
+    time.advance(5000);
+    await other.tick();
+  };
+  await new Retention({ ...options, sleeper: { sleep } }).tick();
+  await other.tick();
+  expect(other.runMs).toBe(5000);
+});
+
 test('LIF-13, RLY-17: every way to read tells of lost ops, and goes on', async () => {
   const { parts, url, appends } = await start(new MemoryArchive());
   await recogniseCopy(parts, 'restored');

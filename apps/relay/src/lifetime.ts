@@ -85,6 +85,11 @@ function openRetention(
     const { fold, reader } = retention.status.heldMs;
     return { fold: fold / 1000, reader: reader / 1000 };
   });
+  metrics.gaugeOf(
+    'tidemark_retention_run_seconds',
+    'How long the current retention run has lasted, or the last one if that is longer.',
+    () => retention.runMs / 1000,
+  );
   if (parts.archive !== null)
     metrics.gaugeOf('tidemark_archive_owner', '0: this log may not change its archive.', () =>
       Number(retention.status.isOwner),

@@ -248,6 +248,22 @@ fault('the fold-worker reads changes an hour late', ['TidemarkFeedBehind'], {
   },
 });
 
+fault('DynamoDB is so slow that retention runs last long', ['TidemarkRetentionBehind'], {
+  at: 'aws',
+  begin: async () => {
+    const file = path.join(services.aws.site.folder, 'retention.json');
+    writeFileSync(file, '{"rules":[{"streams":["*"],"age":"30d","then":"delete"}]}');
+    await services.aws.stop('relay');
+    await services.aws.start('relay', { RELAY_RETENTION_FILE: file, RELAY_RETENTION_SECS: '1' });
+    services.proxy.add(delay(500));
+  },
+  end: async () => {
+    services.proxy.clear();
+    await services.aws.stop('relay');
+    await services.aws.start('relay');
+  },
+});
+
 monitoredTest('every rule has a runbook and was provoked, and all alerts end with their faults', async () => {
   const rules = await services.rules();
   expect(rules.map(({ name }) => name).sort()).toEqual([...provoked].sort());

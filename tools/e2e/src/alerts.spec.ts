@@ -115,6 +115,7 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 10,
     firing: 11,
   },
+  { alert: 'TidemarkRetentionBehind', series: { tidemark_retention_run_seconds: '7200+60x20' }, quiet: 15, firing: 16 },
   {
     alert: 'TidemarkFeedBehind',
     series: { tidemark_feed_record_age_seconds: '39600x20 46800x9' },

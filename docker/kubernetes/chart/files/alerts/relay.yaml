@@ -38,3 +38,12 @@ groups:
         annotations:
           summary: 'A {{ $labels.by }} has kept due ops in the database for {{ $value | humanizeDuration }}.'
           runbook_url: docs/operating/alerts.md#tidemarkretentionheld
+
+      - alert: TidemarkRetentionBehind
+        expr: max by (namespace) (tidemark_retention_run_seconds) > 2 * 60 * 60
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A retention run has lasted {{ $value | humanizeDuration }}: ops may arrive faster than they are cut.'
+          runbook_url: docs/operating/alerts.md#tidemarkretentionbehind
