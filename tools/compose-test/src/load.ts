@@ -26,6 +26,8 @@ const PUSHERS = 2;
 const BATCH = 15;
 /** Each so many-th post is repeated, as by a client that lost the answer; and each so many-th push is read back. */
 const EACH = 4;
+/** An id that ingest could not mark, because its store was away, stays claimed so long. Then its repeat is published, and the queue drops it. */
+const LEASE_MS = 30_000;
 const READ_WAIT_SECS = 55;
 
 /** Posts events, pushes ops and reads them back, all at the same time, until enough is accepted. */
@@ -94,14 +96,20 @@ export class Load {
     const { batch = BATCH } = this.#options;
     const ids = Array.from({ length: batch }, (_, at) => `load-${poster}-${round}-${at}`);
     const bodies = ids.map((id, at) => JSON.stringify({ event_id: id, n: at, poster }));
+    const startedMs = performance.now();
+    const ops: (string | null)[] = [];
     for (let time = 1; time <= (round % EACH === 0 ? 2 : 1); time++) {
       const { outcomes, error } = await this.#options.clients.ingest.post(bodies, { signal: this.#options.signal });
       if (error !== null) this.problems.push(`a post failed for good: ${error.message}`);
       outcomes.forEach((outcome, at) => {
         const [id = '', body = ''] = [ids[at], bodies[at]];
+        const op = outcome.kind === 'refused' ? null : outcome.op;
+        if (time === 1) ops[at] = op;
+        const hasLapsed = op === ops[at] && performance.now() - startedMs >= LEASE_MS;
         if (outcome.kind === 'refused') this.problems.push(`${id} was refused: ${outcome.reason}`);
         else if (outcome.op === null) this.problems.push(`${id} was taken without an op id`);
-        else if (time === 2 && outcome.kind === 'stored') this.problems.push(`${id} was stored by its repeat`);
+        else if (time === 2 && outcome.kind === 'stored' && !hasLapsed)
+          this.problems.push(`${id} was stored by its repeat`);
         else
           this.#options.ledger.add({
             ...{ stream: '0.events', opId: outcome.op, kind: 'events', id, body },
