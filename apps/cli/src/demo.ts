@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { highest } from '@tidemark/kernel';
 import type { Service } from './addresses.ts';
 import { Api, type Int64, streamRoute } from './api.ts';
-import type { StreamLag } from './fold.ts';
+import { jumpsAt } from './fold.ts';
 import { Upload, waitUntilFolded } from './ingest.ts';
 import type { Input } from './input.ts';
 import { sum } from './survey.ts';
@@ -53,9 +53,8 @@ export async function playDemo(urls: Urls, input: Input = sample(), json = false
 
 /** How many seqs of the stream follow `after` up to `last`, without those that a restore has skipped. */
 async function seqsBetween(fold: Api, after: bigint, last: bigint): Promise<bigint> {
-  const { jumps } = await fold.ask<StreamLag>('GET', `${streamRoute(STREAM)}/lag`);
-  const skippedAbove = (seq: bigint) =>
-    sum(jumps.map(([from, to]) => highest(0n, BigInt(to) - highest(BigInt(from) - 1n, seq))));
+  const jumps = await jumpsAt(fold, `${streamRoute(STREAM)}/lag`);
+  const skippedAbove = (seq: bigint) => sum(jumps.map(({ from, to }) => highest(0n, to - highest(from - 1n, seq))));
   return last - after - (skippedAbove(after) - skippedAbove(last));
 }
 

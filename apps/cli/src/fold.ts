@@ -47,10 +47,14 @@ export interface FoldedStream {
   readonly build: { readonly epoch: number; readonly folded_through: Int64 } | null;
 }
 
-/** `GET /v1/streams/{stream}/lag`. */
-export interface StreamLag {
-  /** The seqs that the stream has skipped at restores. Each range ends at the base of a timeline. */
-  readonly jumps: readonly (readonly [Int64, Int64])[];
+/** The seqs that a stream has skipped at restores, from one of its lag routes. Each range ends at the base of a timeline. */
+export async function jumpsAt(worker: Api, route: string): Promise<{ from: bigint; to: bigint }[]> {
+  const answer = await worker.send('GET', route);
+  // An older release knows no timelines.
+  if (answer.status === 404) return [];
+  if (answer.status !== 200) throw worker.refusal(answer);
+  const { jumps } = worker.jsonOf<{ jumps: [Int64, Int64][] }>(answer);
+  return jumps.map(([from, to]) => ({ from: BigInt(from), to: BigInt(to) }));
 }
 
 interface Hole {

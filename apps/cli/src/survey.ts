@@ -1,7 +1,7 @@
 import { compareUtf8, highest } from '@tidemark/kernel';
 import type { Service } from './addresses.ts';
 import type { Api, Int64 } from './api.ts';
-import type { FoldedStream, StreamLag, WorkerStatus } from './fold.ts';
+import { type FoldedStream, jumpsAt, type WorkerStatus } from './fold.ts';
 import { EXIT, Problem, type Progress } from './terminal.ts';
 
 /** What the public routes of a deployment tell. `status` shows it, and `doctor` judges it. null: that part could not be read. */
@@ -100,11 +100,7 @@ const needsBases = (head: bigint, mark: FoldedStream | undefined): boolean =>
 /** Where the timelines of the log begin. */
 async function basesOf(fold: Api): Promise<bigint[]> {
   // The jumps of every stream end there, also those of an unknown one.
-  const answer = await fold.send('GET', '/v1/fold/lag/any');
-  // An older release knows no timelines.
-  if (answer.status === 404) return [];
-  if (answer.status !== 200) throw fold.refusal(answer);
-  return fold.jsonOf<StreamLag>(answer).jumps.map(([, to]) => BigInt(to));
+  return (await jumpsAt(fold, '/v1/fold/lag/any')).map(({ to }) => to);
 }
 
 /** `head` is the relay's. Seqs jump at a restore, so the count is the fold-worker's, which knows where. null: not known. */
