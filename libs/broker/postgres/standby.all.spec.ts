@@ -1,4 +1,4 @@
-import { ScratchSchema } from '@tidemark/driver/postgres/testing';
+import { requireStandby, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { standbyTests } from '@tidemark/tools-services/testing';
 import { PostgresHarness } from './spec-broker.ts';
 
@@ -54,15 +54,11 @@ standbyTest(
     const broker = await harness.open();
     await broker.openQueue('acme', 1n << 40n);
     const publish = () => broker.publish(TOPIC, Buffer.from('a'), { idempotencyKey: 'a' });
-    const follow = async (standby: string): Promise<void> => {
-      await schema.query(`ALTER SYSTEM SET synchronous_standby_names = '${standby}'`);
-      await schema.query('SELECT pg_reload_conf()');
-    };
-    await follow('gone');
+    await requireStandby(primary, 'gone');
     const startMs = performance.now();
     expect(await publish()).toMatchObject({ kind: 'unavailable' });
     expect(performance.now() - startMs).toBeLessThan(17_000);
-    await follow('');
+    await requireStandby(primary, '');
     expect(await publish()).toMatchObject({ kind: 'duplicate' });
     await harness.close();
   },

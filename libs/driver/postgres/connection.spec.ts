@@ -4,7 +4,7 @@ import { parseAddress } from './address.ts';
 import { PostgresConnection } from './connection.ts';
 import { PostgresPool } from './pool.ts';
 import { open, USE } from './spec-database.ts';
-import { Proxy } from './testing.ts';
+import { Proxy, requireStandby } from './testing.ts';
 
 const postgresTest = serverTests('postgres');
 
@@ -130,8 +130,7 @@ describe('a connection', () => {
       await admin.query('CREATE TABLE standby_spec (n integer)');
       const connection = await open(plain(endpoint), { poolMax: 4 });
       await connection.ping('standby_spec', 'n');
-      await admin.query(`ALTER SYSTEM SET synchronous_standby_names = 'away'`);
-      await admin.query('SELECT pg_reload_conf()');
+      await requireStandby(plain(endpoint), 'away');
       const insert = { text: 'INSERT INTO standby_spec VALUES (1)', values: [] };
       const write = () => connection.write([insert], { sync: 'after', answerMsMax: 500 });
       const pinged = expect(connection.ping('standby_spec', 'n')).rejects.toMatchObject(UNAVAILABLE);
@@ -145,8 +144,7 @@ describe('a connection', () => {
       // Nobody may see it before the standby has it.
       const { rows } = await admin.query('SELECT count(*)::integer FROM standby_spec');
       expect(rows).toEqual([{ count: 3 }]);
-      await admin.query('ALTER SYSTEM RESET synchronous_standby_names');
-      await admin.query('SELECT pg_reload_conf()');
+      await requireStandby(plain(endpoint), '');
       await connection.ping('standby_spec', 'n');
       await connection.close();
       await admin.query('DROP TABLE standby_spec');

@@ -21,6 +21,17 @@ afterEach(async () => {
   await Promise.all(left.map((one) => one.close()));
 });
 
+/** Resolves when commits wait for the standby of this name; with '', for none. */
+export async function requireStandby(connectionString: string, name: string): Promise<void> {
+  // The checkpointer applies the setting. A session that begins after the reload reaches it after the signal has.
+  const set = `ALTER SYSTEM SET synchronous_standby_names = '${name}'`;
+  for (const statement of [set, 'SELECT pg_reload_conf()', 'CHECKPOINT']) {
+    const client = new pg.Client({ connectionString });
+    await client.connect();
+    await client.query(statement).finally(() => client.end());
+  }
+}
+
 /** The server's ReadyForQuery message. */
 const READY = Buffer.from('Z\0\0\0\x05I', 'latin1');
 
