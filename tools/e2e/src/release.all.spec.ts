@@ -9,12 +9,15 @@ import type { Broker } from '@tidemark/broker';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
+import { run } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { encodeEvent } from '@tidemark/wire';
 import { connect as connectNats } from 'nats';
 import pg from 'pg';
+import type { ServiceName } from './launcher.ts';
 import { closedAfterTest, newFolder } from './lifetime-places.ts';
 import { pushOf } from './monitored-services.ts';
+import { operatorCommand } from './operator-command.ts';
 import { query } from './postgres-address.ts';
 import { buildRelease, current } from './release.ts';
 import { ServiceProcess, buildServices } from './service-process.ts';
@@ -27,14 +30,14 @@ const natsTest = serverTests('nats');
 const postgresTest = serverTests('postgres');
 
 beforeAll(async () => {
-  released = await buildRelease(folder, 'relay', 'fold-worker');
+  released = await buildRelease(folder, 'relay', 'ingest', 'fold-worker');
   await buildServices('relay', 'fold-worker');
 }, CASE_MS);
 afterAll(() => rmSync(folder, { recursive: true }));
 
 /** Rejects with the last words of a service that does not start. */
-async function start(build: string, name: 'relay' | 'fold-worker', settings: NodeJS.ProcessEnv) {
-  const address = { [name === 'relay' ? 'RELAY_ADDR' : 'FOLD_ADDR']: '127.0.0.1:0' };
+async function start(build: string, name: ServiceName, settings: NodeJS.ProcessEnv) {
+  const address = { [`${name.replace('-worker', '').toUpperCase()}_ADDR`]: '127.0.0.1:0' };
   const service = new ServiceProcess(name, { ...settings, ...address }, [], build);
   closedAfterTest({ close: () => service.destroy() });
   const { url } = await service.listening();
@@ -55,6 +58,33 @@ async function onPostgres(endpoint: string): Promise<NodeJS.ProcessEnv> {
   const stores = { RELAY_STORE: 'postgres', FOLD_OP_STORE: 'postgres', FOLD_VIEWS: 'postgres' };
   return { TIDEMARK_DATA: newFolder(), DATABASE_URL, ...stores };
 }
+
+test(
+  'the command works with the services of the last release',
+  async () => {
+    const stores = { TIDEMARK_DATA: newFolder() };
+    const relay = (await start(released, 'relay', stores)).url;
+    const ingest = (await start(released, 'ingest', stores)).url;
+    const fold = (await start(released, 'fold-worker', stores)).url;
+    const [RELAY_ADDR, INGEST_ADDR, FOLD_ADDR] = [relay, ingest, fold].map((url) => new URL(url).host);
+    const env = { ...process.env, RELAY_ADDR, INGEST_ADDR, FOLD_ADDR };
+    const firstRow = async (line: string) => {
+      const { code, stdout, stderr } = await operatorCommand('tidemark', env)(...line.split(' '), '--json');
+      expect({ line, code, stderr }).toMatchObject({ code: 0 });
+      return JSON.parse(stdout.split('\n')[0]!);
+    };
+    // `tidemark demo` would start services of its own.
+    const demo = `import('./apps/cli/src/demo.ts').then(({ playDemo }) => playDemo(${JSON.stringify({ relay, ingest, fold })}, undefined, true))`;
+    const played = await run(process.execPath, ['--eval', demo], { cwd: current });
+    expect(JSON.parse(played)).toMatchObject({ accepted: 1000, folded: 1000 });
+    expect(await firstRow('status')).toMatchObject({ streams: [{ stream: '0.events', head: 1000, lag: 0 }] });
+    expect(await firstRow('tail 0.events --last 1 --limit 1')).toMatchObject({ target_id: 'order-1000' });
+    expect(await firstRow('pull 0.events --since 1 --limit 1')).toMatchObject({ target_id: 'order-2' });
+    expect(await firstRow('documents 0.events events order-7')).toMatchObject({ id: 'order-7' });
+    expect(await firstRow('fold mark 0.events')).toMatchObject({ folded_through: 1000 });
+  },
+  CASE_MS,
+);
 
 describe('a cut', () => {
   async function cutBeside(stores: NodeJS.ProcessEnv, waits: boolean): Promise<void> {
