@@ -93,6 +93,7 @@ export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, eras
   const isKnown = life.erased >= end || (life.erasure >= end && life.erasedAtMs >= atMs);
   // On DynamoDB the registry may be from after the erasure, and the ops from before it.
   if (isNewer || (isKnown && (await lifetime.lastOp(stream, end)) === 0n)) {
+    if (lifetime.remove && !log.mayHaveForked) await finishErasure(parts, stream, life.erasure);
     // The queue may have been copied before the erasure, and the log after it.
     if (life.erasure >= through && life.erasedAtMs < atMs)
       await changeStream(lifetime, stream, () => ({ erasedAtMs: atMs }));
@@ -106,4 +107,10 @@ export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, eras
   if ((await database.head(stream)) > base) erasureWarning = 'erased ops may have been sent again since the restore';
   await changeStream(lifetime, stream, () => ({ erasedAtMs: atMs, erasureWarning }));
   parts.log.warn({ stream }, 'stream erased again: the log was copied before its erasure');
+}
+
+/** The ops may also be from within the erasure, and a relay may have died while it repeated it. Later ops stay. */
+async function finishErasure({ lifetime }: LifetimeParts, stream: string, erasure: bigint): Promise<void> {
+  if ((await lifetime.lastOp(stream, erasure)) > 0n) await lifetime.eraseThrough(stream, erasure);
+  await lifetime.forgetIds(stream, erasure);
 }

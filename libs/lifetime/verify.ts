@@ -47,11 +47,14 @@ class StreamCheck {
     const { database, lifetime } = this.#options;
     const head = await database.head(this.#stream);
     this.#bases = (await lifetime.log())?.bases ?? [];
-    const { floor, listed, erased } = await this.#life();
+    const { floor, listed, ...life } = await this.#life();
+    // An erasure from before a restore is not in progress.
+    const erased = this.#bases.some((base) => life.erasure <= base) ? life.erasure : life.erased;
     // A store with `remove` has ops below its floor during each cut.
     const stray = await lifetime.lastOp(this.#stream, lifetime.remove ? erased : floor);
     if (stray > erased) this.#options.found(stray, 'the database has an op below its floor, which no reader gets');
-    else if (stray > 0n) this.#options.found(stray, 'the database still has this erased op: erase the stream again');
+    else if (stray > 0n)
+      this.#options.found(stray, 'the database still has this erased op: erase the stream again, with its later ops');
     while (this.#at < highest(head, listed)) await this.#step(head);
     return { ops: this.#ops, through: this.#at, chain: this.#chain };
   }

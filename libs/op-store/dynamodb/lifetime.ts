@@ -75,7 +75,7 @@ export class DynamoLifetime implements LifetimeStore {
   }
 
   async #row(stream: string): Promise<StreamLifetime> {
-    return this.torn.withoutLaterCuts(stream, await this.#stored(stream), this.state.seenBase);
+    return this.torn.withoutLaterSegments(stream, await this.#stored(stream), this.state.seenBase);
   }
 
   async #stored(stream: string): Promise<StreamLifetime> {
@@ -115,6 +115,7 @@ export class DynamoLifetime implements LifetimeStore {
   }
 
   async remove(stream: string, { floor, erasure }: StreamLifetime, ops: readonly SequencedOp[]): Promise<void> {
+    await this.torn.claim(stream, this.state.seenBase);
     // Older relays find the floor there, and refuse to read below it.
     if (floor > erasure && (await this.#parts.table.removed(stream)).truncated < floor)
       await raise(this.#parts, stream, TRUNCATED_THROUGH, floor);

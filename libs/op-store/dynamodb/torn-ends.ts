@@ -15,7 +15,7 @@ const CALLS_MAX = 8;
 
 /**
  * A backup has each item as of a moment of its own, usually much less than a second apart. So among the last ops before a restore some may
- * be missing, and some may lack their claims (LIF-13). The registry is from a later second, and may have cut ops that the ops table never had.
+ * be missing, and some may lack their claims (LIF-13). The registry is from a later second, and may have listed or cut ops that the ops table never had.
  */
 export class TornEnds {
   readonly #table: OpsTable;
@@ -40,41 +40,47 @@ export class TornEnds {
   }
 
   /**
-   * A cut that has reached the newest op of the table is from after its backup, and its ops have no claims. So the floor goes back below that op,
-   * and the later segments leave the list: `recover` appends their ops. Answers `life` itself if there was no such cut.
+   * A segment that goes beyond the newest op of the table, or a cut that has reached it, is from after its backup, and has ops without claims. So
+   * these segments leave the list, and the floor goes back below them: `recover` appends their ops. Answers `life` itself if there are none.
    */
-  async withoutLaterCuts(stream: string, life: StreamLifetime, base: bigint): Promise<StreamLifetime> {
+  async withoutLaterSegments(stream: string, life: StreamLifetime, base: bigint): Promise<StreamLifetime> {
     const gone = highest(life.erasure, life.deleted);
-    if (life.floor <= gone || life.floor > base) return life;
+    if (life.listed <= gone || life.listed > base) return life;
     const top = await this.#table.top(stream);
-    if (top > life.floor) return life;
-    const from = highest(top - 1n, gone, (await this.#table.removed(stream)).truncated);
-    const first = from < life.floor ? await this.#lifetime.segmentAbove(stream, from) : null;
+    if (top > base) {
+      // The first append may have come after `life` was read, and has stored the shorter list.
+      const now = await this.#stored(stream);
+      return now.version === life.version ? life : now;
+    }
+    if (top > life.floor && top >= life.listed) return life;
+    const from = highest(top > life.floor ? top : top - 1n, gone, (await this.#table.removed(stream)).truncated);
+    const first = from < life.listed ? await this.#lifetime.segmentAbove(stream, from) : null;
     if (first === null || first.after > from) return life;
-    let { archivedOps } = life;
+    let { archivedOps, keptOps, keptBytes } = life;
     for (
       let one: Segment | null = first;
-      one !== null && one.last <= life.floor;
+      one !== null && one.last <= life.listed;
       one = await this.#lifetime.segmentAbove(stream, one.last)
     )
-      archivedOps -= one.ops;
-    const { after: floor, prev: chain } = first;
+      if (one.last <= life.floor) archivedOps -= one.ops;
+      else [keptOps, keptBytes] = [keptOps - one.ops, keptBytes - one.bytes];
+    const floor = lowest(life.floor, first.after);
     return {
-      ...{ ...life, floor, listed: floor, chain, archivedOps, keptOps: 0, keptBytes: 0, lookAt: 0n },
+      ...{ ...life, floor, listed: first.after, chain: first.prev, archivedOps, keptOps, keptBytes, lookAt: 0n },
       forgotten: lowest(life.forgotten, floor),
       floors: life.floors.filter(({ seq }) => seq <= floor),
     };
   }
 
   /**
-   * Gives the last ops their claims back, and stores a floor that went back: after an append nothing would show that it has to. Call it before the
-   * stream's first round and first cut in a timeline. Idempotent.
+   * Gives the last ops their claims back, and stores a list that got shorter: after an append nothing would show that it has to. Call it before the
+   * stream's first round, cut and removal in a timeline. Idempotent.
    */
   async claim(stream: string, base: bigint): Promise<void> {
     if (base <= (this.#claimed.get(stream) ?? 0n)) return;
     await untilSaved(async () => {
       const stored = await this.#stored(stream);
-      const life = await this.withoutLaterCuts(stream, stored, base);
+      const life = await this.withoutLaterSegments(stream, stored, base);
       return life === stored || this.#lifetime.save(stream, life);
     });
     const top = await this.#table.top(stream);
@@ -83,8 +89,10 @@ export class TornEnds {
   }
 
   async #claimThrough(stream: string, top: bigint): Promise<void> {
-    const { floor, erasure } = await this.#lifetime.stream(stream);
-    const { items } = await this.#table.lastOps(stream, highest(floor, erasure), top, END_OPS);
+    // Not the floor of the registry, which may have passed these ops after the backup.
+    const { truncated } = await this.#table.removed(stream);
+    const { erasure } = await this.#lifetime.stream(stream);
+    const { items } = await this.#table.lastOps(stream, highest(truncated, erasure), top, END_OPS);
     const ops = items.flatMap((item) => (item['op_id']?.S ? { seq: toSeq(item), opId: item['op_id'].S } : []));
     const claimed = await this.#lifetime.seqsOf(
       stream,

@@ -14,6 +14,7 @@ const dynamodbTest = serverTests('dynamodb');
 const ARCHIVE = { ops: 1 };
 const AGED = { age: '1h' };
 const COUNTER = 0n;
+const STILL_THERE = expect.stringMatching(/^14: the database still has this erased op/);
 
 /** A test of the case, and one for each wrong rule that must fail it. */
 function caseTest(title: string, run: Case, catches: Record<string, WrongRule> = {}): void {
@@ -266,6 +267,12 @@ describe('a restore', () => {
     expect([await restored.parts.lifetime.lastOp('s', 9n), await restored.log.head('s')]).toEqual([0n, 14n]);
   });
 
+  /** Of ops and claims. */
+  async function opIdsIn({ place }: Rig): Promise<string[]> {
+    const items = await (place as DynamodbPlace).items((place as DynamodbPlace).opsTable);
+    return [...new Set(items.flatMap((item) => item['op_id']?.S ?? []))].sort();
+  }
+
   /** A copy whose registry knows what happened `between`, and whose ops table does not. */
   async function registryAhead(rig: Rig, place: DynamodbPlace, between: () => Promise<unknown>): Promise<Rig> {
     const copy = await place.empty();
@@ -280,12 +287,86 @@ describe('a restore', () => {
     await rig.retain(ARCHIVE);
     const restored = await registryAhead(rig, place, () => rig.log.erase('s'));
     await restored.parts.lifetime.beginTimeline();
-    expect(await restored.findings()).toEqual(['14: the database still has this erased op: erase the stream again']);
+    expect(await restored.findings()).toEqual([STILL_THERE]);
     await recogniseCopy(restored.parts, undefined);
-    const copy = restored.place as DynamodbPlace;
-    const left = (await copy.items(copy.opsTable)).filter((item) => 'op_id' in item);
-    expect([left, await restored.ids(), await restored.findings()]).toEqual([[], [], []]);
+    expect([await opIdsIn(restored), await restored.ids(), await restored.findings()]).toEqual([[], [], []]);
   });
+
+  caseTest('LIF-10: from within an erasure loses the rest of those ops, and keeps later ones', async (rig, place) => {
+    await rig.push(3);
+    await rig.retain({ streams: ['none'] });
+    const last = await place.get('s', 3n);
+    await rig.log.erase('s');
+    await rig.push(2, 'new');
+    const copy = await place.copy();
+    await copy.put('s', 3n, last);
+    const restored = await rig.beside(copy);
+    await recogniseCopy(restored.parts, undefined);
+    expect([await opIdsIn(restored), await restored.findings()]).toEqual([['new-1', 'new-2'], []]);
+  });
+
+  caseTest('LIF-10: whose relay dies while it erases again leaves the ids to the next one', async (rig, place) => {
+    await rig.push(14);
+    await rig.retain(ARCHIVE);
+    const restored = await registryAhead(rig, place, () => rig.log.erase('s').then(() => rig.retain(ARCHIVE)));
+    const died = Promise.withResolvers<void>();
+    const forgetIds = () => new Promise<void>(() => died.resolve());
+    void recogniseCopy({ ...restored.parts, lifetime: { ...restored.parts.lifetime, forgetIds } }, undefined);
+    await died.promise;
+    expect(await opIdsIn(restored)).not.toEqual([]);
+    await recogniseCopy((await restored.beside(restored.place)).parts, undefined);
+    expect(await opIdsIn(restored)).toEqual([]);
+  });
+
+  caseTest('LIF-10: whose registry has only begun an erasure is named by verify', async (rig, place) => {
+    await rig.push(14);
+    const restored = await registryAhead(rig, place, () => rig.parts.database.erase('s'));
+    await restored.parts.lifetime.beginTimeline();
+    expect(await restored.findings()).toEqual([STILL_THERE]);
+  });
+
+  caseTest('LIF-13: is recovered whole although the first append overtakes a read of the floor', async (rig, place) => {
+    await rig.push(10);
+    await rig.retain(ARCHIVE);
+    const restored = await registryAhead(rig, place, () => rig.push(22).then(() => rig.cut('s', ARCHIVE)));
+    await recogniseCopy(restored.parts, undefined);
+    const other = await restored.beside(restored.place);
+    const { lifetime } = restored.parts;
+    const stream = jest.fn(lifetime.stream).mockImplementationOnce((name) => {
+      place.beforeNextQuery('seq > :a', () => other.push(1, 'new'));
+      return lifetime.stream(name);
+    });
+    await recover({ ...restored.parts, lifetime: { ...lifetime, stream } });
+    expect(await restored.ids()).toEqual(idsOf(20).toSpliced(10, 0, 'new-1'));
+  });
+
+  caseTest('LIF-17: whose registry lists ops that the table lacks is sound after recover', async (rig, place) => {
+    const rule = { age: '90d' };
+    await rig.push(10);
+    await rig.retain(rule);
+    const restored = await registryAhead(rig, place, () => rig.push(14).then(() => rig.retain(rule)));
+    await recogniseCopy(restored.parts, undefined);
+    await recover(restored.parts);
+    expect([await restored.ids(), await restored.findings()]).toEqual([idsOf(12), []]);
+    await restored.push(20);
+    await restored.cut('s', ARCHIVE);
+    expect([await restored.ids(), await restored.findings()]).toEqual([idsOf(20), []]);
+  });
+
+  for (const first of ['push', 'cut'])
+    caseTest(
+      `LIF-8: that lacks the claim of an op that was cut later gets it back by a ${first}`,
+      async (rig, place) => {
+        await rig.push(10);
+        await rig.retain({});
+        const restored = await registryAhead(rig, place, () => rig.push(14).then(() => rig.cut('s', ARCHIVE)));
+        await (restored.place as DynamodbPlace).removeId('s', 'op-8');
+        await recogniseCopy(restored.parts, undefined);
+        if (first === 'cut') await restored.cut('s', {});
+        await restored.push(14);
+        expect(await restored.ids()).toEqual(idsOf(14));
+      },
+    );
 
   for (const [had, first] of [
     [0, 'recover'],

@@ -7,6 +7,7 @@ import {
   GetItemCommand,
   paginateScan,
   PutItemCommand,
+  type QueryCommandInput,
 } from '@aws-sdk/client-dynamodb';
 import type { Clock } from '@tidemark/kernel';
 import type { Damage, Place } from '@tidemark/lifetime/testing';
@@ -70,6 +71,19 @@ export class DynamodbPlace implements Place, Damage {
     const puts = (await this.items(from)).map((Item) => ({ PutRequest: { Item } }));
     while (puts.length > 0)
       await this.client.send(new BatchWriteItemCommand({ RequestItems: { [to]: puts.splice(0, 25) } }));
+  }
+
+  /** Holds back the next Query with this in its key condition, until the work is done. */
+  beforeNextQuery(condition: string, work: () => Promise<unknown>): void {
+    const { middlewareStack } = this.client;
+    middlewareStack.add(
+      (next) => async (call) => {
+        const { KeyConditionExpression: key } = call.input as QueryCommandInput;
+        if (key?.includes(condition) && middlewareStack.remove(condition)) await work();
+        return next(call);
+      },
+      { step: 'initialize', name: condition },
+    );
   }
 
   async items(TableName: string): Promise<Item[]> {
