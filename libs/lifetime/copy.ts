@@ -58,21 +58,21 @@ async function mayFork({ lifetime }: LifetimeParts): Promise<void> {
   await changeLog(lifetime, (log) => (log.unrecovered === null && !log.mayHaveForked ? { mayHaveForked: true } : null));
 }
 
-/** A folder that is damaged does not keep the others from being erased. */
+/** A damaged folder or a stream that fails does not keep the others from being erased. */
 async function repeatErasures(parts: LifetimeParts, archive: Archive, log: LogLifetime): Promise<void> {
   const folders = (await archive.folders()).filter(isStreamFolder);
   parts.log.info({ streams: folders.length }, 'looking for erasures that the restored log has missed');
-  let damage: unknown;
+  let failure: unknown;
   const erasureIn = (folder: string) =>
     notedErasure(archive, folder).catch((thrown: unknown) => {
       if (asFault(thrown).code !== 'corrupt') throw thrown;
-      damage = thrown;
+      failure = thrown;
     });
   for (let at = 0; at < folders.length; at += FOLDERS_AT_ONCE) {
     for (const erasure of await Promise.all(folders.slice(at, at + FOLDERS_AT_ONCE).map(erasureIn)))
-      if (erasure) await repeatErasure(parts, log, erasure);
+      if (erasure) await repeatErasure(parts, log, erasure).catch((thrown: unknown) => (failure = thrown));
   }
-  if (damage !== undefined) throw asFault(damage);
+  if (failure !== undefined) throw asFault(failure);
   await changeLog(parts.lifetime, () => ({ hasRepeatedErasures: true }));
 }
 

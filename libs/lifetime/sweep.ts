@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { Fault, highest, lowest } from '@tidemark/kernel';
-import type { Segment, SequencedOp, StreamLifetime } from '@tidemark/op-store';
+import { type Segment, type SequencedOp, type StreamLifetime, untilSaved } from '@tidemark/op-store';
 import { enabledLog, type LifetimeParts } from './parts.ts';
 import { readSegment } from './segment-cache.ts';
 import { lineOf, type SegmentText } from './segment.ts';
@@ -64,9 +64,12 @@ export class Sweep {
     // Its segment may only be missing because another relay or an erasure was faster.
     const [still] = await database.readAhead(stream, seq - 1n, 1);
     if (still?.seq !== seq || (await lifetime.stream(stream)).erasure >= seq) return;
-    // At the seq of a cut op, its own claim would make it a repeat.
-    await lifetime.release?.(stream, { seq, op });
-    const [outcome] = await database.append(stream, [op]);
+    // At the seq of a cut op, its own claim would make it a repeat. The first append after a restore writes that claim again.
+    const outcome = await untilSaved(async () => {
+      await lifetime.release?.(stream, { seq, op });
+      const [one] = await database.append(stream, [op]);
+      return one?.seq !== seq && one;
+    });
     const fields = { stream, op: op.opId, from: String(seq), to: String(outcome?.seq) };
     log.warn(fields, 'an op was stored below the floor, and is moved to the end');
   }

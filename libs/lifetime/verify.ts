@@ -21,6 +21,8 @@ export interface Verified {
 const PAGE_OPS = 500;
 const LOOKS_MAX = 5;
 const LOOK_MS = 200;
+const STILL_THERE =
+  'the database still has this erased op: unless that erasure is running, erase the stream again, with its later ops';
 
 /**
  * Checks a stream up to its present head, through archive and database (LIF-17): no seq is missing within a timeline, segments have their chain
@@ -48,13 +50,12 @@ class StreamCheck {
     const head = await database.head(this.#stream);
     this.#bases = (await lifetime.log())?.bases ?? [];
     const { floor, listed, ...life } = await this.#life();
-    // An erasure from before a restore is not in progress.
+    // A restored table may be from before an erasure that the registry has only begun.
     const erased = this.#bases.some((base) => life.erasure <= base) ? life.erasure : life.erased;
     // A store with `remove` has ops below its floor during each cut.
     const stray = await lifetime.lastOp(this.#stream, lifetime.remove ? erased : floor);
     if (stray > erased) this.#options.found(stray, 'the database has an op below its floor, which no reader gets');
-    else if (stray > 0n)
-      this.#options.found(stray, 'the database still has this erased op: erase the stream again, with its later ops');
+    else if (stray > 0n) this.#options.found(stray, STILL_THERE);
     while (this.#at < highest(head, listed)) await this.#step(head);
     return { ops: this.#ops, through: this.#at, chain: this.#chain };
   }

@@ -54,22 +54,34 @@ export class TornEnds {
     }
     if (top > life.floor && top >= life.listed) return life;
     const from = highest(top > life.floor ? top : top - 1n, gone, (await this.#table.removed(stream)).truncated);
-    const first = from < life.listed ? await this.#lifetime.segmentAbove(stream, from) : null;
-    if (first === null || first.after > from) return life;
+    let later = await this.#listedAbove(stream, from, life);
+    if (later[0] === undefined || later[0].after > from) return life;
+    // If the backup lacks one of them, the sums cannot be corrected: all segments above the floor go.
+    if (from > life.floor && later.some(({ last }, at) => last !== (later[at + 1]?.after ?? life.listed)))
+      later = await this.#listedAbove(stream, life.floor, life);
+    const { after: listed, prev: chain } = later[0] ?? { after: life.listed, prev: life.chain };
     let { archivedOps, keptOps, keptBytes } = life;
-    for (
-      let one: Segment | null = first;
-      one !== null && one.last <= life.listed;
-      one = await this.#lifetime.segmentAbove(stream, one.last)
-    )
-      if (one.last <= life.floor) archivedOps -= one.ops;
-      else [keptOps, keptBytes] = [keptOps - one.ops, keptBytes - one.bytes];
-    const floor = lowest(life.floor, first.after);
+    for (const { last, ops, bytes } of later)
+      if (last <= life.floor) archivedOps -= ops;
+      else [keptOps, keptBytes] = [keptOps - ops, keptBytes - bytes];
+    const floor = lowest(life.floor, listed);
     return {
-      ...{ ...life, floor, listed: first.after, chain: first.prev, archivedOps, keptOps, keptBytes, lookAt: 0n },
+      ...{ ...life, floor, listed, chain, archivedOps, lookAt: 0n },
+      ...(listed > floor ? { keptOps, keptBytes } : { keptOps: 0, keptBytes: 0 }),
       forgotten: lowest(life.forgotten, floor),
       floors: life.floors.filter(({ seq }) => seq <= floor),
     };
+  }
+
+  async #listedAbove(stream: string, seq: bigint, { listed }: StreamLifetime): Promise<Segment[]> {
+    const segments: Segment[] = [];
+    for (let at = seq; at < listed;) {
+      const one = await this.#lifetime.segmentAbove(stream, at);
+      if (one === null || one.last > listed) break;
+      segments.push(one);
+      at = one.last;
+    }
+    return segments;
   }
 
   /**

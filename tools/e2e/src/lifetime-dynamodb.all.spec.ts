@@ -353,6 +353,39 @@ describe('a restore', () => {
     expect([await restored.ids(), await restored.findings()]).toEqual([idsOf(20), []]);
   });
 
+  caseTest('LIF-9: keeps an op that another relay had stored at the seq of a cut one', async (rig, place) => {
+    await rig.push(10);
+    await rig.retain(ARCHIVE);
+    await place.removeOp('s', COUNTER);
+    await place.put('s', 1n, { ...(await place.get('s', 10n)), op_id: { S: 'late' } });
+    const restored = await rig.beside(await place.copy());
+    await restored.parts.lifetime.beginTimeline();
+    await restored.cut('s', {});
+    expect(await restored.ids()).toEqual([...idsOf(10), 'late']);
+  });
+
+  caseTest('LIF-10: repeats the other erasures although one fails', async (rig, place) => {
+    for (const stream of 'st') await rig.push(3, 'op', stream);
+    await rig.retain({ streams: ['none'] });
+    const restored = await rig.beside(await place.copy());
+    for (const stream of 'st') await rig.log.erase(stream);
+    const { lifetime } = restored.parts;
+    const forgetIds = jest.fn(lifetime.forgetIds).mockRejectedValueOnce(new Error('throttled'));
+    await recogniseCopy({ ...restored.parts, lifetime: { ...lifetime, forgetIds } }, undefined);
+    expect([await opIdsIn(restored), (await lifetime.log())?.hasRepeatedErasures]).toEqual([[], false]);
+  });
+
+  for (const lost of [null, 16n, 20n])
+    caseTest(`LIF-3: counts only the listed ops that the table has; lost segment: ${lost}`, async (rig, place) => {
+      await rig.push(10);
+      await rig.retain({});
+      const restored = await registryAhead(rig, place, () => rig.push(22).then(() => rig.retain({})));
+      if (lost !== null) await (restored.place as DynamodbPlace).removeSegment('s', lost);
+      await recogniseCopy(restored.parts, undefined);
+      await restored.cut('s', {});
+      expect(await restored.parts.lifetime.stream('s')).toMatchObject({ floor: 0n, listed: 8n, keptOps: 8 });
+    });
+
   for (const first of ['push', 'cut'])
     caseTest(
       `LIF-8: that lacks the claim of an op that was cut later gets it back by a ${first}`,
