@@ -91,7 +91,15 @@ export const LIFETIME_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   },
   'takes a late op at the seq of a cut one for a repeat': {
     ...{ caughtIn: 'lifetime-reused', seed: 2, caught: /is lost/ },
-    change: ({ lifetime }) => (lifetime.release = async () => {}),
+    change({ opStore, lifetime }) {
+      const late = new Set<unknown>();
+      lifetime.release = async (_, { op }) => void late.add(op);
+      // Otherwise the sweep sees that the op has not moved, and leaves it.
+      around(opStore, 'append', (append) => async (stream, ops, ...rest) => {
+        const outcomes = await append(stream, ops, ...rest);
+        return late.delete(ops[0]) ? outcomes.map((one) => ({ ...one, seq: I64_MAX })) : outcomes;
+      });
+    },
   },
   'takes a claim below the floor as proof of its op': {
     ...{ caughtIn: 'lifetime-restore', seed: 6, caught: /where it is not/ },
