@@ -22,7 +22,7 @@ const PAGE_OPS = 500;
 const LOOKS_MAX = 5;
 const LOOK_MS = 200;
 const STILL_THERE =
-  'the database still has this erased op: unless that erasure is running, erase the stream again, with its later ops';
+  'the database still has this erased op: unless that erasure is running, erase the stream again, which also erases its later ops';
 
 /**
  * Checks a stream up to its present head, through archive and database (LIF-17): no seq is missing within a timeline, segments have their chain

@@ -14,7 +14,8 @@ const dynamodbTest = serverTests('dynamodb');
 const ARCHIVE = { ops: 1 };
 const AGED = { age: '1h' };
 const COUNTER = 0n;
-const STILL_THERE = expect.stringMatching(/^14: the database still has this erased op/);
+const STILL_THERE =
+  '14: the database still has this erased op: unless that erasure is running, erase the stream again, which also erases its later ops';
 
 /** A test of the case, and one for each wrong rule that must fail it. */
 function caseTest(title: string, run: Case, catches: Record<string, WrongRule> = {}): void {
