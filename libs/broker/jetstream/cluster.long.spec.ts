@@ -1,6 +1,7 @@
 import { clusterTests } from '@tidemark/tools-services/testing';
+import { conform } from '../spec-real-time.ts';
 import { brokerConformance } from '../testing.ts';
-import { Publishing, SpecBroker, TENANT, TOPIC, conform, drain, expectOnce, storedIn, textsOf } from './spec-broker.ts';
+import { Publishing, SpecBroker, TENANT, TOPIC, drain, expectOnce, storedIn, textsOf } from './spec-broker.ts';
 
 const clusterTest = clusterTests();
 const OPTIONS = { replicas: 3, timeoutMs: 1000, patienceMs: 15_000 };

@@ -1,6 +1,7 @@
 import { serverTests } from '@tidemark/tools-services/testing';
+import { conform } from '../spec-real-time.ts';
 import { brokerConformance } from '../testing.ts';
-import { SpecBroker, conform } from './spec-broker.ts';
+import { SpecBroker } from './spec-broker.ts';
 
 const natsTest = serverTests('nats');
 

@@ -1,5 +1,6 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { SpecBroker, operatorOf, realTime } from './spec-broker.ts';
+import { realTime } from '../spec-real-time.ts';
+import { SpecBroker, operatorOf } from './spec-broker.ts';
 import { cutProxy } from './spec-proxy.ts';
 
 const natsTest = serverTests('nats');

@@ -1,11 +1,11 @@
 /** Shared by the specs of this folder: brokers on a real server, with a prefix of their own, in real time. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
-import type { Clock, Random, Sleeper } from '@tidemark/kernel';
 import { connect } from 'nats';
 import { drain, publish, TENANT, textsOf, TOPIC } from '../conformance/harness.ts';
 import type { Broker, PublishOutcome } from '../port.ts';
-import type { BrokerCase, BrokerHarness } from '../testing.ts';
+import { chance, realTime } from '../spec-real-time.ts';
+import type { BrokerHarness } from '../testing.ts';
 import { isNoResponders } from './errors.ts';
 import { type JetStreamBrokerOptions, connectJetStreamBroker } from './index.ts';
 import { keyOf } from './publish.ts';
@@ -13,17 +13,6 @@ import { baseOf } from './queues.ts';
 
 export { drain, publish, TENANT, textsOf, TOPIC };
 export const ACK_WAIT_MS = 1000;
-
-export const realTime: Clock & Sleeper = {
-  now: () => Date.now(),
-  monotonic: () => performance.now(),
-  sleep: (ms, signal) => wait(ms, undefined, { signal }).catch(() => {}),
-};
-
-export const chance: Random = {
-  bytes: (n) => randomBytes(n),
-  fraction: () => Math.random(),
-};
 
 export interface Logged {
   readonly message: string;
@@ -37,8 +26,6 @@ export class SpecBroker implements BrokerHarness {
   readonly #servers: string | readonly string[];
   readonly #options: Partial<JetStreamBrokerOptions>;
   readonly #opened: Broker[] = [];
-  readonly #beganAtMs = realTime.monotonic();
-  #passedMs = 0;
 
   constructor(servers: string | readonly string[], options: Partial<JetStreamBrokerOptions> = {}) {
     this.#servers = servers;
@@ -63,35 +50,12 @@ export class SpecBroker implements BrokerHarness {
     return { broker, worker: await broker.consume(TENANT, { name: 'worker', ackWaitMs: ACK_WAIT_MS }) };
   }
 
-  async pass(ms: number): Promise<void> {
-    this.#passedMs += ms;
-    await wait(ms);
-  }
-
-  /** How much longer everything took than `pass` asked for. */
-  get lateMs(): number {
-    return realTime.monotonic() - this.#beganAtMs - this.#passedMs;
+  pass(ms: number): Promise<void> {
+    return wait(ms);
   }
 
   async end(): Promise<void> {
     await Promise.all(this.#opened.map((broker) => broker.close()));
-  }
-}
-
-/** Cases leave a margin of a fifth around every time; a failure on a machine that was slower than that proves nothing, so the case runs again. */
-const LATE_MS = 150;
-const TRIES = 5;
-
-export async function conform({ run }: BrokerCase, make: () => SpecBroker): Promise<void> {
-  for (let tried = 1; ; tried++) {
-    const spec = make();
-    try {
-      return await run(spec);
-    } catch (thrown) {
-      if (tried === TRIES || spec.lateMs < LATE_MS) throw thrown;
-    } finally {
-      await spec.end();
-    }
   }
 }
 

@@ -1,5 +1,6 @@
 import { ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
+import { conform } from '../spec-real-time.ts';
 import { brokerConformance } from '../testing.ts';
 import { PostgresHarness } from './spec-broker.ts';
 
@@ -14,16 +15,17 @@ const postgresTest = serverTests('postgres');
 const TABLES = 'queue_queues, queue_batches, queue_consumers, queue_places, queue_dead_letters, queue_leases';
 
 describe('the broker in Postgres', () => {
-  for (const { title, run } of brokerConformance) {
-    postgresTest(title, async ({ endpoint }) => {
-      schema ??= await ScratchSchema.make(endpoint);
-      const harness = new PostgresHarness({ url: schema.url, duplicateWindowMs: DUPLICATE_WINDOW_MS });
-      try {
-        await run(harness);
-      } finally {
-        await harness.close();
-        await schema.query(`TRUNCATE ${TABLES}`);
-      }
+  for (const one of brokerConformance) {
+    postgresTest(one.title, async ({ endpoint }) => {
+      const own = (schema ??= await ScratchSchema.make(endpoint));
+      await conform(one, () => {
+        const harness = new PostgresHarness({ url: own.url, duplicateWindowMs: DUPLICATE_WINDOW_MS });
+        const end = async () => {
+          await harness.close();
+          await own.query(`TRUNCATE ${TABLES}`);
+        };
+        return { open: harness.open, end };
+      });
     });
   }
 });

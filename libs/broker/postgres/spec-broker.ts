@@ -1,21 +1,10 @@
-import { randomBytes } from 'node:crypto';
-import { setTimeout as wait } from 'node:timers/promises';
 import { closeAfterTest } from '@tidemark/driver/postgres/testing';
-import type { Clock, Random, Sleeper } from '@tidemark/kernel';
 import type { Broker } from '../port.ts';
-import type { BrokerHarness } from '../testing.ts';
+import { chance, realTime } from '../spec-real-time.ts';
 import { type PostgresBrokerOptions, connectPostgresBroker } from './index.ts';
 
-export const realTime: Clock & Sleeper = {
-  now: () => Date.now(),
-  monotonic: () => performance.now(),
-  sleep: (ms, signal) => wait(ms, undefined, { signal }).catch(() => {}),
-};
-
-export const chance: Random = { bytes: (n) => randomBytes(n), fraction: () => Math.random() };
-
 /** Brokers in one database, in real time: the queue's is the server's. */
-export class PostgresHarness implements BrokerHarness {
+export class PostgresHarness {
   readonly warnings: string[] = [];
   readonly #options: Partial<PostgresBrokerOptions> & { readonly url: string };
   readonly #opened: Broker[] = [];
@@ -31,8 +20,6 @@ export class PostgresHarness implements BrokerHarness {
     this.#opened.push(broker);
     return broker;
   };
-
-  pass = (ms: number): Promise<void> => realTime.sleep(ms);
 
   async close(): Promise<void> {
     await Promise.all(this.#opened.map((broker) => broker.close()));
