@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { copyFile, cp, mkdtemp, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import path from 'node:path';
-import { ServerAbsent, debianFile, isThere, onPath, run, systemPackage } from '@tidemark/tools-services';
+import { ServerAbsent, isThere, natsForClusters, onPath, run, systemPackage } from '@tidemark/tools-services';
 import type { Engine } from './engine.ts';
 import type { Guardian } from './held.ts';
 import { engineFolder } from './own-engine.ts';
@@ -42,7 +42,7 @@ export async function makeBaseImages(
 ): Promise<{ readonly servers: Promise<unknown> }> {
   const missing: (Target & { readonly tag: string; readonly recipe: string })[] = [];
   for (const [tag, target] of Object.entries(TARGETS)) {
-    const recipe = await recipeOf(target);
+    const recipe = await recipeOf(target, env);
     if ((await labelOf(tag, env)) !== recipe) missing.push({ ...target, tag, recipe });
   }
   if (missing.length === 0) {
@@ -70,10 +70,11 @@ export async function makeBaseImages(
   return { servers };
 }
 
-async function recipeOf({ script }: Target): Promise<string> {
+async function recipeOf({ target, script }: Target, env: NodeJS.ProcessEnv): Promise<string> {
   const hash = createHash('sha256').update(process.version);
   for (const file of ['Dockerfile', 'install.sh', ...(script === undefined ? [] : [script])])
     hash.update(await readFile(path.join(recipes, file)));
+  if (target === 'nats') hash.update(await readFile((await natsForClusters(env)).file));
   return hash.digest('hex');
 }
 
@@ -85,8 +86,7 @@ async function fill(context: string, rootFileSystem: string, env: NodeJS.Process
   await copyFile(rootFileSystem, path.join(context, 'rootfs.tar'));
   await copyFile(process.execPath, path.join(context, 'node'));
   await cp(await npmFolder(env), path.join(context, 'npm'), { recursive: true });
-  const nats = (await onPath('nats-server', env)) ?? (await debianFile('nats-server', 'usr/sbin/nats-server', env));
-  await copyFile(nats, path.join(context, 'nats-server'));
+  await copyFile((await natsForClusters(env)).file, path.join(context, 'nats-server'));
   const dynoxide = `@dynoxide/${process.platform}-${process.arch}/package.json`;
   const manifest = createRequire(import.meta.filename).resolve(dynoxide);
   await copyFile(path.join(path.dirname(manifest), 'dynoxide'), path.join(context, 'dynoxide'));

@@ -162,6 +162,16 @@ export async function whole(cluster: Cluster): Promise<void> {
   await cluster.kubectl('rollout', 'status', 'deployment', '--selector', TIDEMARK, '--timeout=5m');
 }
 
+/** Resolves when all pods of a database or broker, such as `statefulset/nats`, are ready. A failure has the last lines of their logs. */
+export async function serverReady(cluster: Cluster, server: string): Promise<void> {
+  try {
+    await cluster.kubectl('rollout', 'status', server, '--timeout=3m');
+  } catch (cause) {
+    const logs = await cluster.kubectl('logs', server, '--all-pods', '--tail=3').catch(String);
+    throw new Error(`${server} does not get ready: ${(cause as Error).message}\n${logs}`, { cause });
+  }
+}
+
 export async function gone(cluster: Cluster, pods: readonly Pod[]): Promise<void> {
   const names = pods.map(({ name }) => `pod/${name}`);
   if (names.length > 0) await cluster.kubectl('wait', '--for=delete', '--timeout=2m', ...names);

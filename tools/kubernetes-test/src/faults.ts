@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cluster, PORTS, type Pod, TIDEMARK, gone, replaced, whole } from './cluster.ts';
+import { type Cluster, PORTS, type Pod, TIDEMARK, gone, replaced, serverReady, whole } from './cluster.ts';
 import type { Installation } from './installation.ts';
 import type { Failure } from './recorder.ts';
 
@@ -120,7 +120,7 @@ export const postgresOutage: Fault = {
     await cluster.kubectl('wait', 'pod/postgres-0', '--for=delete', '--timeout=2m');
     for (const service of SERVICES) await tellsOutage(cluster, service);
     await cluster.kubectl('scale', 'statefulset/postgres', '--replicas=1');
-    await cluster.kubectl('rollout', 'status', 'statefulset/postgres', '--timeout=3m');
+    await serverReady(cluster, 'statefulset/postgres');
     await whole(cluster);
   },
 };
@@ -146,7 +146,7 @@ export const natsLeaderGone: Fault = {
     const leader = accounts.flatMap(({ stream_detail: streams = [] }) => streams)[0]?.cluster?.leader;
     if (leader === undefined) throw new Error('NATS names no leader of a stream');
     await cluster.kubectl('delete', `pod/${leader}`, '--grace-period=0', '--force');
-    await cluster.kubectl('rollout', 'status', 'statefulset/nats', '--timeout=3m');
+    await serverReady(cluster, 'statefulset/nats');
   },
 };
 

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { type Hands, apps, root } from '@tidemark/tools-compose-test';
 import { findProgram, onPath, run, takesThreeCopies } from '@tidemark/tools-services';
 import { connect } from 'nats';
-import { type Cluster, TIDEMARK, replaced } from './cluster.ts';
+import { type Cluster, TIDEMARK, replaced, serverReady } from './cluster.ts';
 import { RemoteClient } from './remote-client.ts';
 
 const CHART = path.join(root, 'docker/kubernetes/chart');
@@ -13,11 +13,6 @@ const backing = (name: string) => path.join(import.meta.dirname, '../backing', n
 const HELM = ['helm', 'kubernetes-helm'] as const;
 const SERVICES = { RELAY_URL: 'relay', INGEST_URL: 'ingest', FOLD_URL: 'fold-worker' } as const;
 
-/**
- * Three new servers of NATS 2.10 do not always become one cluster. They may never get ready, or all get ready while the leader counts only two of them,
- * and refuses streams of three copies for good.
- */
-const STARTS_MAX = 5;
 const JOINED_WITHIN_MS = 20_000;
 
 export type Preset = 'dev' | 'postgres' | 'aws';
@@ -59,22 +54,14 @@ export class Installation {
     this.#backing = { objects, values: [...own, ...values] };
   }
 
-  async startServers({ makeTables, complain }: Hands): Promise<void> {
+  async startServers({ makeTables }: Hands): Promise<void> {
     const { cluster } = this;
     const { objects } = this.#backing;
     if (objects.length === 0) return;
-    const files = objects.flatMap((file) => ['--filename', backing(file)]);
-    for (let start = 1; ; start++) {
-      await cluster.kubectl('apply', '--server-side', ...files);
-      const failure = await this.#serversReady().catch((error: Error) => error);
-      if (failure === undefined) break;
-      if (start === STARTS_MAX) throw failure;
-      const logs = await cluster.kubectl('logs', '--selector=app', '--tail=10', '--prefix').catch(String);
-      complain(`the servers are started again: ${failure.message}\n${logs}`);
-      await cluster.kubectl('delete', ...files, '--cascade=foreground');
-      await cluster.kubectl('delete', 'persistentvolumeclaims', '--all');
-    }
+    await cluster.kubectl('apply', '--server-side', ...objects.flatMap((file) => ['--filename', backing(file)]));
+    for (const [server] of objects.flatMap((file) => SERVERS[file] ?? [])) await serverReady(cluster, server);
     if (!objects.includes('aws.yaml')) return;
+    await this.#onNats((servers) => takesThreeCopies(servers, JOINED_WITHIN_MS));
     const leave = new AbortController();
     try {
       await makeTables(await cluster.forward('dynamodb', 8000, leave.signal));
@@ -144,13 +131,6 @@ export class Installation {
     ];
     const told = await Promise.all(asked.map((words) => words.catch((error: Error) => error.message)));
     return told.join('\n\n');
-  }
-
-  async #serversReady(): Promise<void> {
-    const { objects } = this.#backing;
-    for (const [server] of objects.flatMap((file) => SERVERS[file] ?? []))
-      await this.cluster.kubectl('rollout', 'status', server, '--timeout=90s');
-    if (objects.includes('aws.yaml')) await this.#onNats((servers) => takesThreeCopies(servers, JOINED_WITHIN_MS));
   }
 
   async #onNats(work: (servers: string[]) => Promise<void>): Promise<void> {

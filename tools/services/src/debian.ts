@@ -7,14 +7,21 @@ import { isThere, onPath, run } from './programs.ts';
 
 // A stable suite keeps its versions, and its Go programs run on older Debians as they are.
 const STABLE = 'trixie';
+/** For a program that is too old in the stable suite. Its versions change. */
+export const TESTING = 'forky';
 const keyring = '/usr/share/keyrings/debian-archive-keyring.gpg';
 
 /**
- * One file of a package of Debian's stable suite, or of the one that `DEBIAN_SUITE` names, unpacked into a cache folder (`TIDEMARK_CACHE`,
+ * One file of a package of a Debian suite, `usual` or the one that `DEBIAN_SUITE` names, unpacked into a cache folder (`TIDEMARK_CACHE`,
  * default `~/.cache/tidemark`) and kept there. apt works on a private state: needs no root, and the system's apt stays untouched.
  */
-export async function debianFile(packageName: string, file: string, env: NodeJS.ProcessEnv): Promise<string> {
-  const suite = env['DEBIAN_SUITE'] || STABLE;
+export async function debianFile(
+  packageName: string,
+  file: string,
+  env: NodeJS.ProcessEnv,
+  usual: string = STABLE,
+): Promise<string> {
+  const suite = env['DEBIAN_SUITE'] || usual;
   const unpacked = path.join(cacheFolder(env), suite, packageName);
   if (!(await isThere(path.join(unpacked, file)))) await fetchPackage(packageName, suite, unpacked, env);
   return path.join(unpacked, file);

@@ -9,6 +9,7 @@ export * from './fault-rules.ts';
 export { freePort } from './free-port.ts';
 export { type KubernetesApi } from './kubernetes.ts';
 export { NatsCluster, type NatsMember, takesThreeCopies } from './nats-cluster.ts';
+export { natsForClusters } from './nats.ts';
 export { OwnFolder } from './own-folder.ts';
 export { dumpAndRestore } from './postgres.ts';
 export { isThere, onPath, run } from './programs.ts';

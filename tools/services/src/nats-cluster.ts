@@ -3,7 +3,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type JetStreamManager, type NatsConnection, connect } from 'nats';
 import { freePort } from './free-port.ts';
-import { greets, natsConfiguration, natsProgram } from './nats.ts';
+import { type NatsProgram, greets, natsConfiguration, natsForClusters } from './nats.ts';
 import { OwnFolder } from './own-folder.ts';
 import { Server } from './server.ts';
 
@@ -26,7 +26,7 @@ export class NatsCluster {
 
   /** Answers when the three have a leader and take streams of three copies. */
   static async start(parent: string, env: NodeJS.ProcessEnv): Promise<NatsCluster> {
-    const program = await natsProgram(env);
+    const program = await natsForClusters(env);
     for (let attempt = 1; ; attempt++) {
       const cluster = new NatsCluster(await membersOf(parent, program));
       try {
@@ -34,7 +34,7 @@ export class NatsCluster {
         await cluster.ready();
         return cluster;
       } catch (error) {
-        // Somebody took one of the ports in between, or the three did not become one cluster.
+        // Somebody took one of the ports in between.
         await cluster.stop();
         if (attempt === startsMax) throw error;
       }
@@ -104,7 +104,7 @@ async function ask<T>(endpoints: readonly string[], question: (manager: JetStrea
   }
 }
 
-async function membersOf(parent: string, program: { file: string; syncs: boolean }): Promise<NatsMember[]> {
+async function membersOf(parent: string, program: NatsProgram): Promise<NatsMember[]> {
   const ports = await freePorts(2 * MEMBERS.length);
   const routes = ports.slice(MEMBERS.length);
   return Promise.all(

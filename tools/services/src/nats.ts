@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import path from 'node:path';
-import { debianFile } from './debian.ts';
+import { TESTING, debianFile } from './debian.ts';
 import { OwnFolder } from './own-folder.ts';
 import { onPath, run } from './programs.ts';
 import { type Server, startOnFreePort } from './server.ts';
@@ -40,10 +40,19 @@ jetstream {
 }
 `;
 
-export async function natsProgram(env: NodeJS.ProcessEnv): Promise<{ file: string; syncs: boolean }> {
-  const file = (await onPath('nats-server', env)) ?? (await debianFile('nats-server', 'usr/sbin/nats-server', env));
+export interface NatsProgram {
+  readonly file: string;
+  readonly syncs: boolean;
+}
+
+async function natsProgram(env: NodeJS.ProcessEnv, suite?: string): Promise<NatsProgram> {
+  const file =
+    (await onPath('nats-server', env)) ?? (await debianFile('nats-server', 'usr/sbin/nats-server', env, suite));
   return { file, syncs: await canSync(file) };
 }
+
+/** A cluster needs 2.11. Debian's stable 2.10.27 may start without sending anything to its Raft groups, and then never joins. */
+export const natsForClusters = (env: NodeJS.ProcessEnv): Promise<NatsProgram> => natsProgram(env, TESTING);
 
 /** 2.9 refuses a configuration that knows `sync_interval`. */
 async function canSync(file: string): Promise<boolean> {
