@@ -1,10 +1,11 @@
 /** What a copy does to its own database before it serves anyone. It only reads the archive (LIF-15). */
 import type { Archive } from '@tidemark/archive';
 import { asFault, highest, lowest } from '@tidemark/kernel';
-import type { LogLifetime } from '@tidemark/op-store';
+import type { LogLifetime, Segment, SequencedOp } from '@tidemark/op-store';
 import { type Erasure, notedErasure } from './erasure.ts';
 import { readMarker, timelineBeside } from './ownership.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeParts } from './parts.ts';
+import { readSegment } from './segment-cache.ts';
 import { isStreamFolder } from './segment.ts';
 import { lastBefore } from './timelines.ts';
 
@@ -16,6 +17,7 @@ const FOLDERS_AT_ONCE = 32;
  */
 export async function recogniseCopy(parts: LifetimeParts, restored: string | undefined): Promise<void> {
   const { lifetime, archive, log } = parts;
+  lifetime.readArchiveWith?.((stream, segment) => archivedOps(parts, stream, segment));
   let hasBegun = await lifetime.beginTimeline((known) =>
     restored === undefined || known.restored.includes(restored) ? null : { restored: [...known.restored, restored] },
   );
@@ -29,6 +31,25 @@ export async function recogniseCopy(parts: LifetimeParts, restored: string | und
     await mayFork(parts);
   }
   if (hasBegun) log.warn({}, 'the log was restored: a new timeline begins, and new ops get much higher seqs');
+}
+
+/** A damaged file must not stop the appends to its stream. An archive that is away does, until it is back. */
+async function archivedOps(
+  { archive, log }: LifetimeParts,
+  stream: string,
+  segment: Segment,
+): Promise<Iterable<SequencedOp>> {
+  try {
+    return (await readSegment(archive, stream, segment)).ops(segment.after);
+  } catch (thrown) {
+    const { code, message: reason } = asFault(thrown);
+    if (code !== 'corrupt') throw thrown;
+    log.warn(
+      { stream, reason },
+      'the ids of some archived ops are unknown after the restore: a repeat is stored again',
+    );
+    return [];
+  }
 }
 
 /** Answers whether a timeline began. */

@@ -112,6 +112,9 @@ export interface LifetimeEffect {
  * Where a log keeps its floors, segments, readers and timelines. It exists from the first `enable` of any process on; before that the log is what
  * older builds wrote, and appends cost nothing more. Faults as for OpStore.
  */
+/** The ops of a listed segment. */
+export type ArchiveReader = (stream: string, segment: Segment) => Promise<Iterable<SequencedOp>>;
+
 export interface LifetimeStore {
   /** Idempotent. Older builds can go on with the log. */
   enable(): Promise<void>;
@@ -140,6 +143,8 @@ export interface LifetimeStore {
   release?(stream: string, op: SequencedOp): Promise<void>;
   /** Of a store whose backups tear transactions: missing seqs above `after` and shortly before `last`, the last op of a timeline. Ascending. */
   holes?(stream: string, after: bigint, last: bigint): Promise<readonly Gap[]>;
+  /** Of such a store: how it learns the ids of archived ops that its backup lacks, so that a repeat is not stored again. */
+  readArchiveWith?(read: ArchiveReader): void;
   readonly due?: DueList;
   /** Of a store in which all appends wait for a cut: how many ops its next read or transaction should have. Ask once before each. */
   pace?(step: 'read' | 'cut'): Promise<number>;

@@ -2,6 +2,7 @@ import { inParallel } from '@tidemark/driver/dynamodb';
 import { Fault } from '@tidemark/kernel';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import {
+  type ArchiveReader,
   type Gap,
   type LifetimeEffect,
   type LifetimeStore,
@@ -132,6 +133,10 @@ export class DynamoLifetime implements LifetimeStore {
 
   holes(stream: string, after: bigint, last: bigint): Promise<readonly Gap[]> {
     return this.torn.holes(stream, after, last);
+  }
+
+  readArchiveWith(read: ArchiveReader): void {
+    this.torn.readArchive = read;
   }
 
   async #paced<T>(all: readonly T[], unitsOf: (one: T) => number, write: (one: T) => Promise<void>): Promise<void> {

@@ -1,7 +1,14 @@
 import { inParallel } from '@tidemark/driver/dynamodb';
 import { type Clock, highest, lowest, LruMap } from '@tidemark/kernel';
 import { claimSeq } from '@tidemark/wire';
-import { type Gap, type LifetimeStore, type Segment, type StreamLifetime, untilSaved } from '../lifetime.ts';
+import {
+  type ArchiveReader,
+  type Gap,
+  type LifetimeStore,
+  type Segment,
+  type StreamLifetime,
+  untilSaved,
+} from '../lifetime.ts';
 import { Items } from './items.ts';
 import { itemKey, toSeq } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
@@ -13,11 +20,17 @@ const STREAMS_MAX = 10_000;
 const HOLES_MS = 60_000;
 const CALLS_MAX = 8;
 
+interface Claimed {
+  readonly seq: bigint;
+  readonly opId: string;
+}
+
 /**
  * A backup has each item as of a moment of its own, usually much less than a second apart. So among the last ops before a restore some may
  * be missing, and some may lack their claims (LIF-13). The registry is from a later second, and may have listed or cut ops that the ops table never had.
  */
 export class TornEnds {
+  readArchive: ArchiveReader = async () => [];
   readonly #table: OpsTable;
   readonly #lifetime: LifetimeStore;
   /** A lifetime as it is stored. */
@@ -103,9 +116,12 @@ export class TornEnds {
   async #claimThrough(stream: string, top: bigint): Promise<void> {
     // Not the floor of the registry, which may have passed these ops after the backup.
     const { truncated } = await this.#table.removed(stream);
-    const { erasure } = await this.#lifetime.stream(stream);
-    const { items } = await this.#table.lastOps(stream, highest(truncated, erasure), top, END_OPS);
+    const { erasure, deleted, forgotten, floor } = await this.#lifetime.stream(stream);
+    const after = highest(truncated, erasure);
+    const { items, isLast } = await this.#table.lastOps(stream, after, top, END_OPS);
     const ops = items.flatMap((item) => (item['op_id']?.S ? { seq: toSeq(item), opId: item['op_id'].S } : []));
+    const from = highest(isLast ? after : toSeq(items.at(-1)!), deleted, forgotten);
+    ops.push(...(await this.#onlyInArchive(stream, from, floor, items.map(toSeq))));
     const claimed = await this.#lifetime.seqsOf(
       stream,
       ops.map(({ opId }) => opId),
@@ -123,6 +139,24 @@ export class TornEnds {
         },
       );
     });
+  }
+
+  /** Ops that the backup tore out, and that a later cut has archived. Readers get them, so they need their claims. `stored` descends. */
+  async #onlyInArchive(stream: string, after: bigint, floor: bigint, stored: readonly bigint[]): Promise<Claimed[]> {
+    const has = new Set(stored);
+    const found: Claimed[] = [];
+    for (let at = after; at < floor;) {
+      // They are close below a stored op. Without this a lost counter would have the whole archive read.
+      at = highest(at, (stored.findLast((seq) => seq > at) ?? floor) - BigInt(END_OPS));
+      const segment = at < floor ? await this.#lifetime.segmentAbove(stream, at) : null;
+      if (segment === null) break;
+      const count = stored.filter((seq) => seq > at && seq <= segment.last).length;
+      if (count < segment.last - at)
+        for (const { seq, op } of await this.readArchive(stream, segment))
+          if (seq > at && !has.has(seq)) found.push({ seq, opId: op.opId });
+      at = segment.last;
+    }
+    return found;
   }
 
   /** See LifetimeStore.holes. */

@@ -1,4 +1,5 @@
 import { DeleteTableCommand } from '@aws-sdk/client-dynamodb';
+import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { recogniseCopy, recover, Retention, Timelines, wholeLog } from '@tidemark/lifetime';
 import { HOUR, idsOf, lifetimeCases, Rig, rulesOf, type WrongRule } from '@tidemark/lifetime/testing';
@@ -401,6 +402,49 @@ describe('a restore', () => {
         expect(await restored.ids()).toEqual(idsOf(14));
       },
     );
+
+  /** The backup lacks op 7 and its claim, and the registry has cut it. */
+  async function tornBelowFloor(rig: Rig, place: DynamodbPlace): Promise<Rig> {
+    await rig.push(10);
+    await rig.retain({});
+    const restored = await registryAhead(rig, place, () => rig.push(14).then(() => rig.cut('s', ARCHIVE)));
+    await (restored.place as DynamodbPlace).removeOp('s', 7n);
+    await (restored.place as DynamodbPlace).removeId('s', 'op-7');
+    expect(await rig.floor()).toBe(8n);
+    return restored;
+  }
+
+  for (const first of ['push', 'cut'])
+    caseTest(`LIF-8: that lacks an op that was cut later knows its id after a ${first}`, async (rig, place) => {
+      const restored = await tornBelowFloor(rig, place);
+      await recogniseCopy(restored.parts, undefined);
+      if (first === 'cut') await restored.cut('s', {});
+      expect((await restored.push(14))[6]).toBe(7n);
+      expect([await restored.ids(), await restored.findings()]).toEqual([idsOf(14), []]);
+    });
+
+  caseTest('LIF-8: that needs ids from the archive refuses appends while that is away', async (rig, place) => {
+    const restored = await tornBelowFloor(rig, place);
+    let isAway = true;
+    const get = (name: string) => (isAway ? Promise.reject(new Fault('unavailable', 'away')) : rig.archive.get(name));
+    await recogniseCopy({ ...restored.parts, archive: { ...restored.parts.archive!, get } }, undefined);
+    await expect(restored.push(14)).rejects.toMatchObject({ code: 'unavailable', outcome: 'not-done' });
+    isAway = false;
+    await restored.push(14);
+    expect(await restored.ids()).toEqual(idsOf(14));
+  });
+
+  caseTest('LIF-8: that needs ids from a lost file warns, and takes appends', async (rig, place) => {
+    const restored = await tornBelowFloor(rig, place);
+    const get = async (name: string) => (name.endsWith('.gz') ? null : rig.archive.get(name));
+    const log = { info() {}, warn: jest.fn() };
+    await recogniseCopy({ ...restored.parts, log, archive: { ...restored.parts.archive!, get } }, undefined);
+    expect((await restored.push(7))[6]).toBeGreaterThan(10n);
+    expect(log.warn).toHaveBeenLastCalledWith(
+      { stream: 's', reason: expect.stringContaining('is missing') },
+      'the ids of some archived ops are unknown after the restore: a repeat is stored again',
+    );
+  });
 
   for (const [had, first] of [
     [0, 'recover'],

@@ -13,7 +13,7 @@ export class Judge {
   /** What happened. A set of runs in which one of them is 0 proves less than it seems to. */
   readonly counts = {
     ...{ removedOp: 0, movedOp: 0, reusedSeq: 0, archivedPage: 0, gone: 0, cutRepeat: 0 },
-    ...{ lostOp: 0, tornHole: 0, crash: 0, stall: 0 },
+    ...{ lostOp: 0, tornHole: 0, loweredFloor: 0, crash: 0, stall: 0 },
   };
   /** Every cursor that a reader was given, in any timeline. */
   readonly cursors = new Set([0n]);
@@ -21,6 +21,8 @@ export class Judge {
   #log = new Map<bigint, string>();
   /** The seqs that the last restore lost. */
   #lost: bigint[] = [];
+  /** Ids of ops that a rule has deleted, and whose claims a restore has lost: a repeat is stored again. */
+  readonly #unknown = new Set<string>();
   #tables!: Tables;
   /** Readers may then get a late op in place of a cut one, until it is moved. Only losses are judged. */
   readonly #reusesSeqs: boolean;
@@ -35,13 +37,16 @@ export class Judge {
 
   /** From now on the log is what these tables and their segments hold. `origin`: the log that they were copied from. */
   watch(tables: Tables, origin: ReadonlyMap<bigint, string> = new Map()): ReadonlyMap<bigint, string> {
-    const { ops: stored, life } = tables;
+    this.#unknown.clear();
+    const { ops: stored, restoredLife: life } = tables;
     const log = new Map([...[...origin].filter(([seq]) => seq <= life.floor), ...stored]);
     this.#lost = [...this.#log.keys()].filter((seq) => !log.has(seq));
     this.counts.lostOp += this.#lost.length;
     this.counts.tornHole += this.#lost.filter((seq) => log.has(seq + 1n)).length;
+    for (const [seq, id] of log) if (seq <= life.deleted && !tables.hasClaim(id, seq)) this.#unknown.add(id);
+    if (life.floor < tables.life.floor) this.counts.loweredFloor++;
     [this.#log, this.#tables] = [log, tables];
-    const listed = this.#watchList(tables, stored);
+    const listed = this.#watchList(tables, life.listed, stored);
     tables.dynamo.database.onCommit(({ writes }) => {
       if (tables !== this.#tables) return;
       for (const { seq, item } of writes.filter(({ stream, seq }) => stream === STREAM && seq > 0n)) {
@@ -60,8 +65,7 @@ export class Judge {
   }
 
   /** Answers the ops that segments have, as they are listed. */
-  #watchList(tables: Tables, stored: ReadonlyMap<bigint, string>): ReadonlyMap<bigint, string> {
-    let end = tables.life.listed;
+  #watchList(tables: Tables, end: bigint, stored: ReadonlyMap<bigint, string>): ReadonlyMap<bigint, string> {
     const listed = new Map([...this.#log].filter(([seq]) => seq <= end));
     tables.registry.onWrite(({ before, after: item }) => {
       if (tables !== this.#tables) return;
@@ -82,7 +86,8 @@ export class Judge {
 
   #stored(seq: bigint, id: string): void {
     if (!this.#mayBeLate(id)) {
-      if ([...this.#log.values()].includes(id)) this.fail(`${id} is stored twice, now at ${seq}`);
+      if ([...this.#log.values()].includes(id) && !this.#unknown.delete(id))
+        this.fail(`${id} is stored twice, now at ${seq}`);
       if (this.#log.has(seq) || [...this.cursors].some((cursor) => cursor >= seq))
         this.fail(`${id} is stored at ${seq}, behind a reader`);
     }

@@ -129,6 +129,14 @@ export const LIFETIME_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
     ...{ caughtIn: 'lifetime-restore', seed: 1, caught: /stored twice/ },
     change: ({ lifetime }) => (lifetime.torn.claim = async () => {}),
   },
+  'leaves an op that only the archive has without a claim': {
+    ...{ caughtIn: 'lifetime-ahead', seed: 2, caught: /stored twice/ },
+    change: ({ lifetime }) => (lifetime.readArchiveWith = () => {}),
+  },
+  'keeps segments that are later than the backup': {
+    ...{ caughtIn: 'lifetime-ahead', seed: 1, caught: /stored twice|wrong op|skips/ },
+    change: ({ lifetime }) => (lifetime.torn.withoutLaterSegments = async (_, life) => life),
+  },
   'trusts a backup to have all ops below its last': {
     ...{ caughtIn: 'lifetime-restore', seed: 1, caught: /is not told/ },
     change: ({ lifetime }) => (lifetime.holes = async () => []),

@@ -7,6 +7,8 @@ export interface LifetimeCase {
   /** Relays of other makes write too: one takes its seqs by ADD, one stores an op at a time. */
   readonly hasOthers?: boolean;
   readonly losesCounter?: boolean;
+  /** The registry of a backup may have cut ops that its ops table never had. */
+  readonly isAhead?: boolean;
   readonly timeline?: 'new tables' | 'same tables';
 }
 
@@ -20,6 +22,12 @@ export const LIFETIME_CASES: readonly LifetimeCase[] = [
     losesCounter: true,
   },
   { name: 'lifetime-restore', about: 'two restores, of torn backups or of one backup', timeline: 'new tables' },
+  {
+    name: 'lifetime-ahead',
+    about: 'two restores whose registry has cut ops that the ops table lacks',
+    timeline: 'new tables',
+    isAhead: true,
+  },
   { name: 'lifetime-timeline', about: 'a timeline begins in the tables of running relays', timeline: 'same tables' },
 ];
 

@@ -1,4 +1,6 @@
+import { highest, lowest } from '@tidemark/kernel';
 import { decodeState, NO_LIFETIME, type Segment, type StreamLifetime } from '@tidemark/op-store';
+import { claimSeq } from '@tidemark/wire';
 import { placeOf } from '../dynamo/actions.ts';
 import type { Item } from '../dynamo/item.ts';
 import type { PlainTable } from '../dynamo/plain-table.ts';
@@ -23,6 +25,9 @@ interface Change {
 
 /** AWS promises no causal order among the items of a backup, and "usually much less than a second" between them. */
 const SKEW_MS = 200;
+/** The manual asks for 10 s between the two backups, and an operator may take longer. */
+const AHEAD_MS = 30_000;
+const RECENT_MAX = 300;
 
 export const stateOf = <State>(item: Item): State => decodeState(item['state']!.S!) as State;
 export const isSegment = (item: Item | null): item is Item => item?.['sk']?.S?.startsWith('segment#') ?? false;
@@ -31,10 +36,12 @@ export const isSegment = (item: Item | null): item is Item => item?.['sk']?.S?.s
 export class Tables {
   readonly dynamo: SimDynamo;
   readonly registry: PlainTable;
+  readonly #isAhead: boolean;
   readonly #changes = { ops: [] as Change[], registry: [] as Change[] };
 
   constructor(scheduler: Scheduler, plan: Plan, backup: Backup = { ops: [], registry: [] }) {
     const createdAtMs = scheduler.nowMs;
+    this.#isAhead = plan.isAhead ?? false;
     this.dynamo = new SimDynamo(scheduler, plan.weather);
     this.dynamo.pageBytesMax = plan.pageBytesMax;
     this.dynamo.serve('DescribeTable', ({ input, reply }) =>
@@ -56,11 +63,28 @@ export class Tables {
     return lifeIn(this.registry.items(STREAM));
   }
 
+  /** Of restored tables, before anything is written: segments that reach beyond the last op, or have cut it, do not count. */
+  get restoredLife(): StreamLifetime {
+    const { life } = this;
+    const top = [...this.ops.keys()].at(-1) ?? 0n;
+    const ends = this.registry
+      .items(STREAM)
+      .filter(isSegment)
+      .map((item) => stateOf<Segment>(item).last);
+    const reached = ends.filter((last) => last < top || (last === top && top > life.floor));
+    const listed = lowest(life.listed, highest(life.deleted, ...reached));
+    return { ...life, listed, floor: lowest(life.floor, listed) };
+  }
+
   /** The ids of the ops in the table, by ascending seq. */
   get ops(): Map<bigint, string> {
     const { database } = this.dynamo;
     const items = database.keys(STREAM, 1n).flatMap<Item>((seq) => database.latest({ stream: STREAM, seq }) ?? []);
     return new Map(items.map((item) => [placeOf(item).seq, item['op_id']!.S!]));
+  }
+
+  hasClaim(id: string, seq: bigint): boolean {
+    return this.dynamo.database.latest({ stream: STREAM, seq: claimSeq(id) })?.['op_seq']?.N === String(seq);
   }
 
   /** Of a moment around a write. The registry is from a later one, as the manual demands. */
@@ -69,12 +93,14 @@ export class Tables {
     const { ops, registry } = this.#changes;
     for (let recent = 60; ; recent++) {
       const atMs = Math.max(0, oneOf(scheduler.choices, ops.slice(-recent)).atMs) - SKEW_MS / 2;
-      const laterMs = atMs + SKEW_MS + scheduler.between([0, 2000]);
+      const laterMs = atMs + SKEW_MS + scheduler.between([0, this.#isAhead ? AHEAD_MS : 2000]);
       const backup = { ops: this.#itemsAt(ops, atMs), registry: this.#itemsAt(registry, laterMs) };
-      // No real rule cuts an op within seconds.
       const { floor } = lifeIn(backup.registry);
       const young = ops.flatMap((one) => (one.atMs >= atMs && one.item ? placeOf(one.item).seq : []));
-      if (young.every((seq) => seq <= 0n || seq > floor) && listsAllCuts(backup.registry)) return backup;
+      const cutsYoung = young.some((seq) => seq > 0n && seq <= floor);
+      // A storm may allow no such cut.
+      const fits = this.#isAhead ? cutsYoung || recent > RECENT_MAX : !cutsYoung;
+      if (fits && listsAllCuts(backup.registry)) return backup;
     }
   }
 
