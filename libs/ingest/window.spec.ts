@@ -453,8 +453,8 @@ test('ING-2: only records with an id have an idempotency key', async () => {
   };
   expect((await run(2, broker, 256)).outcomes).toEqual(['duplicate', 'duplicate']);
   expect(given).toEqual([
-    [TOPIC, { idempotencyKey: 'key 0' }],
-    [TOPIC, {}],
+    [TOPIC, { idempotencyKey: 'key 0', earlier: expect.any(Function) }],
+    [TOPIC, { earlier: expect.any(Function) }],
   ]);
 });
 
@@ -466,4 +466,20 @@ test('ING-2: no records, no publishes', async () => {
       1,
     ),
   ).toEqual({ outcomes: [], detail: null });
+});
+
+test('ING-3: a broker can wait for the earlier events of a window before it sends one again', async () => {
+  const stored: number[] = [];
+  const first = Promise.withResolvers<void>();
+  const publish: Broker['publish'] = async (_, [n], options) => {
+    if (n === 1) return { kind: 'too_large', detail: '' };
+    await (n === 0 ? first.promise : options?.earlier?.());
+    return { kind: 'stored', seq: BigInt(stored.push(n!)) };
+  };
+  const events = [0, 1, 2, 3].map((n) => ({ body: Uint8Array.of(n), idempotencyKey: n === 2 ? 'key' : null }));
+  const rules = { inFlightMax: 256, maySend: () => true };
+  const publishing = publishAll(events, { tenant: '0', table: 't' }, { publish }, rules);
+  setImmediate(first.resolve);
+  await publishing;
+  expect(stored).toEqual([0, 2, 3]);
 });

@@ -292,7 +292,7 @@ export async function publishAll(
     // At most `inFlightMax` wait, since all are sent in order and this one waits for the answer that many places before it.
     if (position >= inFlightMax) await pending[position - inFlightMax];
     if (ended || !maySend()) break;
-    const outcome = publishOne(event, topic, broker);
+    const outcome = publishOne(event, topic, broker, () => Promise.all(pending.slice(0, position)));
     pending.push(outcome);
     void outcome.then(({ kind }) => (ended ||= endsWindow(kind)));
   }
@@ -311,9 +311,10 @@ async function publishOne(
   { body, idempotencyKey }: QueuedEvent,
   topic: Topic,
   broker: Pick<Broker, 'publish'>,
+  earlier: () => Promise<unknown>,
 ): Promise<PublishOutcome> {
   try {
-    return await broker.publish(topic, body, idempotencyKey === null ? {} : { idempotencyKey });
+    return await broker.publish(topic, body, idempotencyKey === null ? { earlier } : { idempotencyKey, earlier });
   } catch (thrown) {
     return { kind: 'unknown', detail: thrown instanceof Error ? thrown.message : String(thrown) };
   }

@@ -77,7 +77,7 @@ export interface LinkParts {
   readonly requestPatienceMs: number;
 }
 
-/** Between two attempts. Without jitter: requests that wait together keep their order. */
+/** Between two attempts. */
 const RETRY_DELAY_MS = 250;
 
 /** The connection of this process. The client reconnects for ever; requests that were in flight are sent again here. */
@@ -126,15 +126,18 @@ export class Link {
 
   /**
    * Sends until there is an answer, for `patienceMs`; throws the refusal, or NoAnswer. `send` is called once for each attempt, the first time
-   * before this returns if there is a connection, so that calls keep their order; it must be safe to repeat.
+   * before this returns if there is a connection, so that calls keep their order; it must be safe to repeat. A repeat also waits for `earlier`.
    */
-  async retry<T>(send: () => Promise<T>, patienceMs: number): Promise<T> {
+  async retry<T>(send: () => Promise<T>, patienceMs: number, earlier?: () => Promise<unknown>): Promise<T> {
     const endsAtMs = this.clock.monotonic() + patienceMs;
     for (;;) {
       const answer = await this.#attempt(send, endsAtMs);
       if (!(answer instanceof Unanswered)) return answer;
       if (this.#closed || this.clock.monotonic() + RETRY_DELAY_MS >= endsAtMs) throw answer.reason;
       await this.sleeper.sleep(RETRY_DELAY_MS);
+      if (earlier === undefined) continue;
+      await earlier();
+      if (this.clock.monotonic() >= endsAtMs) throw answer.reason;
     }
   }
 

@@ -1,4 +1,5 @@
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { realTime } from '../spec-real-time.ts';
 import {
   Publishing,
   SpecBroker,
@@ -85,6 +86,35 @@ natsTest('BRK-4: a publish that gets no answer is unavailable, not refused', asy
   expect(await publish(broker, 'a', 'key')).toMatchObject({ kind: 'unavailable' });
   nats.server.resume();
   expect(await publish(broker, 'a', 'key')).toMatchObject({ kind: 'duplicate' });
+});
+
+natsTest('ING-3: publishes that were lost together are stored in their order', async (nats) => {
+  await using proxy = await cutProxy(nats.endpoint);
+  // The first one is the last to be ready for its repeat.
+  let slow = 0;
+  const sleep = (ms: number, signal?: AbortSignal) => realTime.sleep(ms === 250 && slow-- > 0 ? 1000 : ms, signal);
+  spec = new SpecBroker(proxy.endpoint, { ...PATIENCE, sleeper: { sleep } });
+  const { broker, worker } = await spec.start();
+  await publish(broker, 'before');
+  proxy.loseRequests();
+  slow = 1;
+  const pending: Promise<unknown>[] = [];
+  for (const [at, text] of ['1', '2', '3'].entries())
+    pending.push(broker.publish(TOPIC, Buffer.from(text), { earlier: () => Promise.all(pending.slice(0, at)) }));
+  await Promise.all(pending);
+  expect(slow).toBeLessThanOrEqual(-2);
+  expect(await drain(worker)).toEqual(['before', '1', '2', '3']);
+});
+
+natsTest('ING-6: a publish that has waited too long for earlier ones is not sent again', async (nats) => {
+  await using proxy = await cutProxy(nats.endpoint);
+  spec = new SpecBroker(proxy.endpoint, { ...PATIENCE, patienceMs: 1000 });
+  const { broker, worker } = await spec.start();
+  await publish(broker, 'before');
+  proxy.loseRequests();
+  const outcome = await broker.publish(TOPIC, Buffer.from('late'), { earlier: () => spec.pass(1000) });
+  expect(outcome.kind).toBe('unavailable');
+  expect(await drain(worker)).toEqual(['before']);
 });
 
 natsTest(

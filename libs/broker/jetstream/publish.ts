@@ -28,6 +28,7 @@ interface Message {
   readonly subject: string;
   readonly body: Uint8Array;
   readonly id: MessageId;
+  readonly earlier: PublishOptions['earlier'];
 }
 
 /** The id by which the server recognises a repeat. */
@@ -60,7 +61,8 @@ export class Publisher {
 
   async publish(topic: Topic, body: Uint8Array, options: PublishOptions): Promise<PublishOutcome> {
     const { tenant } = topic;
-    const message = { tenant, subject: this.#session.names.queueSubject(topic), body, id: this.#idOf(options) };
+    const subject = this.#session.names.queueSubject(topic);
+    const message = { tenant, subject, body, id: this.#idOf(options), earlier: options.earlier };
     const refused = tooLarge(body, this.#currentBodyBytesMax());
     if (refused) return refused;
     const outcome = await this.#rooms.admit(tenant, storedBytes(message), () => this.#send(message));
@@ -87,7 +89,7 @@ export class Publisher {
       }
     };
     try {
-      const { seq, duplicate } = await this.#session.link.retry(attempt, this.#session.patienceMs);
+      const { seq, duplicate } = await this.#session.link.retry(attempt, this.#session.patienceMs, message.earlier);
       // A duplicate of a random id is a copy that we sent before.
       const kind = duplicate && !message.id.random ? 'duplicate' : 'stored';
       return { kind, seq: await this.#queues.seqOf(message.tenant, seq, duplicate) };

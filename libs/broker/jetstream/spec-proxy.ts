@@ -1,11 +1,12 @@
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
 
-/** A proxy before a server. After `loseAnswers` it forwards requests, drops the next answer and closes the connection. */
+/** A proxy before a server. After `loseAnswers` it forwards requests, drops the next answer and closes the connection. After `loseRequests` it drops the next requests instead. */
 export async function cutProxy(target: string) {
   const { hostname, port } = new URL(target);
   const open = new Set<Socket>();
   let losing = false;
+  let losingRequests = false;
   let cuts = 0;
 
   const server = createServer((client) => {
@@ -19,7 +20,11 @@ export async function cutProxy(target: string) {
         upstream.destroy();
       });
     }
-    client.pipe(upstream);
+    client.on('data', (request) => {
+      if (!losingRequests) return void upstream.write(request);
+      losingRequests = false;
+      client.destroy();
+    });
     upstream.on('data', (answer) => {
       if (!losing) return void client.write(answer);
       // The server has answered, and now the client sees the connection end.
@@ -35,6 +40,7 @@ export async function cutProxy(target: string) {
     endpoint: `nats://127.0.0.1:${(server.address() as AddressInfo).port}`,
     /** The next answer is lost, and the connection with it. */
     loseAnswers: () => void (losing = true),
+    loseRequests: () => void (losingRequests = true),
     get cuts() {
       return cuts;
     },
