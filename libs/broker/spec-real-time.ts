@@ -22,7 +22,7 @@ interface Brokers extends Pick<BrokerHarness, 'open'> {
 }
 
 /** A failure on a machine that was slower than the margin proves nothing, so the case runs again. */
-export async function conform({ run }: BrokerCase, make: () => Brokers): Promise<void> {
+export async function conform({ title, run }: BrokerCase, make: () => Brokers): Promise<void> {
   for (let tried = 1; ; tried++) {
     const brokers = make();
     const beganAtMs = realTime.monotonic();
@@ -36,6 +36,7 @@ export async function conform({ run }: BrokerCase, make: () => Brokers): Promise
     } catch (thrown) {
       const lateMs = realTime.monotonic() - beganAtMs - passedMs;
       if (tried === TRIES || lateMs < marginMs(passedMs)) throw thrown;
+      console.warn(`"${title}" runs again: it took ${Math.round(lateMs)} ms longer than it waited, and failed`, thrown);
     } finally {
       await brokers.end();
     }

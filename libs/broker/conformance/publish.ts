@@ -12,6 +12,7 @@ import {
   take,
   publish,
   textOf,
+  within,
 } from './harness.ts';
 
 const ODD_TENANTS = ['a.b', 'x *>', '%2F', 'Ünï', '🙂', 'nul\0l', "q'uote", '../up', 'INGEST_0'];
@@ -183,13 +184,13 @@ export const publishCases: readonly BrokerCase[] = [
     },
   },
   {
-    title: 'BRK-4: a closed broker refuses to store; closing again has no effect',
+    title: 'BRK-4: a closed broker refuses at once to store; closing again has no effect',
     kills: 'closedStillStores',
     async run(harness) {
       const { broker } = await start(harness);
       await broker.close();
       await broker.close();
-      await expectKind('unavailable', publish(broker, 'late'));
+      await expectKind('unavailable', within(harness, 1000, publish(broker, 'late')));
       await rejects(broker.ping(), { code: 'unavailable' });
     },
   },

@@ -136,6 +136,7 @@ class PostgresBroker implements PostgresQueues {
     checkPublish(topic, options);
     const refusal = tooLarge(body, this.bodyBytesMax);
     if (refusal !== undefined) return refusal;
+    if (this.#closing !== undefined) return { kind: 'unavailable', detail: 'the broker is closed' };
     const message = { table: topic.table, key: options.idempotencyKey ?? null, body };
     // Everybody waits for the same promise, so that calls keep their order.
     const publisher = await this.#publisherOf(topic.tenant);
