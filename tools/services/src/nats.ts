@@ -45,19 +45,26 @@ export interface NatsProgram {
   readonly syncs: boolean;
 }
 
-async function natsProgram(env: NodeJS.ProcessEnv, suite?: string): Promise<NatsProgram> {
-  const file =
-    (await onPath('nats-server', env)) ?? (await debianFile('nats-server', 'usr/sbin/nats-server', env, suite));
-  return { file, syncs: await canSync(file) };
+const ofDebian = (env: NodeJS.ProcessEnv, suite?: string): Promise<string> =>
+  debianFile('nats-server', 'usr/sbin/nats-server', env, suite);
+
+/** 2.9 refuses a configuration that knows `sync_interval`. */
+const programOf = async (file: string): Promise<NatsProgram> => ({ file, syncs: await isAtLeast(file, 10) });
+
+async function natsProgram(env: NodeJS.ProcessEnv): Promise<NatsProgram> {
+  return programOf((await onPath('nats-server', env)) ?? (await ofDebian(env)));
 }
 
 /** A cluster needs 2.11. Debian's stable 2.10.27 may start without sending anything to its Raft groups, and then never joins. */
-export const natsForClusters = (env: NodeJS.ProcessEnv): Promise<NatsProgram> => natsProgram(env, TESTING);
+export async function natsForClusters(env: NodeJS.ProcessEnv): Promise<NatsProgram> {
+  const own = await onPath('nats-server', env);
+  return programOf(own !== undefined && (await isAtLeast(own, 11)) ? own : await ofDebian(env, TESTING));
+}
 
-/** 2.9 refuses a configuration that knows `sync_interval`. */
-async function canSync(file: string): Promise<boolean> {
+/** Whether its version is 2.`wanted` or newer. */
+async function isAtLeast(file: string, wanted: number): Promise<boolean> {
   const [, major, minor] = /v(\d+)\.(\d+)\./.exec(await run(file, ['--version'])) ?? [];
-  return Number(major) > 2 || (Number(major) === 2 && Number(minor) >= 10);
+  return Number(major) > 2 || (Number(major) === 2 && Number(minor) >= wanted);
 }
 
 /** A server greets with a line `INFO {...}` before the client says anything. */
