@@ -1,11 +1,11 @@
 /** What a copy does to its own database before it serves anyone. It only reads the archive (LIF-15). */
 import type { Archive } from '@tidemark/archive';
 import { asFault, highest, lowest } from '@tidemark/kernel';
-import type { LogLifetime, Segment, SequencedOp } from '@tidemark/op-store';
+import type { ArchiveReader, LogLifetime } from '@tidemark/op-store';
 import { type Erasure, notedErasure } from './erasure.ts';
 import { readMarker, timelineBeside } from './ownership.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeParts } from './parts.ts';
-import { readSegment } from './segment-cache.ts';
+import { SegmentCache } from './segment-cache.ts';
 import { isStreamFolder } from './segment.ts';
 import { lastBefore } from './timelines.ts';
 
@@ -17,7 +17,7 @@ const FOLDERS_AT_ONCE = 32;
  */
 export async function recogniseCopy(parts: LifetimeParts, restored: string | undefined): Promise<void> {
   const { lifetime, archive, log } = parts;
-  lifetime.readArchiveWith?.((stream, segment) => archivedOps(parts, stream, segment));
+  lifetime.readArchiveWith?.(readerOf(parts));
   let hasBegun = await lifetime.beginTimeline((known) =>
     restored === undefined || known.restored.includes(restored) ? null : { restored: [...known.restored, restored] },
   );
@@ -34,22 +34,21 @@ export async function recogniseCopy(parts: LifetimeParts, restored: string | und
 }
 
 /** A damaged file must not stop the appends to its stream. An archive that is away does, until it is back. */
-async function archivedOps(
-  { archive, log }: LifetimeParts,
-  stream: string,
-  segment: Segment,
-): Promise<Iterable<SequencedOp>> {
-  try {
-    return (await readSegment(archive, stream, segment)).ops(segment.after);
-  } catch (thrown) {
-    const { code, message: reason } = asFault(thrown);
-    if (code !== 'corrupt') throw thrown;
-    log.warn(
-      { stream, reason },
-      'the ids of some archived ops are unknown after the restore: a repeat is stored again',
-    );
-    return [];
-  }
+function readerOf({ archive, log }: LifetimeParts): ArchiveReader {
+  const cache = new SegmentCache(archive);
+  return async (stream, segment) => {
+    try {
+      return (await cache.get(stream, segment)).ops(segment.after);
+    } catch (thrown) {
+      const { code, message: reason } = asFault(thrown);
+      if (code !== 'corrupt') throw thrown;
+      log.warn(
+        { stream, reason },
+        'the ids of some archived ops are unknown after the restore: a repeat is stored again',
+      );
+      return [];
+    }
+  };
 }
 
 /** Answers whether a timeline began. */

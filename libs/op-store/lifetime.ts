@@ -108,13 +108,13 @@ export interface LifetimeEffect {
   readonly cut?: { readonly after: bigint };
 }
 
+/** The ops of a listed segment. */
+export type ArchiveReader = (stream: string, segment: Segment) => Promise<Iterable<SequencedOp>>;
+
 /**
  * Where a log keeps its floors, segments, readers and timelines. It exists from the first `enable` of any process on; before that the log is what
  * older builds wrote, and appends cost nothing more. Faults as for OpStore.
  */
-/** The ops of a listed segment. */
-export type ArchiveReader = (stream: string, segment: Segment) => Promise<Iterable<SequencedOp>>;
-
 export interface LifetimeStore {
   /** Idempotent. Older builds can go on with the log. */
   enable(): Promise<void>;

@@ -139,6 +139,13 @@ export class TornEnds {
         },
       );
     });
+    if (torn.length === 0) return;
+    // An erasure may have come and gone meanwhile.
+    const now = await this.#lifetime.stream(stream);
+    const erased = torn.filter(({ seq }) => seq <= now.erasure);
+    await inParallel(erased, CALLS_MAX, ({ seq, opId }) =>
+      table.remove({ ...itemKey(stream, claimSeq(opId)), op_seq: { N: String(seq) } }, 'op_seq'),
+    );
   }
 
   /** Ops that the backup tore out, and that a later cut has archived. Readers get them, so they need their claims. `stored` descends. */
@@ -149,9 +156,8 @@ export class TornEnds {
       // They are close below a stored op. Without this a lost counter would have the whole archive read.
       at = highest(at, (stored.findLast((seq) => seq > at) ?? floor) - BigInt(END_OPS));
       const segment = at < floor ? await this.#lifetime.segmentAbove(stream, at) : null;
-      if (segment === null) break;
-      const count = stored.filter((seq) => seq > at && seq <= segment.last).length;
-      if (count < segment.last - at)
+      if (segment === null || segment.last > floor) break;
+      if (lacksOps(has, segment, at))
         for (const { seq, op } of await this.readArchive(stream, segment))
           if (seq > at && !has.has(seq)) found.push({ seq, opId: op.opId });
       at = segment.last;
@@ -189,4 +195,14 @@ export class TornEnds {
     }
     return holes;
   }
+}
+
+/** Whether the segment has an op above `after` that is not `stored`. */
+function lacksOps(stored: ReadonlySet<bigint>, { last, burned = [] }: Segment, after: bigint): boolean {
+  for (let seq = after + 1n; seq <= last; seq++) {
+    const gap = burned.find(([from, to]) => from <= seq && seq <= to);
+    if (gap !== undefined) seq = gap[1];
+    else if (!stored.has(seq)) return true;
+  }
+  return false;
 }

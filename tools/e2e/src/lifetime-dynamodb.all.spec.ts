@@ -434,6 +434,34 @@ describe('a restore', () => {
     expect(await restored.ids()).toEqual(idsOf(14));
   });
 
+  caseTest('LIF-8: that lacks no op needs no archive for burned seqs and jumps', async (first, original) => {
+    await first.push(3);
+    await original.removeOp('s', 2n);
+    const place = await original.copy();
+    const rig = await first.beside(place);
+    await recogniseCopy(rig.parts, undefined);
+    await rig.push(8, 'later');
+    await rig.retain({});
+    const restored = await registryAhead(rig, place, () => rig.cut('s', ARCHIVE));
+    await recogniseCopy({ ...restored.parts, archive: null }, undefined);
+    expect(await restored.floor()).toBeGreaterThan(3n);
+    expect(await restored.push(1, 'new')).toHaveLength(1);
+  });
+
+  caseTest('LIF-10: that is erased while its ids are read from the archive keeps none', async (rig, place) => {
+    const restored = await tornBelowFloor(rig, place);
+    const other = await restored.beside(restored.place);
+    await recogniseCopy(other.parts, undefined);
+    const get = async (name: string) => {
+      const file = await rig.archive.get(name);
+      if (name.endsWith('.gz')) await recover(other.parts).then(() => other.log.erase('s'));
+      return file;
+    };
+    await recogniseCopy({ ...restored.parts, archive: { ...restored.parts.archive!, get } }, undefined);
+    await restored.push(1, 'new');
+    expect([await restored.ids(), await opIdsIn(restored)]).toEqual([['new-1'], ['new-1']]);
+  });
+
   caseTest('LIF-8: that needs ids from a lost file warns, and takes appends', async (rig, place) => {
     const restored = await tornBelowFloor(rig, place);
     const get = async (name: string) => (name.endsWith('.gz') ? null : rig.archive.get(name));

@@ -21,13 +21,15 @@ export class Judge {
   #log = new Map<bigint, string>();
   /** The seqs that the last restore lost. */
   #lost: bigint[] = [];
-  /** Ids of ops that a rule has deleted, and whose claims a restore has lost: a repeat is stored again. */
+  /** Ids of ops that a rule has deleted, and that a backup lacks with their claims: a repeat is stored again. */
   readonly #unknown = new Set<string>();
   #tables!: Tables;
   /** Readers may then get a late op in place of a cut one, until it is moved. Only losses are judged. */
   readonly #reusesSeqs: boolean;
+  readonly #isAhead: boolean;
 
-  constructor({ hasOthers = false, losesCounter = false }: Plan) {
+  constructor({ hasOthers = false, losesCounter = false, isAhead = false }: Plan) {
+    this.#isAhead = isAhead;
     this.#reusesSeqs = hasOthers && losesCounter;
   }
 
@@ -43,7 +45,8 @@ export class Judge {
     this.#lost = [...this.#log.keys()].filter((seq) => !log.has(seq));
     this.counts.lostOp += this.#lost.length;
     this.counts.tornHole += this.#lost.filter((seq) => log.has(seq + 1n)).length;
-    for (const [seq, id] of log) if (seq <= life.deleted && !tables.hasClaim(id, seq)) this.#unknown.add(id);
+    for (const [seq, id] of log)
+      if (this.#isAhead && seq <= life.deleted && !stored.has(seq) && !tables.hasClaim(id)) this.#unknown.add(id);
     if (life.floor < tables.life.floor) this.counts.loweredFloor++;
     [this.#log, this.#tables] = [log, tables];
     const listed = this.#watchList(tables, life.listed, stored);

@@ -83,8 +83,8 @@ export class Tables {
     return new Map(items.map((item) => [placeOf(item).seq, item['op_id']!.S!]));
   }
 
-  hasClaim(id: string, seq: bigint): boolean {
-    return this.dynamo.database.latest({ stream: STREAM, seq: claimSeq(id) })?.['op_seq']?.N === String(seq);
+  hasClaim(id: string): boolean {
+    return Boolean(this.dynamo.database.latest({ stream: STREAM, seq: claimSeq(id) }));
   }
 
   /** Of a moment around a write. The registry is from a later one, as the manual demands. */
