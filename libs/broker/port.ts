@@ -25,7 +25,7 @@ export interface Broker {
 
   /**
    * Appends to the tenant's queue; a resolved `stored` is on disk (BRK-4). Publishes of one caller keep their order, also when several are
-   * in flight, unless a cluster drops one and takes the next as its leader changes. A full queue refuses new messages and keeps the old ones (BRK-3). For a tenant without an open queue the outcome is `full`.
+   * in flight, unless a server drops one, or has no room for it yet, and takes the next. A full queue refuses new messages and keeps the old ones (BRK-3). For a tenant without an open queue the outcome is `full`.
    * The caller must not change `body` before the call resolves.
    */
   publish(topic: Topic, body: Uint8Array, options?: PublishOptions): Promise<PublishOutcome>;
@@ -77,8 +77,11 @@ export interface PublishOptions {
    * full by then. A refused publish does not use up its key. An empty key is refused (`invalid`).
    */
   readonly idempotencyKey?: string;
-  /** Resolves when the caller's earlier publishes have ended. A broker waits for it before it sends this one again, to keep their order. */
-  readonly earlier?: () => Promise<unknown>;
+  /**
+   * Resolves when the caller's earlier publishes have ended. A broker waits for it before it sends this one again, to keep their order.
+   * False: one of them has failed, and this one is not sent again.
+   */
+  readonly earlier?: () => Promise<boolean>;
 }
 
 /**

@@ -468,15 +468,16 @@ test('ING-2: no records, no publishes', async () => {
   ).toEqual({ outcomes: [], detail: null });
 });
 
-test('ING-3: a broker can wait for the earlier events of a window before it sends one again', async () => {
+test('ING-3: a broker can wait for the earlier events of a window before it sends one again, and learns of a failure', async () => {
   const stored: number[] = [];
   const first = Promise.withResolvers<void>();
   const publish: Broker['publish'] = async (_, [n], options) => {
     if (n === 1) return { kind: 'too_large', detail: '' };
-    await (n === 0 ? first.promise : options?.earlier?.());
+    if (n === 0) await first.promise;
+    else if (!(await options?.earlier?.()) || n === 4) return { kind: 'unavailable', detail: '' };
     return { kind: 'stored', seq: BigInt(stored.push(n!)) };
   };
-  const events = [0, 1, 2, 3].map((n) => ({ body: Uint8Array.of(n), idempotencyKey: n === 2 ? 'key' : null }));
+  const events = [0, 1, 2, 3, 4, 5].map((n) => ({ body: Uint8Array.of(n), idempotencyKey: n === 2 ? 'key' : null }));
   const rules = { inFlightMax: 256, maySend: () => true };
   const publishing = publishAll(events, { tenant: '0', table: 't' }, { publish }, rules);
   setImmediate(first.resolve);

@@ -292,7 +292,9 @@ export async function publishAll(
     // At most `inFlightMax` wait, since all are sent in order and this one waits for the answer that many places before it.
     if (position >= inFlightMax) await pending[position - inFlightMax];
     if (ended || !maySend()) break;
-    const outcome = publishOne(event, topic, broker, () => Promise.all(pending.slice(0, position)));
+    const earlier = () =>
+      Promise.all(pending.slice(0, position)).then((all) => !all.some(({ kind }) => endsWindow(kind)));
+    const outcome = publishOne(event, topic, broker, earlier);
     pending.push(outcome);
     void outcome.then(({ kind }) => (ended ||= endsWindow(kind)));
   }
@@ -311,7 +313,7 @@ async function publishOne(
   { body, idempotencyKey }: QueuedEvent,
   topic: Topic,
   broker: Pick<Broker, 'publish'>,
-  earlier: () => Promise<unknown>,
+  earlier: () => Promise<boolean>,
 ): Promise<PublishOutcome> {
   try {
     return await broker.publish(topic, body, idempotencyKey === null ? { earlier } : { idempotencyKey, earlier });

@@ -126,18 +126,16 @@ export class Link {
 
   /**
    * Sends until there is an answer, for `patienceMs`; throws the refusal, or NoAnswer. `send` is called once for each attempt, the first time
-   * before this returns if there is a connection, so that calls keep their order; it must be safe to repeat. A repeat also waits for `earlier`.
+   * before this returns if there is a connection, so that calls keep their order; it must be safe to repeat. A repeat also waits for `earlier`, and is given up if that is false.
    */
-  async retry<T>(send: () => Promise<T>, patienceMs: number, earlier?: () => Promise<unknown>): Promise<T> {
+  async retry<T>(send: () => Promise<T>, patienceMs: number, earlier?: () => Promise<boolean>): Promise<T> {
     const endsAtMs = this.clock.monotonic() + patienceMs;
     for (;;) {
       const answer = await this.#attempt(send, endsAtMs);
       if (!(answer instanceof Unanswered)) return answer;
       if (this.#closed || this.clock.monotonic() + RETRY_DELAY_MS >= endsAtMs) throw answer.reason;
       await this.sleeper.sleep(RETRY_DELAY_MS);
-      if (earlier === undefined) continue;
-      await earlier();
-      if (this.clock.monotonic() >= endsAtMs) throw answer.reason;
+      if (earlier && (!(await earlier()) || this.clock.monotonic() >= endsAtMs)) throw answer.reason;
     }
   }
 

@@ -100,22 +100,28 @@ natsTest('ING-3: publishes that were lost together are stored in their order', a
   slow = 1;
   const pending: Promise<unknown>[] = [];
   for (const [at, text] of ['1', '2', '3'].entries())
-    pending.push(broker.publish(TOPIC, Buffer.from(text), { earlier: () => Promise.all(pending.slice(0, at)) }));
+    pending.push(
+      broker.publish(TOPIC, Buffer.from(text), { earlier: () => Promise.all(pending.slice(0, at)).then(() => true) }),
+    );
   await Promise.all(pending);
   expect(slow).toBeLessThanOrEqual(-2);
   expect(await drain(worker)).toEqual(['before', '1', '2', '3']);
 });
 
-natsTest('ING-6: a publish that has waited too long for earlier ones is not sent again', async (nats) => {
-  await using proxy = await cutProxy(nats.endpoint);
-  spec = new SpecBroker(proxy.endpoint, { ...PATIENCE, patienceMs: 1000 });
-  const { broker, worker } = await spec.start();
-  await publish(broker, 'before');
-  proxy.loseRequests();
-  const outcome = await broker.publish(TOPIC, Buffer.from('late'), { earlier: () => spec.pass(1000) });
-  expect(outcome.kind).toBe('unavailable');
-  expect(await drain(worker)).toEqual(['before']);
-});
+for (const [why, waitMs, isSound] of [
+  ['took too long', 3000, true],
+  ['has failed', 0, false],
+] as const)
+  natsTest(`ING-3: a publish is not sent again after an earlier one that ${why}`, async (nats) => {
+    await using proxy = await cutProxy(nats.endpoint);
+    spec = new SpecBroker(proxy.endpoint, { ...PATIENCE, patienceMs: 3000 });
+    const { broker, worker } = await spec.start();
+    await publish(broker, 'before');
+    proxy.loseRequests();
+    const earlier = () => spec.pass(waitMs).then(() => isSound);
+    expect(await broker.publish(TOPIC, Buffer.from('late'), { earlier })).toMatchObject({ kind: 'unavailable' });
+    expect(await drain(worker)).toEqual(['before']);
+  });
 
 natsTest(
   'BRK-2: a publish whose answer was lost is sent again, and stored once',
