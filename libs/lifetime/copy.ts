@@ -1,15 +1,16 @@
 /** What a copy does to its own database before it serves anyone. It only reads the archive (LIF-15). */
 import type { Archive } from '@tidemark/archive';
-import { asFault, highest, lowest } from '@tidemark/kernel';
+import { asFault, highest, lowest, Semaphore } from '@tidemark/kernel';
 import type { ArchiveReader, LogLifetime } from '@tidemark/op-store';
 import { type Erasure, notedErasure } from './erasure.ts';
 import { readMarker, timelineBeside } from './ownership.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeParts } from './parts.ts';
-import { SegmentCache } from './segment-cache.ts';
+import { readSegment } from './segment-cache.ts';
 import { isStreamFolder } from './segment.ts';
 import { lastBefore } from './timelines.ts';
 
 const FOLDERS_AT_ONCE = 32;
+const SEGMENTS_AT_ONCE = 4;
 
 /**
  * For a relay, before its first append: if the log is a copy, begins a timeline (LIF-12) and repeats the erasures that it has missed (LIF-10).
@@ -35,10 +36,10 @@ export async function recogniseCopy(parts: LifetimeParts, restored: string | und
 
 /** A damaged file must not stop the appends to its stream. An archive that is away does, until it is back. */
 function readerOf({ archive, log }: LifetimeParts): ArchiveReader {
-  const cache = new SegmentCache(archive);
+  const reads = new Semaphore(SEGMENTS_AT_ONCE);
   return async (stream, segment) => {
     try {
-      return (await cache.get(stream, segment)).ops(segment.after);
+      return (await reads.run(() => readSegment(archive, stream, segment))).ops(segment.after);
     } catch (thrown) {
       const { code, message: reason } = asFault(thrown);
       if (code !== 'corrupt') throw thrown;

@@ -128,24 +128,29 @@ export class TornEnds {
     );
     // A lower seq: the round had moved a void claim.
     const torn = ops.filter(({ seq, opId }) => (claimed.get(opId)?.[0] ?? 0n) < seq);
+    if (torn.length > 0) await this.#write(stream, torn);
+  }
+
+  async #write(stream: string, claims: readonly Claimed[]): Promise<void> {
     const table = new Items(this.#table.client, this.#table.name);
-    await inParallel(torn, CALLS_MAX, ({ seq, opId }) => {
-      const [op_id, op_seq] = [{ S: opId }, { N: String(seq) }];
-      return table.put(
-        { ...itemKey(stream, claimSeq(opId)), op_id, op_seq },
-        {
-          ConditionExpression: 'attribute_not_exists(stream_id) OR (op_id = :id AND op_seq < :seq)',
-          ExpressionAttributeValues: { ':id': op_id, ':seq': op_seq },
-        },
-      );
+    const itemOf = ({ seq, opId }: Claimed) => ({
+      ...itemKey(stream, claimSeq(opId)),
+      op_id: { S: opId },
+      op_seq: { N: String(seq) },
     });
-    if (torn.length === 0) return;
-    // An erasure may have come and gone meanwhile.
-    const now = await this.#lifetime.stream(stream);
-    const erased = torn.filter(({ seq }) => seq <= now.erasure);
-    await inParallel(erased, CALLS_MAX, ({ seq, opId }) =>
-      table.remove({ ...itemKey(stream, claimSeq(opId)), op_seq: { N: String(seq) } }, 'op_seq'),
-    );
+    try {
+      await inParallel(claims.map(itemOf), CALLS_MAX, (item) =>
+        table.put(item, {
+          ConditionExpression: 'attribute_not_exists(stream_id) OR (op_id = :id AND op_seq < :seq)',
+          ExpressionAttributeValues: { ':id': item.op_id, ':seq': item.op_seq },
+        }),
+      );
+    } finally {
+      // An erasure may have come and gone meanwhile.
+      const { erasure } = await this.#lifetime.stream(stream);
+      const erased = claims.filter(({ seq }) => seq <= erasure);
+      await inParallel(erased.map(itemOf), CALLS_MAX, (item) => table.remove(item, 'op_seq'));
+    }
   }
 
   /** Ops that the backup tore out, and that a later cut has archived. Readers get them, so they need their claims. `stored` descends. */
