@@ -25,8 +25,8 @@ export interface Broker {
 
   /**
    * Appends to the tenant's queue; a resolved `stored` is on disk (BRK-4). Publishes of one caller keep their order, also when several are
-   * in flight, unless a server drops one, or has no room for it yet, and takes the next. A full queue refuses new messages and keeps the old ones (BRK-3). For a tenant without an open queue the outcome is `full`.
-   * The caller must not change `body` before the call resolves.
+   * in flight, unless a server drops one, or has no room for it yet, and takes the next. A full queue refuses new messages and keeps the old
+   * ones (BRK-3). For a tenant without an open queue the outcome is `full`. The caller must not change `body` before the call resolves.
    */
   publish(topic: Topic, body: Uint8Array, options?: PublishOptions): Promise<PublishOutcome>;
 

@@ -126,7 +126,8 @@ export class Link {
 
   /**
    * Sends until there is an answer, for `patienceMs`; throws the refusal, or NoAnswer. `send` is called once for each attempt, the first time
-   * before this returns if there is a connection, so that calls keep their order; it must be safe to repeat. A repeat also waits for `earlier`, and is given up if that is false.
+   * before this returns if there is a connection, so that calls keep their order; it must be safe to repeat. A repeat also waits for
+   * `earlier`, and is given up if that is false.
    */
   async retry<T>(send: () => Promise<T>, patienceMs: number, earlier?: () => Promise<boolean>): Promise<T> {
     const endsAtMs = this.clock.monotonic() + patienceMs;

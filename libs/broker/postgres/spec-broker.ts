@@ -1,6 +1,7 @@
 import { closeAfterTest } from '@tidemark/driver/postgres/testing';
 import type { Broker } from '../port.ts';
-import { chance, realTime } from '../spec-real-time.ts';
+import { chance, conform, realTime } from '../spec-real-time.ts';
+import type { BrokerCase } from '../testing.ts';
 import { type PostgresBrokerOptions, connectPostgresBroker } from './index.ts';
 
 /** Brokers in one database, in real time: the queue's is the server's. */
@@ -24,4 +25,22 @@ export class PostgresHarness {
   async close(): Promise<void> {
     await Promise.all(this.#opened.map((broker) => broker.close()));
   }
+}
+
+const TABLES = 'queue_queues, queue_batches, queue_consumers, queue_places, queue_dead_letters, queue_leases';
+
+/** Runs a conformance case, and empties the tables with `query` after each run. */
+export function conformInPostgres(
+  one: BrokerCase,
+  options: Pick<PostgresBrokerOptions, 'url' | 'duplicateWindowMs'>,
+  query: (text: string) => Promise<unknown>,
+): Promise<void> {
+  return conform(one, () => {
+    const harness = new PostgresHarness(options);
+    const end = async () => {
+      await harness.close();
+      await query(`TRUNCATE ${TABLES}`);
+    };
+    return { open: harness.open, end };
+  });
 }

@@ -1,6 +1,5 @@
 import { inParallel } from '@tidemark/driver/dynamodb';
 import { type Clock, highest, lowest, LruMap } from '@tidemark/kernel';
-import { claimSeq } from '@tidemark/wire';
 import {
   type ArchiveReader,
   type Gap,
@@ -10,7 +9,7 @@ import {
   untilSaved,
 } from '../lifetime.ts';
 import { Items } from './items.ts';
-import { itemKey, toSeq } from './op-row.ts';
+import { type Claim, claimItem, toSeq } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
 
 /** These, or one Query's megabyte of them, are more than a stream takes in a second. */
@@ -19,11 +18,6 @@ const STREAMS_MAX = 10_000;
 /** A relay of another make may still fill a hole. */
 const HOLES_MS = 60_000;
 const CALLS_MAX = 8;
-
-interface Claimed {
-  readonly seq: bigint;
-  readonly opId: string;
-}
 
 /**
  * A backup has each item as of a moment of its own, usually much less than a second apart. So among the last ops before a restore some may
@@ -119,7 +113,7 @@ export class TornEnds {
     const { erasure, deleted, forgotten, floor } = await this.#lifetime.stream(stream);
     const after = highest(truncated, erasure);
     const { items, isLast } = await this.#table.lastOps(stream, after, top, END_OPS);
-    const ops = items.flatMap((item) => (item['op_id']?.S ? { seq: toSeq(item), opId: item['op_id'].S } : []));
+    const ops = items.flatMap((item) => (item['op_id']?.S ? { opSeq: toSeq(item), opId: item['op_id'].S } : []));
     const from = highest(isLast ? after : toSeq(items.at(-1)!), deleted, forgotten);
     ops.push(...(await this.#onlyInArchive(stream, from, floor, items.map(toSeq))));
     const claimed = await this.#lifetime.seqsOf(
@@ -127,36 +121,32 @@ export class TornEnds {
       ops.map(({ opId }) => opId),
     );
     // A lower seq: the round had moved a void claim.
-    const torn = ops.filter(({ seq, opId }) => (claimed.get(opId)?.[0] ?? 0n) < seq);
+    const torn = ops.filter(({ opSeq, opId }) => (claimed.get(opId)?.[0] ?? 0n) < opSeq);
     if (torn.length > 0) await this.#write(stream, torn);
   }
 
-  async #write(stream: string, claims: readonly Claimed[]): Promise<void> {
+  async #write(stream: string, claims: readonly Claim[]): Promise<void> {
     const table = new Items(this.#table.client, this.#table.name);
-    const itemOf = ({ seq, opId }: Claimed) => ({
-      ...itemKey(stream, claimSeq(opId)),
-      op_id: { S: opId },
-      op_seq: { N: String(seq) },
-    });
+    const itemOf = (claim: Claim) => claimItem(stream, claim.opId, claim.opSeq);
     try {
       await inParallel(claims.map(itemOf), CALLS_MAX, (item) =>
         table.put(item, {
           ConditionExpression: 'attribute_not_exists(stream_id) OR (op_id = :id AND op_seq < :seq)',
-          ExpressionAttributeValues: { ':id': item.op_id, ':seq': item.op_seq },
+          ExpressionAttributeValues: { ':id': item['op_id']!, ':seq': item['op_seq']! },
         }),
       );
     } finally {
       // An erasure may have come and gone meanwhile.
       const { erasure } = await this.#lifetime.stream(stream);
-      const erased = claims.filter(({ seq }) => seq <= erasure);
+      const erased = claims.filter(({ opSeq }) => opSeq <= erasure);
       await inParallel(erased.map(itemOf), CALLS_MAX, (item) => table.remove(item, 'op_seq'));
     }
   }
 
   /** Ops that the backup tore out, and that a later cut has archived. Readers get them, so they need their claims. `stored` descends. */
-  async #onlyInArchive(stream: string, after: bigint, floor: bigint, stored: readonly bigint[]): Promise<Claimed[]> {
+  async #onlyInArchive(stream: string, after: bigint, floor: bigint, stored: readonly bigint[]): Promise<Claim[]> {
     const has = new Set(stored);
-    const found: Claimed[] = [];
+    const found: Claim[] = [];
     for (let at = after; at < floor;) {
       // They are close below a stored op. Without this a lost counter would have the whole archive read.
       at = highest(at, (stored.findLast((seq) => seq > at) ?? floor) - BigInt(END_OPS));
@@ -164,7 +154,7 @@ export class TornEnds {
       if (segment === null || segment.last > floor) break;
       if (lacksOps(has, segment, at))
         for (const { seq, op } of await this.readArchive(stream, segment))
-          if (seq > at && !has.has(seq)) found.push({ seq, opId: op.opId });
+          if (seq > at && !has.has(seq)) found.push({ opSeq: seq, opId: op.opId });
       at = segment.last;
     }
     return found;

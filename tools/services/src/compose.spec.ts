@@ -3,8 +3,8 @@ import path from 'node:path';
 import { ServerAbsent } from './absent.ts';
 import { composeViolations, type ComposeModel, type ComposeService } from './compose-rules.ts';
 import { composeCommand } from './compose.ts';
-import { debianFile } from './debian.ts';
-import { onPath, run } from './programs.ts';
+import { natsProgram } from './nats.ts';
+import { run } from './programs.ts';
 import { skipped } from './testing.ts';
 
 const root = path.join(import.meta.dirname, '../../..');
@@ -149,9 +149,7 @@ test('an image for another platform is built without an emulator', () => {
 test('BRK-4: the single NATS server of the compose file syncs every acked publish', async () => {
   expect(text('nats-server.conf')).toMatch(/^ {2}sync_interval: always$/m);
   await unlessAbsent('nats-server.conf', async () => {
-    const server =
-      (await onPath('nats-server', process.env)) ??
-      (await debianFile('nats-server', 'usr/sbin/nats-server', process.env));
-    await run(server, ['-t', '--config', docker('nats-server.conf')]);
+    const { file } = await natsProgram(process.env);
+    await run(file, ['-t', '--config', docker('nats-server.conf')]);
   });
 }, 180_000);

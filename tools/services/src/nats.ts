@@ -51,7 +51,7 @@ const ofDebian = (env: NodeJS.ProcessEnv, suite?: string): Promise<string> =>
 /** 2.9 refuses a configuration that knows `sync_interval`. */
 const programOf = async (file: string): Promise<NatsProgram> => ({ file, syncs: await isAtLeast(file, 10) });
 
-async function natsProgram(env: NodeJS.ProcessEnv): Promise<NatsProgram> {
+export async function natsProgram(env: NodeJS.ProcessEnv): Promise<NatsProgram> {
   return programOf((await onPath('nats-server', env)) ?? (await ofDebian(env)));
 }
 
