@@ -1,5 +1,5 @@
 import { failedTitles, titlesNaming } from '@tidemark/kernel/testing';
-import { archiveConformance, archiveMutants, MemoryArchive } from './testing.ts';
+import { archiveConformance, archiveMutants, MemoryArchive } from './testing/index.ts';
 
 test.each(Object.entries({ model: MemoryArchive, ...archiveMutants }))(
   '%s fails the cases that name it',

@@ -1,5 +1,5 @@
 import { failedTitles, titlesNaming } from '@tidemark/kernel/testing';
-import { brokerConformance, brokerMutants, memoryHarness } from './testing.ts';
+import { brokerConformance, brokerMutants, memoryHarness } from './testing/index.ts';
 
 describe('MemoryBroker', () => {
   test.each(brokerConformance)('$title', ({ run }) => run(memoryHarness()));

@@ -1,6 +1,6 @@
 import { connectFold } from './fold-client.ts';
 import { connectFold as connectPlain } from './plain/fold.ts';
-import { ScriptedService, answer } from './spec-service.ts';
+import { ScriptedService, answer } from './testing/service.ts';
 
 const page = (next: string, ids: readonly string[], rest = '"removed":[],"complete":true') => {
   const documents = ids.map(

@@ -1,6 +1,6 @@
 import { JsonNumber } from '@tidemark/wire';
 import { connectFold } from './fold-client.ts';
-import { type Script, ScriptedService, answer } from './spec-service.ts';
+import { type Script, ScriptedService, answer } from './testing/service.ts';
 
 const foldOf = (script: Script) => {
   const service = new ScriptedService(script);

@@ -1,5 +1,5 @@
 import { connectIngest } from './ingest-client.ts';
-import { type Script, ScriptedService, answer, broken } from './spec-service.ts';
+import { type Script, ScriptedService, answer, broken } from './testing/service.ts';
 
 const ingestOf = (script: Script, options = {}) => {
   const service = new ScriptedService(script);

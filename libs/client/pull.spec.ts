@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { EventStreamParser, type StreamItem } from './pull.ts';
 import { connectRelay } from './relay-client.ts';
 import type { RetryRules } from './service.ts';
-import { answer, broken, opsOf, type Script, ScriptedService } from './spec-service.ts';
+import { answer, broken, opsOf, type Script, ScriptedService } from './testing/service.ts';
 
 const event = (next: bigint, ...ids: string[]) => `id: ${next}\ndata: ${encodePage(opsOf(...ids), next)}\n\n`;
 const JSON_TYPE = { 'content-type': 'application/json' };

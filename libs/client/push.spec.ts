@@ -3,7 +3,7 @@ import type { Op } from '@tidemark/wire';
 import type { PushOutcome } from './push.ts';
 import { connectRelay } from './relay-client.ts';
 import type { CallOptions } from './service.ts';
-import { answer, broken, idsIn, opsOf, PushLog, type Script, ScriptedService } from './spec-service.ts';
+import { answer, broken, idsIn, opsOf, PushLog, type Script, ScriptedService } from './testing/service.ts';
 
 const log = () => new PushLog();
 const pushed = async (script: Script, ops: readonly Op[], options: CallOptions = {}) => {

@@ -2,7 +2,7 @@ import { encodePage } from '@tidemark/wire';
 import type { Page } from './pull.ts';
 import { connectRelay } from './relay-client.ts';
 import type { ServiceOptions } from './service.ts';
-import { answer, broken, opsOf, type Script, ScriptedService } from './spec-service.ts';
+import { answer, broken, opsOf, type Script, ScriptedService } from './testing/service.ts';
 
 const I64_MAX = 2n ** 63n - 1n;
 

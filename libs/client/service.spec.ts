@@ -3,7 +3,7 @@ import { connectFold } from './fold-client.ts';
 import { connectIngest } from './ingest-client.ts';
 import { connectRelay } from './relay-client.ts';
 import type { ServiceOptions } from './service.ts';
-import { opsOf, ScriptedService } from './spec-service.ts';
+import { opsOf, ScriptedService } from './testing/service.ts';
 
 const untyped = <T>(value: unknown) => value as T;
 const service = () => new ScriptedService(() => null);

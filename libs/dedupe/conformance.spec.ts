@@ -1,5 +1,5 @@
 import { failedTitles, titlesNaming } from '@tidemark/kernel/testing';
-import { casesFor, dedupeConformance, dedupeMutants, memoryHarness } from './testing.ts';
+import { casesFor, dedupeConformance, dedupeMutants, memoryHarness } from './testing/index.ts';
 
 const { manifest } = memoryHarness();
 

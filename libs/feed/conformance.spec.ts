@@ -1,5 +1,5 @@
 import { failedTitles, titlesNaming } from '@tidemark/kernel/testing';
-import { feedConformance, feedMutants, memoryFeed } from './testing.ts';
+import { feedConformance, feedMutants, memoryFeed } from './testing/index.ts';
 
 describe('the memory model of Feed', () => {
   test.each(feedConformance)('$title', ({ run }) => run(memoryFeed()));

@@ -1,7 +1,7 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 import { sharedData } from '@tidemark/kernel/testing';
-import { IngestWorld, NDJSON, type Post, type Answered } from './spec-world.ts';
+import { IngestWorld, NDJSON, type Post, type Answered } from './testing/world.ts';
 
 const ENDS = ['succeeded', 'failed', 'duplicates'] as const;
 

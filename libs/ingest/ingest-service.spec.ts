@@ -2,7 +2,7 @@ import { announceErasure } from '@tidemark/broker';
 import { RESULTS_MAX } from '@tidemark/kernel';
 import { idempotencyKey, opIdOf } from '@tidemark/wire';
 import { memberField } from './field.ts';
-import { IngestWorld, LEASE_MS, NDJSON, type Post, key, ndjson } from './spec-world.ts';
+import { IngestWorld, LEASE_MS, NDJSON, type Post, key, ndjson } from './testing/world.ts';
 import { type TableSettings, fixedTables, openTable } from './tables.ts';
 
 const op = (id: string) => idempotencyKey('0', 'events', id);

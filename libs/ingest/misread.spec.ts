@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { IngestWorld, NDJSON, ndjson } from './spec-world.ts';
+import { IngestWorld, NDJSON, ndjson } from './testing/world.ts';
 import { ARRAY_IN_LINE, COMMA_AFTER_LINE, SEVERAL_DOCUMENTS, SEVERAL_IN_LINE, misreading } from './misread.ts';
 
 const problemOf = (body: string | Uint8Array) => misreading(Buffer.from(body), () => Promise.resolve());

@@ -1,6 +1,6 @@
 import { ManualTime } from '@tidemark/kernel/testing';
 import { LimitedLog } from './observe.ts';
-import { IngestWorld, NDJSON, key } from './spec-world.ts';
+import { IngestWorld, NDJSON, key } from './testing/world.ts';
 import { fixedTables, openTable } from './tables.ts';
 
 test('rejected records are counted once each, by reason', async () => {

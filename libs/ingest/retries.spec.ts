@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { Fault } from '@tidemark/kernel';
-import { IngestWorld, NDJSON, key } from './spec-world.ts';
+import { IngestWorld, NDJSON, key } from './testing/world.ts';
 
 /** Something that goes wrong while a batch is sent. */
 type Trouble =

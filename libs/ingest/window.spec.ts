@@ -1,6 +1,6 @@
 import type { Broker, PublishOutcome } from '@tidemark/broker';
 import { Fault, DUPLICATE_WINDOW_MS, LEASE_MS_DEFAULT } from '@tidemark/kernel';
-import { IngestWorld, LEASE_MS, NDJSON, key, ndjson } from './spec-world.ts';
+import { IngestWorld, LEASE_MS, NDJSON, key, ndjson } from './testing/world.ts';
 import { fixedTables, openTable } from './tables.ts';
 import { type QueuedEvent, publishAll } from './window.ts';
 

@@ -1,5 +1,5 @@
 import { LogLimiter } from './log-limiter.ts';
-import { ManualTime } from './testing.ts';
+import { ManualTime } from './testing/index.ts';
 
 test('admits the first message at once, then one in each interval, with the number of those suppressed between', () => {
   const time = new ManualTime();

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { ManualTime, SeededRandom, sharedData } from './testing.ts';
+import { ManualTime, SeededRandom, sharedData } from './testing/index.ts';
 
 test('sleeps end in the order of their times, and only when time is moved', async () => {
   const time = new ManualTime(1000);

@@ -1,5 +1,5 @@
-import { SeededRandom } from './testing.ts';
-import { ManualTime } from './testing.ts';
+import { SeededRandom } from './testing/index.ts';
+import { ManualTime } from './testing/index.ts';
 import { backoffMs, WaitQueue } from './waiting.ts';
 
 let time: ManualTime;

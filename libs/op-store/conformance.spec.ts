@@ -9,7 +9,7 @@ import {
   prefixRegistryMutants,
   presenceBoardConformance,
   presenceBoardMutants,
-} from './testing.ts';
+} from './testing/index.ts';
 
 judge('OpStore', indexedOpStoreConformance, opStoreMutants, memoryOpStore);
 judge('PrefixRegistry', prefixRegistryConformance, prefixRegistryMutants, memoryPrefixRegistry);

@@ -1,6 +1,6 @@
 import type { Op } from '@tidemark/wire';
 import { type Cell, cellsOf, OP_COLUMNS, type OpRow, toSequencedOp } from './op-columns.ts';
-import { anOp } from './testing.ts';
+import { anOp } from './testing/index.ts';
 
 /** Every field has a value of its own. */
 const OP: Op = {

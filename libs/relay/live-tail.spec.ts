@@ -1,4 +1,13 @@
-import { HEARTBEAT_MS, SLOW_MS, SilentOpStore, SpecSink, World, type Relay, follow, settle } from './spec-readers.ts';
+import {
+  HEARTBEAT_MS,
+  SLOW_MS,
+  SilentOpStore,
+  SpecSink,
+  World,
+  type Relay,
+  follow,
+  settle,
+} from './testing/readers.ts';
 
 let world: World;
 let relay: Relay;

@@ -1,6 +1,6 @@
 import { MemoryOpStore, someOps } from '@tidemark/op-store/testing';
 import { Pages } from './pull.ts';
-import { SilentOpStore, World, idsIn, never, poll, settle, textIn, watched } from './spec-readers.ts';
+import { SilentOpStore, World, idsIn, never, poll, settle, textIn, watched } from './testing/readers.ts';
 
 let world: World;
 beforeEach(() => (world = new World()));

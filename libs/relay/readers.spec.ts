@@ -10,7 +10,7 @@ import {
   lossy,
   settle,
   watched,
-} from './spec-readers.ts';
+} from './testing/readers.ts';
 
 /** What happens next: somebody appends, readers lose their connection, the store or the hints fail, time passes. */
 const step = fc.oneof(

@@ -11,7 +11,7 @@ import {
   never,
   poll,
   settle,
-} from './spec-readers.ts';
+} from './testing/readers.ts';
 import { wakingAppends } from './wakeups.ts';
 
 let world: World;

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { strongest } from './changes.ts';
-import { add, change, remove, version } from './conformance/harness.ts';
+import { add, change, remove, version } from './testing/conformance/harness.ts';
 import { NOTHING_FOLDED, type ViewChange } from './port.ts';
-import { MemoryViews } from './testing.ts';
+import { MemoryViews } from './testing/index.ts';
 
 const small = fc.bigInt({ min: -1n, max: 1n });
 const versions = fc.record({ rank: small, lamport: small, site: small, seq: fc.bigInt({ min: 1n, max: 3n }) });

@@ -1,6 +1,6 @@
 import { failedTitles, titlesNaming } from '@tidemark/kernel/testing';
 import type { Views } from './port.ts';
-import { MemoryViews, MemoryViewsStore, type ViewsHarness, viewsConformance, viewsMutants } from './testing.ts';
+import { MemoryViews, MemoryViewsStore, type ViewsHarness, viewsConformance, viewsMutants } from './testing/index.ts';
 
 function harness(open: (store: MemoryViewsStore) => Views): ViewsHarness {
   const store = new MemoryViewsStore();

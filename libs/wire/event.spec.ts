@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { decodeEvent, encodeEvent } from './event.ts';
 import { JsonNumber, JsonObject, readJson } from './json-read.ts';
 import { idText } from './keys.ts';
-import { anyBlanks, anyJson, anyKey, anyText, bytesOf, refusal, spaced } from './spec-values.ts';
+import { anyBlanks, anyJson, anyKey, anyText, bytesOf, refusal, spaced } from './testing/values.ts';
 
 const anyRecord = fc.tuple(anyKey, anyJson, anyBlanks).map(([key, value, blanks]) => {
   return spaced(new JsonObject(new Map([[key, value]])), blanks).trim();

@@ -1,6 +1,6 @@
 import { JSON_DEPTH_MAX } from '@tidemark/kernel';
 import fc from 'fast-check';
-import { anyBlanks, anyJson, anyText, bytesOf, refusal, spaced } from './spec-values.ts';
+import { anyBlanks, anyJson, anyText, bytesOf, refusal, spaced } from './testing/values.ts';
 import { decodeUtf8, jsonEnd, JsonNumber, JsonObject, jsonSpan, readJson, splitJsonArray } from './json-read.ts';
 import { compactJson, quoteJson, writeJson } from './json-write.ts';
 

@@ -4,7 +4,7 @@ import { sharedData } from '@tidemark/kernel/testing';
 import { decodeUtf8, readJson, splitJsonArray } from './json-read.ts';
 import { quoteJson, writeJson } from './json-write.ts';
 import { escapeToken, unescapeToken } from './keys.ts';
-import { bytesOf, refusal } from './spec-values.ts';
+import { bytesOf, refusal } from './testing/values.ts';
 
 /** The files on which RFC 8259 leaves the choice to the reader, and that ours accepts; it refuses the other `i_` files. */
 const ACCEPTED = [

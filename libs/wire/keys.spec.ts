@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
-import { anyText, refusal } from './spec-values.ts';
+import { anyText, refusal } from './testing/values.ts';
 import {
   claimSeq,
   escapeToken,

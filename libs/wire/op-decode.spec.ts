@@ -1,6 +1,6 @@
 import { OP_EXTRA_MEMBERS_MAX, PUSH_EXTRA_MEMBERS_MAX, PUSH_OPS_MAX } from '@tidemark/kernel';
 import fc from 'fast-check';
-import { anyInt64, anyJson, anyKey, anyOp, bytesOf, refusal } from './spec-values.ts';
+import { anyInt64, anyJson, anyKey, anyOp, bytesOf, refusal } from './testing/values.ts';
 import { decodeUtf8, readJson } from './json-read.ts';
 import { writeJson } from './json-write.ts';
 import { decodePage, decodePush } from './op-decode.ts';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import fc from 'fast-check';
-import { anyOp, refusal } from './spec-values.ts';
+import { anyOp, refusal } from './testing/values.ts';
 import { canonicalOpBytes, encodeOp, encodePage, encodePush, opTextBytes, Utf8Bytes } from './op-encode.ts';
 import { I64_MAX, type Op } from './op.ts';
 

@@ -1,4 +1,4 @@
-import { bytesOf } from './spec-values.ts';
+import { bytesOf } from './testing/values.ts';
 import { decodeEvent, encodeEvent } from './event.ts';
 import { decodePush } from './op-decode.ts';
 import { encodePush } from './op-encode.ts';

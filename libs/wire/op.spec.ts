@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { I64_MAX, I64_MIN, parseInt64 } from './op.ts';
-import { anyInt64 } from './spec-values.ts';
+import { anyInt64 } from './testing/values.ts';
 
 test('RLY-2: every signed 64-bit integer is read exactly', () => {
   fc.assert(fc.property(anyInt64, (value) => parseInt64(String(value)) === value));

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { announcementProblem, decodeAnnouncement, decodeRegister, parseCursor, parseLimit } from './relay-requests.ts';
-import { anyText, bytesOf, refusal } from './spec-values.ts';
+import { anyText, bytesOf, refusal } from './testing/values.ts';
 import { I64_MAX, I64_MIN } from './op.ts';
 import { quoteJson } from './json-write.ts';
 

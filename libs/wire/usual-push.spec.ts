@@ -2,7 +2,7 @@ import { PUSH_BODY_BYTES_MAX, PUSH_OPS_MAX } from '@tidemark/kernel';
 import { decodePush } from './op-decode.ts';
 import { encodePush } from './op-encode.ts';
 import { I64_MAX, type Op } from './op.ts';
-import { bytesOf } from './spec-values.ts';
+import { bytesOf } from './testing/values.ts';
 import { usualPush } from './usual-push.ts';
 
 const OP: Op = {

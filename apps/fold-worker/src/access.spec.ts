@@ -15,7 +15,7 @@ import {
 import { foldAccess } from './access.ts';
 import { AppModule, type FoldServices } from './app.module.ts';
 import { foldWorker } from './fold-worker.ts';
-import { STREAM, startFold } from './spec-fold.ts';
+import { STREAM, startFold } from './testing/fold.ts';
 
 const needOf = (method: string, route: string, stream: string) =>
   foldAccess({ method, route, params: { stream }, query: {}, headers: {} });

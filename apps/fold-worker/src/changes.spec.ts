@@ -1,4 +1,4 @@
-import { STREAM, startFold } from './spec-fold.ts';
+import { STREAM, startFold } from './testing/fold.ts';
 
 let fold: Awaited<ReturnType<typeof startFold>>;
 beforeEach(async () => {

@@ -1,5 +1,5 @@
 import { anOp } from '@tidemark/op-store/testing';
-import { startFold } from './spec-fold.ts';
+import { startFold } from './testing/fold.ts';
 
 let fold: Awaited<ReturnType<typeof startFold>>;
 

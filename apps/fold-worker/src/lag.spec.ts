@@ -1,4 +1,4 @@
-import { STREAM, startFold } from './spec-fold.ts';
+import { STREAM, startFold } from './testing/fold.ts';
 
 test('the seqs of a jump are no lag, before and after a stream has a watermark', async () => {
   const jumps = async (_stream: string, after: bigint) => (after < 5n ? [[3n, 5n] as const] : []);

@@ -1,5 +1,5 @@
 import type { DynamoClient } from '@tidemark/views/dynamodb';
-import { STREAM, startFold } from './spec-fold.ts';
+import { STREAM, startFold } from './testing/fold.ts';
 
 /** Views in an empty table that never answers a write. */
 async function lostViews() {

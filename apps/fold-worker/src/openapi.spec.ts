@@ -2,7 +2,7 @@ import { Fault } from '@tidemark/kernel';
 import { routesOf } from '@tidemark/service-kit';
 import { OpenApiCheck } from '@tidemark/service-kit/testing';
 import document from '../../../docs/protocol/fold.openapi.json' with { type: 'json' };
-import { STREAM, startFold } from './spec-fold.ts';
+import { STREAM, startFold } from './testing/fold.ts';
 
 const check = new OpenApiCheck(document);
 let fold: Awaited<ReturnType<typeof startFold>>;

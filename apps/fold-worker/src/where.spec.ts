@@ -1,5 +1,5 @@
 import { whereOf } from './where.ts';
-import { startFold } from './spec-fold.ts';
+import { startFold } from './testing/fold.ts';
 
 test('conditions are read without losing digits', () => {
   expect(whereOf({})).toEqual([]);

@@ -2,7 +2,7 @@ import { connect } from 'node:net';
 import * as zlib from 'node:zlib';
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
 import { loadOf } from '@tidemark/service-kit';
-import { startIngest } from './spec-ingest.ts';
+import { startIngest } from './testing/ingest.ts';
 
 let ingest: Awaited<ReturnType<typeof startIngest>>;
 

@@ -2,7 +2,7 @@ import { type TableSettings, fixedTables, openTable } from '@tidemark/ingest';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { type Caller, Metrics, createLog, guardOf } from '@tidemark/service-kit';
 import { ingestAccess } from './access.ts';
-import { startIngest } from './spec-ingest.ts';
+import { startIngest } from './testing/ingest.ts';
 
 const ORDERS: TableSettings = {
   ...openTable('orders'),

@@ -1,6 +1,6 @@
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
 import { idempotencyKey } from '@tidemark/wire';
-import { startIngest } from './spec-ingest.ts';
+import { startIngest } from './testing/ingest.ts';
 
 let ingest: Awaited<ReturnType<typeof startIngest>>;
 

@@ -3,7 +3,7 @@ import { Fault } from '@tidemark/kernel';
 import { routesOf } from '@tidemark/service-kit';
 import { OpenApiCheck } from '@tidemark/service-kit/testing';
 import document from '../../../docs/protocol/ingest.openapi.json' with { type: 'json' };
-import { startIngest } from './spec-ingest.ts';
+import { startIngest } from './testing/ingest.ts';
 
 const check = new OpenApiCheck(document);
 let ingest: Awaited<ReturnType<typeof startIngest>>;

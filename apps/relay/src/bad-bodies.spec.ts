@@ -5,7 +5,7 @@ import { PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
 import { sharedData } from '@tidemark/kernel/testing';
 import { anOp, someOps } from '@tidemark/op-store/testing';
 import { JsonNumber, JsonObject, type JsonValue, decodeUtf8, encodeOp, encodePush, readJson } from '@tidemark/wire';
-import { type SpecHttp, type Told, startHttp } from './spec-http.ts';
+import { type SpecHttp, type Told, startHttp } from './testing/http.ts';
 
 jest.setTimeout(120_000);
 

@@ -3,7 +3,7 @@ import { compareUtf8 } from '@tidemark/kernel';
 import { sharedData } from '@tidemark/kernel/testing';
 import { anOp, someOps } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
-import { type SpecHttp, type Told, startHttp } from './spec-http.ts';
+import { type SpecHttp, type Told, startHttp } from './testing/http.ts';
 
 jest.setTimeout(120_000);
 

@@ -2,7 +2,7 @@ import { type RelayClient, connectRelay, worldOf } from '@tidemark/libs-client';
 import { Fault } from '@tidemark/kernel';
 import { MemoryOpStore, someOps } from '@tidemark/op-store/testing';
 import type { Op } from '@tidemark/wire';
-import { startRelay } from './spec-relay.ts';
+import { startRelay } from './testing/relay.ts';
 
 /** After the next commit every connection breaks, so that nobody is answered. Takes no op whose value is `too large`. */
 class UnluckyStore extends MemoryOpStore {

@@ -13,7 +13,7 @@ import document from '../../../docs/protocol/relay.openapi.json' with { type: 'j
 import { relaySettings } from './config.ts';
 import { openLifetime } from './lifetime.ts';
 import { relay as definition } from './relay.ts';
-import { startRelay } from './spec-relay.ts';
+import { startRelay } from './testing/relay.ts';
 
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-lifetime-'));
 const opened: { close(): Promise<void> }[] = [];

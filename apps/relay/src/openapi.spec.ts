@@ -4,7 +4,7 @@ import { routesOf } from '@tidemark/service-kit';
 import { OpenApiCheck } from '@tidemark/service-kit/testing';
 import { encodeEvent, encodePush } from '@tidemark/wire';
 import document from '../../../docs/protocol/relay.openapi.json' with { type: 'json' };
-import { startRelay } from './spec-relay.ts';
+import { startRelay } from './testing/relay.ts';
 
 const check = new OpenApiCheck(document);
 let opStore: MemoryOpStore;

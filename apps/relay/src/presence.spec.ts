@@ -1,7 +1,7 @@
 import { PRESENCE_BODY_BYTES_MAX, PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
 import { anOp } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
-import { type SpecHttp, startHttp } from './spec-http.ts';
+import { type SpecHttp, startHttp } from './testing/http.ts';
 
 let relay: SpecHttp;
 beforeEach(async () => (relay = await startHttp()));

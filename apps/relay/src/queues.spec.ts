@@ -1,4 +1,4 @@
-import { startRelay } from './spec-relay.ts';
+import { startRelay } from './testing/relay.ts';
 
 test('the queues are listed by pages, without a consumer', async () => {
   const relay = await startRelay();

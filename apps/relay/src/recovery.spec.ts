@@ -8,7 +8,7 @@ import type { IndexedOpStore } from '@tidemark/op-store';
 import { MemoryOpStore, anOp, someOps } from '@tidemark/op-store/testing';
 import type { SqliteStores } from '@tidemark/op-store/sqlite';
 import { encodePush } from '@tidemark/wire';
-import { type SpecHttp, startHttp } from './spec-http.ts';
+import { type SpecHttp, startHttp } from './testing/http.ts';
 
 jest.setTimeout(120_000);
 

@@ -2,7 +2,7 @@ import { Fault, PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
-import { type SpecRelay, type SpecRelayOptions, startRelay } from './spec-relay.ts';
+import { type SpecRelay, type SpecRelayOptions, startRelay } from './testing/relay.ts';
 
 let time: ManualTime;
 let relay: SpecRelay;

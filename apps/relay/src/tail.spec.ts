@@ -6,7 +6,7 @@ import { ManualTime } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { Metrics, createLog, guardOf, openJwt, readJwtKey, systemSleeper } from '@tidemark/service-kit';
 import { relayAccess } from './access.ts';
-import { type SpecRelay, type SpecRelayOptions, startRelay } from './spec-relay.ts';
+import { type SpecRelay, type SpecRelayOptions, startRelay } from './testing/relay.ts';
 
 let relay: SpecRelay;
 

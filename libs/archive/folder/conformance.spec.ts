@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { SmallDisk } from '@tidemark/tools-services/testing';
-import { archiveConformance } from '../testing.ts';
+import { archiveConformance } from '../testing/index.ts';
 import { connectFolderArchive } from './index.ts';
 
 const scratch = mkdtempSync(path.join(tmpdir(), 'tidemark-archive-'));

@@ -1,7 +1,7 @@
 import { ManualTime } from '@tidemark/kernel/testing';
 import { S3_BUCKET, S3_CREDENTIALS, s3Tests } from '@tidemark/tools-services/testing';
 import type { Archive } from '../port.ts';
-import { archiveConformance } from '../testing.ts';
+import { archiveConformance } from '../testing/index.ts';
 import { connectS3Archive, type S3ArchiveOptions } from './index.ts';
 
 const s3Test = s3Tests();

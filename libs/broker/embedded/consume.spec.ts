@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import type { Delivery } from '../port.ts';
 import { Deliveries, runsOf } from './consume.ts';
-import { ACK_WAIT_MS, SpecQueue, TENANT, drain, publish, publishAll, textsOf } from './spec-queue.ts';
+import { ACK_WAIT_MS, SpecQueue, TENANT, drain, publish, publishAll, textsOf } from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
 beforeEach(async () => (queue = await SpecQueue.make()));

@@ -1,4 +1,4 @@
-import { SpecQueue, TENANT, drain, publish } from './spec-queue.ts';
+import { SpecQueue, TENANT, drain, publish } from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
 beforeEach(async () => (queue = await SpecQueue.make()));

@@ -1,5 +1,5 @@
-import { brokerConformance } from '../testing.ts';
-import { SpecQueue } from './spec-queue.ts';
+import { brokerConformance } from '../testing/index.ts';
+import { SpecQueue } from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
 beforeEach(async () => (queue = await SpecQueue.make()));

@@ -1,5 +1,5 @@
-import { answersAsModel } from './spec-model.ts';
-import { SpecQueue } from './spec-queue.ts';
+import { answersAsModel } from '../testing/embedded/model.ts';
+import { SpecQueue } from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
 beforeEach(async () => (queue = await SpecQueue.make()));

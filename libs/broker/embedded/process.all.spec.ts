@@ -1,6 +1,14 @@
 import { spawn, spawnSync } from 'node:child_process';
-import { CONSUMER, PUBLISHER, collect, killAfter, killPublishers, publisher, spawnNode } from './spec-processes.ts';
-import { ACK_WAIT_MS, SpecQueue, WINDOW, drain, publishAll, textsOf } from './spec-queue.ts';
+import {
+  CONSUMER,
+  PUBLISHER,
+  collect,
+  killAfter,
+  killPublishers,
+  publisher,
+  spawnNode,
+} from '../testing/embedded/processes.ts';
+import { ACK_WAIT_MS, SpecQueue, WINDOW, drain, publishAll, textsOf } from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
 beforeEach(async () => (queue = await SpecQueue.make()));

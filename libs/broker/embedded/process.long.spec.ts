@@ -1,5 +1,5 @@
-import { killPublishers } from './spec-processes.ts';
-import { SpecQueue } from './spec-queue.ts';
+import { killPublishers } from '../testing/embedded/processes.ts';
+import { SpecQueue } from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
 beforeEach(async () => (queue = await SpecQueue.make()));

@@ -3,7 +3,7 @@ import { Fault } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import Sqlite from 'better-sqlite3';
 import { KeyHints, hashOf, outcomeOf } from './publish.ts';
-import { SpecQueue, TENANT, publish } from './spec-queue.ts';
+import { SpecQueue, TENANT, publish } from '../testing/embedded/queue.ts';
 import { writeFault } from './writes.ts';
 
 describe('KeyLog', () => {

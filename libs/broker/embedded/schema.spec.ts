@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import Sqlite from 'better-sqlite3';
 import { QueueFile } from './schema.ts';
-import { SpecQueue, TENANT, drain, publish } from './spec-queue.ts';
+import { SpecQueue, TENANT, drain, publish } from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
 beforeEach(async () => (queue = await SpecQueue.make()));

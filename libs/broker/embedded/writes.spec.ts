@@ -4,7 +4,16 @@ import { join } from 'node:path';
 import { committedTransactions } from '@tidemark/driver/sqlite/testing';
 import Sqlite from 'better-sqlite3';
 import type { Broker, PublishOutcome } from '../port.ts';
-import { ACK_WAIT_MS, SpecQueue, TENANT, TOPIC, drain, publish, publishAll, textsOf } from './spec-queue.ts';
+import {
+  ACK_WAIT_MS,
+  SpecQueue,
+  TENANT,
+  TOPIC,
+  drain,
+  publish,
+  publishAll,
+  textsOf,
+} from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
 beforeEach(async () => (queue = await SpecQueue.make()));

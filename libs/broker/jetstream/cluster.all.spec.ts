@@ -1,5 +1,14 @@
 import { clusterTests } from '@tidemark/tools-services/testing';
-import { Publishing, SpecBroker, TENANT, drain, expectOnce, operatorOf, publish, storedIn } from './spec-broker.ts';
+import {
+  Publishing,
+  SpecBroker,
+  TENANT,
+  drain,
+  expectOnce,
+  operatorOf,
+  publish,
+  storedIn,
+} from '../testing/jetstream/broker.ts';
 
 const clusterTest = clusterTests();
 

@@ -1,7 +1,16 @@
 import { clusterTests } from '@tidemark/tools-services/testing';
-import { conform } from '../spec-real-time.ts';
-import { brokerConformance } from '../testing.ts';
-import { Publishing, SpecBroker, TENANT, TOPIC, drain, expectOnce, storedIn, textsOf } from './spec-broker.ts';
+import { conform } from '../testing/real-time.ts';
+import { brokerConformance } from '../testing/index.ts';
+import {
+  Publishing,
+  SpecBroker,
+  TENANT,
+  TOPIC,
+  drain,
+  expectOnce,
+  storedIn,
+  textsOf,
+} from '../testing/jetstream/broker.ts';
 
 const clusterTest = clusterTests();
 const OPTIONS = { replicas: 3, timeoutMs: 1000, patienceMs: 15_000 };

@@ -5,7 +5,7 @@ import { makeCertificates, serverTests, startedHere } from '@tidemark/tools-serv
 import { nkeys } from 'nats';
 import { checkVersion, warnOfDuplicates } from './connect.ts';
 import type { JetStreamBrokerOptions } from './index.ts';
-import { SpecBroker, TENANT, drain, publish } from './spec-broker.ts';
+import { SpecBroker, TENANT, drain, publish } from '../testing/jetstream/broker.ts';
 
 let access: Access;
 beforeAll(async () => {

@@ -3,7 +3,7 @@ import { serverTests } from '@tidemark/tools-services/testing';
 import type { Msg } from 'nats';
 import type { Link } from './connect.ts';
 import { type Pulled, Pulls } from './consume.ts';
-import { SpecBroker, TENANT, TOPIC, drain, operatorOf, publish, textsOf } from './spec-broker.ts';
+import { SpecBroker, TENANT, TOPIC, drain, operatorOf, publish, textsOf } from '../testing/jetstream/broker.ts';
 
 const natsTest = serverTests('nats');
 

@@ -2,7 +2,7 @@ import { Fault } from '@tidemark/kernel';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { type ApiError, NatsError } from 'nats';
 import { ConnectionLost, NoAnswer, faultOf, isTransient, outcomeOf } from './errors.ts';
-import { SpecBroker, TENANT, operatorOf, publish } from './spec-broker.ts';
+import { SpecBroker, TENANT, operatorOf, publish } from '../testing/jetstream/broker.ts';
 
 const natsTest = serverTests('nats');
 

@@ -1,5 +1,5 @@
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
-import { realTime } from '../spec-real-time.ts';
+import { realTime } from '../testing/real-time.ts';
 import {
   Publishing,
   SpecBroker,
@@ -11,8 +11,8 @@ import {
   publish,
   storedIn,
   textsOf,
-} from './spec-broker.ts';
-import { cutProxy } from './spec-proxy.ts';
+} from '../testing/jetstream/broker.ts';
+import { cutProxy } from '../testing/jetstream/proxy.ts';
 
 const natsTest = serverTests('nats');
 

@@ -1,7 +1,7 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { conform } from '../spec-real-time.ts';
-import { brokerConformance } from '../testing.ts';
-import { SpecBroker } from './spec-broker.ts';
+import { conform } from '../testing/real-time.ts';
+import { brokerConformance } from '../testing/index.ts';
+import { SpecBroker } from '../testing/jetstream/broker.ts';
 
 const natsTest = serverTests('nats');
 

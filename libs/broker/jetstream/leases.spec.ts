@@ -1,7 +1,7 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { realTime } from '../spec-real-time.ts';
-import { SpecBroker, operatorOf } from './spec-broker.ts';
-import { cutProxy } from './spec-proxy.ts';
+import { realTime } from '../testing/real-time.ts';
+import { SpecBroker, operatorOf } from '../testing/jetstream/broker.ts';
+import { cutProxy } from '../testing/jetstream/proxy.ts';
 
 const natsTest = serverTests('nats');
 const TTL_MS = 500;

@@ -1,5 +1,5 @@
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
-import { SpecBroker } from './spec-broker.ts';
+import { SpecBroker } from '../testing/jetstream/broker.ts';
 
 const natsTest = serverTests('nats');
 

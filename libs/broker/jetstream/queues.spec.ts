@@ -1,6 +1,6 @@
 import { serverTests } from '@tidemark/tools-services/testing';
 import { baseOf } from './queues.ts';
-import { SpecBroker, TENANT, drain, operatorOf, publish } from './spec-broker.ts';
+import { SpecBroker, TENANT, drain, operatorOf, publish } from '../testing/jetstream/broker.ts';
 
 const natsTest = serverTests('nats');
 const OPERATED = { manageStreams: false, duplicateWindowMs: 120_000 };

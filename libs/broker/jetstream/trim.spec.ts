@@ -1,5 +1,5 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { SpecBroker, TENANT, drain, publish, storedIn, textsOf } from './spec-broker.ts';
+import { SpecBroker, TENANT, drain, publish, storedIn, textsOf } from '../testing/jetstream/broker.ts';
 import { AckedRuns } from './trim.ts';
 
 const natsTest = serverTests('nats');

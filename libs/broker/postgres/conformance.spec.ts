@@ -1,7 +1,7 @@
 import { ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { brokerConformance } from '../testing.ts';
-import { conformInPostgres } from './spec-broker.ts';
+import { brokerConformance } from '../testing/index.ts';
+import { conformInPostgres } from '../testing/postgres/broker.ts';
 
 /** Shorter than in production, so that tests can wait for its end, and long enough for a broker to open meanwhile. */
 const DUPLICATE_WINDOW_MS = 2000;

@@ -1,7 +1,7 @@
 import { pooledTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
-import { brokerConformance } from '../testing.ts';
-import { conformInPostgres } from './spec-broker.ts';
+import { brokerConformance } from '../testing/index.ts';
+import { conformInPostgres } from '../testing/postgres/broker.ts';
 
 const pooledTest = pooledTests();
 

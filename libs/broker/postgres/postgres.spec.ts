@@ -1,8 +1,8 @@
 import { Proxy, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import type { Broker, Consumer, Delivery, PublishOutcome } from '../port.ts';
-import { realTime } from '../spec-real-time.ts';
-import { PostgresHarness } from './spec-broker.ts';
+import { realTime } from '../testing/real-time.ts';
+import { PostgresHarness } from '../testing/postgres/broker.ts';
 import { PUBLISH_STAGED } from './statements.ts';
 
 const TOPIC = { tenant: 'acme', table: 'clicks' };

@@ -1,6 +1,6 @@
 import { ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { PostgresHarness } from './spec-broker.ts';
+import { PostgresHarness } from '../testing/postgres/broker.ts';
 
 const TOPIC = { tenant: 'Ωmega', table: 'clicks\0' };
 const BODY = Buffer.from('a');

@@ -1,6 +1,6 @@
 import { requireStandby, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { standbyTests } from '@tidemark/tools-services/testing';
-import { PostgresHarness } from './spec-broker.ts';
+import { PostgresHarness } from '../testing/postgres/broker.ts';
 
 const TOPIC = { tenant: 'acme', table: 'clicks' };
 const RELAY = { name: 'relay', ackWaitMs: 600_000 };

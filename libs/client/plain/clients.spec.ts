@@ -1,4 +1,4 @@
-import { type Script, ScriptedService, answer } from '../spec-service.ts';
+import { type Script, ScriptedService, answer } from '../testing/service.ts';
 import { connectFold, connectIngest, connectRelay, type NewOp } from './index.ts';
 
 const serviceOf = (script: Script) => new ScriptedService(script);

@@ -1,5 +1,5 @@
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { PushLog, ScriptedService, answer } from '../spec-service.ts';
+import { PushLog, ScriptedService, answer } from '../testing/service.ts';
 import { isLater, type Op, valueOf } from './op.ts';
 import { connectRelay } from './relay.ts';
 import { writer, type WriterOptions } from './writer.ts';

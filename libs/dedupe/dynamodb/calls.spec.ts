@@ -3,7 +3,7 @@ import type { DynamoClient } from '@tidemark/driver/dynamodb';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { TableCalls, type TableCallsOptions, gravestOf, isPassing, mapError, throwJoined } from './calls.ts';
-import { RecordedMetrics, conditionFailed, sdkError, throttle } from './spec-table.ts';
+import { RecordedMetrics, conditionFailed, sdkError, throttle } from '../testing/dynamodb/table.ts';
 
 const PUT = new PutItemCommand({ TableName: 'ids', Item: {} });
 

@@ -1,5 +1,13 @@
 import type { Claim, ClaimedKey } from '../index.ts';
-import { RecordedMetrics, ScriptedTable, keyOf, sdkError, throttle, conditionFailed, keyNameOf } from './spec-table.ts';
+import {
+  RecordedMetrics,
+  ScriptedTable,
+  keyOf,
+  sdkError,
+  throttle,
+  conditionFailed,
+  keyNameOf,
+} from '../testing/dynamodb/table.ts';
 
 const claimOf = (id: string): Claim => ({ status: 'claimed', key: keyOf(id), token: 'aabb' });
 

@@ -1,6 +1,6 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { casesFor } from '../testing.ts';
-import { manifest, runCase } from './spec-table.ts';
+import { casesFor } from '../testing/index.ts';
+import { manifest, runCase } from '../testing/dynamodb/table.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

@@ -13,7 +13,15 @@ import {
   throttle,
 } from '@tidemark/tools-services/testing';
 import type { Deduplicator } from '../index.ts';
-import { LEASE_MS, RecordedLog, RecordedMetrics, SpecTable, keyOf, keysOf, statuses } from './spec-table.ts';
+import {
+  LEASE_MS,
+  RecordedLog,
+  RecordedMetrics,
+  SpecTable,
+  keyOf,
+  keysOf,
+  statuses,
+} from '../testing/dynamodb/table.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

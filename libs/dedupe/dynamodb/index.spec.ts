@@ -1,6 +1,6 @@
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { connectDynamodbDeduplicator, sdkClient } from './index.ts';
-import { RecordedLog, RecordedMetrics } from './spec-table.ts';
+import { RecordedLog, RecordedMetrics } from '../testing/dynamodb/table.ts';
 
 /** What the SDK's own handler offers to look at. */
 interface HttpHandler {

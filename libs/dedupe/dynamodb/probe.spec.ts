@@ -12,7 +12,7 @@ import {
   sdkError,
   statuses,
   watched,
-} from './spec-table.ts';
+} from '../testing/dynamodb/table.ts';
 import { createDedupeTable, dedupeTableDefinition } from './table.ts';
 
 const dynamodbTest = serverTests('dynamodb');

@@ -10,7 +10,7 @@ import {
   sdkError,
   statuses,
   throttle,
-} from './spec-table.ts';
+} from '../testing/dynamodb/table.ts';
 import { claimItem, committedItem } from './table.ts';
 
 const COMMITTED = committedItem('any', 'aa', null);

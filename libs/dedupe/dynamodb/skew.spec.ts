@@ -1,6 +1,6 @@
 import { serverTests } from '@tidemark/tools-services/testing';
 import type { Deduplicator } from '../index.ts';
-import { LEASE_MS, SpecTable, keyOf, skewed, statuses } from './spec-table.ts';
+import { LEASE_MS, SpecTable, keyOf, skewed, statuses } from '../testing/dynamodb/table.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

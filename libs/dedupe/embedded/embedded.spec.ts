@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
-import { type DedupeManifest, casesFor } from '../testing.ts';
+import { type DedupeManifest, casesFor } from '../testing/index.ts';
 import { ClassicLevel } from 'classic-level';
-import { SpecFolder, keyOf, statuses, windowOf } from './spec-store.ts';
+import { SpecFolder, keyOf, statuses, windowOf } from '../testing/embedded/store.ts';
 
 /** LevelDB locks the folder for one process. Times are compared to the millisecond. */
 const manifest: DedupeManifest = { sharedAcrossProcesses: false, expiryRoundsUpMs: 0 };

@@ -1,7 +1,7 @@
 import { ClassicLevel } from 'classic-level';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SpecFolder, keyOf, statuses } from './spec-store.ts';
+import { SpecFolder, keyOf, statuses } from '../testing/embedded/store.ts';
 import { encodeCommit, expiresAtNs, stateOf } from './format.ts';
 
 let folder: SpecFolder;

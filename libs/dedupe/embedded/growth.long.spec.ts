@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import type { DedupeKey, Deduplicator } from '../index.ts';
 import type { Sleeper } from '@tidemark/kernel';
-import { SpecFolder, keyOf, statuses, windowOf } from './spec-store.ts';
+import { SpecFolder, keyOf, statuses, windowOf } from '../testing/embedded/store.ts';
 
 const HOUR_MS = 3_600_000;
 const LEASE_MS = 30_000;

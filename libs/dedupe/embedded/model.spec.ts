@@ -1,7 +1,7 @@
 import type { Claim } from '../index.ts';
-import { MemoryDedupeStore, MemoryDeduplicator } from '../testing.ts';
+import { MemoryDedupeStore, MemoryDeduplicator } from '../testing/index.ts';
 import { SeededRandom } from '@tidemark/kernel/testing';
-import { SpecFolder, keyOf, statuses } from './spec-store.ts';
+import { SpecFolder, keyOf, statuses } from '../testing/embedded/store.ts';
 
 const STEPS = 250;
 const LEASE_MS = 30_000;

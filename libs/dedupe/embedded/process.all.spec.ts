@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
-import { SpecFolder, statuses, windowOf } from './spec-store.ts';
+import { SpecFolder, statuses, windowOf } from '../testing/embedded/store.ts';
 
 type Child = ChildProcessByStdio<null, Readable, null>;
 
 const LEASE_MS = 30_000;
-const CHILD = join(__dirname, 'commit-loop.spec-child.ts');
+const CHILD = join(__dirname, '../testing/embedded/commit-loop-child.ts');
 
 // Real processes and real fsyncs: slow on a busy machine.
 jest.setTimeout(60_000);

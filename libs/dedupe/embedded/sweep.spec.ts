@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import { checkFormat, encodeCommit, encodeEvent, eventKey } from './format.ts';
 import { JoinedWrites, LevelFolder } from './level-folder.ts';
-import { SpecFolder, keyOf, statuses } from './spec-store.ts';
+import { SpecFolder, keyOf, statuses } from '../testing/embedded/store.ts';
 import { StoredIds } from './stored-ids.ts';
 import { type SweepReport, sweepOnce } from './sweep.ts';
 

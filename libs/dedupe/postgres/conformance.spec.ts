@@ -1,7 +1,7 @@
 import { ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { casesFor } from '../testing.ts';
-import { PostgresHarness, manifest } from './spec-harness.ts';
+import { casesFor } from '../testing/index.ts';
+import { PostgresHarness, manifest } from '../testing/postgres/harness.ts';
 
 let schema: ScratchSchema | undefined;
 afterAll(() => schema?.remove());

@@ -1,7 +1,7 @@
 import { pooledTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
-import { casesFor } from '../testing.ts';
-import { PostgresHarness, manifest } from './spec-harness.ts';
+import { casesFor } from '../testing/index.ts';
+import { PostgresHarness, manifest } from '../testing/postgres/harness.ts';
 
 const pooledTest = pooledTests();
 

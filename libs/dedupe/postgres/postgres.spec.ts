@@ -2,7 +2,7 @@ import { Proxy, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import type { Claim, DedupeKey } from '../port.ts';
-import { PostgresHarness } from './spec-harness.ts';
+import { PostgresHarness } from '../testing/postgres/harness.ts';
 
 const LEASE_MS = 30_000;
 const HOUR_MS = 3_600_000;

@@ -6,7 +6,7 @@ import { type Certificates, makeCertificates, serverTests } from '@tidemark/tool
 import { isLoopback, negotiateTls, parseAddress } from './address.ts';
 import { mapError } from './errors.ts';
 import { PostgresPool } from './pool.ts';
-import { USE } from './spec-database.ts';
+import { USE } from '../testing/postgres/database.ts';
 
 describe('the URL', () => {
   it('OPS-2: what cannot be used is refused in one line without the password', () => {

@@ -3,8 +3,8 @@ import { serverTests, startedHere } from '@tidemark/tools-services/testing';
 import { parseAddress } from './address.ts';
 import { PostgresConnection } from './connection.ts';
 import { PostgresPool } from './pool.ts';
-import { open, USE } from './spec-database.ts';
-import { Proxy, requireStandby } from './testing.ts';
+import { open, USE } from '../testing/postgres/database.ts';
+import { Proxy, requireStandby } from '../testing/postgres/index.ts';
 
 const postgresTest = serverTests('postgres');
 

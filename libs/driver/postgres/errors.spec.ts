@@ -1,5 +1,5 @@
 import { mapError, WriteFailed, type WriteStage } from './errors.ts';
-import { USE } from './spec-database.ts';
+import { USE } from '../testing/postgres/database.ts';
 
 const UNAVAILABLE = { code: 'unavailable', outcome: 'not-done' };
 const UNKNOWN = { code: 'unknown_outcome', outcome: 'unknown' };

@@ -1,6 +1,6 @@
 import { I64_MAX } from '@tidemark/wire';
 import { headOf, streamsOf } from './census.ts';
-import { awsError, SpecRig } from './spec-rig.ts';
+import { awsError, SpecRig } from '../testing/dynamodb-streams/rig.ts';
 
 const item = (stream: string, seq: bigint, more = {}) => ({
   stream_id: { S: stream },

@@ -1,9 +1,9 @@
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { type FeedHarness, feedConformance } from '../testing.ts';
+import { type FeedHarness, feedConformance } from '../testing/index.ts';
 import { dynamodbStreamsFeed } from './index.ts';
-import { SpecLife } from './spec-rig.ts';
-import { specTables } from './spec-tables.ts';
+import { SpecLife } from '../testing/dynamodb-streams/rig.ts';
+import { specTables } from '../testing/dynamodb-streams/tables.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

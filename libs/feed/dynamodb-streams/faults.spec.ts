@@ -12,7 +12,7 @@ import {
   throttle,
 } from '@tidemark/tools-services/testing';
 import { connectDynamodbStreams } from './index.ts';
-import { SPEC_AWS, specTables } from './spec-tables.ts';
+import { SPEC_AWS, specTables } from '../testing/dynamodb-streams/tables.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

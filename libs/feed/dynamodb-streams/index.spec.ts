@@ -1,5 +1,5 @@
 import { Mailbox } from './index.ts';
-import { awsError, SpecRig } from './spec-rig.ts';
+import { awsError, SpecRig } from '../testing/dynamodb-streams/rig.ts';
 
 /** Nothing in the table, so that the stream alone names streams; the first turns are over. */
 async function started(prepare: (rig: SpecRig) => void = () => {}, options = {}) {

@@ -1,7 +1,7 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb';
 import { callsOf, first, loseAnswer, serverTests, startFaultProxy, throttle } from '@tidemark/tools-services/testing';
 import { freshRow, type LeaseRow, LeaseTable } from './lease-table.ts';
-import { specClients, specTables } from './spec-tables.ts';
+import { specClients, specTables } from '../testing/dynamodb-streams/tables.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

@@ -1,4 +1,4 @@
-import { awsError, SpecRig, type SpecWorker } from './spec-rig.ts';
+import { awsError, SpecRig, type SpecWorker } from '../testing/dynamodb-streams/rig.ts';
 
 function withShards(count: number): SpecRig {
   const rig = new SpecRig();

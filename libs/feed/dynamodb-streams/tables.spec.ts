@@ -5,7 +5,7 @@ import type { Clock, Sleeper } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { callsOf, deny, first, serverTests, startFaultProxy, throttle } from '@tidemark/tools-services/testing';
 import { connectDynamodbStreams } from './index.ts';
-import { SPEC_AWS, specTables } from './spec-tables.ts';
+import { SPEC_AWS, specTables } from '../testing/dynamodb-streams/tables.ts';
 import { leasesTable, OPS_KEY } from './tables.ts';
 
 const dynamodbTest = serverTests('dynamodb');

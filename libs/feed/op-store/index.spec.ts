@@ -2,7 +2,7 @@ import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import type { IndexedOpStore } from '@tidemark/op-store';
 import { MemoryOpLog, MemoryOpStore, anOp } from '@tidemark/op-store/testing';
-import { type FeedHarness, feedConformance } from '../testing.ts';
+import { type FeedHarness, feedConformance } from '../testing/index.ts';
 import { connectOpStoreFeed, type Bell } from './index.ts';
 
 function harness(): FeedHarness {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
-import { anOp } from '../testing.ts';
+import { anOp } from '../testing/index.ts';
 import {
   layoutOf,
   planRound,
@@ -12,7 +12,7 @@ import {
   writeUnits,
 } from './append-round.ts';
 import { opItem } from './op-row.ts';
-import { aWaitingOp } from './spec-store.ts';
+import { aWaitingOp } from '../testing/dynamodb/store.ts';
 
 const AT_NINE: Position = { counter: 9n, base: 9n, flip: null };
 

@@ -3,10 +3,10 @@ import { deny, leaveUnprocessed, type Rule, throttle } from '@tidemark/tools-ser
 import { serverTests, startFaultProxy } from '@tidemark/tools-services/testing';
 import { claimSeq, I64_MAX, type Op } from '@tidemark/wire';
 import type { AppendOutcome } from '../index.ts';
-import { anOp, readAll, someOps } from '../testing.ts';
+import { anOp, readAll, someOps } from '../testing/index.ts';
 import { Unwanted, whileWanted } from './append.ts';
 import { claimItem, itemKey, opItem } from './op-row.ts';
-import { type Between, type OpenedStore, type Sent, SpecStore, specClient } from './spec-store.ts';
+import { type Between, type OpenedStore, type Sent, SpecStore, specClient } from '../testing/dynamodb/store.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

@@ -1,3 +1,3 @@
-import { conformsInDynamodb } from './spec-store.ts';
+import { conformsInDynamodb } from '../testing/dynamodb/store.ts';
 
 describe('the op store in DynamoDB', () => conformsInDynamodb());

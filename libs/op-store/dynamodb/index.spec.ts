@@ -2,9 +2,9 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { someOps } from '../testing.ts';
+import { someOps } from '../testing/index.ts';
 import { connectDynamodb, connectDynamodbLog, type DynamodbOptions } from './index.ts';
-import { SleptTime, SPEC_AWS, specTables } from './spec-store.ts';
+import { SleptTime, SPEC_AWS, specTables } from '../testing/dynamodb/store.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

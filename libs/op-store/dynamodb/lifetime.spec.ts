@@ -1,10 +1,10 @@
 import { serverTests } from '@tidemark/tools-services/testing';
 import { claimSeq } from '@tidemark/wire';
 import { CHAIN_START, type Gap } from '../lifetime.ts';
-import { anOp, seqsOf, someOps } from '../testing.ts';
+import { anOp, seqsOf, someOps } from '../testing/index.ts';
 import { dynamoLog } from './index.ts';
 import { itemKey } from './op-row.ts';
-import { type Between, SpecStore } from './spec-store.ts';
+import { type Between, SpecStore } from '../testing/dynamodb/store.ts';
 import { probeRegistry } from './tables.ts';
 
 const dynamodbTest = serverTests('dynamodb');

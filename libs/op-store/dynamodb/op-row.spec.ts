@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { Fault } from '@tidemark/kernel';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { I64_MAX, I64_MIN, type Op } from '@tidemark/wire';
-import { anOp } from '../testing.ts';
+import { anOp } from '../testing/index.ts';
 import {
   claimItem,
   type Item,
@@ -19,7 +19,7 @@ import {
   opItemBytes,
   refusalOf,
 } from './op-row.ts';
-import { SpecStore } from './spec-store.ts';
+import { SpecStore } from '../testing/dynamodb/store.ts';
 
 const FIRST = {
   stream_id: { S: 'stream-5d41402abc4b2a76b9719d91' },

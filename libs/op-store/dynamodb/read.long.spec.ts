@@ -1,6 +1,6 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { anOp } from '../testing.ts';
-import { SpecStore } from './spec-store.ts';
+import { anOp } from '../testing/index.ts';
+import { SpecStore } from '../testing/dynamodb/store.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

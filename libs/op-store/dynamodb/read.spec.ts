@@ -1,9 +1,9 @@
 import { serverTests } from '@tidemark/tools-services/testing';
 import { claimSeq } from '@tidemark/wire';
 import type { ReadPage } from '../index.ts';
-import { anOp, someOps } from '../testing.ts';
+import { anOp, someOps } from '../testing/index.ts';
 import { type Item, claimItem } from './op-row.ts';
-import { type Between, type OpenedStore, type Sent, SpecStore } from './spec-store.ts';
+import { type Between, type OpenedStore, type Sent, SpecStore } from '../testing/dynamodb/store.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

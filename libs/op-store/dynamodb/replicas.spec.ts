@@ -11,9 +11,9 @@ import {
   startFaultProxy,
 } from '@tidemark/tools-services/testing';
 import type { PrefixRegistry, PresenceBoard } from '../index.ts';
-import { prefixRegistryConformance, presenceBoardConformance } from '../testing.ts';
+import { prefixRegistryConformance, presenceBoardConformance } from '../testing/index.ts';
 import { dynamodbPrefixRegistry, settleClaim, dynamodbPresenceBoard } from './replicas.ts';
-import { type SpecTables, specClient, specTables, type SpecItem } from './spec-store.ts';
+import { type SpecTables, specClient, specTables, type SpecItem } from '../testing/dynamodb/store.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 const claims = callsOf('TransactWriteItems');

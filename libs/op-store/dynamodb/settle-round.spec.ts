@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { I64_MAX } from '@tidemark/wire';
 import { type Layout, layoutOf, type Round, type WaitingOp } from './append-round.ts';
 import { type Settled, settleRound } from './settle-round.ts';
-import { aWaitingOp } from './spec-store.ts';
+import { aWaitingOp } from '../testing/dynamodb/store.ts';
 
 const FAILED = 'ConditionalCheckFailed';
 /** One of each kind; the others of a kind are alike, see below. */

@@ -1,4 +1,4 @@
-import { aWaitingOp } from './spec-store.ts';
+import { aWaitingOp } from '../testing/dynamodb/store.ts';
 import { Pauses, StreamEnd, StreamEnds } from './stream-end.ts';
 
 const two = [aWaitingOp('a'), aWaitingOp('b')];

@@ -1,8 +1,8 @@
 import { serverTests } from '@tidemark/tools-services/testing';
 import { claimSeq } from '@tidemark/wire';
-import { anOp, readAll, someOps } from '../testing.ts';
+import { anOp, readAll, someOps } from '../testing/index.ts';
 import { claimItem, type Item, itemKey } from './op-row.ts';
-import { SpecStore } from './spec-store.ts';
+import { SpecStore } from '../testing/dynamodb/store.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

@@ -12,7 +12,7 @@ import {
   startFaultProxy,
   throttle,
 } from '@tidemark/tools-services/testing';
-import { specTables, type SpecTables, specClient } from './spec-store.ts';
+import { specTables, type SpecTables, specClient } from '../testing/dynamodb/store.ts';
 import { createTables, probeTables, warnWithoutRecovery, OPS_KEY, REGISTRY_KEY } from './tables.ts';
 
 const dynamodbTest = serverTests('dynamodb');

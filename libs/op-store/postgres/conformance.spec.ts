@@ -1,6 +1,6 @@
-import { indexedOpStoreConformance, prefixRegistryConformance, presenceBoardConformance } from '../testing.ts';
+import { indexedOpStoreConformance, prefixRegistryConformance, presenceBoardConformance } from '../testing/index.ts';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 /** One schema for all cases, emptied for each: making the tables takes longer than most cases do. */
 let scratch: Scratch | undefined;

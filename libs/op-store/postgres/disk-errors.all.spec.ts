@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { readAll, someOps } from '../testing.ts';
+import { readAll, someOps } from '../testing/index.ts';
 import { serverTests, skipped, startedHere } from '@tidemark/tools-services/testing';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 const postgresTest = serverTests('postgres');
 

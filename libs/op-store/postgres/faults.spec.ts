@@ -1,11 +1,11 @@
 import { mapError } from '@tidemark/driver/postgres';
 import { Proxy } from '@tidemark/driver/postgres/testing';
 import type { Fault } from '@tidemark/kernel';
-import { anOp, readAll, someOps } from '../testing.ts';
+import { anOp, readAll, someOps } from '../testing/index.ts';
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
 import { WRITER } from './index.ts';
 import { postgresPrefixRegistry } from './replicas.ts';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 const postgresTest = serverTests('postgres');
 

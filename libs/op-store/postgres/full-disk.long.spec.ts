@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { chmodSync } from 'node:fs';
 import type { OpStore } from '../index.ts';
-import { anOp, readAll } from '../testing.ts';
+import { anOp, readAll } from '../testing/index.ts';
 import { SmallDisk, serverTests, startedHere } from '@tidemark/tools-services/testing';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 /** Nothing that the server could make small. */
 const large = (opId: string) => anOp({ opId, value: randomBytes(150_000).toString('base64') });

@@ -1,12 +1,12 @@
 import type { Statement } from '@tidemark/driver/postgres';
 import { Fault } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
-import { anOp, MemoryOpStore, readAll, someOps } from '../testing.ts';
+import { anOp, MemoryOpStore, readAll, someOps } from '../testing/index.ts';
 import { type PresentService, serverTests } from '@tidemark/tools-services/testing';
 import type pg from 'pg';
 import { storeOneStatement, storeStatement } from './append.ts';
 import { ABOVE, read } from './read.ts';
-import { plans, Scratch } from './scratch.ts';
+import { plans, Scratch } from '../testing/postgres/scratch.ts';
 import { HEAD } from './streams.ts';
 
 const postgresTest = serverTests('postgres');

@@ -1,6 +1,6 @@
-import { opStoreConformance } from '../testing.ts';
+import { opStoreConformance } from '../testing/index.ts';
 import { pooledTests } from '@tidemark/tools-services/testing';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 /** One database for all cases, emptied for each: a pooler in transaction mode drops the search path that would tell schemas apart. */
 let scratch: Scratch | undefined;

@@ -1,7 +1,7 @@
-import { anOp } from '../testing.ts';
+import { anOp } from '../testing/index.ts';
 import { pooledTests } from '@tidemark/tools-services/testing';
-import { Answered, killWriters, linesOf, startNode } from '../spec-processes.ts';
-import { Scratch } from './scratch.ts';
+import { Answered, killWriters, linesOf, startNode } from '../testing/processes.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 /** A server with a pooler before it: what holds through both ways in is asked of both. */
 const serverTest = pooledTests();

@@ -1,6 +1,6 @@
 import { pooledTests, serverTests, startedHere } from '@tidemark/tools-services/testing';
-import { Answered, killWriters, writeBeside } from '../spec-processes.ts';
-import { Scratch } from './scratch.ts';
+import { Answered, killWriters, writeBeside } from '../testing/processes.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 const serverTest = pooledTests();
 const ownServerTest = serverTests('postgres', () => ({ env: { ...process.env, DATABASE_URL: '' } }));

@@ -1,7 +1,7 @@
-import { anOp } from '../testing.ts';
+import { anOp } from '../testing/index.ts';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { inspectPostgres } from './inspect.ts';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 const postgresTest = serverTests('postgres');
 

@@ -1,6 +1,6 @@
-import { anOp, someOps } from '../testing.ts';
+import { anOp, someOps } from '../testing/index.ts';
 import { standbyTests } from '@tidemark/tools-services/testing';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 const standbyTest = standbyTests();
 

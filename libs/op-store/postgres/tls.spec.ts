@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { Proxy } from '@tidemark/driver/postgres/testing';
 import { type Certificates, makeCertificates, serverTests } from '@tidemark/tools-services/testing';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/postgres/scratch.ts';
 
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-tls-'));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import type { IndexedOpStore } from '../index.ts';
-import { indexedOpStoreConformance, prefixRegistryConformance, presenceBoardConformance } from '../testing.ts';
-import { Scratch } from './scratch.ts';
+import { indexedOpStoreConformance, prefixRegistryConformance, presenceBoardConformance } from '../testing/index.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 jest.setTimeout(120_000);
 

@@ -1,5 +1,5 @@
-import { indexedOpStoreConformance, prefixRegistryConformance, presenceBoardConformance } from '../testing.ts';
-import { Scratch } from './scratch.ts';
+import { indexedOpStoreConformance, prefixRegistryConformance, presenceBoardConformance } from '../testing/index.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 // Every commit is synced; a busy disk takes its time.
 jest.setTimeout(60_000);

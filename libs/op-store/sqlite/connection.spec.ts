@@ -3,11 +3,11 @@ import { committedTransactions } from '@tidemark/driver/sqlite/testing';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import Database from 'better-sqlite3';
-import { anOp, readAll, someOps } from '../testing.ts';
+import { anOp, readAll, someOps } from '../testing/index.ts';
 import type { Batch, Command, Outcome, Writer, Written } from './commands.ts';
 import { JoinedWrites, ThreadWriter } from './connection.ts';
 import type { SqliteStores } from './index.ts';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 // Every commit is synced; a busy disk takes its time.
 jest.setTimeout(60_000);

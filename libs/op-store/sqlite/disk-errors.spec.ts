@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { readAll } from '../testing.ts';
-import { linesOf, startNode } from '../spec-processes.ts';
-import { Scratch } from './scratch.ts';
+import { readAll } from '../testing/index.ts';
+import { linesOf, startNode } from '../testing/processes.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 jest.setTimeout(120_000);
 

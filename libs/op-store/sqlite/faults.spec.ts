@@ -1,11 +1,11 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { anOp, someOps } from '../testing.ts';
+import { anOp, someOps } from '../testing/index.ts';
 import type { Op } from '@tidemark/wire';
 import Database from 'better-sqlite3';
 import { LogWriter, openToWrite } from './log-writer.ts';
 import { sqlitePrefixRegistry } from './replicas.ts';
-import { anAppend, Scratch, stored } from './scratch.ts';
+import { anAppend, Scratch, stored } from '../testing/sqlite/scratch.ts';
 
 // Every commit is synced; a busy disk takes its time.
 jest.setTimeout(60_000);

@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process';
 import { rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { anOp, readAll } from '../testing.ts';
+import { anOp, readAll } from '../testing/index.ts';
 import Database from 'better-sqlite3';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 jest.setTimeout(300_000);
 

@@ -1,7 +1,7 @@
 import { ManualTime } from '@tidemark/kernel/testing';
-import { someOps } from '../testing.ts';
-import { connectSqliteInline } from './testing.ts';
-import { Scratch } from './scratch.ts';
+import { someOps } from '../testing/index.ts';
+import { connectSqliteInline } from '../testing/sqlite/index.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 test('a cut takes small steps beside few appends, outruns many, and hurries when there are none', async () => {
   const [scratch, time] = [new Scratch(), new ManualTime()];

@@ -1,10 +1,10 @@
 import { existsSync, rmSync, statSync } from 'node:fs';
 import type { Handle } from '@tidemark/driver/sqlite';
-import { anOp, someOps } from '../testing.ts';
+import { anOp, someOps } from '../testing/index.ts';
 import Database from 'better-sqlite3';
 import { REMEMBER_ROWID } from './changes.ts';
 import { LogWriter, openToWrite } from './log-writer.ts';
-import { anAppend, Scratch, stored } from './scratch.ts';
+import { anAppend, Scratch, stored } from '../testing/sqlite/scratch.ts';
 
 // Every commit is synced; a busy disk takes its time.
 jest.setTimeout(60_000);

@@ -1,9 +1,9 @@
 import type { OpStore } from '../index.ts';
-import { anOp, MemoryOpStore } from '../testing.ts';
+import { anOp, MemoryOpStore } from '../testing/index.ts';
 import fc from 'fast-check';
 import { sqliteOpStore } from './index.ts';
 import { openToWrite } from './log-writer.ts';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 // Every commit is synced; a busy disk takes its time.
 jest.setTimeout(60_000);

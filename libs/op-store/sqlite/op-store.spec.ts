@@ -1,12 +1,12 @@
 import { Fault } from '@tidemark/kernel';
 import { OP_COLUMN_NAMES } from '../op-columns.ts';
-import { anOp, someOps } from '../testing.ts';
+import { anOp, someOps } from '../testing/index.ts';
 import { I64_MAX } from '@tidemark/wire';
 import Database from 'better-sqlite3';
 import type { Writer } from './commands.ts';
 import { SqliteConnection, ThreadWriter } from './connection.ts';
 import { connectSqlite, storesOn } from './index.ts';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 // Every commit is synced; a busy disk takes its time.
 jest.setTimeout(60_000);

@@ -1,7 +1,7 @@
 import Database from 'better-sqlite3';
-import { readAll } from '../testing.ts';
-import { Answered, killWriters, linesOf, startNode } from '../spec-processes.ts';
-import { Scratch } from './scratch.ts';
+import { readAll } from '../testing/index.ts';
+import { Answered, killWriters, linesOf, startNode } from '../testing/processes.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 jest.setTimeout(120_000);
 

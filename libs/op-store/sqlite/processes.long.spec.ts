@@ -1,5 +1,5 @@
-import { Answered, killWriters, writeBeside } from '../spec-processes.ts';
-import { Scratch } from './scratch.ts';
+import { Answered, killWriters, writeBeside } from '../testing/processes.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 jest.setTimeout(1_800_000);
 

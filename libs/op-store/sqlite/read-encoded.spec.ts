@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { encodePage, I64_MAX, I64_MIN, opTextBytes } from '@tidemark/wire';
 import Database from 'better-sqlite3';
-import { anOp, someOps } from '../testing.ts';
-import { Scratch } from './scratch.ts';
+import { anOp, someOps } from '../testing/index.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 const MB = 1 << 20;
 let scratch: Scratch;

@@ -1,8 +1,8 @@
 import { copyFileSync, readFileSync } from 'node:fs';
-import { anOp, someOps } from '../testing.ts';
+import { anOp, someOps } from '../testing/index.ts';
 import Database from 'better-sqlite3';
 import { openToWrite } from './log-writer.ts';
-import { Scratch } from './scratch.ts';
+import { Scratch } from '../testing/sqlite/scratch.ts';
 
 // Every commit is synced; a busy disk takes its time.
 jest.setTimeout(60_000);

@@ -7,7 +7,7 @@ import {
   first,
 } from '@tidemark/tools-services/testing';
 import type { Views, RefusedChanges, RegisterChange, ViewChange } from '../port.ts';
-import { foldPassingLabels } from '../testing.ts';
+import { foldPassingLabels } from '../testing/index.ts';
 import { dynamoViews } from './index.ts';
 import {
   STREAM,
@@ -20,7 +20,7 @@ import {
   type SpecTable,
   specClient,
   specTable,
-} from './spec-table.ts';
+} from '../testing/dynamodb/table.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

@@ -1,7 +1,7 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { viewsConformance } from '../testing.ts';
+import { viewsConformance } from '../testing/index.ts';
 import { dynamoViews } from './index.ts';
-import { specTable } from './spec-table.ts';
+import { specTable } from '../testing/dynamodb/table.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

@@ -1,7 +1,7 @@
 import { type Hold, callsOf, first, hold, serverTests, startFaultProxy } from '@tidemark/tools-services/testing';
 import type { Views } from '../port.ts';
 import { dynamoViews } from './index.ts';
-import { STREAM, bodyOf, change, show, specClient, specTable } from './spec-table.ts';
+import { STREAM, bodyOf, change, show, specClient, specTable } from '../testing/dynamodb/table.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

@@ -13,7 +13,7 @@ import {
 } from '@tidemark/tools-services/testing';
 import { NOTHING_FOLDED, type Views } from '../port.ts';
 import { dynamoViews } from './index.ts';
-import { STREAM, bodyOf, change, show, specClient, specTable } from './spec-table.ts';
+import { STREAM, bodyOf, change, show, specClient, specTable } from '../testing/dynamodb/table.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 

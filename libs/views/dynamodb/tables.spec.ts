@@ -11,7 +11,16 @@ import {
   throttle,
 } from '@tidemark/tools-services/testing';
 import { type DynamodbViewsOptions, connectDynamodbViews } from './index.ts';
-import { STREAM, bodyOf, change, show, SPEC_AWS, type SpecTable, specClient, specTable } from './spec-table.ts';
+import {
+  STREAM,
+  bodyOf,
+  change,
+  show,
+  SPEC_AWS,
+  type SpecTable,
+  specClient,
+  specTable,
+} from '../testing/dynamodb/table.ts';
 import { probeViewsTable, viewsTable } from './tables.ts';
 
 const dynamodbTest = serverTests('dynamodb');

@@ -3,7 +3,7 @@ import { Proxy } from '@tidemark/driver/postgres/testing';
 import { NOTHING_FOLDED } from '../port.ts';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { VIEWS, connectPostgresViews } from './index.ts';
-import { STREAM, Scratch, bodyOf, change } from './scratch.ts';
+import { STREAM, Scratch, bodyOf, change } from '../testing/postgres/scratch.ts';
 
 const postgresTest = serverTests('postgres');
 

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { Scratch, change } from './scratch.ts';
+import { Scratch, change } from '../testing/postgres/scratch.ts';
 
 const postgresTest = serverTests('postgres');
 

@@ -1,6 +1,6 @@
 import { NOTHING_FOLDED } from '../port.ts';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { STREAM, Scratch, bodyOf, change } from './scratch.ts';
+import { STREAM, Scratch, bodyOf, change } from '../testing/postgres/scratch.ts';
 
 const postgresTest = serverTests('postgres');
 

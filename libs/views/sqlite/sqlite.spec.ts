@@ -5,7 +5,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { NOTHING_FOLDED, type RegisterChange, type Views } from '../port.ts';
-import { foldPassingLabels, viewsConformance } from '../testing.ts';
+import { foldPassingLabels, viewsConformance } from '../testing/index.ts';
 import Database from 'better-sqlite3';
 import { connectSqliteViews } from './index.ts';
 import { FOUND_BY, cellsOf } from './indexes.ts';

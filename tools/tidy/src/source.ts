@@ -71,28 +71,29 @@ function isTypeOnly(node: ts.ImportDeclaration | ts.ExportDeclaration): boolean 
   return node.importClause?.phaseModifier === ts.SyntaxKind.TypeKeyword;
 }
 
-/** In these packages each folder is an adapter or a driver, except the folders of the port itself. */
-const ADAPTER =
-  /^libs\/(?:op-store|dedupe|broker|feed|views|archive|driver)\/(?!conformance\/|mutants\/|testing\/)[^/]+(?=\/)/;
+/** In these packages each folder is an adapter or a driver, except testing/. */
+const ADAPTER = /^libs\/(?:op-store|dedupe|broker|feed|views|archive|driver)\/(?!testing\/)[^/]+(?=\/)/;
 
 /** The package of a file, or the adapter in it: libs/op-store, libs/op-store/postgres, apps/relay; null outside of packages. */
 export function packageOf(file: SourceFile): string | null {
   return (ADAPTER.exec(file.path) ?? /^(apps|libs|tools)\/[^/]+(?=\/)/.exec(file.path))?.[0] ?? null;
 }
 
-/** Files that Jest runs, or that tests start as a process. */
-export const isTest = ({ path: name }: SourceFile) => /\.(spec|spec-child)\.ts$/.test(name);
+/** Files that Jest runs. */
+export const isTest = ({ path: name }: SourceFile) => name.endsWith('.spec.ts');
 
-/** Only tests import the testing.ts of a package or an adapter. */
-const isTestSupport = (name: string) => /\/testing\.ts$/.test(name);
+/** Only tests import or start what lies in the testing/ of a package. */
+export const isTestSupport = (name: string) => /\/testing(\/|\.ts$)/.test(name);
+
+const ENTRY = /^(libs\/.+|(apps|tools)\/[^/]+\/src)\/(index|main)\.ts$/;
 
 /**
  * Paths of the files that run in production: those that an index.ts or main.ts imports, directly or not, and those that nothing imports,
- * because they may be started by their path. Tests, testing.ts and files that only these import are not included.
+ * because they may be started by their path. Tests, testing/ and files that only these import are not included.
  */
 export const productionPaths = remembered((files: readonly SourceFile[]): ReadonlySet<string> => {
   const code = files.filter((file) => isCode(file) && packageOf(file) !== null);
-  const entries = code.filter(({ path: name }) => /^(libs\/.+|(apps|tools)\/[^/]+\/src)\/(index|main)\.ts$/.test(name));
+  const entries = code.filter(({ path: name }) => ENTRY.test(name) && !isTestSupport(name));
   const shipped = reach(code, entries);
   const tested = reach(
     code,

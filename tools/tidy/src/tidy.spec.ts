@@ -164,7 +164,7 @@ test('a built guarantee without a test and an unknown id are found', () => {
     tree({
       'docs/guarantees.md': ledger,
       'libs/relay/a.spec.ts': "test('RLY-2: x', f);\ntest('RLY-3: y', f);\ntest('RLY-99: z', f);",
-      'libs/op-store/testing.ts': "export const c = [{ title: 'RLY-4: w', kills: 'm' }];",
+      'libs/op-store/testing/index.ts': "export const c = [{ title: 'RLY-4: w', kills: 'm' }];",
     }),
   );
   expect(found).toEqual([

@@ -1,0 +1,149 @@
+/** Shared by the specs of this folder: brokers on a real server, with a prefix of their own, in real time. */
+import { randomBytes } from 'node:crypto';
+import { setTimeout as wait } from 'node:timers/promises';
+import { connect } from 'nats';
+import { drain, publish, TENANT, textsOf, TOPIC } from '../conformance/harness.ts';
+import type { Broker, PublishOutcome } from '../../port.ts';
+import { chance, realTime } from '../real-time.ts';
+import type { BrokerHarness } from '../index.ts';
+import { isNoResponders } from '../../jetstream/errors.ts';
+import { type JetStreamBrokerOptions, connectJetStreamBroker } from '../../jetstream/index.ts';
+import { keyOf } from '../../jetstream/publish.ts';
+import { baseOf } from '../../jetstream/queues.ts';
+
+export { drain, publish, TENANT, textsOf, TOPIC };
+export const ACK_WAIT_MS = 1000;
+
+export interface Logged {
+  readonly message: string;
+  readonly fields: object;
+}
+
+/** Opens brokers on one server; `end` closes what is open. */
+export class SpecBroker implements BrokerHarness {
+  readonly prefix = `t${randomBytes(6).toString('hex')}`;
+  readonly log: Logged[] = [];
+  readonly #servers: string | readonly string[];
+  readonly #options: Partial<JetStreamBrokerOptions>;
+  readonly #opened: Broker[] = [];
+
+  constructor(servers: string | readonly string[], options: Partial<JetStreamBrokerOptions> = {}) {
+    this.#servers = servers;
+    this.#options = options;
+  }
+
+  async open(options: Partial<JetStreamBrokerOptions> = {}): Promise<Broker> {
+    const note = (fields: object, message: string) => void this.log.push({ message, fields });
+    const broker = await connectJetStreamBroker({
+      ...{ servers: this.#servers, prefix: this.prefix, clock: realTime, sleeper: realTime, random: chance },
+      ...{ log: { info: note, warn: note }, reconnectWaitMs: 100, connectTimeoutMs: 20_000 },
+      ...{ ...this.#options, ...options },
+    });
+    this.#opened.push(broker);
+    return broker;
+  }
+
+  /** A broker with an open queue and its consumer. */
+  async start(options: Partial<JetStreamBrokerOptions> = {}, bytesMax = 1n << 30n) {
+    const broker = await this.open(options);
+    await broker.openQueue(TENANT, bytesMax);
+    return { broker, worker: await broker.consume(TENANT, { name: 'worker', ackWaitMs: ACK_WAIT_MS }) };
+  }
+
+  pass(ms: number): Promise<void> {
+    return wait(ms);
+  }
+
+  async end(): Promise<void> {
+    await Promise.all(this.#opened.map((broker) => broker.close()));
+  }
+}
+
+/** Creates and deletes streams as an operator would. */
+export async function operatorOf(servers: string | readonly string[]) {
+  const connection = await connect({ servers: typeof servers === 'string' ? servers : [...servers] });
+  const { streams, consumers } = await connection.jetstreamManager();
+  return { connection, streams, consumers, [Symbol.asyncDispose]: () => connection.close() };
+}
+
+export interface Stored {
+  readonly seq: bigint;
+  readonly key: string | null;
+  readonly text: string;
+}
+
+const READ_TRIES = 50;
+
+/** Reads the queue's stream with a connection of its own: what is really stored, whatever the broker said. */
+export async function storedIn(servers: string | readonly string[], stream: string): Promise<Stored[]> {
+  for (let tried = 1; ; tried++) {
+    try {
+      return await read(servers, stream);
+    } catch (thrown) {
+      // The servers of a cluster learn of a new consumer a moment after it was created.
+      if (tried === READ_TRIES || !isNoResponders(thrown)) throw thrown;
+      await wait(100);
+    }
+  }
+}
+
+async function read(servers: string | readonly string[], stream: string): Promise<Stored[]> {
+  const connection = await connect({ servers: typeof servers === 'string' ? servers : [...servers] });
+  try {
+    const client = connection.jetstream();
+    const { state, created } = await (await client.jetstreamManager(false)).streams.info(stream);
+    if (state.messages === 0) return [];
+    const stored: Stored[] = [];
+    const consumer = await client.consumers.get(stream);
+    for await (const message of await consumer.fetch({ max_messages: state.messages, expires: 10_000 }))
+      stored.push({ seq: baseOf(created) + BigInt(message.seq), key: keyOf(message.headers), text: message.string() });
+    return stored;
+  } finally {
+    await connection.close();
+  }
+}
+
+/** Publishes messages with keys, several at a time, each repeated until the answer is stored or duplicate. */
+export class Publishing {
+  readonly answered = new Map<string, bigint>();
+  readonly kinds = new Map<PublishOutcome['kind'], number>();
+  readonly #broker: Broker;
+  readonly #events: { readonly after: number; readonly run: () => void }[] = [];
+
+  constructor(broker: Broker) {
+    this.#broker = broker;
+  }
+
+  /** Calls `run` once after that many answers. */
+  after(answers: number, run: () => void): this {
+    this.#events.push({ after: answers, run });
+    return this;
+  }
+
+  async run(count: number, together = 16): Promise<void> {
+    let next = 0;
+    const one = async () => {
+      while (next < count) await this.#untilStored(`${next++}`);
+    };
+    await Promise.all(Array.from({ length: together }, one));
+  }
+
+  async #untilStored(text: string): Promise<void> {
+    for (;;) {
+      const outcome = await this.#broker.publish(TOPIC, Buffer.from(text), { idempotencyKey: `key ${text}` });
+      this.kinds.set(outcome.kind, (this.kinds.get(outcome.kind) ?? 0) + 1);
+      if (outcome.kind === 'full' || outcome.kind === 'too_large')
+        throw new Error(`${text} is refused: ${outcome.detail}`);
+      if (outcome.kind !== 'stored' && outcome.kind !== 'duplicate') continue;
+      this.answered.set(`key ${text}`, outcome.seq);
+      for (const { after, run } of this.#events) if (after === this.answered.size) run();
+      return;
+    }
+  }
+}
+
+/** Every answered key is stored once, with the seq of the answer. */
+export function expectOnce(stored: readonly Stored[], answered: ReadonlyMap<string, bigint>): void {
+  expect(new Map(stored.map(({ key, seq }) => [key, seq]))).toEqual(answered);
+  expect(stored).toHaveLength(answered.size);
+}

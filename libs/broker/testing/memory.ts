@@ -1,0 +1,338 @@
+import { type Clock, compareUtf8, DUPLICATE_WINDOW_MS, Fault, type Sleeper, WaitQueue } from '@tidemark/kernel';
+import { MemoryQueue } from './memory-queue.ts';
+import {
+  BODY_BYTES_MAX_DEFAULT,
+  type Broker,
+  type Consumer,
+  type ConsumerOptions,
+  type DeadLetter,
+  type Delivery,
+  type Lease,
+  type NotificationWatch,
+  type PublishOptions,
+  type PublishOutcome,
+  type QueueFinding,
+  type QueueStats,
+  type Topic,
+  canNotify,
+  checkPublish,
+  checkTenant,
+  tooLarge,
+} from '../port.ts';
+
+export interface MemoryBrokerOptions {
+  readonly clock: Clock;
+  readonly sleeper: Sleeper;
+  readonly duplicateWindowMs?: number;
+  readonly bodyBytesMax?: number;
+}
+
+/** The contract in its simplest correct form: adapters are compared with it, and flows are tested on it. */
+export class MemoryBroker implements Broker {
+  readonly duplicateWindowMs: number;
+  readonly bodyBytesMax: number;
+  readonly shared: MemoryQueues;
+  readonly #options: MemoryBrokerOptions;
+  readonly #consumers = new Set<MemoryConsumer>();
+  #closed = false;
+
+  /** Two brokers over one `shared` are two processes on the same queues. */
+  constructor(options: MemoryBrokerOptions, shared = new MemoryQueues(options.clock)) {
+    this.duplicateWindowMs = options.duplicateWindowMs ?? DUPLICATE_WINDOW_MS;
+    this.bodyBytesMax = options.bodyBytesMax ?? BODY_BYTES_MAX_DEFAULT;
+    this.shared = shared;
+    this.#options = options;
+  }
+
+  async openQueue(tenant: string, bytesMax: bigint): Promise<void> {
+    this.#checkOpen();
+    checkTenant(tenant);
+    const { byTenant, parts } = this.shared;
+    const queue = byTenant.get(tenant) ?? new parts.Queue(tenant, this.duplicateWindowMs);
+    queue.resize(bytesMax);
+    byTenant.set(tenant, queue);
+  }
+
+  /** Only its brokers can change these queues. */
+  async verifyQueues(): Promise<readonly QueueFinding[]> {
+    this.#checkOpen();
+    return [];
+  }
+
+  async queues(): Promise<readonly string[]> {
+    this.#checkOpen();
+    return [...this.shared.byTenant.keys()].sort(compareUtf8);
+  }
+
+  async publish(topic: Topic, body: Uint8Array, options: PublishOptions = {}): Promise<PublishOutcome> {
+    checkPublish(topic, options);
+    if (this.#closed) return { kind: 'unavailable', detail: 'the broker is closed' };
+    const refused = tooLarge(body, this.bodyBytesMax);
+    if (refused) return refused;
+    const queue = this.shared.byTenant.get(topic.tenant);
+    if (!queue) return { kind: 'full', detail: `${topic.tenant} has no queue` };
+    const nowMs = this.#options.clock.monotonic();
+    const outcome = queue.store(topic, body, options.idempotencyKey ?? null, nowMs);
+    this.shared.changes.wakeAll();
+    return outcome;
+  }
+
+  async consume(tenant: string, options: ConsumerOptions): Promise<Consumer> {
+    const { Consumer } = this.shared.parts;
+    const consumer = new Consumer(this.queueOf(tenant), options, this.#options, this.shared);
+    this.#consumers.add(consumer);
+    return consumer;
+  }
+
+  async stats(tenant: string): Promise<QueueStats> {
+    return this.queueOf(tenant).stats(this.#options.clock.monotonic());
+  }
+
+  async deadLetters(tenant: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
+    return this.queueOf(tenant).deadLettersAfter(after, limit);
+  }
+
+  async removeDeadLetter(tenant: string, id: bigint): Promise<boolean> {
+    return this.queueOf(tenant).removeDeadLetter(id);
+  }
+
+  async acquireLease(name: string, owner: string, ttlMs: number): Promise<Lease | null> {
+    this.#checkOpen();
+    return this.shared.leases.acquire(name, owner, ttlMs);
+  }
+
+  async leaseTerm(name: string): Promise<bigint> {
+    this.#checkOpen();
+    return this.shared.leases.term(name);
+  }
+
+  notify(topic: string, detail: string): void {
+    if (!this.#closed) this.shared.notifications.notify(this, topic, detail);
+  }
+
+  async onNotify(topic: string, listener: (detail: string) => void): Promise<NotificationWatch> {
+    this.#checkOpen();
+    return this.shared.notifications.listen(this, topic, listener);
+  }
+
+  async ping(): Promise<void> {
+    this.#checkOpen();
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.shared.notifications.leave(this);
+    for (const consumer of this.#consumers) await consumer.close();
+  }
+
+  protected queueOf(tenant: string): MemoryQueue {
+    this.#checkOpen();
+    checkTenant(tenant);
+    const queue = this.shared.byTenant.get(tenant);
+    if (!queue) throw new Fault('not_found', `${tenant} has no queue`);
+    return queue;
+  }
+
+  #checkOpen(): void {
+    if (this.#closed) throw new Fault('unavailable', 'the broker is closed');
+  }
+}
+
+/** What brokers of several processes share: in an adapter this is on disk. */
+export class MemoryQueues {
+  readonly byTenant = new Map<string, MemoryQueue>();
+  readonly leases: MemoryLeases;
+  readonly notifications: MemoryNotifications;
+  readonly parts: typeof soundParts;
+  /** Woken by every change. */
+  readonly changes = new WaitQueue();
+
+  constructor(clock: Clock, parts = soundParts) {
+    this.leases = new parts.Leases(() => clock.monotonic());
+    this.notifications = new parts.Notifications();
+    this.parts = parts;
+  }
+}
+
+export class MemoryConsumer implements Consumer {
+  readonly #queue: MemoryQueue;
+  readonly #options: ConsumerOptions;
+  readonly #clock: Clock;
+  readonly #sleeper: Sleeper;
+  readonly #shared: MemoryQueues;
+  #closed = false;
+
+  constructor(
+    queue: MemoryQueue,
+    options: ConsumerOptions,
+    { clock, sleeper }: Pick<MemoryBrokerOptions, 'clock' | 'sleeper'>,
+    shared: MemoryQueues,
+  ) {
+    this.#queue = queue;
+    this.#options = options;
+    this.#clock = clock;
+    this.#sleeper = sleeper;
+    this.#shared = shared;
+    queue.unsettledOf(options.name);
+  }
+
+  async fetch(max: number, waitMs: number, signal?: AbortSignal): Promise<readonly Delivery[]> {
+    if (this.#closed) throw new Fault('unavailable', 'the consumer is closed');
+    const { name, ackWaitMs } = this.#options;
+    const endsAtMs = this.#clock.monotonic() + waitMs;
+    while (!signal?.aborted && !this.#closed) {
+      const nowMs = this.#clock.monotonic();
+      const deliveries = this.#queue.deliver(name, max, nowMs, ackWaitMs);
+      if (deliveries.length > 0 || nowMs >= endsAtMs) return deliveries;
+      const waitMs = Math.min(endsAtMs, this.#queue.nextDueMs(name)) - nowMs;
+      await this.#shared.changes.wait(this.#sleeper, waitMs, signal);
+    }
+    return [];
+  }
+
+  async ack(deliveries: readonly Delivery[]): Promise<void> {
+    this.#queue.ack(this.#options.name, deliveries);
+  }
+
+  async nak(deliveries: readonly Delivery[], delayMs: number): Promise<void> {
+    this.#queue.nak(this.#options.name, deliveries, this.#clock.monotonic() + delayMs);
+    this.wakeOthers();
+  }
+
+  async deadLetter(delivery: Delivery, reason: string): Promise<void> {
+    this.#queue.park(delivery, reason, this.#clock.now());
+  }
+
+  async inFlight(): Promise<number> {
+    return [...this.#queue.unsettledOf(this.#options.name).values()].filter(({ attempt }) => attempt > 0).length;
+  }
+
+  async pending(): Promise<bigint> {
+    return this.#queue.pending(this.#options.name);
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#shared.changes.wakeAll();
+  }
+
+  protected wakeOthers(): void {
+    this.#shared.changes.wakeAll();
+  }
+}
+
+export interface Holding {
+  readonly owner: string;
+  readonly ttlMs: number;
+  endsAtMs: number;
+}
+
+/** Leases of all brokers on one state. Holdings are compared by identity: each acquisition makes a new one. */
+export class MemoryLeases {
+  protected readonly held = new Map<string, Holding>();
+  protected readonly terms = new Map<string, bigint>();
+  readonly #nowMs: () => number;
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  acquire(name: string, owner: string, ttlMs: number): Lease | null {
+    if (!this.isFree(name, owner)) return null;
+    const holding: Holding = { owner, ttlMs, endsAtMs: this.#nowMs() + ttlMs };
+    this.held.set(name, holding);
+    this.terms.set(name, this.term(name) + 1n);
+    return {
+      renew: async () => this.renew(name, holding),
+      release: async () => this.release(name, holding),
+    };
+  }
+
+  term(name: string): bigint {
+    return this.terms.get(name) ?? 0n;
+  }
+
+  isFree(name: string, owner: string): boolean {
+    const other = this.held.get(name);
+    return other === undefined || other.owner === owner || !this.runs(other);
+  }
+
+  runs(holding: Holding): boolean {
+    return this.#nowMs() < holding.endsAtMs;
+  }
+
+  isHeld(name: string, holding: Holding): boolean {
+    return this.held.get(name) === holding && this.runs(holding);
+  }
+
+  renew(name: string, holding: Holding): boolean {
+    if (!this.isHeld(name, holding)) return false;
+    holding.endsAtMs = this.#nowMs() + holding.ttlMs;
+    return true;
+  }
+
+  release(name: string, holding: Holding): void {
+    if (this.isHeld(name, holding)) this.held.delete(name);
+  }
+}
+
+interface Listening {
+  readonly owner: object;
+  readonly topic: string;
+  readonly listener: (detail: string) => void;
+}
+
+/** Listeners of all brokers on one state. */
+export class MemoryNotifications {
+  protected readonly listening = new Set<Listening>();
+  readonly #pending = new Map<string, () => void>();
+
+  /** Sent at the end of this turn, so that equal ones are sent once. */
+  notify(owner: object, topic: string, detail: string): void {
+    if (!canNotify(topic, detail)) return;
+    if (this.#pending.size === 0) queueMicrotask(() => this.#flush());
+    this.#pending.set(this.identity(topic, detail), () => this.send(owner, topic, detail));
+  }
+
+  listen(owner: object, topic: string, listener: (detail: string) => void): NotificationWatch {
+    const entry = { owner, topic, listener };
+    this.listening.add(entry);
+    return { close: async () => this.forget(entry) };
+  }
+
+  /** Removes the listeners of a closed broker. */
+  leave(owner: object): void {
+    for (const entry of this.listening) if (entry.owner === owner) this.listening.delete(entry);
+  }
+
+  forget(entry: Listening): void {
+    this.listening.delete(entry);
+  }
+
+  /** Notifications with the same identity are sent once. */
+  identity(topic: string, detail: string): string {
+    return JSON.stringify([topic, detail]);
+  }
+
+  send(owner: object, topic: string, detail: string): void {
+    for (const entry of this.listening) if (this.isFor(entry, owner, topic)) entry.listener(detail);
+  }
+
+  isFor(entry: Listening, owner: object, topic: string): boolean {
+    return entry.topic === topic && entry.owner !== owner;
+  }
+
+  #flush(): void {
+    const sending = [...this.#pending.values()];
+    this.#pending.clear();
+    for (const send of sending) send();
+  }
+}
+
+/** What the model is made of; a mutant replaces one of them. */
+export const soundParts = {
+  Queue: MemoryQueue,
+  Consumer: MemoryConsumer,
+  Leases: MemoryLeases,
+  Notifications: MemoryNotifications,
+};

@@ -1,0 +1,9 @@
+import { cutCases } from './cut-cases.ts';
+import { restoreCases } from './restore-cases.ts';
+
+export type { Damage } from './damage.ts';
+export { HOUR, idsOf, type Place, Rig, rulesOf, type WrongRule } from './rig.ts';
+export { wrongRules } from './wrong-rules.ts';
+
+/** What holds on every store that has a lifetime. */
+export const lifetimeCases = [...cutCases, ...restoreCases];
