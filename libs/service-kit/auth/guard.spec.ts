@@ -3,15 +3,15 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { ProbesModule } from '../probes.ts';
+import { ProbesModule } from '../http/probes.ts';
 import 'reflect-metadata';
-import { faultAnswer, json, send } from '../answer.ts';
+import { faultAnswer, json, send } from '../http/answer.ts';
 import { type Access, type Authenticator, type Grant, refused } from './access.ts';
 import { callerOf, guardOf, readCredentials, stillAllowed } from './guard.ts';
-import { createHttp } from '../http.ts';
-import { createLog } from '../log.ts';
-import { Metrics } from '../metrics.ts';
-import { systemClock } from '../system.ts';
+import { createHttp } from '../http/http.ts';
+import { createLog } from '../telemetry/log.ts';
+import { Metrics } from '../telemetry/metrics.ts';
+import { systemClock } from '../process/system.ts';
 
 describe('guard', () => {
   const time = new ManualTime();

@@ -1,7 +1,7 @@
 import { type Clock, Fault } from '@tidemark/kernel';
 import type { FastifyRequest } from 'fastify';
-import { hasEmptySegment } from '../requests.ts';
-import type { Answer } from '../answer.ts';
+import { hasEmptySegment } from '../http/requests.ts';
+import type { Answer } from '../http/answer.ts';
 import {
   type Access,
   type Authenticator,
@@ -11,8 +11,8 @@ import {
   type Need,
   type RouteRequest,
 } from './access.ts';
-import type { Logger } from '../log.ts';
-import type { Metrics } from '../metrics.ts';
+import type { Logger } from '../telemetry/log.ts';
+import type { Metrics } from '../telemetry/metrics.ts';
 
 /** Checks a request before its body is read. An answer refuses it. */
 export type Guard = (request: FastifyRequest, word: (fault: Fault) => Answer) => Promise<Answer | undefined>;

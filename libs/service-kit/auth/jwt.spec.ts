@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { ManualTime } from '@tidemark/kernel/testing';
 import type { Authenticator } from './access.ts';
 import { openJwt, readJwtKey, readPublicKey, readSharedSecret } from './jwt.ts';
-import { createLog } from '../log.ts';
+import { createLog } from '../telemetry/log.ts';
 
 const log = createLog('test', 'silent');
 const SECRET = 'a shared secret of more than 32 bytes';

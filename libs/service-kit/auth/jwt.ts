@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import type { CryptoKey, JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import { type Authenticator, callerName, grantList, problemsOf, refused, roleList, type Verdict } from './access.ts';
-import type { Logger } from '../log.ts';
+import type { Logger } from '../telemetry/log.ts';
 
 interface JwtOptions {
   /** The URL of the issuer's keys, or a single key. */

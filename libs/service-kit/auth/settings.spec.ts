@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { ManualTime } from '@tidemark/kernel/testing';
-import { type Logger, createLog } from '../log.ts';
-import { SettingsProblem, address, describeSettings, parseSettings } from '../settings.ts';
+import { type Logger, createLog } from '../telemetry/log.ts';
+import { SettingsProblem, address, describeSettings, parseSettings } from '../settings/settings.ts';
 import { authRule, authSettings, openAuthenticator, openDoorRule } from './settings.ts';
 
 const shape = { ...authSettings, RELAY_ADDR: address.prefault('127.0.0.1:8787') };

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import type { Authenticator } from './access.ts';
 import { type JwtKey, openJwt, readJwtKey, readPublicKey, readSharedSecret } from './jwt.ts';
 import { TokensFile } from './tokens-file.ts';
-import type { Logger } from '../log.ts';
+import type { Logger } from '../telemetry/log.ts';
 import {
   address,
   isLoopback,
@@ -12,7 +12,7 @@ import {
   SettingsProblem,
   type SettingsRule,
   type SettingsShape,
-} from '../settings.ts';
+} from '../settings/settings.ts';
 
 const jwtKey = (read: (text: string) => JwtKey) =>
   z

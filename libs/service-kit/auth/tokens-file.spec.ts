@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { ManualTime } from '@tidemark/kernel/testing';
-import { createLog } from '../log.ts';
+import { createLog } from '../telemetry/log.ts';
 import { TokensFile } from './tokens-file.ts';
 
 let folder: string;

@@ -12,7 +12,7 @@ import {
   roleList,
   type Verdict,
 } from './access.ts';
-import type { Logger } from '../log.ts';
+import type { Logger } from '../telemetry/log.ts';
 
 const TOKENS_MAX = 1000;
 const LOOK_MS = 2000;

@@ -3,12 +3,12 @@ import { Controller, type DynamicModule, Get, Module, Param, Post, Req, Res } fr
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import type { Clock, Sleeper } from '@tidemark/kernel';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { json, send, sendJson } from '../answer.ts';
-import { bodyOf } from '../bodies.ts';
-import { createHttp, type HttpOptions, loadOf } from '../http.ts';
-import { createLog } from '../log.ts';
-import { Metrics } from '../metrics.ts';
-import { systemClock } from '../system.ts';
+import { json, send, sendJson } from '../http/answer.ts';
+import { bodyOf } from '../http/bodies.ts';
+import { createHttp, type HttpOptions, loadOf } from '../http/http.ts';
+import { createLog } from '../telemetry/log.ts';
+import { Metrics } from '../telemetry/metrics.ts';
+import { systemClock } from '../process/system.ts';
 
 /** A server whose handlers wait, for specs that speak to it over sockets of their own. */
 export class SpecServer {

@@ -64,10 +64,10 @@ describe.each<Stores>(['mixed', 'postgres'])('the system with stores: %s', (stor
   test('OPS-2: every setting that an app is given is one that it declares', () => {
     for (const app of apps) {
       const declared = [
-        'libs/service-kit/shared-settings.ts',
+        'libs/service-kit/settings/shared-settings.ts',
         'libs/service-kit/auth/settings.ts',
-        'libs/service-kit/broker-settings.ts',
-        'libs/service-kit/store-settings.ts',
+        'libs/service-kit/settings/broker-settings.ts',
+        'libs/service-kit/settings/store-settings.ts',
         `apps/${app}/src/config.ts`,
       ].map((file) => readFileSync(path.join(root, file), 'utf8'));
       const given = Object.keys(model?.services[app]?.environment ?? {});

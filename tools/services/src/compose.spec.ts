@@ -88,10 +88,10 @@ test.each(['compose.yaml', 'compose.postgres.yaml'])(
       const ours = /^(TIDEMARK|RELAY|INGEST|FOLD)_/;
       for (const app of ['relay', 'ingest', 'fold-worker']) {
         const declared = [
-          'libs/service-kit/shared-settings.ts',
+          'libs/service-kit/settings/shared-settings.ts',
           'libs/service-kit/auth/settings.ts',
-          'libs/service-kit/broker-settings.ts',
-          'libs/service-kit/store-settings.ts',
+          'libs/service-kit/settings/broker-settings.ts',
+          'libs/service-kit/settings/store-settings.ts',
           `apps/${app}/src/config.ts`,
         ]
           .map((file) => readFileSync(path.join(root, file), 'utf8'))

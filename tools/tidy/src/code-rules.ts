@@ -136,7 +136,7 @@ const TECHNOLOGY = /nats|jetstream|\$JS\b|_INBOX\b/i;
 const BROKER_PLACES = [
   /^libs\/broker\/jetstream\//,
   /^apps\/[^/]+\/src\/(wiring|former-broker|config)\.ts$/,
-  /^libs\/service-kit\/(broker-settings|index)\.ts$/,
+  /^libs\/service-kit\/(settings\/broker-settings|index)\.ts$/,
 ];
 
 /** Production code only uses the contract of a broker (BRK-6). */

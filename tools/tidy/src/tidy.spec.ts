@@ -258,7 +258,7 @@ test('BRK-6: broker technologies are found in libraries and apps, and pass in th
     'apps/ingest/src/wiring.ts': named,
     'libs/broker/jetstream/index.ts': named,
     'libs/service-kit/index.ts': "export * from './broker-settings.ts';",
-    'libs/service-kit/broker-settings.ts': named,
+    'libs/service-kit/settings/broker-settings.ts': named,
     'libs/ingest/x.spec.ts': named,
     'tools/bench/src/main.ts': named,
   });

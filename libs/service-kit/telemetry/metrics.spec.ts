@@ -1,6 +1,6 @@
 import { listenForMetrics } from './metrics.ts';
-import type { PlainListener } from './plain-listener.ts';
-import { SpecClient } from './testing/server.ts';
+import type { PlainListener } from '../http/plain-listener.ts';
+import { SpecClient } from '../testing/server.ts';
 
 const exposition = async () => ({ status: 200, body: 'up 1\n', contentType: 'text/plain; version=0.0.4' });
 

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '@tidemark/kernel';
-import { systemClock } from './system.ts';
+import { systemClock } from '../process/system.ts';
 
 /** Limits of one process (OPS-4). Beyond them requests get a 503 with Retry-After. */
 export interface HttpBounds {

@@ -3,9 +3,9 @@ import { hostname } from 'node:os';
 import { Controller, Get, Req, Res, type Type } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { json, send } from './answer.ts';
-import { ACTIONS } from './auth/access.ts';
-import { identityOf } from './auth/guard.ts';
-import type { Metrics } from './metrics.ts';
+import { ACTIONS } from '../auth/access.ts';
+import { identityOf } from '../auth/guard.ts';
+import type { Metrics } from '../telemetry/metrics.ts';
 
 /** By their names in `/v1/stats`: a metric, and the labels of the series that are summed. */
 type Counters = Readonly<Record<string, readonly [metric: string, labels?: Readonly<Record<string, string>>]>>;

@@ -1,7 +1,7 @@
 import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
-import type { Answer } from './answer.ts';
-import { listenPlainly, type PlainListener } from './plain-listener.ts';
-import type { Address } from './settings.ts';
+import type { Answer } from '../http/answer.ts';
+import { listenPlainly, type PlainListener } from '../http/plain-listener.ts';
+import type { Address } from '../settings/settings.ts';
 
 /** The metrics of one process. Each name can be registered once, and is listed in docs/operating/metrics.md. */
 export class Metrics {

@@ -1,11 +1,11 @@
 import { z } from 'zod';
 import { archiveSettings } from './archive-settings.ts';
-import { authSettings } from './auth/settings.ts';
+import { authSettings } from '../auth/settings.ts';
 import { brokerSettings } from './broker-settings.ts';
-import { corsOrigins } from './cors.ts';
-import { HTTP_BOUNDS } from './http-server.ts';
+import { corsOrigins } from '../http/cors.ts';
+import { HTTP_BOUNDS } from '../http/http-server.ts';
 import { address, type SettingsShape } from './settings.ts';
-import { tracingSettings } from './tracing.ts';
+import { tracingSettings } from '../telemetry/tracing.ts';
 
 /** The settings that every service has. */
 export const sharedSettings = {

@@ -6,7 +6,7 @@ import 'reflect-metadata';
 import { BodyPace } from './body-pace.ts';
 import { HTTP_BOUNDS, type HttpBounds } from './http-server.ts';
 import { closeHttp } from './shutdown.ts';
-import { type SpecClient, SpecServer } from './testing/server.ts';
+import { type SpecClient, SpecServer } from '../testing/server.ts';
 
 const MIB = 1024 * 1024;
 const HELD = 'tidemark_http_held_bytes{kind="bodies"';

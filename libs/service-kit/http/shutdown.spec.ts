@@ -1,6 +1,6 @@
 import { closeHttp } from './shutdown.ts';
 import 'reflect-metadata';
-import { type SpecClient, SpecServer } from './testing/server.ts';
+import { type SpecClient, SpecServer } from '../testing/server.ts';
 
 let server: SpecServer;
 beforeEach(async () => (server = await SpecServer.start()));

@@ -1,7 +1,7 @@
 import { setTimeout as after } from 'node:timers/promises';
 import { requestTarget } from './requests.ts';
 import 'reflect-metadata';
-import { SpecServer } from './testing/server.ts';
+import { SpecServer } from '../testing/server.ts';
 
 describe('request target', () => {
   const targetOf = (url: string) => requestTarget({ url } as Parameters<typeof requestTarget>[0]);

@@ -3,8 +3,8 @@ import type { Sleeper, Tracer } from '@tidemark/kernel';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import type { Logger } from './log.ts';
-import type { Settings, SettingsRule, SettingsShape } from './settings.ts';
-import { systemRandom } from './system.ts';
+import type { Settings, SettingsRule, SettingsShape } from '../settings/settings.ts';
+import { systemRandom } from '../process/system.ts';
 
 /** A unit of work in a recorded trace. */
 interface Span {

@@ -1,17 +1,17 @@
 import type { DynamicModule } from '@nestjs/common';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Clock, type Random, type Sleeper, type Tracer } from '@tidemark/kernel';
-import { type Answer, faultAnswer, json } from './answer.ts';
-import type { Access } from './auth/access.ts';
-import { guardOf } from './auth/guard.ts';
-import { authRule, openAuthenticator, openDoorRule } from './auth/settings.ts';
-import { brokerFilesRule } from './broker-settings.ts';
-import type { CorsOrigins } from './cors.ts';
-import { createHttp, type HttpOptions, loadOf } from './http.ts';
+import { type Answer, faultAnswer, json } from '../http/answer.ts';
+import type { Access } from '../auth/access.ts';
+import { guardOf } from '../auth/guard.ts';
+import { authRule, openAuthenticator, openDoorRule } from '../auth/settings.ts';
+import { brokerFilesRule } from '../settings/broker-settings.ts';
+import type { CorsOrigins } from '../http/cors.ts';
+import { createHttp, type HttpOptions, loadOf } from '../http/http.ts';
 import { boot, Lifecycle, listening } from './lifecycle.ts';
-import { createLog, type Logger } from './log.ts';
-import { listenForMetrics, Metrics } from './metrics.ts';
-import { listenPlainly, type PlainListener, urlOf } from './plain-listener.ts';
+import { createLog, type Logger } from '../telemetry/log.ts';
+import { listenForMetrics, Metrics } from '../telemetry/metrics.ts';
+import { listenPlainly, type PlainListener, urlOf } from '../http/plain-listener.ts';
 import {
   DRAINING,
   type HealthCheck,
@@ -20,7 +20,7 @@ import {
   warnParent,
   reportWarnings,
   type Warnings,
-} from './probes.ts';
+} from '../http/probes.ts';
 import {
   type Address,
   describeSettings,
@@ -28,13 +28,13 @@ import {
   type Settings,
   type SettingsRule,
   type SettingsShape,
-} from './settings.ts';
-import type { sharedSettings } from './shared-settings.ts';
-import { withStoreChoices } from './store-settings.ts';
-import { closeHttp } from './shutdown.ts';
+} from '../settings/settings.ts';
+import type { sharedSettings } from '../settings/shared-settings.ts';
+import { withStoreChoices } from '../settings/store-settings.ts';
+import { closeHttp } from '../http/shutdown.ts';
 import { type Reach, StoreWait } from './store-wait.ts';
 import { systemClock, systemRandom, systemSleeper } from './system.ts';
-import { openSpanExport, Tracing, tracingRule } from './tracing.ts';
+import { openSpanExport, Tracing, tracingRule } from '../telemetry/tracing.ts';
 
 /** What a service gets from its process. */
 export interface ServiceParts {

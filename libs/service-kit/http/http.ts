@@ -6,14 +6,14 @@ import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fa
 import { asFault, type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type Answer, faultAnswer, isWithheld, send } from './answer.ts';
-import type { Guard } from './auth/guard.ts';
+import type { Guard } from '../auth/guard.ts';
 import { answerBeforeBody, askForBody, countBodies, readBodiesAsBytes, refuseEncoded } from './bodies.ts';
 import { SlowBody } from './body-pace.ts';
 import { allowOrigin, type CorsOrigins, preflightAnswer } from './cors.ts';
 import { bodyTooLarge, HttpLoad } from './http-load.ts';
 import { clientErrorHandler, HTTP_BOUNDS, type HttpBounds } from './http-server.ts';
-import { type Logger, NestLog } from './log.ts';
-import type { Metrics } from './metrics.ts';
+import { type Logger, NestLog } from '../telemetry/log.ts';
+import type { Metrics } from '../telemetry/metrics.ts';
 import {
   parametersWarning,
   pathFault,
@@ -23,8 +23,8 @@ import {
   type Route,
   Routes,
 } from './requests.ts';
-import { systemSleeper } from './system.ts';
-import { inContextOf, logFieldsOf, traceOf, type Tracing } from './tracing.ts';
+import { systemSleeper } from '../process/system.ts';
+import { inContextOf, logFieldsOf, traceOf, type Tracing } from '../telemetry/tracing.ts';
 
 export interface HttpOptions {
   /** Inclusive. Larger bodies are answered 413 while they arrive. */

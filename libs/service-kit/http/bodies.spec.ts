@@ -1,6 +1,6 @@
 import * as zlib from 'node:zlib';
 import { BODY_CODINGS } from './bodies.ts';
-import { SpecServer } from './testing/server.ts';
+import { SpecServer } from '../testing/server.ts';
 
 const COMPRESS: Record<string, (text: string | Uint8Array) => Buffer> = {
   gzip: (text) => zlib.gzipSync(text),

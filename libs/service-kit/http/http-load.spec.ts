@@ -1,7 +1,7 @@
 import 'reflect-metadata';
 import { setTimeout as after } from 'node:timers/promises';
 import { ManualTime } from '@tidemark/kernel/testing';
-import { LARGE_BYTES, type SpecClient, SpecServer } from './testing/server.ts';
+import { LARGE_BYTES, type SpecClient, SpecServer } from '../testing/server.ts';
 
 let server: SpecServer;
 afterEach(() => server.close());

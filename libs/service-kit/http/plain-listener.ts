@@ -4,7 +4,7 @@ import type { IncomingMessage, Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Answer } from './answer.ts';
 import { clientErrorHandler, HTTP_BOUNDS, httpServer, Traffic } from './http-server.ts';
-import type { Address } from './settings.ts';
+import type { Address } from '../settings/settings.ts';
 
 /** Serves an address without the application. */
 export interface PlainListener {

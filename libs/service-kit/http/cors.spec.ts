@@ -6,9 +6,9 @@ import 'reflect-metadata';
 import { faultAnswer } from './answer.ts';
 import { corsOrigins, type CorsOrigins } from './cors.ts';
 import { createHttp } from './http.ts';
-import { createLog } from './log.ts';
-import { Metrics } from './metrics.ts';
-import { systemClock } from './system.ts';
+import { createLog } from '../telemetry/log.ts';
+import { Metrics } from '../telemetry/metrics.ts';
+import { systemClock } from '../process/system.ts';
 
 @Controller('things')
 class ThingsController {

@@ -4,7 +4,7 @@ import { type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { BodyPace } from './body-pace.ts';
 import { type HttpBounds, httpServer, IDLE_MS_MIN, RETRY_AFTER_MS, Traffic } from './http-server.ts';
-import type { Metrics } from './metrics.ts';
+import type { Metrics } from '../telemetry/metrics.ts';
 
 type Bound = 'connections' | 'requests' | 'pipelined' | 'bodies' | 'answers';
 

@@ -3,12 +3,12 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { ManualTime } from '@tidemark/kernel/testing';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import 'reflect-metadata';
-import { json, send } from './answer.ts';
-import { createHttp } from './http.ts';
+import { json, send } from '../http/answer.ts';
+import { createHttp } from '../http/http.ts';
 import { createLog } from './log.ts';
 import { Metrics } from './metrics.ts';
-import { parseSettings } from './settings.ts';
-import { systemClock } from './system.ts';
+import { parseSettings } from '../settings/settings.ts';
+import { systemClock } from '../process/system.ts';
 import {
   contextFields,
   newTrace,

@@ -8,11 +8,11 @@ import 'reflect-metadata';
 import { json, send } from './answer.ts';
 import { bodyOf } from './bodies.ts';
 import { createHttp } from './http.ts';
-import { createLog } from './log.ts';
-import { Metrics } from './metrics.ts';
+import { createLog } from '../telemetry/log.ts';
+import { Metrics } from '../telemetry/metrics.ts';
 import { once } from './requests.ts';
 import { closeHttp } from './shutdown.ts';
-import { systemClock } from './system.ts';
+import { systemClock } from '../process/system.ts';
 
 @Controller('things')
 class ThingsController {

@@ -5,9 +5,9 @@ import { type HealthCheck, ProbesModule, Readiness, reportWarnings } from './pro
 import 'reflect-metadata';
 import { json } from './answer.ts';
 import { createHttp } from './http.ts';
-import { createLog } from './log.ts';
-import { Metrics } from './metrics.ts';
-import { systemClock } from './system.ts';
+import { createLog } from '../telemetry/log.ts';
+import { Metrics } from '../telemetry/metrics.ts';
+import { systemClock } from '../process/system.ts';
 
 describe('probes', () => {
   @Module({})

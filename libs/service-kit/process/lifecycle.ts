@@ -1,6 +1,6 @@
 import { asFault } from '@tidemark/kernel';
-import type { Logger } from './log.ts';
-import { SettingsProblem } from './settings.ts';
+import type { Logger } from '../telemetry/log.ts';
+import { SettingsProblem } from '../settings/settings.ts';
 import { systemSleeper } from './system.ts';
 
 /** Starts a process. If that fails, prints each problem in one line on standard error and exits with code 1. */

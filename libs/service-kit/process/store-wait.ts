@@ -9,7 +9,7 @@ import {
   type Random,
   type Sleeper,
 } from '@tidemark/kernel';
-import { type Answer, json } from './answer.ts';
+import { type Answer, json } from '../http/answer.ts';
 
 /**
  * Connects to a store on another machine. While it is unavailable the attempt is repeated, so that the service outlives an outage at its start; any
