@@ -1,7 +1,7 @@
 const Sequencer = require('@jest/test-sequencer').default;
 
 // The tests that start whole services take minutes and hold one worker; begun last they would leave the other one idle.
-const LONGEST = ['tools/e2e/src/crash.all.spec.ts', 'tools/e2e/', 'tools/services/'];
+const LONGEST = ['tools/e2e/src/whole-path/crash.all.spec.ts', 'tools/e2e/', 'tools/services/'];
 
 module.exports = class LongestFirst extends Sequencer {
   sort(tests) {

@@ -1,0 +1,60 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+
+jest.setTimeout(180_000);
+
+const [APP, ADMIN, OTHER] = ['https://app.example.org', 'http://localhost:5173', 'https://other.example.org'];
+const NAMES = ['relay', 'ingest', 'fold-worker'] as const;
+const ROUTES = ['/streams/s/ops', '/v1/tables', '/v1/streams/s/changes/item'];
+
+let folder: string;
+const services: ServiceProcess[] = [];
+
+beforeAll(() => buildServices(...NAMES));
+beforeEach(() => void (folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-cors-'))));
+afterEach(async () => {
+  await Promise.all(services.splice(0).map((service) => service.destroy()));
+  rmSync(folder, { recursive: true });
+});
+
+/** Starts the three services, and resolves to the URL of one route of each. */
+async function start(settings: Record<string, string>): Promise<string[]> {
+  const addresses = { RELAY_ADDR: '127.0.0.1:0', INGEST_ADDR: '127.0.0.1:0', FOLD_ADDR: '127.0.0.1:0' };
+  const urls = [];
+  for (const [nth, name] of NAMES.entries()) {
+    const service = new ServiceProcess(name, { TIDEMARK_DATA: folder, ...addresses, ...settings });
+    services.push(service);
+    urls.push(`${(await service.listening()).url}${ROUTES[nth]}`);
+  }
+  return urls;
+}
+
+/** The status, and the origin that may read the response. */
+async function asked(url: string, headers: Record<string, string>, method = 'GET') {
+  const response = await fetch(url, { method, headers });
+  await response.body?.cancel();
+  return [response.status, response.headers.get('access-control-allow-origin')];
+}
+
+test('TIDEMARK_CORS_ORIGINS opens all three services to its origins, including event streams and errors', async () => {
+  const preflight = { 'access-control-request-method': 'GET' };
+  for (const url of await start({ TIDEMARK_CORS_ORIGINS: `${APP}, ${ADMIN}` })) {
+    for (const origin of [APP, ADMIN]) {
+      expect(await asked(url, { origin, ...preflight }, 'OPTIONS')).toEqual([204, origin]);
+      expect(await asked(url, { origin })).toEqual([200, origin]);
+      expect(await asked(url, { origin, accept: 'text/event-stream' })).toEqual([200, origin]);
+      expect(await asked(`${url}/no/route`, { origin })).toEqual([404, origin]);
+    }
+    expect(await asked(url, { origin: OTHER, ...preflight }, 'OPTIONS')).toEqual([405, null]);
+    expect(await asked(url, { origin: OTHER })).toEqual([200, null]);
+  }
+});
+
+test('RELAY_CORS_ORIGINS replaces it for the relay alone', async () => {
+  const urls = await start({ TIDEMARK_CORS_ORIGINS: APP, RELAY_CORS_ORIGINS: ADMIN });
+  const allowed = (origin: string) => Promise.all(urls.map(async (url) => (await asked(url, { origin }))[1]));
+  expect(await allowed(APP)).toEqual([null, APP, APP]);
+  expect(await allowed(ADMIN)).toEqual([ADMIN, null, null]);
+});

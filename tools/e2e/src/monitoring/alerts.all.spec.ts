@@ -1,0 +1,290 @@
+import { execFile } from 'node:child_process';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { type ClientRequest, request } from 'node:http';
+import path from 'node:path';
+import { promisify } from 'node:util';
+import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
+import { worldOf } from '@tidemark/libs-client';
+import { callsOf, delay, deny, every, fail, throttle } from '@tidemark/tools-services';
+import { skipped } from '@tidemark/tools-services/testing';
+import {
+  BODY_BYTES,
+  type Installation,
+  MonitoredServices,
+  QUEUE_BYTES,
+  RUNBOOKS,
+  archiveOf,
+  dashboardTexts,
+  jsonOf,
+  pushOf,
+  writeRetention,
+  writeTable,
+} from '../testing/monitored-services.ts';
+import { root } from '../testing/root.ts';
+
+let services: MonitoredServices;
+let absent: string | undefined;
+/** Every alert that a test has provoked. */
+const provoked = new Set<string>();
+
+beforeAll(async () => {
+  const started = await MonitoredServices.start();
+  if (typeof started === 'string') absent = started;
+  else services = started;
+}, 300_000);
+afterAll(() => services?.stop(), 60_000);
+
+interface Fault {
+  /** Which services the runbook looks at. */
+  readonly at: 'embedded' | 'aws';
+  readonly begin?: () => Promise<unknown>;
+  /** Called again and again until the alerts fire. */
+  readonly meanwhile?: () => Promise<unknown>;
+  readonly end?: () => Promise<unknown>;
+}
+
+/** Before the fault none of the alerts fires; during it all do, and the commands of their runbooks work. */
+function fault(title: string, alerts: readonly string[], { at, begin, meanwhile, end }: Fault): void {
+  monitoredTest(`${alerts.join(', ')}: ${title}`, async () => {
+    await services.ended(alerts);
+    try {
+      await begin?.();
+      await services.fires(alerts, meanwhile);
+      for (const alert of alerts) {
+        provoked.add(alert);
+        await followRunbook(alert, services[at]);
+      }
+    } finally {
+      await end?.();
+    }
+  });
+}
+
+function monitoredTest(title: string, run: () => Promise<void>): void {
+  test(title, async () => (absent === undefined ? run() : skipped(title, absent)), 180_000);
+}
+
+const [INTRODUCTION = '', ...SECTIONS] = readFileSync(path.join(root, RUNBOOKS), 'utf8').split(/^## (?=Tidemark)/m);
+const commandsIn = (text: string) => [...text.matchAll(/^```sh\n(.*?)^```/gms)].map(([, block = '']) => block);
+
+/** Pastes each block of commands into a shell, as its reader would. */
+async function followRunbook(alert: string, { site }: Installation): Promise<void> {
+  const blocks = commandsIn(SECTIONS.find((section) => section.startsWith(`${alert}\n`)) ?? '');
+  expect(blocks).not.toEqual([]);
+  const { relay: RELAY, ingest: INGEST, fold: FOLD } = site.urls;
+  const env = { ...process.env, RELAY, INGEST, FOLD, PROMETHEUS: services.prometheus };
+  for (const block of blocks)
+    for (const command of block.trimEnd().split('\n')) {
+      const script = `tidemark() { tools/launcher/tidemark.mjs "$@"; }\n${commandsIn(INTRODUCTION).join('')}${command}`;
+      const said = await promisify(execFile)('bash', ['-c', script], { cwd: root, env });
+      expect([command, said.stdout.trim()]).not.toEqual([command, '']);
+    }
+}
+
+const post = (url: string, request: RequestInit) => fetch(url, request).then((answer) => answer.arrayBuffer());
+const events = ({ site }: Installation) => `${site.urls.ingest}/v1/ingest?table=events`;
+
+fault('an op that no reducer can fold', ['TidemarkOpsParked'], {
+  at: 'embedded',
+  begin: () => post(`${services.embedded.site.urls.relay}/streams/0.events/ops`, pushOf('bad', { value: null })),
+});
+
+fault('a stream is erased while the fold-worker is down', ['TidemarkViewIncomplete'], {
+  at: 'embedded',
+  begin: async () => {
+    const { embedded } = services;
+    const stream = `${embedded.site.urls.relay}/streams/erased/ops`;
+    await embedded.stop('fold-worker');
+    await post(stream, pushOf('first'));
+    await fetch(path.dirname(stream).replace('/streams/', '/v1/streams/'), { method: 'DELETE' });
+    await post(stream, pushOf('second'));
+    await embedded.start('fold-worker');
+  },
+});
+
+fault(
+  'the relay is down, and events fill the queue',
+  ['TidemarkDown', 'TidemarkGone', 'TidemarkQueueWaiting', 'TidemarkQueueFilling', 'TidemarkUnavailable'],
+  {
+    at: 'embedded',
+    begin: () => services.embedded.stop('relay'),
+    meanwhile: () => post(events(services.embedded), jsonOf(JSON.stringify({ text: 'x'.repeat(QUEUE_BYTES / 10) }))),
+    end: () => services.embedded.start('relay'),
+  },
+);
+
+fault('something is queued that is no event', ['TidemarkDeadLetters'], {
+  at: 'embedded',
+  begin: async () => {
+    // A full queue takes nothing.
+    await post(`${services.embedded.site.urls.relay}/v1/intake?wait=50`, {});
+    const folder = path.join(services.embedded.site.folder, 'data', 'queue');
+    const broker = await connectEmbeddedBroker({ folder, ...worldOf(globalThis) });
+    await broker.publish({ tenant: '0', table: 'events' }, Buffer.from('no event'));
+    await broker.close();
+  },
+  end: () =>
+    promisify(execFile)('npm', ['run', 'dlq', '--', 'drop', '1', '--relay', services.embedded.site.urls.relay], {
+      cwd: root,
+    }),
+});
+
+fault('a table file is invalid', ['TidemarkSettingsRefused'], {
+  at: 'embedded',
+  begin: async () => writeTable(services.embedded.site, '{"retention":"a while"}'),
+  end: async () => writeTable(services.embedded.site, '{}'),
+});
+
+fault('a producer sends records that are no objects', ['TidemarkRecordsRejected'], {
+  at: 'embedded',
+  meanwhile: () => post(events(services.embedded), jsonOf('[1,2,3]')),
+});
+
+{
+  let slow: ClientRequest | undefined;
+  const declare = (): void => {
+    const headers = { 'content-type': 'application/json', 'content-length': BODY_BYTES };
+    slow = request(events(services.embedded), { method: 'POST', headers });
+    slow.on('error', () => {}).once('close', () => (slow = undefined));
+    slow.flushHeaders();
+  };
+  fault('a client declares a large body and sends nothing', ['TidemarkAtLimit'], {
+    at: 'embedded',
+    begin: async () => declare(),
+    meanwhile: async () => {
+      if (slow === undefined) declare();
+    },
+    end: async () => slow?.destroy(),
+  });
+}
+
+fault('the fold-worker is killed again and again', ['TidemarkRestarting'], {
+  at: 'embedded',
+  meanwhile: async () => {
+    await services.embedded.stop('fold-worker', 'SIGKILL');
+    await services.embedded.start('fold-worker');
+    await services.reaches('tidemark-embedded-fold');
+  },
+});
+
+{
+  const reader = () => `${services.embedded.site.urls.relay}/v1/streams/retained/readers/warehouse`;
+  const push = (opId: string) => post(`${services.embedded.site.urls.relay}/streams/retained/ops`, pushOf(opId));
+  fault('a named reader stays behind', ['TidemarkRetentionHeld'], {
+    at: 'embedded',
+    begin: async () => {
+      await push('first');
+      await post(reader(), { ...jsonOf('{"through":0,"lease_secs":3600}'), method: 'PUT' });
+      await push('second');
+    },
+    end: () => post(reader(), { method: 'DELETE' }),
+  });
+}
+
+fault('the retention file is invalid', ['TidemarkRetentionFailing'], {
+  at: 'embedded',
+  begin: async () => writeRetention(services.embedded.site, 'a while'),
+  end: async () => writeRetention(services.embedded.site),
+});
+
+{
+  /** While the relay is down, because it writes the file again in every run. */
+  const rename = async (from: string, to: string) => {
+    const { embedded } = services;
+    await embedded.stop('relay');
+    renameSync(path.join(archiveOf(embedded.site), from), path.join(archiveOf(embedded.site), to));
+    await embedded.start('relay');
+  };
+  fault('the archive has lost the file that names its log', ['TidemarkArchiveNotOwned'], {
+    at: 'embedded',
+    begin: () => rename('archive.json', '../lost.json'),
+    end: () => rename('../lost.json', 'archive.json'),
+  });
+}
+
+fault('DynamoDB fails', ['TidemarkCheckFailing'], {
+  at: 'aws',
+  begin: async () => services.proxy.add(fail(() => true, 'InternalServerError', 500)),
+  end: async () => services.proxy.clear(),
+});
+
+fault('the right to scan is missing', ['TidemarkErrors'], {
+  at: 'aws',
+  begin: async () => services.proxy.add(deny('Scan')),
+  meanwhile: () => fetch(`${services.aws.site.urls.relay}/v1/streams`),
+  end: async () => services.proxy.clear(),
+});
+
+fault('DynamoDB needs more than 2 seconds for a transaction', ['TidemarkSlow'], {
+  at: 'aws',
+  begin: async () => services.proxy.add(delay(1100, callsOf('TransactWriteItems'))),
+  end: async () => services.proxy.clear(),
+});
+
+fault('DynamoDB throttles every other transaction', ['TidemarkThrottled'], {
+  at: 'aws',
+  begin: async () => services.proxy.add(throttle(every(2, callsOf('TransactWriteItems')))),
+  end: async () => services.proxy.clear(),
+});
+
+fault('the right to write documents is missing', ['TidemarkFoldLagging'], {
+  at: 'aws',
+  begin: async () => services.proxy.add(deny('UpdateItem', services.aws.settings['FOLD_VIEWS_TABLE'])),
+  end: async () => services.proxy.clear(),
+});
+
+fault('the fold-worker reads changes an hour late', ['TidemarkFeedBehind'], {
+  at: 'aws',
+  begin: async () => {
+    const clock = path.join(services.aws.site.folder, 'clock.mjs');
+    writeFileSync(clock, 'const now = Date.now; Date.now = () => now() + 3_600_000;');
+    await services.aws.stop('fold-worker');
+    await services.aws.start('fold-worker', { NODE_OPTIONS: `--import=file://${clock}` });
+  },
+  end: async () => {
+    await services.aws.stop('fold-worker');
+    await services.aws.start('fold-worker');
+  },
+});
+
+fault('DynamoDB is so slow that retention runs last long', ['TidemarkRetentionBehind'], {
+  at: 'aws',
+  begin: async () => {
+    const file = path.join(services.aws.site.folder, 'retention.json');
+    writeFileSync(file, '{"rules":[{"streams":["*"],"age":"30d","then":"delete"}]}');
+    await services.aws.stop('relay');
+    await services.aws.start('relay', { RELAY_RETENTION_FILE: file, RELAY_RETENTION_SECS: '1' });
+    services.proxy.add(delay(500));
+  },
+  end: async () => {
+    services.proxy.clear();
+    await services.aws.stop('relay');
+    await services.aws.start('relay');
+  },
+});
+
+monitoredTest('every rule has a runbook and was provoked, and all alerts end with their faults', async () => {
+  const rules = await services.rules();
+  expect(rules.map(({ name }) => name).sort()).toEqual([...provoked].sort());
+  expect(rules.map(({ annotations }) => annotations['runbook_url'])).toEqual(
+    rules.map(({ name }) => `${RUNBOOKS}#${name.toLowerCase()}`),
+  );
+  await services.ended();
+});
+
+monitoredTest('every query of the dashboards returns data', async () => {
+  const queries = dashboardTexts().flatMap((text) =>
+    (JSON.parse(text) as { panels: { targets: { expr: string }[] }[] }).panels.flatMap(({ targets }) =>
+      targets.map(({ expr }) => expr),
+    ),
+  );
+  const empty = [];
+  for (const query of queries) {
+    const series = await services.history(
+      query.replaceAll(/\$job|\$namespace/g, '.*').replaceAll('$__rate_interval', '5s'),
+    );
+    if (!series.some(({ values }) => values.some(([, value]) => Number.isFinite(Number(value))))) empty.push(query);
+  }
+  expect(queries.length).toBeGreaterThan(50);
+  expect(empty).toEqual([]);
+});

@@ -1,0 +1,148 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { run } from '@tidemark/tools-services';
+import { promtoolTests } from '@tidemark/tools-services/testing';
+import { RUNBOOKS, dashboardTexts, ruleTexts } from '../testing/monitored-services.ts';
+import { root } from '../testing/root.ts';
+
+const promtoolTest = promtoolTests();
+const textOf = (name: string) => readFileSync(path.join(root, name), 'utf8');
+const found = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, name = '']) => name);
+
+test('every alert has a severity and a runbook, and every runbook an alert', () => {
+  const rules = ruleTexts().join('');
+  const alerts = found(rules, /- alert: (\w+)/g);
+  expect(found(textOf(RUNBOOKS), /^## (Tidemark\w+)$/gm).sort()).toEqual([...alerts].sort());
+  expect(found(rules, /runbook_url: (.*)/g)).toEqual(alerts.map((alert) => `${RUNBOOKS}#${alert.toLowerCase()}`));
+  expect(found(rules, /severity: (critical|warning)$/gm)).toHaveLength(alerts.length);
+});
+
+test('rules and dashboards use metrics that the services have', () => {
+  const documented = new Set(found(textOf('docs/operating/metrics.md'), /^\| *`(tidemark_\w+)`/gm));
+  const used = found(
+    [...ruleTexts(), ...dashboardTexts()].join(''),
+    /\b(tidemark_\w+?)(?:_(?:bucket|sum|count))?(?=[{[) ])/g,
+  );
+  const labels = ['tidemark_service'];
+  expect(used.length).toBeGreaterThan(50);
+  expect(used.filter((name) => !documented.has(name) && !labels.includes(name))).toEqual([]);
+});
+
+test('the commands for Kubernetes name services and labels of the chart', () => {
+  const [commands = ''] = found(textOf(RUNBOOKS), /^```sh kubernetes\n(.*?)^```/gms);
+  const installed = textOf('docker/kubernetes/kustomize/base/tidemark.yaml');
+  const names = found(commands, /service\/(tidemark-\S+ \d+)/g);
+  expect(names).toHaveLength(3);
+  for (const name of names) {
+    const [service, port] = name.split(' ');
+    expect(installed).toMatch(
+      new RegExp(`kind: Service\\n(?:(?!---)[^])*name: ${service}\\n(?:(?!---)[^])*port: ${port}`),
+    );
+  }
+  for (const label of found(commands, /--selector (\S+)/g)) expect(installed).toContain(label.replace('=', ': '));
+});
+
+/** One sample a minute. `quiet` and `firing`: minutes. */
+const TIMES: readonly { alert: string; series: Record<string, string>; quiet: number; firing: number }[] = [
+  { alert: 'TidemarkDown', series: { 'up{job="tidemark"}': '1 0 1 0x9' }, quiet: 4, firing: 5 },
+  {
+    alert: 'TidemarkGone',
+    series: {
+      'process_start_time_seconds{tidemark_service="relay",pod="replaced"}': '1 stale',
+      'process_start_time_seconds{tidemark_service="relay",pod="last"}': '_ 2x8 stale',
+    },
+    quiet: 12,
+    firing: 13,
+  },
+  {
+    alert: 'TidemarkRestarting',
+    series: { 'process_start_time_seconds{tidemark_service="relay"}': '1 1 2 2 3 3 4x9' },
+    quiet: 5,
+    firing: 6,
+  },
+  {
+    alert: 'TidemarkUnavailable',
+    series: {
+      'tidemark_http_request_seconds_count{tidemark_service="relay",route="/a",status="200"}': '0+96x40',
+      'tidemark_http_request_seconds_count{tidemark_service="relay",route="/a",status="503"}': '0+4x20 80+10x20',
+    },
+    quiet: 20,
+    firing: 28,
+  },
+  {
+    alert: 'TidemarkQueueWaiting',
+    series: { 'tidemark_queue_oldest_seconds{tenant="0"}': '0+60x20' },
+    quiet: 7,
+    firing: 8,
+  },
+  { alert: 'TidemarkFoldLagging', series: { tidemark_fold_oldest_seconds: '0+60x20' }, quiet: 7, firing: 8 },
+  {
+    alert: 'TidemarkOpsParked',
+    series: { 'tidemark_fold_ops_total{outcome="parked"}': '0 0 0 1x99' },
+    quiet: 2,
+    firing: 60,
+  },
+  ...Object.entries({
+    TidemarkOpsParked: 'tidemark_fold_ops_total{outcome="parked"}',
+    TidemarkViewIncomplete: 'tidemark_fold_seqs_total{end="truncated"}',
+  }).map(([alert, counter]) => ({
+    alert,
+    // Counted before the first scrape.
+    series: { [counter]: '_x8 1x99', process_start_time_seconds: '_x8 470x99' },
+    quiet: 69,
+    firing: 8,
+  })),
+  {
+    alert: 'TidemarkErrors',
+    series: { 'tidemark_http_request_seconds_count{status="500"}': '_x8 3x20', up: '1x30' },
+    quiet: 14,
+    firing: 10,
+  },
+  ...['2', '2.0'].map((le) => ({
+    alert: 'TidemarkSlow',
+    series: {
+      'tidemark_http_request_seconds_count{method="POST"}': '0+60x20',
+      [`tidemark_http_request_seconds_bucket{method="POST",le="${le}"}`]: '0x20',
+    },
+    quiet: 5,
+    firing: 7,
+  })),
+  { alert: 'TidemarkRetentionFailing', series: { tidemark_retention_problems: '1x20' }, quiet: 14, firing: 15 },
+  {
+    alert: 'TidemarkRetentionHeld',
+    series: { 'tidemark_retention_held_seconds{by="fold"}': '21000+60x20' },
+    quiet: 10,
+    firing: 11,
+  },
+  { alert: 'TidemarkRetentionBehind', series: { tidemark_retention_run_seconds: '7200+60x20' }, quiet: 15, firing: 16 },
+  {
+    alert: 'TidemarkFeedBehind',
+    series: { tidemark_feed_record_age_seconds: '39600x20 46800x9' },
+    quiet: 20,
+    firing: 21,
+  },
+];
+
+promtoolTest('the rules are valid, and alert after the times that the runbooks tell', async ({ file }) => {
+  const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-alerts-'));
+  const rule_files = ruleTexts().map((text, n) => {
+    writeFileSync(path.join(folder, `${n}.yaml`), text);
+    return `${n}.yaml`;
+  });
+  const tests = TIMES.map(({ alert, series, quiet, firing }) => ({
+    interval: '1m',
+    input_series: Object.entries(series).map(([name, values]) => ({ series: name, values })),
+    promql_expr_test: [
+      { eval_time: `${quiet}m`, exp_samples: [] },
+      { eval_time: `${firing}m`, exp_samples: [{ labels: '{}', value: 1 }] },
+    ].map((one) => ({ ...one, expr: `count(ALERTS{alertname="${alert}", alertstate="firing"})` })),
+  }));
+  writeFileSync(path.join(folder, 'times.yaml'), JSON.stringify({ rule_files, evaluation_interval: '1m', tests }));
+  try {
+    await run(file, ['check', 'rules', '--lint-fatal', ...rule_files], { cwd: folder });
+    await run(file, ['test', 'rules', 'times.yaml'], { cwd: folder });
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+});

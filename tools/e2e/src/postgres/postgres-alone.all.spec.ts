@@ -1,0 +1,17 @@
+import { SeededRandom } from '@tidemark/kernel/testing';
+import { serverTests } from '@tidemark/tools-services/testing';
+import { withSite } from './postgres-alone.ts';
+import { buildServices } from '../testing/service-process.ts';
+
+beforeAll(() => buildServices('relay', 'ingest', 'fold-worker'), 60_000);
+
+serverTests('postgres')(
+  'BRK-4, DDP-2, RLY-4: two replicas of each service on one Postgres lose, double and reorder nothing while they are killed',
+  ({ endpoint }) =>
+    withSite({ databaseUrl: endpoint, random: new SeededRandom(1) }, async (site) => {
+      await site.underLoad(() => site.kill(8));
+      expect(site.answered).toBeGreaterThan(50);
+      await site.verify();
+    }),
+  180_000,
+);

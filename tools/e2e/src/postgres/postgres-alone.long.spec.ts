@@ -1,0 +1,20 @@
+import { SeededRandom } from '@tidemark/kernel/testing';
+import { serverTests } from '@tidemark/tools-services/testing';
+import { withSite } from './postgres-alone.ts';
+import { buildServices } from '../testing/service-process.ts';
+
+beforeAll(() => buildServices('relay', 'ingest', 'fold-worker'), 60_000);
+
+serverTests('postgres')(
+  'BRK-4, DDP-2, RLY-4: two replicas of each service on one Postgres lose, double and reorder nothing over a hundred kills',
+  ({ endpoint }) =>
+    withSite({ databaseUrl: endpoint, random: new SeededRandom(1) }, async (site) => {
+      for (let kills = 20; kills <= 100; kills += 20) {
+        await site.underLoad(() => site.kill(20));
+        await site.verify();
+        process.stderr.write(`${kills} kills, ${site.answered} events\n`);
+      }
+      expect(site.answered).toBeGreaterThan(500);
+    }),
+  3_600_000,
+);

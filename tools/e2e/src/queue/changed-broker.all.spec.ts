@@ -1,0 +1,75 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { serverTests } from '@tidemark/tools-services/testing';
+import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+
+const natsTest = serverTests('nats');
+
+let folder: string;
+const running: ServiceProcess[] = [];
+
+beforeAll(async () => {
+  folder = mkdtempSync(path.join(tmpdir(), 'tidemark-changed-'));
+  mkdirSync(path.join(folder, 'settings/0/tables'), { recursive: true });
+  writeFileSync(path.join(folder, 'settings/0/tenant.json'), '{}');
+  writeFileSync(path.join(folder, 'settings/0/tables/stock.json'), '{"entity":"ware"}');
+  await buildServices('relay', 'ingest');
+}, 60_000);
+afterAll(async () => {
+  for (const service of running) await service.destroy();
+  rmSync(folder, { recursive: true });
+});
+
+async function start(name: 'relay' | 'ingest', env: NodeJS.ProcessEnv) {
+  const own = name === 'relay' ? { RELAY_ADDR: '127.0.0.1:0' } : { INGEST_ADDR: '127.0.0.1:0' };
+  const service = new ServiceProcess(name, { ...own, TIDEMARK_DATA: folder, ...env });
+  running.push(service);
+  return { service, url: (await service.listening()).url };
+}
+
+/** Posts one event while the broker is that one; without a relay it stays in the queue. */
+async function post(left: number, broker: NodeJS.ProcessEnv): Promise<void> {
+  const settings = { INGEST_SETTINGS_DIR: path.join(folder, 'settings'), INGEST_QUEUE_BYTES: '40000000' };
+  const { service, url } = await start('ingest', { ...settings, ...broker });
+  const body = JSON.stringify({ event_id: `e${left}`, ware: 'flour', left });
+  const headers = { 'content-type': 'application/json' };
+  const answer = await fetch(`${url}/v1/ingest?table=stock`, { method: 'POST', headers, body });
+  expect(await answer.json()).toEqual({ ok: true });
+  await service.stop();
+}
+
+interface Page {
+  readonly ops: readonly { readonly value: string; readonly lamport: number }[];
+}
+
+async function drain(broker: NodeJS.ProcessEnv): Promise<Page['ops']> {
+  const { service, url } = await start('relay', broker);
+  expect(await (await fetch(`${url}/v1/intake?wait=50`)).json()).toEqual({ pending: 0 });
+  const { ops } = (await (await fetch(`${url}/streams/0.stock/ops`)).json()) as Page;
+  await service.stop();
+  return ops;
+}
+
+natsTest(
+  'events that are queued when the broker is changed, and changed back, reach the log in the order in which they came',
+  async ({ endpoint }) => {
+    const [embedded, nats] = [{}, { TIDEMARK_BROKER: 'nats', NATS_URL: endpoint, TIDEMARK_NATS_PREFIX: 'changed' }];
+    await post(10, embedded);
+    await post(9, nats);
+    expect(await drain(nats)).toHaveLength(2);
+    await post(8, embedded);
+    await drain(embedded);
+    await post(7, nats);
+    const refused = new ServiceProcess('relay', { RELAY_ADDR: '127.0.0.1:0', TIDEMARK_DATA: folder });
+    running.push(refused);
+    expect(await refused.exited).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('NATS still holds 1 events'),
+    });
+    const ops = await drain(nats);
+    expect(ops.map(({ value }) => (JSON.parse(value) as { left: number }).left)).toEqual([10, 9, 8, 7]);
+    expect(ops.map(({ lamport }) => lamport)).toEqual(ops.map(({ lamport }) => lamport).toSorted((a, b) => a - b));
+  },
+  180_000,
+);

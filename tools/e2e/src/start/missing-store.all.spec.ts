@@ -1,0 +1,149 @@
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { request } from 'node:http';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { anOp } from '@tidemark/op-store/testing';
+import { serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { encodePush } from '@tidemark/wire';
+import pg from 'pg';
+import type { ServiceName } from '../testing/launcher.ts';
+import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+
+const postgresTest = serverTests('postgres');
+const natsTest = serverTests('nats');
+
+let folder: string;
+const running: ServiceProcess[] = [];
+
+beforeAll(() => buildServices('relay', 'ingest', 'fold-worker'), 120_000);
+beforeEach(() => (folder = mkdtempSync(path.join(tmpdir(), 'tidemark-missing-'))));
+afterEach(async () => {
+  for (const service of running.splice(0)) await service.destroy();
+  rmSync(folder, { recursive: true });
+});
+
+const ADDRESS = { relay: 'RELAY_ADDR', ingest: 'INGEST_ADDR', 'fold-worker': 'FOLD_ADDR' } as const;
+
+function start(name: ServiceName, env: NodeJS.ProcessEnv): ServiceProcess {
+  const service = new ServiceProcess(name, { TIDEMARK_DATA: folder, [ADDRESS[name]]: '127.0.0.1:0', ...env });
+  running.push(service);
+  return service;
+}
+
+/** Where a service answers while its stores are away. */
+async function waiting(service: ServiceProcess): Promise<string> {
+  const { address } = await service.logs(({ message }) => message === 'listening for probes until the stores respond');
+  return String(address);
+}
+
+const ask = async (url: string, init?: RequestInit) => {
+  const answer = await fetch(url, init);
+  return [answer.status, await answer.text(), answer.headers.get('tidemark-outcome')];
+};
+
+async function createDatabase(endpoint: string, name: string): Promise<void> {
+  const client = new pg.Client({ connectionString: endpoint });
+  await client.connect();
+  await client.query(`CREATE DATABASE ${name} ENCODING 'UTF8' TEMPLATE template0`);
+  await client.end();
+}
+
+postgresTest(
+  'OPS-8: services whose database is missing wait for it, alive and not ready, and then serve the same address',
+  async ({ endpoint }) => {
+    const name = `missing_${process.pid}`;
+    const url = new URL(endpoint);
+    url.pathname = `/${name}`;
+    const env = { TIDEMARK_STORE: 'postgres', DATABASE_URL: url.href };
+    const services = (['relay', 'ingest', 'fold-worker'] as const).map((one) => start(one, env));
+    const places = await Promise.all(services.map(waiting));
+    for (const place of places) {
+      expect(await ask(`${place}/livez`)).toEqual([200, '{"status":"ok"}', null]);
+      const [status, body] = await ask(`${place}/readyz`);
+      expect([status, body]).toEqual([503, expect.stringMatching(/"(op_store|broker)":"cannot be reached since the/)]);
+      expect(body).not.toContain(name);
+    }
+    const push = { method: 'POST', body: '{"ops":[]}', headers: { 'content-type': 'application/json' } };
+    const refused = [503, 'temporarily unavailable: try again later', 'not-done'];
+    expect(await ask(`${places[0]}/streams/s/ops`, push)).toEqual(refused);
+    await createDatabase(endpoint, name);
+    const listening = await Promise.all(services.map((service) => service.listening()));
+    expect(listening.map((one) => one.url)).toEqual(places);
+    for (const place of places) expect((await ask(`${place}/readyz`))[0]).toBe(200);
+    expect((await ask(`${places[0]}/streams/s/ops`, push))[0]).toBe(200);
+    for (const service of services) expect(await service.stop()).toMatchObject({ code: 0, stderr: '' });
+  },
+  120_000,
+);
+
+postgresTest(
+  'OPS-8: every request is answered while a service that has waited begins to serve',
+  async ({ endpoint }) => {
+    const name = `late_${process.pid}`;
+    const relay = start('relay', { TIDEMARK_STORE: 'postgres', DATABASE_URL: new URL(`/${name}`, endpoint).href });
+    const place = await waiting(relay);
+    const begun = request(`${place}/streams/s/ops`, { method: 'POST' });
+    const answered = once(begun, 'response');
+    begun.write('{"ops":');
+    const callers = Array.from({ length: 4 }, async () => {
+      for (;;) {
+        const [status] = await ask(`${place}/streams/s/ops`);
+        if (status !== 503) return status;
+      }
+    });
+    await createDatabase(endpoint, name);
+    expect(await Promise.all(callers)).toEqual([200, 200, 200, 200]);
+    begun.end('[]}');
+    const [{ statusCode, headers }] = await answered;
+    expect([statusCode, headers['tidemark-outcome']]).toEqual([503, 'not-done']);
+    expect(await relay.stop()).toMatchObject({ code: 0, stderr: '' });
+  },
+  120_000,
+);
+
+postgresTest('OPS-8: what waiting cannot cure ends the process at once', async ({ endpoint }) => {
+  const env = { RELAY_STORE: 'postgres', DATABASE_URL: `${endpoint}?sslmode=require` };
+  const { code, stderr } = await start('relay', { ...env, RELAY_PG_CA_FILE: `${folder}/none.pem` }).exited;
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/^relay: cannot start: RELAY_PG_CA_FILE: .*\n$/)]);
+});
+
+postgresTest(
+  'OPS-8, OPS-6: with a grace period a relay without its database stays ready, and refuses pushes as not done',
+  async (postgres) => {
+    if (!startedHere('an outage of the database', postgres)) return;
+    const env = { RELAY_STORE: 'postgres', RELAY_INTAKE: 'off', DATABASE_URL: postgres.endpoint };
+    const [patient, released] = [start('relay', { ...env, TIDEMARK_STORE_GRACE_SECS: '600' }), start('relay', env)];
+    const [{ url }, other] = [await patient.listening(), await released.listening()];
+    await postgres.server.crash();
+    expect(await ask(`${url}/readyz`)).toEqual([200, expect.stringMatching(/"op_store":"temporarily unavail/), null]);
+    expect((await ask(`${other.url}/readyz`))[0]).toBe(503);
+    const push = { method: 'POST', body: encodePush([anOp()]), headers: { 'content-type': 'application/json' } };
+    const refused = await fetch(`${url}/streams/s/ops`, push);
+    expect([refused.status, refused.headers.get('tidemark-outcome')]).toEqual([503, 'not-done']);
+    expect(Number(refused.headers.get('retry-after'))).toBeGreaterThan(0);
+    await postgres.server.restart();
+    expect(await ask(`${url}/readyz`)).toEqual([200, '{"status":"ok","checks":{"op_store":"ok"}}', null]);
+    for (const service of [patient, released]) expect(await service.stop()).toMatchObject({ code: 0 });
+  },
+  120_000,
+);
+
+natsTest(
+  'OPS-8, OPS-3: a service waits for NATS, names the setting, and ends in order when it is told to stop meanwhile',
+  async (nats) => {
+    if (!startedHere('an outage of the broker', nats)) return;
+    await nats.server.crash();
+    const env = { TIDEMARK_BROKER: 'nats', NATS_URL: nats.endpoint };
+    const [ingest, relay] = [start('ingest', env), start('relay', env)];
+    await Promise.all([waiting(ingest), waiting(relay)]);
+    const { reason } = await ingest.logs(({ store }) => store === 'broker');
+    expect(reason).toMatch(/^NATS_URL: /);
+    expect(await relay.stop()).toMatchObject({ code: 0, stderr: '' });
+    await nats.server.restart();
+    const { url } = await ingest.listening();
+    expect((await ask(`${url}/readyz`))[0]).toBe(200);
+    expect(await ingest.stop()).toMatchObject({ code: 0, stderr: '' });
+  },
+  120_000,
+);

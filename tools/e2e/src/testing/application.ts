@@ -1,0 +1,113 @@
+// What an application outside of this repository has: a folder with the packed client, tools of the registry, and a browser.
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import os from 'node:os';
+import path from 'node:path';
+import { promisify } from 'node:util';
+import { ServerAbsent, chromiumProgram } from '@tidemark/tools-services';
+import { skipped } from '@tidemark/tools-services/testing';
+import { root } from './root.ts';
+
+const run = promisify(execFile);
+
+/** An empty folder into which the packed client was installed. */
+export class Application {
+  readonly folder = realpathSync(mkdtempSync(path.join(os.tmpdir(), 'tidemark-application-')));
+
+  static async create(): Promise<Application> {
+    const application = new Application();
+    const packed = path.join(application.folder, 'packed');
+    await run(process.execPath, ['tools/launcher/build-client.mjs', packed], { cwd: root });
+    const file = readdirSync(packed).find((name) => name.endsWith('.tgz')) ?? 'no packed file';
+    application.write('package.json', '{"private":true,"type":"module"}');
+    await application.run('npm', 'install', '--offline', '--no-audit', '--no-fund', path.join(packed, file));
+    return application;
+  }
+
+  write(name: string, text: string): string {
+    const file = path.join(this.folder, name);
+    writeFileSync(file, text);
+    return file;
+  }
+
+  /** Runs a program in the folder, and resolves to what it prints. */
+  async run(program: string, ...args: string[]): Promise<string> {
+    return (await run(program, args, { cwd: this.folder }).catch(withOutput)).stdout;
+  }
+
+  remove(): void {
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+}
+
+function withOutput(error: Error & { stdout?: string; stderr?: string }): never {
+  throw new Error(`${error.message}\n${error.stdout}\n${error.stderr}`, { cause: error });
+}
+
+/** The folder whose node_modules has these packages of `onDemand` in package.json. */
+export async function onDemand(...names: string[]): Promise<string> {
+  const install = `import('./tools/launcher/install.mjs')
+    .then(({ onDemandFolder }) => onDemandFolder(${JSON.stringify(names)}))
+    .then((folder) => console.log(folder))`;
+  const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', install], { cwd: root });
+  return path.join(stdout.trim().split('\n').at(-1) ?? '', 'node_modules');
+}
+
+/** The part of Playwright's API that the tests use. */
+export interface Page {
+  goto(url: string): Promise<unknown>;
+  click(selector: string): Promise<void>;
+  fill(selector: string, text: string): Promise<void>;
+  press(selector: string, key: string): Promise<void>;
+  /** Resolves when an element with this selector is shown. */
+  waitForSelector(selector: string, options?: { readonly state?: 'detached' }): Promise<unknown>;
+  textContent(selector: string): Promise<string | null>;
+  url(): string;
+  /** Evaluates a JavaScript expression in the page. */
+  evaluate(expression: string): Promise<unknown>;
+  setDefaultTimeout(ms: number): void;
+  readonly keyboard: { press(key: string): Promise<void>; type(text: string): Promise<void> };
+  screenshot(options: { readonly path: string }): Promise<unknown>;
+  close(): Promise<void>;
+  on(event: 'pageerror', heard: (what: unknown) => void): void;
+}
+
+/** The pages of one profile, which share their storage. */
+export interface BrowserContext {
+  newPage(): Promise<Page>;
+  setOffline(offline: boolean): Promise<void>;
+  close(): Promise<void>;
+}
+
+export interface Browser {
+  newContext(options?: object): Promise<BrowserContext>;
+  close(): Promise<void>;
+}
+
+const FLAGS = ['--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
+
+async function openBrowser(): Promise<Browser> {
+  const executablePath = await chromiumProgram(process.env);
+  const modules = await onDemand('playwright-core');
+  const { chromium } = createRequire(path.join(modules, 'any.js'))('playwright-core') as {
+    readonly chromium: { launch(options: object): Promise<Browser> };
+  };
+  return chromium.launch({ executablePath, chromiumSandbox: process.getuid?.() !== 0, args: FLAGS });
+}
+
+/** Declares a test in a real browser. Where none can be had it prints why it is skipped; where CI is set it fails. */
+export function browserTest(title: string, work: (browser: Browser) => Promise<void>, timeoutMs: number): void {
+  test(title, () => withBrowser(title, work), timeoutMs);
+}
+
+/** The same within a test that is declared otherwise. */
+export async function withBrowser(title: string, work: (browser: Browser) => Promise<void>): Promise<void> {
+  const browser = await openBrowser().catch((error: unknown) => {
+    if (!(error instanceof ServerAbsent) || process.env['CI']) throw error;
+    skipped(title, error.message);
+    return null;
+  });
+  if (browser === null) return;
+  await work(browser).finally(() => browser.close());
+}

@@ -1,0 +1,304 @@
+/** The last release, built from its commit, beside this build: what docs/operating/running.md says under Upgrade. */
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import type { Broker } from '@tidemark/broker';
+import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
+import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
+import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
+import { run } from '@tidemark/tools-services';
+import { serverTests } from '@tidemark/tools-services/testing';
+import { encodeEvent } from '@tidemark/wire';
+import { connect as connectNats } from 'nats';
+import pg from 'pg';
+import type { ServiceName } from '../testing/launcher.ts';
+import { closedAfterTest, newFolder } from '../lifetime/lifetime-places.ts';
+import { pushOf } from '../testing/monitored-services.ts';
+import { operatorCommand } from '../testing/operator-command.ts';
+import { query } from '../testing/postgres-address.ts';
+import { buildRelease, current } from '../testing/release.ts';
+import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+import { root } from '../testing/root.ts';
+
+const CASE_MS = 180_000;
+const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-released-'));
+const world = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: { info() {}, warn() {} } };
+let released: string;
+const natsTest = serverTests('nats');
+const postgresTest = serverTests('postgres');
+
+beforeAll(async () => {
+  released = await buildRelease(folder, 'relay', 'ingest', 'fold-worker');
+  await buildServices('relay', 'fold-worker');
+}, CASE_MS);
+afterAll(() => rmSync(folder, { recursive: true }));
+
+/** Rejects with the last words of a service that does not start. */
+async function start(build: string, name: ServiceName, settings: NodeJS.ProcessEnv) {
+  const address = { [`${name.replace('-worker', '').toUpperCase()}_ADDR`]: '127.0.0.1:0' };
+  const service = new ServiceProcess(name, { ...settings, ...address }, [], build);
+  closedAfterTest({ close: () => service.destroy() });
+  const { url } = await service.listening();
+  const ask = async (route: string, request?: RequestInit) => (await fetch(url + route, request)).text();
+  const idsIn = async (stream: string) =>
+    (JSON.parse(await ask(`/streams/${stream}/ops`)) as { ops: { target_id: string }[] }).ops.map((op) => op.target_id);
+  return { service, url, ask, idsIn };
+}
+
+/** A database of its own: a session of the last release stops the first cut in all schemas. */
+async function onPostgres(endpoint: string): Promise<NodeJS.ProcessEnv> {
+  const name = `release_${randomBytes(6).toString('hex')}`;
+  const client = new pg.Client({ connectionString: endpoint });
+  await client.connect();
+  await client.query(`CREATE DATABASE ${name}`);
+  closedAfterTest({ close: () => client.query(`DROP DATABASE ${name} WITH (FORCE)`).finally(() => client.end()) });
+  const DATABASE_URL = Object.assign(new URL(endpoint), { pathname: name }).href;
+  const stores = { RELAY_STORE: 'postgres', FOLD_OP_STORE: 'postgres', FOLD_VIEWS: 'postgres' };
+  return { TIDEMARK_DATA: newFolder(), DATABASE_URL, ...stores };
+}
+
+test(
+  'the command works with the services of the last release',
+  async () => {
+    const stores = { TIDEMARK_DATA: newFolder() };
+    const relay = (await start(released, 'relay', stores)).url;
+    const ingest = (await start(released, 'ingest', stores)).url;
+    const fold = (await start(released, 'fold-worker', stores)).url;
+    const [RELAY_ADDR, INGEST_ADDR, FOLD_ADDR] = [relay, ingest, fold].map((url) => new URL(url).host);
+    const env = { ...process.env, RELAY_ADDR, INGEST_ADDR, FOLD_ADDR };
+    const firstRow = async (line: string) => {
+      const { code, stdout, stderr } = await operatorCommand('tidemark', env)(...line.split(' '), '--json');
+      expect({ line, code, stderr }).toMatchObject({ code: 0 });
+      return JSON.parse(stdout.split('\n')[0]!);
+    };
+    // `tidemark demo` would start services of its own.
+    const demo = `import('./apps/cli/src/demo.ts').then(({ playDemo }) => playDemo(${JSON.stringify({ relay, ingest, fold })}, undefined, true))`;
+    const played = await run(process.execPath, ['--eval', demo], { cwd: current });
+    expect(JSON.parse(played)).toMatchObject({ accepted: 1000, folded: 1000 });
+    expect(await firstRow('status')).toMatchObject({ streams: [{ stream: '0.events', head: 1000, lag: 0 }] });
+    expect(await firstRow('tail 0.events --last 1 --limit 1')).toMatchObject({ target_id: 'order-1000' });
+    expect(await firstRow('pull 0.events --since 1 --limit 1')).toMatchObject({ target_id: 'order-2' });
+    expect(await firstRow('documents 0.events events order-7')).toMatchObject({ id: 'order-7' });
+    expect(await firstRow('fold mark 0.events')).toMatchObject({ folded_through: 1000 });
+  },
+  CASE_MS,
+);
+
+describe('a cut', () => {
+  async function cutBeside(stores: NodeJS.ProcessEnv, waits: boolean): Promise<void> {
+    const old = await start(released, 'relay', stores);
+    for (const id of 'abc') await old.ask('/streams/s/ops', pushOf(id));
+    const RELAY_RETENTION_FILE = path.join(newFolder(), 'retention.json');
+    writeFileSync(RELAY_RETENTION_FILE, '{"rules":[{"streams":["*"],"age":"1s"}]}');
+    const retention = { TIDEMARK_ARCHIVE: `file://${newFolder()}`, RELAY_RETENTION_FILE, RELAY_RETENTION_SECS: '1' };
+    const relay = await start(current, 'relay', { ...stores, ...retention });
+    if (waits) {
+      await relay.service.logs(({ reason }) => /version 0\.1\.0 is connected.*upgrade or stop/.test(String(reason)));
+      expect(await old.idsIn('s')).toEqual([...'abc']);
+      await old.service.stop();
+    }
+    while (!/^tidemark_retention_cut_total\S* 2$/m.test(await relay.ask('/metrics')));
+    expect(await relay.idsIn('s')).toEqual([...'abc']);
+    if (!waits) {
+      const answers = [await fetch(`${old.url}/streams/s/ops`), await fetch(`${old.url}/streams/s/ops`, pushOf('x'))];
+      expect(answers.map(({ status }) => status)).toEqual([500, 500]);
+    }
+    await relay.ask('/streams/s/ops', pushOf('d'));
+    expect(await relay.idsIn('s')).toEqual([...'abcd']);
+    await expect(start(released, 'relay', stores)).rejects.toThrow(/format/);
+    await expect(start(released, 'fold-worker', stores)).rejects.toThrow(/format/);
+  }
+
+  test(
+    'LIF-22: on SQLite locks the last release out, also one that runs',
+    () => cutBeside({ TIDEMARK_DATA: newFolder() }, false),
+    CASE_MS,
+  );
+  postgresTest(
+    'LIF-22: on Postgres is refused while the last release runs, and locks it out afterwards',
+    async ({ endpoint }) => cutBeside(await onPostgres(endpoint), true),
+    CASE_MS,
+  );
+});
+
+describe('RLY-19: the stream of a table is not erased while the last release drains its queue', () => {
+  async function eraseBeside(settings: NodeJS.ProcessEnv, broker: Broker): Promise<void> {
+    await closedAfterTest(broker).openQueue('0', 10_000_000n);
+    const old = await start(released, 'relay', settings);
+    while ((await broker.leaseTerm('intake/0')) === 0n) await old.ask('/v1/intake');
+    const relay = await start(current, 'relay', settings);
+    const erase = async (stream: string) => {
+      await relay.ask(`/streams/${stream}/ops`, pushOf('a'));
+      return [await relay.ask(`/v1/streams/${stream}`, { method: 'DELETE' }), await relay.idsIn(stream)];
+    };
+    const erased = [expect.stringContaining('"erased":1'), []];
+    expect([await erase('0.events'), await erase('s')]).toEqual([
+      [expect.stringContaining('upgrade all relays'), ['a']],
+      erased,
+    ]);
+    await old.service.stop();
+    expect(await erase('0.events')).toEqual(erased);
+  }
+
+  test(
+    'embedded',
+    async () => {
+      const TIDEMARK_DATA = newFolder();
+      await eraseBeside(
+        { TIDEMARK_DATA },
+        await connectEmbeddedBroker({ ...world, folder: path.join(TIDEMARK_DATA, 'queue') }),
+      );
+    },
+    CASE_MS,
+  );
+  natsTest(
+    'on NATS',
+    async ({ endpoint: servers }) => {
+      const prefix = `t${randomBytes(6).toString('hex')}`;
+      const settings = {
+        TIDEMARK_DATA: newFolder(),
+        TIDEMARK_BROKER: 'nats',
+        NATS_URL: servers,
+        TIDEMARK_NATS_PREFIX: prefix,
+      };
+      await eraseBeside(settings, await connectJetStreamBroker({ ...world, servers, prefix }));
+    },
+    CASE_MS,
+  );
+});
+
+postgresTest(
+  'LIF-12, LIF-22: roles that were enough for the last release go on, before and after the owner adds timelines',
+  async ({ endpoint }) => {
+    const stores = await onPostgres(endpoint);
+    await (await start(released, 'relay', stores)).service.stop();
+    const roleWith = async (rights: string) => {
+      const username = `role_${randomBytes(6).toString('hex')}`;
+      await query(
+        stores.DATABASE_URL!,
+        `CREATE ROLE ${username} LOGIN PASSWORD 'secret'`,
+        `GRANT ${rights} ON ALL TABLES IN SCHEMA public TO ${username}`,
+      );
+      return {
+        ...stores,
+        DATABASE_URL: Object.assign(new URL(stores.DATABASE_URL!), { username, password: 'secret' }).href,
+      };
+    };
+    const [writer, reader] = [await roleWith('SELECT, INSERT, UPDATE, DELETE'), await roleWith('SELECT')];
+    const relay = await start(current, 'relay', writer);
+    await relay.service.logs(({ message }) => String(message).includes('start a relay once as the owner'));
+    await relay.ask('/streams/s/ops', pushOf('a'));
+    await (await start(current, 'relay', stores)).service.stop();
+    await query(stores.DATABASE_URL!, `UPDATE log_lifetime SET store_id = 'before a failover'`);
+    const seq = (await fetch(`${relay.url}/streams/s/ops`, pushOf('b'))).headers.get('tidemark-seq');
+    expect(Number(seq)).toBeGreaterThan(1e15);
+    const fold = await start(current, 'fold-worker', { ...reader, FOLD_VIEWS: 'sqlite' });
+    expect(await fold.ask(`/v1/streams/s/watermark?min_seq=${seq}&wait=50`)).toContain(`"folded_through":${seq}`);
+  },
+  CASE_MS,
+);
+
+postgresTest(
+  'LIF-22: after the steps for going back, the last release appends to a restored log',
+  async ({ endpoint }) => {
+    const stores = await onPostgres(endpoint);
+    await (await start(current, 'relay', stores)).service.stop();
+    await query(stores.DATABASE_URL!, `UPDATE log_lifetime SET store_id = 'before a failover'`);
+    const old = await start(released, 'relay', stores);
+    await old.ask('/streams/s/ops', pushOf('refused'));
+    const manual = readFileSync(path.join(root, 'docs/operating/running.md'), 'utf8');
+    await query(stores.DATABASE_URL!, /^DROP FUNCTION[^`]+/m.exec(manual)![0]);
+    await old.ask('/streams/s/ops', pushOf('a'));
+    expect(await old.idsIn('s')).toEqual(['a']);
+  },
+  CASE_MS,
+);
+
+postgresTest(
+  'FLD-7: a fold-worker of the last release shares the views until they are rebuilt, and writes nothing afterwards',
+  async ({ endpoint }) => {
+    const stores = await onPostgres(endpoint);
+    const relay = await start(current, 'relay', stores);
+    const markAfter = async (seq: number, worker: typeof relay) => {
+      await relay.ask('/streams/s/ops', pushOf(`e${seq}`));
+      return JSON.parse(await worker.ask(`/v1/streams/s/watermark?min_seq=${seq}&wait=50`)) as { epoch: number };
+    };
+    const sharing = await start(current, 'fold-worker', { ...stores, FOLD_UNDECLARED: 'off' });
+    await markAfter(1, sharing);
+    await sharing.service.stop();
+    const old = await start(released, 'fold-worker', stores);
+    expect(await markAfter(2, old)).toMatchObject({ epoch: 1, folded_through: 2 });
+    const { service } = await start(current, 'fold-worker', stores);
+    await service.logs(({ message }) => String(message).startsWith('rebuild complete'));
+    await service.stop();
+    await relay.ask('/streams/s/ops', pushOf('e3'));
+    await old.service.logs(({ message }) => String(message).includes('the stream is not folded here'));
+    expect(JSON.parse(await old.ask('/v1/streams/s/watermark'))).toMatchObject({ epoch: 2, folded_through: 2 });
+  },
+  CASE_MS,
+);
+
+describe('one relay on NATS, whose messages arrive one by one', () => {
+  const IDS = Array.from({ length: 30 }, (_, n) => String(n));
+  const LATENCY_MS = 3;
+
+  /** Loses nothing and keeps the order. The status that follows a full batch comes in a packet of its own, as it may on a busy machine. */
+  async function slowLineTo(endpoint: string): Promise<string> {
+    const { hostname, port } = new URL(endpoint);
+    const server = createServer({ noDelay: true }, (client) => {
+      const upstream = connect({ port: Number(port), host: hostname, noDelay: true });
+      const cut = () => [client, upstream].forEach((socket) => socket.destroy());
+      for (const socket of [client, upstream]) socket.on('error', cut).on('close', cut);
+      let sent: Promise<unknown> = Promise.resolve();
+      client.pipe(upstream).on('data', (bytes: Buffer) => {
+        for (const message of bytes.toString('latin1').split(/^(?=H?MSG )/m)) {
+          const ms = message.includes('Batch Completed') ? 30 * LATENCY_MS : LATENCY_MS;
+          sent = sent.then(() => systemSleeper.sleep(ms)).then(() => client.write(message, 'latin1'));
+        }
+      });
+    });
+    await once(closedAfterTest(server).listen(0, '127.0.0.1'), 'listening');
+    return `nats://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  }
+
+  /** Whether each of some bursts of events reached the log in order. */
+  async function keepsOrder(build: string, servers: string, inFlightMax: number, bursts: number): Promise<boolean> {
+    const prefix = `t${randomBytes(6).toString('hex')}`;
+    const broker = closedAfterTest(await connectJetStreamBroker({ ...world, servers, prefix }));
+    await broker.openQueue('0', 10_000_000n);
+    const queue = await broker.consume('0', { name: 'relay-intake', ackWaitMs: 2000 });
+    const { consumers } = await closedAfterTest(await connectNats({ servers })).jetstreamManager();
+    await consumers.update(`${prefix}_INGEST_0`, 'relay-intake', { max_ack_pending: inFlightMax });
+    const relay = await start(build, 'relay', {
+      ...{ TIDEMARK_DATA: newFolder(), TIDEMARK_BROKER: 'nats', NATS_URL: await slowLineTo(servers) },
+      ...{ TIDEMARK_NATS_PREFIX: prefix, TIDEMARK_NATS_MANAGE_STREAMS: '0' },
+    });
+    for (let burst = 0; burst < bursts; burst++) {
+      const table = `t${burst}`;
+      while ((await consumers.info(`${prefix}_INGEST_0`, 'relay-intake')).num_waiting === 0);
+      for (const id of IDS) {
+        const body = encodeEvent({ table, receivedTimestamp: 't', id, entity: null, data: '{}' });
+        await broker.publish({ tenant: '0', table }, body);
+      }
+      while ((await queue.pending()) > 0n);
+      const log = await relay.idsIn(`0.${table}`);
+      expect(log.toSorted()).toEqual(IDS.toSorted());
+      if (log.join() !== IDS.join()) return false;
+    }
+    return true;
+  }
+
+  for (const [title, build, inFlightMax, bursts, isKept] of [
+    ['the last release stores events out of order by itself', () => released, 10_000, 30, false],
+    ['the last release keeps the order with max_ack_pending 1', () => released, 1, 1, true],
+    ['BRK-5: this build keeps the order', () => current, 10_000, 10, true],
+  ] as const)
+    natsTest(
+      title,
+      async ({ endpoint }) => expect(await keepsOrder(build(), endpoint, inFlightMax, bursts)).toBe(isKept),
+      CASE_MS,
+    );
+});
