@@ -11,7 +11,6 @@ module.exports = {
   testEnvironment: 'node',
   // A machine that does other work too may be many times slower; a test that hangs still ends.
   testTimeout: 30_000,
-  testEnvironmentOptions: { customExportConditions: ['@tidemark/source', 'node', 'node-addons'] },
   roots: ['<rootDir>/apps', '<rootDir>/libs', '<rootDir>/tools'],
   testMatch: [`**/*${only}.spec.ts`],
   testPathIgnorePatterns: ['/node_modules/', ...without.map((name) => `\\.${name}\\.spec\\.ts$`)],

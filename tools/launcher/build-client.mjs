@@ -32,7 +32,6 @@ const build = await rolldown({
   cwd: root,
   platform: 'neutral',
   tsconfig: path.join(root, 'tsconfig.json'),
-  resolve: { conditionNames: ['@tidemark/source'] },
   // Packages of the repository that the client uses contain code for servers too.
   treeshake: { moduleSideEffects: false },
   transform: { target: 'es2022' },

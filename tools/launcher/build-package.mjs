@@ -30,7 +30,6 @@ export async function buildPackage() {
     cwd: root,
     input: Object.fromEntries(apps.map((app) => [app, input(`apps/${app}`).input])),
     external: [],
-    resolve: {},
     transform: { target: 'node24', define: { PACKAGE_CHUNKS: 'import.meta.dirname' } },
     plugins: [threads, pageAssets, natives, ...apps.map((app) => nodeCheck(app, `${app}/main.js`))],
     // Nest and TypeORM name many optional packages that we do not use.

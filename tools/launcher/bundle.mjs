@@ -47,7 +47,6 @@ export const input = (project) => ({
   cwd: path.join(root, project),
   platform: 'node',
   tsconfig: path.join(root, 'tsconfig.json'),
-  resolve: { conditionNames: ['@tidemark/source', 'node', 'import', 'default'] },
   external: (id) => !ours.test(id),
   plugins: [nodeCheck(project), threads, pageAssets],
   transform: { target: 'node24' },

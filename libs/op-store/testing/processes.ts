@@ -63,7 +63,7 @@ const writeForEver = (pauseMs: number, mayFail = false) => `
 export type Child = ChildProcessByStdio<null, Readable, null>;
 
 export function startNode(store: SharedStore, script: string, name: string, under: readonly string[] = []): Child {
-  const options = ['--conditions=@tidemark/source', '--input-type=module', '--eval', prelude(store) + script];
+  const options = ['--input-type=module', '--eval', prelude(store) + script];
   const [command = '', ...args] = [...under, process.execPath, ...options, store.place, name];
   return spawn(command, args, { cwd: __dirname, stdio: ['ignore', 'pipe', 'inherit'] });
 }
