@@ -1,8 +1,9 @@
 import type { OpStore } from '@tidemark/op-store';
 import type { Revisions, StoredMark, Views } from '@tidemark/views';
+import type { Logger } from '@tidemark/kernel';
 import type { EpochFolder } from './epoch-folder.ts';
 import { compareRevisions } from './reducers/reducer.ts';
-import type { FoldLog, FoldMetrics } from './report.ts';
+import type { FoldMetrics } from './report.ts';
 import { knowsSeqs } from './watermark.ts';
 
 export interface BuildFolderOptions {
@@ -10,7 +11,7 @@ export interface BuildFolderOptions {
   readonly views: Views;
   readonly epochs: EpochFolder;
   readonly revisions: Revisions;
-  readonly log: FoldLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: FoldMetrics;
   /** Called with the mark of an epoch that has just become the shown one. */
   readonly onSwitched: (stream: string, mark: StoredMark) => void;

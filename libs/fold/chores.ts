@@ -1,9 +1,8 @@
-import { type BackoffShape, type Clock, type Random, asFault, backoffMs } from '@tidemark/kernel';
+import { type BackoffShape, type Clock, type Logger, type Random, asFault, backoffMs } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import { FIRST_EPOCH, type Revisions, type StoredMark, type Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
 import { compareRevisions } from './reducers/reducer.ts';
-import type { FoldLog } from './report.ts';
 
 /** Does a part of the work. Returns the milliseconds until the next part; null: it is done. */
 type Chore = (signal?: AbortSignal) => Promise<number | null>;
@@ -23,10 +22,18 @@ const RETRY: BackoffShape = { baseMs: 500, ceilingMs: 30_000 };
 export class Chores {
   readonly #clock: Clock;
   readonly #random: Random;
-  readonly #log: FoldLog;
+  readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #pending = new Map<string, Pending>();
 
-  constructor({ clock, random, log }: { readonly clock: Clock; readonly random: Random; readonly log: FoldLog }) {
+  constructor({
+    clock,
+    random,
+    log,
+  }: {
+    readonly clock: Clock;
+    readonly random: Random;
+    readonly log: Pick<Logger, 'info' | 'warn'>;
+  }) {
     this.#clock = clock;
     this.#random = random;
     this.#log = log;

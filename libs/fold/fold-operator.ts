@@ -1,11 +1,11 @@
-import { type Clock, Fault, highest } from '@tidemark/kernel';
+import { type Clock, Fault, highest, type Logger } from '@tidemark/kernel';
 import type { Gap, OpStore } from '@tidemark/op-store';
 import type { ParkedOp, Revisions, StoredMark, StreamMark, Views } from '@tidemark/views';
 import type { FoldWorker } from './fold-worker.ts';
 import { MarkSaver } from './mark-saver.ts';
 import { OpFolder } from './op-folder.ts';
 import { type Reducer, Reducers, compareRevisions, digestsOf, revisionsOf } from './reducers/reducer.ts';
-import { type FoldLog, type FoldMetrics, type FoldStatus, NO_METRICS, SILENT_LOG } from './report.ts';
+import { type FoldMetrics, type FoldStatus, NO_METRICS, SILENT_LOG } from './report.ts';
 import { type FoldTimelines, jumpedAbove } from './restores.ts';
 import { countOf } from './seq-ranges.ts';
 
@@ -18,7 +18,7 @@ export interface FoldOperatorOptions {
   /** The same as the worker's. */
   readonly reducers: readonly Reducer[];
   readonly clock: Clock;
-  readonly log?: FoldLog;
+  readonly log?: Pick<Logger, 'info' | 'warn'>;
   readonly metrics?: FoldMetrics;
 }
 
@@ -49,7 +49,7 @@ const PARKED_COUNT_MAX = 1000;
  */
 export class FoldOperator {
   readonly #options: FoldOperatorOptions;
-  readonly #log: FoldLog;
+  readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #metrics: FoldMetrics;
   readonly #revisions: Revisions;
   readonly #ops: OpFolder;

@@ -3,6 +3,7 @@ import {
   type BackoffShape,
   type Clock,
   type Fault,
+  type Logger,
   type Random,
   type Sleeper,
   type Tracer,
@@ -16,15 +17,7 @@ import { Backlog, type Task, type Trouble } from './backlog.ts';
 import { Chores, sweepOf, type SweepOptions } from './chores.ts';
 import { MarkWatch, type OnMark, type Waited } from './mark-watch.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from './reducers/reducer.ts';
-import {
-  type FoldLog,
-  type FoldMetrics,
-  type FoldStatus,
-  MarkFindings,
-  NO_METRICS,
-  SILENT_LOG,
-  type StuckStream,
-} from './report.ts';
+import { type FoldMetrics, type FoldStatus, MarkFindings, NO_METRICS, SILENT_LOG, type StuckStream } from './report.ts';
 import { type FoldTimelines, jumpedAbove } from './restores.ts';
 import { countOf } from './seq-ranges.ts';
 import { StreamFolder } from './stream-folder.ts';
@@ -39,7 +32,7 @@ export interface FoldWorkerOptions {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log?: FoldLog;
+  readonly log?: Pick<Logger, 'info' | 'warn'>;
   readonly metrics?: FoldMetrics;
   readonly tracer?: Tracer;
   /** Ops read, folded and marked together. Default 500. */
@@ -103,7 +96,7 @@ const DROPPED_ROWS_MAX = 500;
  */
 export class FoldWorker {
   readonly #options: FoldWorkerOptions;
-  readonly #log: FoldLog;
+  readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #backlog = new Backlog(STREAMS_MAX);
   readonly #folder: StreamFolder;
   readonly #watch: MarkWatch;

@@ -9,5 +9,5 @@ export { eventReducer } from './reducers/event-reducer.ts';
 export { loadReducers } from './reducers/load.ts';
 export { ANY_DOMAIN, type Reduced, type Reducer, Reducers } from './reducers/reducer.ts';
 export { withBuiltIn } from './reducers/undeclared.ts';
-export type { FoldLog, FoldMetrics, FoldStatus } from './report.ts';
+export type { FoldMetrics, FoldStatus } from './report.ts';
 export { repairView, wrongDocuments } from './verify-view.ts';

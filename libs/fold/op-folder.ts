@@ -1,10 +1,10 @@
-import { type Clock, Fault, unreachable } from '@tidemark/kernel';
+import { type Clock, Fault, type Logger, unreachable } from '@tidemark/kernel';
 import type { SeenOp } from '@tidemark/op-store';
 import { RefusedChanges, type ViewChange, type Views } from '@tidemark/views';
 import { opTraceparent } from '@tidemark/wire';
 import type { Uncovered } from './mark-saver.ts';
 import type { Reducers } from './reducers/reducer.ts';
-import type { FoldLog, OpEnd } from './report.ts';
+import type { OpEnd } from './report.ts';
 
 export type OpCounts = Readonly<Record<OpEnd, number>>;
 
@@ -36,13 +36,13 @@ export class OpFolder {
   readonly #views: Views;
   readonly #reducers: Reducers;
   readonly #clock: Clock;
-  readonly #log: FoldLog;
+  readonly #log: Pick<Logger, 'info' | 'warn'>;
 
   constructor(options: {
     readonly views: Views;
     readonly reducers: Reducers;
     readonly clock: Clock;
-    readonly log: FoldLog;
+    readonly log: Pick<Logger, 'info' | 'warn'>;
   }) {
     this.#views = options.views;
     this.#reducers = options.reducers;

@@ -1,12 +1,6 @@
-import type { Fault } from '@tidemark/kernel';
+import type { Fault, Logger } from '@tidemark/kernel';
 import type { Revisions, StoredMark } from '@tidemark/views';
 import { type Reducer, digestsOf, revisionsOf } from './reducers/reducer.ts';
-
-/** For what an operator should know; a pino logger fits. Never gets the content of ops. */
-export interface FoldLog {
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-}
 
 /** What became of an op that the mark passed. */
 export type OpEnd = 'folded' | 'not_folded' | 'parked';
@@ -41,7 +35,7 @@ export interface FoldMetrics {
   bound(): void;
 }
 
-export const SILENT_LOG: FoldLog = { info() {}, warn() {} };
+export const SILENT_LOG: Pick<Logger, 'info' | 'warn'> = { info() {}, warn() {} };
 export const NO_METRICS: FoldMetrics = {
   ops() {},
   replayed() {},

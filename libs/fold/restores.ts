@@ -1,7 +1,7 @@
 import type { Gap, OpStore } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views } from '@tidemark/views';
+import type { Logger } from '@tidemark/kernel';
 import type { MarkSaver } from './mark-saver.ts';
-import type { FoldLog } from './report.ts';
 
 /** Where the seqs of a log jump because it was restored. Ops that the restore lost had seqs within a jump. */
 export interface FoldTimelines {
@@ -19,7 +19,7 @@ export interface RestoreParts {
   readonly opStore: OpStore;
   readonly views: Views;
   readonly saver: MarkSaver;
-  readonly log: FoldLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   /** Called when the stream has a build that needs more turns. */
   readonly onBuild?: (stream: string) => void;
 }

@@ -1,4 +1,4 @@
-import { type Clock, Fault, LruMap, type Tracer } from '@tidemark/kernel';
+import { type Clock, Fault, type Logger, LruMap, type Tracer } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import { FIRST_EPOCH, type Revisions, type StoredMark, type Views } from '@tidemark/views';
 import { BuildFolder, type BuildProgress } from './build-folder.ts';
@@ -7,7 +7,7 @@ import { HoleFolder, type StepCounts } from './holes.ts';
 import { MarkSaver, withNotes } from './mark-saver.ts';
 import { OpFolder } from './op-folder.ts';
 import { ANY_DOMAIN, type Reducers, type RevisionOrder, compareRevisions } from './reducers/reducer.ts';
-import type { FoldLog, FoldMetrics } from './report.ts';
+import type { FoldMetrics } from './report.ts';
 import { awaitsRebuild, type FoldTimelines } from './restores.ts';
 import { emptyWatermark } from './watermark.ts';
 
@@ -20,7 +20,7 @@ export interface StreamFolderOptions {
   /** Digests of this worker's declarations, by domain. */
   readonly declared: ReadonlyMap<string, string>;
   readonly clock: Clock;
-  readonly log: FoldLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: FoldMetrics;
   readonly tracer: Tracer;
   readonly pageOpsMax: number;

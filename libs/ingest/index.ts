@@ -10,7 +10,7 @@ export {
 export { type IngestAnswer, type RefusalDetail, refuse } from './answer.ts';
 export { type Field, memberField, parseField, type Scalar } from './field.ts';
 export { type IngestParts, type IngestRequest, IngestService } from './ingest-service.ts';
-export type { IngestLog, IngestMetrics, RecordEvent } from './observe.ts';
+export type { IngestMetrics, RecordEvent } from './observe.ts';
 export { type CheckClause, type InsertGrant, type Sender, type Source, isScalar } from './permission.ts';
 export type { RejectReason } from './prepare.ts';
 export * from './tables.ts';

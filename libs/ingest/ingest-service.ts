@@ -1,12 +1,12 @@
 import type { Broker } from '@tidemark/broker';
 import type { Deduplicator } from '@tidemark/dedupe';
-import { type Clock, type Tracer, WINDOW_RECORDS_MAX, untraced } from '@tidemark/kernel';
+import { type Clock, type Logger, type Tracer, WINDOW_RECORDS_MAX, untraced } from '@tidemark/kernel';
 import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admit, listTables } from './admit.ts';
 import { type EndedRecord, type IngestAnswer, Tally, refuse } from './answer.ts';
 import { type Decoded, type RawRecord, decode } from './decode.ts';
 import { Erasures } from './erasures.ts';
 import { misreading } from './misread.ts';
-import { type IngestLog, type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
+import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
 import { type PrepareContext, prepare } from './prepare.ts';
 import type { Tables } from './tables.ts';
 import { RequestWindows, mayStore } from './window.ts';
@@ -22,7 +22,7 @@ export interface IngestParts {
   readonly publishesInFlightMax?: number;
   /** Default 256. */
   readonly windowRecordsMax?: number;
-  readonly log?: IngestLog;
+  readonly log?: Logger;
   readonly metrics?: IngestMetrics;
   readonly tracer?: Tracer;
   /** Lets other requests run during long work without I/O. */

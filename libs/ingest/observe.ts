@@ -1,15 +1,8 @@
-import { type Clock, type Fault, LogLimiter } from '@tidemark/kernel';
+import { type Clock, type Fault, type Logger, LogLimiter } from '@tidemark/kernel';
 import type { Admitted } from './admit.ts';
 import type { Prepared, RejectReason } from './prepare.ts';
 import { ENDS, type Failure, type RecordEnd } from './settle.ts';
 import type { Publication } from './window.ts';
-
-/** Fields first, as pino takes them. No line has an id or any content of a record (SEC-2). */
-export interface IngestLog {
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-  error(fields: object, message: string): void;
-}
 
 /** Each record counts once under the `metric` of its end. In addition it can count as `missing_id` and `commit_failed`. */
 export type RecordEvent = (typeof ENDS)[RecordEnd]['metric'] | 'missing_id' | 'commit_failed';
@@ -24,18 +17,18 @@ export interface IngestMetrics {
   window(ms: number): void;
 }
 
-export const silentLog: IngestLog = { info: () => {}, warn: () => {}, error: () => {} };
+export const silentLog: Logger = { info: () => {}, warn: () => {}, error: () => {} };
 
 export const noMetrics: IngestMetrics = { count: () => {}, rejected: () => {}, published: () => {}, window: () => {} };
 
 const LOG_EVERY_MS = 60_000;
 
 /** Writes a line about the same table and problem once a minute. Its field `left_out` is the number of lines that were suppressed since the last. */
-export class LimitedLog implements IngestLog {
-  readonly #log: IngestLog;
+export class LimitedLog implements Logger {
+  readonly #log: Logger;
   readonly #limiter: LogLimiter;
 
-  constructor(log: IngestLog, clock: Clock) {
+  constructor(log: Logger, clock: Clock) {
     this.#log = log;
     this.#limiter = new LogLimiter(clock, LOG_EVERY_MS);
   }
@@ -52,7 +45,7 @@ export class LimitedLog implements IngestLog {
     this.#write('error', fields, message);
   }
 
-  #write(level: keyof IngestLog, fields: { readonly tenant?: string; readonly table?: string }, message: string): void {
+  #write(level: keyof Logger, fields: { readonly tenant?: string; readonly table?: string }, message: string): void {
     const leftOut = this.#limiter.admit(JSON.stringify([fields.tenant, fields.table, level, message]));
     if (leftOut === null) return;
     this.#log[level](leftOut === 0 ? fields : { ...fields, left_out: leftOut }, message);
@@ -61,7 +54,7 @@ export class LimitedLog implements IngestLog {
 
 /** Logs and counts what happens to the windows of one request: one line per window and problem, never one per record. */
 export class WindowNotes {
-  readonly #log: IngestLog;
+  readonly #log: Logger;
   readonly #metrics: IngestMetrics;
   readonly #tenant: string;
   readonly #table: string;
@@ -71,7 +64,7 @@ export class WindowNotes {
   readonly #startedMs: number[] = [];
 
   constructor(
-    log: IngestLog,
+    log: Logger,
     metrics: IngestMetrics,
     clock: Clock,
     { tenant, table }: Pick<Admitted, 'tenant' | 'table'>,

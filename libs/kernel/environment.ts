@@ -1,6 +1,6 @@
 /**
- * What code below the apps may use of the outside world: time, randomness and tracing. The apps pass in the real ones, tests and the simulator
- * their own.
+ * What code below the apps may use of the outside world: time, randomness, tracing and logging. The apps pass in the real
+ * ones, tests and the simulator their own.
  */
 
 export interface Clock {
@@ -32,3 +32,13 @@ export interface Tracer {
 }
 
 export const untraced: Tracer = { span: (_name, work) => work() };
+
+/**
+ * Tells the operator what happens; a pino logger fits. No line may hold the content of an op or a record (SEC-2). Code
+ * that needs only some levels takes a `Pick` of it.
+ */
+export interface Logger {
+  info(fields: object, message: string): void;
+  warn(fields: object, message: string): void;
+  error(fields: object, message: string): void;
+}

@@ -1,4 +1,4 @@
-import type { Clock, Random, Sleeper } from './environment.ts';
+import type { Clock, Logger, Random, Sleeper } from './environment.ts';
 import { Fault, asFault } from './fault.ts';
 import { WaitQueue } from './waiting.ts';
 
@@ -159,7 +159,7 @@ export interface LiveTailOptions {
   readonly slowMs: number;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log: { warn(fields: object, message: string): void };
+  readonly log: Pick<Logger, 'warn'>;
   readonly metrics: {
     /** A client was disconnected because it took no bytes. */
     dropped(): void;

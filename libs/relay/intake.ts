@@ -1,5 +1,5 @@
 import type { Broker, Lease } from '@tidemark/broker';
-import { type Clock, asFault } from '@tidemark/kernel';
+import { type Clock, asFault, type Logger } from '@tidemark/kernel';
 import type { StreamIntakeOptions } from './stream-intake.ts';
 import { TenantIntake } from './tenant-intake.ts';
 
@@ -188,10 +188,10 @@ export class MigratingIntake implements EventIntake {
   readonly #former: Intake;
   readonly #current: Intake;
   readonly #clock: Clock;
-  readonly #log: { info(fields: object, message: string): void };
+  readonly #log: Pick<Logger, 'info'>;
   #isDrained = false;
 
-  constructor(former: Intake, current: Intake, clock: Clock, log: { info(fields: object, message: string): void }) {
+  constructor(former: Intake, current: Intake, clock: Clock, log: Pick<Logger, 'info'>) {
     this.#former = former;
     this.#current = current;
     this.#clock = clock;

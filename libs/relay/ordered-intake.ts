@@ -1,10 +1,10 @@
 import type { Consumer, Delivery } from '@tidemark/broker';
-import type { Clock, Sleeper } from '@tidemark/kernel';
+import type { Clock, Logger, Sleeper } from '@tidemark/kernel';
 
 export interface OrderedIntakeOptions {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
-  readonly log: { warn(fields: object, message: string): void };
+  readonly log: Pick<Logger, 'warn'>;
   /** Bytes of the held events, over all tenants. */
   readonly held: { bytes: number };
 }

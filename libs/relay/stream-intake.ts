@@ -2,6 +2,7 @@ import type { Consumer, Delivery } from '@tidemark/broker';
 import {
   type BackoffShape,
   type Fault,
+  type Logger,
   type Random,
   type Sleeper,
   type Tracer,
@@ -36,7 +37,7 @@ export interface StreamIntakeOptions {
   readonly opStore: EventLog;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log: { warn(fields: object, message: string): void };
+  readonly log: Pick<Logger, 'warn'>;
   readonly metrics: {
     /** Events that became ops now. */
     appended(count: number): void;

@@ -1,5 +1,5 @@
 import type { Broker } from '@tidemark/broker';
-import { type BackoffShape, type Random, asFault, backoffMs } from '@tidemark/kernel';
+import { type BackoffShape, type Logger, type Random, asFault, backoffMs } from '@tidemark/kernel';
 import { Readers, type ReadersOptions, type WaitingReader } from '@tidemark/kernel/tail';
 import type { ChangeIndex, OpStore } from '@tidemark/op-store';
 import { APPENDED_TOPIC } from '@tidemark/wire';
@@ -15,7 +15,7 @@ export interface WakeupsOptions extends ReadersOptions {
   /** null: relays cannot notify each other through a broker. */
   readonly broker: Pick<Broker, 'notify' | 'onNotify'> | null;
   readonly random: Random;
-  readonly log: { warn(fields: object, message: string): void };
+  readonly log: Pick<Logger, 'warn'>;
   readonly metrics: ReadersOptions['metrics'] & {
     woken(source: WakeSource): void;
   };

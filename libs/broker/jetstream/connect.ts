@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { type Clock, Fault, type Random, type Sleeper, WaitQueue, fileText } from '@tidemark/kernel';
+import { type Clock, Fault, type Logger, type Random, type Sleeper, WaitQueue, fileText } from '@tidemark/kernel';
 import {
   type Authenticator,
   type ConnectionOptions,
@@ -45,11 +45,6 @@ export interface JetStreamTls {
   readonly handshakeFirst?: boolean;
 }
 
-export interface BrokerLog {
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-}
-
 /** What every part of this adapter works with. */
 export interface Session {
   readonly link: Link;
@@ -62,7 +57,7 @@ export interface Session {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log: BrokerLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   /** For one attempt. */
   readonly timeoutMs: number;
   /** For all attempts of one write; well within the duplicate window, so that no attempt comes after the server forgot the first one. */
@@ -72,7 +67,7 @@ export interface Session {
 export interface LinkParts {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
-  readonly log: BrokerLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   /** For all attempts of one request. */
   readonly requestPatienceMs: number;
 }
@@ -85,7 +80,7 @@ export class Link {
   readonly connection: NatsConnection;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
-  readonly #log: BrokerLog;
+  readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #requestPatienceMs: number;
   readonly #inFlight = new Set<(reason: Error) => void>();
   readonly #waiting = new WaitQueue();
@@ -332,7 +327,7 @@ export function checkVersion(version: string): void {
     );
 }
 
-export function warnOfDuplicates(version: string, copies: number, log: BrokerLog): void {
+export function warnOfDuplicates(version: string, copies: number, log: Pick<Logger, 'info' | 'warn'>): void {
   if (copies > 1 && isBefore(version, OLDEST_FOR_COPIES))
     log.warn(
       { version },

@@ -1,4 +1,4 @@
-import { type Clock, DUPLICATE_WINDOW_MS, Fault, type Random, type Sleeper } from '@tidemark/kernel';
+import { type Clock, DUPLICATE_WINDOW_MS, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
 import {
   BODY_BYTES_MAX_DEFAULT,
   type Broker,
@@ -17,7 +17,6 @@ import {
   checkWellFormed,
 } from '../port.ts';
 import {
-  type BrokerLog,
   type ConnectionSettings,
   Link,
   type Session,
@@ -42,7 +41,7 @@ export interface JetStreamBrokerOptions extends ConnectionSettings {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log: BrokerLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   /** Starts every name on the server, so that installations with different prefixes are separate. Default `tidemark`. */
   readonly prefix?: string;
   /** False: streams and durable consumers belong to an operator, and are only verified. Default true. */

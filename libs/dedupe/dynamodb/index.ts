@@ -1,6 +1,6 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { type DynamoClient, type DynamodbPlace, ONE_ATTEMPT, openWith, placeSettings } from '@tidemark/driver/dynamodb';
-import { type Clock, type Random, Semaphore, type Sleeper } from '@tidemark/kernel';
+import { type Clock, type Logger, type Random, Semaphore, type Sleeper } from '@tidemark/kernel';
 import {
   answerRepeats,
   type Claim,
@@ -14,12 +14,11 @@ import {
 } from '../index.ts';
 import { type DynamodbDedupeMetrics, TableCalls } from './calls.ts';
 import { commitAll, type CommitParts, type Held, releaseAll } from './commit.ts';
-import { type DedupeLog, pingTable, TableProbe } from './probe.ts';
+import { pingTable, TableProbe } from './probe.ts';
 import { ReserveBreaker, reserveDistinct, type ReserveParts } from './reserve.ts';
 import { committedItem, retentionEndMs } from './table.ts';
 
 export type { DynamodbDedupeMetrics, RequestOutcome, TableOperation } from './calls.ts';
-export type { DedupeLog } from './probe.ts';
 
 export interface DynamodbDedupeOptions extends DynamodbPlace, Omit<DynamodbDedupeParts, 'client'> {}
 
@@ -55,7 +54,7 @@ export interface DynamodbDedupeParts {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log: DedupeLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamodbDedupeMetrics;
   /** For one call to DynamoDB with all its attempts. Default 250. */
   readonly timeoutMs?: number;

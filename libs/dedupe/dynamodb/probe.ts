@@ -6,14 +6,9 @@ import {
   PutItemCommand,
 } from '@aws-sdk/client-dynamodb';
 import { denial, keyText, missingCredentials, nameOf } from '@tidemark/driver/dynamodb';
-import { asFault, backoffMs, Fault, type Random, type Sleeper } from '@tidemark/kernel';
+import { asFault, backoffMs, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
 import { gravestOf, type TableCalls } from './calls.ts';
 import { dedupeTableDefinition, TTL_ATTRIBUTE } from './table.ts';
-
-export interface DedupeLog {
-  info(fields: Readonly<Record<string, unknown>>, message: string): void;
-  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
-}
 
 export interface ProbeParts {
   /** For the probe's own calls. */
@@ -22,7 +17,7 @@ export interface ProbeParts {
   readonly credentialsSource?: string | undefined;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log: DedupeLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
 }
 
 const WAIT_MS_MIN = 1000;
@@ -94,7 +89,7 @@ const NEVER = 'attribute_exists(pk) AND attribute_not_exists(pk)';
  * that the calls need is granted. Fault `misconfigured` if not, and `unavailable` when that cannot be checked now. A TTL that is off, or on
  * another attribute, only causes a warning: expired ids are ignored anyway, but never deleted.
  */
-async function probeTable(calls: TableCalls, log: DedupeLog): Promise<void> {
+async function probeTable(calls: TableCalls, log: Pick<Logger, 'info' | 'warn'>): Promise<void> {
   await checkKey(calls);
   const checks = await Promise.allSettled([
     checkTtl(calls, log),
@@ -124,7 +119,7 @@ async function checkKey(calls: TableCalls): Promise<void> {
     throw new Fault('unavailable', `the dedupe table "${table}" is not active (${status})`);
 }
 
-async function checkTtl(calls: TableCalls, log: DedupeLog): Promise<void> {
+async function checkTtl(calls: TableCalls, log: Pick<Logger, 'info' | 'warn'>): Promise<void> {
   const { table } = calls;
   const command = new DescribeTimeToLiveCommand({ TableName: table });
   const answer = await calls.send('describe_time_to_live', command, 'not-done');

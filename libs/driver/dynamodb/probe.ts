@@ -1,5 +1,5 @@
 import { type CreateTableCommandInput, DescribeTableCommand, type TableDescription } from '@aws-sdk/client-dynamodb';
-import { Fault, type Random, type Sleeper, backoffMs } from '@tidemark/kernel';
+import { Fault, type Logger, type Random, type Sleeper, backoffMs } from '@tidemark/kernel';
 import type { DynamoClient } from './client.ts';
 import { cancellationReasons, faultOf, nameOf, tableCalled, THROTTLED_REASONS } from './errors.ts';
 import { keyText } from './tables.ts';
@@ -9,7 +9,7 @@ export interface ProbeWaits {
   readonly random: Random;
   /** A source of credentials that may start late, as the agent of a container does: it is waited for. */
   readonly credentialsSource?: string | undefined;
-  readonly log?: { warn(fields: object, message: string): void };
+  readonly log?: Pick<Logger, 'warn'>;
 }
 
 export interface ProbedTable {

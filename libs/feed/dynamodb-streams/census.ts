@@ -6,7 +6,7 @@ import {
   type ScanCommandOutput,
 } from '@aws-sdk/client-dynamodb';
 import { type DynamoClient, faultOf, nameOf } from '@tidemark/driver/dynamodb';
-import { backoffMs, type Clock, highest, type Random } from '@tidemark/kernel';
+import { backoffMs, type Clock, highest, type Logger, type Random } from '@tidemark/kernel';
 import { I64_MAX, parseInt64 } from '@tidemark/wire';
 import type { FeedChange } from '../port.ts';
 import {
@@ -23,13 +23,13 @@ import {
   segmentText,
   staleSegments,
 } from './lease-table.ts';
-import type { StreamsLog, StreamsMetrics } from './report.ts';
+import type { StreamsMetrics } from './report.ts';
 import { isRelayNote, type Step } from './shard.ts';
 
 export interface CensusesParts {
   readonly table: LeaseTable;
   readonly clock: Clock;
-  readonly log: StreamsLog;
+  readonly log: Logger;
   readonly censusMs: number;
   readonly segments: number;
 }
@@ -96,7 +96,7 @@ export interface CensusParts {
   readonly opsTable: string;
   readonly clock: Clock;
   readonly random: Random;
-  readonly log: StreamsLog;
+  readonly log: Logger;
   readonly metrics: StreamsMetrics;
   readonly pace: Pace;
 }

@@ -1,7 +1,7 @@
 import { DescribeTableCommand } from '@aws-sdk/client-dynamodb';
 import { DescribeStreamCommand } from '@aws-sdk/client-dynamodb-streams';
 import { type DynamoClient, faultOf, inParallel, nameOf } from '@tidemark/driver/dynamodb';
-import { type Clock, Fault, type Sleeper } from '@tidemark/kernel';
+import { type Clock, Fault, type Logger, type Sleeper } from '@tidemark/kernel';
 import type { Censuses } from './census.ts';
 import {
   CONTROL_KEY,
@@ -18,7 +18,6 @@ import {
   TRIM_HORIZON,
 } from './lease-table.ts';
 import { generations, missingFrom, planLineage, type Shard, type ShardListing } from './lineage.ts';
-import type { StreamsLog } from './report.ts';
 import type { StreamsClient } from './shard.ts';
 
 export interface DiscoveryParts {
@@ -30,7 +29,7 @@ export interface DiscoveryParts {
   readonly censuses: Censuses;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
-  readonly log: StreamsLog;
+  readonly log: Logger;
   readonly discoveryMs: number;
   readonly lineageMs: number;
   readonly signal: AbortSignal;

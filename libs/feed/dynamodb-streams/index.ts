@@ -1,14 +1,14 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DynamoDBStreamsClient } from '@aws-sdk/client-dynamodb-streams';
 import { connect, type DynamoClient, type DynamodbPlace, inParallel } from '@tidemark/driver/dynamodb';
-import { asFault, type Clock, Fault, type Random, type Sleeper, WaitQueue } from '@tidemark/kernel';
+import { asFault, type Clock, Fault, type Logger, type Random, type Sleeper, WaitQueue } from '@tidemark/kernel';
 import type { Feed, FeedBatch, FeedChange, FeedLease, FeedShare } from '../port.ts';
 import { CensusReader, Censuses, Pace } from './census.ts';
 import { Discovery } from './discovery.ts';
 import { Keeper } from './keeper.ts';
 import { CONTROL_KEY, isShard, LeaseTable, segmentOf, segmentState, shardOf } from './lease-table.ts';
 import { Hold, Leases } from './leases.ts';
-import { NO_METRICS, SILENT_LOG, type StreamsLog, type StreamsMetrics } from './report.ts';
+import { NO_METRICS, SILENT_LOG, type StreamsMetrics } from './report.ts';
 import { ShardReader, type Step, type StreamsClient } from './shard.ts';
 import { probe } from './tables.ts';
 
@@ -63,7 +63,7 @@ export interface DynamodbStreamsFeedOptions {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log?: StreamsLog;
+  readonly log?: Logger;
   readonly metrics?: StreamsMetrics;
   /** Another worker may take a lease that it has seen unchanged for this long. Renewed three times as often. Default 15,000. */
   readonly leaseMs?: number;

@@ -4,6 +4,7 @@ import {
   backoffMs,
   type Clock,
   type Fault,
+  type Logger,
   type Random,
   type Sleeper,
   type WaitQueue,
@@ -24,7 +25,6 @@ import {
 } from './lease-table.ts';
 import type { Hold, Leases } from './leases.ts';
 import { isReadable } from './lineage.ts';
-import type { StreamsLog } from './report.ts';
 
 export interface KeeperParts extends ShareParts {
   readonly table: LeaseTable;
@@ -33,7 +33,7 @@ export interface KeeperParts extends ShareParts {
   readonly changes: WaitQueue;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
-  readonly log: StreamsLog;
+  readonly log: Logger;
   readonly signal: AbortSignal;
   /** Called for a shard that is gone. */
   readonly vanished: (hold: Hold) => Promise<void>;

@@ -1,14 +1,14 @@
 import { inParallel } from '@tidemark/driver/dynamodb';
-import { asFault, type Clock, type Fault } from '@tidemark/kernel';
+import { asFault, type Clock, type Fault, type Logger } from '@tidemark/kernel';
 import { CensusReader } from './census.ts';
 import { type LeaseRow, type LeaseTable, segmentState, SHARD_END } from './lease-table.ts';
-import type { LeaseEvent, StreamsLog, StreamsMetrics } from './report.ts';
+import type { LeaseEvent, StreamsMetrics } from './report.ts';
 import { ShardReader } from './shard.ts';
 
 export interface LeasesParts {
   readonly table: LeaseTable;
   readonly clock: Clock;
-  readonly log: StreamsLog;
+  readonly log: Logger;
   readonly metrics: StreamsMetrics;
   readonly me: string;
   readonly leaseMs: number;

@@ -1,9 +1,4 @@
-/** For what an operator should know. A pino logger fits. */
-export interface StreamsLog {
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-  error(fields: object, message: string): void;
-}
+import type { Logger } from '@tidemark/kernel';
 
 /** What a record is about. Ops and counters name their stream, the others nothing. */
 export type RecordKind = 'op' | 'counter' | 'claim' | 'removed' | 'unknown';
@@ -36,7 +31,7 @@ export interface StreamsMetrics {
   census(streams: number): void;
 }
 
-export const SILENT_LOG: StreamsLog = { info() {}, warn() {}, error() {} };
+export const SILENT_LOG: Logger = { info() {}, warn() {}, error() {} };
 export const NO_METRICS: StreamsMetrics = {
   call() {},
   records() {},

@@ -8,11 +8,11 @@ import type {
 } from '@aws-sdk/client-dynamodb-streams';
 import { GetRecordsCommand, GetShardIteratorCommand } from '@aws-sdk/client-dynamodb-streams';
 import { answerOf, faultOf, nameOf, type SendOptions } from '@tidemark/driver/dynamodb';
-import { backoffMs, type Clock, type Random } from '@tidemark/kernel';
+import { backoffMs, type Clock, type Logger, type Random } from '@tidemark/kernel';
 import { parseInt64 } from '@tidemark/wire';
 import type { FeedChange } from '../port.ts';
 import { KEPT_MS, type LeaseRow, SHARD_END, TRIM_HORIZON } from './lease-table.ts';
-import type { RecordKind, StreamsLog, StreamsMetrics } from './report.ts';
+import type { RecordKind, StreamsMetrics } from './report.ts';
 
 export type StreamsCommand<Input extends StreamsInputTypes, Output extends StreamsOutputTypes> = StreamsSdkCommand<
   Input,
@@ -34,7 +34,7 @@ export interface ShardParts {
   readonly streams: StreamsClient;
   readonly clock: Clock;
   readonly random: Random;
-  readonly log: StreamsLog;
+  readonly log: Logger;
   readonly metrics: StreamsMetrics;
   readonly pollMsMin: number;
   readonly pollMsMax: number;

@@ -13,6 +13,7 @@ import {
   type BackoffShape,
   type Clock,
   Fault,
+  type Logger,
   type Outcome,
   type Random,
   type Sleeper,
@@ -33,7 +34,7 @@ import { ClaimReader, findClaims, type Finding, type FindParts, type Sought, unt
 import type { DynamoLifetime } from './lifetime.ts';
 import { assertStreamId, claimItemBytes, fittingOf, opItemBytes } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
-import { type DynamoLog, type DynamoMetrics, RareWarning } from './report.ts';
+import { type DynamoMetrics, RareWarning } from './report.ts';
 import { type FailedClaim, type Settled, settleRound } from './settle-round.ts';
 import { type StreamEnd, StreamEnds } from './stream-end.ts';
 
@@ -43,7 +44,7 @@ export interface AppendParts {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log: DynamoLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamoMetrics;
   readonly maxOpsPerRound: number;
   readonly contentionRounds: number;

@@ -1,10 +1,9 @@
 import { inParallel, type SendOptions } from '@tidemark/driver/dynamodb';
-import { backoffMs, type Clock, Fault, type Random, type Sleeper } from '@tidemark/kernel';
+import { backoffMs, type Clock, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
 import { claimSeq } from '@tidemark/wire';
 import type { WaitingOp } from './append-round.ts';
 import { type Claim, type Item, toClaim, toSeq } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
-import type { DynamoLog } from './report.ts';
 import type { LogState } from './timelines.ts';
 
 export interface FindParts {
@@ -58,10 +57,10 @@ const DENIED_MS = 3_600_000;
 export class ClaimReader {
   readonly #table: OpsTable;
   readonly #clock: Clock;
-  readonly #log: DynamoLog;
+  readonly #log: Pick<Logger, 'info' | 'warn'>;
   #deniedUntilMs = -Infinity;
 
-  constructor(table: OpsTable, clock: Clock, log: DynamoLog) {
+  constructor(table: OpsTable, clock: Clock, log: Pick<Logger, 'info' | 'warn'>) {
     this.#table = table;
     this.#clock = clock;
     this.#log = log;

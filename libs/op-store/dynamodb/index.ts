@@ -17,7 +17,7 @@ import { describe, erase, head, list } from './streams.ts';
 import { probeRegistry, probeTables, probeToRead, type TableNames, warnWithoutRecovery } from './tables.ts';
 
 export type { DynamoClient, DynamoCommand, SendOptions } from '@tidemark/driver/dynamodb';
-export type { DynamoLog, DynamoMetrics, HoleEnd, RoundEnd } from './report.ts';
+export type { DynamoMetrics, HoleEnd, RoundEnd } from './report.ts';
 
 type StoreOptions = Omit<DynamoOpStoreOptions, 'client' | 'table'> &
   DynamodbPlace & {

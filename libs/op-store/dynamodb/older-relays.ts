@@ -1,6 +1,6 @@
-import { LruMap } from '@tidemark/kernel';
+import { type Logger, LruMap } from '@tidemark/kernel';
 import { type Hole, shownRange } from './holes.ts';
-import type { DynamoLog, DynamoMetrics } from './report.ts';
+import type { DynamoMetrics } from './report.ts';
 
 export interface OlderRelaysOptions {
   /**
@@ -13,7 +13,7 @@ export interface OlderRelaysOptions {
    * `judge`.
    */
   readonly holes?: 'judge' | 'hold';
-  readonly log: DynamoLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamoMetrics;
 }
 

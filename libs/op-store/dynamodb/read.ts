@@ -1,6 +1,6 @@
 import { TransactGetItemsCommand } from '@aws-sdk/client-dynamodb';
 import { answerOf, cancellationReasons, mapError, PASSING_REASONS } from '@tidemark/driver/dynamodb';
-import { backoffMs, type Clock, Fault, type Random, type Sleeper } from '@tidemark/kernel';
+import { backoffMs, type Clock, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
 import { opTextBytes } from '@tidemark/wire';
 import { type ReadPage, seen, type SeenOp, type SequencedOp } from '../port.ts';
 import { type BurnedMemory, type Group, groupsOf, type Hole, type ShownOp, shownRange } from './holes.ts';
@@ -8,7 +8,7 @@ import type { DynamoLifetime } from './lifetime.ts';
 import type { OlderRelays } from './older-relays.ts';
 import { COUNTER_SEQ, isCorrupt, type Item, itemKey, toCounter, toSeq, toSequencedOp } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
-import type { DynamoLog, DynamoMetrics } from './report.ts';
+import type { DynamoMetrics } from './report.ts';
 
 export interface ReadParts {
   readonly table: OpsTable;
@@ -16,7 +16,7 @@ export interface ReadParts {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log: DynamoLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamoMetrics;
   readonly burned: BurnedMemory;
   readonly olderRelays: OlderRelays;

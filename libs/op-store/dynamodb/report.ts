@@ -1,4 +1,4 @@
-import { type Clock, LogLimiter } from '@tidemark/kernel';
+import { type Clock, type Logger, LogLimiter } from '@tidemark/kernel';
 
 /** How an append round ended. */
 export type RoundEnd =
@@ -39,23 +39,18 @@ export interface DynamoMetrics {
   collision(): void;
 }
 
-export interface DynamoLog {
-  info(fields: Readonly<Record<string, unknown>>, message: string): void;
-  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
-}
-
 /** One line in this time at most. */
 const LOG_EVERY_MS = 10_000;
 
 /** Logs a problem that may occur very often, with how many times it did since the last line. */
 export class RareWarning {
   readonly #limiter: LogLimiter;
-  readonly #log: DynamoLog;
+  readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #counted: string;
   readonly #message: string;
 
   /** `counted`: the field with the number. */
-  constructor(clock: Clock, log: DynamoLog, counted: string, message: string) {
+  constructor(clock: Clock, log: Pick<Logger, 'info' | 'warn'>, counted: string, message: string) {
     this.#limiter = new LogLimiter(clock, LOG_EVERY_MS);
     this.#log = log;
     this.#counted = counted;

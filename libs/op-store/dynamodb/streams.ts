@@ -13,16 +13,15 @@ import {
   nameOf,
   PASSING_REASONS,
 } from '@tidemark/driver/dynamodb';
-import { asFault, backoffMs, compareUtf8, Fault, type Random, type Sleeper } from '@tidemark/kernel';
+import { asFault, backoffMs, compareUtf8, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import type { StreamHead, StreamState } from '../port.ts';
 import { COUNTER_SEQ, ERASED_THROUGH, isCorrupt, type Item, itemKey, toSeq } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
-import type { DynamoLog } from './report.ts';
 
 export interface ListParts {
   readonly table: OpsTable;
-  readonly log: DynamoLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
 }
 
 /**
@@ -95,7 +94,7 @@ export async function* streamsOf(table: OpsTable, pageItems?: number): AsyncGene
 
 export interface EraseParts {
   readonly table: OpsTable;
-  readonly log: DynamoLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly sleeper: Sleeper;
   readonly random: Random;
 }

@@ -1,11 +1,10 @@
 import { DescribeTableCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb';
 import { mapError, mapWriteError } from '@tidemark/driver/dynamodb';
-import { asFault, type Clock, Fault, type Sleeper } from '@tidemark/kernel';
+import { asFault, type Clock, Fault, type Logger, type Sleeper } from '@tidemark/kernel';
 import { type LogLifetime, NEW_LOG, withTimeline } from '../lifetime.ts';
 import { Items, keyOf, LOG, OLDER_PROBE, stateIn } from './items.ts';
 import { COUNTER_SEQ, itemKey, TRUNCATED_THROUGH } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
-import type { DynamoLog } from './report.ts';
 
 export interface TimelineParts {
   readonly table: OpsTable;
@@ -13,7 +12,7 @@ export interface TimelineParts {
   readonly registryTable: string | null;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
-  readonly log: DynamoLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
 }
 
 interface StoredLog extends LogLifetime {

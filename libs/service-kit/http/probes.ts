@@ -1,5 +1,5 @@
 import { Controller, type DynamicModule, Get, Inject, Module, Res, type Type } from '@nestjs/common';
-import { asFault, type Clock, type Sleeper } from '@tidemark/kernel';
+import { asFault, type Clock, type Logger, type Sleeper } from '@tidemark/kernel';
 import type { FastifyReply } from 'fastify';
 import { type Answer, json, send, publicText } from './answer.ts';
 
@@ -82,16 +82,11 @@ export class ProbesModule {
 /** Resolves when the backend answers, else rejects with the reason. */
 export type HealthCheck = () => Promise<void>;
 
-/** Gets the full reason of a failed check. The answer does not have it, because it needs no credentials. */
-export interface HealthLog {
-  warn(fields: object, message: string): void;
-}
-
 interface ReadinessOptions {
   readonly checks: Readonly<Record<string, HealthCheck>>;
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly sleeper: Sleeper;
-  readonly log: HealthLog;
+  readonly log: Pick<Logger, 'warn'>;
   /** How long the service stays ready while a store is unavailable. */
   readonly graceMs: number;
   /** Gets the result of each check. */
@@ -171,7 +166,7 @@ const LOOK_MS = 1000;
 /** Logs each warning when it appears, and passes it to the parent process, which may show it in a terminal. */
 export async function reportWarnings(
   warnings: Warnings,
-  log: HealthLog,
+  log: Pick<Logger, 'warn'>,
   pass: (warning: string) => void,
   sleeper: Sleeper,
   signal: AbortSignal,

@@ -5,6 +5,7 @@ import {
   backoffMs,
   type Clock,
   Fault,
+  type Logger,
   LogLimiter,
   type Random,
   type Sleeper,
@@ -21,7 +22,7 @@ interface StoreWaitParts {
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly random: Random;
-  readonly log: { warn(fields: object, message: string): void; info(fields: object, message: string): void };
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   /** Aborted when shutdown begins. */
   readonly stopping: AbortSignal;
   /** Passes a line to whoever waits for the service in a terminal. */

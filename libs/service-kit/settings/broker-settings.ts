@@ -1,6 +1,7 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { z } from 'zod';
+import type { Logger } from '@tidemark/kernel';
 import { type Settings, type SettingsRule, type SettingsShape, unreadable } from './settings.ts';
 import { postgresPlace } from './store-settings.ts';
 
@@ -125,10 +126,7 @@ export function brokerNote({ TIDEMARK_DATA }: DataFolder, broker: 'nats' | 'post
 }
 
 /** Writes that file, so that a relay which later starts with another broker finds the events that are left there. */
-export function noteBroker(
-  settings: BrokerSettings & DataFolder & Database,
-  log: { warn(fields: object, message: string): void },
-): void {
+export function noteBroker(settings: BrokerSettings & DataFolder & Database, log: Pick<Logger, 'warn'>): void {
   const { TIDEMARK_BROKER: broker } = settings;
   if (broker === 'embedded' || !existsSync(settings.TIDEMARK_DATA)) return;
   // Without the URL, which may hold a password.

@@ -1,7 +1,8 @@
 import type { Feed } from '@tidemark/feed';
-import { type FoldLog, FoldOperator, FoldWorker, type Reducer } from '@tidemark/fold';
+import { FoldOperator, FoldWorker, type Reducer } from '@tidemark/fold';
 import type { OpStore } from '@tidemark/op-store';
 import type { Views } from '@tidemark/views';
+import type { Logger } from '@tidemark/kernel';
 import type { SimProcess } from '../scheduler/sim-process.ts';
 
 /** What a worker is made of; a mutant changes one of them. */
@@ -12,7 +13,7 @@ export interface WorkerParts {
   readonly reducers: readonly Reducer[];
   readonly legacyGraceMs: number;
   readonly sweepMs: number;
-  readonly log: FoldLog;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
 }
 
 export interface HostOptions {
