@@ -2,10 +2,10 @@
 
 /**
  * Runs the command of apps/cli.
- * @param {string | null} script the npm script that stands for a subcommand; null for `tidemark` itself
+ * @param {boolean} isScript whether an npm script runs it, and not `tidemark` itself
  */
-export function launch(script) {
-  if (parseInt(process.versions.node, 10) >= 20) return import('./host.mjs').then(({ run }) => run(script));
+export function launch(isScript) {
+  if (parseInt(process.versions.node, 10) >= 20) return import('./host.mjs').then(({ run }) => run(isScript));
   console.error(`Tidemark needs Node 20 or newer, but this is ${process.versions.node}: install Node 24`);
   process.exit(1);
 }

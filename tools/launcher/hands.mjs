@@ -4,7 +4,7 @@ import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { Problem, complain, say } from './terminal.mjs';
 
-const tables = path.join(import.meta.dirname, 'tables.mjs');
+const script = path.join(import.meta.dirname, 'script.mjs');
 
 /** The values of these options; a Problem names what is wrong. */
 export function parse(args, options) {
@@ -19,7 +19,9 @@ export const hands = () => ({ say, complain, makeTables, stop: stopSignal() });
 
 /** As an operator does it: npm run tables. */
 function makeTables(endpoint) {
-  const child = spawn(process.execPath, [tables, '--endpoint', endpoint], { stdio: ['ignore', 'ignore', 'inherit'] });
+  const child = spawn(process.execPath, [script, 'tables', '--endpoint', endpoint], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
   return new Promise((resolve, reject) => {
     child.once('error', reject);
     child.once('exit', (code) => (code === 0 ? resolve() : reject(new Problem('cannot create the DynamoDB tables'))));

@@ -11,16 +11,16 @@ const LOOK_MS = 250;
 /** Compiled code, so that a start after the first is quicker. */
 const compileCache = path.join(root, 'node_modules', '.cache', 'tidemark');
 
-export function run(script) {
+export function run(isScript) {
   const orphaned = watchParent();
-  const host = { isScript: script !== null, nodeFlags: NODE_FLAGS, compileCache, orphaned, apps };
+  const host = { isScript, nodeFlags: NODE_FLAGS, compileCache, orphaned, apps };
   const command = async (args) => {
     const entry = path.join(root, isCheckout ? 'apps/cli/src/main.ts' : 'dist/package/cli/app.js');
     if (!existsSync(entry))
       throw new Problem('this package was not built: install it again, and let npm run its script "prepare"');
     module.enableCompileCache(compileCache);
     const { main } = await import(pathToFileURL(entry).href);
-    return main(script === null ? args : [script, ...args], host);
+    return main(args, host);
   };
   return underNode24(process.argv[1], command, orphaned);
 }

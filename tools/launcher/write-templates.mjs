@@ -5,7 +5,7 @@ import { parse } from './hands.mjs';
 import { underNode24 } from './node24.mjs';
 import { say } from './terminal.mjs';
 
-await underNode24(process.argv[1], async (args) => {
+await underNode24(process.argv[1], async ([, ...args]) => {
   const { templates: folder } = parse(args, { templates: { type: 'string' }, endpoint: { type: 'string' } });
   const { awsTemplates } = await import('./aws-templates.mjs');
   await mkdir(folder, { recursive: true });

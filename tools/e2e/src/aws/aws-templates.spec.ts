@@ -8,8 +8,8 @@ import { root } from '../testing/root.ts';
 
 test('docker/aws has the tables that npm run tables creates', async () => {
   const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-templates-'));
-  const command = path.join(root, 'tools/launcher/tables.mjs');
-  await promisify(execFile)(process.execPath, [command, '--templates', folder], { cwd: root });
+  const command = path.join(root, 'tools/launcher/script.mjs');
+  await promisify(execFile)(process.execPath, [command, 'tables', '--templates', folder], { cwd: root });
   const textsIn = (from: string) =>
     Object.fromEntries(readdirSync(from).map((name) => [name, readFileSync(path.join(from, name), 'utf8')]));
   const made = textsIn(folder);
@@ -30,7 +30,7 @@ const TRANSACTED = {
 /** The actions that the code of an adapter can ask for. */
 function actionsIn(adapter: string): Set<string> {
   const folder = path.join(root, 'libs', adapter);
-  const files = readdirSync(folder).filter((name) => name.endsWith('.ts') && !/^spec-|\.spec\.ts$/.test(name));
+  const files = readdirSync(folder).filter((name) => name.endsWith('.ts') && !name.endsWith('.spec.ts'));
   const code = files.map((name) => readFileSync(path.join(folder, name), 'utf8')).join('');
   const commands = [...code.matchAll(/\bnew (\w+)Command\(/g)].map(([, name = '']) => name);
   const parts = Object.entries(TRANSACTED).filter(([part]) => new RegExp(`\\b${part}: `).test(code));

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import path from 'node:path';
 import { root } from '../testing/root.ts';
 
-const script = path.join(root, 'tools/launcher/token.mjs');
+const script = path.join(root, 'tools/launcher/script.mjs');
 
 interface Said {
   readonly failed: boolean;
@@ -12,7 +12,7 @@ interface Said {
 
 const run = (...args: string[]) =>
   new Promise<Said>((resolve) =>
-    execFile(process.execPath, [script, ...args], (error, stdout, stderr) =>
+    execFile(process.execPath, [script, 'token', ...args], (error, stdout, stderr) =>
       resolve({ failed: error !== null, stdout, stderr }),
     ),
   );

@@ -54,8 +54,8 @@ test('DDP-2, ING-2: two ingest services that share a table accept an event once,
     INGEST_DEDUPE_TIMEOUT_MS: '20000',
     INGEST_QUEUE_BYTES: '100000000',
   };
-  const tables = path.join(root, 'tools/launcher/tables.mjs');
-  const made = spawnSync(process.execPath, [tables], { env: { ...process.env, ...env }, encoding: 'utf8' });
+  const script = path.join(root, 'tools/launcher/script.mjs');
+  const made = spawnSync(process.execPath, [script, 'tables'], { env: { ...process.env, ...env }, encoding: 'utf8' });
   expect([made.status, made.stdout]).toEqual([0, expect.stringContaining('e2e_dedupe\n')]);
   const [one, other] = [await start(env), await start(env)];
   const ids = Array.from({ length: EVENTS }, (_, n) => n);

@@ -26,13 +26,13 @@ test('OPS-3: every npm script starts under a Node that is older than the one it 
   const { scripts } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as {
     scripts: Record<string, string>;
   };
-  const files = Object.values({ ...scripts, prepare: '' }).flatMap(
-    (command) => /^node (\S+\.mjs)/.exec(command)?.[1] ?? [],
+  const commands = Object.values({ ...scripts, prepare: '' }).flatMap(
+    (command) => /^node (\S+\.mjs( \w+)?)/.exec(command)?.[1] ?? [],
   );
-  expect(files.length).toBeGreaterThan(10);
-  const helps = [...new Set(files)].map(async (file) => {
-    const { stdout } = await run(node.program, [file, '--help'], { cwd: root });
-    expect([file, stdout]).toEqual([file, expect.stringMatching(/npm (run|start)/)]);
+  expect(commands.length).toBeGreaterThan(10);
+  const helps = [...new Set(commands)].map(async (command) => {
+    const { stdout } = await run(node.program, [...command.split(' '), '--help'], { cwd: root });
+    expect([command, stdout]).toEqual([command, expect.stringMatching(/npm (run|start)/)]);
   });
   await Promise.all(helps);
 }, 120_000);

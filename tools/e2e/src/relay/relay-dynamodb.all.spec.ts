@@ -331,9 +331,11 @@ dynamodbTest(
   'OPS-2: tables that the script makes are tables that a relay starts on',
   async ({ endpoint }) => {
     const names = { RELAY_DYNAMODB_TABLE: 'made_ops', RELAY_DYNAMODB_REGISTRY_TABLE: 'made_registry' };
-    const script = path.join(root, 'tools/launcher/tables.mjs');
+    const script = path.join(root, 'tools/launcher/script.mjs');
     const make = () =>
-      promisify(execFile)(process.execPath, [script, '--endpoint', endpoint], { env: { ...process.env, ...names } });
+      promisify(execFile)(process.execPath, [script, 'tables', '--endpoint', endpoint], {
+        env: { ...process.env, ...names },
+      });
     expect((await make()).stdout.split('\n')).toEqual(expect.arrayContaining(Object.values(names)));
     expect((await make()).stdout.split('\n')).toEqual(expect.arrayContaining(Object.values(names)));
     const started = await RelayProcess.start({

@@ -66,7 +66,7 @@ interface Program {
   readonly stdin?: string;
 }
 
-const NPM_START: Program = { command: [process.execPath, path.join(root, 'tools/launcher/start.mjs')] };
+const NPM_START: Program = { command: [process.execPath, path.join(root, 'tools/launcher/script.mjs'), 'start'] };
 export const TIDEMARK: Program = { command: [process.execPath, path.join(root, 'tools/launcher/tidemark.mjs')] };
 
 /** `npm start` or another program with arguments, as a person would run it, under the Node of this process. */

@@ -110,9 +110,13 @@ export class MonitoredServices {
     if (servers.dynamodb.kind === 'absent') return servers.dynamodb.reason;
     const proxy = await startFaultProxy(servers.dynamodb.endpoint);
     const tables = tableSettings();
-    await run(process.execPath, [path.join(root, 'tools/launcher/tables.mjs'), '--endpoint', proxy.endpoint], {
-      env: { ...process.env, ...tables },
-    });
+    await run(
+      process.execPath,
+      [path.join(root, 'tools/launcher/script.mjs'), 'tables', '--endpoint', proxy.endpoint],
+      {
+        env: { ...process.env, ...tables },
+      },
+    );
     const onDynamodb = {
       ...tables,
       DYNAMODB_ENDPOINT: proxy.endpoint,

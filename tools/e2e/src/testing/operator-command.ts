@@ -15,7 +15,7 @@ export const operatorCommand =
     new Promise<Said>((resolve) =>
       execFile(
         process.execPath,
-        [path.join(root, `tools/launcher/${name}.mjs`), ...args],
+        [path.join(root, 'tools/launcher/script.mjs'), name, ...args],
         { env },
         (error, stdout, stderr) => resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr }),
       ),

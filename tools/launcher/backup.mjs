@@ -1,3 +1,0 @@
-import { launch } from './command.mjs';
-
-launch('backup');
