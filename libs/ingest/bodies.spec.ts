@@ -1,6 +1,6 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import path from 'node:path';
-import { sharedData } from '@tidemark/kernel/testing';
+import { sharedData, testWith } from '@tidemark/kernel/testing';
 import { IngestWorld, NDJSON, type Post, type Answered } from './testing/world.ts';
 
 const ENDS = ['succeeded', 'failed', 'duplicates'] as const;
@@ -73,7 +73,7 @@ test('ING-11: one byte of a body turned into any other gives a defined answer', 
 
 const suite = sharedData('json-test-suite/test_parsing');
 const files = suite === null ? [] : readdirSync(suite);
-const withSuite = suite === null ? test.skip : test;
+const withSuite = testWith(suite);
 const read = (file: string) => readFileSync(path.join(suite!, file));
 const isJson = (file: string) => file.startsWith('y_');
 const isObject = (bytes: Uint8Array) => bytes.find((byte) => ![9, 10, 13, 32].includes(byte)) === 0x7b;
@@ -158,7 +158,7 @@ withSuite('ING-11: a line that is no JSON fails alone, whichever it is', async (
 });
 
 const webhooks = sharedData('github-webhooks.ndjson');
-(webhooks === null ? test.skip : test)(
+testWith(webhooks)(
   'ING-1: real records are stored byte for byte, and all are duplicates when they are sent again',
   async () => {
     const text = readFileSync(webhooks!, 'utf8');

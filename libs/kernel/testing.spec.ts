@@ -65,12 +65,8 @@ describe('sharedData', () => {
     expect(sharedData('x.json')).toBe(path.join(folder, 'x.json'));
   });
 
-  test('missing data is null after a line on stderr, and an error where it is required', () => {
-    const said: string[] = [];
-    const loud = jest.spyOn(process.stderr, 'write').mockImplementation((text) => said.push(String(text)) > 0);
+  test('missing data is null, and an error where it is required', () => {
     expect(sharedData('absent.json')).toBeNull();
-    loud.mockRestore();
-    expect(said.join('')).toContain('SKIPPED: shared test data is missing: absent.json');
     process.env.TIDEMARK_REQUIRE_DATA = '1';
     expect(() => sharedData('absent.json')).toThrow('absent.json');
   });

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { sharedData } from '@tidemark/kernel/testing';
+import { sharedData, testWith } from '@tidemark/kernel/testing';
 import { decodeUtf8, readJson, splitJsonArray } from './json-read.ts';
 import { quoteJson, writeJson } from './json-write.ts';
 import { escapeToken, unescapeToken } from './keys.ts';
@@ -30,7 +30,7 @@ const REFUSED = /^malformed: invalid json: (?:lone surrogate at offset \d+|the t
 
 const suite = sharedData('json-test-suite/test_parsing');
 const files = suite === null ? [] : readdirSync(suite);
-const withSuite = suite === null ? test.skip : test;
+const withSuite = testWith(suite);
 const verdict = (file: string) => refusal(() => readJson(decodeUtf8(readFileSync(join(suite as string, file)))));
 
 withSuite('ING-11: every y_ file of the suite is accepted', () => {
@@ -61,7 +61,7 @@ withSuite('ING-11: every file, wrapped in an array, splits into itself or refuse
 });
 
 const strings = sharedData('naughty-strings.json');
-const withStrings = strings === null ? test.skip : test;
+const withStrings = testWith(strings);
 
 withStrings('SEC-2: every naughty string comes back through the JSON codec and through a key token', () => {
   const text = decodeUtf8(readFileSync(strings as string));

@@ -2,7 +2,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import path from 'node:path';
 import { PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
-import { sharedData } from '@tidemark/kernel/testing';
+import { sharedData, testWith } from '@tidemark/kernel/testing';
 import { anOp, someOps } from '@tidemark/op-store/testing';
 import { JsonNumber, JsonObject, type JsonValue, decodeUtf8, encodeOp, encodePush, readJson } from '@tidemark/wire';
 import { type SpecHttp, type Told, startHttp } from './testing/http.ts';
@@ -141,7 +141,7 @@ describe('bodies that are refused', () => {
 
 const suite = sharedData('json-test-suite/test_parsing');
 const files = suite === null ? [] : readdirSync(suite);
-const withSuite = suite === null ? test.skip : test;
+const withSuite = testWith(suite);
 const read = (file: string) => readFileSync(path.join(suite as string, file));
 
 describe('the JSON test suite', () => {
@@ -191,7 +191,7 @@ describe('the JSON test suite', () => {
 });
 
 const strings = sharedData('naughty-strings.json');
-const withStrings = strings === null ? test.skip : test;
+const withStrings = testWith(strings);
 
 describe('texts', () => {
   withStrings(

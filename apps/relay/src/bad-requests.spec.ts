@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { compareUtf8 } from '@tidemark/kernel';
-import { sharedData } from '@tidemark/kernel/testing';
+import { sharedData, testWith } from '@tidemark/kernel/testing';
 import { anOp, someOps } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { type SpecHttp, type Told, startHttp } from './testing/http.ts';
@@ -134,7 +134,7 @@ describe('streams', () => {
   });
 
   const strings = sharedData('naughty-strings.json');
-  (strings === null ? test.skip : test)('SEC-2: every naughty string may name a stream', async () => {
+  testWith(strings)('SEC-2: every naughty string may name a stream', async () => {
     const naughty = JSON.parse(readFileSync(strings as string, 'utf8')) as string[];
     const ids = [...new Set(naughty)].filter((id) => id !== '' && id.isWellFormed() && id.length <= 4096);
     for (const id of ids) {

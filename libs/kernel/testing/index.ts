@@ -80,9 +80,8 @@ export class SeededRandom implements Random {
 }
 
 /**
- * Absolute path of a file or folder of the shared test data: in the folder TIDEMARK_SHARED_DATA, by default one next to the repository.
- * When it is missing this prints a line and returns null, or throws where TIDEMARK_REQUIRE_DATA=1. Tests skip without their data:
- * `const file = sharedData('x.json'); (file === null ? test.skip : test)(...)`.
+ * Absolute path of a file or folder of the sample data: in the folder TIDEMARK_SHARED_DATA, by default one next to the
+ * repository. When it is missing this returns null, or throws where TIDEMARK_REQUIRE_DATA=1.
  */
 export function sharedData(name: string): string | null {
   // From libs/kernel/testing to the folder that contains the repository.
@@ -91,6 +90,17 @@ export function sharedData(name: string): string | null {
   if (existsSync(path)) return path;
   const absent = `shared test data is missing: ${name} (set TIDEMARK_SHARED_DATA to its folder)`;
   if (process.env.TIDEMARK_REQUIRE_DATA === '1') throw new Error(absent);
-  process.stderr.write(`\n*** SKIPPED: ${absent} ***\n\n`);
   return null;
+}
+
+type DeclareTest = (title: string, run: () => void | Promise<void>, timeoutMs?: number) => void;
+
+/**
+ * Declares tests that need what `sharedData` returned. Without it they are skipped under a marked title, which
+ * `npm test` counts into one line.
+ */
+export function testWith(data: string | null): DeclareTest {
+  const declare = data === null ? test.skip : test;
+  const mark = data === null ? ' [no sample data]' : '';
+  return (title, run, timeoutMs) => declare(title + mark, async () => run(), timeoutMs);
 }

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { sharedData } from '@tidemark/kernel/testing';
+import { sharedData, testWith } from '@tidemark/kernel/testing';
 import { type Ended, Launcher, type Site, newSite } from '../testing/launcher.ts';
 import { foldOf, pullAll, readViews } from '../testing/whole-path.ts';
 
@@ -41,7 +41,7 @@ async function lookAt(site: Site, stream = '0.events') {
 }
 
 const webhooks = sharedData('github-webhooks.ndjson');
-const withWebhooks = webhooks === null ? test.skip : test;
+const withWebhooks = testWith(webhooks);
 
 withWebhooks(
   'the demo takes 255 webhooks once: a second run finds only duplicates, and the view is the fold of the log',
