@@ -1,14 +1,14 @@
 // One configuration for every project: TypeScript through swc to CommonJS, run with --experimental-vm-modules so that
-// Jest can require the ESM-only packages (docs/adr/0004-jest.md). A file's name says which command runs it: *.long.spec.ts
-// `npm run test:long`, *.all.spec.ts `npm run test:all`, any other *.spec.ts `npm test` as well. Without a suite: all but the long ones.
+// Jest can require the ESM-only packages (docs/adr/0004-jest.md). The ending of a file's name says to which suite it
+// belongs (CONTRIBUTING.md). Without a suite, both steps of the gate run.
 const suite = process.env.TIDEMARK_TEST_SUITE ?? 'all';
-const only = { long: '.long', rest: '.all' }[suite] ?? '';
-const without = { long: [], rest: [], quick: ['all', 'long'] }[suite] ?? ['long'];
+const only = { rest: '.all', release: '.release', long: '.long' }[suite] ?? '';
+const without = { quick: ['all', 'release', 'long'], all: ['release', 'long'] }[suite] ?? [];
 const isLight = suite === 'quick' && !process.argv.includes('--coverage');
 
 module.exports = {
   rootDir: __dirname,
-  testEnvironment: 'node',
+  testEnvironment: '<rootDir>/tools/launcher/jest-environment.cjs',
   // A machine that does other work too may be many times slower; a test that hangs still ends.
   testTimeout: 30_000,
   roots: ['<rootDir>/apps', '<rootDir>/libs', '<rootDir>/tools'],

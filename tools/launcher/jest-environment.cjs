@@ -1,0 +1,19 @@
+const vm = require('node:vm');
+const { TestEnvironment } = require('jest-environment-node');
+
+/**
+ * Jest's environment for Node, with an ordinary global object. Jest gives each file a global object behind a proxy, so
+ * every use of `Object`, `Map` or `Buffer` leaves the compiled code, and tests that compute take several times as long.
+ */
+module.exports = class PlainGlobals extends TestEnvironment {
+  constructor(config, context) {
+    const { createContext } = vm;
+    // Jest has no option for this.
+    vm.createContext = () => createContext(vm.constants.DONT_CONTEXTIFY);
+    try {
+      super(config, context);
+    } finally {
+      vm.createContext = createContext;
+    }
+  }
+};
