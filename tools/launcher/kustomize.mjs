@@ -14,7 +14,7 @@ await underNode24(fileURLToPath(import.meta.url), async (args) => {
   }
   const { kubernetesFolder, kustomizeFiles } = await import('../chart/src/index.ts');
   const { findProgram } = await import('../services/src/index.ts');
-  const helm = await findProgram('helm', 'kubernetes-helm');
+  const helm = await findProgram('helm');
   if ('kind' in helm) throw new Problem(helm.reason);
   const files = await kustomizeFiles(helm.file);
   const folder = path.join(kubernetesFolder, 'kustomize');

@@ -7,7 +7,7 @@ import yaml from 'yaml';
 import { kustomizeFiles, withoutHelm } from './kustomize.ts';
 import { type KubernetesObject, PRESETS, kubernetesFolder, objectsOf, render, renderText } from './render.ts';
 
-const helmTest = programTests('helm', 'kubernetes-helm');
+const helmTest = programTests('helm');
 
 const named = (objects: readonly KubernetesObject[], kind: string, name: string): KubernetesObject => {
   const found = objects.find((object) => object.kind === kind && object.metadata.name === name);
@@ -632,7 +632,7 @@ helmTest('the kustomize base and overlays are those that `npm run kustomize` mak
 });
 
 helmTest('each overlay builds the objects that Helm installs with the preset of its name', async (helm) => {
-  const kubectl = await findProgram('kubectl', 'kubernetes-client=1.34');
+  const kubectl = await findProgram('kubectl');
   if ('kind' in kubectl) return skipped('overlays', kubectl.reason);
   for (const preset of PRESETS) {
     const overlay = path.join(kubernetesFolder, 'kustomize/overlays', preset);
@@ -642,7 +642,7 @@ helmTest('each overlay builds the objects that Helm installs with the preset of 
 });
 
 helmTest('the base is the preset postgres, and labels that a team adds leave the way to DNS open', async (helm) => {
-  const kubectl = await findProgram('kubectl', 'kubernetes-client=1.34');
+  const kubectl = await findProgram('kubectl');
   if ('kind' in kubectl) return skipped('the base', kubectl.reason);
   const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-kustomize-'));
   const resources = [path.relative(folder, path.join(kubernetesFolder, 'kustomize/base'))];

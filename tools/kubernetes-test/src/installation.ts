@@ -10,7 +10,6 @@ import { RemoteClient } from './remote-client.ts';
 const CHART = path.join(root, 'docker/kubernetes/chart');
 const backing = (name: string) => path.join(import.meta.dirname, '../backing', name);
 
-const HELM = ['helm', 'kubernetes-helm'] as const;
 const SERVICES = { RELAY_URL: 'relay', INGEST_URL: 'ingest', FOLD_URL: 'fold-worker' } as const;
 
 const JOINED_WITHIN_MS = 20_000;
@@ -75,7 +74,7 @@ export class Installation {
     const { env, namespace } = this.cluster;
     const files = this.#backing.values.flatMap((file) => ['--values', backing(file)]);
     const values = [...files, '--set', [`image.tag=${tag}`, ...more].join()];
-    const helm = await findProgram(...HELM, env);
+    const helm = await findProgram('helm', env);
     if ('kind' in helm) throw new Error(helm.reason);
     const install = ['upgrade', '--install', 'tidemark', CHART, '--namespace', namespace, ...values];
     await replaced(this.cluster, () => run(helm.file, install, { env }));
@@ -147,7 +146,7 @@ export class Installation {
 export async function missing(env: NodeJS.ProcessEnv): Promise<string | null> {
   if (!env['KUBECONFIG']) return 'KUBECONFIG names no cluster';
   if ((await onPath('kubectl', env)) === undefined) return 'there is no kubectl on PATH';
-  const helm = await findProgram(...HELM, env);
+  const helm = await findProgram('helm', env);
   if ('kind' in helm) return helm.reason;
   const asked = run('kubectl', ['get', '--raw=/readyz'], { env, timeout: 15_000 });
   return asked.then(

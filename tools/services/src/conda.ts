@@ -4,12 +4,25 @@ import { ServerAbsent } from './absent.ts';
 import { cacheFolder } from './debian.ts';
 import { isThere, onPath, run } from './programs.ts';
 
+/** The package of conda-forge that has each program, at the version that the tests use. */
+const PACKAGES = {
+  actionlint: 'actionlint=1.7.12',
+  helm: 'kubernetes-helm=4.2.0',
+  'kube-apiserver': 'kubernetes-server=1.34.3',
+  kubectl: 'kubernetes-client=1.34.3',
+  'redis-server': 'redis-server=8.8',
+  terraform: 'terraform=1.15',
+  weed: 'seaweedfs=4.18',
+} as const;
+
+export type CondaProgram = keyof typeof PACKAGES;
+
 /**
- * A program on PATH, or else from a package of conda-forge, installed into the cache folder and kept there. Only for programs that run from any
- * folder, because the package is moved after its installation.
+ * A program on PATH, or else from its package, installed into the cache folder and kept there. Only for programs that
+ * run from any folder, because the package is moved after its installation.
  */
-export async function condaProgram(name: string, packageName: string, env: NodeJS.ProcessEnv): Promise<string> {
-  return (await onPath(name, env)) ?? path.join(await condaFolder(packageName, env), 'bin', name);
+export async function condaProgram(name: CondaProgram, env: NodeJS.ProcessEnv): Promise<string> {
+  return (await onPath(name, env)) ?? path.join(await condaFolder(PACKAGES[name], env), 'bin', name);
 }
 
 /** A folder with the files of such a package. */

@@ -7,7 +7,7 @@ import { isThere, onPath, run } from './programs.ts';
 
 // A stable suite keeps its versions, and its Go programs run on older Debians as they are.
 const STABLE = 'trixie';
-/** For a program that is too old in the stable suite. Its versions change. */
+/** For a program that is too old in the stable suite. Its versions change, so only the release check may use it. */
 export const TESTING = 'forky';
 const keyring = '/usr/share/keyrings/debian-archive-keyring.gpg';
 

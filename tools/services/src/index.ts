@@ -6,6 +6,7 @@ export { cacheFolder, debianFile, systemPackage } from './debian.ts';
 export { type Call, type Cost } from './dynamodb-call.ts';
 export * from './fault-proxy.ts';
 export * from './fault-rules.ts';
+export { fetchPrograms } from './fetch.ts';
 export { freePort } from './free-port.ts';
 export { type KubernetesApi } from './kubernetes.ts';
 export { NatsCluster, type NatsMember, takesThreeCopies } from './nats-cluster.ts';

@@ -11,8 +11,6 @@ import { OwnFolder } from './own-folder.ts';
 import { onPath } from './programs.ts';
 import { type Server, startOnFreePort } from './server.ts';
 
-const PACKAGE = 'kubernetes-server=1.34';
-
 /** A Kubernetes API server: it checks and stores objects like that of a cluster, and has no node to run them on. */
 export class KubernetesApi {
   readonly #servers: readonly Server[];
@@ -42,10 +40,7 @@ export class KubernetesApi {
 }
 
 export async function startKubernetesApi(parent: string, env: NodeJS.ProcessEnv): Promise<KubernetesApi> {
-  const [file, kubectl] = await Promise.all([
-    condaProgram('kube-apiserver', PACKAGE, env),
-    condaProgram('kubectl', 'kubernetes-client=1.34', env),
-  ]);
+  const [file, kubectl] = await Promise.all([condaProgram('kube-apiserver', env), condaProgram('kubectl', env)]);
   const token = randomUUID();
   const etcd = await startEtcd(parent, env);
   try {
@@ -56,8 +51,12 @@ export async function startKubernetesApi(parent: string, env: NodeJS.ProcessEnv)
   }
 }
 
+export async function etcdProgram(env: NodeJS.ProcessEnv): Promise<string> {
+  return (await onPath('etcd', env)) ?? debianFile('etcd-server', 'usr/bin/etcd', env);
+}
+
 async function startEtcd(parent: string, env: NodeJS.ProcessEnv): Promise<Server> {
-  const file = (await onPath('etcd', env)) ?? (await debianFile('etcd-server', 'usr/bin/etcd', env));
+  const file = await etcdProgram(env);
   const folder = await OwnFolder.make(parent, 'etcd');
   return startOnFreePort(folder, async (port) => {
     const endpoint = `http://127.0.0.1:${port}`;

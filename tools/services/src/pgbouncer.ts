@@ -54,9 +54,12 @@ max_client_conn = 400
 ignore_startup_parameters = options
 `;
 
+export const pgbouncerPackage = (env: NodeJS.ProcessEnv): Promise<string> =>
+  systemPackage('pgbouncer', /^lib(event|c-ares|cares)/, env);
+
 /** Copied, for the cache lies in a home folder, which its user may not enter. */
 async function fetched(folder: string, env: NodeJS.ProcessEnv): Promise<string> {
-  const unpacked = await systemPackage('pgbouncer', /^lib(event|c-ares|cares)/, env);
+  const unpacked = await pgbouncerPackage(env);
   const program = path.join(folder, 'pgbouncer');
   await copyFile(path.join(unpacked, 'usr', 'sbin', 'pgbouncer'), program);
   const libraries = await readdir(path.join(unpacked, 'usr', 'lib'), { recursive: true, withFileTypes: true });

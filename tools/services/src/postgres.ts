@@ -60,9 +60,7 @@ async function start(
   env: NodeJS.ProcessEnv,
   make: (place: Place) => Promise<readonly string[]>,
 ): Promise<Server> {
-  const install = () => installPackage('postgresql', 'initdb on PATH or in /usr/lib/postgresql', env);
-  const bin = (await installed(env)) ?? (await install().then(() => installed(env)));
-  if (bin === undefined) throw new ServerAbsent('Postgres was installed, but its programs are nowhere to be found');
+  const bin = await postgresPrograms(env);
   const folder = await OwnFolder.make(parent, 'postgres');
   const data = path.join(folder.path, 'data');
   const owner = await unprivileged();
@@ -92,6 +90,14 @@ async function tlsSettings(tls: ServerCertificate, folder: string, owner?: Owner
 }
 
 const url = (port: number) => `postgres://postgres@127.0.0.1:${port}/postgres`;
+
+/** The folder of Postgres' programs. Root installs them if they are missing. */
+export async function postgresPrograms(env: NodeJS.ProcessEnv): Promise<string> {
+  const install = () => installPackage('postgresql', 'initdb on PATH or in /usr/lib/postgresql', env);
+  const bin = (await installed(env)) ?? (await install().then(() => installed(env)));
+  if (bin === undefined) throw new ServerAbsent('Postgres was installed, but its programs are nowhere to be found');
+  return bin;
+}
 
 /** The folder of Postgres' programs: beside the `initdb` on PATH (through its links), else Debian's newest. */
 async function installed(env: NodeJS.ProcessEnv): Promise<string | undefined> {

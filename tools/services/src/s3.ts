@@ -12,7 +12,7 @@ const INNER_PORTS = ['master', 'volume', 'filer'].flatMap((part) => [`${part}.po
 
 /** SeaweedFS in one process, with one bucket. It checks signatures. */
 export async function startSeaweedfs(parent: string, env: NodeJS.ProcessEnv): Promise<Server> {
-  const file = await condaProgram('weed', 'seaweedfs', env);
+  const file = await condaProgram('weed', env);
   const folder = await OwnFolder.make(parent, 's3');
   const credentials = [{ accessKey: S3_CREDENTIALS.accessKeyId, secretKey: S3_CREDENTIALS.secretAccessKey }];
   const identities = [{ name: 'test', credentials, actions: ['Admin', 'Read', 'Write', 'List'] }];

@@ -1,7 +1,7 @@
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { ServerAbsent } from './absent.ts';
-import { condaFolder, condaProgram } from './conda.ts';
+import { type CondaProgram, condaFolder, condaProgram } from './conda.ts';
 import { dynamodbFolder, startDynamodb } from './dynamodb.ts';
 import { NatsCluster } from './nats-cluster.ts';
 import { type KubernetesApi, startKubernetesApi } from './kubernetes.ts';
@@ -109,7 +109,7 @@ export async function findTerraform(
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<{ readonly file: string; readonly plugins: string } | Absent> {
   return unlessAbsent(env, async () => ({
-    file: await condaProgram('terraform', 'terraform=1.15', env),
+    file: await condaProgram('terraform', env),
     // Newer ones are three times as large.
     plugins: path.join(await condaFolder('terraform-provider-aws=4.67', env), 'plugins'),
   }));
@@ -132,11 +132,10 @@ export async function startKubernetes(env: NodeJS.ProcessEnv = process.env): Pro
 
 /** The full path of a program on PATH, or from a package of conda-forge. */
 export async function findProgram(
-  name: string,
-  packageName: string,
+  name: CondaProgram,
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<{ readonly file: string } | Absent> {
-  return unlessAbsent(env, async () => ({ file: await condaProgram(name, packageName, env) }));
+  return unlessAbsent(env, async () => ({ file: await condaProgram(name, env) }));
 }
 
 async function orAbsent(env: NodeJS.ProcessEnv, start: () => Promise<Server>): Promise<Service> {

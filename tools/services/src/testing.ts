@@ -1,3 +1,4 @@
+import type { CondaProgram } from './conda.ts';
 import type { KubernetesApi } from './kubernetes.ts';
 import type { NatsCluster } from './nats-cluster.ts';
 import {
@@ -92,9 +93,9 @@ export function kubernetesTests() {
 }
 
 /** Tests that need a program of a package of conda-forge, as serverTests. They get its full path. */
-export function programTests(name: string, packageName: string) {
+export function programTests(name: CondaProgram) {
   return testsOf<{ readonly file: string }>(name, async () => {
-    return { service: await findProgram(name, packageName), stop: async () => {} };
+    return { service: await findProgram(name), stop: async () => {} };
   });
 }
 

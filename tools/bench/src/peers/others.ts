@@ -126,7 +126,7 @@ export async function redis(): Promise<System> {
 }
 
 async function redisProgram(): Promise<{ file: string; version: string }> {
-  const found = await findProgram('redis-server', 'redis-server=8.8');
+  const found = await findProgram('redis-server');
   if ('reason' in found) throw new ServerAbsent(found.reason);
   const version = /v=(\S+)/.exec(await run(found.file, ['--version']))?.[1] ?? '0';
   if (version.localeCompare('8.6', 'en', { numeric: true }) >= 0) return { ...found, version };

@@ -50,7 +50,7 @@ const title = 'a Kubernetes API server accepts every preset and option, in a nam
 apiTest(
   title,
   async (api) => {
-    const helm = await findProgram('helm', 'kubernetes-helm');
+    const helm = await findProgram('helm');
     if ('kind' in helm) return skipped(title, helm.reason);
     const values = [...PRESETS.map((preset) => ({ preset })), EVERYTHING];
     const texts = await Promise.all(values.map((one) => renderText(helm.file, one)));
