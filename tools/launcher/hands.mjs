@@ -29,7 +29,7 @@ function makeTables(endpoint) {
 }
 
 /** Aborts at the first signal. What was started is removed in any case. */
-function stopSignal() {
+export function stopSignal() {
   const stop = new AbortController();
   const ask = () => {
     if (!stop.signal.aborted) say('stopping');

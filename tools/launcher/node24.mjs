@@ -25,6 +25,16 @@ export async function underNode24(script, main, orphaned) {
   process.exit();
 }
 
+/** For the tools of a test run: fewer garbage collections, without threads that compete for busy cores. */
+export const GC_FLAGS = ['--min-semi-space-size=64', '--max-semi-space-size=64', '--single-threaded-gc'];
+
+/** Has this Node first on PATH, so that a tool and its child processes use it. */
+export const toolEnvironment = () => ({
+  ...process.env,
+  NX_DAEMON: 'false',
+  PATH: `${path.dirname(process.execPath)}${path.delimiter}${process.env.PATH}`,
+});
+
 function newEnough(version) {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   return major > NODE_MIN[0] || (major === NODE_MIN[0] && minor >= NODE_MIN[1]);

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -14,3 +14,12 @@ export const outDir = (project) => path.join(root, 'dist', project);
  * of at most 48 MB keeps 5,000 idle readers of a new relay at 110 MB instead of 190; one of 12 MB makes small pushes a fifth slower.
  */
 export const NODE_FLAGS = JSON.parse(readFileSync(new URL('node-flags.json', import.meta.url), 'utf8'));
+
+/** Files under apps, libs and tools with this ending. Not by `globSync`, which Node 20 lacks: it starts this file. */
+export function sourceFiles(ending) {
+  return ['apps', 'libs', 'tools'].flatMap((folder) =>
+    readdirSync(path.join(root, folder), { recursive: true })
+      .filter((file) => file.endsWith(ending) && !file.includes('node_modules'))
+      .map((file) => path.join(folder, file)),
+  );
+}

@@ -9,6 +9,12 @@ for (const stream of [process.stdout, process.stderr]) {
 export const say = (line) => process.stdout.write(`${line}\n`);
 export const complain = (line) => process.stderr.write(`${line}\n`);
 
+/** Such as `4.2 s` or `3 min 54 s`. */
+export function duration(ms) {
+  const seconds = Math.round(ms / 1000);
+  return seconds < 60 ? `${(ms / 1000).toFixed(1)} s` : `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
+}
+
 /** An error that is printed as one line, without a stack trace. */
 export class Problem extends Error {}
 

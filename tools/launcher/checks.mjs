@@ -1,0 +1,63 @@
+// What npm test checks before it runs a test: build, lint, types and format.
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+import { GC_FLAGS, toolEnvironment } from './node24.mjs';
+import { root, sourceFiles } from './paths.mjs';
+import { duration, say } from './terminal.mjs';
+
+/** The lists run in parallel, each in its order. Lint needs the project graph that the build creates. */
+const CHECKS = [
+  [
+    ['build', 'nx', 'run-many', '-t', 'build', '--output-style=static'],
+    ['lint', 'eslint', '--max-warnings=0', '--cache', '--cache-strategy=content', lintCache(), '.'],
+  ],
+  [
+    ['types', 'tsc', '-p', '.'],
+    ['page types', 'tsc', '-p', 'apps/console/page'],
+  ],
+  [['format', 'prettier', '--check', '--cache', '--cache-strategy=content', '--log-level=warn', '.']],
+];
+
+/** Runs every check, also after one has failed. */
+export async function runChecks() {
+  const lanes = CHECKS.map(async (lane) => {
+    const failed = [];
+    for (const check of lane) failed.push(...(await runCheck(check)));
+    return failed;
+  });
+  return (await Promise.all(lanes)).flat();
+}
+
+async function runCheck([name, command, ...args]) {
+  const startedMs = Date.now();
+  const { code, output } = await runTool(command, args);
+  // Without Nx's project graph the boundary rule prints a warning and passes everything.
+  const skipped = name === 'lint' && output.includes('No cached ProjectGraph');
+  const passed = code === 0 && !skipped;
+  say(`${passed ? 'ok  ' : 'FAIL'} ${name} (${duration(Date.now() - startedMs)})`);
+  if (passed) return [];
+  say(output);
+  return [skipped ? 'lint: the module boundaries were not checked' : name];
+}
+
+/** What a file may import depends on the rules and the tags of all packages, so a change of these needs a new cache. */
+function lintCache() {
+  const hash = createHash('sha256');
+  const manifests = sourceFiles('package.json').sort();
+  for (const file of ['eslint.config.mjs', 'package-lock.json', ...manifests])
+    hash.update(`${file}\n${readFileSync(path.join(root, file), 'utf8')}`);
+  return `--cache-location=node_modules/.cache/eslint/${hash.digest('hex').slice(0, 16)}`;
+}
+
+function runTool(command, args) {
+  const child = spawn(process.execPath, [...GC_FLAGS, path.join(root, 'node_modules', '.bin', command), ...args], {
+    cwd: root,
+    env: toolEnvironment(),
+  });
+  let output = '';
+  child.stdout.on('data', (chunk) => (output += chunk));
+  child.stderr.on('data', (chunk) => (output += chunk));
+  return new Promise((resolve) => child.once('close', (code) => resolve({ code, output })));
+}
