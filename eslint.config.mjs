@@ -15,8 +15,8 @@ export default tseslint.config(
         'error',
         {
           enforceBuildableLibDependency: false,
-          // The services answer the published OpenAPI documents.
-          allow: [String.raw`^(\.\./)+docs/protocol/\w+\.openapi\.json$`],
+          // The services answer the published OpenAPI documents, and the command prints the version of the root package.
+          allow: [String.raw`^(\.\./)+docs/protocol/\w+\.openapi\.json$`, '../../../package.json'],
           depConstraints: [
             may('type:kernel'),
             may('type:wire', 'type:kernel'),

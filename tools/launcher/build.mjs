@@ -33,7 +33,7 @@ for (const name of [...new Set([...external.map(packageName), ...(app.runtimeOnl
 
 const manifest = {
   name: app.name,
-  version: app.version,
+  version: rootPackage.version,
   private: true,
   license: rootPackage.license,
   type: 'module',

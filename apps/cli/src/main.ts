@@ -1,5 +1,5 @@
 import path from 'node:path';
-import manifest from '../package.json' with { type: 'json' };
+import manifest from '../../../package.json' with { type: 'json' };
 import { type Command, type Group, type Host, runCommand } from './command.ts';
 import { complain, EXIT, flush, Problem, say, sayTable, usage } from './terminal.ts';
 
