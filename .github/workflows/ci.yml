@@ -1,0 +1,32 @@
+# The gate. CONTRIBUTING.md says what its two steps check.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  gate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    # The tests take their servers from Debian. Node 20 is the oldest that must be able to start the npm scripts.
+    container:
+      image: node:20-bookworm
+      options: --init --cap-add SYS_PTRACE --shm-size 1g
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The tests build the released commits.
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+      - run: npm test
+      - run: npm run test:all -- --rest
+        if: ${{ !cancelled() }}

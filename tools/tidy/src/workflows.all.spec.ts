@@ -1,0 +1,26 @@
+import { readFileSync, readdirSync } from 'node:fs';
+import path from 'node:path';
+import { run } from '@tidemark/tools-services';
+import { programTests } from '@tidemark/tools-services/testing';
+
+const root = path.resolve(import.meta.dirname, '../../..');
+const read = (file: string) => readFileSync(path.join(root, file), 'utf8');
+
+programTests('actionlint')('actionlint accepts the GitHub workflows', async ({ file }) => {
+  const workflows = readdirSync(path.join(root, '.github/workflows')).map((name) => `.github/workflows/${name}`);
+  expect(workflows).toHaveLength(2);
+  expect(await run('sh', ['-c', '"$@" || echo refused', 'sh', file, ...workflows], { cwd: root })).toBe('');
+});
+
+test('the workflow of the gate runs the same steps as .ci/run', () => {
+  const steps = (file: string) => read(file).match(/npm (test|run \S+( --\w*)*)/g);
+  expect(steps('.ci/run')).toEqual(['npm test', 'npm run test:all -- --rest']);
+  expect(steps('.github/workflows/ci.yml')).toEqual(steps('.ci/run'));
+});
+
+test('the workflow of the release check runs every part of it', async () => {
+  const help = await run(process.execPath, ['tools/launcher/test-release.mjs', '--help'], { cwd: root });
+  const parts = help.match(/(?<=^ {2})[a-z]+(?= {2})/gm) ?? [];
+  const inWorkflow = read('.github/workflows/release.yml').match(/(?<=part: \[)[^\]]+|(?<=test:release -- )[a-z]+/g);
+  expect(inWorkflow?.flatMap((names) => names.split(', '))).toEqual(parts);
+});
