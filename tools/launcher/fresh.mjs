@@ -22,6 +22,7 @@ function fingerprint() {
     ...sources('libs'),
     ...sources('tools/launcher'),
     ...sources('docs/protocol'),
+    'package.json',
     'package-lock.json',
     'tsconfig.base.json',
   ]) {

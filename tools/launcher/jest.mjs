@@ -8,6 +8,8 @@ import { root } from './paths.mjs';
 import { duration, say } from './terminal.mjs';
 
 const JEST = ['--experimental-vm-modules', '--disable-warning=ExperimentalWarning', 'node_modules/jest/bin/jest.js'];
+/** Tests start hundreds of Node processes, which then compile each file only once. */
+const COMPILED = { NODE_COMPILE_CACHE: path.join(root, 'node_modules/.cache/tidemark') };
 const SLOWEST = 10;
 /** How `testWith` of libs/kernel ends the title of a test that lacks its data. */
 const NO_DATA = ' [no sample data]';
@@ -23,7 +25,7 @@ export async function runJest({ suite, args, coverage = false }) {
   const options = ['--json', `--outputFile=${resultFile}`, ...recorded, ...args];
   const child = spawn(process.execPath, [...(coverage ? [] : GC_FLAGS), ...JEST, ...options], {
     cwd: root,
-    env: { ...toolEnvironment(), TIDEMARK_TEST_SUITE: suite },
+    env: { ...toolEnvironment(), ...(coverage ? {} : COMPILED), TIDEMARK_TEST_SUITE: suite },
     stdio: ['ignore', 'ignore', 'inherit'],
   });
   const code = await new Promise((resolve) => child.once('close', resolve));

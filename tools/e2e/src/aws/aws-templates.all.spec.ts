@@ -19,7 +19,7 @@ const POLICIES: Readonly<Record<ServiceName, readonly string[]>> = {
 
 const opened: { close(): Promise<unknown> }[] = [];
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-aws-'));
-beforeAll(() => buildServices('relay', 'ingest', 'fold-worker'), 60_000);
+beforeAll(buildServices, 60_000);
 afterAll(async () => {
   for (const one of opened.reverse()) await one.close();
   rmSync(folder, { recursive: true });

@@ -47,7 +47,7 @@ let fold: FoldClient;
 let hasIndexes: boolean;
 const services: ServiceProcess[] = [];
 
-beforeAll(() => buildServices('relay', 'fold-worker'));
+beforeAll(() => buildServices());
 beforeEach(() => void (folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-documents-'))));
 afterEach(async () => {
   await Promise.all(services.splice(0).map((service) => service.destroy()));

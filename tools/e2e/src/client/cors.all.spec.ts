@@ -12,7 +12,7 @@ const ROUTES = ['/streams/s/ops', '/v1/tables', '/v1/streams/s/changes/item'];
 let folder: string;
 const services: ServiceProcess[] = [];
 
-beforeAll(() => buildServices(...NAMES));
+beforeAll(() => buildServices());
 beforeEach(() => void (folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-cors-'))));
 afterEach(async () => {
   await Promise.all(services.splice(0).map((service) => service.destroy()));

@@ -18,7 +18,7 @@ let services: ServiceProcess[];
 let env: NodeJS.ProcessEnv;
 
 beforeAll(async () => {
-  await buildServices('relay', 'fold-worker');
+  await buildServices();
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-todo-'));
   const settings = { TIDEMARK_DATA: folder, RELAY_ADDR: '127.0.0.1:0', FOLD_ADDR: '127.0.0.1:0' };
   services = (['relay', 'fold-worker'] as const).map((name) => new ServiceProcess(name, settings));

@@ -7,7 +7,7 @@ import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 let folder: string;
 beforeAll(async () => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-backup-'));
-  await buildServices('relay', 'ingest');
+  await buildServices();
 }, 120_000);
 afterAll(() => rmSync(folder, { recursive: true }));
 

@@ -16,7 +16,7 @@ let relay: RelayProcess;
 
 beforeAll(async () => {
   folder = mkdtempSync(path.join(tmpdir(), 'tidemark-dlq-'));
-  await buildServices('relay');
+  await buildServices();
   relay = await RelayProcess.start({ TIDEMARK_DATA: folder, RELAY_INTAKE: 'on' });
 }, 60_000);
 afterAll(async () => {

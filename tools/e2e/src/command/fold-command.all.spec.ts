@@ -47,7 +47,7 @@ const folded = async (seq: number) =>
 
 beforeAll(async () => {
   folder = mkdtempSync(path.join(tmpdir(), 'tidemark-fold-'));
-  await buildServices('relay', 'fold-worker');
+  await buildServices();
   relay = await RelayProcess.start({ TIDEMARK_DATA: folder });
   await startFold(1, 10);
 }, 90_000);

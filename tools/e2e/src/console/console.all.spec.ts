@@ -93,7 +93,7 @@ async function fill(): Promise<void> {
 }
 
 beforeAll(async () => {
-  await buildServices('relay', 'ingest', 'fold-worker', 'console');
+  await buildServices();
   const tokens = Object.entries(GRANTS).map(([name, grant]) => ({
     name,
     hash: `sha256:${createHash('sha256').update(name).digest('hex')}`,

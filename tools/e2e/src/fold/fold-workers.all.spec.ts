@@ -21,7 +21,7 @@ let folder: string;
 let relay: RelayProcess | undefined;
 const workers: ServiceProcess[] = [];
 
-beforeAll(() => buildServices('relay', 'fold-worker'), 120_000);
+beforeAll(buildServices, 120_000);
 beforeEach(() => void (folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-workers-'))));
 afterEach(async () => {
   for (const worker of workers.splice(0)) await worker.destroy();

@@ -16,7 +16,7 @@ const running: ServiceProcess[] = [];
 beforeAll(async () => {
   folder = mkdtempSync(path.join(tmpdir(), 'tidemark-dedupe-'));
   servers = await startServices({ nats: true, dynamodb: true });
-  await buildServices('ingest');
+  await buildServices();
 }, 180_000);
 afterAll(async () => {
   for (const service of running) await service.destroy();

@@ -42,7 +42,7 @@ beforeAll(async () => {
   write('acme/tenant.json', {});
   write('acme/tables/orders.json', orders);
   writeFileSync(path.join(folder, 'tokens.json'), JSON.stringify(tokens));
-  await buildServices('ingest');
+  await buildServices();
   ingest = new ServiceProcess('ingest', {
     INGEST_ADDR: '127.0.0.1:0',
     INGEST_SETTINGS_DIR: settings,

@@ -31,7 +31,7 @@ const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-released-'));
 let released: string;
 beforeAll(async () => {
   released = await buildRelease(folder, 'relay');
-  await buildServices('relay', 'ingest', 'fold-worker');
+  await buildServices();
 }, TEST_MS);
 afterAll(() => rmSync(folder, { recursive: true }));
 

@@ -11,7 +11,7 @@ import { buildServices } from '../testing/service-process.ts';
 
 const s3Test = s3Tests();
 const TEST_MS = 600_000;
-beforeAll(() => buildServices('relay', 'fold-worker'), 120_000);
+beforeAll(buildServices, 120_000);
 
 const saying = (text: string) => expect.stringContaining(text);
 const change = (env: NodeJS.ProcessEnv, file: string, sql: string) =>

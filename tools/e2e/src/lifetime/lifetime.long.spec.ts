@@ -5,7 +5,7 @@ import { buildServices } from '../testing/service-process.ts';
 
 const postgresTest = serverTests('postgres');
 const dynamodbTest = serverTests('dynamodb');
-beforeAll(() => buildServices('relay'), 120_000);
+beforeAll(buildServices, 120_000);
 
 test('LIF-3: 25 kills of a relay that cuts a log in SQLite', () => killLoop(eagerRetention(), 25), 1_800_000);
 

@@ -16,7 +16,7 @@ const read = (file: string) => readFileSync(file, 'utf8');
 
 let application: Application;
 beforeAll(async () => {
-  [application] = await Promise.all([Application.create(), buildServices('relay', 'ingest', 'fold-worker')]);
+  [application] = await Promise.all([Application.create(), buildServices()]);
 });
 afterAll(() => application.remove());
 

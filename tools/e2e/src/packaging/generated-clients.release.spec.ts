@@ -9,7 +9,7 @@ const APIS = ['relay', 'ingest', 'fold'] as const;
 let application: Application;
 beforeAll(async () => {
   application = new Application();
-  await buildServices('relay', 'ingest', 'fold-worker');
+  await buildServices();
 }, 120_000);
 afterAll(() => application.remove());
 

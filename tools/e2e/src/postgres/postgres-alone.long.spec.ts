@@ -3,7 +3,7 @@ import { serverTests } from '@tidemark/tools-services/testing';
 import { withSite } from './postgres-alone.ts';
 import { buildServices } from '../testing/service-process.ts';
 
-beforeAll(() => buildServices('relay', 'ingest', 'fold-worker'), 60_000);
+beforeAll(buildServices, 60_000);
 
 serverTests('postgres')(
   'BRK-4, DDP-2, RLY-4: two replicas of each service on one Postgres lose, double and reorder nothing over a hundred kills',

@@ -4,7 +4,7 @@ import { Address, query } from '../testing/postgres-address.ts';
 import { type Site, withSite } from './postgres-alone.ts';
 import { buildServices } from '../testing/service-process.ts';
 
-beforeAll(() => buildServices('relay', 'ingest', 'fold-worker'), 60_000);
+beforeAll(buildServices, 60_000);
 
 async function until(endpoint: string, condition: string): Promise<void> {
   while ((await query(endpoint, `SELECT ${condition} AS holds`)).rows[0].holds !== true);

@@ -7,7 +7,7 @@ import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const SERVICES: readonly ServiceName[] = ['relay', 'ingest', 'fold-worker'];
 
-beforeAll(() => buildServices(...SERVICES), 60_000);
+beforeAll(buildServices, 60_000);
 
 const postgresTest = serverTests('postgres');
 

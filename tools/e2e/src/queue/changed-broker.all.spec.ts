@@ -14,7 +14,7 @@ beforeAll(async () => {
   mkdirSync(path.join(folder, 'settings/0/tables'), { recursive: true });
   writeFileSync(path.join(folder, 'settings/0/tenant.json'), '{}');
   writeFileSync(path.join(folder, 'settings/0/tables/stock.json'), '{"entity":"ware"}');
-  await buildServices('relay', 'ingest');
+  await buildServices();
 }, 60_000);
 afterAll(async () => {
   for (const service of running) await service.destroy();

@@ -12,7 +12,7 @@ const running: ServiceProcess[] = [];
 
 beforeAll(async () => {
   folder = mkdtempSync(path.join(tmpdir(), 'tidemark-nats-'));
-  await buildServices('relay', 'ingest');
+  await buildServices();
 }, 60_000);
 afterAll(async () => {
   for (const service of running) await service.destroy();

@@ -29,7 +29,7 @@ const dynamodbTest = serverTests('dynamodb');
 let folder: string;
 beforeAll(async () => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-dynamodb-'));
-  await buildServices('relay');
+  await buildServices();
 }, 60_000);
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 

@@ -25,7 +25,7 @@ const onDynamodb = serverTests('dynamodb');
 let folder: string;
 beforeAll(async () => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-faults-'));
-  await buildServices('relay');
+  await buildServices();
 }, 60_000);
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 

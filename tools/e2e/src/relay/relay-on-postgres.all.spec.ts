@@ -6,7 +6,7 @@ import { type PresentService, serverTests, startedHere } from '@tidemark/tools-s
 import { RelayProcess } from '../testing/relay-process.ts';
 import { buildServices } from '../testing/service-process.ts';
 
-beforeAll(() => buildServices('relay'), 60_000);
+beforeAll(buildServices, 60_000);
 
 const postgresTest = serverTests('postgres');
 const relays: RelayProcess[] = [];

@@ -27,7 +27,7 @@ const start = (env: NodeJS.ProcessEnv = {}) =>
 // One pair for all tests, which leave it running; each has a stream of its own.
 beforeAll(async () => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-tail-'));
-  await buildServices('relay');
+  await buildServices();
   [a, b] = await Promise.all([start(), start()]);
 });
 afterAll(async () => {

@@ -11,7 +11,7 @@ jest.setTimeout(600_000);
 
 let folder: string;
 let started: RelayProcess[];
-beforeAll(() => buildServices('relay'));
+beforeAll(() => buildServices());
 beforeEach(() => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-tail-'));
   started = [];

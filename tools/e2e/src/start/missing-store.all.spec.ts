@@ -16,7 +16,7 @@ const natsTest = serverTests('nats');
 let folder: string;
 const running: ServiceProcess[] = [];
 
-beforeAll(() => buildServices('relay', 'ingest', 'fold-worker'), 120_000);
+beforeAll(buildServices, 120_000);
 beforeEach(() => (folder = mkdtempSync(path.join(tmpdir(), 'tidemark-missing-'))));
 afterEach(async () => {
   for (const service of running.splice(0)) await service.destroy();

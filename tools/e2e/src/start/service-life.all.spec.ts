@@ -15,7 +15,7 @@ const LIVEZ = 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n';
 
 let folder: string;
 let service: ServiceProcess;
-beforeAll(() => buildServices('relay'), 120_000);
+beforeAll(buildServices, 120_000);
 beforeEach(() => (folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-life-'))));
 afterEach(async () => {
   await service.destroy();

@@ -136,7 +136,7 @@ export class MonitoredServices {
       aws: new Installation(aws, onDynamodb),
       proxy,
     };
-    await buildServices(...SERVICES);
+    await buildServices();
     for (const installation of [parts.embedded, parts.aws])
       await Promise.all(SERVICES.map((name) => installation.start(name)));
     return new MonitoredServices(parts, servers, monitor);

@@ -8,10 +8,9 @@ import { root } from './root.ts';
 const NODE_FLAGS = JSON.parse(readFileSync(path.join(root, 'tools/launcher/node-flags.json'), 'utf8')) as string[];
 const OURS = /^(TIDEMARK|RELAY|INGEST|FOLD|OTEL)_|^DATABASE_URL/;
 
-/** Bundles the services from the sources as they are, once per spec file. A bundle that would not change is left alone. */
-export async function buildServices(...names: readonly (ServiceName | 'console')[]): Promise<void> {
-  const apps = JSON.stringify(names.map((name) => `apps/${name}`));
-  const script = `import('./tools/launcher/bundle.mjs').then(({ bundle }) => Promise.all(${apps}.map((app) => bundle(app))))`;
+/** Bundles all apps, unless their sources are as they were at the last time. */
+export async function buildServices(): Promise<void> {
+  const script = `import('./tools/launcher/fresh.mjs').then(({ bundleWhenStale }) => bundleWhenStale())`;
   await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', script], { cwd: root });
 }
 

@@ -15,7 +15,7 @@ let data: string;
 beforeAll(async () => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-formats-'));
   data = path.join(folder, 'made');
-  await buildServices(...NAMES);
+  await buildServices();
   const services = NAMES.map(start);
   for (const service of services) await service.listening();
   for (const service of services) expect(await service.stop()).toMatchObject({ code: 0, stderr: '' });

@@ -32,7 +32,7 @@ const postgresTest = serverTests('postgres');
 
 beforeAll(async () => {
   released = await buildRelease(folder, 'relay', 'ingest', 'fold-worker');
-  await buildServices('relay', 'fold-worker');
+  await buildServices();
 }, CASE_MS);
 afterAll(() => rmSync(folder, { recursive: true }));
 

@@ -15,7 +15,7 @@ const TRACEPARENT = `00-${TRACE}-00f067aa0ba902b7-01`;
 let folder: string;
 let running: ServiceProcess[];
 let collector: Collector;
-beforeAll(() => buildServices(...NAMES), 120_000);
+beforeAll(buildServices, 120_000);
 beforeEach(async () => {
   collector = await Collector.start();
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-services-'));
