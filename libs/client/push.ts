@@ -163,7 +163,8 @@ function* batchesOf(ops: readonly Op[]): Generator<Batch> {
 }
 
 type Encoded =
-  { readonly kind: 'text'; readonly text: string } | { readonly kind: 'impossible'; readonly reason: string };
+  | { readonly kind: 'text'; readonly text: string }
+  | { readonly kind: 'impossible'; readonly reason: string };
 
 const isWellFormed = (value: unknown): boolean => typeof value !== 'string' || value.isWellFormed();
 

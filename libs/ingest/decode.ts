@@ -7,7 +7,8 @@ export type BodyFormat = 'json' | 'ndjson';
 
 /** The text of one record, not parsed yet. In NDJSON it has the number of its line, from 1. */
 export type RawRecord = { readonly line?: number } & (
-  { readonly kind: 'text'; readonly text: string } | { readonly kind: 'unreadable'; readonly error: string }
+  | { readonly kind: 'text'; readonly text: string }
+  | { readonly kind: 'unreadable'; readonly error: string }
 );
 
 export type Decoded =

@@ -10,7 +10,8 @@ export interface Sender {
 
 /** Where a check gets its value: from the settings, or from a claim of the sender (names from the outside in). */
 export type Source<Literal> =
-  { readonly kind: 'literal'; readonly value: Literal } | { readonly kind: 'claim'; readonly path: readonly string[] };
+  | { readonly kind: 'literal'; readonly value: Literal }
+  | { readonly kind: 'claim'; readonly path: readonly string[] };
 
 /** What a record must have in a column. `eq`: this value, which is added if the column is absent. `in`: one of these values. */
 export type CheckClause =

@@ -162,7 +162,8 @@ export interface ChangeIndex {
 export interface IndexedOpStore extends OpStore, ChangeIndex {}
 
 export type Registration =
-  { readonly outcome: 'registered' } | { readonly outcome: 'reassigned'; readonly newPrefix: string };
+  | { readonly outcome: 'registered' }
+  | { readonly outcome: 'reassigned'; readonly newPrefix: string };
 
 /** How many candidates of a replica are tried before its stream counts as full. */
 export const PREFIX_CANDIDATES_MAX = 100_000;

@@ -1,5 +1,6 @@
 // docker/aws: the tables of the services on AWS, as Terraform and as CloudFormation, with the rights of each service.
-import { format, resolveConfig } from 'prettier';
+import { format } from 'oxfmt';
+import style from '../../.oxfmtrc.json' with { type: 'json' };
 import { createAllTables } from '../../apps/cli/src/wiring.ts';
 
 /** What a lost log costs cannot be made again: both tables of the relay can be restored, and are not deleted by mistake. */
@@ -49,9 +50,8 @@ const PARAMETERS = {
 export async function awsTemplates() {
   const tables = await notedTables();
   const json = JSON.stringify(cloudFormation(tables));
-  const config = await resolveConfig(import.meta.filename);
   return {
-    'cloudformation.json': await format(json, { ...config, parser: 'json' }),
+    'cloudformation.json': (await format('cloudformation.json', json, style)).code,
     'tidemark.tf': terraform(tables),
   };
 }

@@ -10,14 +10,14 @@ import { duration, say } from './terminal.mjs';
 /** The lists run in parallel, each in its order. Lint needs the project graph that the build creates. */
 const CHECKS = [
   [
-    ['build', 'nx', 'run-many', '-t', 'build', '--output-style=static'],
-    ['lint', 'eslint', '--max-warnings=0', '--cache', '--cache-strategy=content', lintCache(), '.'],
+    ['build', '.bin/nx', 'run-many', '-t', 'build', '--output-style=static'],
+    ['lint', '.bin/eslint', '--max-warnings=0', '--cache', '--cache-strategy=content', lintCache(), '.'],
   ],
   [
-    ['types', 'tsc', '-p', '.'],
-    ['page types', 'tsc', '-p', 'apps/console/page'],
+    ['format', '.bin/oxfmt', '--check', '.'],
+    ['types', 'typescript-native/bin/tsc', '-p', '.'],
+    ['page types', 'typescript-native/bin/tsc', '-p', 'apps/console/page'],
   ],
-  [['format', 'prettier', '--check', '--cache', '--cache-strategy=content', '--log-level=warn', '.']],
 ];
 
 /** Runs every check, also after one has failed. */
@@ -52,7 +52,7 @@ function lintCache() {
 }
 
 function runTool(command, args) {
-  const child = spawn(process.execPath, [...GC_FLAGS, path.join(root, 'node_modules', '.bin', command), ...args], {
+  const child = spawn(process.execPath, [...GC_FLAGS, path.join(root, 'node_modules', command), ...args], {
     cwd: root,
     env: toolEnvironment(),
   });

@@ -17,6 +17,6 @@ writeFileSync(path.join(folder, 'tsconfig.json'), JSON.stringify(config));
 
 // A web page has settings of its own.
 for (const one of [folder, path.join(root, project, 'page')].filter(existsSync)) {
-  const tsc = path.join(root, 'node_modules/typescript/bin/tsc');
+  const tsc = path.join(root, 'node_modules/typescript-native/bin/tsc');
   if (spawnSync(process.execPath, [tsc, '-p', one], { cwd: root, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
 }

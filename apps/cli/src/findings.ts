@@ -9,7 +9,8 @@ type Area = (typeof AREAS)[number];
 
 /** Whatever is not `ok` says what to do. */
 export type Finding = { readonly area: Area; readonly what: string } & (
-  { readonly level: 'ok' } | { readonly level: 'error' | 'warning' | 'skipped'; readonly cure: string }
+  | { readonly level: 'ok' }
+  | { readonly level: 'error' | 'warning' | 'skipped'; readonly cure: string }
 );
 
 export const ok = (area: Area, what: string): Finding => ({ level: 'ok', area, what });

@@ -30,7 +30,11 @@ export type TableAnswer<Output> =
   | { readonly kind: 'condition_failed'; readonly held: Item | undefined };
 
 export type TableOperation =
-  'put_item' | 'delete_item' | 'batch_write_item' | 'describe_table' | 'describe_time_to_live';
+  | 'put_item'
+  | 'delete_item'
+  | 'batch_write_item'
+  | 'describe_table'
+  | 'describe_time_to_live';
 
 /** `condition_failed`: the id is claimed or committed, or the claim to release is gone. That is a normal answer, as `ok` is. */
 export type RequestOutcome = 'ok' | 'condition_failed' | 'unavailable' | 'error';

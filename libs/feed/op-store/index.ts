@@ -61,7 +61,8 @@ type Parts = Required<Omit<OpStoreFeedOptions, 'bells'>> & {
 
 /** How far the pass over all streams is. */
 type Pass =
-  { readonly kind: 'at'; readonly after: string | null } | { readonly kind: 'rests'; readonly untilMs: number };
+  | { readonly kind: 'at'; readonly after: string | null }
+  | { readonly kind: 'rests'; readonly untilMs: number };
 
 /**
  * Names every stream once after a start and again every passMs, and between that the streams that change.

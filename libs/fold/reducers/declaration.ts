@@ -52,7 +52,9 @@ type Reading =
 type ValueDeclaration = Template | number | boolean | null | { readonly [member: string]: ValueDeclaration };
 
 type RankDeclaration =
-  number | Template | { readonly equal: readonly [Template, Template]; readonly then: number; readonly else: number };
+  | number
+  | Template
+  | { readonly equal: readonly [Template, Template]; readonly then: number; readonly else: number };
 
 /** What the op does to one document. */
 interface WriteDeclaration {

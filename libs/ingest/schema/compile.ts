@@ -9,7 +9,8 @@ import { Pattern } from './pattern.ts';
 
 /** `refused`: not a schema of JSON Schema 2020-12, or one with an unknown keyword or format. */
 export type Compiled =
-  { readonly kind: 'compiled'; readonly schema: RecordSchema } | { readonly kind: 'refused'; readonly reason: string };
+  | { readonly kind: 'compiled'; readonly schema: RecordSchema }
+  | { readonly kind: 'refused'; readonly reason: string };
 
 /**
  * Compiles a schema, which then checks records without changing them. Numbers are compared as doubles: an integer of any length is an

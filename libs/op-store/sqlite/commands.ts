@@ -86,7 +86,8 @@ export function toFault({ code, message, outcome }: FaultData): Fault {
 
 /** The result of one command of a batch. */
 export type Outcome =
-  { readonly kind: 'done'; readonly answer: Answer } | { readonly kind: 'failed'; readonly fault: FaultData };
+  | { readonly kind: 'done'; readonly answer: Answer }
+  | { readonly kind: 'failed'; readonly fault: FaultData };
 
 export interface WriterSettings {
   readonly file: string;

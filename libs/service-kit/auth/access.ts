@@ -90,7 +90,8 @@ export interface Caller {
 
 /** `refused`: the reason is only logged, so that clients learn nothing about other tokens. */
 export type Verdict =
-  { readonly kind: 'caller'; readonly caller: Caller } | { readonly kind: 'refused'; readonly reason: string };
+  | { readonly kind: 'caller'; readonly caller: Caller }
+  | { readonly kind: 'refused'; readonly reason: string };
 
 /** Finds the caller of a token. */
 export interface Authenticator {

@@ -151,7 +151,9 @@ function routeRequest(request: FastifyRequest, route: string): RouteRequest {
 
 /** `none`: the request has no credentials. `unreadable`: they have an unsupported form. */
 type Credentials =
-  { readonly kind: 'token'; readonly token: string } | { readonly kind: 'none' } | { readonly kind: 'unreadable' };
+  | { readonly kind: 'token'; readonly token: string }
+  | { readonly kind: 'none' }
+  | { readonly kind: 'unreadable' };
 
 /**
  * Reads the token of an Authorization header. With Basic, which clients create from the user info of a URL, the token is the password or, if that is

@@ -112,7 +112,7 @@ export function dependencyRules(files: readonly SourceFile[]): Violation[] {
     .filter((name) => !wanted.some(([one]) => one === name))
     .map((name) => `docs/dependencies.md: ${name} is not in package.json`);
   const loose = wanted
-    .filter(([, version]) => !/^\d+\.\d+\.\d+/.test(version))
+    .filter(([, version]) => !/^(npm:[\w-]+@)?\d+\.\d+\.\d+/.test(version))
     .map(([name, version]) => `package.json: ${name} has no exact version (${version})`);
   return [...missing, ...left, ...loose];
 }

@@ -5,7 +5,8 @@ import { Fault, fileText } from '@tidemark/kernel';
 
 /** The text of a file, or why it cannot be read. */
 export type FileContent =
-  { readonly kind: 'text'; readonly text: string } | { readonly kind: 'unreadable'; readonly problem: string };
+  | { readonly kind: 'text'; readonly text: string }
+  | { readonly kind: 'unreadable'; readonly problem: string };
 
 /** The files of a tenant, by their path in its folder, with slashes. */
 export type TenantFiles = ReadonlyMap<string, FileContent>;

@@ -81,7 +81,8 @@ function parse<Schema extends z.ZodType>(
 }
 
 type SettingsText =
-  { readonly kind: 'read'; readonly document: unknown } | { readonly kind: 'unreadable'; readonly problem: string };
+  | { readonly kind: 'read'; readonly document: unknown }
+  | { readonly kind: 'unreadable'; readonly problem: string };
 
 /** Parses a settings file. Members that would be ignored are a problem, because their rules would silently have no effect. */
 function readSettingsText(text: string): SettingsText {
