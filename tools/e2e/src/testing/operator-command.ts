@@ -8,15 +8,17 @@ export interface Said {
   readonly stderr: string;
 }
 
+const entryOf = (name: string): string[] =>
+  name === 'tidemark'
+    ? [path.join(root, 'tools/launcher/tidemark.mjs')]
+    : [path.join(root, 'tools/launcher/script.mjs'), name];
+
 /** `npm run NAME -- ...` of a command for operators, as a person would run it. */
 export const operatorCommand =
   (name: 'backup' | 'dlq' | 'fold' | 'tidemark', env: NodeJS.ProcessEnv = process.env) =>
   (...args: string[]) =>
     new Promise<Said>((resolve) =>
-      execFile(
-        process.execPath,
-        [path.join(root, 'tools/launcher/script.mjs'), name, ...args],
-        { env },
-        (error, stdout, stderr) => resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr }),
+      execFile(process.execPath, [...entryOf(name), ...args], { env }, (error, stdout, stderr) =>
+        resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr }),
       ),
     );
