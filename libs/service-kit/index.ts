@@ -4,14 +4,7 @@ export { type Access, type Action, type Caller, mayDo, type Need, problemsOf, SO
 export { callerOf, guardOf, identityOf, stillAllowed } from './auth/guard.ts';
 export { openJwt, readJwtKey } from './auth/jwt.ts';
 export { bodyOf } from './http/bodies.ts';
-export {
-  brokerNote,
-  brokerRule,
-  natsSettings,
-  noteBroker,
-  queueFolder,
-  queuePlace,
-} from './settings/broker-settings.ts';
+export { brokerNote, brokerRule, natsSettings, noteBroker, queuePlace } from './settings/broker-settings.ts';
 export { corsOrigins } from './http/cors.ts';
 export { lastEventId, sendEvents, wantsEvents } from './http/events.ts';
 export { createHttp, loadOf, routesOf } from './http/http.ts';
@@ -35,15 +28,6 @@ export {
 export { sharedSettings } from './settings/shared-settings.ts';
 export { closeHttp } from './http/shutdown.ts';
 export { statsController } from './http/stats.ts';
-export {
-  databaseRule,
-  dynamodbPlace,
-  dynamodbSettings,
-  postgresPlace,
-  postgresSettings,
-  storePlace,
-  tableName,
-  withStoreChoices,
-} from './settings/store-settings.ts';
+export { databaseRule } from './settings/store-settings.ts';
 export { systemClock, systemRandom, systemSleeper } from './process/system.ts';
 export { traceparentFor } from './telemetry/tracing.ts';

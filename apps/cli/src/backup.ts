@@ -1,9 +1,11 @@
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
 import path from 'node:path';
 import type Database from 'better-sqlite3';
+import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
+import { opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
+import { markAsCopy } from '@tidemark/stores/maintenance';
 import type { Call, Command } from './command.ts';
 import { messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from './terminal.ts';
-import { markAsCopy } from './wiring.ts';
 
 export const backup: Command = {
   summary: 'copy the embedded queue, views and op log to a new folder; the services can keep running',
@@ -42,12 +44,12 @@ const BUSY_MS_MAX = 10_000;
 
 /** The embedded stores in the order of their copies: whatever queue and views refer to is in the log (LIF-16). */
 function storesOf(env: NodeJS.ProcessEnv, json: boolean, mark: string): Store[] {
-  const { TIDEMARK_DATA, RELAY_SQLITE_FILE, RELAY_STORE, TIDEMARK_STORE } = env;
-  const data = TIDEMARK_DATA || './data';
-  const queue = { file: path.join(data, 'queue', 'queue.sqlite'), place: 'queue/queue.sqlite' };
-  const log = { file: RELAY_SQLITE_FILE || path.join(data, 'relay.sqlite'), place: 'relay.sqlite', mark };
-  const views = { file: path.join(data, 'views.sqlite'), place: 'views.sqlite' };
-  const store = RELAY_STORE || (TIDEMARK_STORE === 'postgres' ? 'postgres' : 'sqlite');
+  const settings = withStoreDefaults(env);
+  const copy = { TIDEMARK_DATA: '.' };
+  const queue = { file: queueFile(settings), place: queueFile(copy) };
+  const log = { file: opLogFile(settings, settings.RELAY_SQLITE_FILE), place: opLogFile(copy), mark };
+  const views = { file: viewsFile(settings), place: viewsFile(copy) };
+  const store = settings.RELAY_STORE;
   const isElsewhere = store !== 'sqlite';
   if (isElsewhere && json) sayJson({ not_copied: 'log', store });
   else if (isElsewhere) say(`the log is in ${store} and is not copied: back it up there`);

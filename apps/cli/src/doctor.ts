@@ -2,6 +2,8 @@ import { execFile } from 'node:child_process';
 import { accessSync, constants, existsSync, readFileSync, statfsSync } from 'node:fs';
 import path from 'node:path';
 import { fileText } from '@tidemark/kernel';
+import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
+import { inspectDatabase } from '@tidemark/stores/maintenance';
 import { ALL_SERVICES, type Service, SERVICES } from './addresses.ts';
 import type { Api } from './api.ts';
 import type { Call, Command, Host } from './command.ts';
@@ -11,7 +13,6 @@ import { otherLog } from './start-rules.ts';
 import { serviceEnv } from './supervisor.ts';
 import { survey } from './survey.ts';
 import { EXIT, messageOf, sayAll, sayJson, sayTable, withProgress } from './terminal.ts';
-import { inspectDatabase } from './wiring.ts';
 
 export const doctor: Command = {
   summary: 'check stores, rights, clocks, settings and queues of a deployment, and say what to do',
@@ -117,13 +118,12 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
     names.map((app) => checkSettings(app, host.image ? apps : path.join(apps, app), env)),
   );
   const mismatch = host.image ? null : otherLog(env);
-  const stores = services
-    .flatMap((one) => STORE_CHOICES[one])
-    .map((name) => env[name] || env.TIDEMARK_STORE || 'embedded');
+  const chosen = withStoreDefaults(env);
+  const stores = services.flatMap((one) => STORE_CHOICES[one]).map((name) => chosen[name]);
   return [
     ...settings.flat(),
     ...(mismatch === null ? [] : [error('settings', mismatch, CORRECT)]),
-    ...(stores.includes('embedded') || stores.includes('sqlite') ? [checkFolder(env.TIDEMARK_DATA || './data')] : []),
+    ...(stores.includes('embedded') || stores.includes('sqlite') ? [checkFolder(chosen.TIDEMARK_DATA)] : []),
     ...(stores.includes('postgres') && (env.DATABASE_URL || env.DATABASE_URL_FILE)
       ? await checkDatabase(services, env)
       : []),

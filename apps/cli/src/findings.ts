@@ -1,8 +1,8 @@
+import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 import { SERVICES } from './addresses.ts';
 import type { WorkerStatus } from './fold.ts';
 import { type Health, type Queue, skewOf, type Stream, type Survey } from './survey.ts';
 import { EXIT } from './terminal.ts';
-import type { DatabaseFacts } from './wiring.ts';
 
 export const AREAS = ['services', 'settings', 'stores', 'rights', 'clocks', 'queues', 'fold'] as const;
 type Area = (typeof AREAS)[number];

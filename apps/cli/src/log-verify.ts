@@ -11,7 +11,7 @@ import type { Views } from '@tidemark/views';
 import { opTextBytes } from '@tidemark/wire';
 import { type Call, wholeOption } from './command.ts';
 import { complain, EXIT, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from './terminal.ts';
-import { openLog, openSqliteViews, openViews } from './wiring.ts';
+import { openLog, openScratchViews, openServiceViews } from './wiring.ts';
 
 const NOT_CHECKED = 2;
 
@@ -22,7 +22,7 @@ export async function verify(call: Call): Promise<number> {
   let views: Views | null = null;
   try {
     const opened = (parts = await openLog(process.env));
-    views = await openViews(process.env);
+    views = await openServiceViews(process.env);
     if (views === null && call.flags.has('views'))
       throw new Error('found no views: set TIDEMARK_DATA and FOLD_VIEWS as for the fold-worker');
     return await withProgress((report) => new Verification(call, opened, bytesPerMs, report).run(views));
@@ -148,7 +148,7 @@ class Verification {
       );
     const options = { ...this.#parts, opStore, timelines, views, reducers, folded };
     const folder = await mkdtemp(path.join(tmpdir(), 'tidemark-verify-'));
-    const scratch = await openSqliteViews(path.join(folder, 'views.sqlite'));
+    const scratch = await openScratchViews(folder);
     try {
       for (const name of await wrongDocuments({ ...options, scratch }, stream))
         this.#found(stream, through, `document ${name} is not the fold of its log: --repair rebuilds the view`);

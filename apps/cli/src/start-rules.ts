@@ -1,5 +1,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
+import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
+import { opLogFile } from '@tidemark/stores/files';
 import type { Listener } from './addresses.ts';
 
 /** Settings that work for one service and not for several that are started together: one line for each problem. */
@@ -22,23 +24,21 @@ export function startProblems(
 }
 
 /** By store: the settings for where the relay writes its log and where the fold-worker reads it. */
-const PLACES: Readonly<Record<string, Record<'relay' | 'fold' | 'standard', string>>> = {
-  sqlite: { relay: 'RELAY_SQLITE_FILE', fold: 'FOLD_SQLITE_FILE', standard: 'relay.sqlite' },
-  dynamodb: { relay: 'RELAY_DYNAMODB_TABLE', fold: 'FOLD_OPS_TABLE', standard: 'tidemark_ops' },
+const PLACES: Readonly<Record<string, Record<'relay' | 'fold', string>>> = {
+  sqlite: { relay: 'RELAY_SQLITE_FILE', fold: 'FOLD_SQLITE_FILE' },
+  dynamodb: { relay: 'RELAY_DYNAMODB_TABLE', fold: 'FOLD_OPS_TABLE' },
 };
 
 /** Why the fold-worker would read another log than the relay writes, so that no document would ever appear; null if it is the same log. */
 export function otherLog(env: NodeJS.ProcessEnv): string | null {
-  const standard = env.TIDEMARK_STORE === 'postgres' ? 'postgres' : 'sqlite';
-  const [written, read] = [env.RELAY_STORE || standard, env.FOLD_OP_STORE || standard];
+  const settings = withStoreDefaults(env);
+  const { RELAY_STORE: written, FOLD_OP_STORE: read } = settings;
   if (written !== read)
     return `FOLD_OP_STORE: the relay writes its log to ${written} but the fold-worker reads ${read}: give RELAY_STORE and FOLD_OP_STORE the same value`;
   const place = PLACES[written];
   if (place === undefined) return null;
   const placeOf = (setting: string) =>
-    written === 'sqlite'
-      ? followed(path.resolve(env[setting] || path.join(env.TIDEMARK_DATA || './data', place.standard)))
-      : env[setting] || place.standard;
+    written === 'sqlite' ? followed(path.resolve(opLogFile(settings, settings[setting]))) : settings[setting];
   const [there, here] = [placeOf(place.relay), placeOf(place.fold)];
   if (there === here) return null;
   return `${place.fold}: the relay writes its log to ${there} but the fold-worker reads ${here}: give ${place.relay} and ${place.fold} the same value`;

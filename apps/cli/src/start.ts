@@ -3,6 +3,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { hostname } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { type Listener, localUrl, SERVICES } from './addresses.ts';
 import { Api } from './api.ts';
 import type { Call, Command } from './command.ts';
@@ -82,7 +83,7 @@ async function freeAddress(wanted: number): Promise<string> {
   return `127.0.0.1:${port}`;
 }
 
-const folderOf = (env: NodeJS.ProcessEnv): string => env.TIDEMARK_DATA || './data';
+const folderOf = (env: NodeJS.ProcessEnv): string => withStoreDefaults(env).TIDEMARK_DATA;
 
 const urlsOf = (env: NodeJS.ProcessEnv): Urls => ({
   relay: localUrl(SERVICES.relay, env),

@@ -1,6 +1,6 @@
+import { standInClient } from '@tidemark/stores/maintenance';
 import type { Command } from './command.ts';
 import { EXIT, Problem, say, sayJson, usage } from './terminal.ts';
-import { createAllTables, standInClient } from './wiring.ts';
 
 export const tables: Command = {
   summary: 'create the DynamoDB tables of the services on DynamoDB Local or another stand-in',
@@ -14,7 +14,8 @@ export const tables: Command = {
     if (!endpoint) throw usage('give --endpoint, or set DYNAMODB_ENDPOINT');
     if (!/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint))
       throw usage(`--endpoint: must be a URL such as http://127.0.0.1:8000, not ${endpoint}`);
-    const client = await standInClient(endpoint);
+    const { createAllTables } = await import('./wiring.ts');
+    const client = await standInClient(endpoint, process.env);
     try {
       for await (const made of createAllTables(client, process.env)) {
         if (json) sayJson(made);

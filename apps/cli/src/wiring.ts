@@ -1,124 +1,71 @@
-// The only file of the command that knows adapters. Each is loaded when a command needs it.
+// The stores of the services, as the command opens them. This file loads zod, so only running commands import it.
 import { existsSync, readFileSync } from 'node:fs';
-import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
-import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import type { LifetimeParts } from '@tidemark/lifetime';
-import type { DatabaseFacts, inspectPostgres } from '@tidemark/op-store/postgres/inspect';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
+import { openArchive } from '@tidemark/stores/archive';
+import { viewsFile } from '@tidemark/stores/files';
+import { createDynamodbTables, type CreatedTable, type DynamoDBClient } from '@tidemark/stores/maintenance';
+import { openOpLog, readerConfig } from '@tidemark/stores/op-log';
+import { type StoreParts, withoutWaiting } from '@tidemark/stores/parts';
+import { type CommandSettings, commandSettings, OP_LOGS, VIEW_STORES } from '@tidemark/stores/settings';
+import { openViews } from '@tidemark/stores/views';
 import type { Views } from '@tidemark/views';
 import { complain } from './terminal.ts';
 
-export type { DatabaseFacts };
+const SILENT = { info() {}, warn() {}, error() {} };
+const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: SILENT };
+const PARTS: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain };
+const NO_METRICS = { round() {}, hole() {}, collision() {} };
 
-export const inspectDatabase: typeof inspectPostgres = async (...args) =>
-  (await import('@tidemark/op-store/postgres/inspect')).inspectPostgres(...args);
-
-export async function standInClient(endpoint: string): Promise<DynamoDBClient> {
-  const { DynamoDBClient } = await import('@aws-sdk/client-dynamodb');
-  const { AWS_REGION, AWS_ACCESS_KEY_ID, AWS_PROFILE } = process.env;
-  return new DynamoDBClient({
-    endpoint,
-    region: AWS_REGION || 'us-east-1',
-    // A stand-in requires a signature and accepts any.
-    ...(AWS_ACCESS_KEY_ID || AWS_PROFILE ? {} : { credentials: { accessKeyId: 'none', secretAccessKey: 'none' } }),
-  });
+/** The table that gets a stream is the relay's, unless FOLD_OPS_TABLE names another. */
+export function createAllTables(client: DynamoDBClient, env: NodeJS.ProcessEnv): AsyncGenerator<CreatedTable> {
+  const settings = commandSettings({ ...env, FOLD_OPS_TABLE: env.FOLD_OPS_TABLE || env.RELAY_DYNAMODB_TABLE });
+  return createDynamodbTables(client, settings, systemSleeper);
 }
 
-/** Yields each table, or its stream, as soon as it exists. Idempotent. */
-export async function* createAllTables(
-  client: DynamoDBClient,
-  env: NodeJS.ProcessEnv,
-): AsyncGenerator<{ readonly table: string; readonly stream?: true }> {
-  const { createTables } = await import('@tidemark/op-store/dynamodb/tables');
-  const { createDedupeTable } = await import('@tidemark/dedupe/dynamodb/table');
-  const { createLeasesTable, enableStream } = await import('@tidemark/feed/dynamodb-streams/tables');
-  const { createViewsTable } = await import('@tidemark/views/dynamodb/tables');
-  const sleeper = { sleep: (ms: number) => setTimeout(ms) };
-  const opsTable = env.RELAY_DYNAMODB_TABLE || 'tidemark_ops';
-  const registryTable = env.RELAY_DYNAMODB_REGISTRY_TABLE || 'tidemark_registry';
-  await createTables(client, { opsTable, registryTable }, sleeper);
-  yield* [{ table: opsTable }, { table: registryTable }];
-  for (const [create, table] of [
-    [createDedupeTable, env.INGEST_DEDUPE_TABLE || 'tidemark_dedupe'],
-    [enableStream, env.FOLD_OPS_TABLE || opsTable],
-    [createLeasesTable, env.FOLD_LEASES_TABLE || 'tidemark_leases'],
-    [createViewsTable, env.FOLD_VIEWS_TABLE || 'tidemark_views'],
-  ] as const) {
-    await create(client, table, sleeper);
-    yield create === enableStream ? { table, stream: true } : { table };
-  }
-}
-
-/** SQL that makes a copy of an SQLite log begin a timeline. */
-export const markAsCopy = async (): Promise<string> => (await import('@tidemark/op-store/sqlite')).MARK_AS_COPY;
-
-const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: { info() {}, warn() {} } };
-
-const storeOf = (env: NodeJS.ProcessEnv, chosen?: string) =>
-  chosen || (env.TIDEMARK_STORE === 'postgres' ? 'postgres' : 'sqlite');
-const dataFile = (env: NodeJS.ProcessEnv, name: string) => path.join(env.TIDEMARK_DATA || './data', name);
-
-function postgresOf({ DATABASE_URL, DATABASE_URL_FILE, RELAY_PG_CA_FILE, FOLD_PG_CA_FILE }: NodeJS.ProcessEnv) {
-  const url = DATABASE_URL_FILE ? readFileSync(DATABASE_URL_FILE, 'utf8').trim() : DATABASE_URL;
-  if (!url) throw new Error('DATABASE_URL is not set');
-  return { url, caFile: RELAY_PG_CA_FILE || FOLD_PG_CA_FILE || undefined, poolMax: 2, warn: complain };
-}
-
-/** The log and the archive of the services, to be read. */
+/** Opens the log and the archive of the services for reading. */
 export async function openLog(env: NodeJS.ProcessEnv): Promise<LifetimeParts> {
-  const store = storeOf(env, env.RELAY_STORE || env.FOLD_OP_STORE);
-  const file = env.RELAY_SQLITE_FILE || env.FOLD_SQLITE_FILE || dataFile(env, 'relay.sqlite');
-  if (store !== 'sqlite' && store !== 'postgres' && store !== 'dynamodb')
-    throw new Error(`the log must be in sqlite, postgres or dynamodb, not in ${store}`);
+  const settings = readerSettings(env, 'FOLD_OP_STORE');
+  const setting = env.FOLD_OPS_TABLE && !env.RELAY_DYNAMODB_TABLE ? 'FOLD_OPS_TABLE' : 'RELAY_DYNAMODB_TABLE';
+  const config = readerConfig(settings, { setting });
+  const { store, file } = config;
+  if (!OP_LOGS.includes(store))
+    throw new Error(`the log must be in ${OP_LOGS.slice(0, -1).join(', ')} or ${OP_LOGS.at(-1)}, not in ${store}`);
   if (store === 'sqlite' && !existsSync(file))
     throw new Error(`found no ${file}: set TIDEMARK_DATA to the data folder`);
-  const archive = await openArchive(env);
-  const options = { ...WORLD, readsOnly: true };
-  const { opStore, lifetime } = await (store === 'sqlite'
-    ? (await import('@tidemark/op-store/sqlite')).connectSqlite({ ...options, file })
-    : store === 'dynamodb'
-      ? openDynamodbLog(env)
-      : (await import('@tidemark/op-store/postgres')).connectPostgres({ ...options, ...postgresOf(env) }));
+  const archive = await openArchive(settings, PARTS);
+  if (archive === null && settings.TIDEMARK_ARCHIVE !== undefined)
+    throw new Error('TIDEMARK_ARCHIVE: must be file:///absolute/path or s3://bucket/prefix');
+  const { opStore, lifetime } = await openOpLog(config, PARTS, () => NO_METRICS);
   return { ...WORLD, database: opStore, lifetime, archive };
 }
 
-async function dynamodbOf(env: NodeJS.ProcessEnv) {
-  const { dynamodbPlace } = await import('@tidemark/service-kit/store-settings');
-  const given = Object.fromEntries(Object.entries(env).filter(([, value]) => value));
-  return { ...WORLD, ...dynamodbPlace(given as Parameters<typeof dynamodbPlace>[0]) };
+/** Opens the views of the fold-worker. Returns null if there are none. */
+export async function openServiceViews(env: NodeJS.ProcessEnv): Promise<Views | null> {
+  const settings = readerSettings(env, 'FOLD_VIEWS');
+  if (!VIEW_STORES.includes(settings.FOLD_VIEWS)) return null;
+  if (settings.FOLD_VIEWS === 'sqlite' && !existsSync(viewsFile(settings))) return null;
+  return openViews(settings, { keepsIndexes: true }, PARTS);
 }
 
-async function openDynamodbLog(env: NodeJS.ProcessEnv) {
-  const setting = env.FOLD_OPS_TABLE && !env.RELAY_DYNAMODB_TABLE ? 'FOLD_OPS_TABLE' : 'RELAY_DYNAMODB_TABLE';
-  const hasAddEra = Number(env.FOLD_ADD_ERA_GRACE_SECS) > 0;
-  return (await import('@tidemark/op-store/dynamodb')).connectDynamodbLog({
-    ...(await dynamodbOf(env)),
-    ...{ setting, opsTable: env[setting] || 'tidemark_ops', holes: hasAddEra ? 'hold' : 'judge' },
-    metrics: { round() {}, hole() {}, collision() {} },
+/** Opens new embedded views in this folder. */
+export function openScratchViews(folder: string): Promise<Views> {
+  return openViews(commandSettings({ TIDEMARK_DATA: folder }), { keepsIndexes: true }, PARTS);
+}
+
+/**
+ * The command reads like a fold-worker, but may run with the settings of either service. Those of the relay come first.
+ * DATABASE_URL_FILE is only read if the store that `choice` selects is in Postgres.
+ */
+function readerSettings(env: NodeJS.ProcessEnv, choice: 'FOLD_OP_STORE' | 'FOLD_VIEWS'): CommandSettings {
+  const settings = commandSettings({
+    ...env,
+    FOLD_OP_STORE: env.RELAY_STORE || env.FOLD_OP_STORE,
+    FOLD_SQLITE_FILE: env.RELAY_SQLITE_FILE || env.FOLD_SQLITE_FILE,
+    FOLD_OPS_TABLE: env.RELAY_DYNAMODB_TABLE || env.FOLD_OPS_TABLE,
+    FOLD_PG_CA_FILE: env.RELAY_PG_CA_FILE || env.FOLD_PG_CA_FILE,
+    FOLD_PG_POOL_MAX: '2',
   });
+  if (settings[choice] !== 'postgres' || !env.DATABASE_URL_FILE) return settings;
+  return { ...settings, DATABASE_URL: readFileSync(env.DATABASE_URL_FILE, 'utf8').trim() || undefined };
 }
-
-async function openArchive({ TIDEMARK_ARCHIVE, TIDEMARK_ARCHIVE_ENDPOINT, AWS_REGION }: NodeJS.ProcessEnv) {
-  if (!TIDEMARK_ARCHIVE) return null;
-  const { archivePlace } = await import('@tidemark/service-kit/archive-settings');
-  const place = archivePlace({ TIDEMARK_ARCHIVE, TIDEMARK_ARCHIVE_ENDPOINT, AWS_REGION: AWS_REGION || undefined });
-  if (place === null) throw new Error('TIDEMARK_ARCHIVE: must be file:///absolute/path or s3://bucket/prefix');
-  if (place.kind === 's3') return (await import('@tidemark/archive/s3')).connectS3Archive({ ...WORLD, ...place });
-  return (await import('@tidemark/archive/folder')).connectFolderArchive({ ...WORLD, ...place });
-}
-
-/** null: there are none. */
-export async function openViews(env: NodeJS.ProcessEnv): Promise<Views | null> {
-  const [store, file] = [storeOf(env, env.FOLD_VIEWS), dataFile(env, 'views.sqlite')];
-  if (store === 'dynamodb') {
-    const { connectDynamodbViews } = await import('@tidemark/views/dynamodb');
-    return connectDynamodbViews({ ...(await dynamodbOf(env)), table: env.FOLD_VIEWS_TABLE || 'tidemark_views' });
-  }
-  if (store === 'postgres')
-    return (await import('@tidemark/views/postgres')).connectPostgresViews({ ...postgresOf(env), keepsIndexes: true });
-  return store === 'sqlite' && existsSync(file) ? openSqliteViews(file) : null;
-}
-
-export const openSqliteViews = async (file: string): Promise<Views> =>
-  (await import('@tidemark/views/sqlite')).connectSqliteViews({ file, keepsIndexes: true });

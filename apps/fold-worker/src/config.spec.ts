@@ -1,6 +1,7 @@
 import { eventReducer } from '@tidemark/fold';
 import { databaseRule, SettingsProblem, parseSettings } from '@tidemark/service-kit';
-import { feedOf, feedRule, foldSettings, usesOf } from './config.ts';
+import { feedOf, feedRule } from '@tidemark/stores/settings';
+import { foldSettings, usesOf } from './config.ts';
 
 const rules = [databaseRule, feedRule];
 const parse = (env: Record<string, string>) => parseSettings(foldSettings, 'FOLD_', env, rules);

@@ -6,9 +6,10 @@ import {
   faultAnswer,
   queryParametersOf,
 } from '@tidemark/service-kit';
+import { feedRule } from '@tidemark/stores/settings';
 import openApi from '../../../docs/protocol/fold.openapi.json' with { type: 'json' };
 import { foldAccess } from './access.ts';
-import { feedRule, foldSettings } from './config.ts';
+import { foldSettings } from './config.ts';
 import { openFoldWorker } from './wiring.ts';
 
 export const foldWorker: ServiceDefinition<typeof foldSettings> = {

@@ -7,7 +7,8 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { connectSqliteInline } from '@tidemark/op-store/sqlite/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { createLog, Metrics, parseSettings, systemSleeper } from '@tidemark/service-kit';
-import { foldSettings, opLogFile } from './config.ts';
+import { opLogFile } from '@tidemark/stores/files';
+import { foldSettings } from './config.ts';
 import { openFoldWorker } from './wiring.ts';
 
 test('LIF-4, LIF-14: a running worker notices that retention and a timeline begin, and reports its watermark', async () => {

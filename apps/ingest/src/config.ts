@@ -1,15 +1,6 @@
-import path from 'node:path';
 import { z } from 'zod';
-import {
-  type Settings,
-  SettingsProblem,
-  address,
-  dynamodbSettings,
-  postgresSettings,
-  sharedSettings,
-  tableName,
-  whole,
-} from '@tidemark/service-kit';
+import { type Settings, SettingsProblem, address, sharedSettings, whole } from '@tidemark/service-kit';
+import { ingestStoreSettings } from '@tidemark/stores/settings';
 
 export const ingestSettings = {
   ...sharedSettings,
@@ -19,25 +10,7 @@ export const ingestSettings = {
     .min(1)
     .optional()
     .describe('folder of tenants and their tables; unset: tenant 0 with one open table, events'),
-  INGEST_DEDUPE: z
-    .enum(['embedded', 'postgres', 'dynamodb'])
-    .default('embedded')
-    .describe(
-      'where ids are remembered: embedded (TIDEMARK_DATA, for one process), postgres (DATABASE_URL) or dynamodb',
-    ),
-  INGEST_DEDUPE_TABLE: tableName.default('tidemark_dedupe').describe('DynamoDB table of ids'),
-  INGEST_DEDUPE_TIMEOUT_MS: whole({ min: 10, max: 60_000, default: 250 }).describe(
-    'milliseconds that a call to the DynamoDB table may take with its retries; after that ingest answers 503',
-  ),
-  INGEST_DEDUPE_CONCURRENCY: whole({ min: 1, max: 10_000, default: 64 }).describe(
-    'calls to the DynamoDB table that may claim ids at the same time',
-  ),
-  ...dynamodbSettings,
-  ...postgresSettings,
-  INGEST_PG_POOL_MAX: whole({ min: 1, max: 1000, default: 4 }).describe(
-    'connections to Postgres, for ids and queue together',
-  ),
-  INGEST_PG_CA_FILE: z.string().min(1).optional().describe('PEM file with extra CA certificates for Postgres'),
+  ...ingestStoreSettings,
   INGEST_DEDUPE_LEASE_SECS: whole({ min: 1, max: 3600, default: 30 }).describe(
     'seconds that a request holds the ids that it claims',
   ),
@@ -50,10 +23,6 @@ export const ingestSettings = {
 };
 
 export type IngestSettings = Settings<typeof ingestSettings>;
-
-export function dedupeFolder(settings: IngestSettings): string {
-  return path.join(settings.TIDEMARK_DATA, 'dedupe');
-}
 
 const GIB = 1024n ** 3n;
 

@@ -1,5 +1,6 @@
 import type { IngestMetrics } from '@tidemark/ingest';
 import type { Metrics } from '@tidemark/service-kit';
+import type { SweepMetrics } from '@tidemark/stores/dedupe';
 
 /** docs/operating/metrics.md explains the labels. */
 export function ingestMetrics(metrics: Metrics): IngestMetrics {
@@ -58,4 +59,12 @@ export function dedupeTableMetrics(metrics: Metrics) {
     shortCircuit: () => shortCircuits.inc(),
     hashedId: (table: string) => hashed.inc({ table }),
   };
+}
+
+/** What the sweeps of the embedded store of ids delete. */
+export function sweepMetrics(metrics: Metrics): SweepMetrics {
+  const swept = metrics.counter('tidemark_dedupe_swept_ids_total', 'Stored ids that were deleted, by reason.', [
+    'reason',
+  ]);
+  return { swept: (reason, ids) => swept.inc({ reason }, ids) };
 }

@@ -1,57 +1,21 @@
-import path from 'node:path';
 import { z } from 'zod';
 import {
   type Logger,
   type Settings,
   address,
   corsOrigins,
-  dynamodbSettings,
   onOff,
-  postgresSettings,
   queuePlace,
   sharedSettings,
-  storePlace,
-  tableName,
   whole,
-  oneOf,
-  queueFolder,
 } from '@tidemark/service-kit';
-
-const STORES = ['sqlite', 'postgres', 'dynamodb'] as const;
+import { opLogFile, queueFolder } from '@tidemark/stores/files';
+import { relayStoreSettings, storePlace } from '@tidemark/stores/settings';
 
 export const relaySettings = {
   ...sharedSettings,
   RELAY_ADDR: address.prefault('127.0.0.1:8787').describe('listen address'),
-  RELAY_STORE: oneOf(STORES)
-    .default('sqlite')
-    .describe(`where the op log is stored: ${STORES.join(', ')}`),
-  RELAY_SQLITE_FILE: z.string().min(1).optional().describe('file of the op log; unset: relay.sqlite in TIDEMARK_DATA'),
-  ...postgresSettings,
-  RELAY_PG_POOL_MAX: whole({ min: 1, max: 1000, default: 16 }).describe('connections to Postgres'),
-  RELAY_PG_ACQUIRE_TIMEOUT_SECS: whole({ min: 1, max: 300, default: 30 }).describe(
-    'seconds that a request waits for a connection to Postgres',
-  ),
-  RELAY_PG_CA_FILE: z.string().min(1).optional().describe('PEM file with extra CA certificates for Postgres'),
-  RELAY_DYNAMODB_TABLE: tableName.default('tidemark_ops').describe('DynamoDB table of ops, claims and counters'),
-  RELAY_DYNAMODB_REGISTRY_TABLE: tableName
-    .default('tidemark_registry')
-    .describe('DynamoDB table of prefixes and presence'),
-  RELAY_DYNAMODB_MAX_OPS_PER_ROUND: whole({ min: 1, max: 49, default: 49 }).describe(
-    'maximum ops per transaction; must be 1 while another relay implementation or reader uses the table',
-  ),
-  RELAY_CONTENTION_ROUNDS: whole({ min: 1, max: 10_000, default: 100 }).describe(
-    'transactions in a row that a push to DynamoDB may lose to other writers; then it gets a 503',
-  ),
-  RELAY_DYNAMODB_LEGACY_HOLES: z
-    .enum(['hold', 'pass'])
-    .default('hold')
-    .describe(
-      'where ops are missing above a lost counter: hold ends pages there, pass continues (only for a table of Tidemark alone)',
-    ),
-  RELAY_DYNAMODB_LONG_RUNS: onOff('off').describe(
-    'on: check only the end of a long run of missing ops (only for a table of Tidemark alone)',
-  ),
-  ...dynamodbSettings,
+  ...relayStoreSettings,
   RELAY_PUSH_DEADLINE_SECS: whole({ min: 1, max: 300, default: 20 }).describe(
     'seconds after which every push gets a response, finished or not',
   ),
@@ -98,17 +62,13 @@ export const relaySettings = {
 
 export type RelaySettings = Settings<typeof relaySettings>;
 
-export function sqliteFile(settings: RelaySettings): string {
-  return settings.RELAY_SQLITE_FILE ?? path.join(settings.TIDEMARK_DATA, 'relay.sqlite');
-}
-
 /** What the relay logs when it listens: its log and its queue. Warns if a database is configured and not used. */
 export function usesOf(settings: RelaySettings, log: Pick<Logger, 'warn'>): Readonly<Record<string, string>> {
   const { RELAY_STORE, RELAY_DYNAMODB_TABLE: table, RELAY_INTAKE, TIDEMARK_BROKER, DATABASE_URL: url } = settings;
   if (url !== undefined && RELAY_STORE !== 'postgres' && TIDEMARK_BROKER !== 'postgres')
     log.warn('DATABASE_URL is set and not read: RELAY_STORE=postgres stores the op log there');
   return {
-    op_log: storePlace(RELAY_STORE, { file: sqliteFile(settings), url, table }),
+    op_log: storePlace(RELAY_STORE, { file: opLogFile(settings, settings.RELAY_SQLITE_FILE), url, table }),
     queue: RELAY_INTAKE ? queuePlace(settings, queueFolder(settings)) : 'none: RELAY_INTAKE is off',
   };
 }

@@ -1,18 +1,11 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import path from 'node:path';
 import type { Broker } from '@tidemark/broker';
 import { asFault } from '@tidemark/kernel';
-import {
-  type ServiceParts,
-  SettingsProblem,
-  brokerNote,
-  type natsSettings,
-  noteBroker,
-  queueFolder,
-} from '@tidemark/service-kit';
+import { type ServiceParts, SettingsProblem, brokerNote, type natsSettings, noteBroker } from '@tidemark/service-kit';
+import { queueFile } from '@tidemark/stores/files';
 import { type RelaySettings } from './config.ts';
 
-export type NatsPlace = ReturnType<typeof natsSettings>;
+type NatsPlace = ReturnType<typeof natsSettings>;
 
 export interface FormerBrokerOptions {
   readonly settings: RelaySettings;
@@ -36,7 +29,7 @@ export async function openFormerBroker(options: FormerBrokerOptions): Promise<Br
     if (former !== current && existsSync(brokerNote(settings, former))) await checkFormer(former, options);
   if (current === 'embedded') return null;
   noteBroker(settings, log);
-  if (!existsSync(path.join(queueFolder(settings), 'queue.sqlite'))) return null;
+  if (!existsSync(queueFile(settings))) return null;
   const broker = await openEmbedded();
   const { events } = await leftWith(broker, 'embedded', options);
   if (events > 0n) return broker;

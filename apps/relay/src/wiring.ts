@@ -1,16 +1,6 @@
-import type { Archive } from '@tidemark/archive';
 import type { Broker, Topic } from '@tidemark/broker';
-import { Fault } from '@tidemark/kernel';
 import type { Timelines } from '@tidemark/lifetime';
-import type { PostgresOptions } from '@tidemark/op-store/postgres';
-import type {
-  ChangeIndex,
-  IndexedOpStore,
-  LifetimeStore,
-  OpStore,
-  PrefixRegistry,
-  PresenceBoard,
-} from '@tidemark/op-store';
+import type { OpStore } from '@tidemark/op-store';
 import {
   DeadLetters,
   type EventIntake,
@@ -24,18 +14,16 @@ import {
   Wakeups,
   wakingAppends,
 } from '@tidemark/relay';
-import {
-  type OpenService,
-  type ServiceParts,
-  archivePlace,
-  dynamodbPlace,
-  natsSettings,
-  queueFolder,
-} from '@tidemark/service-kit';
+import type { OpenService, ServiceParts } from '@tidemark/service-kit';
+import { openArchive } from '@tidemark/stores/archive';
+import { type BrokerUse, openBroker } from '@tidemark/stores/broker';
+import { openOpLog, type OpLog, writerConfig } from '@tidemark/stores/op-log';
+import { withoutWaiting } from '@tidemark/stores/parts';
+import { relayPostgres } from '@tidemark/stores/settings';
 import { parseStreamName } from '@tidemark/wire';
 import { AppModule } from './app.module.ts';
-import { type RelaySettings, sqliteFile, usesOf } from './config.ts';
-import { type NatsPlace, openFormerBroker } from './former-broker.ts';
+import { type RelaySettings, usesOf } from './config.ts';
+import { openFormerBroker } from './former-broker.ts';
 import { openLifetime } from './lifetime.ts';
 import { guardingErasures, newOwner } from './older-relay.ts';
 import {
@@ -48,12 +36,15 @@ import {
 } from './relay-metrics.ts';
 import { relayScale } from './scale.ts';
 
-/** The only file that knows the adapters of the relay. Each is loaded only if a setting selects it. */
+/** Opens the stores of the relay and builds its flows on them. */
 export async function openRelay(settings: RelaySettings, parts: ServiceParts): Promise<OpenService> {
-  const store = await openStore(settings, parts);
+  const cuts = (settings.RELAY_RETENTION_FILE ?? settings.TIDEMARK_ARCHIVE) !== undefined;
+  const store = await openOpLog(writerConfig(settings, cuts), parts, () => dynamodbMetrics(parts.metrics));
   const archive = await openArchive(settings, parts);
   const { opStore: database, lifetime } = store;
-  const broker = needsBroker(settings) ? await openBroker(settings, store.pool, parts) : null;
+  const broker = needsBroker(store, settings)
+    ? await openBroker(settings, { ...brokerUse(settings), pool: store.pool }, parts)
+    : null;
   const announce =
     broker && (async (topic: Topic) => (await import('@tidemark/broker')).announceErasure(broker, topic));
   const announceErasure = async (stream: string) => {
@@ -69,7 +60,7 @@ export async function openRelay(settings: RelaySettings, parts: ServiceParts): P
   const module = AppModule.create({
     opStore: events === null || broker === null ? opStore : guardingErasures(opStore, broker, parts.sleeper),
     lifetime: life.parts,
-    push: new PushService(opStore, openWriter(wakingAppends(opStore, wakeups), settings, parts)),
+    push: new PushService(opStore, openWriter(wakingAppends(opStore, wakeups), store, settings, parts)),
     pull: openPulls(opStore, life.timelines, wakeups, settings, parts),
     registry: store.prefixRegistry,
     presence: new PresenceService(store.presenceBoard, parts.clock),
@@ -110,115 +101,23 @@ const aborted = (signal: AbortSignal): Promise<void> =>
     else signal.addEventListener('abort', () => resolve(), { once: true });
   });
 
-interface Stores {
-  readonly opStore: OpStore;
-  /** null: the store cannot list changed streams. */
-  readonly changes: ChangeIndex | null;
-  readonly lifetime: LifetimeStore;
-  readonly prefixRegistry: PrefixRegistry;
-  readonly presenceBoard: PresenceBoard;
-  /** Connections to Postgres that the broker may share. */
-  readonly pool?: PostgresOptions['pool'];
-  /** Rejects when the store can never write again. */
-  readonly failed?: Promise<never>;
-  close(): Promise<void>;
+function brokerUse(settings: RelaySettings): BrokerUse {
+  return { service: 'relay', check: 'broker', postgres: relayPostgres(settings) };
 }
 
-async function openStore(settings: RelaySettings, parts: ServiceParts): Promise<Stores> {
-  const { clock, sleeper, random, log, metrics, reach } = parts;
-  switch (settings.RELAY_STORE) {
-    case 'sqlite': {
-      const { connectSqlite } = await import('@tidemark/op-store/sqlite');
-      return indexed(await connectSqlite({ file: sqliteFile(settings), clock, sleeper }));
-    }
-    case 'postgres': {
-      const { connectPostgres } = await import('@tidemark/op-store/postgres');
-      const options = postgresOptions(settings, parts);
-      return indexed(await reach('op_store', 'DATABASE_URL', () => connectPostgres(options)));
-    }
-    case 'dynamodb': {
-      const { connectDynamodb } = await import('@tidemark/op-store/dynamodb');
-      const options = {
-        ...{ clock, sleeper, random, log },
-        ...dynamodbPlace(settings),
-        opsTable: settings.RELAY_DYNAMODB_TABLE,
-        registryTable: settings.RELAY_DYNAMODB_REGISTRY_TABLE,
-        maxOpsPerRound: settings.RELAY_DYNAMODB_MAX_OPS_PER_ROUND,
-        contentionRounds: settings.RELAY_CONTENTION_ROUNDS,
-        legacyHoles: settings.RELAY_DYNAMODB_LEGACY_HOLES,
-        longRuns: settings.RELAY_DYNAMODB_LONG_RUNS,
-        cuts: (settings.RELAY_RETENTION_FILE ?? settings.TIDEMARK_ARCHIVE) !== undefined,
-        metrics: dynamodbMetrics(metrics),
-      };
-      const stores = await reach('op_store', 'RELAY_DYNAMODB_TABLE', () => connectDynamodb(options));
-      return { ...stores, changes: null };
-    }
-  }
+/** The embedded broker reaches the relays of one host only. If the log has relays on many, they poll. */
+function reachesAllRelays({ isLocal }: OpLog, { TIDEMARK_BROKER }: RelaySettings): boolean {
+  return isLocal || TIDEMARK_BROKER !== 'embedded';
 }
 
-async function openArchive(settings: RelaySettings, parts: ServiceParts): Promise<Archive | null> {
-  const place = archivePlace(settings);
-  if (place?.kind === 's3') return (await import('@tidemark/archive/s3')).connectS3Archive({ ...parts, ...place });
-  return place && (await import('@tidemark/archive/folder')).connectFolderArchive({ ...parts, ...place });
+/** Without an intake relays still notify each other of appends through the broker, unless the log does that. */
+function needsBroker(store: OpLog, settings: RelaySettings): boolean {
+  return settings.RELAY_INTAKE || (!store.notifies && reachesAllRelays(store, settings));
 }
 
-function postgresOptions(settings: RelaySettings, { clock, sleeper, random, log }: ServiceParts) {
-  return {
-    ...{ clock, sleeper, random },
-    url: settings.DATABASE_URL as string,
-    caFile: settings.RELAY_PG_CA_FILE,
-    poolMax: settings.RELAY_PG_POOL_MAX,
-    acquireTimeoutMs: 1000 * settings.RELAY_PG_ACQUIRE_TIMEOUT_SECS,
-    warn: (message: string) => log.warn(message),
-  };
-}
-
-const indexed = <S extends { readonly opStore: IndexedOpStore }>(stores: S) => ({ ...stores, changes: stores.opStore });
-
-/** Without an intake relays still notify each other of appends through the broker, unless Postgres does that. */
-function needsBroker({ RELAY_INTAKE, RELAY_STORE, TIDEMARK_BROKER }: RelaySettings): boolean {
-  return RELAY_INTAKE || RELAY_STORE === 'sqlite' || (RELAY_STORE === 'dynamodb' && TIDEMARK_BROKER !== 'embedded');
-}
-
-function openBroker(settings: RelaySettings, pool: PostgresOptions['pool'], parts: ServiceParts): Promise<Broker> {
-  switch (settings.TIDEMARK_BROKER) {
-    case 'postgres':
-      return parts.reach('broker', 'DATABASE_URL', () => openPostgresBroker(settings, pool, parts));
-    case 'nats':
-      return parts.reach('broker', 'NATS_URL', () => openNats(natsSettings(settings), parts));
-    case 'embedded':
-      return openEmbedded(queueFolder(settings), parts);
-  }
-}
-
-async function openPostgresBroker(
-  settings: RelaySettings,
-  pool: PostgresOptions['pool'],
-  parts: ServiceParts,
-): Promise<Broker> {
-  if (settings.DATABASE_URL === undefined) throw new Fault('misconfigured', 'DATABASE_URL is not set');
-  const { connectPostgresBroker } = await import('@tidemark/broker/postgres');
-  return connectPostgresBroker({ ...postgresOptions(settings, parts), pool, caFileSetting: 'RELAY_PG_CA_FILE' });
-}
-
-async function openNats(place: NatsPlace, { clock, sleeper, random, log }: ServiceParts): Promise<Broker> {
-  const { connectJetStreamBroker } = await import('@tidemark/broker/jetstream');
-  return connectJetStreamBroker({ ...place, name: 'tidemark relay', clock, sleeper, random, log });
-}
-
-async function openEmbedded(folder: string, { clock, sleeper, random }: ServiceParts): Promise<Broker> {
-  const { connectEmbeddedBroker } = await import('@tidemark/broker/embedded');
-  return connectEmbeddedBroker({ folder, clock, sleeper, random });
-}
-
-function openWakeups(
-  { opStore, changes }: Stores,
-  broker: Broker | null,
-  settings: RelaySettings,
-  parts: ServiceParts,
-): Wakeups {
-  // The embedded broker reaches the relays of one host only, and a DynamoDB table has relays on many: they poll.
-  const isOutOfReach = settings.RELAY_STORE === 'dynamodb' && settings.TIDEMARK_BROKER === 'embedded';
+function openWakeups(store: OpLog, broker: Broker | null, settings: RelaySettings, parts: ServiceParts): Wakeups {
+  const { opStore, changes } = store;
+  const isOutOfReach = !store.notifies && !reachesAllRelays(store, settings);
   return new Wakeups({
     ...parts,
     opStore,
@@ -252,6 +151,7 @@ function openPulls(
 
 function openWriter(
   opStore: EventLog,
+  { transactionOps }: OpLog,
   settings: RelaySettings,
   { clock, sleeper, metrics }: ServiceParts,
 ): StreamWriter {
@@ -262,7 +162,7 @@ function openWriter(
     deadlineMs: 1000 * settings.RELAY_PUSH_DEADLINE_SECS,
     pushesMax: settings.RELAY_QUEUE_PUSHES,
     bytesMax: settings.RELAY_QUEUE_BYTES,
-    transactionOps: settings.RELAY_STORE === 'dynamodb' ? settings.RELAY_DYNAMODB_MAX_OPS_PER_ROUND : undefined,
+    transactionOps,
     metrics: pushMetrics(metrics),
   });
   watchPushes(writer, metrics);
@@ -283,12 +183,18 @@ async function openEvents(
   parts: ServiceParts,
 ): Promise<Events> {
   const { clock, sleeper, random, log, metrics, tracer } = parts;
+  const openFormer = (TIDEMARK_BROKER: RelaySettings['TIDEMARK_BROKER'], use?: Partial<BrokerUse>): Promise<Broker> =>
+    openBroker(
+      { ...settings, TIDEMARK_BROKER },
+      { ...brokerUse(settings), ...use },
+      { ...parts, reach: withoutWaiting },
+    );
   const former = await openFormerBroker({
     settings,
     log,
-    openEmbedded: () => openEmbedded(queueFolder(settings), parts),
-    openNats: (place) => openNats(place, parts),
-    openPostgres: () => openPostgresBroker(settings, undefined, parts),
+    openEmbedded: () => openFormer('embedded'),
+    openNats: (nats) => openFormer('nats', { nats }),
+    openPostgres: () => openFormer('postgres'),
   });
   const owner = newOwner(random);
   const options = { opStore, clock, sleeper, random, log, tracer, owner, metrics: intakeMetrics(metrics) };

@@ -30,7 +30,7 @@ import {
   type SettingsShape,
 } from '../settings/settings.ts';
 import type { sharedSettings } from '../settings/shared-settings.ts';
-import { withStoreChoices } from '../settings/store-settings.ts';
+import { withStoreChoices } from '../settings/store-defaults.ts';
 import { closeHttp } from '../http/shutdown.ts';
 import { type Reach, StoreWait } from './store-wait.ts';
 import { systemClock, systemRandom, systemSleeper } from './system.ts';

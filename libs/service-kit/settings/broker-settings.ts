@@ -3,6 +3,7 @@ import path from 'node:path';
 import { z } from 'zod';
 import type { Logger } from '@tidemark/kernel';
 import { type Settings, type SettingsRule, type SettingsShape, unreadable } from './settings.ts';
+import { STORE_DEFAULTS } from './store-defaults.ts';
 import { postgresPlace } from './store-settings.ts';
 
 const file = () => z.string().min(1).optional();
@@ -11,7 +12,7 @@ const file = () => z.string().min(1).optional();
 export const brokerSettings = {
   TIDEMARK_BROKER: z
     .enum(['embedded', 'postgres', 'nats'])
-    .default('embedded')
+    .default(STORE_DEFAULTS.TIDEMARK_BROKER)
     .describe(
       'the broker: embedded (files in TIDEMARK_DATA, for services on one host), postgres (DATABASE_URL) or nats (JetStream)',
     ),
@@ -114,9 +115,6 @@ export function queuePlace(
 }
 
 type DataFolder = { readonly TIDEMARK_DATA: string };
-
-/** The embedded queue is a file in this folder, shared by ingest and relay. The fold-worker hears of appends through it. */
-export const queueFolder = ({ TIDEMARK_DATA }: DataFolder): string => path.join(TIDEMARK_DATA, 'queue');
 
 type Database = { readonly DATABASE_URL?: string | undefined };
 

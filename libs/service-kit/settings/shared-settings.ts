@@ -5,17 +5,12 @@ import { brokerSettings } from './broker-settings.ts';
 import { corsOrigins } from '../http/cors.ts';
 import { HTTP_BOUNDS } from '../http/http-server.ts';
 import { address, type SettingsShape } from './settings.ts';
+import { dataSettings } from './store-settings.ts';
 import { tracingSettings } from '../telemetry/tracing.ts';
 
 /** The settings that every service has. */
 export const sharedSettings = {
-  TIDEMARK_DATA: z.string().min(1).default('./data').describe('folder of all embedded stores'),
-  TIDEMARK_STORE: z
-    .enum(['embedded', 'postgres'])
-    .default('embedded')
-    .describe(
-      'postgres: keep the log, ids, queue and documents of all services in DATABASE_URL, unless the setting of one of them says otherwise',
-    ),
+  ...dataSettings,
   ...brokerSettings,
   ...archiveSettings,
   ...authSettings,

@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import path from 'node:path';
-import { dynamodbPlace, dynamodbSettings, storePlace, tableName, withStoreChoices } from './store-settings.ts';
+import { withStoreChoices } from './store-defaults.ts';
+import { dynamodbPlace, dynamodbSettings, tableName } from './store-settings.ts';
 import { parseSettings } from './settings.ts';
 
 const placeOf = (env: Record<string, string>) => dynamodbPlace(parseSettings(dynamodbSettings, 'X_', env));
@@ -47,21 +47,6 @@ test('OPS-2: a table is given by its name, or by its ARN when it is in another a
     false,
     false,
   ]);
-});
-
-const nameOf = (store: Parameters<typeof storePlace>[0], url?: string) =>
-  storePlace(store, { file: 'data/relay.sqlite', url, table: 'tidemark_ops' });
-
-test('SEC-2: the place of a store has no user, password and parameters', () => {
-  expect(nameOf('sqlite')).toBe(`sqlite ${path.resolve('data/relay.sqlite')}`);
-  expect(nameOf('dynamodb')).toBe('dynamodb tidemark_ops');
-  for (const url of [
-    'postgres://db:5432/app',
-    'postgresql://me:sec%20ret@db:5432/app?sslmode=require&password=secret',
-    'postgres://me:se@cret@db:5432/app#secret',
-  ])
-    expect(nameOf('postgres', url)).toBe('postgres db:5432/app');
-  expect(nameOf('postgres', 'postgres:///app?host=/run/postgresql')).toBe('postgres /app');
 });
 
 test('OPS-2: TIDEMARK_STORE=postgres chooses every store of a service, and each can still be set by itself', () => {

@@ -1,6 +1,17 @@
-import path from 'node:path';
 import { z } from 'zod';
 import { isLoopback, secret, type Settings, type SettingsRule, type SettingsShape } from './settings.ts';
+import { STORE_CHOICES, STORE_DEFAULTS } from './store-defaults.ts';
+
+/** Where a store is kept unless its own setting says otherwise. */
+export const dataSettings = {
+  TIDEMARK_DATA: z.string().min(1).default(STORE_DEFAULTS.TIDEMARK_DATA).describe('folder of all embedded stores'),
+  TIDEMARK_STORE: z
+    .enum(['embedded', 'postgres'])
+    .default('embedded')
+    .describe(
+      'postgres: keep the log, ids, queue and documents of all services in DATABASE_URL, unless the setting of one of them says otherwise',
+    ),
+} satisfies SettingsShape;
 
 /** The Postgres database, for every service that keeps something in it. */
 export const postgresSettings = {
@@ -12,22 +23,6 @@ export const postgresSettings = {
       .describe('the Postgres database, postgres://user:password@host:port/database?sslmode=require'),
   ),
 } satisfies SettingsShape;
-
-/** The settings that choose a store, which TIDEMARK_STORE=postgres sets together. */
-const STORE_CHOICES = ['TIDEMARK_BROKER', 'RELAY_STORE', 'INGEST_DEDUPE', 'FOLD_OP_STORE', 'FOLD_VIEWS'];
-
-/** The environment with the choices that TIDEMARK_STORE makes; each of them can still be set separately. */
-export function withStoreChoices(
-  env: Readonly<Record<string, string | undefined>>,
-  shape: SettingsShape,
-): Record<string, string | undefined> {
-  const choices = STORE_CHOICES.filter((name) => Object.hasOwn(shape, name));
-  const missing = env['TIDEMARK_STORE'] === 'postgres' ? choices.filter((name) => !env[name]) : [];
-  const chosen = { ...env, ...Object.fromEntries(missing.map((name) => [name, 'postgres'])) };
-  // Platforms set DATABASE_URL for every program. Ingest has always ignored it, whatever its value, unless it stores something there.
-  const isIgnored = Object.hasOwn(shape, 'INGEST_DEDUPE') && !choices.some((name) => chosen[name] === 'postgres');
-  return isIgnored ? { ...chosen, DATABASE_URL: undefined, DATABASE_URL_FILE: undefined } : chosen;
-}
 
 /** There is no default database. */
 export const databaseRule: SettingsRule = (given) => {
@@ -90,21 +85,6 @@ function madeUpCredentials(settings: Settings<typeof dynamodbSettings>): boolean
   const { DYNAMODB_ENDPOINT: endpoint } = settings;
   if (endpoint === undefined || SOURCES.some((name) => settings[name] !== undefined)) return false;
   return isLoopback(new URL(endpoint).hostname.replace(/^\[|\]$/g, ''));
-}
-
-/** The place of a store, for the startup log line: the absolute path of a file, or a database without user, password and parameters. */
-export function storePlace(
-  store: 'sqlite' | 'postgres' | 'dynamodb',
-  where: { readonly file: string; readonly url: string | undefined; readonly table: string },
-): string {
-  switch (store) {
-    case 'sqlite':
-      return `sqlite ${path.resolve(where.file)}`;
-    case 'postgres':
-      return postgresPlace(where.url);
-    case 'dynamodb':
-      return `dynamodb ${where.table}`;
-  }
 }
 
 /** Without user, password and parameters. */

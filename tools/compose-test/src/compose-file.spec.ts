@@ -68,6 +68,7 @@ describe.each<Stores>(['mixed', 'postgres'])('the system with stores: %s', (stor
         'libs/service-kit/auth/settings.ts',
         'libs/service-kit/settings/broker-settings.ts',
         'libs/service-kit/settings/store-settings.ts',
+        `libs/stores/settings/${app}.ts`,
         `apps/${app}/src/config.ts`,
       ].map((file) => readFileSync(path.join(root, file), 'utf8'));
       const given = Object.keys(model?.services[app]?.environment ?? {});

@@ -92,6 +92,7 @@ test.each(['compose.yaml', 'compose.postgres.yaml'])(
           'libs/service-kit/auth/settings.ts',
           'libs/service-kit/settings/broker-settings.ts',
           'libs/service-kit/settings/store-settings.ts',
+          `libs/stores/settings/${app}.ts`,
           `apps/${app}/src/config.ts`,
         ]
           .map((file) => readFileSync(path.join(root, file), 'utf8'))

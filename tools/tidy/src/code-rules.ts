@@ -22,6 +22,7 @@ const TAGS: readonly (readonly [RegExp, string])[] = [
   [/^libs\/wire$/, 'wire'],
   [/^libs\/client$/, 'client'],
   [/^libs\/service-kit$/, 'kit'],
+  [/^libs\/stores$/, 'stores'],
   [/^libs\/driver$/, 'driver'],
   [/^libs\/(op-store|dedupe|broker|feed|views|archive)$/, 'port'],
   [/^libs\/[^/]+$/, 'flow'],
@@ -29,7 +30,6 @@ const TAGS: readonly (readonly [RegExp, string])[] = [
 
 interface Manifest {
   readonly name?: string;
-  readonly dependencies?: Readonly<Record<string, string>>;
   /** Packages that are loaded by name at run time, so the bundler sees no import of them. */
   readonly runtimeOnly?: readonly string[];
   readonly nx?: { readonly tags?: readonly string[] };
@@ -40,18 +40,26 @@ export function packageRules(files: readonly SourceFile[]): Violation[] {
   return files.flatMap((file) => {
     const folder = /^((?:apps|libs|tools)\/.+)\/package\.json$/.exec(file.path)?.[1];
     if (folder === undefined) return [];
-    const { name, nx, dependencies = {}, runtimeOnly = [] } = JSON.parse(file.text) as Manifest;
+    const { name, nx, runtimeOnly = [] } = JSON.parse(file.text) as Manifest;
     const wanted = { name: nameOf(folder), tag: `type:${tagOf(folder)}` };
     const found: Violation[] = [];
     if (name !== wanted.name) found.push(`${file.path}: must be named ${wanted.name}, not ${name}`);
     if (nx?.tags?.join() !== wanted.tag)
       found.push(`${file.path}: must have the one tag ${wanted.tag}, not ${nx?.tags?.join() ?? 'none'}`);
     // TypeORM loads its driver by name.
-    if (wanted.tag === 'type:app' && Object.keys(dependencies).some((one) => one === '@tidemark/op-store'))
-      if (!runtimeOnly.includes('better-sqlite3')) found.push(`${file.path}: runtimeOnly must name better-sqlite3`);
+    if (wanted.tag === 'type:app' && opensSqlite(folder, files) && !runtimeOnly.includes('better-sqlite3'))
+      found.push(`${file.path}: runtimeOnly must name better-sqlite3`);
     return found;
   });
 }
+
+/** The entry points that can open an SQLite file with migrations. */
+const SQLITE_STORE = /^@tidemark\/stores\/(op-log|views)$/;
+
+const opensSqlite = (folder: string, files: readonly SourceFile[]): boolean =>
+  files
+    .filter((file) => isCode(file) && packageOf(file) === folder)
+    .some((file) => importsOf(file).some(({ from }) => SQLITE_STORE.test(from)));
 
 /** Programs in a checkout import the client by its older name. */
 const nameOf = (folder: string) =>
@@ -65,14 +73,14 @@ const tagOf = (folder: string) => TAGS.find(([place]) => place.test(folder))?.[1
 const PLACES: readonly { readonly what: RegExp; readonly where: RegExp }[] = [
   { what: /^fastify$/, where: /^(apps\/|libs\/service-kit$|tools\/bench$)/ },
   { what: /^@nestjs\/|^reflect-metadata$|^rxjs/, where: /^(apps\/|libs\/service-kit$)/ },
-  { what: /^@aws-sdk\/|^@smithy\//, where: /^(libs\/[^/]+\/dynamodb|libs\/archive\/s3$|apps\/cli$|tools\/)/ },
+  { what: /^@aws-sdk\/|^@smithy\//, where: /^(libs\/[^/]+\/dynamodb|libs\/archive\/s3$|libs\/stores$|tools\/)/ },
   { what: /^nats$|^@nats-io\//, where: /^(libs\/broker\/jetstream$|tools\/)/ },
   { what: /^typeorm/, where: /^libs\/[^/]+\/(sqlite|postgres)$/ },
   { what: /^pg$/, where: /^(libs\/[^/]+\/postgres$|tools\/)/ },
   { what: /^better-sqlite3$/, where: /^(libs\/[^/]+\/(sqlite|embedded)$|apps\/cli$|tools\/)/ },
   { what: /^classic-level$|^lmdb$/, where: /^(libs\/dedupe\/embedded$|tools\/)/ },
   { what: /^(pino|prom-client|jose|@opentelemetry\/)/, where: /^libs\/service-kit$/ },
-  { what: /^zod$/, where: /^(apps\/|libs\/service-kit$)/ },
+  { what: /^zod$/, where: /^(apps\/|libs\/(service-kit|stores)$)/ },
   { what: /^csv-parse/, where: /^apps\/cli$/ },
   { what: /^(preact|uplot)/, where: /^apps\/console$/ },
   { what: /^ajv/, where: /^libs\/ingest$/ },
@@ -92,8 +100,8 @@ function neighbourOf(file: SourceFile, from: string): string | null {
 const OWN = /^(node:|@tidemark\/|\.)/;
 
 /**
- * SDKs are only imported by their adapters, kernel imports nothing, only wiring.ts imports adapters, lazily, and production code never
- * imports test code.
+ * SDKs are only imported by their adapters, kernel imports nothing, only libs/stores imports adapters, lazily, and
+ * production code never imports test code.
  */
 export function importRules(files: readonly SourceFile[]): Violation[] {
   const production = productionPaths(files);
@@ -115,10 +123,12 @@ export function importRules(files: readonly SourceFile[]): Violation[] {
         if (
           ADAPTER.test(one.from) &&
           !owner.startsWith('tools/') &&
-          !(/^apps\/.*\/wiring\.ts$/.test(file.path) && (one.lazy || one.typeOnly))
+          !(owner === 'libs/stores' && (one.lazy || one.typeOnly))
         ) {
-          found.push(at(file, one.position, `${one.from}: only wiring.ts may import adapters, with await import()`));
+          found.push(at(file, one.position, `${one.from}: only libs/stores may import adapters, with await import()`));
         }
+        if (owner === 'libs/stores' && one.from === '@tidemark/service-kit' && !one.typeOnly)
+          found.push(at(file, one.position, `${one.from} would load Nest into the command: import its /settings`));
         if (one.from.startsWith('@tidemark/driver/') && !/^(libs\/[^/]+\/|tools\/)/.test(owner))
           found.push(at(file, one.position, `${one.from}: only adapters may import drivers`));
         const neighbour = neighbourOf(file, one.from);
@@ -136,7 +146,8 @@ const TECHNOLOGY = /nats|jetstream|\$JS\b|_INBOX\b/i;
 const BROKER_PLACES = [
   /^libs\/broker\/jetstream\//,
   /^apps\/[^/]+\/src\/(wiring|former-broker|config)\.ts$/,
-  /^libs\/service-kit\/(settings\/broker-settings|index)\.ts$/,
+  /^libs\/stores\/broker\.ts$/,
+  /^libs\/service-kit\/(settings\/broker-settings|settings\/index|index)\.ts$/,
 ];
 
 /** Production code only uses the contract of a broker (BRK-6). */

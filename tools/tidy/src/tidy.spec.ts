@@ -38,20 +38,24 @@ test('a wrong name and a wrong tag are found', () => {
   expect(packageRules(tree(good))).toEqual([]);
   const driver = (tag: string) => packageRules(tree({ 'libs/driver/package.json': manifest('@tidemark/driver', tag) }));
   expect([driver('type:driver').length, driver('type:port').length]).toEqual([0, 1]);
+  const stores = (tag: string) => packageRules(tree({ 'libs/stores/package.json': manifest('@tidemark/stores', tag) }));
+  expect([stores('type:stores').length, stores('type:flow').length]).toEqual([0, 1]);
   expect(packageRules(tree({ 'libs/op-store/package.json': manifest('@tidemark/sql', 'type:flow') }))).toHaveLength(2);
 });
 
 test('an app that would be deployed without its database driver is found', () => {
-  const manifest = (runtimeOnly: string[]) => ({
+  const manifest = (runtimeOnly: string[], port = 'op-log') => ({
+    'apps/relay/src/wiring.ts': `import { open } from '@tidemark/stores/${port}';`,
     'apps/relay/package.json': JSON.stringify({
       name: '@tidemark/apps-relay',
-      dependencies: { '@tidemark/op-store': '*' },
       runtimeOnly,
       nx: { tags: ['type:app'] },
     }),
   });
   expect(packageRules(tree(manifest(['better-sqlite3'])))).toEqual([]);
   expect(packageRules(tree(manifest([])))).toEqual(['apps/relay/package.json: runtimeOnly must name better-sqlite3']);
+  expect(packageRules(tree(manifest([], 'views')))).toHaveLength(1);
+  expect(packageRules(tree(manifest([], 'archive')))).toEqual([]);
 });
 
 test.each([
@@ -122,6 +126,11 @@ test.each([
   ['libs/fold/index.ts', "import { x } from './testing.ts';"],
   ['apps/relay/src/main.ts', "import { connectSqlite } from '@tidemark/op-store/sqlite';"],
   ['apps/relay/src/main.ts', "const x = await import('@tidemark/op-store/sqlite');"],
+  ['apps/relay/src/wiring.ts', "const x = await import('@tidemark/op-store/sqlite');"],
+  ['apps/cli/src/wiring.ts', "const x = await import('@aws-sdk/client-dynamodb');"],
+  ['libs/stores/op-log.ts', "import { connectSqlite } from '@tidemark/op-store/sqlite';"],
+  ['libs/stores/op-log.ts', "import { x } from '@tidemark/driver/postgres';"],
+  ['libs/stores/op-log.ts', "import { x } from '@tidemark/service-kit';"],
   ['libs/relay/index.ts', "import { x } from '@tidemark/op-store/sqlite';"],
   ['libs/relay/index.ts', "import { x } from '@tidemark/driver/postgres';"],
   ['libs/op-store/index.ts', "import { x } from '@tidemark/driver/postgres';"],
@@ -135,7 +144,10 @@ test('imports where they belong pass', () => {
   const fine = {
     'apps/relay/src/main.ts': "import { x } from '@nestjs/common'; import './wiring.ts';",
     'apps/relay/src/wiring.ts':
-      "const x = await import('@tidemark/op-store/sqlite'); import type { A } from '@tidemark/broker';",
+      "import { x } from '@tidemark/stores/op-log'; import type { A } from '@tidemark/broker';",
+    'libs/stores/op-log.ts':
+      "const x = await import('@tidemark/op-store/sqlite'); import type { A } from '@tidemark/op-store/postgres';",
+    'libs/stores/parts.ts': "import type { A } from '@tidemark/service-kit'; import '@tidemark/service-kit/settings';",
     'libs/op-store/sqlite/index.ts': "import { DataSource } from 'typeorm'; import '../port.ts'; import './read.ts';",
     'libs/driver/postgres/index.ts': "import { DataSource } from 'typeorm'; import pg from 'pg';",
   };
@@ -256,6 +268,8 @@ test('BRK-6: broker technologies are found in libraries and apps, and pass in th
     'libs/ingest/index.ts': named,
     'apps/ingest/src/main.ts': "import './wiring.ts'; export const stream = 'jetStream';",
     'apps/ingest/src/wiring.ts': named,
+    'libs/stores/broker.ts': named,
+    'libs/stores/feed.ts': named,
     'libs/broker/jetstream/index.ts': named,
     'libs/service-kit/index.ts': "export * from './broker-settings.ts';",
     'libs/service-kit/settings/broker-settings.ts': named,
@@ -265,5 +279,6 @@ test('BRK-6: broker technologies are found in libraries and apps, and pass in th
   expect(brokerNameRules(files).map((one) => one.split(':')[0])).toEqual([
     'libs/ingest/index.ts',
     'apps/ingest/src/main.ts',
+    'libs/stores/feed.ts',
   ]);
 });

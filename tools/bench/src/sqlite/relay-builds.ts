@@ -12,7 +12,7 @@ export async function buildRelay(name: string, standIn: string | null): Promise<
   const store = {
     name: 'store',
     resolveId: (id: string, importer?: string) => {
-      if (standIn === null || id !== STORE || !importer?.endsWith('/wiring.ts')) return null;
+      if (standIn === null || id !== STORE || !importer?.endsWith('/libs/stores/op-log.ts')) return null;
       isReplaced = true;
       return path.join(import.meta.dirname, standIn);
     },
@@ -21,6 +21,6 @@ export async function buildRelay(name: string, standIn: string | null): Promise<
   const dir = path.join(root, 'dist', `bench-relay-${name}`);
   await build.write({ ...output('apps/relay'), dir });
   await build.close();
-  if (!isReplaced) throw new Error(`wiring.ts of the relay does not import ${STORE}: ${standIn} was not built in`);
+  if (!isReplaced) throw new Error(`libs/stores/op-log.ts does not import ${STORE}: ${standIn} was not built in`);
   return path.join(dir, 'main.js');
 }

@@ -1,0 +1,128 @@
+import type { IndexedOpStore, LifetimeStore, OpStore, PrefixRegistry, PresenceBoard } from '@tidemark/op-store';
+import type { DynamodbLogOptions, DynamodbOptions, DynamoMetrics } from '@tidemark/op-store/dynamodb';
+import { dynamodbPlace } from '@tidemark/service-kit/settings';
+import { opLogFile } from './files.ts';
+import type { StoreParts } from './parts.ts';
+import { type Pool, type PostgresConfig, postgresOptions } from './postgres.ts';
+import type { OpLogName } from './settings/adapters.ts';
+import { foldPostgres, type FoldStoreSettings } from './settings/fold-worker.ts';
+import { relayPostgres, type RelayStoreSettings } from './settings/relay.ts';
+
+/** An open log, with what the services need to know about its adapter. */
+export interface OpLog {
+  readonly opStore: OpStore;
+  readonly lifetime: LifetimeStore;
+  /** The same store if it can list its changed streams, otherwise null. */
+  readonly changes: IndexedOpStore | null;
+  /** True if the store tells other processes of appends. Otherwise relays announce them through the broker. */
+  readonly notifies: boolean;
+  /** True if only the processes of one host can use it. */
+  readonly isLocal: boolean;
+  /** The maximum number of ops in one transaction, if the store has one. */
+  readonly transactionOps?: number | undefined;
+  /** Connections to Postgres that the broker may share. */
+  readonly pool?: Pool;
+}
+
+export interface WritableOpLog extends OpLog {
+  readonly prefixRegistry: PrefixRegistry;
+  readonly presenceBoard: PresenceBoard;
+  /** Rejects when the store can never write again. */
+  readonly failed?: Promise<never>;
+  close(): Promise<void>;
+}
+
+/** The relay and the fold-worker have different settings for the same log. Both are turned into this. */
+interface LogConfig<ReadsOnly extends boolean, Dynamodb> {
+  readonly store: OpLogName;
+  readonly readsOnly: ReadsOnly;
+  readonly file: string;
+  readonly postgres: PostgresConfig;
+  readonly dynamodb: Omit<Dynamodb, keyof StoreParts | 'metrics'>;
+}
+
+export type WriterConfig = LogConfig<false, DynamodbOptions>;
+export type ReaderConfig = LogConfig<true, DynamodbLogOptions>;
+
+/** The log as the relay opens it. `cuts` is true if it has retention or an archive, and so needs more rights. */
+export function writerConfig(settings: RelayStoreSettings, cuts: boolean): WriterConfig {
+  return {
+    store: settings.RELAY_STORE,
+    readsOnly: false,
+    file: opLogFile(settings, settings.RELAY_SQLITE_FILE),
+    postgres: relayPostgres(settings),
+    dynamodb: {
+      ...dynamodbPlace(settings),
+      opsTable: settings.RELAY_DYNAMODB_TABLE,
+      registryTable: settings.RELAY_DYNAMODB_REGISTRY_TABLE,
+      maxOpsPerRound: settings.RELAY_DYNAMODB_MAX_OPS_PER_ROUND,
+      contentionRounds: settings.RELAY_CONTENTION_ROUNDS,
+      legacyHoles: settings.RELAY_DYNAMODB_LEGACY_HOLES,
+      longRuns: settings.RELAY_DYNAMODB_LONG_RUNS,
+      cuts,
+    },
+  };
+}
+
+/** The log as the fold-worker and the command open it. */
+export function readerConfig(
+  settings: FoldStoreSettings,
+  dynamodb: Partial<Pick<DynamodbLogOptions, 'setting' | 'registers' | 'patienceMs'>>,
+): ReaderConfig {
+  return {
+    store: settings.FOLD_OP_STORE,
+    readsOnly: true,
+    file: opLogFile(settings, settings.FOLD_SQLITE_FILE),
+    postgres: foldPostgres(settings),
+    dynamodb: {
+      ...dynamodbPlace(settings),
+      opsTable: settings.FOLD_OPS_TABLE,
+      setting: 'FOLD_OPS_TABLE',
+      // Relays that take seqs by ADD may still fill any hole, so nothing can be proved: the grace period decides.
+      holes: settings.FOLD_ADD_ERA_GRACE_SECS > 0 ? 'hold' : 'judge',
+      ...dynamodb,
+    },
+  };
+}
+
+/** Opens the op log. `metrics` is a function, so that the metrics of DynamoDB are only registered if it is selected. */
+export function openOpLog(
+  config: WriterConfig,
+  parts: StoreParts,
+  metrics: () => DynamoMetrics,
+): Promise<WritableOpLog>;
+export function openOpLog(config: ReaderConfig, parts: StoreParts, metrics: () => DynamoMetrics): Promise<OpLog>;
+export async function openOpLog(
+  config: WriterConfig | ReaderConfig,
+  parts: StoreParts,
+  metrics: () => DynamoMetrics,
+): Promise<OpLog> {
+  const { clock, sleeper, random, log, reach } = parts;
+  const { readsOnly } = config;
+  switch (config.store) {
+    case 'sqlite': {
+      const { connectSqlite } = await import('@tidemark/op-store/sqlite');
+      const stores = await connectSqlite({ file: config.file, readsOnly, clock, sleeper });
+      return { ...stores, changes: stores.opStore, notifies: false, isLocal: true } satisfies WritableOpLog;
+    }
+    case 'postgres': {
+      const { connectPostgres } = await import('@tidemark/op-store/postgres');
+      const options = { ...postgresOptions(config.postgres, parts), readsOnly };
+      const stores = await reach('op_store', 'DATABASE_URL', () => connectPostgres(options));
+      return { ...stores, changes: stores.opStore, notifies: true, isLocal: false } satisfies WritableOpLog;
+    }
+    case 'dynamodb': {
+      const { connectDynamodb, connectDynamodbLog } = await import('@tidemark/op-store/dynamodb');
+      const given = { clock, sleeper, random, log, metrics: metrics() };
+      const traits = { changes: null, notifies: false, isLocal: false };
+      if (config.readsOnly) {
+        const options = { ...config.dynamodb, ...given };
+        const stores = await reach('op_store', options.setting, () => connectDynamodbLog(options));
+        return { ...stores, ...traits };
+      }
+      const options = { ...config.dynamodb, ...given };
+      const stores = await reach('op_store', 'RELAY_DYNAMODB_TABLE', () => connectDynamodb(options));
+      return { ...stores, ...traits, transactionOps: options.maxOpsPerRound } satisfies WritableOpLog;
+    }
+  }
+}

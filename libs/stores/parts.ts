@@ -1,0 +1,17 @@
+import type { Clock, Logger, Random, Sleeper } from '@tidemark/kernel';
+import type { ServiceParts } from '@tidemark/service-kit';
+
+/** What a store gets from the process that opens it. */
+export interface StoreParts {
+  readonly clock: Clock;
+  readonly sleeper: Sleeper;
+  readonly random: Random;
+  readonly log: Logger & { warn(message: string): void };
+  /** Gets the warnings about a connection to Postgres instead of `log`. */
+  readonly warn?: (message: string) => void;
+  /** Connects to a store on another machine. A service waits there until the store is available. */
+  readonly reach: ServiceParts['reach'];
+}
+
+/** A `reach` that tries once, and fails if the store is unavailable. */
+export const withoutWaiting: StoreParts['reach'] = (_check, _setting, connect) => connect();

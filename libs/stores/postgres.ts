@@ -1,0 +1,26 @@
+import { Fault } from '@tidemark/kernel';
+import type { PostgresOptions } from '@tidemark/op-store/postgres';
+import type { StoreParts } from './parts.ts';
+
+/** Open connections to Postgres, which the stores of one process may share. */
+export type Pool = PostgresOptions['pool'];
+
+/** How one service connects to Postgres, for all of its stores there. */
+export interface PostgresConfig {
+  readonly url: string | undefined;
+  readonly caFile: string | undefined;
+  /** The setting that names `caFile`, for messages. */
+  readonly caFileSetting: string;
+  readonly poolMax: number;
+  readonly acquireTimeoutMs?: number;
+}
+
+/** The options of every adapter on Postgres. Fault `misconfigured`: no database is set. */
+export function postgresOptions(
+  config: PostgresConfig,
+  { clock, sleeper, random, log, warn = (message) => log.warn(message) }: StoreParts,
+): PostgresOptions & PostgresConfig {
+  const { url } = config;
+  if (url === undefined) throw new Fault('misconfigured', 'DATABASE_URL is not set');
+  return { ...config, url, clock, sleeper, random, warn };
+}

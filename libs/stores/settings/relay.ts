@@ -1,0 +1,62 @@
+import { z } from 'zod';
+import {
+  type dataSettings,
+  dynamodbSettings,
+  oneOf,
+  onOff,
+  postgresSettings,
+  type Settings,
+  tableName,
+  whole,
+} from '@tidemark/service-kit/settings';
+import { STORE_DEFAULTS } from '@tidemark/service-kit/store-defaults';
+import type { PostgresConfig } from '../postgres.ts';
+import { OP_LOGS } from './adapters.ts';
+
+/** The settings of the relay's op log and of its connections to Postgres. */
+export const relayStoreSettings = {
+  RELAY_STORE: oneOf(OP_LOGS)
+    .default(STORE_DEFAULTS.RELAY_STORE)
+    .describe(`where the op log is stored: ${OP_LOGS.join(', ')}`),
+  RELAY_SQLITE_FILE: z.string().min(1).optional().describe('file of the op log; unset: relay.sqlite in TIDEMARK_DATA'),
+  ...postgresSettings,
+  RELAY_PG_POOL_MAX: whole({ min: 1, max: 1000, default: 16 }).describe('connections to Postgres'),
+  RELAY_PG_ACQUIRE_TIMEOUT_SECS: whole({ min: 1, max: 300, default: 30 }).describe(
+    'seconds that a request waits for a connection to Postgres',
+  ),
+  RELAY_PG_CA_FILE: z.string().min(1).optional().describe('PEM file with extra CA certificates for Postgres'),
+  RELAY_DYNAMODB_TABLE: tableName
+    .default(STORE_DEFAULTS.RELAY_DYNAMODB_TABLE)
+    .describe('DynamoDB table of ops, claims and counters'),
+  RELAY_DYNAMODB_REGISTRY_TABLE: tableName
+    .default('tidemark_registry')
+    .describe('DynamoDB table of prefixes and presence'),
+  RELAY_DYNAMODB_MAX_OPS_PER_ROUND: whole({ min: 1, max: 49, default: 49 }).describe(
+    'maximum ops per transaction; must be 1 while another relay implementation or reader uses the table',
+  ),
+  RELAY_CONTENTION_ROUNDS: whole({ min: 1, max: 10_000, default: 100 }).describe(
+    'transactions in a row that a push to DynamoDB may lose to other writers; then it gets a 503',
+  ),
+  RELAY_DYNAMODB_LEGACY_HOLES: z
+    .enum(['hold', 'pass'])
+    .default('hold')
+    .describe(
+      'where ops are missing above a lost counter: hold ends pages there, pass continues (only for a table of Tidemark alone)',
+    ),
+  RELAY_DYNAMODB_LONG_RUNS: onOff('off').describe(
+    'on: check only the end of a long run of missing ops (only for a table of Tidemark alone)',
+  ),
+  ...dynamodbSettings,
+};
+
+export type RelayStoreSettings = Settings<typeof relayStoreSettings & typeof dataSettings>;
+
+export function relayPostgres(settings: RelayStoreSettings): PostgresConfig {
+  return {
+    url: settings.DATABASE_URL,
+    caFile: settings.RELAY_PG_CA_FILE,
+    caFileSetting: 'RELAY_PG_CA_FILE',
+    poolMax: settings.RELAY_PG_POOL_MAX,
+    acquireTimeoutMs: 1000 * settings.RELAY_PG_ACQUIRE_TIMEOUT_SECS,
+  };
+}

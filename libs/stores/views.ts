@@ -1,0 +1,30 @@
+import { dynamodbPlace } from '@tidemark/service-kit/settings';
+import type { FieldIndex, Views } from '@tidemark/views';
+import { viewsFile } from './files.ts';
+import type { StoreParts } from './parts.ts';
+import { postgresOptions } from './postgres.ts';
+import { foldPostgres, type FoldStoreSettings } from './settings/fold-worker.ts';
+
+/** The fold-worker declares the indexes. A tool that does not know them leaves them as they are. */
+export type ViewsUse = { readonly indexes: readonly FieldIndex[] } | { readonly keepsIndexes: true };
+
+/** Opens the store of documents and watermarks that FOLD_VIEWS selects. */
+export async function openViews(settings: FoldStoreSettings, use: ViewsUse, parts: StoreParts): Promise<Views> {
+  const { sleeper, random, reach } = parts;
+  switch (settings.FOLD_VIEWS) {
+    case 'sqlite': {
+      const { connectSqliteViews } = await import('@tidemark/views/sqlite');
+      return connectSqliteViews({ ...use, file: viewsFile(settings) });
+    }
+    case 'postgres': {
+      const { connectPostgresViews } = await import('@tidemark/views/postgres');
+      const options = { ...use, ...postgresOptions(foldPostgres(settings), parts) };
+      return reach('views', 'DATABASE_URL', () => connectPostgresViews(options));
+    }
+    case 'dynamodb': {
+      const { connectDynamodbViews } = await import('@tidemark/views/dynamodb');
+      const options = { ...dynamodbPlace(settings), table: settings.FOLD_VIEWS_TABLE, sleeper, random };
+      return reach('views', 'FOLD_VIEWS_TABLE', () => connectDynamodbViews(options));
+    }
+  }
+}
