@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import { Members } from './answer-json.ts';
-import type { FoldedDocument } from './fold-client.ts';
+import { documentIn, type FoldedDocument } from './folded-document.ts';
 import { type CallOptions, queryOf, segment, type Service } from './service.ts';
 
 export interface ChangesOptions extends CallOptions {
@@ -46,7 +46,6 @@ export async function* changesOf(
   stream: string,
   kind: string,
   options: ChangesOptions,
-  documentIn: (members: Members, foldedThrough: bigint) => FoldedDocument,
 ): AsyncGenerator<ChangesPage, void, undefined> {
   const { prefix, limit, waitSecs = WAIT_SECS, signal } = options;
   const { clock, sleeper } = service.world;
@@ -57,7 +56,7 @@ export async function* changesOf(
     let page: ChangesPage;
     try {
       const request = { method: 'GET', path, signal, waitMs: waitSecs * 1000 } as const;
-      page = await service.call(request, ({ body }) => pageIn(Members.of(body), documentIn));
+      page = await service.call(request, ({ body }) => pageIn(Members.of(body)));
     } catch (thrown) {
       if (signal?.aborted) return;
       throw thrown;
@@ -72,10 +71,7 @@ export async function* changesOf(
   }
 }
 
-function pageIn(
-  members: Members,
-  documentIn: (members: Members, foldedThrough: bigint) => FoldedDocument,
-): ChangesPage {
+function pageIn(members: Members): ChangesPage {
   const foldedThrough = members.int64('folded_through');
   const removed = members.value('removed');
   if (!Array.isArray(removed)) throw new Fault('invalid', 'removed: expected an array');

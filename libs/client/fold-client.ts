@@ -2,6 +2,7 @@ import { Fault } from '@tidemark/kernel';
 import { JsonNumber, type JsonValue, parseInt64 } from '@tidemark/wire';
 import { Members } from './answer-json.ts';
 import { type ChangesOptions, changesOf, type ChangesPage, type Deletions, deletionsIn } from './changes.ts';
+import { documentIn, type FoldedDocument } from './folded-document.ts';
 import {
   type Answer,
   type CallOptions,
@@ -28,17 +29,6 @@ export interface Late {
   readonly foldedThrough: bigint;
   /** The seq that was waited for; 0 if the log does not contain the op `minOp`. undefined: the fold-worker does not report it. */
   readonly seq?: bigint;
-}
-
-export interface FoldedDocument {
-  readonly kind: 'document';
-  readonly id: string;
-  /** Values exactly as they were written, with all digits. */
-  readonly fields: ReadonlyMap<string, JsonValue>;
-  /** The highest lamport of the writes that it shows. A later write needs a higher one. */
-  readonly lamport: bigint;
-  /** The document includes at least every op up to this seq. */
-  readonly foldedThrough: bigint;
 }
 
 export interface DocumentsPage extends Deletions {
@@ -111,7 +101,7 @@ export class FoldClient {
 
   /** All documents of a kind, and then every change of them, until the signal aborts. Rejects with a ServiceError: go on from the last `next`. */
   changes(stream: string, kind: string, options: ChangesOptions = {}): AsyncGenerator<ChangesPage, void, undefined> {
-    return changesOf(this.#service, stream, kind, options, documentIn);
+    return changesOf(this.#service, stream, kind, options);
   }
 
   async watermark(stream: string, options: ReadOptions = {}): Promise<Watermark | Late> {
@@ -174,16 +164,6 @@ export class FoldClient {
 
 function documentsPath(stream: string, kind: string): string {
   return `/v1/streams/${segment(stream)}/documents/${segment(kind)}`;
-}
-
-function documentIn(members: Members, foldedThrough: bigint): FoldedDocument {
-  const fields = new Map(members.object('fields').entries());
-  let lamport = 0n;
-  for (const [, version] of members.object('versions').entries()) {
-    const written = new Members(version).int64('lamport');
-    if (written > lamport) lamport = written;
-  }
-  return { kind: 'document', id: members.text('id'), fields, lamport, foldedThrough };
 }
 
 function watermarkIn(members: Members): Watermark {

@@ -1,5 +1,6 @@
 export type { ChangesOptions, ChangesPage } from './changes.ts';
 export * from './fold-client.ts';
+export type { FoldedDocument } from './folded-document.ts';
 export * from './ingest-client.ts';
 export type { Page, PullOptions, TailOptions } from './pull.ts';
 export type { PushOutcome } from './push.ts';

@@ -13,5 +13,6 @@ export { type IngestParts, type IngestRequest, IngestService } from './ingest-se
 export type { IngestMetrics, RecordEvent } from './observe.ts';
 export { type CheckClause, type InsertGrant, type Sender, type Source, isScalar } from './permission.ts';
 export type { RejectReason } from './prepare.ts';
+export { loadSchemaCompiler, type SchemaCompiler } from './schema/load.ts';
 export * from './tables.ts';
 export { EPOCH_UNITS, type EpochUnit, type TimestampField } from './timestamp.ts';

@@ -1,11 +1,19 @@
+import type { PublishOutcome } from '@tidemark/broker';
 import { type Clock, type Fault, type Logger, LogLimiter } from '@tidemark/kernel';
 import type { Admitted } from './admit.ts';
 import type { Prepared, RejectReason } from './prepare.ts';
 import { ENDS, type Failure, type RecordEnd } from './settle.ts';
-import type { Publication } from './window.ts';
 
 /** Each record counts once under the `metric` of its end. In addition it can count as `missing_id` and `commit_failed`. */
 export type RecordEvent = (typeof ENDS)[RecordEnd]['metric'] | 'missing_id' | 'commit_failed';
+
+/** How the publishes of a window ended. */
+export interface Publication {
+  /** Of the events that were sent, in their order. `unknown` also if the broker throws: the event may be stored. */
+  readonly outcomes: readonly PublishOutcome['kind'][];
+  /** What the broker said about the first event that ended the window. Null if none did. */
+  readonly detail: string | null;
+}
 
 export interface IngestMetrics {
   count(event: RecordEvent, tenant: string, table: string, records: number): void;

@@ -1,7 +1,6 @@
 import type { JsonObject } from '@tidemark/wire';
 import { type Edit, type Field, memberField } from './field.ts';
 import type { InsertGrant } from './permission.ts';
-import type { Compiled } from './schema/compile.ts';
 import type { TimestampField } from './timestamp.ts';
 
 /** Null: the record matches the schema. `repeated`: it cannot be checked, because a member is given twice. */
@@ -81,11 +80,3 @@ export const DEFAULT_TENANT = '0';
 
 /** Used without a settings folder: tenant `0` with one open table, `events` (ING-9). */
 export const defaultTables: Tables = fixedTables({ [DEFAULT_TENANT]: [openTable('events')] });
-
-export type SchemaCompiler = (document: object | boolean) => Compiled;
-
-/** Loads the schema engine, which costs memory that a service without schemas does not need. */
-export async function loadSchemaCompiler(): Promise<SchemaCompiler> {
-  const { compileSchema } = await import('./schema/compile.ts');
-  return compileSchema;
-}

@@ -5,7 +5,7 @@ import { occurrenceKey, queueKey } from '@tidemark/wire';
 import type { EndedRecord } from './answer.ts';
 import type { RawRecord } from './decode.ts';
 import type { Erasures } from './erasures.ts';
-import type { WindowNotes } from './observe.ts';
+import type { Publication, WindowNotes } from './observe.ts';
 import { type PrepareContext, type Prepared, type RecordId, prepare } from './prepare.ts';
 import { ENDS, type Failure, type RecordEnd, settle, settleReserveFault } from './settle.ts';
 
@@ -267,13 +267,6 @@ export interface PublishRules {
   readonly inFlightMax: number;
   /** Called before each publish. False: no more events are sent. */
   readonly maySend: () => boolean;
-}
-
-export interface Publication {
-  /** Of the events that were sent, in their order. `unknown` also if the broker throws: the event may be stored. */
-  readonly outcomes: readonly PublishOutcome['kind'][];
-  /** What the broker said about the first event that ended the window. Null if none did. */
-  readonly detail: string | null;
 }
 
 /**

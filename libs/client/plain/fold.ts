@@ -1,10 +1,6 @@
 import type { ChangesOptions, ChangesPage as ExactPage, Deletions } from '../changes.ts';
-import {
-  FoldClient as ExactClient,
-  type FoldedDocument as ExactDocument,
-  type Late,
-  type ListOptions as ExactListOptions,
-} from '../fold-client.ts';
+import { FoldClient as ExactClient, type Late, type ListOptions as ExactListOptions } from '../fold-client.ts';
+import type { FoldedDocument as ExactDocument } from '../folded-document.ts';
 import type { CallOptions, ConnectOptions } from '../service.ts';
 import { bigintOf, CONNECT_OPTIONS, int64, type Int64, only, plainMembers, seq } from './values.ts';
 

@@ -34,7 +34,8 @@ import { withStoreChoices } from '../settings/store-defaults.ts';
 import { closeHttp } from '../http/shutdown.ts';
 import { type Reach, StoreWait } from './store-wait.ts';
 import { systemClock, systemRandom, systemSleeper } from './system.ts';
-import { openSpanExport, Tracing, tracingRule } from '../telemetry/tracing.ts';
+import { openSpanExport } from '../telemetry/span-export.ts';
+import { Tracing, tracingRule } from '../telemetry/tracing.ts';
 
 /** What a service gets from its process. */
 export interface ServiceParts {

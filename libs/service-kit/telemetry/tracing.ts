@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Sleeper, Tracer } from '@tidemark/kernel';
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { Logger } from 'pino';
 import { z } from 'zod';
-import type { Logger } from './log.ts';
 import type { Settings, SettingsRule, SettingsShape } from '../settings/settings.ts';
 import { systemRandom } from '../process/system.ts';
 
@@ -25,18 +25,6 @@ const PARENTS_MAX = 500;
 const CLOSE_MS_MAX = 1500;
 /** Requested all the time, and of no interest. */
 const UNTRACED = new Set(['/livez', '/readyz', '/metrics']);
-
-/** null: spans are not exported, and the SDK is not loaded. */
-export async function openSpanExport(
-  service: string,
-  settings: TracingSettings,
-  log: Logger,
-): Promise<SpanExport | null> {
-  const sampling = samplingOf(settings, (problem) => log.warn(problem));
-  if (sampling === null) return null;
-  const { openOtlp } = await import('./otlp.ts');
-  return openOtlp(service, sampling, log);
-}
 
 /**
  * The traces of one process (OPS-1). Each request belongs to the trace in its headers, or to a new one. Work on it runs in its context, so that log
@@ -235,7 +223,7 @@ export const tracingSettings = {
   OTEL_TRACES_SAMPLER_ARG: text().describe('share of traces, 0 to 1, for the traceidratio samplers; unset: 1'),
 } satisfies SettingsShape;
 
-type TracingSettings = Settings<typeof tracingSettings>;
+export type TracingSettings = Settings<typeof tracingSettings>;
 
 export interface Sampling {
   readonly sampler: (typeof SAMPLERS)[number];

@@ -10,7 +10,7 @@ import {
   strongest,
 } from '../changes.ts';
 import type { ViewChange } from '../port.ts';
-import type { Sync } from './index.ts';
+import type { Sync } from './sync.ts';
 
 /** Whether the new write wins. Row values compare column by column; of equal versions the lower seq wins under both rules. */
 const WINS = {

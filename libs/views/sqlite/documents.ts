@@ -3,7 +3,7 @@ import { type Condition, DOCUMENTS_PAGE_BYTES_MAX, type FieldIndex, type Where }
 import { type CellRow, PageReader, UNSEEN_MAX, toDocument } from '../rows.ts';
 import { areMeetable, indexConditions } from '../selection.ts';
 import { FOUND_BY, cellsOf } from './indexes.ts';
-import type { Sync } from './index.ts';
+import type { Sync } from './sync.ts';
 
 /** The statement itself looks up the epoch, so a switch of epochs happens before or after the whole result. */
 const EPOCH = `(SELECT epoch FROM marks WHERE stream = @stream AND role = 'shown')`;

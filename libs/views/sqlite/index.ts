@@ -19,11 +19,6 @@ export interface SqliteViewsOptions {
   readonly keepsIndexes?: boolean;
 }
 
-/** Methods of Views as SQLite runs them: synchronously. */
-export type Sync<Name extends keyof Views> = {
-  readonly [Each in Name]: (...given: Parameters<Views[Each]>) => Awaited<ReturnType<Views[Each]>>;
-};
-
 /**
  * Views in one SQLite file. Every call is one statement or one short transaction, and ends before the next one begins.
  *

@@ -2,7 +2,7 @@ import type { Handle } from '@tidemark/driver/sqlite';
 import { assertStream } from '../changes.ts';
 import { FIRST_EPOCH, NOTHING_FOLDED } from '../port.ts';
 import { type EpochRow, type MarkRow, markCells, retiredEpochs, toMark, toStreamMark } from '../rows.ts';
-import type { Sync } from './index.ts';
+import type { Sync } from './sync.ts';
 
 const COLUMNS = 'stream, epoch, version, folded_through, floor, ahead, holes, skipped, revisions';
 

@@ -1,7 +1,7 @@
 import type { Handle } from '@tidemark/driver/sqlite';
 import { assertStream } from '../changes.ts';
 import { type ParkedRow, parkedText, toParked } from '../rows.ts';
-import type { Sync } from './index.ts';
+import type { Sync } from './sync.ts';
 
 export function prepareParked(handle: Handle): Sync<'park' | 'parked' | 'unpark'> {
   const put = handle.prepare('INSERT OR REPLACE INTO parked (stream, epoch, seq, op) VALUES (?, ?, ?, ?)');
