@@ -2,28 +2,11 @@ import { ServerAbsent } from '@tidemark/tools-services';
 import type { Arguments } from './arguments.ts';
 import { makeBaseImages } from './base-images.ts';
 import { type Engine, findEngine } from './engine.ts';
+import type { ComposeHands, Hands, Step } from './hands.ts';
 import { Guardian } from './held.ts';
 import { apps, buildImage, imageOf } from './images.ts';
 import { System } from './system.ts';
 import { bringUp, underLoad } from './trial.ts';
-
-/** Says what begins now. */
-export type Step = (line: string) => void;
-
-/** What the launcher has and this package needs. */
-export interface Hands {
-  say(line: string): void;
-  complain(line: string): void;
-  /** Makes the tables of the services on a stand-in for DynamoDB. */
-  makeTables(endpoint: string): Promise<void>;
-  /** Aborts when somebody wants to stop. */
-  readonly stop: AbortSignal;
-}
-
-export interface ComposeHands extends Hands {
-  /** Plays the demo of `npm start -- --demo` against services that run. */
-  playDemo(urls: Readonly<Record<'relay' | 'ingest' | 'fold', string>>): Promise<number>;
-}
 
 const VIOLATIONS_SHOWN = 20;
 const LOG_LINES_SHOWN = 15;

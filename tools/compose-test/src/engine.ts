@@ -1,5 +1,6 @@
 import type { Guardian } from './held.ts';
-import { onPath, run } from '@tidemark/tools-services';
+import { onPath } from '@tidemark/tools-services';
+import { versionOf } from './engine-version.ts';
 import { startEngine } from './own-engine.ts';
 
 export interface Engine {
@@ -9,8 +10,6 @@ export interface Engine {
   /** Started by this process: it knows no image but ours, and what it builds needs the network of the host. */
   readonly own: boolean;
 }
-
-const ANSWERS_WITHIN_MS = 15_000;
 
 /** The engine that answers; else, where it is asked for, one that is started here; else why there is none. */
 export async function findEngine(guardian: Guardian, env: NodeJS.ProcessEnv): Promise<Engine | string> {
@@ -22,9 +21,4 @@ export async function findEngine(guardian: Guardian, env: NodeJS.ProcessEnv): Pr
     return { env: own, version: (await versionOf(own)) ?? 'unknown', own: true };
   }
   return docker === undefined ? 'there is no docker on PATH' : 'docker is on PATH, but no engine answers it';
-}
-
-export function versionOf(env: NodeJS.ProcessEnv): Promise<string | null> {
-  const ask = run('docker', ['version', '--format', '{{.Server.Version}}'], { env, timeout: ANSWERS_WITHIN_MS });
-  return ask.catch(() => null);
 }

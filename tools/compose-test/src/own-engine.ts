@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ServerAbsent, cacheFolder, debianFile, isThere, run, systemPackage } from '@tidemark/tools-services';
-import { versionOf } from './engine.ts';
+import { versionOf } from './engine-version.ts';
 import type { Guardian } from './held.ts';
 
 const READY_WITHIN_MS = 30_000;

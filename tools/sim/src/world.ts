@@ -5,9 +5,10 @@ import { type Op, fnv1a32 } from '@tidemark/wire';
 import { Relay } from './actors/relay.ts';
 import { History, type Promises, allPromises } from './checkers/history.ts';
 import { rawOpItem } from './checkers/stored-op.ts';
+import { type Liberties, noLiberties } from './dynamo/dynamo-state.ts';
 import { itemText } from './dynamo/item.ts';
 import { clientOf } from './dynamo/sim-client.ts';
-import { type Liberties, SimDynamo, noLiberties } from './dynamo/sim-dynamo.ts';
+import { SimDynamo } from './dynamo/sim-dynamo.ts';
 import { type Weather, calm } from './dynamo/weather.ts';
 import type { Choices } from './scheduler/choices.ts';
 import { type Ordering, Scheduler } from './scheduler/scheduler.ts';
@@ -85,7 +86,10 @@ export class World {
   }
 
   relay(name: string, settings: StoreSettings = {}, wrap?: Wrap): Relay {
-    return new Relay(name, this, settings, wrap);
+    return new Relay(name, {
+      process: (processName) => this.process(processName),
+      store: (process) => this.store(process, settings, wrap),
+    });
   }
 
   /** Ops that stand in the table before anybody starts, without claims; the counter where it is given. */

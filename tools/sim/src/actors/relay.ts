@@ -2,29 +2,30 @@ import type { AppendOutcome, OpStore } from '@tidemark/op-store';
 import { StreamWriter } from '@tidemark/relay';
 import type { Op } from '@tidemark/wire';
 import type { SimProcess } from '../scheduler/sim-process.ts';
-import type { StoreSettings, World, Wrap } from '../world.ts';
 
 const DEADLINE_MS = 20_000;
+
+/** Where a relay gets a new process and a store with empty memory, at each start. */
+export interface RelayHost {
+  process(name: string): SimProcess;
+  store(process: SimProcess): OpStore;
+}
 
 /** A relay process: the writer and the op store under test behind connections that a crash cuts. */
 export class Relay {
   readonly name: string;
-  readonly #world: World;
-  readonly #settings: StoreSettings;
-  readonly #wrap: Wrap | undefined;
+  readonly #host: RelayHost;
   #lives = 0;
   #process: SimProcess;
   #store: OpStore;
   #writer: StreamWriter;
   #lost = new Set<() => void>();
 
-  constructor(name: string, world: World, settings: StoreSettings, wrap?: Wrap) {
+  constructor(name: string, host: RelayHost) {
     this.name = name;
-    this.#world = world;
-    this.#settings = settings;
-    this.#wrap = wrap;
-    this.#process = world.process(name);
-    this.#store = world.store(this.#process, settings, wrap);
+    this.#host = host;
+    this.#process = host.process(name);
+    this.#store = host.store(this.#process);
     this.#writer = this.#newWriter();
   }
 
@@ -40,8 +41,8 @@ export class Relay {
   }
 
   restart(): void {
-    this.#process = this.#world.process(`${this.name}.${++this.#lives}`);
-    this.#store = this.#world.store(this.#process, this.#settings, this.#wrap);
+    this.#process = this.#host.process(`${this.name}.${++this.#lives}`);
+    this.#store = this.#host.store(this.#process);
     this.#writer = this.#newWriter();
   }
 

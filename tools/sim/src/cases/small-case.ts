@@ -1,7 +1,7 @@
 import type { OpStore, SequencedOp } from '@tidemark/op-store';
 import { type Promises, allPromises } from '../checkers/history.ts';
 import { itemOp } from '../checkers/stored-op.ts';
-import { type Liberties, noLiberties } from '../dynamo/sim-dynamo.ts';
+import { type Liberties, noLiberties } from '../dynamo/dynamo-state.ts';
 import { type Strength, calm } from '../dynamo/weather.ts';
 import type { Choices } from '../scheduler/choices.ts';
 import type { SmallRun } from '../scheduler/explore.ts';

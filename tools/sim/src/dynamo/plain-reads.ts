@@ -14,7 +14,7 @@ import { type Item, itemBytes } from './item.ts';
 import type { PlainTable } from './plain-table.ts';
 import { projected } from './query.ts';
 import { type Request, output } from './request.ts';
-import type { SimDynamo } from './sim-dynamo.ts';
+import type { DynamoState } from './dynamo-state.ts';
 
 export function plainGet(table: PlainTable, request: Request): void {
   const input = request.input as unknown as GetItemCommandInput;
@@ -33,7 +33,7 @@ export function plainGets(table: PlainTable, request: Request): void {
 }
 
 /** Some of what is asked for may come later, as documented. */
-export function plainBatch(dynamo: SimDynamo, name: string, table: PlainTable, request: Request): void {
+export function plainBatch(dynamo: DynamoState, name: string, table: PlainTable, request: Request): void {
   const { RequestItems = {} } = request.input as unknown as BatchGetItemCommandInput;
   const { Keys = [], ...rest } = RequestItems[name] ?? { Keys: [] };
   if (rest.ConsistentRead !== true) throw new Error('the simulated DynamoDB has strong reads alone');
@@ -49,7 +49,7 @@ export function plainBatch(dynamo: SimDynamo, name: string, table: PlainTable, r
   request.reply(output({ Responses, UnprocessedKeys: left.length === 0 ? {} : { [name]: { ...rest, Keys: left } } }));
 }
 
-export function plainQuery(dynamo: SimDynamo, table: PlainTable, request: Request): void {
+export function plainQuery(dynamo: DynamoState, table: PlainTable, request: Request): void {
   const input = request.input as unknown as QueryCommandInput;
   if (input.ConsistentRead !== true) throw new Error('the simulated DynamoDB has strong reads alone');
   const condition = parseCondition(input.KeyConditionExpression ?? '');
@@ -65,7 +65,7 @@ export function plainQuery(dynamo: SimDynamo, table: PlainTable, request: Reques
 }
 
 /** A partition key's segment is that of its hash, as DynamoDB has it. */
-export function plainScan(dynamo: SimDynamo, table: PlainTable, request: Request): void {
+export function plainScan(dynamo: DynamoState, table: PlainTable, request: Request): void {
   const input = request.input as unknown as ScanCommandInput;
   if (input.ConsistentRead !== true) throw new Error('the simulated DynamoDB has strong reads alone');
   const { Segment = 0, TotalSegments = 1, ExclusiveStartKey } = input;
@@ -90,7 +90,7 @@ function partitionOf(condition: Condition, name: string, given: Placeholders): s
 }
 
 function reply(
-  dynamo: SimDynamo,
+  dynamo: DynamoState,
   table: PlainTable,
   request: Request,
   items: readonly Item[],

@@ -10,7 +10,7 @@ import type { Item } from './item.ts';
 import type { PlainTable } from './plain-table.ts';
 import { type Request, onlyKnown, output } from './request.ts';
 import { throttled } from './scans.ts';
-import type { SimDynamo } from './sim-dynamo.ts';
+import type { DynamoState } from './dynamo-state.ts';
 
 /** What PutItem, UpdateItem and DeleteItem may be given here. */
 export const WRITE_INPUTS = new Set([
@@ -36,7 +36,7 @@ type Part = Placeholders & {
 };
 
 /** PutItem, UpdateItem, DeleteItem. */
-export function plainWrite(dynamo: SimDynamo, table: PlainTable, request: Request): void {
+export function plainWrite(dynamo: DynamoState, table: PlainTable, request: Request): void {
   onlyKnown(request.input, WRITE_INPUTS);
   if (dynamo.misfortune(dynamo.weather.throttle)) throw throttled(dynamo);
   const part = request.input as unknown as UpdateItemCommandInput & Part;
@@ -56,7 +56,7 @@ export function plainWrite(dynamo: SimDynamo, table: PlainTable, request: Reques
 }
 
 /** All of it or nothing, in one instant. */
-export function plainTransaction(dynamo: SimDynamo, table: PlainTable, request: Request): void {
+export function plainTransaction(dynamo: DynamoState, table: PlainTable, request: Request): void {
   const { TransactItems = [] } = request.input as unknown as TransactWriteItemsCommandInput;
   if (TransactItems.length === 0 || TransactItems.length > ACTIONS_MAX) throw invalid('between 1 and 100 actions');
   const token = request.input['ClientRequestToken'] as string | undefined;

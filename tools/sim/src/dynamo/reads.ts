@@ -10,7 +10,7 @@ import type { Item } from './item.ts';
 import { projected } from './query.ts';
 import { type Request, onlyKnown, output } from './request.ts';
 import { throttled } from './scans.ts';
-import type { SimDynamo } from './sim-dynamo.ts';
+import type { DynamoState } from './dynamo-state.ts';
 
 const GET_INPUTS = new Set([
   'TableName',
@@ -22,7 +22,7 @@ const GET_INPUTS = new Set([
 ]);
 
 /** A strong read of one item: serialisable, so that it may be ordered before a write that is not acknowledged. */
-export function getItem(dynamo: SimDynamo, request: Request): void {
+export function getItem(dynamo: DynamoState, request: Request): void {
   const input = request.input as unknown as GetItemCommandInput;
   onlyKnown(request.input, GET_INPUTS);
   if (input.ConsistentRead !== true) throw new Error('the simulated DynamoDB has strong reads alone');
@@ -33,7 +33,7 @@ export function getItem(dynamo: SimDynamo, request: Request): void {
 }
 
 /** Each item as GetItem would read it. Some keys may be left unprocessed. */
-export function batchGetItem(dynamo: SimDynamo, table: string, request: Request): void {
+export function batchGetItem(dynamo: DynamoState, table: string, request: Request): void {
   const { RequestItems = {} } = request.input as unknown as BatchGetItemCommandInput;
   const { Keys = [], ConsistentRead } = RequestItems[table] ?? {};
   if (ConsistentRead !== true) throw new Error('the simulated DynamoDB has strong reads alone');
@@ -47,14 +47,14 @@ export function batchGetItem(dynamo: SimDynamo, table: string, request: Request)
   request.reply(output({ Responses: { [table]: found }, UnprocessedKeys }));
 }
 
-function readAlone(dynamo: SimDynamo, place: Place) {
+function readAlone(dynamo: DynamoState, place: Place) {
   return dynamo.weather.strength === 'impl' ? dynamo.database.visible(place) : snapshotOf(dynamo, [place])(place);
 }
 
 const SNAPSHOT_INPUTS = new Set(['TransactItems', 'ReturnConsumedCapacity']);
 
 /** Several items of one moment of the serial order, or a refusal because of a write in flight. */
-export function transactGetItems(dynamo: SimDynamo, request: Request): void {
+export function transactGetItems(dynamo: DynamoState, request: Request): void {
   const input = request.input as unknown as TransactGetItemsCommandInput;
   onlyKnown(request.input, SNAPSHOT_INPUTS);
   const gets = (input.TransactItems ?? []).flatMap(({ Get }) => (Get === undefined ? [] : [Get]));
@@ -71,7 +71,7 @@ export function transactGetItems(dynamo: SimDynamo, request: Request): void {
   request.reply(output({ Responses }));
 }
 
-function throttleRead(dynamo: SimDynamo, places: number): void {
+function throttleRead(dynamo: DynamoState, places: number): void {
   if (!dynamo.misfortune(dynamo.weather.throttle)) return;
   const how = dynamo.scheduler.choices.pick(3);
   if (how === 0) throw throttled(dynamo);
@@ -81,7 +81,7 @@ function throttleRead(dynamo: SimDynamo, places: number): void {
 }
 
 /** Throws where this strength of database refuses the read, or may and does. */
-function refuse(dynamo: SimDynamo, places: readonly Place[]): void {
+function refuse(dynamo: DynamoState, places: readonly Place[]): void {
   const { database, weather, scheduler } = dynamo;
   const touching = database.touching(places);
   const unseen = touching.flatMap(unseenOf);
@@ -106,7 +106,7 @@ const writesAny = ({ writes }: Flight, names: ReadonlySet<string>) =>
 
 /** The items as of a moment that this strength allows; chance says which. */
 function snapshotOf(
-  { database, weather, scheduler, anomalies }: SimDynamo,
+  { database, weather, scheduler, anomalies }: DynamoState,
   places: readonly Place[],
 ): (place: Place) => Item | null {
   if (weather.strength === 'impl') return (place) => database.latest(place);

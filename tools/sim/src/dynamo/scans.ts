@@ -7,7 +7,7 @@ import { type Item, itemBytes, itemText } from './item.ts';
 import { consumed } from './plain-reads.ts';
 import { type KeyRange, type PageLimits, pageOf, projected, rangeOf } from './query.ts';
 import { type Request, onlyKnown, output } from './request.ts';
-import type { SimDynamo } from './sim-dynamo.ts';
+import type { DynamoState } from './dynamo-state.ts';
 
 const PLACEHOLDERS = ['ExpressionAttributeNames', 'ExpressionAttributeValues', 'ReturnConsumedCapacity', 'TableName'];
 const QUERY = [...PLACEHOLDERS, 'KeyConditionExpression', 'ProjectionExpression', 'ConsistentRead', 'Limit'];
@@ -25,7 +25,7 @@ const SCAN_INPUTS = new Set([
 ]);
 
 /** A strong Query: read-committed, so that each item of a page may be seen at a moment of its own. */
-export function query(dynamo: SimDynamo, request: Request): void {
+export function query(dynamo: DynamoState, request: Request): void {
   const input = request.input as unknown as QueryCommandInput;
   onlyKnown(request.input, QUERY_INPUTS);
   if (input.ConsistentRead !== true) throw new Error('the simulated DynamoDB has strong reads alone');
@@ -51,7 +51,7 @@ export function query(dynamo: SimDynamo, request: Request): void {
 }
 
 /** The whole table, or a segment of it, stream by stream. */
-export function scan(dynamo: SimDynamo, request: Request): void {
+export function scan(dynamo: DynamoState, request: Request): void {
   const input = request.input as unknown as ScanCommandInput;
   onlyKnown(request.input, SCAN_INPUTS);
   if (dynamo.misfortune(dynamo.weather.throttle)) throw throttled(dynamo);
@@ -87,14 +87,19 @@ export function scan(dynamo: SimDynamo, request: Request): void {
   );
 }
 
-export function throttled({ anomalies, scheduler }: SimDynamo): DynamoError {
+export function throttled({ anomalies, scheduler }: DynamoState): DynamoError {
   anomalies.throttle++;
   const name = scheduler.choices.pick(2) === 0 ? 'ProvisionedThroughputExceededException' : 'ThrottlingException';
   return new DynamoError(name, 'the request rate is too high');
 }
 
 /** Collects the visible items of a range, at one moment or at several, and hands them over in key order. */
-function takePage(dynamo: SimDynamo, request: Request, range: KeyRange, done: (items: readonly Item[]) => void): void {
+function takePage(
+  dynamo: DynamoState,
+  request: Request,
+  range: KeyRange,
+  done: (items: readonly Item[]) => void,
+): void {
   const { scheduler, weather, liberties } = dynamo;
   countPartial(dynamo, range);
   const free = scheduler.ordering === 'free';
@@ -121,9 +126,9 @@ function takePage(dynamo: SimDynamo, request: Request, range: KeyRange, done: (i
   }
 }
 
-const visibleItems = (dynamo: SimDynamo, range: KeyRange): Item[] => [...visibleBySeq(dynamo, range).values()];
+const visibleItems = (dynamo: DynamoState, range: KeyRange): Item[] => [...visibleBySeq(dynamo, range).values()];
 
-function visibleBySeq({ database }: SimDynamo, { stream, low, high }: KeyRange): Map<bigint, Item> {
+function visibleBySeq({ database }: DynamoState, { stream, low, high }: KeyRange): Map<bigint, Item> {
   const found = new Map<bigint, Item>();
   for (const seq of database.keys(stream, low, high)) {
     const item = database.visible({ stream, seq });
@@ -132,7 +137,7 @@ function visibleBySeq({ database }: SimDynamo, { stream, low, high }: KeyRange):
   return found;
 }
 
-function countPartial({ database, anomalies }: SimDynamo, { stream, low, high }: KeyRange): void {
+function countPartial({ database, anomalies }: DynamoState, { stream, low, high }: KeyRange): void {
   for (const { state, writes, shown } of database.flights) {
     if (state !== 'showing') continue;
     const inside = writes.filter((write) => write.stream === stream && write.seq >= low && write.seq <= high);

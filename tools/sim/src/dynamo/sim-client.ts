@@ -1,6 +1,6 @@
 import type { DynamoClient } from '@tidemark/op-store/dynamodb';
 import type { SimProcess } from '../scheduler/sim-process.ts';
-import type { SimEvent } from '../scheduler/scheduler.ts';
+import type { SimEvent } from '../scheduler/event-queue.ts';
 import { type Answer, type Request, answerText } from './request.ts';
 import type { SimDynamo } from './sim-dynamo.ts';
 

@@ -2,6 +2,7 @@ import type { Scheduler } from '../scheduler/scheduler.ts';
 import { type Anomalies, noAnomalies } from './anomalies.ts';
 import { Capacity } from './capacity.ts';
 import { Database } from './database.ts';
+import { type DynamoState, type Liberties, noLiberties } from './dynamo-state.ts';
 import { DynamoError } from './errors.ts';
 import { batchGetItem, getItem, transactGetItems } from './reads.ts';
 import { type Answer, type Request, failure } from './request.ts';
@@ -14,30 +15,8 @@ import { Tokens } from './tokens.ts';
 import { transactWriteItems } from './transactions.ts';
 import { type Weather, calm } from './weather.ts';
 
-/** What an explorer may do beside ordering events. Each of these multiplies the schedules. */
-export interface Liberties {
-  /** Answers of committed transactions that may be lost, over the whole run. */
-  lostAnswers: number;
-  /** Calls that may be given up before they arrive, and arrive later. */
-  lateRequests: number;
-  /** A page may take each seq, counted modulo this, at one of two moments. 1: pages are instants. */
-  readonly tornSeqs: number;
-  /** Whether the answer of a transaction may come later than its visibility. */
-  readonly slowAnswers: boolean;
-  /** Whether claims become visible by themselves, or with the end of their transaction. */
-  readonly slowClaims: boolean;
-}
-
-export const noLiberties = (): Liberties => ({
-  lostAnswers: 0,
-  lateRequests: 0,
-  tornSeqs: 1,
-  slowAnswers: true,
-  slowClaims: false,
-});
-
 /** A DynamoDB with one table that keeps what the documentation promises and breaks everything else, as the weather has it. */
-export class SimDynamo {
+export class SimDynamo implements DynamoState {
   readonly scheduler: Scheduler;
   readonly database = new Database();
   readonly tokens = new Tokens();

@@ -7,10 +7,10 @@ import type { Item } from './item.ts';
 import { WRITE_INPUTS } from './plain-writes.ts';
 import { type Request, onlyKnown, output } from './request.ts';
 import { throttled } from './scans.ts';
-import type { SimDynamo } from './sim-dynamo.ts';
+import type { DynamoState } from './dynamo-state.ts';
 
 /** PutItem, UpdateItem, DeleteItem: judged, serialised and visible in one step, but for the answer. */
-export function singleWrite(dynamo: SimDynamo, request: Request): void {
+export function singleWrite(dynamo: DynamoState, request: Request): void {
   const { database, scheduler, weather } = dynamo;
   const input = request.input as unknown as UpdateItemCommandInput;
   onlyKnown(request.input, WRITE_INPUTS);

@@ -14,12 +14,12 @@ import { CONFLICT, type CancellationReason, NONE, OVER_PROVISIONED, THROTTLED, c
 import { type Item, itemBytes, surelyFits } from './item.ts';
 import { type Request, onlyKnown, output } from './request.ts';
 import { throttled } from './scans.ts';
-import type { SimDynamo } from './sim-dynamo.ts';
+import type { DynamoState } from './dynamo-state.ts';
 
 const INPUTS = new Set(['TransactItems', 'ClientRequestToken', 'ReturnConsumedCapacity']);
 
 /** Judges a transaction in one step; what it wrote becomes visible, complete and acknowledged afterwards. */
-export function transactWriteItems(dynamo: SimDynamo, request: Request): void {
+export function transactWriteItems(dynamo: DynamoState, request: Request): void {
   const input = request.input as unknown as TransactWriteItemsCommandInput;
   onlyKnown(request.input, INPUTS);
   const actions = actionsOf(input.TransactItems ?? []);
@@ -42,7 +42,7 @@ export function transactWriteItems(dynamo: SimDynamo, request: Request): void {
   }
 }
 
-function repeats(dynamo: SimDynamo, token: string, input: TransactWriteItemsCommandInput): boolean {
+function repeats(dynamo: DynamoState, token: string, input: TransactWriteItemsCommandInput): boolean {
   if (token.length === 0 || token.length > 36) throw invalid('ClientRequestToken: 1 to 36 characters');
   try {
     return dynamo.tokens.begin(token, input.TransactItems, dynamo.scheduler.nowMs) === 'done before';
@@ -52,7 +52,11 @@ function repeats(dynamo: SimDynamo, token: string, input: TransactWriteItemsComm
   }
 }
 
-function throttle(dynamo: SimDynamo, actions: readonly Action[], effects: readonly (Item | null | undefined)[]): void {
+function throttle(
+  dynamo: DynamoState,
+  actions: readonly Action[],
+  effects: readonly (Item | null | undefined)[],
+): void {
   const { scheduler, weather, anomalies } = dynamo;
   const stream = (actions[0] as Action).place.stream;
   const units = () => effects.reduce((sum, item) => sum + writeUnits(item, true), 0);
@@ -67,7 +71,7 @@ function throttle(dynamo: SimDynamo, actions: readonly Action[], effects: readon
 }
 
 function judge(
-  dynamo: SimDynamo,
+  dynamo: DynamoState,
   actions: readonly Action[],
   effects: readonly (Item | null | undefined)[],
 ): CancellationReason[] {
@@ -98,7 +102,7 @@ function bytesOf(effects: readonly (Item | null | undefined)[]): number {
  * Names of the places that transactions in flight hold. What is not yet visible conflicts; whether the rest of such a transaction still
  * does is not said, so that it may or may not. The weakest database may commit one upon the other.
  */
-function conflicts({ database, weather, scheduler }: SimDynamo, actions: readonly Action[]): ReadonlySet<string> {
+function conflicts({ database, weather, scheduler }: DynamoState, actions: readonly Action[]): ReadonlySet<string> {
   const touching = database.touching(actions.map(({ place }) => place)).filter(({ state }) => state === 'showing');
   if (touching.length === 0) return new Set();
   if (weather.strength === 'nolock' && scheduler.choices.pick(2) === 1) return new Set();
@@ -107,7 +111,7 @@ function conflicts({ database, weather, scheduler }: SimDynamo, actions: readonl
 }
 
 /** All reasons, or some of them: nothing says that every failed condition is reported. */
-function told(dynamo: SimDynamo, reasons: readonly CancellationReason[]): readonly CancellationReason[] {
+function told(dynamo: DynamoState, reasons: readonly CancellationReason[]): readonly CancellationReason[] {
   if (!dynamo.misfortune(dynamo.weather.partialReasons)) return reasons;
   const failed = reasons.flatMap(({ Code }, i) => (Code === 'None' ? [] : [i]));
   const kept = failed[dynamo.scheduler.choices.pick(failed.length)];
@@ -129,7 +133,7 @@ function writesOf(
 }
 
 /** Items become visible one by one, in any order; then the transaction is complete, then acknowledged. */
-function fly(dynamo: SimDynamo, request: Request, flight: Flight, acknowledged: () => void): void {
+function fly(dynamo: DynamoState, request: Request, flight: Flight, acknowledged: () => void): void {
   const { scheduler, weather, database, liberties } = dynamo;
   const free = scheduler.ordering === 'free';
   const acknowledge = () => {
@@ -158,7 +162,7 @@ function fly(dynamo: SimDynamo, request: Request, flight: Flight, acknowledged: 
   }
 }
 
-function finish(dynamo: SimDynamo, request: Request): void {
+function finish(dynamo: DynamoState, request: Request): void {
   const { scheduler, liberties, anomalies } = dynamo;
   if (scheduler.ordering === 'free' && liberties.lostAnswers > 0 && scheduler.choices.pick(2) === 1) {
     liberties.lostAnswers--;

@@ -6,7 +6,6 @@ import { Fault } from '@tidemark/kernel';
 import { eventOp } from '@tidemark/relay';
 import type { Scheduler } from '../scheduler/scheduler.ts';
 import { SimProcess } from '../scheduler/sim-process.ts';
-import type { Gateway } from './gateway.ts';
 import type { IngestAnomalies, IngestWeather } from './weather.ts';
 
 /** One copy of an event in the queue. */
@@ -21,6 +20,13 @@ const LATENCY_MS: readonly [number, number] = [1, 40];
 const TIMEOUT_MS = 5000;
 
 type Loss = 'none' | 'call' | 'answer' | 'late';
+
+/** What the backends need of the gateway that calls them. */
+interface Caller {
+  readonly process: SimProcess;
+  readonly weather: IngestWeather;
+  wake(afterMs: number, label: string, run: () => void): void;
+}
 
 /** The dedupe store and the broker of a run, which gateways reach over a network that loses calls and answers. */
 export class SimBackends {
@@ -61,7 +67,7 @@ export class SimBackends {
   }
 
   /** The dedupe store as one gateway reaches it. */
-  dedupeOf(gateway: Gateway): Pick<Deduplicator, 'reserve' | 'commit' | 'release'> {
+  dedupeOf(gateway: Caller): Pick<Deduplicator, 'reserve' | 'commit' | 'release'> {
     const ask = <T>(label: string, work: () => Promise<T>) =>
       this.#ask(gateway, label, this.#lossOf(gateway.weather), work, (): T => {
         throw new Fault('unavailable', `${label}: no answer`, { outcome: 'unknown' });
@@ -82,7 +88,7 @@ export class SimBackends {
   }
 
   /** The broker as one gateway reaches it; its publishes arrive in their order. */
-  brokerOf(gateway: Gateway): Pick<Broker, 'publish' | 'bodyBytesMax' | 'leaseTerm'> {
+  brokerOf(gateway: Caller): Pick<Broker, 'publish' | 'bodyBytesMax' | 'leaseTerm'> {
     let lastArrivalMs = 0;
     return {
       bodyBytesMax: this.bodyBytesMax,
@@ -119,7 +125,7 @@ export class SimBackends {
 
   /** A call over the network: done when it arrives, answered when the answer does; `silent` is what the caller concludes from no answer. */
   #ask<T>(
-    gateway: Gateway,
+    gateway: Caller,
     label: string,
     loss: Loss,
     work: () => Promise<T>,

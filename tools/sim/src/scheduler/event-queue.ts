@@ -1,4 +1,13 @@
-import type { SimEvent } from './scheduler.ts';
+/** Something that will happen. */
+export interface SimEvent {
+  readonly atMs: number;
+  readonly order: number;
+  readonly label: string;
+  /** Whether code of an actor goes on afterwards. */
+  readonly wakes: boolean;
+  readonly run: () => void;
+  cancelled: boolean;
+}
 
 /** Pending events of which any may be taken, oldest first. */
 export class EventBag {

@@ -1,17 +1,6 @@
 import type { Choices } from './choices.ts';
-import { EventBag, EventQueue } from './event-queue.ts';
+import { EventBag, EventQueue, type SimEvent } from './event-queue.ts';
 import { Trace } from './trace.ts';
-
-/** Something that will happen. */
-export interface SimEvent {
-  readonly atMs: number;
-  readonly order: number;
-  readonly label: string;
-  /** Whether code of an actor goes on afterwards. */
-  readonly wakes: boolean;
-  readonly run: () => void;
-  cancelled: boolean;
-}
 
 /**
  * `timed`: events happen at their virtual times, which chance spreads. `free`: any pending event may be the next, whatever its time, so

@@ -1,6 +1,7 @@
 import type { Clock, Random, Sleeper } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
-import type { Scheduler, SimEvent } from './scheduler.ts';
+import type { SimEvent } from './event-queue.ts';
+import type { Scheduler } from './scheduler.ts';
 
 /** When the simulated world begins. */
 export const EPOCH_MS = 1_790_000_000_000;

@@ -2,7 +2,7 @@ import type { DescribeStreamCommandInput } from '@aws-sdk/client-dynamodb-stream
 import { fnv1a32 } from '@tidemark/wire';
 import { type Request, output } from '../../dynamo/request.ts';
 import type { Shard } from './shard.ts';
-import type { SimStreams } from './sim-streams.ts';
+import type { StreamsState } from './streams-state.ts';
 
 const SHARDS_MAX = 100;
 
@@ -10,7 +10,7 @@ const SHARDS_MAX = 100;
  * One page of the list of shards, in an order that says nothing. New shards and ends of old ones are listed late, and a shard may be
  * missing from a page though it was in an earlier one: pages are eventually consistent.
  */
-export function describeStream(streams: SimStreams, request: Request, input: DescribeStreamCommandInput): void {
+export function describeStream(streams: StreamsState, request: Request, input: DescribeStreamCommandInput): void {
   streams.limit();
   const { dynamo, weather, viewType, table } = streams;
   const tree = streams.tree(input.StreamArn);
@@ -54,7 +54,7 @@ function described({ id, parent, startsWith, lastSequenceNumber, closeListedMs }
 }
 
 function countLineage(
-  { anomalies }: SimStreams,
+  { anomalies }: StreamsState,
   listed: readonly Shard[],
   kept: readonly Shard[],
   nowMs: number,

@@ -3,7 +3,7 @@ import { DynamoError, invalid } from '../../dynamo/errors.ts';
 import { type Request, output } from '../../dynamo/request.ts';
 import { EPOCH_MS } from '../../scheduler/sim-process.ts';
 import type { Shard, StreamRecord } from './shard.ts';
-import type { SimStreams } from './sim-streams.ts';
+import type { StreamsState } from './streams-state.ts';
 
 const RECORDS_MAX = 1000;
 /** More processes than these are too many for one shard. */
@@ -11,7 +11,7 @@ const READERS_MAX = 2;
 const READERS_WINDOW_MS = 1000;
 
 /** Names a place in a shard, for a while. */
-export function getShardIterator(streams: SimStreams, request: Request, input: GetShardIteratorCommandInput): void {
+export function getShardIterator(streams: StreamsState, request: Request, input: GetShardIteratorCommandInput): void {
   streams.limit();
   const { StreamArn, ShardId, ShardIteratorType } = input;
   const shard = streams.shard(StreamArn, ShardId);
@@ -24,7 +24,7 @@ export function getShardIterator(streams: SimStreams, request: Request, input: G
 }
 
 /** What comes next in a shard: some of it, or nothing for now. Only a missing NextShardIterator says that there will never be more. */
-export function getRecords(streams: SimStreams, request: Request, input: GetRecordsCommandInput): void {
+export function getRecords(streams: StreamsState, request: Request, input: GetRecordsCommandInput): void {
   streams.limit();
   const { scheduler } = streams.dynamo;
   const iterator = read(input.ShardIterator);
@@ -66,13 +66,13 @@ function positionOf(shard: Shard, { ShardIteratorType, SequenceNumber }: GetShar
   }
 }
 
-function trimmed({ anomalies }: SimStreams): DynamoError {
+function trimmed({ anomalies }: StreamsState): DynamoError {
   anomalies.trimmed++;
   return new DynamoError('TrimmedDataAccessException', 'The operation attempted to read past the oldest stream record');
 }
 
 /** Counts who reads, and judges whether it may: not a child whose parent still has records that nobody read to the end. */
-function admit(streams: SimStreams, shard: Shard, from: string): void {
+function admit(streams: StreamsState, shard: Shard, from: string): void {
   const { scheduler } = streams.dynamo;
   shard.readers.set(from, scheduler.nowMs);
   for (const [reader, atMs] of shard.readers)
@@ -88,7 +88,7 @@ function admit(streams: SimStreams, shard: Shard, from: string): void {
     streams.wrong(`FLD-4: ${from} reads ${shard.id} before its parent ${parent.id} was read to its end`);
 }
 
-function pageSize(streams: SimStreams, shard: Shard, position: number, limit = RECORDS_MAX): number {
+function pageSize(streams: StreamsState, shard: Shard, position: number, limit = RECORDS_MAX): number {
   if (limit < 1 || limit > RECORDS_MAX) throw invalid('Limit');
   const { dynamo, weather, anomalies } = streams;
   const there = Math.min(shard.end - position, limit);
@@ -100,11 +100,11 @@ function pageSize(streams: SimStreams, shard: Shard, position: number, limit = R
   return dynamo.misfortune(weather.partialPage) ? 1 + dynamo.scheduler.choices.pick(there) : there;
 }
 
-function deliver({ anomalies }: SimStreams, records: readonly StreamRecord[]): void {
+function deliver({ anomalies }: StreamsState, records: readonly StreamRecord[]): void {
   for (const record of records) if (record.deliveries++ > 0) anomalies.repeated++;
 }
 
-function recordOf({ viewType }: SimStreams, { change, sequenceNumber, streamedMs }: StreamRecord) {
+function recordOf({ viewType }: StreamsState, { change, sequenceNumber, streamedMs }: StreamRecord) {
   const { before, after, stream, seq } = change;
   const Keys = { stream_id: { S: stream }, seq: { N: String(seq) } };
   const NewImage = viewType === 'KEYS_ONLY' || after === null ? {} : { NewImage: { ...after } };

@@ -11,15 +11,14 @@ import { describeStream } from './describe-stream.ts';
 import { getRecords, getShardIterator } from './get-records.ts';
 import { Shard } from './shard.ts';
 import { ShardTree } from './shard-tree.ts';
+import type { StreamsState, StreamViewType } from './streams-state.ts';
 import { type StreamsAnomalies, type StreamsWeather, calmStreams, noStreamsAnomalies } from './streams-weather.ts';
-
-export type StreamViewType = 'KEYS_ONLY' | 'NEW_IMAGE' | 'NEW_AND_OLD_IMAGES';
 
 /**
  * The stream of the simulated table: at least once, in order for each item alone, in shards that come and go, for 24 hours. Everything
  * that the documentation leaves open happens, as the weather has it.
  */
-export class SimStreams {
+export class SimStreams implements StreamsState {
   readonly dynamo: SimDynamo;
   readonly table: string;
   readonly viewType: StreamViewType;
