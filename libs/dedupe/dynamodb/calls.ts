@@ -8,8 +8,9 @@ import {
   meaningOf,
   nameOf,
   NO_ANSWER,
+  withRetries,
 } from '@tidemark/driver/dynamodb';
-import { asFault, backoffMs, type Clock, Fault, type Outcome, type Random, type Sleeper } from '@tidemark/kernel';
+import { asFault, type Clock, Fault, type Outcome, type Random, type Sleeper } from '@tidemark/kernel';
 import type { Item } from './table.ts';
 
 export interface TableCallsOptions {
@@ -90,33 +91,25 @@ export class TableCalls {
   async #attempts<Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
     command: DynamoCommand<Input, Output>,
   ): Promise<TableAnswer<Output>> {
-    const { client, sleeper, timeoutMs, attemptsMax } = this.#options;
+    const { client, sleeper, random, timeoutMs, attemptsMax } = this.#options;
+    const backoff = { baseMs: BACKOFF_BASE_MS, ceilingMs: timeoutMs / (2 * (attemptsMax - 1)) };
+    const rules = { sleeper, random, attemptsMax, backoff, isPassing };
     let lastError: unknown;
-    const work = async (late: AbortSignal): Promise<TableAnswer<Output>> => {
-      for (let attempt = 1; ; attempt++) {
-        try {
-          return { kind: 'done', output: await client.send(command, { abortSignal: late }) };
-        } catch (thrown) {
-          if (nameOf(thrown) === 'ConditionalCheckFailedException')
-            return { kind: 'condition_failed', held: (thrown as { readonly Item?: Item }).Item };
-          if (late.aborted || attempt >= attemptsMax || !isPassing(thrown)) throw thrown;
-          lastError = thrown;
-        }
-        await sleeper.sleep(this.#waitMs(attempt), late);
-        if (late.aborted) throw lastError;
+    const attempt = async (late: AbortSignal): Promise<TableAnswer<Output>> => {
+      try {
+        return { kind: 'done', output: await client.send(command, { abortSignal: late }) };
+      } catch (thrown) {
+        if (nameOf(thrown) === 'ConditionalCheckFailedException')
+          return { kind: 'condition_failed', held: (thrown as { readonly Item?: Item }).Item };
+        if (!late.aborted) lastError = thrown;
+        throw thrown;
       }
     };
     try {
-      return await withinTimeout(sleeper, timeoutMs, work);
+      return await withinTimeout(sleeper, timeoutMs, (late) => withRetries(rules, late, () => attempt(late)));
     } catch (thrown) {
       throw thrown instanceof DeadlinePassed ? (lastError ?? thrown) : thrown;
     }
-  }
-
-  #waitMs(attempt: number): number {
-    const { timeoutMs, attemptsMax, random } = this.#options;
-    const ceilingMs = timeoutMs / (2 * (attemptsMax - 1));
-    return backoffMs(attempt - 1, { baseMs: BACKOFF_BASE_MS, ceilingMs }, random);
   }
 }
 

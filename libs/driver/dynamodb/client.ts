@@ -4,7 +4,7 @@ import type {
   ServiceInputTypes,
   ServiceOutputTypes,
 } from '@aws-sdk/client-dynamodb';
-import { backoffMs, type Random, type Sleeper } from '@tidemark/kernel';
+import { backoffMs, type BackoffShape, type Random, type Sleeper } from '@tidemark/kernel';
 import { afterUnanswered, answerOf, isPassing } from './errors.ts';
 
 /**
@@ -56,6 +56,7 @@ interface Sender {
  * OPERATION_MS_MAX the call is aborted; a write may have been executed then.
  */
 export function boundedClient<Client>(client: Client, sleeper: Sleeper, random: Random): Client {
+  const rules: RetryRules = { sleeper, random, attemptsMax: ATTEMPTS_MAX, backoff: BACKOFF, isPassing };
   const bounded = {
     async send(command: unknown, { abortSignal, mayArrive }: SendOptions = {}): Promise<unknown> {
       const [late, ended] = [new AbortController(), new AbortController()];
@@ -71,22 +72,42 @@ export function boundedClient<Client>(client: Client, sleeper: Sleeper, random: 
     },
   };
 
-  async function repeated(command: unknown, abortSignal: AbortSignal, mayArrive?: (may: boolean) => void) {
+  function repeated(command: unknown, abortSignal: AbortSignal, mayArrive?: (may: boolean) => void): Promise<unknown> {
     let unanswered = 0;
     const sending = (isSent: boolean): void => mayArrive?.(isSent || unanswered > 0);
-    for (let attempt = 1; ; attempt++) {
+    return withRetries(rules, abortSignal, async () => {
       try {
         return await (client as Sender).send(command, { abortSignal, sending });
       } catch (thrown) {
         const error = afterUnanswered(thrown, unanswered);
         if (answerOf(thrown) === 'none') unanswered++;
         else sending(false);
-        if (attempt === ATTEMPTS_MAX || !isPassing(thrown) || abortSignal.aborted) throw error;
-        await sleeper.sleep(backoffMs(attempt - 1, BACKOFF, random), abortSignal);
-        if (abortSignal.aborted) throw error;
+        throw error;
       }
-    }
+    });
   }
 
   return bounded as Client;
+}
+
+export interface RetryRules {
+  readonly sleeper: Sleeper;
+  readonly random: Random;
+  readonly attemptsMax: number;
+  readonly backoff: BackoffShape;
+  /** Whether the same call may succeed in a moment. */
+  isPassing(thrown: unknown): boolean;
+}
+
+/** Repeats a call after a passing error. Rejects with the last error when attempts run out or the signal aborts. */
+export async function withRetries<T>(rules: RetryRules, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await call();
+    } catch (thrown) {
+      if (attempt >= rules.attemptsMax || !rules.isPassing(thrown) || signal.aborted) throw thrown;
+      await rules.sleeper.sleep(backoffMs(attempt - 1, rules.backoff, rules.random), signal);
+      if (signal.aborted) throw thrown;
+    }
+  }
 }

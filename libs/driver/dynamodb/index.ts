@@ -1,5 +1,5 @@
 /** How DynamoDB is reached, and what its errors mean, for the adapters that keep something there. */
-export { type DynamoClient, type DynamoCommand, type SendOptions } from './client.ts';
+export { type DynamoClient, type DynamoCommand, type SendOptions, withRetries } from './client.ts';
 export { connect, type DynamodbPlace, ONE_ATTEMPT, openWith, placeSettings } from './connect.ts';
 export {
   answerOf,
