@@ -10,7 +10,7 @@ import {
   storedKeyOf,
 } from '../index.ts';
 import { checkFormat, encodeCommit, expiresAtNs } from './format.ts';
-import { JoinedWrites, LevelFolder } from './level-folder.ts';
+import { joinedPuts, LevelFolder } from './level-folder.ts';
 import { PendingClaims, type ReserveParts, reserveDistinct } from './reserve.ts';
 import { StoredIds } from './stored-ids.ts';
 import { type SweepReport, Sweeper } from './sweep.ts';
@@ -39,7 +39,7 @@ export async function connectEmbeddedDeduplicator(options: EmbeddedDedupeOptions
     throw fault;
   });
   const stored = new StoredIds({ isEmpty });
-  const writes = new JoinedWrites(level, stored);
+  const writes = joinedPuts(level, stored);
   const pending = new PendingClaims(clock, random);
   const sweeper = new Sweeper({ level, writes, stored, clock, sleeper, onSweep });
   return new EmbeddedDeduplicator({ level, writes, stored, pending, clock }, sweeper);
@@ -67,7 +67,7 @@ class EmbeddedDeduplicator implements Deduplicator {
       const owned = claimedOf(claims).map(({ key, token }) => ({ stored: storedKeyOf(key), token }));
       if (owned.length === 0) return;
       const value = encodeCommit(expiresAtNs(clock.now(), retentionMs));
-      await writes.put(owned.map(({ stored }) => ({ type: 'put', key: stored, value })));
+      await writes.write(owned.map(({ stored }) => ({ type: 'put', key: stored, value })));
       for (const { stored, token } of owned) pending.drop(stored, token);
     });
   }

@@ -4,6 +4,7 @@ import { isNativeError } from 'node:util/types';
 import { Fault, type FaultCode, type Outcome } from '@tidemark/kernel';
 import { writeObstacle } from '@tidemark/kernel/files';
 import { ClassicLevel } from 'classic-level';
+import { JoinedWrites } from '../joined-writes.ts';
 import type { StoredIds } from './stored-ids.ts';
 
 export type Put = { readonly type: 'put'; readonly key: string; readonly value: Uint8Array };
@@ -103,41 +104,14 @@ export class LevelFolder {
 }
 
 /**
- * One write at a time, in order. Puts that wait while another write runs share one batch and one fsync: 64 callers need only a few fsyncs,
- * and never fill the thread pool that reads need too. The number of waiting puts is bounded by the callers, since each waits for its own.
+ * Puts that share a write share one batch and one fsync: 64 callers need only a few fsyncs, and never fill the thread
+ * pool that reads need too. A write resolves when its puts are on disk, and rejects with outcome `unknown` otherwise.
  */
-export class JoinedWrites {
-  readonly #level: LevelFolder;
-  readonly #stored: StoredIds;
-  #waiting: Put[] = [];
-  #next: Promise<void> | undefined;
-  #last: Promise<unknown> = Promise.resolve();
-
-  constructor(level: LevelFolder, stored: StoredIds) {
-    this.#level = level;
-    this.#stored = stored;
-  }
-
-  /** Resolves when the puts are on disk. Rejects with outcome `unknown` when their batch failed. */
-  put(puts: readonly Put[]): Promise<void> {
-    for (const put of puts) this.#waiting.push(put);
-    return (this.#next ??= this.alone(() => this.#flush()));
-  }
-
-  /** Runs `work` while no other write runs. */
-  alone<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#last.then(work);
-    this.#last = done.catch(() => {});
-    return done;
-  }
-
-  #flush(): Promise<void> {
-    const puts = this.#waiting;
-    this.#waiting = [];
-    this.#next = undefined;
-    for (const { key } of puts) this.#stored.add(key);
-    return this.#level.write(puts, { sync: true });
-  }
+export function joinedPuts(level: LevelFolder, stored: StoredIds): JoinedWrites<Put> {
+  return new JoinedWrites((puts) => {
+    for (const { key } of puts) stored.add(key);
+    return level.write(puts, { sync: true });
+  });
 }
 
 const NO_SPACE = /no space left|ENOSPC|quota exceeded|EDQUOT|file too large|EFBIG/i;

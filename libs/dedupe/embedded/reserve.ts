@@ -1,12 +1,13 @@
 import type { Clock, Random } from '@tidemark/kernel';
 import { type Claim, type StoredId, occurrenceAt } from '../index.ts';
+import type { JoinedWrites } from '../joined-writes.ts';
 import { type StoredEvent, encodeEvent, eventKey, readEvent, stateOf } from './format.ts';
-import type { JoinedWrites, LevelFolder } from './level-folder.ts';
+import type { LevelFolder, Put } from './level-folder.ts';
 import type { StoredIds } from './stored-ids.ts';
 
 export interface ReserveParts {
   readonly level: LevelFolder;
-  readonly writes: JoinedWrites;
+  readonly writes: JoinedWrites<Put>;
   readonly stored: StoredIds;
   readonly pending: PendingClaims;
   readonly clock: Clock;
@@ -151,7 +152,7 @@ async function begin(
   if (next === 0 || free.length === 0) return NONE;
   const begun = new Map(free.map(({ stored }) => [stored, events.get(stored)?.occurrence ?? next]));
   const endsMs = nowMs + retentionMs;
-  await writes.put(
+  await writes.write(
     [...begun].map(([stored, occurrence]) => ({
       type: 'put',
       key: eventKey(stored),

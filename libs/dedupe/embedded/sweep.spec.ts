@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import { checkFormat, encodeCommit, encodeEvent, eventKey } from './format.ts';
-import { JoinedWrites, LevelFolder } from './level-folder.ts';
+import { joinedPuts, LevelFolder } from './level-folder.ts';
 import { SpecFolder, keyOf, statuses } from '../testing/embedded/store.ts';
 import { StoredIds } from './stored-ids.ts';
 import { type SweepReport, sweepOnce } from './sweep.ts';
@@ -190,13 +190,14 @@ async function opened() {
   const level = await LevelFolder.open(folder.path);
   await checkFormat(level);
   const stored = new StoredIds({ isEmpty: false });
-  const writes = new JoinedWrites(level, stored);
+  const writes = joinedPuts(level, stored);
   const clock = folder.time;
   const sleeper = { sleep: () => Promise.resolve() };
   return {
     level,
     stored,
-    put: (entries: [string, Uint8Array][]) => writes.put(entries.map(([key, value]) => ({ type: 'put', key, value }))),
+    put: (entries: [string, Uint8Array][]) =>
+      writes.write(entries.map(([key, value]) => ({ type: 'put', key, value }))),
     pass: (signal?: AbortSignal) => sweepOnce({ level, writes, stored, clock, sleeper }, signal),
     count: async () => (await level.scan('!format', 10_000)).length,
     close: () => level.close(),

@@ -1,6 +1,7 @@
 import { type Clock, type Fault, type Sleeper, asFault } from '@tidemark/kernel';
+import type { JoinedWrites } from '../joined-writes.ts';
 import { FORMAT_KEY, readEvent, stateOf } from './format.ts';
-import type { JoinedWrites, LevelFolder } from './level-folder.ts';
+import type { LevelFolder, Put } from './level-folder.ts';
 import type { StoredIds } from './stored-ids.ts';
 
 /** How many keys a sweep deleted: their retention had ended, or their value was not in the format. */
@@ -13,7 +14,7 @@ export type SweepReport = ({ readonly kind: 'done' } & Swept) | { readonly kind:
 
 interface SweepParts {
   readonly level: LevelFolder;
-  readonly writes: JoinedWrites;
+  readonly writes: JoinedWrites<Put>;
   readonly stored: StoredIds;
   readonly clock: Clock;
   readonly sleeper: Sleeper;

@@ -11,7 +11,7 @@ import {
 } from '../port.ts';
 import { type StoreParts, reserveDistinct } from './reserve.ts';
 import { SCHEMA } from './schema.ts';
-import { JoinedWrites, commitAll, releaseAll } from './settle.ts';
+import { type JoinedCommits, commitAll, joinedCommits, releaseAll } from './settle.ts';
 import { type Statements, statementsAt } from './statements.ts';
 import { sweepForEver } from './sweep.ts';
 
@@ -45,7 +45,7 @@ export function connectPostgresDeduplicator(options: PostgresDedupeOptions): Pro
     USE,
     async (connection) => {
       await migrate(connection, SCHEMA);
-      const commits = new JoinedWrites(connection);
+      const commits = joinedCommits(connection);
       return new PostgresDeduplicator({ connection, commits, clock, sleeper, random, statements, warn: options.warn });
     },
   );
@@ -53,7 +53,7 @@ export function connectPostgresDeduplicator(options: PostgresDedupeOptions): Pro
 
 interface Parts extends StoreParts {
   readonly sleeper: Sleeper;
-  readonly commits: JoinedWrites;
+  readonly commits: JoinedCommits;
   warn(message: string): void;
 }
 

@@ -1,5 +1,6 @@
 import { type PostgresConnection, type Statement, uuidArray } from '@tidemark/driver/postgres';
 import { type Sleeper, asFault, backoffMs } from '@tidemark/kernel';
+import { JoinedWrites } from '../joined-writes.ts';
 import { type ClaimedKey, type StoredId, storedKeyOf } from '../port.ts';
 import { idKey } from './id-key.ts';
 import { CLAIMING, type StoreParts, giveBack, isTaken, newClaim, retentionOrZero } from './reserve.ts';
@@ -17,42 +18,16 @@ const COMMIT_MS_MAX = 10_000;
 const ANSWER_MS_MAX = 5000;
 const BACKOFF = { baseMs: 50, ceilingMs: 1000 };
 
-interface JoinedWrite {
-  readonly statements: Statement[];
-  readonly answers: Promise<unknown[][][]>;
-}
+/** Statements that share a write share one transaction. Its result has the rows of each statement. */
+export type JoinedCommits = JoinedWrites<Statement, unknown[][][]>;
 
-/** Writes what comes up while a write is on its way together after it, in one transaction: windows that end together wait for the disk once. */
-export class JoinedWrites {
-  readonly #connection: PostgresConnection;
-  #next: JoinedWrite | undefined;
-  #last: Promise<unknown> = Promise.resolve();
-
-  constructor(connection: PostgresConnection) {
-    this.#connection = connection;
-  }
-
-  /** Answers the rows of each statement. */
-  async write(statements: readonly Statement[]): Promise<unknown[][][]> {
-    const joined = (this.#next ??= this.#begin());
-    const from = joined.statements.push(...statements) - statements.length;
-    return (await joined.answers).slice(from, from + statements.length);
-  }
-
-  #begin(): JoinedWrite {
-    const statements: Statement[] = [];
-    const answers = this.#last.then(() => {
-      this.#next = undefined;
-      return this.#connection.write(statements, { answerMsMax: ANSWER_MS_MAX });
-    });
-    this.#last = answers.catch(() => {});
-    return { statements, answers };
-  }
+export function joinedCommits(connection: PostgresConnection): JoinedCommits {
+  return new JoinedWrites((statements) => connection.write(statements, { answerMsMax: ANSWER_MS_MAX }));
 }
 
 interface CommitParts extends StoreParts {
   readonly sleeper: Sleeper;
-  readonly commits: JoinedWrites;
+  readonly commits: JoinedCommits;
 }
 
 /** Commits until the database answers, for the events are published: a repeat is the same commit. */
@@ -77,7 +52,8 @@ async function commitGroups(parts: CommitParts, groups: readonly Group[], retent
   const statements = whole.map(({ claim }) =>
     retentionMs === 0 ? { text: keepForever, values: [claim] } : { text: keep, values: [claim, retentionMs] },
   );
-  const kept = statements.length === 0 ? [] : await parts.commits.write(statements);
+  const written = statements.length === 0 ? null : await parts.commits.write(statements);
+  const kept = written?.result.slice(written.offset) ?? [];
   const left = groups.filter((group) => !group.isWhole || kept[whole.indexOf(group)]?.length === 0);
   const each = left.map((group) => keepEach(parts, group, retentionMs));
   if (each.length > 0) await parts.connection.write(each, { answerMsMax: ANSWER_MS_MAX });
