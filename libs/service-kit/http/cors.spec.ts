@@ -1,4 +1,4 @@
-import { Controller, Get, Module, Res } from '@nestjs/common';
+import { Controller, Delete, Get, Module, Patch, Post, Put, Res, type Type } from '@nestjs/common';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { Fault } from '@tidemark/kernel';
 import type { FastifyReply } from 'fastify';
@@ -18,16 +18,31 @@ class ThingsController {
   }
 }
 
+@Controller('drafts')
+class DraftsController {
+  @Post()
+  create(): void {}
+
+  @Put(':id')
+  replace(): void {}
+
+  @Patch(':id')
+  change(): void {}
+
+  @Delete(':id')
+  remove(): void {}
+}
+
 @Module({ controllers: [ThingsController] })
 class ThingsModule {}
 
 let app: NestFastifyApplication;
 afterEach(() => app.close());
 
-async function start(cors: CorsOrigins | null): Promise<void> {
+async function start(cors: CorsOrigins | null, controllers: Type[] = []): Promise<void> {
   const nobody = async () => faultAnswer(new Fault('denied', 'no'));
   app = await createHttp(
-    { module: ThingsModule },
+    { module: ThingsModule, controllers },
     { bodyBytesMax: 10 },
     {
       log: createLog('test', 'silent'),
@@ -66,12 +81,22 @@ test('SEC-1: a preflight of a named origin is answered without credentials', asy
   expect(statusCode).toBe(204);
   expect(headers).toMatchObject({
     'access-control-allow-origin': ORIGIN,
-    'access-control-allow-methods': 'GET, HEAD, POST, DELETE',
+    'access-control-allow-methods': 'GET, HEAD',
     vary: 'Origin',
   });
   expect(headers['access-control-allow-headers']).toMatch(/^Authorization, Content-Type,/);
   expect(headers['access-control-allow-credentials']).toBeUndefined();
 });
+
+test.each(['/drafts/1', '/things', '/no/route'])(
+  'a preflight of %s allows every method that a route has',
+  async (url) => {
+    await start([ORIGIN], [DraftsController]);
+    const asked = { origin: ORIGIN, 'access-control-request-method': 'PUT' };
+    const { statusCode, headers } = await app.inject({ method: 'OPTIONS', url, headers: asked });
+    expect([statusCode, headers['access-control-allow-methods']]).toEqual([204, 'DELETE, GET, HEAD, PATCH, POST, PUT']);
+  },
+);
 
 test('SEC-1: another origin gets no CORS headers, and needs credentials like all callers', async () => {
   await start([ORIGIN]);
@@ -88,7 +113,7 @@ test('SEC-1: refusals have CORS headers too', async () => {
   const { statusCode, headers } = await ask('GET', { origin: ORIGIN });
   expect([statusCode, headers['access-control-allow-origin']]).toEqual([403, '*']);
   expect(headers['access-control-expose-headers']).toBe(
-    'Tidemark-Seq, Tidemark-Repeated, Tidemark-Head, Tidemark-Floor, Tidemark-Lost-After, Tidemark-Op, Tidemark-Outcome, Tidemark-Warning, Retry-After, X-Request-Id',
+    'Tidemark-Seq, Tidemark-Repeated, Tidemark-Head, Tidemark-Floor, Tidemark-Lost-After, Tidemark-Op, Tidemark-Outcome, Tidemark-Warning, Retry-After, X-Request-Id, Accept-Encoding, Allow, Link, WWW-Authenticate',
   );
 });
 

@@ -1,6 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import type { Answer } from './answer.ts';
+import type { Routes } from './requests.ts';
 
 /** The origins whose pages may use the service from a browser. */
 export type CorsOrigins = '*' | readonly string[];
@@ -17,9 +18,24 @@ export const corsOrigins = z.string().transform((text, context): CorsOrigins => 
   return z.NEVER;
 });
 
-const EXPOSED =
-  'Tidemark-Seq, Tidemark-Repeated, Tidemark-Head, Tidemark-Floor, Tidemark-Lost-After, Tidemark-Op, Tidemark-Outcome, Tidemark-Warning, Retry-After, X-Request-Id';
-const METHODS = 'GET, HEAD, POST, DELETE';
+/** The headers of answers that a page can read, beside those that browsers always show. */
+const EXPOSED = [
+  'Tidemark-Seq',
+  'Tidemark-Repeated',
+  'Tidemark-Head',
+  'Tidemark-Floor',
+  'Tidemark-Lost-After',
+  'Tidemark-Op',
+  'Tidemark-Outcome',
+  'Tidemark-Warning',
+  'Retry-After',
+  'X-Request-Id',
+  'Accept-Encoding',
+  'Allow',
+  'Link',
+  'WWW-Authenticate',
+].join(', ');
+/** The headers that a page can send, beside those that browsers always allow. */
 const HEADERS =
   'Authorization, Content-Type, Content-Encoding, Last-Event-ID, X-Request-Id, X-Tenant-ID, traceparent, tracestate';
 const PREFLIGHT_SECS = '600';
@@ -36,15 +52,22 @@ export function allowOrigin(origins: CorsOrigins, request: FastifyRequest, reply
   reply.header('access-control-expose-headers', EXPOSED);
 }
 
-/** The answer to a preflight request; undefined for any other request. It needs no credentials, because browsers send none with it. */
-export function preflightAnswer(origins: CorsOrigins, { method, headers }: FastifyRequest): Answer | undefined {
+/**
+ * The answer to a preflight request; undefined for any other request. It needs no credentials, because browsers send
+ * none with it. It allows the methods of all routes on every path, so that a page can read a 404 or 405 too.
+ */
+export function preflightAnswer(
+  origins: CorsOrigins,
+  routes: Routes,
+  { method, headers }: FastifyRequest,
+): Answer | undefined {
   const asked = method === 'OPTIONS' && headers['access-control-request-method'] !== undefined;
   if (!asked || !isAllowed(origins, headers.origin)) return undefined;
   return {
     status: 204,
     body: '',
     headers: {
-      'access-control-allow-methods': METHODS,
+      'access-control-allow-methods': routes.methods.join(', '),
       'access-control-allow-headers': HEADERS,
       'access-control-max-age': PREFLIGHT_SECS,
     },

@@ -209,7 +209,7 @@ async function refusalOf(layer: HttpLayer, request: FastifyRequest, reply: Fasti
   request.startedMs = parts.clock.monotonic();
   beginAnswer(layer, request, reply);
   load.admit(request, reply);
-  const early = refuseUnreadable(request, word) ?? (cors === null ? undefined : preflightAnswer(cors, request));
+  const early = refuseUnreadable(request, word) ?? (cors === null ? undefined : preflightAnswer(cors, routes, request));
   if (early !== undefined) return early;
   const refused = guard === null || request.is404 ? undefined : await guard(request, word);
   const stopped = refused ?? routes.refusal(request, word);

@@ -71,7 +71,7 @@ export interface Route {
   readonly url: string;
 }
 
-/** The routes of a service, for the answers to requests that match none. */
+/** The routes of a service, for the answers to preflights and to requests that match none. */
 export class Routes {
   readonly all: Route[] = [];
 
@@ -79,23 +79,25 @@ export class Routes {
     for (const one of [method].flat()) this.all.push({ method: one, url });
   }
 
+  /** Every method that a route has, sorted. */
+  get methods(): string[] {
+    return methodsOf(this.all);
+  }
+
   /** 404 for an unknown path, 405 with `Allow` for a known path with another method; undefined when the request matches a route. */
   refusal(request: FastifyRequest, word: (fault: Fault) => Answer): Answer | undefined {
     if (hasEmptySegment(request)) return word(new Fault('not_found', 'not found'));
     if (!request.is404) return undefined;
-    const methods = this.#methodsOf(request.url.split(/[?#]/, 1)[0] ?? '');
+    const path = request.url.split(/[?#]/, 1)[0] ?? '';
+    const methods = methodsOf(this.all.filter(({ url }) => patternOf(url).test(path)));
     if (methods.length === 0) return word(new Fault('not_found', 'not found'));
     const allow = methods.join(', ');
     const answer = word(new Fault('not_found', `method not allowed; use ${allow}`));
     return { ...answer, status: 405, headers: { ...answer.headers, allow } };
   }
-
-  /** Sorted. */
-  #methodsOf(path: string): string[] {
-    const matching = this.all.filter(({ url }) => patternOf(url).test(path));
-    return [...new Set(matching.map(({ method }) => method))].sort();
-  }
 }
+
+const methodsOf = (routes: readonly Route[]): string[] => [...new Set(routes.map(({ method }) => method))].sort();
 
 const patternOf = (url: string): RegExp =>
   new RegExp(`^${url.replace(/[.*+?^${}()|[\]\\]/g, '\\$&').replace(/:[^/]+/g, '[^/]+')}$`);
