@@ -215,17 +215,33 @@ describe('times', () => {
 });
 
 describe('answers', () => {
-  test('OPS-4: unread answers are counted and limited, and their clients are disconnected', async () => {
-    server = await SpecServer.start({ bounds: { bodiesBytesMax: LARGE_BYTES, stalledMsMax: 3000 } });
+  test('OPS-4: unread answers are counted and limited', async () => {
+    server = await SpecServer.start({ bounds: { bodiesBytesMax: LARGE_BYTES, stalledMsMax: 600_000 } });
     const stalled = server.connect();
     stalled.socket.pause();
     stalled.write(get('/large'));
     await becomes(() => heldBytes('answers'), LARGE_BYTES);
     await expectRefused(ask(get('/things/a')), 'too many answers');
     await ask(post('/things/a', 3)).until(/\r\n\r\n3$/);
+    stalled.cut();
     await becomes(() => heldBytes('answers'), 0);
     await ask(get('/things/a')).until(/"a"\}$/);
-    stalled.cut();
+  });
+
+  test('OPS-4: a client that does not read its answer is disconnected, which makes room for other answers', async () => {
+    server = await SpecServer.start({ bounds: { bodiesBytesMax: LARGE_BYTES, stalledMsMax: 50 } });
+    const stalled = server.connect();
+    stalled.socket.pause();
+    stalled.write(get('/slow/large'));
+    await server.waiting(1);
+    server.finish();
+    await becomes(() => server.metric('tidemark_http_connections'), 0);
+    await becomes(() => heldBytes('answers'), 0);
+    await ask(get('/things/a')).until(/"a"\}$/);
+    stalled.socket.resume();
+    const received = await stalled.all();
+    expect(received.slice(0, 12)).toBe('HTTP/1.1 200');
+    expect(received.length).toBeLessThan(LARGE_BYTES);
   });
 
   test('OPS-4: of answers that were waited for at the same time, those beyond the bound are 503 and not held', async () => {
