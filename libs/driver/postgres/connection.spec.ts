@@ -132,7 +132,8 @@ describe('a connection', () => {
       await connection.ping('standby_spec', 'n');
       await requireStandby(plain(endpoint), 'away');
       const insert = { text: 'INSERT INTO standby_spec VALUES (1)', values: [] };
-      const write = () => connection.write([insert], { sync: 'after', answerMsMax: 500 });
+      // Far longer than the inserts take: they must be committed, and wait for the standby, when they are given up.
+      const write = () => connection.write([insert], { sync: 'after', answerMsMax: 5000 });
       const pinged = expect(connection.ping('standby_spec', 'n')).rejects.toMatchObject(UNAVAILABLE);
       const given = await Promise.allSettled([write(), write(), write()]);
       await pinged;
@@ -159,14 +160,13 @@ describe('a connection', () => {
       const stopped = await open(proxy.url);
       const other = await open(plain(endpoint), { lockTimeoutMs: 20_000 });
       proxy.heldFrom = 'from here on';
-      const key = 462_046;
-      const lock = { text: `SELECT pg_advisory_xact_lock(${key})`, values: [] };
+      const lock = { text: 'SELECT pg_advisory_xact_lock(462046)', values: [] };
+      const locked = proxy.hears('pg_advisory_xact_lock');
       const lost = expect(stopped.write([lock, { text: `SELECT 'from here on'`, values: [] }])).rejects.toMatchObject({
         code: expect.stringMatching(/unavailable|unknown_outcome/),
       });
       await proxy.holds();
-      const held = { text: `SELECT 1 FROM pg_locks WHERE objid = ${key} AND granted`, values: [] };
-      while ((await other.read(held)).length === 0);
+      await locked;
       await other.write([lock]);
       proxy.drop();
       await lost;

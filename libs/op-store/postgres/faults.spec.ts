@@ -79,7 +79,7 @@ describe('a connection that breaks', () => {
     'a writer that stops in the middle of sending loses its lock after a while, and others append without a gap',
     async ({ endpoint }) => {
       const scratch = await new Scratch(endpoint).make();
-      const [{ opStore: other }, look] = [await scratch.open(), await scratch.client()];
+      const { opStore: other } = await scratch.open();
       const sizes = [10, 1_000_000];
       for (const [at, size] of sizes.entries()) {
         const proxy = await Proxy.before(scratch.url);
@@ -88,11 +88,11 @@ describe('a connection that breaks', () => {
         // BEGIN, the op and the lock arrive, and nothing that comes after.
         proxy.heldFrom = size < 1000 ? 'INSERT INTO stream_ops' : 'WITH given';
         const op = anOp({ opId: `stopped-${at}`, value: 'v'.repeat(size) });
+        const locked = proxy.hears('pg_advisory_xact_lock');
         const lost = expect(stopped.append('s', [op])).rejects.toMatchObject({
           code: expect.stringMatching(/unavailable|unknown_outcome/),
         });
-        const held = `SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND granted`;
-        while ((await look.query(held)).rowCount === 0);
+        await locked;
         const seq = BigInt(2 * at + 1);
         expect(await other.append('s', [anOp({ opId: `other-${at}` })])).toEqual([{ kind: 'stored', seq }]);
         proxy.drop();

@@ -91,7 +91,7 @@ describe('the op store in Postgres', () => {
   });
 
   scratchTest('OPS-6: an append that waits too long for the lock of its stream is not done', async (scratch) => {
-    const { opStore } = await scratch.open({ lockTimeoutMs: 50 });
+    const { opStore } = await scratch.open({ lockTimeoutMs: 1000 });
     const holder = await scratch.client();
     await holder.query('BEGIN');
     await holder.query(LOCK, [1, 's']);

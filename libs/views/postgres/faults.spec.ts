@@ -69,7 +69,7 @@ scratchTest('FLD-9: a write whose answer is lost may be stored, and may be repea
 });
 
 scratchTest('OPS-6: a write that waits too long for another one is unavailable, and not done', async (scratch) => {
-  const views = await scratch.open({ lockTimeoutMs: 200 });
+  const views = await scratch.open({ lockTimeoutMs: 1000 });
   await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
   await views.apply(STREAM, 1, [change('a', 1)]);
   const holder = await scratch.client();

@@ -49,6 +49,7 @@ export class Proxy {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   readonly #held = Promise.withResolvers<void>();
+  readonly #awaited: { readonly text: string; readonly resolve: () => void }[] = [];
 
   private constructor(server: Server, url: string) {
     this.#server = server;
@@ -71,6 +72,11 @@ export class Proxy {
   /** Resolves when something is held back. */
   holds(): Promise<void> {
     return this.#held.promise;
+  }
+
+  /** Resolves when the server next sends this text, such as the name of a column in the answer to a statement. */
+  hears(text: string): Promise<void> {
+    return new Promise((resolve) => this.#awaited.push({ text, resolve }));
   }
 
   /** Breaks all connections. */
@@ -100,6 +106,7 @@ export class Proxy {
     });
     client.on('end', () => upstream.end());
     upstream.on('data', (bytes: Buffer) => {
+      for (const { text, resolve } of this.#awaited) if (bytes.includes(text)) resolve();
       if (this.isDeaf) return;
       const isReady = this.lastWords !== null && bytes.subarray(-READY.length).equals(READY);
       client.write(isReady ? Buffer.concat([bytes, this.lastWords as Buffer]) : bytes);
