@@ -13,13 +13,13 @@ const onPostgres = serverTests('postgres');
 let folder: string;
 let a: RelayProcess;
 let b: RelayProcess;
+let impatient: RelayProcess | undefined;
 
 const start = (env: NodeJS.ProcessEnv = {}) =>
   RelayProcess.start({
     TIDEMARK_DATA: folder,
     TIDEMARK_LOG_LEVEL: 'info',
     TIDEMARK_DRAIN_SECS: '3600',
-    RELAY_TAIL_SLOW_SECS: '1',
     ...LATE_POLLS,
     ...env,
   });
@@ -31,7 +31,7 @@ beforeAll(async () => {
   [a, b] = await Promise.all([start(), start()]);
 });
 afterAll(async () => {
-  await Promise.all([a.stop(), b.stop()]);
+  await Promise.all([a.stop(), b.stop(), impatient?.stop()]);
   rmSync(folder, { recursive: true, force: true });
 });
 
@@ -54,11 +54,13 @@ onPostgres(
 
 test('OPS-4: a reader of events that takes nothing is cut off, and resumes with nothing lost or doubled', async () => {
   const OPS = 30;
-  const events = await EventReader.open(b.url, 'slow');
+  // The reader resumes at another relay, which does not cut it off again if the machine is slow.
+  impatient = await start({ RELAY_TAIL_SLOW_SECS: '1' });
+  const events = await EventReader.open(impatient.url, 'slow');
   events.pause();
   // More than the kernel's buffers hold.
-  for (const opId of names(OPS)) await push(b, 'slow', { opId, value: 'x'.repeat(1_000_000) });
-  while ((await metric(b, 'tidemark_tail_dropped_total\\{.*\\}')) === 0);
+  for (const opId of names(OPS)) await push(impatient, 'slow', { opId, value: 'x'.repeat(1_000_000) });
+  while ((await metric(impatient, 'tidemark_tail_dropped_total\\{.*\\}')) === 0);
   events.resume();
   await events.untilEnded();
   expect(events.ids.length).toBeLessThan(OPS);
