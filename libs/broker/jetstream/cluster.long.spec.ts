@@ -1,5 +1,4 @@
 import { clusterTests } from '@tidemark/tools-services/testing';
-import { conform } from '../testing/real-time.ts';
 import { brokerConformance } from '../testing/index.ts';
 import {
   Publishing,
@@ -91,7 +90,8 @@ clusterTest(
   'BRK-5: while leaders are killed every message is delivered, and what was acked stays acked',
   async (cluster) => {
     spec = new SpecBroker(cluster.endpoints, OPTIONS);
-    const { broker, worker } = await spec.start();
+    // What a killed leader had sent comes again after the ack wait.
+    const { broker, worker } = await spec.start({}, undefined, 1000);
     const stream = streamOf(spec);
     const kills: Promise<void>[] = [];
     const kill = async () => {
@@ -156,13 +156,10 @@ clusterTest(
   LONG_MS,
 );
 
-/** The window is longer than a change of leader takes. */
-const CONFORMANCE = { replicas: 3, duplicateWindowMs: 6000 };
-
-for (const one of brokerConformance) {
+for (const { title, run } of brokerConformance) {
   clusterTest(
-    `three servers: ${one.title}`,
-    ({ endpoints }) => conform(one, () => new SpecBroker(endpoints, CONFORMANCE)),
+    `three servers: ${title}`,
+    ({ endpoints }) => run((spec = new SpecBroker(endpoints, { replicas: 3 }))),
     60_000,
   );
 }

@@ -1,5 +1,7 @@
+import { ManualTime } from '@tidemark/kernel/testing';
 import { clusterTests } from '@tidemark/tools-services/testing';
 import {
+  LONG_MS,
   Publishing,
   SpecBroker,
   TENANT,
@@ -12,10 +14,16 @@ import {
 
 const clusterTest = clusterTests();
 
+/** An attempt that got lost with a leader is soon repeated. The clock stands still, so none is the last. */
+const PERSISTENT = { timeoutMs: 1000, clock: new ManualTime() };
+
+let spec: SpecBroker;
+afterEach(() => spec?.end());
+
 clusterTest(
   'ING-6: the process that opened the queue last decides its copies and its size',
   async ({ endpoints }) => {
-    const spec = new SpecBroker(endpoints, { timeoutMs: 1000, patienceMs: 20_000 });
+    spec = new SpecBroker(endpoints, PERSISTENT);
     const { broker } = await spec.start({ replicas: 1 }, 1_000_000n);
     await (await spec.open({ replicas: 3 })).openQueue(TENANT, 2_000_000n);
     expect(await broker.verifyQueues()).toEqual([]);
@@ -24,7 +32,6 @@ clusterTest(
       num_replicas: 3,
       max_bytes: 2_000_000,
     });
-    await spec.end();
   },
   120_000,
 );
@@ -32,7 +39,7 @@ clusterTest(
 clusterTest(
   'BRK-4: after kill -9 of the leader under publishes every answered message is stored once',
   async (cluster) => {
-    const spec = new SpecBroker(cluster.endpoints, { replicas: 3, timeoutMs: 1000, patienceMs: 20_000 });
+    spec = new SpecBroker(cluster.endpoints, { ...PERSISTENT, replicas: 3 });
     const { broker } = await spec.start();
     const stream = `${spec.prefix}_INGEST_${TENANT}`;
     const leader = await cluster.leaderOf(stream);
@@ -43,7 +50,6 @@ clusterTest(
     await leader.server.restart();
     await cluster.inStep(stream);
     expectOnce(await storedIn(cluster.endpoints, stream), publishing.answered);
-    await spec.end();
   },
   120_000,
 );
@@ -51,7 +57,7 @@ clusterTest(
 clusterTest(
   'BRK-5: messages that a consumer without a leader has not acked stay, even in a full queue',
   async (cluster) => {
-    const spec = new SpecBroker(cluster.endpoints, { replicas: 3, patienceMs: 20_000 });
+    spec = new SpecBroker(cluster.endpoints, { replicas: 3 });
     const { broker, worker } = await spec.start({}, 100_000n);
     const stream = `${spec.prefix}_INGEST_${TENANT}`;
     await using operator = await operatorOf(cluster.endpoints);
@@ -61,8 +67,8 @@ clusterTest(
     await drain(worker);
     const holder = cluster.members.find(({ name }) => name === group?.leader)!;
     const others = cluster.endpoints.filter((endpoint) => endpoint !== holder.server.endpoint);
-    const elsewhere = await spec.open({ servers: others });
-    const other = await elsewhere.consume(TENANT, { name: 'worker', ackWaitMs: 1000 });
+    const elsewhere = await spec.open({ servers: others, timeoutMs: 5000 });
+    const other = await elsewhere.consume(TENANT, { name: 'worker', ackWaitMs: LONG_MS });
     holder.server.pause();
     // The queue and its other consumer get another leader.
     while ((await other.pending().catch(() => null)) === null);
@@ -71,7 +77,6 @@ clusterTest(
     expect(outcome.kind).not.toBe('stored');
     await cluster.inStep(stream);
     expect(await storedIn(cluster.endpoints, stream)).toHaveLength(3);
-    await spec.end();
   },
   120_000,
 );

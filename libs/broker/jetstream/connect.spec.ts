@@ -5,7 +5,8 @@ import { makeCertificates, serverTests, startedHere } from '@tidemark/tools-serv
 import { nkeys } from 'nats';
 import { checkVersion, warnOfDuplicates } from './connect.ts';
 import type { JetStreamBrokerOptions } from './index.ts';
-import { SpecBroker, TENANT, drain, publish } from '../testing/jetstream/broker.ts';
+import { LONG_MS, SpecBroker, TENANT, drain, publish } from '../testing/jetstream/broker.ts';
+import { until } from '../testing/real-time.ts';
 
 let access: Access;
 beforeAll(async () => {
@@ -36,10 +37,10 @@ natsTest(
     const other = await spec!.open({ auth: password(access.files.password), tls: { caFile: access.files.ca } });
     await broker.openQueue(TENANT, 5000n);
     await broker.openQueue(TENANT, 6000n);
-    const worker = await broker.consume(TENANT, { name: 'worker', ackWaitMs: 1000 });
-    await broker.consume(TENANT, { name: 'worker', ackWaitMs: 2000 });
+    const worker = await broker.consume(TENANT, { name: 'worker', ackWaitMs: LONG_MS });
+    await broker.consume(TENANT, { name: 'worker', ackWaitMs: 2 * LONG_MS });
     await publish(broker, 'poison'.padEnd(1000));
-    const [poison] = await worker.fetch(1, 5000);
+    const [poison] = await worker.fetch(1, LONG_MS);
     await worker.deadLetter(poison!, 'unreadable');
     await worker.nak([poison!], 0);
     while ((await publish(broker, 'x'.padEnd(1000))).kind === 'stored');
@@ -189,7 +190,7 @@ describe('with the tokens of an operator', () => {
     await writeFile(file, 'nothing');
     await nats.server.crash();
     await nats.server.restart();
-    await spec.pass(500);
+    await until(() => spec!.hasLogged('reconnected to the broker'));
     await copyFile(access.files.creds, file);
     await broker.ping();
   });

@@ -3,7 +3,17 @@ import { serverTests } from '@tidemark/tools-services/testing';
 import type { Msg } from 'nats';
 import type { Link } from './connect.ts';
 import { type Pulled, Pulls } from './consume.ts';
-import { SpecBroker, TENANT, TOPIC, drain, operatorOf, publish, textsOf } from '../testing/jetstream/broker.ts';
+import {
+  LONG_MS,
+  SpecBroker,
+  TENANT,
+  TOPIC,
+  drain,
+  operatorOf,
+  publish,
+  textsOf,
+} from '../testing/jetstream/broker.ts';
+import { until } from '../testing/real-time.ts';
 
 const natsTest = serverTests('nats');
 
@@ -26,8 +36,11 @@ natsTest('OPS-4: a fetch returns a few megabytes at most, and later ones the res
 natsTest('BRK-5: several fetches of one consumer can wait at the same time', async (nats) => {
   spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start();
-  const fetches = [worker.fetch(1, 20_000), worker.fetch(1, 20_000)];
-  await spec.pass(100);
+  const fetches = [worker.fetch(1, LONG_MS), worker.fetch(1, LONG_MS)];
+  await using operator = await operatorOf(nats.endpoint);
+  await until(
+    async () => (await operator.consumers.info(`${spec.prefix}_INGEST_${TENANT}`, 'worker')).num_waiting === 2,
+  );
   for (const text of ['a', 'b']) await publish(broker, text);
   expect((await Promise.all(fetches)).flatMap(textsOf).sort()).toEqual(['a', 'b']);
 });

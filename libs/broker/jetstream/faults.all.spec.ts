@@ -1,6 +1,9 @@
+import type { Sleeper } from '@tidemark/kernel';
+import { ManualTime } from '@tidemark/kernel/testing';
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
-import { realTime } from '../testing/real-time.ts';
+import { realTime, until } from '../testing/real-time.ts';
 import {
+  LONG_MS,
   Publishing,
   SpecBroker,
   TENANT,
@@ -16,8 +19,10 @@ import { cutProxy } from '../testing/jetstream/proxy.ts';
 
 const natsTest = serverTests('nats');
 
-/** Attempts that are given up sooner than in production. */
-const PATIENCE = { timeoutMs: 1000, patienceMs: 20_000 };
+/** The broker's pause between two attempts. */
+const RETRY_DELAY_MS = 250;
+/** For attempts that a test lets time out. With a manual clock they are repeated until the test advances it. */
+const SHORT_TIMEOUT_MS = 500;
 
 let spec: SpecBroker;
 afterEach(() => spec.end());
@@ -29,7 +34,7 @@ function streamOf({ prefix }: SpecBroker): string {
 natsTest(
   'BRK-4: after kill -9 of the server under publishes every answered message is stored once',
   async (nats) => {
-    spec = new SpecBroker(nats.endpoint, PATIENCE);
+    spec = new SpecBroker(nats.endpoint);
     const { broker } = await spec.start();
     if (!startedHere('kill -9 of the server', nats)) return;
     const publishing = new Publishing(broker);
@@ -42,7 +47,7 @@ natsTest(
 );
 
 natsTest('BRK-2: a repeat is dropped even if its message was acked and the server killed since', async (nats) => {
-  spec = new SpecBroker(nats.endpoint, PATIENCE);
+  spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start();
   if (!startedHere('kill -9 of the server', nats)) return;
   await publish(broker, 'a', 'key');
@@ -53,10 +58,11 @@ natsTest('BRK-2: a repeat is dropped even if its message was acked and the serve
 });
 
 natsTest('BRK-5: delivery continues after kill -9 of the server, and nothing is lost', async (nats) => {
-  spec = new SpecBroker(nats.endpoint, PATIENCE);
-  const { broker, worker } = await spec.start();
+  spec = new SpecBroker(nats.endpoint);
+  // A delivery that gets lost comes again after the ack wait.
+  const { broker, worker } = await spec.start({}, undefined, 1000);
   if (!startedHere('kill -9 of the server', nats)) return;
-  const waiting = worker.fetch(10, 30_000);
+  const waiting = worker.fetch(1, LONG_MS);
   await nats.server.crash();
   const restarting = nats.server.restart();
   await publish(broker, 'a');
@@ -65,13 +71,20 @@ natsTest('BRK-5: delivery continues after kill -9 of the server, and nothing is 
 });
 
 natsTest('BRK-4: a server that is paused loses nothing and stores nothing twice', async (nats) => {
-  spec = new SpecBroker(nats.endpoint, PATIENCE);
+  let repeats = 0;
+  const sleep: Sleeper['sleep'] = async (ms, signal) => {
+    await realTime.sleep(ms, signal);
+    if (ms === RETRY_DELAY_MS) repeats++;
+  };
+  spec = new SpecBroker(nats.endpoint, { timeoutMs: SHORT_TIMEOUT_MS, clock: new ManualTime(), sleeper: { sleep } });
   const { broker } = await spec.start();
   if (!startedHere('SIGSTOP of the server', nats)) return;
   nats.server.pause();
-  const publishing = Array.from({ length: 20 }, (_, n) => publish(broker, `${n}`, `key ${n}`));
-  // Longer than an attempt: each is sent again, and the server gets all copies at once.
-  await spec.pass(1500);
+  repeats = 0;
+  let ended = 0;
+  const publishing = Array.from({ length: 20 }, (_, n) => publish(broker, `${n}`, `key ${n}`).finally(() => ended++));
+  // Each is sent again, and the server gets all copies at once. It may have answered some before the signal arrived.
+  await until(() => repeats + ended >= 20);
   nats.server.resume();
   const outcomes = await Promise.all(publishing);
   const answered = new Map(outcomes.map((outcome, n) => [`key ${n}`, 'seq' in outcome ? outcome.seq : 0n]));
@@ -79,12 +92,15 @@ natsTest('BRK-4: a server that is paused loses nothing and stores nothing twice'
 });
 
 natsTest('BRK-4: a publish that gets no answer is unavailable, not refused', async (nats) => {
-  spec = new SpecBroker(nats.endpoint, { timeoutMs: 200, patienceMs: 600 });
+  await using proxy = await cutProxy(nats.endpoint);
+  const clock = new ManualTime();
+  spec = new SpecBroker(proxy.endpoint, { timeoutMs: SHORT_TIMEOUT_MS, patienceMs: 3000, clock });
   const { broker } = await spec.start();
-  if (!startedHere('SIGSTOP of the server', nats)) return;
-  nats.server.pause();
-  expect(await publish(broker, 'a', 'key')).toMatchObject({ kind: 'unavailable' });
-  nats.server.resume();
+  proxy.hold();
+  const publishing = publish(broker, 'a', 'key');
+  clock.advance(3000);
+  expect(await publishing).toMatchObject({ kind: 'unavailable' });
+  proxy.release();
   expect(await publish(broker, 'a', 'key')).toMatchObject({ kind: 'duplicate' });
 });
 
@@ -92,8 +108,9 @@ natsTest('ING-3: publishes that were lost together are stored in their order', a
   await using proxy = await cutProxy(nats.endpoint);
   // The first one is the last to be ready for its repeat.
   let slow = 0;
-  const sleep = (ms: number, signal?: AbortSignal) => realTime.sleep(ms === 250 && slow-- > 0 ? 1000 : ms, signal);
-  spec = new SpecBroker(proxy.endpoint, { ...PATIENCE, sleeper: { sleep } });
+  const sleep = (ms: number, signal?: AbortSignal) =>
+    realTime.sleep(ms === RETRY_DELAY_MS && slow-- > 0 ? 2 * ms : ms, signal);
+  spec = new SpecBroker(proxy.endpoint, { sleeper: { sleep } });
   const { broker, worker } = await spec.start();
   await publish(broker, 'before');
   proxy.loseRequests();
@@ -114,11 +131,15 @@ for (const [why, waitMs, isSound] of [
 ] as const)
   natsTest(`ING-3: a publish is not sent again after an earlier one that ${why}`, async (nats) => {
     await using proxy = await cutProxy(nats.endpoint);
-    spec = new SpecBroker(proxy.endpoint, { ...PATIENCE, patienceMs: 3000 });
+    const clock = new ManualTime();
+    spec = new SpecBroker(proxy.endpoint, { patienceMs: 3000, clock });
     const { broker, worker } = await spec.start();
     await publish(broker, 'before');
     proxy.loseRequests();
-    const earlier = () => spec.pass(waitMs).then(() => isSound);
+    const earlier = async () => {
+      clock.advance(waitMs);
+      return isSound;
+    };
     expect(await broker.publish(TOPIC, Buffer.from('late'), { earlier })).toMatchObject({ kind: 'unavailable' });
     expect(await drain(worker)).toEqual(['before']);
   });
@@ -127,7 +148,7 @@ natsTest(
   'BRK-2: a publish whose answer was lost is sent again, and stored once',
   async (nats) => {
     await using proxy = await cutProxy(nats.endpoint);
-    spec = new SpecBroker(proxy.endpoint, PATIENCE);
+    spec = new SpecBroker(proxy.endpoint);
     const { broker, worker } = await spec.start();
     const publishing = new Publishing(broker);
     for (const answers of [50, 150, 250]) publishing.after(answers, () => proxy.loseAnswers());
@@ -144,7 +165,7 @@ natsTest(
 );
 
 natsTest('BRK-5: a deleted durable consumer is created again where it was', async (nats) => {
-  spec = new SpecBroker(nats.endpoint, PATIENCE);
+  spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start();
   for (const text of ['1', '2', '3']) await publish(broker, text);
   await worker.ack(await worker.fetch(1, 0));
@@ -155,11 +176,11 @@ natsTest('BRK-5: a deleted durable consumer is created again where it was', asyn
 });
 
 natsTest('BRK-5: a waiting fetch gets new messages even if its durable consumer was deleted', async (nats) => {
-  spec = new SpecBroker(nats.endpoint, PATIENCE);
+  spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start();
-  const waiting = worker.fetch(10, 20_000);
-  await spec.pass(200);
+  const waiting = worker.fetch(10, LONG_MS);
   await using operator = await operatorOf(nats.endpoint);
+  await until(async () => (await operator.consumers.info(streamOf(spec), 'worker')).num_waiting > 0);
   await operator.consumers.delete(streamOf(spec), 'worker');
   await publish(broker, 'a');
   expect(textsOf(await waiting)).toEqual(['a']);
@@ -168,7 +189,7 @@ natsTest('BRK-5: a waiting fetch gets new messages even if its durable consumer 
 natsTest(
   'BRK-4: the process that opened a deleted queue creates it again, with seqs above the old ones',
   async (nats) => {
-    spec = new SpecBroker(nats.endpoint, PATIENCE);
+    spec = new SpecBroker(nats.endpoint);
     const { broker, worker } = await spec.start();
     const before = await publish(broker, 'a');
     const [delivery] = await worker.fetch(1, 0);
@@ -186,7 +207,7 @@ natsTest(
 );
 
 natsTest('BRK-5: a consumer of a deleted queue that is not created again reports not_found', async (nats) => {
-  spec = new SpecBroker(nats.endpoint, PATIENCE);
+  spec = new SpecBroker(nats.endpoint);
   await spec.start();
   const reader = await spec.open();
   const worker = await reader.consume(TENANT, { name: 'other', ackWaitMs: 1000 });
@@ -197,16 +218,21 @@ natsTest('BRK-5: a consumer of a deleted queue that is not created again reports
 });
 
 natsTest('BRK-5: a fetch that is aborted while the server is down ends empty', async (nats) => {
-  spec = new SpecBroker(nats.endpoint);
+  const clock = new ManualTime();
+  let skipsSleeps = false;
+  const sleep: Sleeper['sleep'] = async (ms, signal) => (skipsSleeps ? clock.advance(ms) : realTime.sleep(ms, signal));
+  spec = new SpecBroker(nats.endpoint, { clock, sleeper: { sleep } });
   const { worker } = await spec.start();
   if (!startedHere('kill -9 of the server', nats)) return;
   await nats.server.crash();
+  await until(() => spec.hasLogged('lost the connection to the broker, reconnecting'));
   const stop = new AbortController();
-  const fetching = worker.fetch(1, 60_000, stop.signal);
-  await spec.pass(300);
+  const fetching = worker.fetch(1, LONG_MS, stop.signal);
   stop.abort();
   expect(await fetching).toEqual([]);
+  skipsSleeps = true;
   await expect(worker.fetch(1, 200)).rejects.toMatchObject({ code: 'unavailable' });
+  skipsSleeps = false;
   await nats.server.restart();
   expect(await worker.fetch(1, 0)).toEqual([]);
   expect(await (await spec.open()).queues()).toContain(TENANT);

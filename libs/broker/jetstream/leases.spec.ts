@@ -1,3 +1,4 @@
+import { ManualTime } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { realTime } from '../testing/real-time.ts';
 import { SpecBroker, operatorOf } from '../testing/jetstream/broker.ts';
@@ -12,12 +13,15 @@ afterEach(() => spec.end());
 natsTest(
   'BRK-5: a process that starts after the holder died waits one full ttl before it gets the lease',
   async (nats) => {
-    spec = new SpecBroker(nats.endpoint);
+    const clock = new ManualTime();
+    spec = new SpecBroker(nats.endpoint, { clock });
     await (await spec.open()).acquireLease('intake', 'a', TTL_MS);
-    await spec.pass(TTL_MS * 2);
+    clock.advance(TTL_MS * 2);
     const late = await spec.open();
     expect(await late.acquireLease('intake', 'late', TTL_MS)).toBeNull();
-    await spec.pass(TTL_MS * 1.2);
+    clock.advance(TTL_MS - 1);
+    expect(await late.acquireLease('intake', 'late', TTL_MS)).toBeNull();
+    clock.advance(1);
     expect(await late.acquireLease('intake', 'late', TTL_MS)).not.toBeNull();
   },
 );
@@ -33,7 +37,7 @@ natsTest('BRK-5: leases do not depend on wall clocks', async (nats) => {
 
 natsTest('BRK-5: a renewal whose answer was lost is recognised as our own', async (nats) => {
   await using proxy = await cutProxy(nats.endpoint);
-  spec = new SpecBroker(proxy.endpoint, { timeoutMs: 2000, patienceMs: 20_000 });
+  spec = new SpecBroker(proxy.endpoint);
   const broker = await spec.open();
   const lease = await broker.acquireLease('intake', 'a', 60_000);
   proxy.loseAnswers();
@@ -53,7 +57,7 @@ natsTest('BRK-5: of many concurrent attempts to acquire a free lease one succeed
 });
 
 natsTest('BRK-5: a deleted lease stream is a fault, and its leases are not free', async (nats) => {
-  spec = new SpecBroker(nats.endpoint, { timeoutMs: 500, patienceMs: 500 });
+  spec = new SpecBroker(nats.endpoint, { patienceMs: 500 });
   const broker = await spec.open();
   const lease = await broker.acquireLease('intake', 'a', 60_000);
   await using operator = await operatorOf(nats.endpoint);

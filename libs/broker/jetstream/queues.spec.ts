@@ -1,6 +1,6 @@
 import { serverTests } from '@tidemark/tools-services/testing';
 import { baseOf } from './queues.ts';
-import { SpecBroker, TENANT, drain, operatorOf, publish } from '../testing/jetstream/broker.ts';
+import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish } from '../testing/jetstream/broker.ts';
 
 const natsTest = serverTests('nats');
 const OPERATED = { manageStreams: false, duplicateWindowMs: 120_000 };
@@ -123,7 +123,7 @@ natsTest(
       { tenant: null, detail: `${leases}: stream does not exist`, repaired: true },
     ]);
     expect((await operator.streams.info(leases)).config).toMatchObject({ max_msgs_per_subject: 1, num_replicas: 1 });
-    const lease = await broker.acquireLease('intake', 'me', 1000);
+    const lease = await broker.acquireLease('intake', 'me', LONG_MS);
     expect(await lease?.renew()).toBe(true);
   },
 );

@@ -1,13 +1,13 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { SpecBroker, TENANT, drain, publish, storedIn, textsOf } from '../testing/jetstream/broker.ts';
+import { LONG_MS, SpecBroker, TENANT, drain, publish, storedIn, textsOf } from '../testing/jetstream/broker.ts';
 import { AckedRuns } from './trim.ts';
 
 const natsTest = serverTests('nats');
 
 /** So that acked messages age within a test. */
-const SHORT = { duplicateWindowMs: 1000 };
-/** A run's age is known to a second. */
-const AGED_MS = 2500;
+const SHORT = { duplicateWindowMs: 100 };
+/** More than the window and the second to which a run's age is known. The age is that by the server's clock. */
+const AGED_MS = 1200;
 
 let spec: SpecBroker;
 afterEach(() => spec?.end());
@@ -16,24 +16,29 @@ async function textsStored(endpoint: string): Promise<string[]> {
   return (await storedIn(endpoint, `${spec.prefix}_INGEST_${TENANT}`)).map(({ text }) => text.trim());
 }
 
-natsTest(
-  'BRK-2: an acked message stays for the duplicate window, and is removed with the first ack after it',
-  async (nats) => {
-    spec = new SpecBroker(nats.endpoint, SHORT);
-    const { broker, worker } = await spec.start();
-    await publish(broker, 'old');
-    await drain(worker);
-    await publish(broker, 'young');
-    await drain(worker);
-    expect(await textsStored(nats.endpoint)).toEqual(['old', 'young']);
-    expect(await broker.stats(TENANT)).toMatchObject({ messages: 0n, bytes: 0n });
-    await spec.pass(AGED_MS);
-    await publish(broker, 'new');
-    await drain(worker);
-    await broker.close();
-    expect(await textsStored(nats.endpoint)).toEqual(['new']);
-  },
-);
+natsTest('BRK-2: an acked message stays for the duplicate window', async (nats) => {
+  spec = new SpecBroker(nats.endpoint);
+  const { broker, worker } = await spec.start();
+  await publish(broker, 'old');
+  await drain(worker);
+  await publish(broker, 'young');
+  await drain(worker);
+  expect(await broker.stats(TENANT)).toMatchObject({ messages: 0n, bytes: 0n });
+  await broker.close();
+  expect(await textsStored(nats.endpoint)).toEqual(['old', 'young']);
+});
+
+natsTest('BRK-2: an acked message is removed with the first ack after the duplicate window', async (nats) => {
+  spec = new SpecBroker(nats.endpoint, SHORT);
+  const { broker, worker } = await spec.start();
+  for (const text of ['old', 'young']) await publish(broker, text);
+  await drain(worker);
+  await spec.pass(AGED_MS);
+  await publish(broker, 'new');
+  await drain(worker);
+  await broker.close();
+  expect(await textsStored(nats.endpoint)).toEqual(['new']);
+});
 
 natsTest('BRK-3: an unsettled message does not keep what was acked after it', async (nats) => {
   spec = new SpecBroker(nats.endpoint, SHORT);
@@ -41,7 +46,7 @@ natsTest('BRK-3: an unsettled message does not keep what was acked after it', as
   for (const text of ['poison', '2', '3']) await publish(broker, text);
   const [poison, ...others] = await worker.fetch(10, 0);
   await worker.ack(others);
-  await worker.nak([poison!], 60_000);
+  await worker.nak([poison!], LONG_MS);
   await spec.pass(AGED_MS);
   await publish(broker, 'new');
   await worker.ack(await worker.fetch(10, 0));
@@ -66,7 +71,7 @@ natsTest(
 natsTest('BRK-5: messages that one of two durable names has not acked stay, even in a full queue', async (nats) => {
   spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start({}, 5000n);
-  const audit = await broker.consume(TENANT, { name: 'audit', ackWaitMs: 30_000 });
+  const audit = await broker.consume(TENANT, { name: 'audit', ackWaitMs: LONG_MS });
   for (const text of ['1', '2', '3', '4']) await publish(broker, text.padEnd(1000));
   await drain(worker);
   expect(await publish(broker, '5'.padEnd(1000))).toMatchObject({ kind: 'full' });
@@ -82,7 +87,7 @@ natsTest('BRK-5: a new durable name gets nothing that all others have acked', as
   const { broker, worker } = await spec.start();
   for (const text of ['1', '2', '3']) await publish(broker, text);
   await worker.ack(await worker.fetch(2, 0));
-  const late = await (await spec.open()).consume(TENANT, { name: 'late', ackWaitMs: 1000 });
+  const late = await (await spec.open()).consume(TENANT, { name: 'late', ackWaitMs: LONG_MS });
   expect(textsOf(await late.fetch(10, 0))).toEqual(['3']);
 });
 

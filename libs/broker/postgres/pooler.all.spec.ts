@@ -11,7 +11,7 @@ const needsListen = (title: string): boolean => title.startsWith('RLY-14');
 describe('the broker through a pooler in transaction mode', () => {
   for (const one of brokerConformance.filter(({ title }) => !needsListen(title))) {
     pooledTest(one.title, (pooler, postgres) =>
-      conformInPostgres(one, { url: `${pooler}?sslmode=disable`, duplicateWindowMs: 1000 }, async (text) => {
+      conformInPostgres(one, `${pooler}?sslmode=disable`, async (text) => {
         const client = new pg.Client({ connectionString: postgres });
         await client.connect();
         await client.query(text);

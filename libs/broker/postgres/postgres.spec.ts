@@ -1,13 +1,14 @@
 import { Proxy, ScratchSchema } from '@tidemark/driver/postgres/testing';
+import type { Sleeper } from '@tidemark/kernel';
 import { serverTests } from '@tidemark/tools-services/testing';
 import type { Broker, Consumer, Delivery, PublishOutcome } from '../port.ts';
-import { realTime } from '../testing/real-time.ts';
+import { LONG_MS } from '../testing/conformance/timers.ts';
+import { realTime, until } from '../testing/real-time.ts';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 import { PUBLISH_STAGED } from './statements.ts';
 
 const TOPIC = { tenant: 'acme', table: 'clicks' };
 const ROOM = 1n << 40n;
-const LONG_MS = 600_000;
 
 const postgresTest = serverTests('postgres');
 
@@ -158,6 +159,38 @@ brokerTest('OPS-6: a dead letter whose removal is not answered may be removed', 
   await proxy.close();
 });
 
+brokerTest(
+  'BRK-5: a publish, a nak and the end of an ack wait wake a fetch before it looks again by itself',
+  async ({ open }) => {
+    // A waiting fetch looks every two seconds. Here it never does.
+    let waits = 0;
+    const sleep: Sleeper['sleep'] = (ms, signal) => {
+      if (ms === 2000) waits++;
+      return realTime.sleep(ms === 2000 ? LONG_MS : ms, signal);
+    };
+    const [broker, other] = [await open({ sleeper: { sleep } }), await open()];
+    await broker.openQueue('acme', ROOM);
+    await broker.onNotify('listening', () => {});
+    const consumer = await broker.consume('acme', { name: 'relay', ackWaitMs: LONG_MS });
+    const elsewhere = await other.consume('acme', { name: 'relay', ackWaitMs: LONG_MS });
+    const wokenBy = async (wake: () => Promise<unknown>): Promise<readonly Delivery[]> => {
+      const before = waits;
+      const fetching = consumer.fetch(1, LONG_MS);
+      await until(() => waits > before);
+      await wake();
+      return fetching;
+    };
+    const published = await wokenBy(() => publishAll(other, ['a']));
+    const returned = await wokenBy(() => elsewhere.nak(published, 0));
+    await consumer.ack(returned);
+    const hasty = await broker.consume('acme', { name: 'relay', ackWaitMs: 200 });
+    await publishAll(other, ['b']);
+    const unsettled = await hasty.fetch(1, 0);
+    const again = await hasty.fetch(1, LONG_MS);
+    expect([published, returned, unsettled, again].map(textsOf)).toEqual([['a'], ['a'], ['b'], ['b']]);
+  },
+);
+
 brokerTest('BRK-3: a queue takes the largest budget', async ({ open }) => {
   const broker = await open();
   await expect(broker.openQueue('acme', 1n << 63n)).rejects.toMatchObject({ code: 'invalid' });
@@ -219,16 +252,24 @@ brokerTest(
 );
 
 brokerTest('BRK-5: removal keeps what is open, and is quick beside 10,000 open messages', async ({ open }, schema) => {
-  const broker = await open({ duplicateWindowMs: 1 });
+  // The broker sleeps before each removal. The first sleep ends when the rows are there.
+  const filled = Promise.withResolvers<void>();
+  let sleeps = 0;
+  const sleep: Sleeper['sleep'] = (ms, signal) => (sleeps++ === 0 ? filled.promise : realTime.sleep(ms, signal));
+  const broker = await open({ duplicateWindowMs: 1, sleeper: { sleep } });
   await broker.openQueue('acme', ROOM);
   await broker.consume('acme', { name: 'relay', ackWaitMs: LONG_MS });
   // Rows of one message each, of which every sixth is open.
-  await schema.query(`
+  await schema
+    .query(
+      `
     INSERT INTO queue_batches SELECT id, n, n, n, 0, 1, '{NULL}', '' FROM queue_queues, generate_series(1, 60000) n;
     UPDATE queue_places SET through = 60000, open = ARRAY(
-      SELECT value FROM generate_series(6, 60000, 6) n, LATERAL (VALUES (1, n), (2, n), (3, 1), (4, 0)) run (nth, value) ORDER BY n, nth)`);
+      SELECT value FROM generate_series(6, 60000, 6) n, LATERAL (VALUES (1, n), (2, n), (3, 1), (4, 0)) run (nth, value) ORDER BY n, nth)`,
+    )
+    .finally(filled.resolve);
   const left = async () =>
     (await schema.query('SELECT count(*)::integer, min(nth % 6), max(nth % 6) FROM queue_batches')).rows[0];
-  while ((await left()).count > 10_000) await realTime.sleep(100);
+  await until(async () => (await left()).count <= 10_000);
   expect(await left()).toEqual({ count: 10_000, min: '0', max: '0' });
 });

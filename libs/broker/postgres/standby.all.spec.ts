@@ -1,6 +1,7 @@
 import { requireStandby, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { standbyTests } from '@tidemark/tools-services/testing';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
+import { realTime } from '../testing/real-time.ts';
 
 const TOPIC = { tenant: 'acme', table: 'clicks' };
 const RELAY = { name: 'relay', ackWaitMs: 600_000 };
@@ -54,10 +55,15 @@ standbyTest(
     const broker = await harness.open();
     await broker.openQueue('acme', 1n << 40n);
     const publish = () => broker.publish(TOPIC, Buffer.from('a'), { idempotencyKey: 'a' });
+    // After this the publish that is timed starts its timer without another round trip.
+    await broker.publish(TOPIC, Buffer.from('first'));
     await requireStandby(primary, 'gone');
-    const startMs = performance.now();
-    expect(await publish()).toMatchObject({ kind: 'unavailable' });
-    expect(performance.now() - startMs).toBeLessThan(17_000);
+    // The timers of a process fire in their order, however late.
+    const answered = new AbortController();
+    const publishing = publish().finally(() => answered.abort());
+    const late = realTime.sleep(17_000, answered.signal).then(() => !answered.signal.aborted);
+    expect(await publishing).toMatchObject({ kind: 'unavailable' });
+    expect(await late).toBe(false);
     await requireStandby(primary, '');
     expect(await publish()).toMatchObject({ kind: 'duplicate' });
     await harness.close();

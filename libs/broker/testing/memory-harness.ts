@@ -11,6 +11,7 @@ export function memoryHarness({ Broker = MemoryBroker, ...changed }: MemoryParts
   const time = new ManualTime();
   const shared = new MemoryQueues(time, { ...soundParts, ...changed });
   return {
+    isRealTime: false,
     open: async () => new Broker({ clock: time, sleeper: time, duplicateWindowMs: 5000 }, shared),
     pass: (ms) => passManualTime(time, ms),
   };

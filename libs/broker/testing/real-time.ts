@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Clock, Random, Sleeper } from '@tidemark/kernel';
-import { ACK_WAIT_MS, type BrokerCase, type BrokerHarness } from './conformance/harness.ts';
 
 export const realTime: Clock & Sleeper = {
   now: () => Date.now(),
@@ -12,33 +11,14 @@ export const realTime: Clock & Sleeper = {
 
 export const chance: Random = { bytes: (n) => randomBytes(n), fraction: () => Math.random() };
 
-/** Cases leave a fifth around every time that they wait for. Those that do not wait have until the shortest timer ends. */
-const marginMs = (passedMs: number) => (passedMs > 0 ? ACK_WAIT_MS * 0.15 : ACK_WAIT_MS);
-const TRIES = 5;
+/** Longer than the timeout of any test that polls, so that the polling of a failed test ends too. */
+const POLL_MS_MAX = 120_000;
 
-/** Brokers on an empty server; `end` closes them. */
-interface Brokers extends Pick<BrokerHarness, 'open'> {
-  end(): Promise<void>;
-}
-
-/** A failure on a machine that was slower than the margin proves nothing, so the case runs again. */
-export async function conform({ title, run }: BrokerCase, make: () => Brokers): Promise<void> {
-  for (let tried = 1; ; tried++) {
-    const brokers = make();
-    const beganAtMs = realTime.monotonic();
-    let passedMs = 0;
-    const pass = (ms: number) => {
-      passedMs += ms;
-      return wait(ms);
-    };
-    try {
-      return await run({ open: () => brokers.open(), pass });
-    } catch (thrown) {
-      const lateMs = realTime.monotonic() - beganAtMs - passedMs;
-      if (tried === TRIES || lateMs < marginMs(passedMs)) throw thrown;
-      console.warn(`"${title}" runs again: it took ${Math.round(lateMs)} ms longer than it waited, and failed`, thrown);
-    } finally {
-      await brokers.end();
-    }
+/** Polls until the condition holds. */
+export async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
+  const endsAtMs = performance.now() + POLL_MS_MAX;
+  while (!(await holds())) {
+    if (performance.now() > endsAtMs) throw new Error(`this never became true: ${holds.toString()}`);
+    await wait(10);
   }
 }

@@ -1,7 +1,11 @@
 import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
+import type { Consumer, Delivery } from '../../port.ts';
 import {
-  ACK_WAIT_MS,
   type BrokerCase,
+  type BrokerHarness,
+  QUEUE_BYTES,
+  type Started,
+  TENANT,
   expectTexts,
   join,
   start,
@@ -9,19 +13,21 @@ import {
   take,
   takeOne,
   textOf,
-  within,
 } from './harness.ts';
+import { LONG_MS, ShortTimer, passPart, runningMs, within } from './timers.ts';
+
+const ACK_WAIT_MS = 1000;
 
 export const deliverCases: readonly BrokerCase[] = [
   {
     title: 'BRK-5: a nak returns a message, and it is delivered again after the delay',
     kills: 'nakForgets',
     async run(harness) {
+      const delay = new ShortTimer(harness, 400);
       const { broker, worker } = await start(harness);
       await store(broker, 'a');
-      await worker.nak([await takeOne(worker)], 400);
-      await harness.pass(480);
-      equal(textOf(await takeOne(worker)), 'a');
+      await worker.nak([await takeOne(worker)], delay.ms);
+      equal(textOf(await delay.ended(() => takeOnly(harness, worker))), 'a');
     },
   },
   {
@@ -30,8 +36,8 @@ export const deliverCases: readonly BrokerCase[] = [
     async run(harness) {
       const { broker, worker } = await start(harness);
       await store(broker, 'a');
-      await worker.nak([await takeOne(worker)], 400);
-      await harness.pass(320);
+      await worker.nak([await takeOne(worker)], runningMs(harness, 400));
+      await passPart(harness, 320);
       deepEqual(await take(worker), []);
     },
   },
@@ -39,11 +45,11 @@ export const deliverCases: readonly BrokerCase[] = [
     title: 'BRK-5: an unsettled delivery is delivered again after the ack wait',
     kills: 'neverRedelivers',
     async run(harness) {
-      const { broker, worker } = await start(harness);
+      const ackWait = new ShortTimer(harness, ACK_WAIT_MS);
+      const { broker, worker } = await startWith(harness, ackWait.ms);
       const seq = await store(broker, 'a');
-      await take(worker);
-      await harness.pass(ACK_WAIT_MS * 1.2);
-      const again = await takeOne(worker);
+      ok(await takeOnly(harness, worker));
+      const again = await ackWait.ended(() => takeOnly(harness, worker));
       deepEqual([textOf(again), again.seq], ['a', seq]);
     },
   },
@@ -51,10 +57,10 @@ export const deliverCases: readonly BrokerCase[] = [
     title: 'BRK-5: a message is not delivered again during its ack wait',
     kills: 'redeliversEarly',
     async run(harness) {
-      const { broker, worker } = await start(harness);
+      const { broker, worker } = await startWith(harness, runningMs(harness, ACK_WAIT_MS));
       await store(broker, 'a');
       await take(worker);
-      await harness.pass(ACK_WAIT_MS * 0.8);
+      await passPart(harness, ACK_WAIT_MS * 0.8);
       deepEqual(await take(worker), []);
     },
   },
@@ -92,13 +98,15 @@ export const deliverCases: readonly BrokerCase[] = [
     title: 'BRK-5: an acked message is never delivered again',
     kills: 'resurrectsAcked',
     async run(harness) {
-      const { broker, worker } = await start(harness);
+      const ackWait = new ShortTimer(harness, ACK_WAIT_MS);
+      const { broker, worker } = await startWith(harness, ackWait.ms);
       await store(broker, 'a');
-      const delivery = await takeOne(worker);
+      const delivery = await takeOnly(harness, worker);
+      ok(delivery);
       await worker.ack([delivery]);
       await worker.ack([delivery]);
       await worker.nak([delivery], 0);
-      await harness.pass(ACK_WAIT_MS * 1.2);
+      await ackWait.pass();
       deepEqual(await take(worker), []);
     },
   },
@@ -148,13 +156,13 @@ export const deliverCases: readonly BrokerCase[] = [
     kills: 'closeLosesDeliveries',
     alsoFails: ['neverRedelivers'],
     async run(harness) {
-      const { broker, worker } = await start(harness);
+      const ackWait = new ShortTimer(harness, ACK_WAIT_MS);
+      const { broker, worker } = await startWith(harness, ackWait.ms);
       await store(broker, 'a');
-      await take(worker);
+      ok(await takeOnly(harness, worker));
       await broker.close();
-      const next = await join(await harness.open());
-      await harness.pass(ACK_WAIT_MS * 1.2);
-      equal(textOf(await takeOne(next)), 'a');
+      const next = await join(await harness.open(), 'worker', TENANT, ackWait.ms);
+      equal(textOf(await ackWait.ended(() => takeOnly(harness, next))), 'a');
     },
   },
   {
@@ -246,8 +254,8 @@ export const waitCases: readonly BrokerCase[] = [
     async run(harness) {
       const { worker } = await start(harness);
       const other = await harness.open();
-      const fetching = worker.fetch(10, 60_000);
-      await harness.pass(300);
+      const fetching = worker.fetch(10, LONG_MS);
+      await passPart(harness, 300);
       await store(other, 'a');
       expectTexts(await within(harness, 2000, fetching), 'a');
     },
@@ -257,10 +265,13 @@ export const waitCases: readonly BrokerCase[] = [
     kills: 'waitsForPublishesOnly',
     alsoFails: ['neverRedelivers', 'fetchDoesNotWait'],
     async run(harness) {
-      const { broker, worker } = await start(harness);
+      const ackWait = new ShortTimer(harness, ACK_WAIT_MS);
+      const { broker, worker } = await startWith(harness, ackWait.ms);
       await store(broker, 'a');
-      await take(worker);
-      expectTexts(await within(harness, ACK_WAIT_MS * 1.5, worker.fetch(10, 60_000)), 'a');
+      ok(await takeOnly(harness, worker));
+      const fetching = worker.fetch(deliveriesMax(harness), LONG_MS);
+      expectTexts(await within(harness, ACK_WAIT_MS * 1.5, fetching), 'a');
+      ackWait.expectNotEarly();
     },
   },
   {
@@ -272,10 +283,10 @@ export const waitCases: readonly BrokerCase[] = [
       const other = await join(await harness.open());
       await store(broker, 'a');
       const delivery = await takeOne(worker);
-      const fetching = other.fetch(10, 60_000);
-      await harness.pass(200);
+      const fetching = other.fetch(10, LONG_MS);
+      await passPart(harness, 200);
       await worker.nak([delivery], 0);
-      expectTexts(await within(harness, ACK_WAIT_MS * 0.5, fetching), 'a');
+      expectTexts(await within(harness, 500, fetching), 'a');
     },
   },
   {
@@ -283,7 +294,9 @@ export const waitCases: readonly BrokerCase[] = [
     kills: 'waitsForEver',
     async run(harness) {
       const { worker } = await start(harness);
-      deepEqual(await within(harness, 1000, worker.fetch(10, 500)), []);
+      const wait = new ShortTimer(harness, 500);
+      deepEqual(await within(harness, 1000, worker.fetch(10, wait.ms)), []);
+      wait.expectNotEarly();
     },
   },
   {
@@ -292,12 +305,12 @@ export const waitCases: readonly BrokerCase[] = [
     async run(harness) {
       const { broker, worker } = await start(harness);
       const stop = new AbortController();
-      const fetching = worker.fetch(10, 60_000, stop.signal);
-      await harness.pass(200);
+      const fetching = worker.fetch(10, LONG_MS, stop.signal);
+      await passPart(harness, 200);
       stop.abort();
       deepEqual(await within(harness, 1000, fetching), []);
       await store(broker, 'a');
-      deepEqual(await worker.fetch(10, 60_000, stop.signal), []);
+      deepEqual(await worker.fetch(10, LONG_MS, stop.signal), []);
       equal((await takeOne(worker)).attempt, 1);
     },
   },
@@ -306,11 +319,29 @@ export const waitCases: readonly BrokerCase[] = [
     kills: 'closeLeavesFetchWaiting',
     async run(harness) {
       const { worker } = await start(harness);
-      const fetching = worker.fetch(10, 60_000);
-      await harness.pass(200);
+      const fetching = worker.fetch(10, LONG_MS);
+      await passPart(harness, 200);
       await worker.close();
       deepEqual(await within(harness, 1000, fetching), []);
       await rejects(worker.fetch(1, 0), { code: 'unavailable' });
     },
   },
 ];
+
+async function startWith(harness: BrokerHarness, ackWaitMs: number): Promise<Started> {
+  const broker = await harness.open();
+  await broker.openQueue(TENANT, QUEUE_BYTES);
+  return { broker, worker: await join(broker, 'worker', TENANT, ackWaitMs) };
+}
+
+/** In real time a short ack wait may end during a fetch, which then gets the same message twice if it has room. */
+function deliveriesMax(harness: BrokerHarness): number {
+  return harness.isRealTime ? 1 : 10;
+}
+
+/** The delivery of the queue's only message, if it is due. */
+async function takeOnly(harness: BrokerHarness, consumer: Consumer): Promise<Delivery | undefined> {
+  const [delivery, ...more] = await take(consumer, deliveriesMax(harness));
+  deepEqual(more, []);
+  return delivery;
+}

@@ -1,13 +1,12 @@
 import { deepEqual, equal, fail, ok } from 'node:assert/strict';
 import type { ConformanceCase } from '@tidemark/kernel/testing';
 import type { Broker, Consumer, Delivery, PublishOutcome } from '../../port.ts';
+import { type HarnessTime, LONG_MS } from './timers.ts';
 
 /** An empty broker. The runner closes what a case leaves open. */
-export interface BrokerHarness {
-  /** Another process on the same queues. */
-  open(): Promise<Broker>;
-  /** Advances the time of every open broker by `ms`, and lets everything run that this woke. */
-  pass(ms: number): Promise<void>;
+export interface BrokerHarness extends HarnessTime {
+  /** Another process on the same queues. In real time its duplicate window outlasts the test, unless one is given. */
+  open(options?: { readonly duplicateWindowMs?: number }): Promise<Broker>;
 }
 
 export type BrokerCase = ConformanceCase<BrokerHarness>;
@@ -15,8 +14,6 @@ export type BrokerCase = ConformanceCase<BrokerHarness>;
 export const TENANT = 'acme';
 export const TOPIC = { tenant: TENANT, table: 'clicks' };
 export const QUEUE_BYTES = 1_000_000n;
-/** Cases leave a margin of a fifth around every time, for brokers that run in real time. */
-export const ACK_WAIT_MS = 1000;
 
 export interface Started {
   readonly broker: Broker;
@@ -30,8 +27,9 @@ export async function start(harness: BrokerHarness, bytesMax = QUEUE_BYTES, tena
   return { broker, worker: await join(broker, 'worker', tenant) };
 }
 
-export function join(broker: Broker, name = 'worker', tenant = TENANT): Promise<Consumer> {
-  return broker.consume(tenant, { name, ackWaitMs: ACK_WAIT_MS });
+/** Unless an ack wait is given, a delivery comes again only after a nak. */
+export function join(broker: Broker, name = 'worker', tenant = TENANT, ackWaitMs = LONG_MS): Promise<Consumer> {
+  return broker.consume(tenant, { name, ackWaitMs });
 }
 
 export function publish(broker: Broker, text: string, idempotencyKey?: string, topic = TOPIC): Promise<PublishOutcome> {
@@ -96,14 +94,4 @@ export async function fill(broker: Broker): Promise<string[]> {
     stored.push(text);
   }
   return fail('the queue never gets full');
-}
-
-/** Advances the time until the promise settles, at most by `ms`. */
-export async function within<T>(harness: BrokerHarness, ms: number, promise: Promise<T>): Promise<T> {
-  let ended = false;
-  const end = () => (ended = true);
-  void promise.then(end, end);
-  for (let passedMs = 0; passedMs < ms && !ended; passedMs += 50) await harness.pass(50);
-  ok(ended, `not settled within ${ms} ms`);
-  return promise;
 }

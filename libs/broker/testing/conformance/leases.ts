@@ -1,6 +1,7 @@
 import { equal, ok } from 'node:assert/strict';
 import type { Broker, Lease } from '../../port.ts';
 import type { BrokerCase, BrokerHarness } from './harness.ts';
+import { LONG_MS, ShortTimer, passPart, runningMs } from './timers.ts';
 
 const TTL_MS = 1000;
 
@@ -11,7 +12,7 @@ export const leaseCases: readonly BrokerCase[] = [
     async run(harness) {
       const [a, b] = await twoBrokers(harness);
       await held(a, 'a');
-      equal(await b.acquireLease('intake', 'b', TTL_MS), null);
+      equal(await b.acquireLease('intake', 'b', LONG_MS), null);
     },
   },
   {
@@ -20,7 +21,7 @@ export const leaseCases: readonly BrokerCase[] = [
     alsoFails: ['leaseForEverybody'],
     async run(harness) {
       const [a, b] = await twoBrokers(harness);
-      const asked = [a, b, a, b].map((broker, at) => broker.acquireLease('intake', `${at}`, TTL_MS));
+      const asked = [a, b, a, b].map((broker, at) => broker.acquireLease('intake', `${at}`, LONG_MS));
       equal((await Promise.all(asked)).filter((lease) => lease !== null).length, 1);
     },
   },
@@ -30,7 +31,7 @@ export const leaseCases: readonly BrokerCase[] = [
     async run(harness) {
       const [a, b] = await twoBrokers(harness);
       await held(a, 'a');
-      ok(await b.acquireLease('intake/acme', 'b', TTL_MS));
+      ok(await b.acquireLease('intake/acme', 'b', LONG_MS));
     },
   },
   {
@@ -39,7 +40,7 @@ export const leaseCases: readonly BrokerCase[] = [
     async run(harness) {
       const [a, b] = await twoBrokers(harness);
       await held(a, 'a');
-      ok(await b.acquireLease('intake', 'a', TTL_MS));
+      ok(await b.acquireLease('intake', 'a', LONG_MS));
     },
   },
   {
@@ -47,9 +48,9 @@ export const leaseCases: readonly BrokerCase[] = [
     kills: 'leaseNeverEnds',
     async run(harness) {
       const [a, b] = await twoBrokers(harness);
-      await held(a, 'a');
-      await harness.pass(TTL_MS * 1.2);
-      ok(await b.acquireLease('intake', 'b', TTL_MS));
+      const ttl = new ShortTimer(harness, TTL_MS);
+      await held(a, 'a', ttl.ms);
+      await ttl.ended(() => b.acquireLease('intake', 'b', LONG_MS));
     },
   },
   {
@@ -58,11 +59,12 @@ export const leaseCases: readonly BrokerCase[] = [
     alsoFails: ['leaseForEverybody'],
     async run(harness) {
       const [a, b] = await twoBrokers(harness);
-      const lease = await held(a, 'a');
-      await harness.pass(TTL_MS * 0.8);
+      const lease = await held(a, 'a', runningMs(harness, TTL_MS));
+      await passPart(harness, TTL_MS * 0.8);
       ok(await lease.renew());
-      await harness.pass(TTL_MS * 0.8);
-      equal(await b.acquireLease('intake', 'b', TTL_MS), null);
+      await passPart(harness, TTL_MS * 0.8);
+      equal(await b.acquireLease('intake', 'b', LONG_MS), null);
+      if (harness.isRealTime) await expectFullTimeAfterRenewal(harness, a, b);
     },
   },
   {
@@ -82,8 +84,9 @@ export const leaseCases: readonly BrokerCase[] = [
     alsoFails: ['leaseNeverEnds'],
     async run(harness) {
       const [a] = await twoBrokers(harness);
-      const lease = await held(a, 'a');
-      await harness.pass(TTL_MS * 1.2);
+      const ttl = new ShortTimer(harness, TTL_MS);
+      const lease = await held(a, 'a', ttl.ms);
+      await ttl.pass();
       equal(await lease.renew(), false);
     },
   },
@@ -97,7 +100,7 @@ export const leaseCases: readonly BrokerCase[] = [
       const taken = await held(b, 'a');
       equal(await lost.renew(), false);
       await lost.release();
-      equal(await b.acquireLease('intake', 'c', TTL_MS), null);
+      equal(await b.acquireLease('intake', 'c', LONG_MS), null);
       ok(await taken.renew());
     },
   },
@@ -125,8 +128,19 @@ async function twoBrokers(harness: BrokerHarness): Promise<[Broker, Broker]> {
   return [await harness.open(), await harness.open()];
 }
 
-async function held(broker: Broker, owner: string): Promise<Lease> {
-  const lease = await broker.acquireLease('intake', owner, TTL_MS);
+async function held(broker: Broker, owner: string, ttlMs: number = LONG_MS): Promise<Lease> {
+  const lease = await broker.acquireLease('intake', owner, ttlMs);
   ok(lease, `${owner} gets the lease`);
   return lease;
+}
+
+/** A lease that outlasts the test does not show whether a renewal has any effect, so a short one is watched to its end. */
+async function expectFullTimeAfterRenewal(harness: BrokerHarness, a: Broker, b: Broker): Promise<void> {
+  const acquired = new ShortTimer(harness, TTL_MS, 400);
+  const lease = await held(a, 'a', acquired.ms);
+  await harness.pass(acquired.ms / 2);
+  const renewed = new ShortTimer(harness, TTL_MS, acquired.ms);
+  if (await lease.renew()) await renewed.ended(() => b.acquireLease('intake', 'b', LONG_MS));
+  // On a slow machine the lease may have ended before the renewal.
+  else acquired.expectNotEarly();
 }

@@ -1,6 +1,7 @@
 import { deepEqual, doesNotThrow, rejects } from 'node:assert/strict';
 import { type Broker, NOTIFICATION_BYTES_MAX, type NotificationWatch } from '../../port.ts';
-import { type BrokerCase, type BrokerHarness, within } from './harness.ts';
+import type { BrokerCase, BrokerHarness } from './harness.ts';
+import { passPart, within } from './timers.ts';
 
 const TOPIC = 'appended';
 /** Sent last: a listener that received it has received everything before it that it will ever get. */
@@ -59,7 +60,7 @@ export const notifyCases: readonly BrokerCase[] = [
     async run(harness) {
       const { sender, receiver } = await senderAndReceiver(harness);
       for (let n = 0; n < 100; n++) sender.notify(TOPIC, `s${n % 2}`);
-      await harness.pass(100);
+      await passPart(harness, 100);
       sender.notify(TOPIC, 's1');
       sender.notify(TOPIC, LAST);
       deepEqual(await receiver.untilLast(), ['s0', 's1', 's1']);

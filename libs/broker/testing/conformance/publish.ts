@@ -1,7 +1,9 @@
 import { deepEqual, equal, rejects } from 'node:assert/strict';
 import {
   type BrokerCase,
+  type BrokerHarness,
   QUEUE_BYTES,
+  TENANT,
   TOPIC,
   expectKind,
   expectTexts,
@@ -12,8 +14,8 @@ import {
   take,
   publish,
   textOf,
-  within,
 } from './harness.ts';
+import { ShortTimer, passPart, within } from './timers.ts';
 
 const ODD_TENANTS = ['a.b', 'x *>', '%2F', 'Ünï', '🙂', 'nul\0l', "q'uote", '../up', 'INGEST_0'];
 const ODD_TABLES = ['', 'a\0b', 'a\0c', '.', '*.>', '%', '%2E', '🙂', 'é', 'e\u0301'];
@@ -250,7 +252,7 @@ export const repeatCases: readonly BrokerCase[] = [
     async run(harness) {
       const { broker } = await start(harness);
       await store(broker, 'a', 'key');
-      await harness.pass(broker.duplicateWindowMs * 0.8);
+      await passPart(harness, broker.duplicateWindowMs * 0.8);
       await expectKind('duplicate', publish(broker, 'a', 'key'));
     },
   },
@@ -258,6 +260,7 @@ export const repeatCases: readonly BrokerCase[] = [
     title: 'BRK-2: after the window the key is stored again, and its next repeat is dropped',
     kills: 'keysAreForEver',
     async run(harness) {
+      if (harness.isRealTime) return expectOneCopyPerWindow(harness, 'after the window');
       const { broker, worker } = await start(harness);
       await store(broker, 'a', 'key');
       await harness.pass(broker.duplicateWindowMs * 1.2);
@@ -271,6 +274,7 @@ export const repeatCases: readonly BrokerCase[] = [
     kills: 'repeatsProlongTheWindow',
     alsoFails: ['keysAreForEver'],
     async run(harness) {
+      if (harness.isRealTime) return expectOneCopyPerWindow(harness, 'at once');
       const { broker } = await start(harness);
       await store(broker, 'a', 'key');
       await harness.pass(broker.duplicateWindowMs * 0.4);
@@ -345,3 +349,34 @@ export const repeatCases: readonly BrokerCase[] = [
     },
   },
 ];
+
+/** Short enough to wait for. Some repeat, not every one, has to be answered within it. */
+const REAL_WINDOW_MS = 1000;
+
+/**
+ * Repeats a key in real time until it was stored again and a repeat of that copy was dropped. No copy may be stored
+ * within the window of the one before. If repeats extended the window, those that begin at once would never end.
+ */
+async function expectOneCopyPerWindow(harness: BrokerHarness, repeats: 'at once' | 'after the window'): Promise<void> {
+  const broker = await harness.open({ duplicateWindowMs: REAL_WINDOW_MS });
+  await broker.openQueue(TENANT, QUEUE_BYTES);
+  const worker = await join(broker);
+  const newWindow = () => new ShortTimer(harness, REAL_WINDOW_MS, REAL_WINDOW_MS);
+  let window = newWindow();
+  const seqs = [await store(broker, 'a', 'key')];
+  if (repeats === 'after the window') await window.pass();
+  for (;;) {
+    const next = newWindow();
+    const outcome = await publish(broker, 'a', 'key');
+    if (outcome.kind === 'stored') {
+      window.expectNotEarly();
+      window = next;
+      seqs.push(outcome.seq);
+      continue;
+    }
+    deepEqual(outcome, { kind: 'duplicate', seq: seqs.at(-1) });
+    if (seqs.length > 1) break;
+    await harness.pass(50);
+  }
+  expectTexts(await take(worker), ...seqs.map(() => 'a'));
+}

@@ -12,6 +12,7 @@ import {
   take,
   publish,
 } from './harness.ts';
+import { stopwatch } from './timers.ts';
 
 const SMALL_BYTES = 20_000n;
 
@@ -97,15 +98,17 @@ export const queueCases: readonly BrokerCase[] = [
       const age = async () => (await broker.stats(TENANT)).oldestAgeMs;
       equal(await age(), 0);
       await store(broker, 'old');
-      await harness.pass(1000);
+      const gapMs = harness.isRealTime ? 200 : 1000;
+      await harness.pass(gapMs);
+      const sinceYoungMs = stopwatch(harness);
       await store(broker, 'young');
       const [old, young] = await takeInOrder(worker);
-      ok((await age()) >= 800, 'the oldest counts');
+      ok((await age()) >= gapMs * 0.8, 'the oldest counts');
       await worker.ack([old!]);
-      ok((await age()) >= 800, 'one durable consumer has not acked it');
+      ok((await age()) >= gapMs * 0.8, 'one durable consumer has not acked it');
       const [oldForAudit, youngForAudit] = await takeInOrder(audit);
       await audit.ack([oldForAudit!]);
-      ok((await age()) < 800, 'every durable consumer has acked it');
+      ok((await age()) < sinceYoungMs() + gapMs * 0.8, 'every durable consumer has acked it');
       await worker.ack([young!]);
       await audit.ack([youngForAudit!]);
       equal(await age(), 0);

@@ -17,6 +17,7 @@ export const WINDOW = 16;
 
 /** Opens brokers on one file; `end` closes what is open and removes the folder. */
 export class SpecQueue implements BrokerHarness {
+  readonly isRealTime = false;
   readonly time = new ManualTime();
   readonly folder: string;
   readonly #opened: Broker[] = [];

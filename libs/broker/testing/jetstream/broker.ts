@@ -3,16 +3,19 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
 import { connect } from 'nats';
 import { drain, publish, TENANT, textsOf, TOPIC } from '../conformance/harness.ts';
+import { LONG_MS } from '../conformance/timers.ts';
 import type { Broker, PublishOutcome } from '../../port.ts';
-import { chance, realTime } from '../real-time.ts';
+import { chance, realTime, until } from '../real-time.ts';
 import type { BrokerHarness } from '../index.ts';
 import { isNoResponders } from '../../jetstream/errors.ts';
 import { type JetStreamBrokerOptions, connectJetStreamBroker } from '../../jetstream/index.ts';
 import { keyOf } from '../../jetstream/publish.ts';
 import { baseOf } from '../../jetstream/queues.ts';
 
-export { drain, publish, TENANT, textsOf, TOPIC };
-export const ACK_WAIT_MS = 1000;
+export { drain, LONG_MS, publish, TENANT, textsOf, TOPIC };
+
+/** Longer than in production, so that a slow machine is not taken for a lost answer. */
+const PATIENT = { connectTimeoutMs: 20_000, timeoutMs: 20_000, patienceMs: 40_000 };
 
 export interface Logged {
   readonly message: string;
@@ -21,6 +24,7 @@ export interface Logged {
 
 /** Opens brokers on one server; `end` closes what is open. */
 export class SpecBroker implements BrokerHarness {
+  readonly isRealTime = true;
   readonly prefix = `t${randomBytes(6).toString('hex')}`;
   readonly log: Logged[] = [];
   readonly #servers: string | readonly string[];
@@ -35,19 +39,30 @@ export class SpecBroker implements BrokerHarness {
   async open(options: Partial<JetStreamBrokerOptions> = {}): Promise<Broker> {
     const note = (fields: object, message: string) => void this.log.push({ message, fields });
     const broker = await connectJetStreamBroker({
-      ...{ servers: this.#servers, prefix: this.prefix, clock: realTime, sleeper: realTime, random: chance },
-      ...{ log: { info: note, warn: note }, reconnectWaitMs: 100, connectTimeoutMs: 20_000 },
-      ...{ ...this.#options, ...options },
+      servers: this.#servers,
+      prefix: this.prefix,
+      clock: realTime,
+      sleeper: realTime,
+      random: chance,
+      log: { info: note, warn: note },
+      reconnectWaitMs: 100,
+      ...PATIENT,
+      ...this.#options,
+      ...options,
     });
     this.#opened.push(broker);
     return broker;
   }
 
   /** A broker with an open queue and its consumer. */
-  async start(options: Partial<JetStreamBrokerOptions> = {}, bytesMax = 1n << 30n) {
+  async start(options: Partial<JetStreamBrokerOptions> = {}, bytesMax = 1n << 30n, ackWaitMs = LONG_MS) {
     const broker = await this.open(options);
     await broker.openQueue(TENANT, bytesMax);
-    return { broker, worker: await broker.consume(TENANT, { name: 'worker', ackWaitMs: ACK_WAIT_MS }) };
+    return { broker, worker: await broker.consume(TENANT, { name: 'worker', ackWaitMs }) };
+  }
+
+  hasLogged(message: string): boolean {
+    return this.log.some((one) => one.message === message);
   }
 
   pass(ms: number): Promise<void> {
@@ -62,7 +77,7 @@ export class SpecBroker implements BrokerHarness {
 /** Creates and deletes streams as an operator would. */
 export async function operatorOf(servers: string | readonly string[]) {
   const connection = await connect({ servers: typeof servers === 'string' ? servers : [...servers] });
-  const { streams, consumers } = await connection.jetstreamManager();
+  const { streams, consumers } = await connection.jetstreamManager({ timeout: PATIENT.timeoutMs });
   return { connection, streams, consumers, [Symbol.asyncDispose]: () => connection.close() };
 }
 
@@ -72,30 +87,31 @@ export interface Stored {
   readonly text: string;
 }
 
-const READ_TRIES = 50;
-
 /** Reads the queue's stream with a connection of its own: what is really stored, whatever the broker said. */
 export async function storedIn(servers: string | readonly string[], stream: string): Promise<Stored[]> {
-  for (let tried = 1; ; tried++) {
+  let stored: Stored[] = [];
+  await until(async () => {
     try {
-      return await read(servers, stream);
+      stored = await read(servers, stream);
+      return true;
     } catch (thrown) {
       // The servers of a cluster learn of a new consumer a moment after it was created.
-      if (tried === READ_TRIES || !isNoResponders(thrown)) throw thrown;
-      await wait(100);
+      if (isNoResponders(thrown)) return false;
+      throw thrown;
     }
-  }
+  });
+  return stored;
 }
 
 async function read(servers: string | readonly string[], stream: string): Promise<Stored[]> {
   const connection = await connect({ servers: typeof servers === 'string' ? servers : [...servers] });
   try {
-    const client = connection.jetstream();
+    const client = connection.jetstream({ timeout: PATIENT.timeoutMs });
     const { state, created } = await (await client.jetstreamManager(false)).streams.info(stream);
     if (state.messages === 0) return [];
     const stored: Stored[] = [];
     const consumer = await client.consumers.get(stream);
-    for await (const message of await consumer.fetch({ max_messages: state.messages, expires: 10_000 }))
+    for await (const message of await consumer.fetch({ max_messages: state.messages, expires: 60_000 }))
       stored.push({ seq: baseOf(created) + BigInt(message.seq), key: keyOf(message.headers), text: message.string() });
     return stored;
   } finally {

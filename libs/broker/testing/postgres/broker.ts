@@ -1,11 +1,12 @@
 import { closeAfterTest } from '@tidemark/driver/postgres/testing';
 import type { Broker } from '../../port.ts';
-import { chance, conform, realTime } from '../real-time.ts';
-import type { BrokerCase } from '../index.ts';
+import { chance, realTime } from '../real-time.ts';
+import type { BrokerCase, BrokerHarness } from '../index.ts';
 import { type PostgresBrokerOptions, connectPostgresBroker } from '../../postgres/index.ts';
 
 /** Brokers in one database, in real time: the queue's is the server's. */
-export class PostgresHarness {
+export class PostgresHarness implements BrokerHarness {
+  readonly isRealTime = true;
   readonly warnings: string[] = [];
   readonly #options: Partial<PostgresBrokerOptions> & { readonly url: string };
   readonly #opened: Broker[] = [];
@@ -22,6 +23,10 @@ export class PostgresHarness {
     return broker;
   };
 
+  pass(ms: number): Promise<void> {
+    return realTime.sleep(ms);
+  }
+
   async close(): Promise<void> {
     await Promise.all(this.#opened.map((broker) => broker.close()));
   }
@@ -29,18 +34,17 @@ export class PostgresHarness {
 
 const TABLES = 'queue_queues, queue_batches, queue_consumers, queue_places, queue_dead_letters, queue_leases';
 
-/** Runs a conformance case, and empties the tables with `query` after each run. */
-export function conformInPostgres(
-  one: BrokerCase,
-  options: Pick<PostgresBrokerOptions, 'url' | 'duplicateWindowMs'>,
+/** Runs a conformance case, and then empties the tables with `query`. */
+export async function conformInPostgres(
+  { run }: BrokerCase,
+  url: string,
   query: (text: string) => Promise<unknown>,
 ): Promise<void> {
-  return conform(one, () => {
-    const harness = new PostgresHarness(options);
-    const end = async () => {
-      await harness.close();
-      await query(`TRUNCATE ${TABLES}`);
-    };
-    return { open: harness.open, end };
-  });
+  const harness = new PostgresHarness({ url });
+  try {
+    await run(harness);
+  } finally {
+    await harness.close();
+    await query(`TRUNCATE ${TABLES}`);
+  }
 }
