@@ -147,7 +147,6 @@ clusterTest(
     const first = await worker.fetch(1000, 0);
     await worker.ack(first);
     await broker.openQueue(TENANT, 1_000_000n);
-    await spec.pass(100);
     for (let n = 0; n < 200; n++) {
       const outcome = await publish(n);
       expect(outcome).toMatchObject({ kind: answered.has(`key ${n}`) ? 'duplicate' : 'stored' });

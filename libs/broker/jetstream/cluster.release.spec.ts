@@ -80,3 +80,25 @@ clusterTest(
   },
   120_000,
 );
+
+clusterTest(
+  'BRK-2: a key that a full queue refused is stored once there is room; before 2.12 it is unavailable',
+  async (cluster) => {
+    spec = new SpecBroker(cluster.endpoints, { replicas: 3 });
+    const { broker, worker } = await spec.start({}, 100_000n);
+    await using operator = await operatorOf(cluster.endpoints);
+    const isOld = /^2\.1[01]\./.test(operator.connection.info!.version);
+    for (const text of ['1', '2', '3']) await publish(broker, text.padEnd(30_000));
+    expect(await publish(broker, '4'.padEnd(30_000), 'key')).toMatchObject({ kind: 'full' });
+    await drain(worker);
+    // An old leader gives the same answer for the whole duplicate window, so a few attempts are enough.
+    const publisher = isOld ? await spec.open({ patienceMs: 1000 }) : broker;
+    // This one removes what was acked.
+    await publish(publisher, '5'.padEnd(30_000));
+    const { kind } = await publish(publisher, '4'.padEnd(30_000), 'key');
+    const stored = await storedIn(cluster.endpoints, `${spec.prefix}_INGEST_${TENANT}`);
+    const copies = stored.filter(({ key }) => key === 'key').length;
+    expect({ kind, copies }).toEqual(isOld ? { kind: 'unavailable', copies: 0 } : { kind: 'stored', copies: 1 });
+  },
+  120_000,
+);

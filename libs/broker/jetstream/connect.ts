@@ -317,6 +317,11 @@ function read(file: string): string {
 const OLDEST = '2.10.23';
 /** In older versions a new leader accepts publishes before it knows all ids. */
 const OLDEST_FOR_COPIES = '2.11.0';
+/**
+ * In older versions a leader may record the id of a message that is then refused as full, and refuses that id from then
+ * on. Before 2.12 it always does; 2.12 checks for room first, but its store may still disagree at the limit.
+ */
+const OLDEST_FOR_FULL_COPIES = '2.14.0';
 
 /** Refuses servers that are known to lose messages. */
 export function checkVersion(version: string): void {
@@ -327,11 +332,18 @@ export function checkVersion(version: string): void {
     );
 }
 
-export function warnOfDuplicates(version: string, copies: number, log: Pick<Logger, 'info' | 'warn'>): void {
-  if (copies > 1 && isBefore(version, OLDEST_FOR_COPIES))
+/** Warns of each defect that this version has with replicated queues. */
+export function warnOfOldCluster(version: string, copies: number, log: Pick<Logger, 'info' | 'warn'>): void {
+  if (copies <= 1) return;
+  if (isBefore(version, OLDEST_FOR_COPIES))
     log.warn(
       { version },
       `this broker version may store events without an id twice when its leader changes: upgrade to ${OLDEST_FOR_COPIES} or newer`,
+    );
+  if (isBefore(version, OLDEST_FOR_FULL_COPIES))
+    log.warn(
+      { version },
+      `this broker version may refuse an event for up to two minutes after it met a full queue: upgrade to ${OLDEST_FOR_FULL_COPIES} or newer`,
     );
 }
 

@@ -137,11 +137,6 @@ function isTransientRefusal({ code, err_code = 0, description }: ApiError): bool
   }
 }
 
-/** An earlier copy under the same id has no outcome yet: 2.10 answers with a duplicate without a seq, newer servers refuse. */
-export function isNotSettled(thrown: unknown): boolean {
-  return thrown instanceof IdNotSettled || refusalNumber(thrown) === REFUSED.idInProcess;
-}
-
 /** Nothing listens on the subject. */
 export function isNoResponders(thrown: unknown): boolean {
   return thrown instanceof NatsError && !thrown.api_error && thrown.code === ErrorCode.NoResponders;

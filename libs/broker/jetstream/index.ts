@@ -22,7 +22,7 @@ import {
   type Session,
   checkVersion,
   connectionOptions,
-  warnOfDuplicates,
+  warnOfOldCluster,
 } from './connect.ts';
 import { JetStreamConsumer } from './consume.ts';
 import { DeadLetters } from './dead-letters.ts';
@@ -84,7 +84,7 @@ export async function connectJetStreamBroker(options: JetStreamBrokerOptions): P
     if (managed) await queues.ensure(leaseStream(names, session.settings));
     else await queues.verifyExpected(tenants, consumers);
     // Only now: a start that is tried again and again would bury its reason under this warning.
-    warnOfDuplicates(version, replicas, log);
+    warnOfOldCluster(version, replicas, log);
     return new JetStreamBroker(session, queues, await Leases.open(session), bodyLimit(options, link));
   } catch (thrown) {
     await link.close();
@@ -129,7 +129,6 @@ class JetStreamBroker implements Broker {
     checkTenant(tenant);
     if (bytesMax < 0n) throw new Fault('invalid', `queue budget of ${bytesMax} bytes: must not be negative`);
     await this.#write(this.#queues.open(tenant, bytesMax));
-    this.#publisher.forgetRoom(tenant);
   }
 
   async verifyQueues(): Promise<readonly QueueFinding[]> {

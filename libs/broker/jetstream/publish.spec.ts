@@ -1,4 +1,6 @@
+import { serverTests } from '@tidemark/tools-services/testing';
 import { headers } from 'nats';
+import { SpecBroker, TENANT, operatorOf, publish } from '../testing/jetstream/broker.ts';
 import { escapeKey, keyOf, unescapeKey } from './publish.ts';
 
 test.each(['0123abcdef', 'a b', ' a', 'a ', '%', '%41', 'a\r\nNats-Rollup: all', 'nul\0', 'schlüssel 🙂', '\u007f'])(
@@ -18,4 +20,34 @@ test('BRK-2: a message of other software has its id as the key, or none', () => 
   expect([keyOf(undefined), keyOf(foreign)]).toEqual([null, null]);
   foreign.set('Nats-Msg-Id', '100%');
   expect(keyOf(foreign)).toBe('100%');
+});
+
+describe('with the leader of an old cluster, which keeps the id of a message that it refused', () => {
+  const natsTest = serverTests('nats');
+  const FULL = { error: { code: 503, err_code: 10077, description: 'maximum bytes exceeded' }, seq: 0 };
+  const ANSWERS_TO_REPEATS = {
+    '2.10': { seq: 0, duplicate: true },
+    '2.11': { error: { code: 409, err_code: 10158, description: 'duplicate message id is in process' }, seq: 0 },
+  };
+
+  let spec: SpecBroker;
+  afterEach(() => spec?.end());
+
+  for (const [version, toRepeats] of Object.entries(ANSWERS_TO_REPEATS))
+    natsTest(`BRK-2: a refused key is unavailable on ${version}, never stored or a duplicate`, async ({ endpoint }) => {
+      spec = new SpecBroker(endpoint, { patienceMs: 400 });
+      const stream = `${spec.prefix}_INGEST_${TENANT}`;
+      // There is no stream on the subject, so this subscription answers in its place.
+      await using leader = await operatorOf(endpoint);
+      let answers = 0;
+      leader.connection.subscribe(`${spec.prefix}.ingest.>`, {
+        callback: (_error, message) =>
+          void message.respond(JSON.stringify({ stream, ...(answers++ === 0 ? FULL : toRepeats) })),
+      });
+      await leader.connection.flush();
+      const broker = await spec.open();
+      expect(await publish(broker, 'a', 'key')).toMatchObject({ kind: 'full' });
+      expect(await publish(broker, 'a', 'key')).toMatchObject({ kind: 'unavailable' });
+      expect(answers).toBeGreaterThan(1);
+    });
 });

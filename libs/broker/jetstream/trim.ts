@@ -62,7 +62,6 @@ export class Trimmer {
     const acked = this.#of(tenant);
     acked.useQueue(name);
     acked.foundFullAtMs = -Infinity;
-    acked.acks++;
     const runs = acked.runsOf(durable);
     for (const { seq, storedAtMs } of acks) {
       runs.add(seq, storedAtMs);
@@ -72,11 +71,6 @@ export class Trimmer {
     if (runs.lastStoredBefore(this.#agedMs(acked)) === 0n || nowMs < acked.agedTrimAtMs + AGED_TRIM_EVERY_MS) return;
     acked.agedTrimAtMs = nowMs;
     void this.#trim(tenant, 'aged');
-  }
-
-  /** Increases with every ack of this process. */
-  acksOf(tenant: string): number {
-    return this.#of(tenant).acks;
   }
 
   /** For a full queue: removes everything that may be removed. False if that was nothing. */
@@ -227,7 +221,6 @@ class Acked {
   /** Newest time that the server gave a message. */
   serverNowMs = -Infinity;
   foundFullAtMs = -Infinity;
-  acks = 0;
   #queue = '';
 
   /** Forgets the acks of an earlier incarnation. */

@@ -134,7 +134,7 @@ async function held(broker: Broker, owner: string, ttlMs: number = LONG_MS): Pro
   return lease;
 }
 
-/** A lease that outlasts the test does not show whether a renewal has any effect, so a short one is watched to its end. */
+/** A lease that outlasts the test does not show whether a renewal has any effect, so this waits for a short one. */
 async function expectFullTimeAfterRenewal(harness: BrokerHarness, a: Broker, b: Broker): Promise<void> {
   const acquired = new ShortTimer(harness, TTL_MS, 400);
   const lease = await held(a, 'a', acquired.ms);

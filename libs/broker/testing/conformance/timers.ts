@@ -72,7 +72,7 @@ export class ShortTimer {
   }
 }
 
-/** Advances manual time until the promise settles, at most by `ms`. In real time only the test's timeout ends the wait. */
+/** Advances manual time until the promise settles, at most by `ms`. In real time the test's timeout is the limit. */
 export async function within<T>(harness: HarnessTime, ms: number, promise: Promise<T>): Promise<T> {
   if (harness.isRealTime) return promise;
   let ended = false;
