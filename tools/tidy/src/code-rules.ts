@@ -78,7 +78,7 @@ const PLACES: readonly { readonly what: RegExp; readonly where: RegExp }[] = [
   { what: /^typeorm/, where: /^libs\/[^/]+\/(sqlite|postgres)$/ },
   { what: /^pg$/, where: /^(libs\/[^/]+\/postgres$|tools\/)/ },
   { what: /^better-sqlite3$/, where: /^(libs\/[^/]+\/(sqlite|embedded)$|apps\/cli$|tools\/)/ },
-  { what: /^classic-level$|^lmdb$/, where: /^(libs\/dedupe\/embedded$|tools\/)/ },
+  { what: /^classic-level$/, where: /^(libs\/dedupe\/embedded$|tools\/)/ },
   { what: /^(pino|prom-client|jose|@opentelemetry\/)/, where: /^libs\/service-kit$/ },
   { what: /^zod$/, where: /^(apps\/|libs\/(service-kit|stores)$)/ },
   { what: /^csv-parse/, where: /^apps\/cli$/ },
