@@ -5,7 +5,7 @@
 import { delay, limitWriteUnits } from '@tidemark/tools-services';
 import { openPlace } from './dynamodb/place.ts';
 import { RelayPair } from './dynamodb/relay-pair.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
 const SHAPE = { writers: 8, batch: 50 };

@@ -12,7 +12,7 @@ import { SeededRandom } from '@tidemark/kernel/testing';
 import type { FaultProxy } from '@tidemark/tools-services';
 import { openPlace } from './dynamodb/place.ts';
 import { opsOf } from './dynamodb/pushed-chains.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
 const GOAL = 1.3;

@@ -7,7 +7,7 @@ import { SeededRandom } from '@tidemark/kernel/testing';
 import { SparseOpLog } from './fold/sparse-op-log.ts';
 import { ViewsFile } from './fold/views-file.ts';
 import { clock, sleeper } from './fold/world.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
 const STREAM = '0.events';

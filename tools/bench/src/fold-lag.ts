@@ -5,7 +5,7 @@ import { strict as assert } from 'node:assert';
 import { startServices } from '@tidemark/tools-services';
 import { FoldPair } from './fold/fold-pair.ts';
 import { makeTables } from './fold/make-tables.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
 const quick = process.argv.includes('--quick');

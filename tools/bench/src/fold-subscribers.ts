@@ -7,7 +7,7 @@ import path from 'node:path';
 import { anOp } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { IdleProcess } from './idle/idle-process.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson } from './measure/report.ts';
 
 const root = path.resolve(import.meta.dirname, '../../..');

@@ -9,7 +9,7 @@ import { MadeOpLog } from './fold/made-op-log.ts';
 import { RawViews } from './fold/raw-views.ts';
 import { ViewsFile } from './fold/views-file.ts';
 import { clock, sleeper } from './fold/world.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
 const FOLDED = 'fold into SQLite views';

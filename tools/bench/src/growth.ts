@@ -6,7 +6,7 @@ import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises'
 import { readAll } from '@tidemark/op-store/testing';
 import type { OpStore } from '@tidemark/op-store';
 import { startServices } from '@tidemark/tools-services';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 import { freshOps } from './postgres/writers.ts';
 import { GrownDatabase } from './postgres/grown-database.ts';

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as after } from 'node:timers/promises';
 import { buildAll, removeBare } from './idle/bare-app.ts';
 import { IdleProcess } from './idle/idle-process.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson } from './measure/report.ts';
 
 const SERVICES = ['relay', 'ingest', 'fold-worker'];

@@ -4,7 +4,7 @@
 import path from 'node:path';
 import { syncsOfBatch } from './ingest/count-syncs.ts';
 import { BenchIngest } from './ingest/bench-ingest.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
 const RECORDS = 1000;

@@ -6,7 +6,7 @@ import { startServices } from '@tidemark/tools-services';
 import { RawPublisher } from './ingest/raw-publisher.ts';
 import { Records } from './ingest/records.ts';
 import { ServiceIngest } from './ingest/service-ingest.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 
 const CONNECTIONS = 16;
 const WINDOW = 256;

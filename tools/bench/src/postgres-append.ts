@@ -2,7 +2,7 @@
 // rows into the same tables.
 //   node tools/bench/src/postgres-append.ts [--quick]
 import { startServices } from '@tidemark/tools-services';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 import { RawWriters } from './postgres/raw-writers.ts';
 import { RelayWriters } from './postgres/relay-writers.ts';

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { startServices } from '@tidemark/tools-services';
 import pg from 'pg';
 import { BenchIngest } from './ingest/bench-ingest.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
 const AT_ONCE = 16;

@@ -8,7 +8,7 @@ import type { Broker, Consumer } from '@tidemark/broker';
 import { connectPostgresBroker } from '@tidemark/broker/postgres';
 import { startServices } from '@tidemark/tools-services';
 import pg from 'pg';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
 const GOAL = 1.3;

@@ -2,12 +2,12 @@
 // one with a store that does nothing; and 500-op pushes on 4, against plain better-sqlite3 with one transaction for each 500 rows, no HTTP.
 //   node tools/bench/src/sqlite-append.ts [--quick]
 import { strict as assert } from 'node:assert';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 import { freshOps } from './postgres/writers.ts';
 import { RawFile } from './sqlite/raw-file.ts';
 import { buildRelay } from './sqlite/relay-builds.ts';
-import { RelayPushes } from './sqlite/relay-pushes.ts';
+import { RelayPushes } from './http/relay-pushes.ts';
 
 const BATCH = 500;
 const GOALS = 'single: at least 4 x of unjoined, 0.7 x of the no-op store; 500-op pushes: at least 0.4 x of raw';

@@ -10,10 +10,10 @@ import { setTimeout } from 'node:timers/promises';
 import { encodePush } from '@tidemark/wire';
 import Database from 'better-sqlite3';
 import { IdleProcess } from './idle/idle-process.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 import { freshOps } from './postgres/writers.ts';
-import { Connection } from './sqlite/connection.ts';
+import { Connection } from './http/connection.ts';
 import { buildRelay } from './sqlite/relay-builds.ts';
 
 const size = process.argv.includes('--quick') ? 200_000 : process.argv.includes('--million') ? 1_000_000 : 10_000_000;

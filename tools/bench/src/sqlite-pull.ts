@@ -5,10 +5,10 @@ import { strict as assert } from 'node:assert';
 import { createHash } from 'node:crypto';
 import { encodePush } from '@tidemark/wire';
 import { IdleProcess } from './idle/idle-process.ts';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 import { freshOps } from './postgres/writers.ts';
-import { Connection } from './sqlite/connection.ts';
+import { Connection } from './http/connection.ts';
 import { RawFile } from './sqlite/raw-file.ts';
 import { buildRelay } from './sqlite/relay-builds.ts';
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startServices } from '@tidemark/tools-services';
-import { median } from './measure/alternate.ts';
+import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 import { BareDelivery } from './tail/bare-delivery.ts';
 import type { Delivery } from './tail/delivery.ts';

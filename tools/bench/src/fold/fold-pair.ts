@@ -4,7 +4,7 @@ import path from 'node:path';
 import { anOp } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { IdleProcess } from '../idle/idle-process.ts';
-import { Connection } from '../sqlite/connection.ts';
+import { Connection } from '../http/connection.ts';
 
 const root = path.resolve(import.meta.dirname, '../../../..');
 const STREAM = '0.events';

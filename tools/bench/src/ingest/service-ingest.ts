@@ -1,7 +1,7 @@
 import { strict as assert } from 'node:assert';
 import path from 'node:path';
 import { IdleProcess } from '../idle/idle-process.ts';
-import { Connection } from '../sqlite/connection.ts';
+import { Connection } from '../http/connection.ts';
 
 const root = path.resolve(import.meta.dirname, '../../../..');
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Server, ServerAbsent } from '@tidemark/tools-services';
-import { median } from '../measure/alternate.ts';
+import { median } from '../measure/median.ts';
 import { countSyncs, killAll, threadTimes } from './processes.ts';
 import { type Damage, damageOf, type Event, eventOf, type System, type Writer } from './system.ts';
 

@@ -15,7 +15,7 @@ import {
 } from '@tidemark/tools-services';
 import { connect as connectNats, StorageType } from 'nats';
 import pg from 'pg';
-import { Connection } from '../sqlite/connection.ts';
+import { Connection } from '../http/connection.ts';
 import { getJson, nodeServer, ownServer } from './processes.ts';
 import type { Event, System } from './system.ts';
 

@@ -1,7 +1,7 @@
 import { strict as assert } from 'node:assert';
 import path from 'node:path';
 import type { Server } from '@tidemark/tools-services';
-import { Connection } from '../sqlite/connection.ts';
+import { Connection } from '../http/connection.ts';
 import { getJson, nodeServer, ownServer } from './processes.ts';
 import type { Event, System, Writer } from './system.ts';
 
