@@ -2,10 +2,11 @@
 // rows into the same tables.
 //   node tools/bench/src/postgres-append.ts [--quick]
 import { startServices } from '@tidemark/tools-services';
+import { RelayPushes } from './http/relay-pushes.ts';
+import { IdleProcess } from './idle/idle-process.ts';
 import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 import { RawWriters } from './postgres/raw-writers.ts';
-import { RelayWriters } from './postgres/relay-writers.ts';
 
 const CONNECTIONS = 64;
 const STREAMS = 16;
@@ -18,7 +19,11 @@ const rounds = quick ? 3 : 7;
 const { postgres, stop } = await startServices({ postgres: true });
 if (postgres.kind === 'absent') throw new Error(postgres.reason);
 const shape = { connections: CONNECTIONS, streams: STREAMS, batch: BATCH };
-const writers = [await RawWriters.open(postgres.endpoint, shape), await RelayWriters.open(postgres.endpoint, shape)];
+const settings = { RELAY_STORE: 'postgres', DATABASE_URL: postgres.endpoint };
+const writers = [
+  await RawWriters.open(postgres.endpoint, shape),
+  new RelayPushes('relay over HTTP', await IdleProcess.relay(settings), shape),
+];
 
 const rates = new Map<string, number[]>(writers.map(({ name }) => [name, []]));
 for (let round = 0; round < rounds; round++) {

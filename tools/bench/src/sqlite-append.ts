@@ -2,12 +2,13 @@
 // one with a store that does nothing; and 500-op pushes on 4, against plain better-sqlite3 with one transaction for each 500 rows, no HTTP.
 //   node tools/bench/src/sqlite-append.ts [--quick]
 import { strict as assert } from 'node:assert';
+import { RelayPushes } from './http/relay-pushes.ts';
+import { IdleProcess } from './idle/idle-process.ts';
 import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 import { freshOps } from './postgres/writers.ts';
 import { RawFile } from './sqlite/raw-file.ts';
 import { buildRelay } from './sqlite/relay-builds.ts';
-import { RelayPushes } from './http/relay-pushes.ts';
 
 const BATCH = 500;
 const GOALS = 'single: at least 4 x of unjoined, 0.7 x of the no-op store; 500-op pushes: at least 0.4 x of raw';
@@ -15,20 +16,20 @@ const quick = process.argv.includes('--quick');
 const roundMs = quick ? 700 : 4000;
 const rounds = quick ? 3 : 7;
 
-const joined = await RelayPushes.open('joined', await buildRelay('joined', null));
-const unjoined = await RelayPushes.open('unjoined', await buildRelay('unjoined', 'unjoined-store.ts'));
-const noOp = await RelayPushes.open('no-op store', await buildRelay('no-op', 'no-op-store.ts'));
+const joined = await open('joined', await buildRelay('joined', null));
+const unjoined = await open('unjoined', await buildRelay('unjoined', 'unjoined-store.ts'));
+const noOp = await open('no-op store', await buildRelay('no-op', 'no-op-store.ts'));
 const raw = await RawFile.make();
 let rawOps = 0;
 
 /** Names with what they do for so long; answers how many ops. */
 const singles = [joined, unjoined, noOp].map((relay) => ({
   name: relay.name,
-  run: (untilMs: number) => relay.push(1, untilMs),
+  run: (untilMs: number) => relay.write(untilMs),
 }));
 const batches = [
-  { name: 'joined', run: (untilMs: number) => joined.push(BATCH, untilMs, 4) },
-  { name: 'no-op store', run: (untilMs: number) => noOp.push(BATCH, untilMs, 4) },
+  { name: 'joined', run: (untilMs: number) => joined.write(untilMs, BATCH, 4) },
+  { name: 'no-op store', run: (untilMs: number) => noOp.write(untilMs, BATCH, 4) },
   { name: 'raw better-sqlite3', run: async (untilMs: number) => appendRaw(untilMs) },
 ];
 
@@ -58,6 +59,11 @@ printJson(
   ratios['of unjoined'],
 );
 process.exit();
+
+/** Each connection has a stream of its own, so that nothing but the store joins their pushes. */
+async function open(name: string, entry: string): Promise<RelayPushes> {
+  return new RelayPushes(name, await IdleProcess.start(entry), { connections: 64, streams: 64, batch: 1 });
+}
 
 /** Median milliseconds for 1000 ops, by name; in turns. The first round warms up. */
 async function measure(

@@ -3,7 +3,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 
-const flags = path.resolve(import.meta.dirname, '../../../launcher/node-flags.json');
+const root = path.resolve(import.meta.dirname, '../../../..');
+const flags = path.join(root, 'tools/launcher/node-flags.json');
 export const NODE_FLAGS = JSON.parse(readFileSync(flags, 'utf8')) as string[];
 
 /** Each service reads its own. */
@@ -24,17 +25,32 @@ export class IdleProcess {
   }
 
   /** Resolves when `/readyz` is 200; `readyMs` counts from the start of the process. */
-  static async start(entry: string, more: NodeJS.ProcessEnv = {}): Promise<IdleProcess> {
+  static start(entry: string, more: NodeJS.ProcessEnv = {}): Promise<IdleProcess> {
+    return IdleProcess.#start([...NODE_FLAGS, entry], { PATH: process.env.PATH }, more);
+  }
+
+  /**
+   * Builds and starts a relay without intake. It has Node's default options and inherits the environment, which may
+   * hold the credentials of its store.
+   */
+  static async relay(more: NodeJS.ProcessEnv): Promise<IdleProcess> {
+    const { bundle } = await import(path.join(root, 'tools/launcher/bundle.mjs'));
+    await bundle('apps/relay');
+    const entry = path.join(root, 'dist/apps/relay/main.js');
+    return IdleProcess.#start([entry], process.env, { RELAY_INTAKE: 'off', ...more });
+  }
+
+  static async #start(args: string[], inherited: NodeJS.ProcessEnv, more: NodeJS.ProcessEnv): Promise<IdleProcess> {
     const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-idle-'));
     const startMs = performance.now();
-    const child = spawn(process.execPath, [...NODE_FLAGS, entry], {
-      env: { PATH: process.env.PATH, TIDEMARK_DATA: folder, ...ADDRESSES, ...more },
+    const child = spawn(process.execPath, args, {
+      env: { ...inherited, TIDEMARK_DATA: folder, ...ADDRESSES, ...more },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const url = await listening(child);
     const ready = await fetch(`${url}/readyz`);
     const readyMs = performance.now() - startMs;
-    if (ready.status !== 200) throw new Error(`${entry}: not ready: ${await ready.text()}`);
+    if (ready.status !== 200) throw new Error(`${args.at(-1)}: not ready: ${await ready.text()}`);
     return new IdleProcess(url, readyMs, child, folder);
   }
 

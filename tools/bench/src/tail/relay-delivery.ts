@@ -1,28 +1,25 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { Agent, type IncomingMessage, request } from 'node:http';
-import path from 'node:path';
+import { type IncomingMessage, request } from 'node:http';
 import { anOp } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
+import { Pusher } from '../http/relay-client.ts';
+import { IdleProcess } from '../idle/idle-process.ts';
 import { type Delivery, inOrder, nowMs } from './delivery.ts';
-
-const root = path.resolve(import.meta.dirname, '../../../..');
 
 /** Pushes to one relay and reads the stream of events of another, on one SQLite file. */
 export class RelayDelivery implements Delivery {
   readonly name: string;
-  readonly #relays: readonly ChildProcess[];
-  readonly #pushTo: string;
+  readonly #relays: readonly IdleProcess[];
+  readonly #pusher: Pusher;
   readonly #events: IncomingMessage;
-  readonly #agent = new Agent({ keepAlive: true, maxSockets: 1 });
   readonly #seen: string[] = [];
   #sent = 0;
   #arrived: (atMs: number) => void = () => {};
 
-  private constructor(name: string, relays: readonly ChildProcess[], pushTo: string, events: IncomingMessage) {
+  private constructor(name: string, relays: readonly IdleProcess[], pusher: Pusher, events: IncomingMessage) {
     this.name = name;
     this.#relays = relays;
-    this.#pushTo = pushTo;
+    this.#pusher = pusher;
     this.#events = events;
     let text = '';
     events.setEncoding('utf8').on('data', (chunk: string) => {
@@ -33,27 +30,19 @@ export class RelayDelivery implements Delivery {
   }
 
   static async open(name: string, folder: string, settings: NodeJS.ProcessEnv = {}): Promise<RelayDelivery> {
-    const { bundle } = await import(path.join(root, 'tools/launcher/bundle.mjs'));
-    await bundle('apps/relay');
-    const env = { ...process.env, TIDEMARK_DATA: folder, RELAY_ADDR: '127.0.0.1:0', RELAY_INTAKE: 'off', ...settings };
-    const relays = [1, 2].map(() =>
-      spawn(process.execPath, [path.join(root, 'dist/apps/relay/main.js')], {
-        env,
-        stdio: ['ignore', 'pipe', 'inherit'],
-      }),
-    );
-    const [a, b] = (await Promise.all(relays.map(addressOf))) as [string, string];
-    const asked = request(`${b}/streams/s/ops`, { headers: { accept: 'text/event-stream' }, agent: false });
+    const env = { TIDEMARK_DATA: folder, ...settings };
+    const [a, b] = [await IdleProcess.relay(env), await IdleProcess.relay(env)];
+    const asked = request(`${b.url}/streams/s/ops`, { headers: { accept: 'text/event-stream' }, agent: false });
     asked.end();
     const [events] = (await once(asked, 'response')) as [IncomingMessage];
-    return new RelayDelivery(name, relays, `${a}/streams/s/ops`, events);
+    return new RelayDelivery(name, [a, b], new Pusher(a.url), events);
   }
 
   async deliver(): Promise<number> {
     const body = encodePush([anOp({ opId: `op-${++this.#sent}` })]);
     const arrived = new Promise<number>((resolve) => (this.#arrived = resolve));
     const startMs = nowMs();
-    const [atMs] = await Promise.all([arrived, this.#push(body)]);
+    const [atMs] = await Promise.all([arrived, this.#pusher.push('s', body)]);
     return atMs - startMs;
   }
 
@@ -63,19 +52,8 @@ export class RelayDelivery implements Delivery {
 
   async close(): Promise<void> {
     this.#events.destroy();
-    this.#agent.destroy();
-    for (const relay of this.#relays) relay.kill();
-    await Promise.all(this.#relays.map((relay) => once(relay, 'exit')));
-  }
-
-  async #push(body: string): Promise<void> {
-    const headers = { 'content-type': 'application/json' };
-    const asked = request(this.#pushTo, { method: 'POST', headers, agent: this.#agent });
-    asked.end(body);
-    const [answer] = (await once(asked, 'response')) as [IncomingMessage];
-    if (answer.statusCode !== 200) throw new Error(`the push is answered ${answer.statusCode}`);
-    answer.resume();
-    await once(answer, 'end');
+    this.#pusher.close();
+    await Promise.all(this.#relays.map((relay) => relay.stop()));
   }
 
   #read(block: string): void {
@@ -86,16 +64,4 @@ export class RelayDelivery implements Delivery {
     this.#seen.push(...ops.map(({ op_id }) => op_id));
     this.#arrived(atMs);
   }
-}
-
-async function addressOf(relay: ChildProcess): Promise<string> {
-  let written = '';
-  for await (const chunk of relay.stdout!.iterator({ destroyOnReturn: false })) {
-    written += String(chunk);
-    const address = /"address":"(http:[^"]+)"/.exec(written)?.[1];
-    if (address === undefined) continue;
-    relay.stdout!.resume();
-    return address;
-  }
-  throw new Error(`a relay ended: ${written}`);
 }
