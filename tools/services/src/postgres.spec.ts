@@ -1,5 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import pg from 'pg';
+import { answers } from './postgres.ts';
+import { descendantsOf, isAlive, type ProcessEntry } from './process-tree.ts';
 import { serverTests, startedHere } from './testing.ts';
 
 const postgresTest = serverTests('postgres');
@@ -44,4 +46,23 @@ postgresTest('a committed row is there after kill -9 and restart', async (postgr
   expect((await again.query(`SELECT n FROM ${table}`)).rows).toEqual([{ n: '9007199254740993' }]);
   await again.query(`DROP TABLE ${table}`);
   await again.end();
+});
+
+postgresTest('Postgres starts again after kill -9 although a backend could not end by itself', async (postgres) => {
+  if (!startedHere('restart of Postgres', postgres)) return;
+  const client = await connected(postgres.endpoint);
+  const [{ pid }] = (await client.query('SELECT pg_backend_pid() AS pid')).rows as [{ pid: number }];
+  const backend = descendantsOf(postgres.server.pid as number).find((entry) => entry.pid === pid) as ProcessEntry;
+  // A stopped backend does not notice that its parent has died, and stays attached to the shared memory.
+  process.kill(pid, 'SIGSTOP');
+  try {
+    await postgres.server.crash();
+    const hasSurvived = isAlive(backend);
+    await postgres.server.restart();
+    expect(hasSurvived).toBe(false);
+  } finally {
+    if (isAlive(backend)) process.kill(pid, 'SIGKILL');
+    await client.end().catch(() => {});
+  }
+  await answers(postgres.endpoint);
 });

@@ -1,10 +1,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from './free-port.ts';
 import type { OwnFolder } from './own-folder.ts';
+import { descendantsOf, isAlive, killTree, type ProcessEntry } from './process-tree.ts';
 
 export interface ServerPlan {
   readonly name: string;
@@ -22,8 +24,18 @@ export interface ServerPlan {
   answers(): Promise<void>;
 }
 
+/** One start of a server. */
+interface Run {
+  readonly child: ChildProcess;
+  /** Those that were killed with it. */
+  readonly descendants: ProcessEntry[];
+  /** The process has ended, and so has every process that inherited its pipe. */
+  isClosed: boolean;
+}
+
 const readyWithinMs = 30_000;
 const stopWithinMs = 10_000;
+const goneWithinMs = 20_000;
 const portAttempts = 3;
 
 /** Starts a server on a free port; with another one when somebody took that port in between. */
@@ -44,7 +56,7 @@ export async function startOnFreePort(folder: OwnFolder, plan: (port: number) =>
 /** One server process of ours. Its port and data survive `crash()` and `restart()`; `stop()` ends both. */
 export class Server {
   readonly #plan: ServerPlan;
-  #child: ChildProcess | undefined;
+  #run: Run | undefined;
 
   constructor(plan: ServerPlan) {
     this.#plan = plan;
@@ -60,46 +72,58 @@ export class Server {
 
   /** undefined while it does not run. */
   get pid(): number | undefined {
-    return this.#child?.pid;
+    return this.#run && isRunning(this.#run.child) ? this.#run.child.pid : undefined;
   }
 
-  /** kill -9; answers when the process is gone. */
+  /** Its process and all descendants, such as the backends of Postgres. */
+  get pids(): number[] {
+    const { pid } = this;
+    return pid === undefined ? [] : [pid, ...descendantsOf(pid).map((entry) => entry.pid)];
+  }
+
+  /** kill -9 of the process and all its descendants. Resolves when all are gone. */
   async crash(): Promise<void> {
-    await this.#end('SIGKILL');
+    await this.#end(this.#run, 'SIGKILL');
   }
 
-  /** Starts the process on its port and data; answers when it is ready. */
+  /** Starts the process on its port and data once the old processes are gone. Resolves when it is ready. */
   async restart(): Promise<void> {
-    const failure = await this.#untilReady(this.#spawn());
+    if (this.#run !== undefined) await this.crash();
+    const run = this.#spawn();
+    const failure = await this.#untilReady(run.child);
     if (failure === undefined) return;
-    await this.#end('SIGKILL');
+    await this.#end(run, 'SIGKILL');
     throw new Error(`${this.#plan.name} did not start: ${failure}\n${this.#lastWords()}`);
   }
 
   /** Stops it in the middle of whatever it does; its sockets stay open and silent until it goes on. */
   pause(): void {
-    this.#child?.kill('SIGSTOP');
+    this.#run?.child.kill('SIGSTOP');
   }
 
   resume(): void {
-    this.#child?.kill('SIGCONT');
+    this.#run?.child.kill('SIGCONT');
   }
 
   /** A clean end, by force after a bound; removes the server's files. A second call does nothing. */
   async stop(): Promise<void> {
-    await this.#end(this.#plan.stopSignal);
-    await this.#plan.folder.remove();
+    await this.#end(this.#run, this.#plan.stopSignal).finally(() => this.#plan.folder.remove());
   }
 
-  #spawn(): ChildProcess {
+  #spawn(): Run {
     const { file, args, folder, owner, dropSignal } = this.#plan;
     const log = openSync(this.#logFile, 'a');
+    // Nothing is written to the pipe. Its end shows that all children are gone, also if their parent died before them.
+    const stdio = ['ignore', log, log, 'pipe'] as const;
     // A session of its own, so that Ctrl-C in a terminal reaches us alone and we decide the order of things.
-    const child = spawn(file, args, { cwd: folder.path, detached: true, stdio: ['ignore', log, log], ...owner });
+    const child = spawn(file, args, { cwd: folder.path, detached: true, stdio: [...stdio], ...owner });
     closeSync(log);
     child.unref();
+    (child.stdio[3] as Socket | null)?.unref();
     if (child.pid !== undefined) folder.guard(child.pid, dropSignal);
-    return (this.#child = child);
+    const run: Run = { child, descendants: [], isClosed: false };
+    child.once('close', () => (run.isClosed = true));
+    return (this.#run = run);
   }
 
   /** Answers why the server is not ready, when it has ended or a bound has passed. */
@@ -120,20 +144,18 @@ export class Server {
     }
   }
 
-  async #end(signal: NodeJS.Signals): Promise<void> {
-    const child = this.#child;
-    this.#child = undefined;
-    if (child?.pid !== undefined && child.exitCode === null && child.signalCode === null) {
-      child.ref();
-      const ended = once(child, 'exit');
-      child.kill(signal);
-      // Of one that is paused nothing but SIGKILL would be heard.
-      child.kill('SIGCONT');
-      const force = setTimeout(() => child.kill('SIGKILL'), stopWithinMs);
-      await ended;
-      clearTimeout(force);
+  async #end(run: Run | undefined, signal: NodeJS.Signals): Promise<void> {
+    if (run === undefined) return;
+    if (isRunning(run.child)) await endProcess(run, signal);
+    if (this.#run === run) this.#plan.folder.release();
+    // Postgres refuses to start as long as one old backend is attached to its shared memory.
+    const deadline = performance.now() + goneWithinMs;
+    while (!run.isClosed || run.descendants.some(isAlive)) {
+      if (performance.now() > deadline)
+        throw new Error(`${this.#plan.name} has ended, but a child of it still runs after ${goneWithinMs} ms`);
+      await sleep(5);
     }
-    this.#plan.folder.release();
+    if (this.#run === run) this.#run = undefined;
   }
 
   get #logFile(): string {
@@ -143,4 +165,23 @@ export class Server {
   #lastWords(): string {
     return readFileSync(this.#logFile, 'utf8').split('\n').slice(-20).join('\n');
   }
+}
+
+function isRunning(child: ChildProcess): boolean {
+  return child.pid !== undefined && child.exitCode === null && child.signalCode === null;
+}
+
+/** Resolves when the server's own process has ended. Its descendants are killed if it does not end them in time. */
+async function endProcess({ child, descendants }: Run, signal: NodeJS.Signals): Promise<void> {
+  child.ref();
+  const ended = once(child, 'exit');
+  const kill = () => descendants.push(...killTree(child.pid as number));
+  const force = setTimeout(kill, stopWithinMs);
+  if (signal === 'SIGKILL') kill();
+  else {
+    child.kill(signal);
+    // Of one that is paused nothing but SIGKILL would be heard.
+    child.kill('SIGCONT');
+  }
+  await ended.finally(() => clearTimeout(force));
 }
