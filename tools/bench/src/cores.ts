@@ -1,10 +1,10 @@
 // What more relay processes add: on one SQLite file, with a file each, and on one Postgres. Writers, faults and checks are those of `peers`.
 //   node tools/bench/src/cores.ts [--quick] [--processes N]
-import { strict as assert } from 'node:assert';
 import { parseArgs } from 'node:util';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
-import { BATCHES, type Contender, inTurns, type Job, SINGLES, startAll } from './peers/contender.ts';
-import { buildApps, relay } from './peers/tidemark.ts';
+import { BATCHES, type Contender, type Job, SINGLES } from './peers/contender.ts';
+import { Contest } from './peers/contest.ts';
+import { relay } from './peers/tidemark.ts';
 
 const { values } = parseArgs({
   options: { quick: { type: 'boolean' }, help: { type: 'boolean' }, processes: { type: 'string', default: '2' } },
@@ -20,19 +20,19 @@ if (values.help || ![2, 3, 4].includes(processes)) {
 const [rounds, turnMs] = values.quick ? [1, 150] : [5, 600];
 const machine = machineLine();
 
-await buildApps('relay');
-const all = await startAll([
+const oneFile = `SQLite, ${processes} relays on one file`;
+const contest = new Contest().catchStrayErrors();
+await contest.start([
   ['SQLite, 1 relay', () => relay('embedded')],
-  [`SQLite, ${processes} relays on one file`, () => relay('embedded', { processes })],
+  [oneFile, () => relay('embedded', { processes })],
   [`SQLite, ${processes} relays with a file each`, () => relay('embedded', { processes, apart: true })],
   ['Postgres, 1 relay', () => relay('postgres')],
   [`Postgres, ${processes} relays`, () => relay('postgres', { processes })],
 ]);
-await inTurns(all, [SINGLES, BATCHES], rounds, turnMs);
-for (const one of all) {
-  assert.deepEqual(await one.survive(1), { lost: 0, doubled: 0, reordered: 0 });
-  await one.stop();
-}
+await contest.inTurns([SINGLES, BATCHES], rounds, turnMs);
+await contest.finish(1);
+const all = contest.contenders;
+for (const one of all) contest.failIfDamaged(one);
 
 console.log(`\n${machine}`);
 for (const job of [SINGLES, BATCHES]) {
@@ -50,8 +50,10 @@ for (const job of [SINGLES, BATCHES]) {
     all.map((one) => rowOf(one, job)),
   );
 }
-printJson('cores', new Map(all.map((one) => [one.name, one.median(SINGLES)])), gainOf(all[1] as Contender, SINGLES));
-process.exit();
+contest.printFailures();
+const medians = new Map(all.map((one) => [contest.labelOf(one), one.median(SINGLES)]));
+printJson('cores', medians, gainOf(oneFile, SINGLES), contest.failures);
+process.exit(contest.exitCode);
 
 function rowOf(one: Contender, job: Job): string[] {
   const [main, servers, client] = [
@@ -61,10 +63,13 @@ function rowOf(one: Contender, job: Job): string[] {
   ];
   const times = [main, servers - main, client].map(figure);
   const busy = (one.median(job) * (servers + client)) / 1e6;
-  return [one.name, figure(one.median(job)), `${gainOf(one, job).toFixed(2)} x`, ...times, busy.toFixed(1)];
+  const gain = gainOf(one.name, job);
+  const gainCell = Number.isNaN(gain) ? '' : `${gain.toFixed(2)} x`;
+  return [contest.labelOf(one), figure(one.median(job)), gainCell, ...times, Number.isNaN(busy) ? '' : busy.toFixed(1)];
 }
 
-function gainOf(one: Contender, job: Job): number {
-  const alone = all.find(({ name }) => name === `${one.name.split(',')[0]}, 1 relay`) as Contender;
-  return one.median(job) / alone.median(job);
+/** NaN unless both the system and the one with a single relay are verified. */
+function gainOf(name: string, job: Job): number {
+  const rateOf = (wanted: string) => all.find((one) => one.name === wanted && contest.isVerified(one))?.median(job);
+  return (rateOf(name) ?? NaN) / (rateOf(`${name.split(',')[0]}, 1 relay`) ?? NaN);
 }

@@ -10,12 +10,18 @@ export function printTable(title: string, medians: ReadonlyMap<string, number>, 
   }
 }
 
-/** The one line that a machine reads. */
-export function printJson(name: string, medians: ReadonlyMap<string, number>, ratio: number): void {
+/** The one line that a machine reads. It has `failures` only if there are any. */
+export function printJson(
+  name: string,
+  medians: ReadonlyMap<string, number>,
+  ratio: number,
+  failures: readonly object[] = [],
+): void {
   const round = (n: number) => Number(n.toPrecision(4));
   const rounded = Object.fromEntries([...medians].map(([key, ms]) => [key, round(ms)]));
   const machine = { cores: availableParallelism(), node: process.version };
-  console.log(`\n${JSON.stringify({ name, medians: rounded, ratio: round(ratio), ...machine })}`);
+  const failed = failures.length > 0 ? { failures } : {};
+  console.log(`\n${JSON.stringify({ name, medians: rounded, ratio: round(ratio), ...machine, ...failed })}`);
 }
 
 /** A Markdown table with names in the first column and figures in the others. */

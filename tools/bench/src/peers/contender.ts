@@ -2,10 +2,9 @@ import { strict as assert } from 'node:assert';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Server, ServerAbsent } from '@tidemark/tools-services';
 import { median } from '../measure/median.ts';
-import { countSyncs, killAll, threadTimes } from './processes.ts';
-import { type Damage, damageOf, type Event, eventOf, type System, type Writer } from './system.ts';
+import { countSyncs, threadTimes } from './processes.ts';
+import { type Damage, damageOf, type Event, eventOf, type System, type SystemServer, type Writer } from './system.ts';
 
 /** Each writer has its own connection and stream, and sends its next request when the last one is answered. */
 export interface Job {
@@ -31,40 +30,7 @@ interface Sample {
 
 /** A turn ends early after this many events, so that the full read stays short. */
 const TURN_EVENTS_MAX = 20_000;
-/** V8 needs some 20,000 requests to compile a server. */
-const WARM_UP_TURNS = 6;
 const RECOVERY_MS_MAX = 90_000;
-
-/** Starts the systems. One that cannot be had on this machine is skipped, with the reason. */
-export async function startAll(starts: readonly (readonly [string, () => Promise<System>])[]): Promise<Contender[]> {
-  const contenders: Contender[] = [];
-  for (const [name, start] of starts) {
-    console.error(`starting ${name}`);
-    try {
-      contenders.push(await new Contender(name, await start()).connect());
-    } catch (error) {
-      if (!(error instanceof ServerAbsent)) throw error;
-      console.log(`Skipped ${name}: ${error.message}`);
-    }
-  }
-  return contenders;
-}
-
-/** Every contender has a turn at every job in each round, in changing order. Round 0 warms up, and is not counted. */
-export async function inTurns(
-  all: readonly Contender[],
-  jobs: readonly Job[],
-  rounds: number,
-  turnMs: number,
-): Promise<void> {
-  for (let round = 0; round <= rounds; round++) {
-    console.error(round === 0 ? 'warming up' : `round ${round} of ${rounds}`);
-    for (const job of jobs) {
-      const ms = round === 0 && job === SINGLES ? WARM_UP_TURNS * turnMs : turnMs;
-      for (const contender of round % 2 === 0 ? all : all.toReversed()) await contender.turn(job, ms);
-    }
-  }
-}
 
 /** A system with its writers, and what was measured. */
 export class Contender {
@@ -84,6 +50,10 @@ export class Contender {
     return this.#streams.reduce((sum, stream) => sum + stream.acknowledged, 0);
   }
 
+  get stores(): boolean {
+    return this.system.read !== undefined || this.system.drain !== undefined;
+  }
+
   /** Of the counted rounds. */
   samples(job: Job, of: keyof Sample = 'rate'): number[] {
     return (this.#samples.get(job) ?? []).slice(1).map((sample) => sample[of]);
@@ -94,13 +64,12 @@ export class Contender {
     return median(this.samples(job, of));
   }
 
-  async connect(): Promise<this> {
+  async connect(): Promise<void> {
     await Promise.all(this.#streams.map((stream) => stream.connect()));
     // A server soon closes a connection that has never sent a request.
     await Promise.all(this.#streams.slice(0, -1).map((stream) => stream.append(1)));
     const forReader = this.#streams.at(-1) as Stream;
     while (forReader.acknowledged < READ.events) await forReader.append(BATCHES.events);
-    return this;
   }
 
   async turn(job: Job, ms: number): Promise<void> {
@@ -110,7 +79,7 @@ export class Contender {
     const stream = this.#streams.at(-1) as Stream;
     await this.#measure(job, async () => {
       let events = 0;
-      for (const endMs = performance.now() + ms / 2; performance.now() < endMs; events += READ.events)
+      for (const endMs = performance.now() + ms / 2; events === 0 || performance.now() < endMs; events += READ.events)
         assert.equal((await read(stream.id)).length, READ.events);
       return events;
     });
@@ -141,10 +110,12 @@ export class Contender {
       await cutting[stream.id];
       while (!isKilled) await stream.append(1).catch((error: Error) => assert.ok(isKilled, error));
     });
-    await Promise.all(cutting);
-    isKilled = true;
-    await killAll(servers);
-    await Promise.all(writing);
+    const killing = Promise.all(cutting).then(() => {
+      isKilled = true;
+      return Promise.all(servers.map((server) => server.crash()));
+    });
+    // Awaited together, because a writer may fail before the kill.
+    await Promise.all([killing, ...writing]);
     for (const server of servers) await server.restart();
     await Promise.all(writers.map((stream) => stream.retry()));
     const events: Event[][] = [(await drain?.()) ?? []];
@@ -155,16 +126,16 @@ export class Contender {
     );
   }
 
-  async stop(): Promise<void> {
-    await Promise.all(this.#streams.map((stream) => stream.close()));
-    for (const server of this.system.servers.toReversed()) await server.stop();
+  /** Also ends the writers of a step that has failed. */
+  async disconnect(): Promise<void> {
+    await Promise.all(this.#streams.map((stream) => stream.end()));
   }
 
   async #write({ writers, events }: Job, ms: number): Promise<number> {
     const endMs = performance.now() + ms;
     let sent = 0;
     const write = async (stream: Stream) => {
-      while (performance.now() < endMs && sent < TURN_EVENTS_MAX) {
+      while (sent === 0 || (performance.now() < endMs && sent < TURN_EVENTS_MAX)) {
         sent += events;
         await stream.append(events);
       }
@@ -196,20 +167,23 @@ class Stream {
   readonly #endpoint: string;
   #writer: Writer | undefined;
   #batches = 0;
+  #isEnded = false;
 
   constructor(system: System, id: number) {
     this.id = id;
     this.#system = system;
-    this.#endpoint = system.endpointOf?.(id) ?? (system.servers.at(-1) as Server).endpoint;
+    this.#endpoint = system.endpointOf?.(id) ?? (system.servers.at(-1) as SystemServer).endpoint;
   }
 
   async connect(endpoint = this.#endpoint): Promise<void> {
-    await this.close();
+    await this.#close();
+    assert.ok(!this.#isEnded, 'the writer has ended');
     this.#writer = await this.#system.connect(endpoint, this.id);
   }
 
   /** After a failure the next call sends the same events. */
   async append(count: number): Promise<void> {
+    assert.ok(!this.#isEnded, 'the writer has ended');
     const events: Event[] = [];
     for (let n = 0; n < count; n++) events.push(eventOf(this.id, this.acknowledged + n));
     await (this.#writer as Writer).append({ nth: this.#batches, events });
@@ -243,12 +217,17 @@ class Stream {
         await this.connect();
         return await this.append(1);
       } catch (error) {
-        if (performance.now() > endMs) throw error;
+        if (this.#isEnded || performance.now() > endMs) throw error;
       }
     }
   }
 
-  async close(): Promise<void> {
+  async end(): Promise<void> {
+    this.#isEnded = true;
+    await this.#close();
+  }
+
+  async #close(): Promise<void> {
     await this.#writer?.close();
     this.#writer = undefined;
   }

@@ -5,6 +5,7 @@ import { get, type IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { OwnFolder, type Server, ServerAbsent, startOnFreePort, startServices } from '@tidemark/tools-services';
 import { NODE_FLAGS } from '../idle/idle-process.ts';
+import type { SystemServer } from './system.ts';
 
 /** Never a server that the environment names: the benchmark kills it. */
 export async function ownServer(name: 'postgres' | 'nats'): Promise<Server> {
@@ -42,13 +43,7 @@ export async function getJson<T>(url: string): Promise<T> {
   return JSON.parse(text) as T;
 }
 
-/** The processes of the servers, and their children. */
-function pidsOf(servers: readonly Server[]): number[] {
-  const parents = servers.flatMap(({ pid }) => pid ?? []);
-  const parentOf = (pid: number) => Number(/\) \S (\d+)/.exec(procText(`${pid}/stat`))?.[1]);
-  const all = readdirSync('/proc').map(Number).filter(Number.isInteger);
-  return [...parents, ...all.filter((pid) => parents.includes(parentOf(pid)))];
-}
+const pidsOf = (servers: readonly SystemServer[]): number[] => servers.flatMap(({ pids }) => pids);
 
 const procText = (file: string): string => unlessEnded(() => readFileSync(`/proc/${file}`, 'utf8')) ?? '';
 
@@ -62,7 +57,7 @@ function unlessEnded<T>(use: () => T): T | undefined {
 }
 
 /** Microseconds on a processor so far, by thread id. A main thread has the id of its process. */
-export function threadTimes(servers: readonly Server[]): Map<number, number> {
+export function threadTimes(servers: readonly SystemServer[]): Map<number, number> {
   const times = new Map<number, number>();
   for (const pid of pidsOf(servers))
     for (const thread of unlessEnded(() => readdirSync(`/proc/${pid}/task`)) ?? [])
@@ -70,15 +65,13 @@ export function threadTimes(servers: readonly Server[]): Map<number, number> {
   return times;
 }
 
-/** kill -9 of every process, also of the backends of Postgres. */
-export async function killAll(servers: readonly Server[]): Promise<void> {
-  for (const pid of pidsOf(servers)) unlessEnded(() => process.kill(pid, 'SIGKILL'));
-  await Promise.all(servers.map((server) => server.crash()));
-}
-
 /** The sync calls of the servers during the work, or why strace cannot count them. */
-export async function countSyncs(servers: readonly Server[], work: () => Promise<unknown>): Promise<number | string> {
+export async function countSyncs(
+  servers: readonly SystemServer[],
+  work: () => Promise<unknown>,
+): Promise<number | string> {
   const pids = pidsOf(servers);
+  if (pids.length === 0) return 'no process runs';
   const strace = spawn('strace', ['-f', '-e', 'trace=fsync,fdatasync,msync', '-p', pids.join()]);
   const ended = once(strace, 'close').then(
     () => output.split('\n')[0] as string,

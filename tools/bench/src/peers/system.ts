@@ -1,11 +1,13 @@
 import type { Server } from '@tidemark/tools-services';
 
+export type SystemServer = Pick<Server, 'endpoint' | 'pid' | 'pids' | 'crash' | 'restart' | 'stop'>;
+
 /** Running servers that take events durably, keep the order of each stream, and recognise a retry. */
 export interface System {
   /** With its version, for the report. */
   readonly about?: string;
   /** In the order in which they start. Writers talk to the last one, unless `endpointOf` names another. */
-  readonly servers: readonly Server[];
+  readonly servers: readonly SystemServer[];
   endpointOf?(stream: number): string;
   /** A text in the last message of an append. Default: one that each event has. */
   readonly lastMessage?: string;

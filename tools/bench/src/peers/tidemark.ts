@@ -8,11 +8,7 @@ import type { Event, System, Writer } from './system.ts';
 type Store = 'embedded' | 'postgres';
 
 const root = path.resolve(import.meta.dirname, '../../../..');
-
-export async function buildApps(...apps: readonly string[]): Promise<void> {
-  const { bundle } = await import(path.join(root, 'tools/launcher/bundle.mjs'));
-  for (const app of apps) await bundle(`apps/${app}`);
-}
+const built = new Set<string>();
 
 /** Relays on one store, or `apart` with a file each. A stream always goes to the same one. */
 export async function relay(store: Store, { processes = 1, apart = false } = {}): Promise<System> {
@@ -48,7 +44,12 @@ export async function bareFastify(): Promise<System> {
 }
 
 /** `beside`: the service whose data folder it shares. */
-function service(app: string, database?: Server, beside?: Server): Promise<Server> {
+async function service(app: string, database?: Server, beside?: Server): Promise<Server> {
+  if (!built.has(app)) {
+    const { bundle } = await import(path.join(root, 'tools/launcher/bundle.mjs'));
+    await bundle(`apps/${app}`);
+    built.add(app);
+  }
   return nodeServer(path.join(root, 'dist/apps', app, 'main.js'), (port) => ({
     [`${app.toUpperCase()}_ADDR`]: `127.0.0.1:${port}`,
     // After the kill, retries wait for the lease of their ids.
