@@ -5,7 +5,7 @@ export interface ProcessEntry {
   readonly parent: number;
   /** Tells the process from a later one with the same pid. */
   readonly startedAt: string;
-  /** It holds no memory and no files any more. It stays listed until it is reaped, which in a container may be never. */
+  /** It holds no memory or files. It stays listed until it is reaped, which in a container may be never. */
   readonly isZombie: boolean;
 }
 
