@@ -1,8 +1,9 @@
 import type { IndexedOpStore } from '@tidemark/op-store';
-import { memoryPrefixRegistry, memoryPresenceBoard } from '@tidemark/op-store/testing';
+import { connectSqlite as connectReal, type SqliteOptions, type SqliteStores } from '@tidemark/op-store/sqlite';
 
-/** Takes the place of the SQLite adapter in a relay: answers seqs and stores nothing. */
-export async function connectSqlite() {
+/** Takes the place of the SQLite adapter in a relay: its op log answers seqs and stores nothing. The rest is real. */
+export async function connectSqlite(options: SqliteOptions): Promise<SqliteStores> {
+  const stores = await connectReal(options);
   const heads = new Map<string, bigint>();
   const headOf = (stream: string): bigint => heads.get(stream) ?? 0n;
   const opStore: IndexedOpStore = {
@@ -25,13 +26,7 @@ export async function connectSqlite() {
     changes: async (position) => ({ changed: [], position }),
     watch: async () => null,
     ping: async () => {},
-    close: async () => {},
+    close: () => stores.close(),
   };
-  return {
-    opStore,
-    prefixRegistry: await memoryPrefixRegistry().open(),
-    presenceBoard: await memoryPresenceBoard().open(),
-    failed: new Promise<never>(() => {}),
-    close: async () => {},
-  };
+  return { ...stores, opStore };
 }
