@@ -14,5 +14,6 @@ export { natsForClusters } from './nats.ts';
 export { OwnFolder } from './own-folder.ts';
 export { dumpAndRestore } from './postgres.ts';
 export { isThere, onPath, run } from './programs.ts';
+export * from './releases.ts';
 export { Server, startOnFreePort } from './server.ts';
 export * from './services.ts';

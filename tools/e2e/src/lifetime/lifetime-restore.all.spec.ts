@@ -1,11 +1,8 @@
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync } from 'node:fs';
 import path from 'node:path';
 import { connectFold } from '@tidemark/libs-client';
-import { anOp } from '@tidemark/op-store/testing';
-import { run } from '@tidemark/tools-services';
+import { FIRST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { encodePush } from '@tidemark/wire';
 import {
   ask,
   backedUp,
@@ -23,17 +20,16 @@ import {
 import { newFolder } from './lifetime-places.ts';
 import { buildRelease } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
+import { NO_LIFETIME, forReleased, push, takesTurnsAndReads } from '../upgrade/every-release.ts';
 
 const TEST_MS = 600_000;
 const postgresTest = serverTests('postgres');
 const dynamodbTest = serverTests('dynamodb');
-const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-released-'));
 let released: string;
 beforeAll(async () => {
-  released = await buildRelease(folder, 'relay');
-  await buildServices();
+  released = await buildRelease(FIRST_RELEASE);
+  await buildServices('relay', 'ingest', 'fold-worker');
 }, TEST_MS);
-afterAll(() => rmSync(folder, { recursive: true }));
 
 function onEachStore(title: string, work: (installation: Installation) => Promise<void>): void {
   test(`${title}: SQLite`, () => work(onSqlite()), TEST_MS);
@@ -42,19 +38,6 @@ function onEachStore(title: string, work: (installation: Installation) => Promis
 }
 
 const saying = (text: string) => expect.stringContaining(text);
-const NO_LIFETIME = { TIDEMARK_ARCHIVE: undefined, RELAY_RETENTION_FILE: undefined, RELAY_RETENTION_SECS: undefined };
-
-const forReleased = (env: NodeJS.ProcessEnv) => ({
-  ...{ ...env, ...NO_LIFETIME },
-  ...{ TIDEMARK_STORE: undefined, RELAY_STORE: env.RELAY_STORE ?? env.TIDEMARK_STORE },
-});
-
-/** An op and a document for each letter. */
-const push = (relay: string, ids: string) =>
-  ask(
-    `${relay}/streams/s/ops`,
-    encodePush([...ids].map((id) => anOp({ opId: id, domain: 'event', targetId: id, field: 'body', value: '{}' }))),
-  );
 
 onEachStore(
   'LIF-11, LIF-16: the drill: back up under load, kill, restore, recover, verify, go on',
@@ -149,53 +132,13 @@ onEachStore(
   },
 );
 
-/** Reads in every way up to the op with the given id, pushes those ops again, and prints what it got. */
-const RELEASED_CLIENT = `
-  import { connectRelay, worldOf } from './libs/client/src/index.ts';
-  const [url, since, last] = process.argv.slice(1);
-  const relay = connectRelay({ url, ...worldOf(globalThis), retry: { attemptsMax: 1 } });
-  for (const way of ['pages', 'tail', 'events']) {
-    const ops = [];
-    for await (const page of relay[way]('s', BigInt(since), { limit: 2 })) if (ops.push(...page.ops) && ops.at(-1).opId === last) break;
-    console.log(ops.map(({ opId }) => opId).join(''), (await relay.push('s', ops)).kind);
-  }`;
-
 onEachStore(
-  'LIF-22: the last release goes on with the log until a cut, and its client notices no cut or restore',
-  async ({ env, copy }) => {
-    const reads = async (url: string, since: number, ids: string) => {
-      const args = ['--input-type=module', '--eval', RELEASED_CLIENT, url, String(since), ids.at(-1)!];
-      expect((await run(process.execPath, args, { cwd: released })).trim().split('\n')).toEqual(
-        Array(3).fill(`${ids} pushed`),
-      );
-    };
-    const old = forReleased(env);
-    for (const [ids, settings, build] of [
-      ['a', old, released],
-      ['ab', { ...env, RELAY_RETENTION_FILE: undefined }, undefined],
-      ['abcd', old, released],
-    ] as const) {
-      const { url, service } = await start('relay', settings, build);
-      await push(url, ids);
-      expect((await pullAll(url, 's')).cursor).toBe(ids.length);
-      await service.stop();
-    }
-    const relay = await start('relay', env);
-    await untilFloor(relay.url, 3);
-    const restored = await copy(relay.service);
-    await push(relay.url, 'x');
-    await reads(relay.url, 0, 'abcdx');
-    await relay.close();
-    const { url } = await start('relay', { ...restored, RELAY_STRICT_CURSOR: '1' });
-    await push(url, 'efg');
-    await reads(url, 5, 'efg');
-    await reads(url, 0, 'abcdefg');
-    expect((await pullAll(url, 's')).ops).toHaveLength(7);
-  },
+  'LIF-22: the first release goes on with the log until a cut, and its client notices no cut or restore',
+  (installation) => takesTurnsAndReads(released, installation),
 );
 
 onEachStore(
-  'LIF-12, LIF-22: a copy is recognised without any setting, and the last release is not ready on it',
+  'LIF-12, LIF-22: a copy is recognised without any setting, and the first release is not ready on it',
   async ({ env, copy }) => {
     const relay = await start('relay', { ...env, ...NO_LIFETIME });
     await push(relay.url, 'a');
@@ -212,7 +155,7 @@ onEachStore(
 );
 
 test(
-  'LIF-12, LIF-22: the last release refuses a backup, on which it would give seqs again',
+  'LIF-12, LIF-22: the first release refuses a backup, on which it would give seqs again',
   async () => {
     const env = { ...eagerRetention(), ...NO_LIFETIME } as NodeJS.ProcessEnv;
     await push((await start('relay', env)).url, 'a');

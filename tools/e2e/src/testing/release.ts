@@ -1,23 +1,32 @@
-import { globSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { run } from '@tidemark/tools-services';
-import type { ServiceName } from './launcher.ts';
+import { type Release, requireRelease, run } from '@tidemark/tools-services';
 import { root } from './root.ts';
 
-const RELEASE = '994bad1';
-export const current = root;
+const BUILDER = path.join(import.meta.dirname, 'release-builder.ts');
 
-/** Builds services of the last release in an empty folder, with the registry's packages of this checkout. Returns its checkout. */
-export async function buildRelease(folder: string, ...names: readonly ServiceName[]): Promise<string> {
-  const released = path.join(folder, 'checkout');
-  mkdirSync(path.join(released, 'node_modules/@tidemark'), { recursive: true });
-  await run('sh', ['-c', 'git archive "$1" | tar -x -C "$2"', 'sh', RELEASE, released], { cwd: current });
-  symlinkSync(path.join(current, 'node_modules'), path.join(folder, 'node_modules'));
-  for (const manifest of globSync(`${released}/libs/**/package.json`)) {
-    const { name } = JSON.parse(readFileSync(manifest, 'utf8')) as { name: string };
-    symlinkSync(path.dirname(manifest), path.join(released, 'node_modules', name));
-  }
-  const build = `import { bundle } from './tools/launcher/bundle.mjs'; for (const name of ${JSON.stringify(names)}) await bundle('apps/' + name)`;
-  await run(process.execPath, ['--input-type=module', '--eval', build], { cwd: released });
-  return released;
+/** This build, where a test could also name the folder of a release. */
+export const current: string = root;
+
+/**
+ * Resolves to a folder with the build of a release, which runs with the registry's packages of this checkout. Pass it
+ * to `ServiceProcess`, `operatorCommand` or `runWithClient`. A release is built once, also if several processes ask for
+ * it at the same time, and again only when the builder has changed.
+ */
+export async function buildRelease(release: Release): Promise<string> {
+  const builder = createHash('sha256').update(readFileSync(BUILDER)).digest('hex').slice(0, 8);
+  const folder = path.join(root, 'node_modules/.cache/releases', `${release}-${builder}`);
+  if (existsSync(folder)) return folder;
+  await requireRelease(release);
+  await run(process.execPath, [BUILDER, release, folder]);
+  return folder;
+}
+
+/**
+ * Runs a module and resolves to what it prints. It can import the client of a release from `./client/exact.js` and,
+ * except for the first release, from `./client/plain.js`.
+ */
+export function runWithClient(released: string, program: string, ...args: string[]): Promise<string> {
+  return run(process.execPath, ['--input-type=module', '--eval', program, ...args], { cwd: released });
 }

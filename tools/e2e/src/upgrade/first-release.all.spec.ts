@@ -1,15 +1,14 @@
-/** The last release, built from its commit, beside this build: what docs/operating/running.md says under Upgrade. */
+/** The first release, built from its commit, beside this build: what docs/operating/running.md says about 0.1.0. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import type { Broker } from '@tidemark/broker';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
-import { run } from '@tidemark/tools-services';
+import { FIRST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { encodeEvent } from '@tidemark/wire';
 import { connect as connectNats } from 'nats';
@@ -17,24 +16,22 @@ import pg from 'pg';
 import type { ServiceName } from '../testing/launcher.ts';
 import { closedAfterTest, newFolder } from '../lifetime/lifetime-places.ts';
 import { pushOf } from '../testing/monitored-services.ts';
-import { operatorCommand } from '../testing/operator-command.ts';
 import { query } from '../testing/postgres-address.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 import { root } from '../testing/root.ts';
+import { commandWorksWith } from './every-release.ts';
 
 const CASE_MS = 180_000;
-const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-released-'));
 const world = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: { info() {}, warn() {} } };
 let released: string;
 const natsTest = serverTests('nats');
 const postgresTest = serverTests('postgres');
 
 beforeAll(async () => {
-  released = await buildRelease(folder, 'relay', 'ingest', 'fold-worker');
-  await buildServices();
+  released = await buildRelease(FIRST_RELEASE);
+  await buildServices('relay', 'fold-worker');
 }, CASE_MS);
-afterAll(() => rmSync(folder, { recursive: true }));
 
 /** Rejects with the last words of a service that does not start. */
 async function start(build: string, name: ServiceName, settings: NodeJS.ProcessEnv) {
@@ -48,7 +45,7 @@ async function start(build: string, name: ServiceName, settings: NodeJS.ProcessE
   return { service, url, ask, idsIn };
 }
 
-/** A database of its own: a session of the last release stops the first cut in all schemas. */
+/** A database of its own: a session of the first release stops the first cut in all schemas. */
 async function onPostgres(endpoint: string): Promise<NodeJS.ProcessEnv> {
   const name = `release_${randomBytes(6).toString('hex')}`;
   const client = new pg.Client({ connectionString: endpoint });
@@ -60,32 +57,7 @@ async function onPostgres(endpoint: string): Promise<NodeJS.ProcessEnv> {
   return { TIDEMARK_DATA: newFolder(), DATABASE_URL, ...stores };
 }
 
-test(
-  'the command works with the services of the last release',
-  async () => {
-    const stores = { TIDEMARK_DATA: newFolder() };
-    const relay = (await start(released, 'relay', stores)).url;
-    const ingest = (await start(released, 'ingest', stores)).url;
-    const fold = (await start(released, 'fold-worker', stores)).url;
-    const [RELAY_ADDR, INGEST_ADDR, FOLD_ADDR] = [relay, ingest, fold].map((url) => new URL(url).host);
-    const env = { ...process.env, RELAY_ADDR, INGEST_ADDR, FOLD_ADDR };
-    const firstRow = async (line: string) => {
-      const { code, stdout, stderr } = await operatorCommand('tidemark', env)(...line.split(' '), '--json');
-      expect({ line, code, stderr }).toMatchObject({ code: 0 });
-      return JSON.parse(stdout.split('\n')[0]!);
-    };
-    // `tidemark demo` would start services of its own.
-    const demo = `import('./apps/cli/src/demo.ts').then(({ playDemo }) => playDemo(${JSON.stringify({ relay, ingest, fold })}, undefined, true))`;
-    const played = await run(process.execPath, ['--eval', demo], { cwd: current });
-    expect(JSON.parse(played)).toMatchObject({ accepted: 1000, folded: 1000 });
-    expect(await firstRow('status')).toMatchObject({ streams: [{ stream: '0.events', head: 1000, lag: 0 }] });
-    expect(await firstRow('tail 0.events --last 1 --limit 1')).toMatchObject({ target_id: 'order-1000' });
-    expect(await firstRow('pull 0.events --since 1 --limit 1')).toMatchObject({ target_id: 'order-2' });
-    expect(await firstRow('documents 0.events events order-7')).toMatchObject({ id: 'order-7' });
-    expect(await firstRow('fold mark 0.events')).toMatchObject({ folded_through: 1000 });
-  },
-  CASE_MS,
-);
+test('the command works with the services of the first release', () => commandWorksWith(released), CASE_MS);
 
 describe('a cut', () => {
   async function cutBeside(stores: NodeJS.ProcessEnv, waits: boolean): Promise<void> {
@@ -113,18 +85,18 @@ describe('a cut', () => {
   }
 
   test(
-    'LIF-22: on SQLite locks the last release out, also one that runs',
+    'LIF-22: on SQLite locks the first release out, also one that runs',
     () => cutBeside({ TIDEMARK_DATA: newFolder() }, false),
     CASE_MS,
   );
   postgresTest(
-    'LIF-22: on Postgres is refused while the last release runs, and locks it out afterwards',
+    'LIF-22: on Postgres is refused while the first release runs, and locks it out afterwards',
     async ({ endpoint }) => cutBeside(await onPostgres(endpoint), true),
     CASE_MS,
   );
 });
 
-describe('RLY-19: the stream of a table is not erased while the last release drains its queue', () => {
+describe('RLY-19: the stream of a table is not erased while the first release drains its queue', () => {
   async function eraseBeside(settings: NodeJS.ProcessEnv, broker: Broker): Promise<void> {
     await closedAfterTest(broker).openQueue('0', 10_000_000n);
     const old = await start(released, 'relay', settings);
@@ -171,7 +143,7 @@ describe('RLY-19: the stream of a table is not erased while the last release dra
 });
 
 postgresTest(
-  'LIF-12, LIF-22: roles that were enough for the last release go on, before and after the owner adds timelines',
+  'LIF-12, LIF-22: roles that were enough for the first release go on, before and after the owner adds timelines',
   async ({ endpoint }) => {
     const stores = await onPostgres(endpoint);
     await (await start(released, 'relay', stores)).service.stop();
@@ -202,7 +174,7 @@ postgresTest(
 );
 
 postgresTest(
-  'LIF-22: after the steps for going back, the last release appends to a restored log',
+  'LIF-22: after the steps for going back, the first release appends to a restored log',
   async ({ endpoint }) => {
     const stores = await onPostgres(endpoint);
     await (await start(current, 'relay', stores)).service.stop();
@@ -218,7 +190,7 @@ postgresTest(
 );
 
 postgresTest(
-  'FLD-7: a fold-worker of the last release shares the views until they are rebuilt, and writes nothing afterwards',
+  'FLD-7: a fold-worker of the first release shares the views until they are rebuilt, and writes nothing afterwards',
   async ({ endpoint }) => {
     const stores = await onPostgres(endpoint);
     const relay = await start(current, 'relay', stores);
@@ -292,8 +264,8 @@ describe('one relay on NATS, whose messages arrive one by one', () => {
   }
 
   for (const [title, build, inFlightMax, bursts, isKept] of [
-    ['the last release stores events out of order by itself', () => released, 10_000, 30, false],
-    ['the last release keeps the order with max_ack_pending 1', () => released, 1, 1, true],
+    ['the first release stores events out of order by itself', () => released, 10_000, 30, false],
+    ['the first release keeps the order with max_ack_pending 1', () => released, 1, 1, true],
     ['BRK-5: this build keeps the order', () => current, 10_000, 10, true],
   ] as const)
     natsTest(

@@ -1,0 +1,33 @@
+import { rm } from 'node:fs/promises';
+import path from 'node:path';
+import { run } from './programs.ts';
+
+/** Version 0.1.0 of the manual. It has no command, no retention, and no queue or ids in Postgres. */
+export const FIRST_RELEASE = '994bad1';
+/** It prints 0.1.0 too, so tests name a release by its commit and never by its version. */
+export const LAST_RELEASE = '6b108e1';
+/** The commits whose data and clients this build must work with, oldest first. */
+export const RELEASES = [FIRST_RELEASE, LAST_RELEASE] as const;
+export type Release = (typeof RELEASES)[number];
+
+const REPOSITORY = path.join(import.meta.dirname, '../../..');
+
+/** Rejects, and names the cure, if the repository lacks the commit. */
+export async function requireRelease(release: Release, repository = REPOSITORY): Promise<void> {
+  await run('git', ['cat-file', '-e', `${release}^{commit}`], { cwd: repository }).catch((cause: unknown) => {
+    throw new Error(
+      `The released commit ${release} is not in the history of this checkout, and the test builds it. ` +
+        'In a shallow clone, run `git fetch --unshallow`. In a copy without history, clone the repository with git.',
+      { cause },
+    );
+  });
+}
+
+/** Writes the sources of a release into an existing folder. */
+export async function unpackRelease(release: Release, folder: string): Promise<void> {
+  await requireRelease(release);
+  const archive = path.resolve(folder, 'sources.tar');
+  await run('git', ['archive', '--output', archive, release], { cwd: REPOSITORY });
+  await run('tar', ['-xf', archive, '-C', folder]);
+  await rm(archive);
+}
