@@ -1,0 +1,153 @@
+/** Cases in which one build writes data and stops, and another opens it. Both must be newer than the first release. */
+import { cpSync, globSync } from 'node:fs';
+import path from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { ask, eagerRetention, start } from '../lifetime/lifetime-drill.ts';
+import { newFolder } from '../lifetime/lifetime-places.ts';
+import { NO_LIFETIME } from './every-release.ts';
+import {
+  type Document,
+  NOTES,
+  type Service,
+  contentOf,
+  erase,
+  expectRounds,
+  notesOf,
+  postAgain,
+  postRound,
+  push,
+  startAll,
+  startWriters,
+  stop,
+  tidemark,
+  untilCut,
+  write,
+} from './traffic.ts';
+
+/** The folders of two builds. */
+export interface HandOver {
+  readonly from: string;
+  readonly to: string;
+}
+
+const ERASED = 'erased';
+
+/** A log that was cut into a folder archive and has an erased stream. `env` has an eager retention. */
+export async function handOverCutLog({ from, to }: HandOver, env: NodeJS.ProcessEnv): Promise<void> {
+  const archived = (pattern: string) => globSync(`**/${pattern}`, { cwd: fileURLToPath(env.TIDEMARK_ARCHIVE!) });
+  const writers = await startWriters(from, env);
+  await write(writers, 'a');
+  await write(writers, 'b');
+  await push(writers.relay, ERASED, notesOf('a'));
+  await untilCut(writers.relay);
+  // Only now, because a fold holds ops back until it reports, which takes many seconds.
+  const old = { ...writers, fold: await start('fold-worker', env, from) };
+  const written = await expectRounds(old, ['a', 'b']);
+  const cursors = await cursorsOf(old.fold);
+  const ofErased = await contentOf(old, ERASED);
+  expect(await erase(old.relay, ERASED)).toMatchObject({ erased: 5, head: 5 });
+  await stop(old.relay, old.ingest, old.fold);
+  const segments = archived('*.ndjson.gz');
+  expect(segments).not.toEqual([]);
+  expect(archived('erased.json')).toHaveLength(1);
+
+  const next = await startAll(to, env);
+  expect(await expectRounds(next, ['a', 'b'])).toEqual(written);
+  expect(await contentOf(next, ERASED)).toEqual({ ...ofErased, ops: [] });
+  expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
+  expect(await postAgain(next.ingest, 'a')).toEqual({ duplicate: true });
+  expect(await push(next.relay, ERASED, notesOf('a'))).toEqual({ seq: 10, repeated: 0 });
+  await write(next, 'c');
+  await expectRounds(next, ['a', 'b', 'c']);
+  await expectToGoOn(next.fold, cursors);
+
+  await stop(next.fold);
+  await fetch(`${next.relay.url}/v1/log/folds/fold`, { method: 'DELETE' });
+  await untilCut(next.relay);
+  expect(archived('*.ndjson.gz')).toEqual(expect.arrayContaining(segments));
+  expect(await tidemark(to, env, 'log', 'verify', '--views')).toContain('ops: 26,');
+}
+
+/** A folder of `tidemark backup` with events in its queue, restored as docs/operating/lifetime.md says. */
+export async function handOverBackup({ from, to }: HandOver): Promise<void> {
+  const env = { ...eagerRetention(), ...NO_LIFETIME };
+  const old = await startAll(from, env);
+  await write(old, 'a');
+  const written = await expectRounds(old, ['a']);
+  await stop(old.relay);
+  await postRound(old.ingest, 'waiting');
+  const backup = path.join(newFolder(), 'backup');
+  const [relay] = await Promise.all([
+    start('relay', { ...env, RELAY_INTAKE: 'off' }, from),
+    tidemark(from, env, 'backup', backup),
+  ]);
+  const lost = await push(relay, NOTES, notesOf('lost'));
+  await stop(relay, old.ingest, old.fold);
+
+  const restored = { ...env, TIDEMARK_DATA: path.join(newFolder(), 'data') };
+  cpSync(backup, restored.TIDEMARK_DATA, { recursive: true });
+  const next = await startAll(to, restored);
+  const found = await expectRounds(next, ['a'], ['a', 'waiting']);
+  expect(found.notes).toEqual(written.notes);
+  expect(found.events.ops.slice(0, 2)).toEqual(written.events.ops);
+  expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
+  // A backup has no ids, so it is the log that recognises these.
+  for (const round of ['a', 'waiting']) await postAgain(next.ingest, round);
+  await write(next, 'b');
+  await expectRounds(next, ['a', 'b'], ['a', 'waiting', 'b']);
+  // The copy was recognised: a reader of the lost ops is told so, and misses none of the new ones.
+  const answer = await fetch(`${next.relay.url}/streams/${NOTES}/ops?since=${lost.seq}`);
+  expect(answer.headers.get('tidemark-lost-after')).toBe('5');
+  expect(await answer.json()).toMatchObject({ ops: notesOf('b').map(({ opId }) => ({ op_id: opId })) });
+  expect(await tidemark(to, restored, 'log', 'verify', '--views')).toContain('ops: 16,');
+}
+
+/** Log, ids, views, and a queue in which events still wait. `env` has no retention. */
+export async function handOverStores({ from, to }: HandOver, env: NodeJS.ProcessEnv): Promise<void> {
+  const old = await startAll(from, env);
+  await write(old, 'a');
+  await write(old, 'b');
+  const written = await expectRounds(old, ['a', 'b']);
+  const cursors = await cursorsOf(old.fold);
+  await stop(old.relay, old.fold);
+  await postRound(old.ingest, 'waiting');
+  await stop(old.ingest);
+
+  const next = await startAll(to, env);
+  const found = await expectRounds(next, ['a', 'b'], ['a', 'b', 'waiting']);
+  expect(found.notes).toEqual(written.notes);
+  expect(found.events.ops.slice(0, 4)).toEqual(written.events.ops);
+  expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
+  for (const round of ['a', 'waiting']) expect(await postAgain(next.ingest, round)).toEqual({ duplicate: true });
+  await write(next, 'c');
+  await expectRounds(next, ['a', 'b', 'c'], ['a', 'b', 'waiting', 'c']);
+  await expectToGoOn(next.fold, cursors);
+  expect(await tidemark(to, env, 'log', 'verify', '--views')).toContain('ops: 23,');
+}
+
+interface Changes {
+  readonly documents: readonly Document[];
+  readonly reset: boolean;
+  readonly complete: boolean;
+  readonly next: string;
+}
+
+/** The `next` of a subscriber that has the note `a` of a snapshot, and of one that has all of it: `a` and `b`. */
+type Cursors = readonly [within: string, after: string];
+
+const changes = (fold: Service, query: string) => ask<Changes>(`${fold.url}/v1/streams/${NOTES}/changes/note?${query}`);
+
+async function cursorsOf(fold: Service): Promise<Cursors> {
+  const [within, after] = [await changes(fold, 'limit=1'), await changes(fold, '')];
+  expect([within, after]).toMatchObject([
+    { documents: [{ id: 'a' }], complete: false },
+    { documents: [{ id: 'a' }, { id: 'b' }], complete: true },
+  ]);
+  return [within.next, after.next];
+}
+
+/** Neither subscriber gets a new snapshot, and both get what they lack once the note `c` is written. */
+async function expectToGoOn(fold: Service, [within, after]: Cursors): Promise<void> {
+  expect(await changes(fold, `since=${within}&limit=1`)).toMatchObject({ reset: false, documents: [{ id: 'b' }] });
+  expect(await changes(fold, `since=${after}&wait=50`)).toMatchObject({ reset: false, documents: [{ id: 'c' }] });
+}
