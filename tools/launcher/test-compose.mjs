@@ -6,6 +6,7 @@ import { Problem, say } from './terminal.mjs';
 
 const OPTIONS = {
   postgres: { type: 'boolean' },
+  release: { type: 'string' },
   events: { type: 'string' },
   minutes: { type: 'string' },
   help: { type: 'boolean' },

@@ -11,6 +11,7 @@ const OPTIONS = {
   preset: { type: 'string' },
   updates: { type: 'string' },
   only: { type: 'string' },
+  release: { type: 'string' },
   measure: { type: 'boolean' },
   'load-image': { type: 'string' },
   help: { type: 'boolean' },

@@ -1,7 +1,8 @@
+import { FIRST_RELEASE, LAST_RELEASE } from '@tidemark/tools-services';
 import { readArguments } from './arguments.ts';
 
 test('without arguments there are defaults', () => {
-  expect(readArguments({})).toEqual({ help: false, stores: 'mixed', events: 3000, minutes: 15 });
+  expect(readArguments({})).toEqual({ help: false, stores: 'mixed', release: null, events: 3000, minutes: 15 });
 });
 
 test.each([
@@ -11,12 +12,18 @@ test.each([
   [{ events: '' }, '--events'],
   [{ minutes: '0' }, '--minutes'],
   [{ minutes: '601' }, '--minutes'],
+  [{ release: '0.1.0' }, '--release: expected'],
+  [{ release: FIRST_RELEASE }, '--release: ' + FIRST_RELEASE],
 ])('%j is refused by its name', (values, name) => {
   expect(readArguments(values)).toMatch(name);
 });
 
 test('numbers at their bounds are taken', () => {
   expect(readArguments({ events: '100', minutes: '600' })).toMatchObject({ events: 100, minutes: 600 });
+});
+
+test('--release names what one replica of each app runs', () => {
+  expect(readArguments({ release: LAST_RELEASE })).toMatchObject({ release: LAST_RELEASE });
 });
 
 test('--postgres asks for one Postgres', () => {

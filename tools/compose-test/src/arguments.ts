@@ -1,12 +1,18 @@
+import { FIRST_RELEASE, RELEASES, type Release } from '@tidemark/tools-services';
+
+/** The releases that can run beside this build without the steps of docs/operating/running.md, Upgrade. */
+const MIXABLE: readonly Release[] = RELEASES.filter((release) => release !== FIRST_RELEASE);
+
 /** What the replicas share: a store for each part, or one Postgres for all. */
 export type Stores = 'mixed' | 'postgres';
 
 export const usage = `npm run test:compose [-- options]     the three images on their real parts, with replicas killed under load
 
-  --postgres     everything in one Postgres, instead of DynamoDB, NATS and Postgres
-  --events N     events and ops that must be accepted; default 3000
-  --minutes N    time for all of it after the images are built; default 15
-  --help         this text
+  --postgres        everything in one Postgres, instead of DynamoDB, NATS and Postgres
+  --release COMMIT  one replica of each app runs this release (${MIXABLE.join(', ')}); default: both run this build
+  --events N        events and ops that must be accepted; default 3000
+  --minutes N       time for all of it after the images are built; default 15
+  --help            this text
 
 Needs a Docker engine. Where none answers, TIDEMARK_COMPOSE_TEST=1 starts one here (Debian, as root), with stand-ins for
 the base images that it cannot pull; both are kept in TIDEMARK_CACHE (~/.cache/tidemark) for the next time.
@@ -17,6 +23,8 @@ Everything that was started is removed in every case.`;
 export interface Arguments {
   readonly help: boolean;
   readonly stores: Stores;
+  /** What one replica of each app runs. Null: this build, like the other. */
+  readonly release: Release | null;
   readonly events: number;
   readonly minutes: number;
 }
@@ -27,8 +35,12 @@ export function readArguments(values: Readonly<Record<string, string | boolean |
   if (events === null) return '--events: expected a whole number from 100 to 1000000';
   const minutes = whole(values['minutes'], 15, { min: 1, max: 600 });
   if (minutes === null) return '--minutes: expected a whole number from 1 to 600';
+  if (values['release'] === FIRST_RELEASE)
+    return `--release: ${FIRST_RELEASE} needs special steps beside this build; npm run test:kubernetes takes them`;
+  const release = values['release'] === undefined ? null : MIXABLE.find((one) => one === values['release']);
+  if (release === undefined) return `--release: expected one of ${MIXABLE.join(', ')}`;
   const stores = values['postgres'] === true ? 'postgres' : 'mixed';
-  return { help: values['help'] === true, stores, events, minutes };
+  return { help: values['help'] === true, stores, release, events, minutes };
 }
 
 function whole(

@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { type ComposeModel, ServerAbsent, composeCommand, composeViolations, run } from '@tidemark/tools-services';
 import type { Stores } from './arguments.ts';
-import { apps, imageOf, root } from './images.ts';
-import { composeFiles } from './system.ts';
+import { apps, imageOf, releasedImageOf, root } from './images.ts';
+import { RELEASED_FILE, composeFiles } from './system.ts';
 
 interface Composed extends ComposeModel {
   readonly services: Readonly<Record<string, ComposedService>>;
@@ -15,10 +15,10 @@ type ComposedService = ComposeModel['services'][string] & {
 };
 
 /** null: Compose cannot be had here, and CI is not set. */
-async function composed(stores: Stores): Promise<Composed | null> {
+async function composed(stores: Stores, ...more: string[]): Promise<Composed | null> {
   try {
     const [program, ...words] = await composeCommand();
-    const model = await run(program, [...words, ...composeFiles(stores), 'config', '--format', 'json']);
+    const model = await run(program, [...words, ...composeFiles(stores), ...more, 'config', '--format', 'json']);
     return JSON.parse(model) as Composed;
   } catch (error) {
     if (!(error instanceof ServerAbsent) || process.env['CI']) throw error;
@@ -57,6 +57,19 @@ describe.each<Stores>(['mixed', 'postgres'])('the system with stores: %s', (stor
         replicas: 2,
         written: [],
         ports: [undefined],
+      });
+    }
+  });
+
+  test('with --release each app begins with one replica, which differs only in its image', async () => {
+    const released = await composed(stores, '-f', RELEASED_FILE);
+    if (model === null || released === null) return;
+    for (const app of apps) {
+      const { deploy, ...others } = model.services[app]!;
+      expect(released.services[app]).toEqual({
+        ...others,
+        image: releasedImageOf(app),
+        deploy: { ...deploy, replicas: 1 },
       });
     }
   });

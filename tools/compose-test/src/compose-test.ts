@@ -1,10 +1,10 @@
-import { ServerAbsent } from '@tidemark/tools-services';
+import { ServerAbsent, requireRelease } from '@tidemark/tools-services';
 import type { Arguments } from './arguments.ts';
 import { makeBaseImages } from './base-images.ts';
 import { type Engine, findEngine } from './engine.ts';
 import type { ComposeHands, Hands, Step } from './hands.ts';
 import { Guardian } from './held.ts';
-import { apps, buildImage, imageOf } from './images.ts';
+import { apps, buildImage, buildReleasedImages, imageOf, releasedImageOf } from './images.ts';
 import { System } from './system.ts';
 import { bringUp, underLoad } from './trial.ts';
 
@@ -60,11 +60,13 @@ function stepsOf({ say }: Hands): Step {
 }
 
 async function test(args: Arguments, hands: ComposeHands, { engine, guardian, step, servers }: Bench): Promise<void> {
-  const system = await System.plan(args.stores, engine, guardian);
+  if (args.release !== null) await requireRelease(args.release);
+  const system = await System.plan(args, engine, guardian);
   for (const app of apps) {
     step(`building the image of ${app}`);
     await buildImage({ app, tag: imageOf(app) }, engine, step, hands.stop);
   }
+  if (args.release !== null) await buildReleasedImages(args.release, releasedImageOf, engine, step, hands.stop);
   await servers;
   const signal = AbortSignal.any([hands.stop, AbortSignal.timeout(args.minutes * 60_000)]);
   try {

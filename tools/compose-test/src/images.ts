@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
-import { run } from '@tidemark/tools-services';
+import { type Release, run, unpackRelease } from '@tidemark/tools-services';
 import type { Engine } from './engine.ts';
 
 export const root = path.join(import.meta.dirname, '../../..');
@@ -12,6 +13,8 @@ export type App = (typeof apps)[number];
 
 /** As the compose files of the test name it. */
 export const imageOf = (app: App) => `tidemark-test-${app}`;
+/** As compose.released.yaml names it. */
+export const releasedImageOf = (app: App): string => `${imageOf(app)}:released`;
 
 /** Megabytes of files in an image; more would be an accident. */
 const MEGABYTES_MAX = 220;
@@ -42,6 +45,26 @@ export async function buildImage(
   if (Config.Labels?.[TITLE] !== `tidemark-${app}`) throw new Error(`the image of ${app} lacks the label ${TITLE}`);
   if (megabytes > MEGABYTES_MAX)
     throw new Error(`the image of ${app} has ${megabytes} MB, and ${MEGABYTES_MAX} are allowed: what came into it?`);
+}
+
+/** The images of a release, from its sources and by its own Dockerfile. */
+export async function buildReleasedImages(
+  release: Release,
+  tagOf: (app: App) => string,
+  engine: Engine,
+  say: (line: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const from = await mkdtemp(path.join(tmpdir(), 'tidemark-released-'));
+  try {
+    await unpackRelease(release, from);
+    for (const app of apps) {
+      say(`building the image of ${app} of the release ${release}`);
+      await buildImage({ app, tag: tagOf(app), from }, engine, say, signal);
+    }
+  } finally {
+    await rm(from, { recursive: true });
+  }
 }
 
 /** Writes what the image of an app is made of into a folder, as `<app>.cdx.json`. */

@@ -2,4 +2,4 @@ export { readArguments, usage } from './arguments.ts';
 export { type Bench, refuse, runComposeTest, withEngine } from './compose-test.ts';
 export type { Engine } from './engine.ts';
 export type { Hands } from './hands.ts';
-export { type Build, apps, buildImage, root, writeParts } from './images.ts';
+export { type App, apps, buildImage, buildReleasedImages, root, writeParts } from './images.ts';

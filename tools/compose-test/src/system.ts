@@ -1,27 +1,34 @@
 import path from 'node:path';
 import { composeCommand, run } from '@tidemark/tools-services';
-import type { Stores } from './arguments.ts';
+import type { Arguments, Stores } from './arguments.ts';
 import type { Engine } from './engine.ts';
 import type { Guardian } from './held.ts';
-import { type App, apps, imageOf, root } from './images.ts';
+import { type App, apps, imageOf, releasedImageOf, root } from './images.ts';
 
 const FILES: Readonly<Record<Stores, readonly string[]>> = {
   mixed: ['compose.yaml', 'compose.test.yaml'],
   postgres: ['compose.postgres.yaml', 'compose.postgres.test.yaml'],
 };
 
+const UP = ['up', '--detach', '--no-build', '--wait', '--quiet-pull'];
+
 export function composeFiles(stores: Stores): string[] {
   return FILES[stores].flatMap((name) => ['-f', path.join(root, 'docker', name)]);
 }
 
+/** Over the other files: one replica of each app, on the image of a release. */
+export const RELEASED_FILE: string = path.join(import.meta.dirname, '../compose.released.yaml');
+
 export interface Replica {
   readonly container: string;
+  readonly image: string;
   readonly url: string;
 }
 
 /** One line of `docker compose ps --format json`, as far as we look at it. */
 interface Listed {
   readonly Name: string;
+  readonly Image: string;
   readonly Service: string;
   readonly State: string;
   readonly Publishers: readonly { readonly PublishedPort: number }[] | null;
@@ -38,7 +45,7 @@ export class System {
   }
 
   /** Nothing runs yet. Everything that will, the guardian takes down. */
-  static async plan(stores: Stores, { env }: Engine, guardian: Guardian): Promise<System> {
+  static async plan({ stores, release }: Arguments, { env }: Engine, guardian: Guardian): Promise<System> {
     const command = await composeCommand(env);
     const compose = [
       ...command,
@@ -48,13 +55,25 @@ export class System {
       `tidemark-test-${process.pid}`,
       ...composeFiles(stores),
     ] as const;
-    guardian.hold({ env, compose, images: apps.map(imageOf) });
+    const images = [...apps.map(imageOf), ...(release === null ? [] : apps.map(releasedImageOf))];
+    guardian.hold({ env, compose, images });
     return new System(env, compose as unknown as readonly [string, ...string[]]);
   }
 
   /** Starts services and waits until they are healthy. */
   async up(services: readonly string[], signal: AbortSignal): Promise<void> {
-    await this.#run(['up', '--detach', '--no-build', '--wait', '--quiet-pull', ...services], signal);
+    await this.#run([...UP, ...services], signal);
+  }
+
+  /** Starts one replica of each app on the image of a release, and then one of this build beside it. */
+  async upBesideRelease(signal: AbortSignal): Promise<void> {
+    await this.#run(['-f', RELEASED_FILE, ...UP, ...apps], signal);
+    await this.#run([...UP, '--no-recreate', ...apps], signal);
+    for (const app of apps) {
+      const images = (await this.replicas(app)).map(({ image }) => image);
+      if (images.length !== 2 || images.filter((image) => image.endsWith(releasedImageOf(app))).length !== 1)
+        throw new Error(`${app} should run once as the release and once as this build, but runs ${images.join(', ')}`);
+    }
   }
 
   /** The replicas of a service that run, in the order of their names. */
@@ -66,7 +85,11 @@ export class System {
       : text.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line) as Listed]));
     return listed
       .filter(({ Service, State }) => Service === service && State === 'running')
-      .map(({ Name, Publishers }) => ({ container: Name, url: `http://127.0.0.1:${portOf(Publishers)}` }))
+      .map(({ Name, Image, Publishers }) => ({
+        container: Name,
+        image: Image,
+        url: `http://127.0.0.1:${portOf(Publishers)}`,
+      }))
       .sort((a, b) => (a.container < b.container ? -1 : 1));
   }
 

@@ -22,7 +22,7 @@ const DEMO_RECORDS = 1000;
 
 /** Starts everything and plays the demo. */
 export async function bringUp(
-  { stores }: Arguments,
+  { stores, release }: Arguments,
   system: System,
   hands: ComposeHands,
   step: Step,
@@ -38,8 +38,8 @@ export async function bringUp(
     step('creating the DynamoDB tables');
     await unlessAborted(hands.makeTables(dynamodb?.url ?? ''), signal);
   }
-  step('starting two replicas of each app');
-  await system.up(apps, signal);
+  step(`starting two replicas of each app${release === null ? '' : `, the first of the release ${release}`}`);
+  await (release === null ? system.up(apps, signal) : system.upBesideRelease(signal));
   const urls = await Promise.all(apps.map(async (app) => (await system.replicas(app)).map(({ url }) => url)));
   for (const url of urls.flat()) await ready(url, signal);
   const [relay = '', ingest = '', fold = ''] = urls.map(([first]) => first);
@@ -104,7 +104,7 @@ async function killOneOfEach(
     await system.kill(busiest.replica);
     const all = others.reduce((sum, { done }) => sum + done, busiest.done);
     step(
-      `killed ${busiest.replica.container}, which did ${busiest.done} of ${all}, after ${load.accepted} were accepted`,
+      `killed ${busiest.replica.container} (${busiest.replica.image}), which did ${busiest.done} of ${all}, after ${load.accepted} were accepted`,
     );
   }
 }

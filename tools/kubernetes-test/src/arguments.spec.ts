@@ -1,3 +1,4 @@
+import { LAST_RELEASE, RELEASES } from '@tidemark/tools-services';
 import { readArguments } from './arguments.ts';
 
 test('all presets with 20 updates, unless less is asked for', () => {
@@ -12,9 +13,11 @@ test('all presets with 20 updates, unless less is asked for', () => {
 });
 
 test.each([
-  [{}, { faults: true, release: true }],
-  [{ only: 'faults' }, { faults: true, release: false }],
-  [{ only: 'release' }, { faults: false, release: true }],
+  [{}, { faults: true, releases: RELEASES }],
+  [{ only: 'faults' }, { faults: true, releases: [] }],
+  [{ release: LAST_RELEASE }, { faults: true, releases: [LAST_RELEASE] }],
+  [{ release: RELEASES.toReversed().join() }, { releases: RELEASES }],
+  [{ only: 'release' }, { faults: false, releases: RELEASES }],
 ])('%j runs %j', (values, parts) => {
   expect(readArguments(values)).toMatchObject(parts);
 });
@@ -22,6 +25,8 @@ test.each([
 test.each([
   [{ preset: 'dev,gcp' }, '--preset: expected one of dev, postgres, aws'],
   [{ only: 'updates' }, '--only: expected faults or release'],
+  [{ release: '0.1.0' }, `--release: expected one of ${RELEASES.join(', ')}`],
+  [{ only: 'faults', release: LAST_RELEASE }, '--release: has no effect with --only faults'],
   [{ updates: 'many' }, '--updates: expected a whole number from 0 to 1000'],
 ])('%j is refused', (values, reason) => {
   expect(readArguments(values)).toBe(reason);

@@ -1,9 +1,11 @@
+import { RELEASES, type Release } from '@tidemark/tools-services';
 import type { Preset } from './installation.ts';
 
 export const usage = `npm run test:kubernetes [-- options]     the chart on the cluster that KUBECONFIG names, with faults under load
 
   --preset NAME         dev, postgres or aws, or several with commas; default: all, one after the other
-  --only PART           faults, or release (updates from the last release to this version and back); default: both
+  --only PART           faults, or release (updates from a release to this version and back); default: both
+  --release COMMIT      the release for these updates: ${RELEASES.join(' or ')}, or several with commas; default: all
   --updates N           rolling updates of all services among the faults; default 20
   --measure             with postgres, also the CPU and memory for 1,000 events/s
   --load-image COMMAND  gives the cluster an image of the Docker engine, whose name is added: 'kind load docker-image',
@@ -22,7 +24,8 @@ export interface Arguments {
   readonly updates: number;
   readonly measure: boolean;
   readonly faults: boolean;
-  readonly release: boolean;
+  /** Those from which to update, and to which to go back. */
+  readonly releases: readonly Release[];
   readonly loadImage: string | null;
 }
 
@@ -30,11 +33,13 @@ const PRESETS: readonly Preset[] = ['dev', 'postgres', 'aws'];
 
 /** The arguments, or what is wrong with them. */
 export function readArguments(values: Readonly<Record<string, string | boolean | undefined>>): Arguments | string {
-  const { preset, only, updates = 20, measure, 'load-image': loadImage = null, help } = values;
-  const asked: readonly string[] = preset === undefined ? PRESETS : String(preset).split(',');
-  const presets = PRESETS.filter((one) => asked.includes(one));
-  if (presets.length < new Set(asked).size) return `--preset: expected one of ${PRESETS.join(', ')}`;
+  const { preset, only, release, updates = 20, measure, 'load-image': loadImage = null, help } = values;
+  const presets = chosen(PRESETS, preset);
+  if (presets === null) return `--preset: expected one of ${PRESETS.join(', ')}`;
   if (only !== undefined && only !== 'faults' && only !== 'release') return '--only: expected faults or release';
+  const releases = chosen(RELEASES, release);
+  if (releases === null) return `--release: expected one of ${RELEASES.join(', ')}`;
+  if (only === 'faults' && release !== undefined) return '--release: has no effect with --only faults';
   const count = Number(updates);
   if (!Number.isInteger(count) || count < 0 || count > 1000) return '--updates: expected a whole number from 0 to 1000';
   return {
@@ -43,7 +48,14 @@ export function readArguments(values: Readonly<Record<string, string | boolean |
     updates: count,
     measure: measure === true,
     faults: only !== 'release',
-    release: only !== 'faults',
+    releases: only === 'faults' ? [] : releases,
     loadImage: loadImage as string | null,
   };
+}
+
+/** Those that a list with commas names, or all if none is given. Null: it names something else. */
+function chosen<T extends string>(all: readonly T[], given: string | boolean | undefined): T[] | null {
+  const asked: readonly string[] = given === undefined ? all : String(given).split(',');
+  const known = all.filter((one) => asked.includes(one));
+  return known.length < new Set(asked).size ? null : known;
 }

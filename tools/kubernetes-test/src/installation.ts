@@ -22,7 +22,7 @@ interface Backing {
   readonly values: readonly string[];
 }
 
-/** `mixed`: log and documents in Postgres, the rest as in `aws`. The last release could not keep everything in Postgres. */
+/** `mixed`: log and documents in Postgres, the rest as in `aws`. The first release could not keep everything in Postgres. */
 const BACKING: Readonly<Record<Preset | 'mixed', Backing>> = {
   dev: { objects: [], values: ['dev.values.yaml'] },
   postgres: { objects: ['postgres.yaml'], values: ['postgres.values.yaml'] },

@@ -1,20 +1,20 @@
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir } from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
+  type App,
   type Bench,
-  type Build,
   type Engine,
   type Hands,
   apps,
   buildImage,
+  buildReleasedImages,
   refuse,
   root,
   withEngine,
   writeParts,
 } from '@tidemark/tools-compose-test';
-import { run } from '@tidemark/tools-services';
+import { FIRST_RELEASE, type Release, requireRelease, run } from '@tidemark/tools-services';
 import type { Arguments } from './arguments.ts';
 import { Cluster, TIDEMARK, gone, usageIn } from './cluster.ts';
 import {
@@ -48,9 +48,7 @@ const WARNINGS_SHOWN = 40;
 /** For a fault and the recovery from it, and for each step of the client. */
 const MINUTES_MAX = 10;
 const TAG = 'test';
-/** The last release, and the tag of its images here. */
-const RELEASE = '994bad1';
-const RELEASED = 'released';
+const tagOf = (release: Release) => `released-${release}`;
 /** Where the images' lists of parts go. */
 const PARTS = path.join(root, 'dist/images');
 
@@ -70,8 +68,8 @@ interface Trial {
 }
 
 function trialsOf(args: Arguments): Trial[] {
-  const rollouts = args.presets.map((preset) => thereAndBack(preset === 'postgres' ? 'mixed' : preset));
-  return [...(args.faults ? withFaults(args) : []), ...(args.release ? rollouts : [])];
+  const rollouts = args.releases.flatMap((release) => args.presets.map((preset) => thereAndBack(release, preset)));
+  return [...(args.faults ? withFaults(args) : []), ...rollouts];
 }
 
 function withFaults({ presets, updates, measure }: Arguments): Trial[] {
@@ -97,38 +95,41 @@ function withFaults({ presets, updates, measure }: Arguments): Trial[] {
   }));
 }
 
-/** From the last release to this version and back, in the order and in both ways of docs/operating/running.md, Upgrade. */
-function thereAndBack(stores: Trial['stores']): Trial {
-  // One pod on embedded stores is away until its successor runs.
-  const mayFail = stores === 'dev' ? 'cuts' : 'none';
+/** From a release to this version and back, as docs/operating/running.md says under Upgrade. */
+function thereAndBack(release: Release, preset: Preset): Trial {
+  const released = tagOf(release);
   const to = (name: string, tag: string, ...more: string[]): Fault => ({
     name,
-    mayFail,
+    // One pod on embedded stores is away until its successor runs.
+    mayFail: preset === 'dev' ? 'cuts' : 'none',
     run: (_, system) => system.install(tag, ...more),
   });
-  // While a relay of the last release drains NATS, only the server can keep the order.
-  const limited = stores === 'dev' ? [] : ['relay.settings.TIDEMARK_NATS_MANAGE_STREAMS=0'];
+  const trial: Trial = {
+    name: `${release}-${preset}`,
+    stores: preset,
+    install: (system) => system.install(released),
+    faults: [to('update to this version', TAG), to(`back to ${release}`, released), to('update again', TAG)],
+    measured: false,
+    values: [],
+  };
+  if (release !== FIRST_RELEASE) return trial;
+
+  // While a relay of the first release drains NATS, only the server can keep the order.
+  const limited = preset === 'dev' ? [] : ['relay.settings.TIDEMARK_NATS_MANAGE_STREAMS=0'];
   const prepare = async (system: Installation) => {
-    if (stores === 'dev') return;
-    await system.install(RELEASED, ...limited);
+    if (preset === 'dev') return;
+    await system.install(released, ...limited);
     await system.deliverOneByOne();
   };
   const faults = [
     to('update to this version with FOLD_UNDECLARED=off', TAG, ...limited, 'settings.FOLD_UNDECLARED=off'),
-    to('back to the last release', RELEASED, ...limited),
+    to(`back to ${release}`, released, ...limited),
     to('update to this version', TAG, ...limited),
-    to('back, except for the fold-worker', RELEASED, ...limited, `foldWorker.image=tidemark-fold-worker:${TAG}`),
-    ...(stores === 'dev' ? [] : [to('update again', TAG, ...limited), to('the limit in NATS is lifted', TAG)]),
+    to('back, except for the fold-worker', released, ...limited, `foldWorker.image=tidemark-fold-worker:${TAG}`),
+    ...(preset === 'dev' ? [] : [to('update again', TAG, ...limited), to('the limit in NATS is lifted', TAG)]),
   ];
-  return {
-    name: `release-${stores}`,
-    stores,
-    install: (system) => system.install(RELEASED),
-    prepare,
-    faults,
-    measured: false,
-    values: ['release.values.yaml'],
-  };
+  const stores = preset === 'postgres' ? 'mixed' : preset;
+  return { ...trial, stores, prepare, faults, values: ['first-release.values.yaml'] };
 }
 
 /** Resolves to the exit code, when nothing is left of what was started. */
@@ -154,6 +155,7 @@ interface Tally {
 
 async function test(args: Arguments, hands: KubernetesHands, bench: Bench, tally: Tally): Promise<void> {
   const { engine, step } = bench;
+  for (const release of args.releases) await requireRelease(release);
   await mkdir(PARTS, { recursive: true });
   // A cluster beside an engine that reaches no registry reaches none itself.
   const servers = bench.servers.then(async () => {
@@ -163,10 +165,12 @@ async function test(args: Arguments, hands: KubernetesHands, bench: Bench, tally
   servers.catch(() => {});
   for (const app of [...apps, 'console'] as const) {
     step(`building the image of ${app}`);
-    await makeImage(app, TAG, root, args, hands, bench);
+    const tag = `tidemark-${app}:${TAG}`;
+    await buildImage({ app, tag }, engine, step, hands.stop);
+    await give(tag, args, hands, engine);
     await writeParts(app, PARTS, engine, hands.stop);
   }
-  if (args.release) await makeReleased(args, hands, bench);
+  for (const release of args.releases) await makeReleased(release, args, hands, bench);
   await servers;
   const program = await hands.bundleClient();
   const problems: string[] = [];
@@ -174,37 +178,15 @@ async function test(args: Arguments, hands: KubernetesHands, bench: Bench, tally
   refuse(problems, hands);
 }
 
-/** Builds an image and gives it to the cluster. */
-async function makeImage(
-  app: Build['app'],
-  tag: string,
-  from: string,
-  args: Arguments,
-  hands: Hands,
-  { engine, step }: Bench,
-): Promise<void> {
-  const image = `tidemark-${app}:${tag}`;
-  await buildImage({ app, tag: image, from }, engine, step, hands.stop);
-  await give(image, args, hands, engine);
-}
-
 /** Gives the cluster an image of the engine. */
 async function give(image: string, { loadImage }: Arguments, { stop }: Hands, { env }: Engine): Promise<void> {
   if (loadImage !== null) await run('sh', ['-c', `${loadImage} "$1"`, 'sh', image], { env, signal: stop });
 }
 
-/** The images of the last release, from its sources and by its own Dockerfile. */
-async function makeReleased(args: Arguments, hands: Hands, bench: Bench): Promise<void> {
-  const from = await mkdtemp(path.join(tmpdir(), 'tidemark-released-'));
-  try {
-    await run('sh', ['-c', 'git archive "$1" | tar -x -C "$2"', 'sh', RELEASE, from], { cwd: root });
-    for (const app of apps) {
-      bench.step(`building the image of ${app} of the last release`);
-      await makeImage(app, RELEASED, from, args, hands, bench);
-    }
-  } finally {
-    await rm(from, { recursive: true });
-  }
+async function makeReleased(release: Release, args: Arguments, hands: Hands, { engine, step }: Bench): Promise<void> {
+  const imageOf = (app: App) => `tidemark-${app}:${tagOf(release)}`;
+  await buildReleasedImages(release, imageOf, engine, step, hands.stop);
+  for (const app of apps) await give(imageOf(app), args, hands, engine);
 }
 
 /** Installs a system, lets it suffer under load, and resolves to the promises that it broke. */

@@ -1,2 +1,0 @@
-# The last release refuses settings that it does not know.
-settings: { TIDEMARK_STORE_GRACE_SECS: '' }
