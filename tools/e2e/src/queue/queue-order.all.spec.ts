@@ -5,16 +5,11 @@ import type { Broker } from '@tidemark/broker';
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { Intake } from '@tidemark/relay';
-import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
-import { clusterTests, serverTests } from '@tidemark/tools-services/testing';
-import { encodeEvent } from '@tidemark/wire';
+import { serverTests } from '@tidemark/tools-services/testing';
+import { metrics, publish, world } from './queue-order.ts';
 
 const natsTest = serverTests('nats');
-const clusterTest = clusterTests();
-const world = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: { info() {}, warn() {} } };
-const metrics = { appended() {}, repeated() {}, parked() {} };
 const MARKED = 'on-its-way';
-const PUBLISH_EVERY_MS = 5;
 const IDS = ['before', MARKED, 'after-1', 'after-2'];
 
 const ends: (() => unknown)[] = [];
@@ -43,11 +38,6 @@ async function proxyOf(endpoint: string, meanwhile: (cut: () => void) => void) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   ends.push(() => server.close());
   return { endpoint: `nats://127.0.0.1:${(server.address() as AddressInfo).port}`, seen: seen.promise };
-}
-
-async function publish(broker: Broker, id: string): Promise<void> {
-  const body = encodeEvent({ table: 't', receivedTimestamp: 't', id, entity: null, data: '{}' });
-  await broker.publish({ tenant: '0', table: 't' }, body, { idempotencyKey: id });
 }
 
 /** The log after the relay that drains the queue has suffered `fault` while an event was on its way to it. */
@@ -88,49 +78,4 @@ natsTest(
   'BRK-5: an event that is lost with the connection is not overtaken',
   async ({ endpoint }) => expect(await logAfter('cut', endpoint)).toEqual(IDS),
   120_000,
-);
-
-clusterTest(
-  'BRK-5: on three servers, order holds under load while relays take turns and deliveries are lost',
-  async ({ endpoints: servers }) => {
-    const opStore = new MemoryOpStore();
-    const broker = await connectJetStreamBroker({
-      ...world,
-      servers,
-      prefix: 'turns',
-      replicas: 3,
-      patienceMs: 30_000,
-    });
-    ends.push(() => broker.close());
-    await broker.openQueue('0', 100_000_000n);
-    const other = await broker.consume('0', { name: 'relay-intake', ackWaitMs: 2000 });
-    const lose = async () => {
-      while ((await other.fetch(1, 1000)).length === 0);
-    };
-    let sent = 0;
-    for (let turn = 0; turn < 4; turn++) {
-      const [enough, stop] = [new AbortController(), new AbortController()];
-      const publishing = (async () => {
-        while (!enough.signal.aborted) {
-          await publish(broker, String(sent++));
-          await systemSleeper.sleep(PUBLISH_EVERY_MS);
-        }
-      })();
-      await lose();
-      const intake = new Intake({ ...world, metrics, opStore, broker, owner: `relay ${turn}` });
-      const running = intake.run(stop.signal);
-      for (const goal = sent; (await opStore.head('0.t')) < goal;) await intake.pending();
-      await lose();
-      for (const goal = sent + 20; sent < goal;) await intake.pending();
-      enough.abort();
-      await publishing;
-      if (turn % 2 === 1) expect(await intake.waitUntilIdle(60_000, stop.signal)).toBe(0n);
-      stop.abort();
-      await running;
-    }
-    const log = (await readAll(opStore, '0.t', 1000)).map(({ op }) => Number(op.targetId));
-    expect(log.filter((id, at) => id !== at)).toEqual([]);
-    expect(log).toHaveLength(sent);
-  },
-  240_000,
 );

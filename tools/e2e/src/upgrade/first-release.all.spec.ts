@@ -30,7 +30,7 @@ const postgresTest = serverTests('postgres');
 
 beforeAll(async () => {
   released = await buildRelease(FIRST_RELEASE);
-  await buildServices('relay', 'fold-worker');
+  await buildServices();
 }, CASE_MS);
 
 /** Rejects with the last words of a service that does not start. */

@@ -16,7 +16,7 @@ let released: string;
 let upgrade: HandOver;
 
 beforeAll(async () => {
-  [released] = await Promise.all([buildRelease(LAST_RELEASE), buildServices('relay', 'ingest', 'fold-worker')]);
+  [released] = await Promise.all([buildRelease(LAST_RELEASE), buildServices()]);
   upgrade = { from: released, to: current };
 }, CASE_MS);
 

@@ -18,7 +18,7 @@ let upgrade: HandOver;
 let goingBack: HandOver;
 
 beforeAll(async () => {
-  [released] = await Promise.all([buildRelease(LAST_RELEASE), buildServices('relay', 'ingest', 'fold-worker')]);
+  [released] = await Promise.all([buildRelease(LAST_RELEASE), buildServices()]);
   upgrade = { from: released, to: current };
   goingBack = { from: current, to: released };
 }, CASE_MS);
