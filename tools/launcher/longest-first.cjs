@@ -1,7 +1,16 @@
 const Sequencer = require('@jest/test-sequencer').default;
 
-// The tests that start whole services take minutes and hold one worker; begun last they would leave the other one idle.
-const LONGEST = ['tools/e2e/src/whole-path/crash.all.spec.ts', 'tools/e2e/', 'tools/services/'];
+// A long file holds one worker. Begun last, it would leave the others idle. A fresh clone has no times of earlier runs.
+const LONGEST = [
+  'tools/e2e/src/lifetime/',
+  'tools/e2e/src/upgrade/',
+  'tools/e2e/',
+  'tools/sim/',
+  'tools/chart/',
+  'tools/tidy/',
+  'conformance.spec.ts',
+  'jetstream.spec.ts',
+];
 
 module.exports = class LongestFirst extends Sequencer {
   sort(tests) {

@@ -25,7 +25,11 @@ const PARTS = {
   coverage: ['the tests of the gate with line coverage and its floors', () => [npm('test:all', '--coverage')]],
   compose: [
     'the images under load and kills; needs a Docker engine',
-    () => [npm('test:compose'), npm('test:compose', '--postgres')],
+    () => [
+      npm('test:compose'),
+      npm('test:compose', '--postgres'),
+      npm('test:compose', '--postgres', '--release', '6b108e1'),
+    ],
   ],
   kubernetes: [
     'the chart under load and faults; needs a cluster, and half an hour',

@@ -181,7 +181,7 @@ export function purityRules(files: readonly SourceFile[]): Violation[] {
     const owner = packageOf(file);
     if (!isCode(file) || owner === null || FREE.test(owner) || file.path === DEFAULTS) return [];
     if (!production.has(file.path)) return [];
-    return [...nodesOf(parse(file))].flatMap((node) => {
+    return nodesOf(parse(file)).flatMap((node) => {
       const touched = touches(node);
       return touched === null ? [] : [at(file, node.getStart(), `${touched}: use the interfaces of libs/kernel`)];
     });
@@ -234,7 +234,7 @@ function words(file: SourceFile): Violation[] {
 
 function nodes(file: SourceFile): Violation[] {
   if (!isCode(file)) return [];
-  return [...nodesOf(parse(file))].flatMap((node) => {
+  return nodesOf(parse(file)).flatMap((node) => {
     const name = declaredType(node);
     if (name !== null && EMPTY_NAME.test(name))
       return [at(file, node.getStart(), `${name}: this name does not say what the type is for`)];

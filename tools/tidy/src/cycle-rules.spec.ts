@@ -1,13 +1,8 @@
 import { cycleRules } from './cycle-rules.ts';
-import { repository } from './source.ts';
 
 /** The violations in a tiny tree of paths and texts. */
 const found = (texts: Record<string, string>): string[] =>
   cycleRules(Object.entries(texts).map(([name, text]) => ({ path: name, text })));
-
-test('the repository has no import cycles', () => {
-  expect(cycleRules(repository())).toEqual([]);
-});
 
 test('a cycle is reported once, at the import that closes it, with its files and no others', () => {
   const texts = {

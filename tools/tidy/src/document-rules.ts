@@ -158,7 +158,7 @@ function testTitles(files: readonly SourceFile[]): string[] {
   const production = productionPaths(files);
   return files
     .filter((file) => isCode(file) && !production.has(file.path))
-    .flatMap((file) => [...nodesOf(parse(file))].flatMap((node) => titleOf(node) ?? []));
+    .flatMap((file) => nodesOf(parse(file)).flatMap((node) => titleOf(node) ?? []));
 }
 
 function titleOf(node: ts.Node): string | null {
@@ -204,7 +204,7 @@ function metricsOf(files: readonly SourceFile[]): string[] {
     const owner = packageOf(file);
     if (!isCode(file) || owner === null || owner.startsWith('tools/') || !production.has(file.path)) return [];
     const heading = owner.startsWith('apps/') ? owner.slice('apps/'.length) : 'Every service';
-    return [...nodesOf(parse(file))].flatMap((node) => {
+    return nodesOf(parse(file)).flatMap((node) => {
       if (!ts.isCallExpression(node) || !ts.isPropertyAccessExpression(node.expression)) return [];
       const [name] = node.arguments;
       const kind = KINDS[node.expression.name.text];

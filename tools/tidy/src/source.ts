@@ -35,11 +35,15 @@ export const parse = remembered((file: SourceFile) =>
   ts.createSourceFile(file.path, file.text, ts.ScriptTarget.Latest, true),
 );
 
-export function* nodesOf(node: ts.Node): Generator<ts.Node> {
-  yield node;
-  const children: ts.Node[] = [];
-  ts.forEachChild(node, (child) => void children.push(child));
-  for (const child of children) yield* nodesOf(child);
+/** The node and all below it, parents first. */
+export function nodesOf(top: ts.Node): ts.Node[] {
+  const nodes: ts.Node[] = [];
+  const visit = (node: ts.Node): void => {
+    nodes.push(node);
+    ts.forEachChild(node, visit);
+  };
+  visit(top);
+  return nodes;
 }
 
 export interface Import {

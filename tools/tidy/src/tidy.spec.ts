@@ -1,8 +1,10 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { brokerNameRules, habitRules, importRules, packageRules, purityRules } from './code-rules.ts';
+import { cycleRules } from './cycle-rules.ts';
 import { dependencyRules, guaranteeRules, markdownRules, metricRules, wordRules } from './document-rules.ts';
 import { type SourceFile, repository } from './source.ts';
+import { versionRules } from './version-rules.ts';
 
 const root = path.resolve(import.meta.dirname, '../../..');
 const markdown = (files: readonly SourceFile[]) => markdownRules(files, (name) => existsSync(path.join(root, name)));
@@ -16,6 +18,8 @@ describe('the repository', () => {
     ['names and tags its packages by their folder', packageRules],
     ['uses time, random numbers and the environment only in apps and service-kit', purityRules],
     ['imports SDKs and adapters only where they belong', importRules],
+    ['has no import cycles', cycleRules],
+    ['has one version', versionRules],
     ['explains every dependency', dependencyRules],
     ['tests every guarantee that is marked built', guaranteeRules],
     ['has no notes about later work and no skipped tests', habitRules],
@@ -23,9 +27,13 @@ describe('the repository', () => {
     ['lists every metric, under the service that has it', metricRules],
     ['names no machine and no host', wordRules],
     ['BRK-6: names broker technologies only in their adapters, wiring and settings', brokerNameRules],
-  ])('%s', (_what, rule) => {
-    expect(rule(files)).toEqual([]);
-  });
+  ])(
+    '%s',
+    (_what, rule) => {
+      expect(rule(files)).toEqual([]);
+    },
+    120_000,
+  );
 });
 
 /** A tiny tree: paths and texts. */

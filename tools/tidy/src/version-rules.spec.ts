@@ -1,9 +1,4 @@
-import { repository } from './source.ts';
 import { versionRules, withVersion } from './version-rules.ts';
-
-test('the repository has one version', () => {
-  expect(versionRules(repository())).toEqual([]);
-});
 
 test('a new version reaches every copy, and a package with a version of its own is found', () => {
   const texts = (version: string) => ({
