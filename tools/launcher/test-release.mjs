@@ -23,16 +23,9 @@ const PARTS = {
     () => specs(`--testPathIgnorePatterns=${Object.values(SPECS).join('|')}`),
   ],
   coverage: ['the tests of the gate with line coverage and its floors', () => [npm('test:all', '--coverage')]],
-  compose: [
-    'the images under load and kills; needs a Docker engine',
-    () => [
-      npm('test:compose'),
-      npm('test:compose', '--postgres'),
-      npm('test:compose', '--postgres', '--release', '6b108e1'),
-    ],
-  ],
+  compose: ['the images under load and kills; needs a Docker engine', compose],
   kubernetes: [
-    'the chart under load and faults; needs a cluster, and half an hour',
+    'the chart under load and faults; needs a cluster, and takes longest',
     (options) => [kubernetes(options)],
   ],
 };
@@ -52,6 +45,12 @@ ${Object.entries(PARTS)
   npm run test:release -- compose kubernetes --load-image 'kind load docker-image'
 
 A part that lacks a server, an engine or a cluster fails: it has checked nothing.`;
+
+async function compose() {
+  // Imported here, because an older Node starts this file.
+  const { LAST_RELEASE } = await import('../services/src/releases.ts');
+  return [[], ['--postgres'], ['--postgres', '--release', LAST_RELEASE]].map((args) => npm('test:compose', ...args));
+}
 
 function kubernetes({ 'load-image': loadImage, 'own-cluster': isOwn }) {
   if (isOwn) return ['.ci/kubernetes', '--updates', '2'];
@@ -96,7 +95,7 @@ async function runPart(name, options, stop) {
   const [what, commands] = PARTS[name];
   say(`\n== ${name}: ${what}`);
   let passed = true;
-  for (const command of commands(options)) {
+  for (const command of await commands(options)) {
     if (stop.aborted || !(await succeeds(command, stop))) passed = false;
   }
   const took = duration(Date.now() - startedMs);
