@@ -48,6 +48,7 @@ export const deliverCases: readonly BrokerCase[] = [
       const ackWait = new ShortTimer(harness, ACK_WAIT_MS);
       const { broker, worker } = await startWith(harness, ackWait.ms);
       const seq = await store(broker, 'a');
+      ackWait.restart();
       ok(await takeOnly(harness, worker));
       const again = await ackWait.ended(() => takeOnly(harness, worker));
       deepEqual([textOf(again), again.seq], ['a', seq]);

@@ -38,12 +38,17 @@ export class ShortTimer {
   /** The length to ask the broker for. */
   readonly ms: number;
   readonly #harness: HarnessTime;
-  readonly #elapsedMs: () => number;
+  #elapsedMs: () => number;
 
   constructor(harness: HarnessTime, manualMs: number, realMs: number = SHORT_MS) {
     this.ms = harness.isRealTime ? realMs : manualMs;
     this.#harness = harness;
     this.#elapsedMs = stopwatch(harness);
+  }
+
+  /** Counts from now, so that the time of the set-up does not hide an early end. */
+  restart(): void {
+    this.#elapsedMs = stopwatch(this.#harness);
   }
 
   /** Lets more than the timer's length pass. */
