@@ -55,10 +55,10 @@ export async function natsProgram(env: NodeJS.ProcessEnv): Promise<NatsProgram> 
   return programOf((await onPath('nats-server', env)) ?? (await ofDebian(env)));
 }
 
-/** A cluster needs 2.11. Debian's stable 2.10.27 may start without sending anything to its Raft groups, and then never joins. */
+/** A cluster needs 2.14. Debian's stable 2.10.27 may also start without sending to its Raft groups, and never join. */
 export async function natsForClusters(env: NodeJS.ProcessEnv): Promise<NatsProgram> {
   const own = await onPath('nats-server', env);
-  return programOf(own !== undefined && (await isAtLeast(own, 11)) ? own : await ofDebian(env, TESTING));
+  return programOf(own !== undefined && (await isAtLeast(own, 14)) ? own : await ofDebian(env, TESTING));
 }
 
 /** Whether its version is 2.`wanted` or newer. */
