@@ -47,7 +47,7 @@ test('a restart waits for the child of a server that died by itself', async () =
     echo start >> order
     (until [ -e leave ] || [ ! -e order ]; do sleep 0.05; done; echo child ends >> order) &
     : > ready
-    wait`);
+    exec sleep 600`);
   const pid = server.pid as number;
   process.kill(pid, 'SIGKILL');
   await until(() => server.pid === undefined);
