@@ -7,7 +7,7 @@ import { dynamoLog, dynamoOpStore } from '@tidemark/op-store/dynamodb';
 import { createTables } from '@tidemark/op-store/dynamodb/tables';
 import { anOp, seqsOf, someOps } from '@tidemark/op-store/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { type DynamodbPlace, dynamodbPlace } from './lifetime-dynamodb.ts';
+import { type DynamodbPlace, dynamodbPlace } from '../testing/lifetime-dynamodb.ts';
 
 type Case = (rig: Rig, place: DynamodbPlace) => Promise<void>;
 

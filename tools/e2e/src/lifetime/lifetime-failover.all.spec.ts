@@ -4,7 +4,7 @@ import { idsOf, someOps } from '@tidemark/op-store/testing';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
 import { standbyTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
-import { closedAfterTest } from './lifetime-places.ts';
+import { closedAfterTest } from '../testing/lifetime-places.ts';
 
 const open = async (url: string) =>
   closedAfterTest(

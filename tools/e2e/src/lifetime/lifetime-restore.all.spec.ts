@@ -16,8 +16,8 @@ import {
   pullAll,
   start,
   tidemarkLog,
-} from './lifetime-drill.ts';
-import { newFolder } from './lifetime-places.ts';
+} from '../testing/lifetime-drill.ts';
+import { newFolder } from '../testing/lifetime-places.ts';
 import { drill, restoreCases } from './restore-cases.ts';
 
 const TEST_MS = 600_000;

@@ -1,7 +1,7 @@
 /** The cases that lifetime-restore.all.spec.ts runs only on SQLite, on the other stores. */
 import { serverTests } from '@tidemark/tools-services/testing';
 import { buildServices } from '../testing/service-process.ts';
-import { onDynamodb, onPostgres } from './lifetime-drill.ts';
+import { onDynamodb, onPostgres } from '../testing/lifetime-drill.ts';
 import { restoreCases } from './restore-cases.ts';
 
 const TEST_MS = 600_000;

@@ -9,7 +9,7 @@ import { NOTHING_FOLDED, type Views } from '@tidemark/views';
 import { connectPostgresViews } from '@tidemark/views/postgres';
 import { connectSqliteViews } from '@tidemark/views/sqlite';
 import Database from 'better-sqlite3';
-import { closedAfterTest, newFolder, postgresPlace, sqlitePlace } from './lifetime-places.ts';
+import { closedAfterTest, newFolder, postgresPlace, sqlitePlace } from '../testing/lifetime-places.ts';
 
 const postgresTest = serverTests('postgres');
 const CASE_MS = 180_000;

@@ -5,8 +5,8 @@ import { someOps } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { S3_BUCKET, S3_CREDENTIALS, s3Tests, skipped } from '@tidemark/tools-services/testing';
 import { startServices } from '@tidemark/tools-services';
-import { ask, backedUp, eagerRetention, killLoop, start, tidemarkLog } from './lifetime-drill.ts';
-import { closedAfterTest, postgresPlace, sqlitePlace } from './lifetime-places.ts';
+import { ask, backedUp, eagerRetention, killLoop, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { closedAfterTest, postgresPlace, sqlitePlace } from '../testing/lifetime-places.ts';
 import { buildServices } from '../testing/service-process.ts';
 
 const s3Test = s3Tests();

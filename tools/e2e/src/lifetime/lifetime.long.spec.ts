@@ -1,6 +1,6 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { eagerRetention, killLoop, onDynamodb } from './lifetime-drill.ts';
-import { postgresPlace } from './lifetime-places.ts';
+import { eagerRetention, killLoop, onDynamodb } from '../testing/lifetime-drill.ts';
+import { postgresPlace } from '../testing/lifetime-places.ts';
 import { buildServices } from '../testing/service-process.ts';
 
 const postgresTest = serverTests('postgres');

@@ -4,8 +4,8 @@ import { connectFold } from '@tidemark/libs-client';
 import { FIRST_RELEASE } from '@tidemark/tools-services';
 import { buildRelease } from '../testing/release.ts';
 import { NO_LIFETIME, forReleased, push, takesTurnsAndReads } from '../upgrade/every-release.ts';
-import { type Installation, ask, pullAll, random, start, tidemarkLog, untilFloor } from './lifetime-drill.ts';
-import { newFolder } from './lifetime-places.ts';
+import { type Installation, ask, pullAll, random, start, tidemarkLog, untilFloor } from '../testing/lifetime-drill.ts';
+import { newFolder } from '../testing/lifetime-places.ts';
 
 interface RestoreCase {
   readonly title: string;

@@ -3,7 +3,7 @@ import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { Intake } from '@tidemark/relay';
 import { systemSleeper } from '@tidemark/service-kit';
 import { clusterTests } from '@tidemark/tools-services/testing';
-import { closedAfterTest } from '../lifetime/lifetime-places.ts';
+import { closedAfterTest } from '../testing/lifetime-places.ts';
 import { metrics, publish, world } from './queue-order.ts';
 
 const clusterTest = clusterTests();

@@ -1,5 +1,5 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { newFolder } from '../lifetime/lifetime-places.ts';
+import { newFolder } from '../testing/lifetime-places.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { runSharingSuite } from './sharing-suite.ts';
 

@@ -2,8 +2,8 @@
 import { anOp } from '@tidemark/op-store/testing';
 import { run } from '@tidemark/tools-services';
 import { encodePush } from '@tidemark/wire';
-import { type Installation, ask, pullAll, start, untilFloor } from '../lifetime/lifetime-drill.ts';
-import { newFolder } from '../lifetime/lifetime-places.ts';
+import { type Installation, ask, pullAll, start, untilFloor } from '../testing/lifetime-drill.ts';
+import { newFolder } from '../testing/lifetime-places.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { current, runWithClient } from '../testing/release.ts';
 

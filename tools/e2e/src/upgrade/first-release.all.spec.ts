@@ -14,7 +14,7 @@ import { encodeEvent } from '@tidemark/wire';
 import { connect as connectNats } from 'nats';
 import pg from 'pg';
 import type { ServiceName } from '../testing/launcher.ts';
-import { closedAfterTest, newFolder } from '../lifetime/lifetime-places.ts';
+import { closedAfterTest, newFolder } from '../testing/lifetime-places.ts';
 import { pushOf } from '../testing/monitored-services.ts';
 import { query } from '../testing/postgres-address.ts';
 import { buildRelease, current } from '../testing/release.ts';

@@ -2,8 +2,8 @@
 import { cpSync, globSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { ask, eagerRetention, start } from '../lifetime/lifetime-drill.ts';
-import { newFolder } from '../lifetime/lifetime-places.ts';
+import { ask, eagerRetention, start } from '../testing/lifetime-drill.ts';
+import { newFolder } from '../testing/lifetime-places.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import {
   type Document,

@@ -2,8 +2,8 @@
 import { type Op, connectRelay, isLater, writer } from '@tidemark/libs-client/plain';
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { eagerRetention, onPostgres, start } from '../lifetime/lifetime-drill.ts';
-import { newFolder } from '../lifetime/lifetime-places.ts';
+import { eagerRetention, onPostgres, start } from '../testing/lifetime-drill.ts';
+import { newFolder } from '../testing/lifetime-places.ts';
 import { buildRelease, current, runWithClient } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME } from './every-release.ts';

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { type Installation, eagerRetention, onDynamodb, onPostgres, onSqlite } from '../lifetime/lifetime-drill.ts';
+import { type Installation, eagerRetention, onDynamodb, onPostgres, onSqlite } from '../testing/lifetime-drill.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME, commandWorksWith, takesTurnsAndReads } from './every-release.ts';

@@ -1,4 +1,4 @@
-import { start } from '../lifetime/lifetime-drill.ts';
+import { start } from '../testing/lifetime-drill.ts';
 import { current } from '../testing/release.ts';
 import {
   EVENTS,

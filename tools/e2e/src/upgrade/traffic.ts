@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises';
 import { connectRelay, worldOf } from '@tidemark/libs-client';
 import { anOp } from '@tidemark/op-store/testing';
 import { type Op, encodePush } from '@tidemark/wire';
-import { ask, start } from '../lifetime/lifetime-drill.ts';
+import { ask, start } from '../testing/lifetime-drill.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 
 export type Service = Awaited<ReturnType<typeof start>>;

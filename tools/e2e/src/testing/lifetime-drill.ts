@@ -5,12 +5,12 @@ import { dumpAndRestore } from '@tidemark/tools-services';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
-import { dynamodbFoldEnv } from '../testing/fold-tables.ts';
-import type { ServiceName } from '../testing/launcher.ts';
+import { dynamodbFoldEnv } from './fold-tables.ts';
+import type { ServiceName } from './launcher.ts';
 import { dynamodbPlace } from './lifetime-dynamodb.ts';
 import { closedAfterTest, newDatabase, newFolder } from './lifetime-places.ts';
-import { operatorCommand } from '../testing/operator-command.ts';
-import { ServiceProcess } from '../testing/service-process.ts';
+import { operatorCommand } from './operator-command.ts';
+import { ServiceProcess } from './service-process.ts';
 
 export const random = new SeededRandom(Number(process.env.TIDEMARK_SEED ?? 1));
 
