@@ -37,7 +37,11 @@ export class Contest {
 
   /** Keeps the process alive when a client library throws where no step can catch it. Its system cannot be known. */
   catchStrayErrors(): this {
-    process.on('uncaughtException', (error) => this.fail('The benchmark', this.#current, error));
+    process.on('uncaughtException', (error) => {
+      // If the error has ended the benchmark's own code, nothing else sets the exit code.
+      process.exitCode = 1;
+      this.fail('The benchmark', this.#current, error);
+    });
     return this;
   }
 
