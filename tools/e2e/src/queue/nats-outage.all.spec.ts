@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+import { withOrderedEvents } from './ordered-table.ts';
 
 const natsTest = serverTests('nats');
 const EVENTS = 400;
@@ -19,9 +20,13 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-async function start(name: 'relay' | 'ingest', nats: string): Promise<{ url: string; service: ServiceProcess }> {
+async function start(
+  name: 'relay' | 'ingest',
+  nats: string,
+  env = {},
+): Promise<{ url: string; service: ServiceProcess }> {
   const shared = { TIDEMARK_BROKER: 'nats', NATS_URL: nats, TIDEMARK_DATA: folder, TIDEMARK_NATS_PREFIX: 'outage' };
-  const service = new ServiceProcess(name, { ...shared, [`${name.toUpperCase()}_ADDR`]: '127.0.0.1:0' });
+  const service = new ServiceProcess(name, { ...shared, ...env, [`${name.toUpperCase()}_ADDR`]: '127.0.0.1:0' });
   running.push(service);
   return { url: (await service.listening()).url, service };
 }
@@ -58,7 +63,7 @@ natsTest(
   'BRK-5, ING-2: while the broker is killed and comes back the relay serves its log, and every event becomes one op, in order',
   async (nats) => {
     if (!startedHere('an outage of the broker', nats)) return;
-    const { url: ingest } = await start('ingest', nats.endpoint);
+    const { url: ingest } = await start('ingest', nats.endpoint, withOrderedEvents(folder));
     const { url: relay, service } = await start('relay', nats.endpoint);
     expect(await checksOf(ingest)).toEqual({ dedupe: 'ok', broker: 'ok', queues: 'ok' });
     await sendUntilStored(ingest, 0, EVENTS / 2);

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+import { withOrderedEvents } from './ordered-table.ts';
 
 const natsTest = serverTests('nats');
 const EVENTS = 300;
@@ -33,7 +34,7 @@ const lines = Array.from({ length: EVENTS }, (_, n) => `{"event_id":"e${n}","n":
 natsTest(
   'BRK-1, ING-2, RLY-14: over NATS every event becomes one op, and an append of one relay wakes the readers of another',
   async ({ endpoint }) => {
-    const ingest = await start('ingest', endpoint, { INGEST_QUEUE_BYTES: '100000000' });
+    const ingest = await start('ingest', endpoint, { ...withOrderedEvents(folder), INGEST_QUEUE_BYTES: '100000000' });
     const [first, second] = [await start('relay', endpoint, {}), await start('relay', endpoint, POLLING_RARELY)];
     const send = async () => {
       const headers = { 'content-type': 'application/x-ndjson' };

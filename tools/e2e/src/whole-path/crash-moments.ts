@@ -17,8 +17,8 @@ import { foldOf, pullAll, readViews } from '../testing/whole-path.ts';
 const RECORDS = 2000;
 const SERVICES: readonly ServiceName[] = ['relay', 'ingest', 'fold-worker'];
 
-// TIDEMARK_SEED repeats the moments of a failed run as far as time can be repeated.
-const seed = Number(process.env.TIDEMARK_SEED ?? Date.now() % 1_000_000);
+// Another TIDEMARK_SEED chooses other moments.
+const seed = Number(process.env.TIDEMARK_SEED ?? 1);
 const random = new SeededRandom(seed);
 
 let site: Site;

@@ -1,0 +1,11 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+
+/** The settings of an ingest whose table `events` is ordered. On NATS only such a table promises order within a request. */
+export function withOrderedEvents(folder: string): NodeJS.ProcessEnv {
+  const INGEST_SETTINGS_DIR = path.join(folder, 'settings');
+  mkdirSync(path.join(INGEST_SETTINGS_DIR, '0/tables'), { recursive: true });
+  writeFileSync(path.join(INGEST_SETTINGS_DIR, '0/tenant.json'), '{}');
+  writeFileSync(path.join(INGEST_SETTINGS_DIR, '0/tables/events.json'), '{"ordered":true}');
+  return { INGEST_SETTINGS_DIR };
+}
