@@ -41,4 +41,7 @@ module.exports = {
   maxWorkers: isLight ? 3 : 2,
   // V8's coverage looks at every script that a process has ever loaded, so an old worker spends seconds after each file. A new one is quick.
   workerIdleMemoryLimit: isLight ? '1GB' : '500MB',
+  // A worker keeps the modules of all files that it has run, and takes longer than Jest's half second to free them.
+  // One with an open socket or a running timer never exits, and is still reported.
+  workerGracefulExitTimeout: 10_000,
 };
