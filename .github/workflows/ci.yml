@@ -20,7 +20,8 @@ jobs:
     # The tests take their servers from Debian. Node 20 is the oldest that must be able to start the npm scripts.
     container:
       image: node:20-bookworm
-      options: --init --cap-add SYS_PTRACE --shm-size 1g
+      # Tests attach strace to servers, and mount small disks to fill them.
+      options: --init --privileged --shm-size 1g
     steps:
       - uses: actions/checkout@v4
         with:

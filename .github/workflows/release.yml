@@ -21,7 +21,8 @@ jobs:
     timeout-minutes: 90
     container:
       image: node:20-bookworm
-      options: --init --cap-add SYS_PTRACE --shm-size 1g
+      # Tests attach strace to servers, and mount small disks to fill them.
+      options: --init --privileged --shm-size 1g
     steps:
       - uses: actions/checkout@v4
         with:

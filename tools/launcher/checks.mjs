@@ -1,4 +1,4 @@
-// What npm test checks before it runs a test: build, lint, types and format.
+// What npm test checks besides the tests: build, lint, types and format.
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -7,28 +7,24 @@ import { GC_FLAGS, toolEnvironment } from './node24.mjs';
 import { root, sourceFiles } from './paths.mjs';
 import { duration, say } from './terminal.mjs';
 
-/** The lists run in parallel, each in its order. Lint needs the project graph that the build creates. */
-const CHECKS = [
-  [
-    ['build', '.bin/nx', 'run-many', '-t', 'build', '--output-style=static'],
-    ['lint', '.bin/eslint', '--max-warnings=0', '--cache', '--cache-strategy=content', lintCache(), '.'],
-  ],
-  [
-    ['format', '.bin/oxfmt', '--check', '.'],
-    ['types', 'typescript-native/bin/tsc', '-p', '.'],
-    ['page types', 'typescript-native/bin/tsc', '-p', 'apps/console/page'],
-  ],
+const BUILD = ['build', '.bin/nx', 'run-many', '-t', 'build', '--output-style=static'];
+const ON_SOURCES = [
+  ['format', '.bin/oxfmt', '--check', '.'],
+  ['types', 'typescript-native/bin/tsc', '-p', '.'],
+  ['page types', 'typescript-native/bin/tsc', '-p', 'apps/console/page'],
 ];
 
-/** Runs every check, also after one has failed. */
+/** Runs every check but lint, also after one has failed. Resolves to the names of those that failed. */
 export async function runChecks() {
-  const lanes = CHECKS.map(async (lane) => {
-    const failed = [];
-    for (const check of lane) failed.push(...(await runCheck(check)));
-    return failed;
-  });
-  return (await Promise.all(lanes)).flat();
+  const built = runCheck(BUILD);
+  const failed = [];
+  for (const check of ON_SOURCES) failed.push(...(await runCheck(check)));
+  return [...(await built), ...failed];
 }
+
+/** The same for lint, which needs the project graph that the build creates. */
+export const runLint = () =>
+  runCheck(['lint', '.bin/eslint', '--max-warnings=0', '--cache', '--cache-strategy=content', lintCache(), '.']);
 
 async function runCheck([name, command, ...args]) {
   const startedMs = Date.now();

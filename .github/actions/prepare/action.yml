@@ -9,7 +9,5 @@ runs:
         init-shell: none
     - shell: bash
       run: |
-        apt-get -qq update
-        apt-get -qq install --no-install-recommends strace
         # The folder belongs to the runner's user, and the container runs as root.
         git config --system --add safe.directory '*'

@@ -10,7 +10,7 @@ test('a failed download is named with its program and its cause, and the other p
   try {
     program('micromamba', 'echo the mirror is away >&2; exit 1');
     program('promtool', 'exit 0');
-    const missing = await fetchPrograms(['quick'], { PATH: folder, TIDEMARK_CACHE: path.join(folder, 'cache') });
+    const missing = await fetchPrograms(['rest'], { PATH: folder, TIDEMARK_CACHE: path.join(folder, 'cache') });
     expect(missing).toContainEqual(expect.stringMatching(/^helm: .* could not be installed: .*the mirror is away$/));
     expect(missing).toContainEqual(expect.stringMatching(/^kubectl: .*the mirror is away$/));
     expect(missing).toContainEqual(expect.stringMatching(/^nats-server: .*there is no apt-get/));

@@ -2,6 +2,7 @@ import { ServerAbsent } from './absent.ts';
 import { chromiumProgram } from './chromium.ts';
 import { composeCommand } from './compose.ts';
 import { type CondaProgram, condaProgram } from './conda.ts';
+import { installPackage } from './debian.ts';
 import { etcdProgram } from './kubernetes.ts';
 import { natsProgram } from './nats.ts';
 import { pgbouncerPackage } from './pgbouncer.ts';
@@ -14,21 +15,19 @@ type Fetches = Readonly<Record<string, (env: NodeJS.ProcessEnv) => Promise<unkno
 const ofConda = (...names: CondaProgram[]): Fetches =>
   Object.fromEntries(names.map((name) => [name, (env) => condaProgram(name, env)]));
 
-const OF_BOTH: Fetches = {
-  postgres: postgresPrograms,
-  'nats-server': natsProgram,
-  pgbouncer: async (env) => (await onPath('pgbouncer', env)) ?? pgbouncerPackage(env),
-  ...ofConda('helm', 'kubectl'),
-};
+const OF_QUICK: Fetches = { postgres: postgresPrograms, 'nats-server': natsProgram, strace: straceProgram };
 
 /** The programs that the two steps of the gate need. */
 const NEEDED: Readonly<Record<GateStep, Fetches>> = {
-  quick: { ...OF_BOTH, 'docker compose': composeCommand, promtool: (env) => prometheusProgram('promtool', env) },
+  quick: OF_QUICK,
   rest: {
-    ...OF_BOTH,
+    ...OF_QUICK,
+    pgbouncer: async (env) => (await onPath('pgbouncer', env)) ?? pgbouncerPackage(env),
+    'docker compose': composeCommand,
+    promtool: (env) => prometheusProgram('promtool', env),
     etcd: etcdProgram,
     chromium: chromiumProgram,
-    ...ofConda('weed', 'kube-apiserver', 'actionlint'),
+    ...ofConda('helm', 'kubectl', 'kube-apiserver', 'weed', 'actionlint'),
   },
 };
 
@@ -51,4 +50,9 @@ export async function fetchPrograms(steps: readonly GateStep[], env: NodeJS.Proc
     }
   }
   return missing;
+}
+
+/** Tests make an fsync fail with it. */
+async function straceProgram(env: NodeJS.ProcessEnv): Promise<void> {
+  if ((await onPath('strace', env)) === undefined) await installPackage('strace', 'strace on PATH', env);
 }
