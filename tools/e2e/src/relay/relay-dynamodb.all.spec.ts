@@ -367,7 +367,7 @@ describe('the bundle of the relay', () => {
     const usesSdk = (file: string) => [...loadedWith(file)].some((one) => /^@(aws-sdk|smithy)\//.test(one));
     expect(loadedWith('./app.js').size).toBeGreaterThan(10);
     expect(usesSdk('./app.js')).toBe(false);
-    expect(adapters.filter(usesSdk)).toEqual(['./op-store-dynamodb.js', './archive-s3.js']);
+    expect(adapters.filter(usesSdk).sort()).toEqual(['./archive-s3.js', './op-store-dynamodb.js']);
     expect(adapters).toContain('./op-store-sqlite.js');
   });
 
