@@ -5,7 +5,9 @@ import { promisify } from 'node:util';
 import type { ServiceName } from './launcher.ts';
 import { root } from './root.ts';
 
-const NODE_FLAGS = JSON.parse(readFileSync(path.join(root, 'tools/launcher/node-flags.json'), 'utf8')) as string[];
+const IMAGE_FLAGS = JSON.parse(readFileSync(path.join(root, 'tools/launcher/node-flags.json'), 'utf8')) as string[];
+/** Reading the source maps takes a quarter of a start. The tests of `npm start` and of the images run with them. */
+const NODE_FLAGS = IMAGE_FLAGS.filter((flag) => flag !== '--enable-source-maps');
 const OURS = /^(TIDEMARK|RELAY|INGEST|FOLD|OTEL)_|^DATABASE_URL/;
 
 /** Bundles all apps, unless their sources are as they were at the last time. */
