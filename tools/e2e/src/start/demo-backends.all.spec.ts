@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { dynamodbFoldEnv } from '../testing/fold-tables.ts';
-import { Launcher, type Site, newSite, ownLines } from '../testing/launcher.ts';
+import { Launcher, type Site, countsOf, newSite, ownLines } from '../testing/launcher.ts';
 
 const MS_MAX = 180_000;
 jest.setTimeout(MS_MAX);
@@ -25,10 +25,9 @@ async function demo(settings: Record<string, string>): Promise<Record<string, nu
   const lines = Array.from({ length: EVENTS }, (_, n) => JSON.stringify({ event_id: `e-${n}`, n }));
   writeFileSync(file, [...lines, ...lines.filter((_, n) => n % 3 === 0)].join('\n'));
   launcher = new Launcher({ ...site, env: { ...site.env, ...settings } }, ['--demo', file]);
-  const { stdout, stderr, code } = await launcher.ended;
-  expect([ownLines(stderr), code]).toEqual(['', 0]);
-  const counts = stdout.matchAll(/^(accepted|duplicates|failed|folded) +(\d+)$/gm);
-  return Object.fromEntries([...counts].map(([, name, n]) => [name, Number(n)]));
+  const ended = await launcher.ended;
+  expect([ownLines(ended.stderr), ended.code]).toEqual(['', 0]);
+  return countsOf(ended);
 }
 
 const ONCE = { accepted: EVENTS, duplicates: EVENTS / 3, failed: 0, folded: EVENTS };

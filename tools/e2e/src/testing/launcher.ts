@@ -60,6 +60,12 @@ export interface Ended {
 /** Standard error without the warnings of the services, which a crash or a slow machine may cause. */
 export const ownLines = (stderr: string): string => stderr.replace(/^(relay|ingest|fold-worker): .*\n/gm, '');
 
+/** The counts that the demo has printed. */
+export const countsOf = ({ stdout }: Ended): Record<string, number> =>
+  Object.fromEntries(
+    [...stdout.matchAll(/^(accepted|duplicates|failed|folded) +(\d+)$/gm)].map(([, name, n]) => [name, Number(n)]),
+  );
+
 interface Program {
   readonly command: readonly [string, ...string[]];
   readonly cwd?: string;
