@@ -1,4 +1,4 @@
-// npm runs this for `npm version X`, after it has changed package.json: writes that version into the files that repeat it.
+// Writes the version of package.json into the files that repeat it. npm runs this for `npm version X`.
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
-/** The settings of an ingest whose table `events` is ordered. On NATS only such a table promises order within a request. */
+/** Settings for ingest with an ordered table `events`. On NATS only such a table promises order within a request. */
 export function withOrderedEvents(folder: string): NodeJS.ProcessEnv {
   const INGEST_SETTINGS_DIR = path.join(folder, 'settings');
   mkdirSync(path.join(INGEST_SETTINGS_DIR, '0/tables'), { recursive: true });
