@@ -1,5 +1,5 @@
+import { memberField } from '@tidemark/wire';
 import { type RequestHead, type TablesRequest, admit, listTables, readContentType } from './admit.ts';
-import { memberField } from './field.ts';
 import { EVERYTHING } from './permission.ts';
 import { type Tables, defaultTables, fixedTables, openTable } from './tables.ts';
 

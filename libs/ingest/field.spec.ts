@@ -1,6 +1,6 @@
 import fc from 'fast-check';
-import { readJson } from '@tidemark/wire';
-import { findIn, memberField, parseField, rewrite } from './field.ts';
+import { findIn, memberField, parseField, readJson } from '@tidemark/wire';
+import { rewrite } from './field.ts';
 
 const found = (text: string, field: string) => findIn(readJson(text), parseField(field)!);
 

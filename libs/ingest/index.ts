@@ -8,7 +8,7 @@ export {
   readTenant,
 } from './admit.ts';
 export { type IngestAnswer, type RefusalDetail, refuse } from './answer.ts';
-export { type Field, memberField, parseField, type Scalar } from './field.ts';
+export type { Scalar } from './field.ts';
 export { type IngestParts, type IngestRequest, IngestService } from './ingest-service.ts';
 export type { IngestMetrics, RecordEvent } from './observe.ts';
 export { type CheckClause, type InsertGrant, type Sender, type Source, isScalar } from './permission.ts';

@@ -1,7 +1,6 @@
 import { announceErasure } from '@tidemark/broker';
 import { RESULTS_MAX } from '@tidemark/kernel';
-import { idempotencyKey, opIdOf } from '@tidemark/wire';
-import { memberField } from './field.ts';
+import { idempotencyKey, memberField, opIdOf } from '@tidemark/wire';
 import { IngestWorld, LEASE_MS, NDJSON, type Post, key, ndjson } from './testing/world.ts';
 import { type TableSettings, fixedTables, openTable } from './tables.ts';
 

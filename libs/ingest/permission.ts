@@ -1,5 +1,5 @@
-import { JsonNumber, type JsonObject, type JsonValue } from '@tidemark/wire';
-import { type Edit, type Scalar, memberField } from './field.ts';
+import { JsonNumber, type JsonObject, type JsonValue, memberField } from '@tidemark/wire';
+import { type Edit, type Scalar } from './field.ts';
 
 /** The caller, as far as the grants of tables need it. */
 export interface Sender {

@@ -1,5 +1,4 @@
-import { decodeEvent } from '@tidemark/wire';
-import { memberField, parseField } from './field.ts';
+import { decodeEvent, memberField, parseField } from '@tidemark/wire';
 import { EVERYTHING, permitOf } from './permission.ts';
 import { type PrepareContext, type Ready, type Rejected, prepare } from './prepare.ts';
 import { type RecordSchema, type TableSettings, openTable } from './tables.ts';

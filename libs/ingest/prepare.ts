@@ -1,17 +1,19 @@
 import type { DedupeKey } from '@tidemark/dedupe';
 import { Fault } from '@tidemark/kernel';
 import {
+  type Field,
   type IdText,
   JsonObject,
   checkJson,
   encodeEvent,
+  findIn,
   idText,
   idempotencyKey,
   isCut,
   readJson,
 } from '@tidemark/wire';
 import type { RawRecord } from './decode.ts';
-import { type Edit, type Field, editedValue, findIn, rewrite } from './field.ts';
+import { type Edit, editedValue, rewrite } from './field.ts';
 import {
   ARRAY_IN_LINE,
   COMMA_AFTER_LINE,

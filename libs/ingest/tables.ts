@@ -1,5 +1,5 @@
-import type { JsonObject } from '@tidemark/wire';
-import { type Edit, type Field, memberField } from './field.ts';
+import { type Field, type JsonObject, memberField } from '@tidemark/wire';
+import { type Edit } from './field.ts';
 import type { InsertGrant } from './permission.ts';
 import type { TimestampField } from './timestamp.ts';
 

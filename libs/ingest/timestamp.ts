@@ -1,5 +1,4 @@
-import { JsonNumber, type JsonValue } from '@tidemark/wire';
-import type { Field } from './field.ts';
+import { type Field, JsonNumber, type JsonValue } from '@tidemark/wire';
 
 /** The unit of a number that counts from 1970 UTC. */
 export type EpochUnit = 's' | 'ms' | 'us' | 'ns';

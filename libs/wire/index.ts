@@ -47,3 +47,4 @@ export {
   parseListLimit,
   type RegisterRequest,
 } from './relay-requests.ts';
+export { type Field, findIn, memberField, parseField } from './record-field.ts';

@@ -1,5 +1,4 @@
-import { type JsonObject, readJson } from '@tidemark/wire';
-import { memberField } from '../field.ts';
+import { type JsonObject, memberField, readJson } from '@tidemark/wire';
 import { compileSchema } from './compile.ts';
 
 function compiled(document: object | boolean) {

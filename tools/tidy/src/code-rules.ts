@@ -24,7 +24,7 @@ const TAGS: readonly (readonly [RegExp, string])[] = [
   [/^libs\/service-kit$/, 'kit'],
   [/^libs\/stores$/, 'stores'],
   [/^libs\/driver$/, 'driver'],
-  [/^libs\/(op-store|dedupe|broker|feed|views|archive)$/, 'port'],
+  [/^libs\/(op-store|tables|dedupe|broker|feed|views|archive)$/, 'port'],
   [/^libs\/[^/]+$/, 'flow'],
 ];
 

@@ -2,7 +2,6 @@ import { z } from 'zod';
 import {
   type CheckClause,
   EPOCH_UNITS,
-  type Field,
   type InsertGrant,
   type SchemaCompiler,
   type TableSettings,
@@ -10,11 +9,18 @@ import {
   isScalar,
   isTenantId,
   openTable,
-  parseField,
 } from '@tidemark/ingest';
 import { asFault } from '@tidemark/kernel';
 import { problemsOf } from '@tidemark/service-kit';
-import { JsonObject, type JsonValue, escapeToken, readJson, unescapeToken } from '@tidemark/wire';
+import {
+  type Field,
+  JsonObject,
+  type JsonValue,
+  escapeToken,
+  parseField,
+  readJson,
+  unescapeToken,
+} from '@tidemark/wire';
 import type { TenantFiles } from './settings-folder.ts';
 
 interface TenantSettings {

@@ -1,0 +1,41 @@
+import type { Field } from '@tidemark/wire';
+
+/** What the file of a table says to the fold-worker. */
+export interface FoldRules {
+  /** The name of the table, which is also the kind of the documents of its records. */
+  readonly table: string;
+  /** A higher one folds the stream of this table again. 0 if the file names none. */
+  readonly revision: number;
+  /** Members that records are found by quickly. */
+  readonly indexed: readonly Field[];
+  readonly totals: readonly TotalRule[];
+}
+
+/** A total is a kind of documents in the stream of its table, with one document for each group. */
+export interface TotalRule {
+  readonly name: string;
+  /** JSON text of the conditions that a record must meet, written as the `where` of a list; null: every record counts. */
+  readonly where: string | null;
+  readonly by: readonly Grouping[];
+  readonly sum: readonly Field[];
+  readonly min: readonly Field[];
+  readonly max: readonly Field[];
+}
+
+export const PERIODS = ['minute', 'hour', 'day', 'month'] as const;
+export type Period = (typeof PERIODS)[number];
+
+export type Grouping =
+  | { readonly kind: 'member'; readonly field: Field }
+  /** `field` null: the time of arrival. `zone` is an IANA name. */
+  | { readonly kind: 'period'; readonly field: Field | null; readonly every: Period; readonly zone: string };
+
+/** The current rules of all tables. They are in memory, so that a look-up never waits or fails. */
+export interface FoldTables {
+  /** Null: the stream belongs to no table that has a file. `invalid`: its file has never been valid. */
+  rulesOf(stream: string): FoldRules | null | 'invalid';
+  /** By stream. */
+  all(): ReadonlyMap<string, FoldRules>;
+  /** Calls `changed` after each reload, with the streams whose rules differ. */
+  watch(changed: (streams: readonly string[]) => void): { close(): void };
+}
