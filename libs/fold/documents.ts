@@ -93,6 +93,15 @@ export function renderField({ shape, members }: Field): { readonly value: string
   }
 }
 
+/** The kinds that the shown epoch has written, in UTF-8 order; also those whose documents are all deleted. */
+export async function listKinds(views: Views, stream: string): Promise<string> {
+  const mark = await views.mark(stream);
+  const kinds = mark === null ? [] : await views.kinds(stream, mark.epoch);
+  // The rows of an epoch are dropped once a rebuild is shown in its place.
+  if ((await views.mark(stream))?.epoch !== mark?.epoch) return listKinds(views, stream);
+  return `{"kinds":[${kinds.toSorted(compareUtf8).map(quoteJson).join()}]}`;
+}
+
 /** A stream without a mark reads as one of which nothing is folded: seq 0, in the first epoch. */
 export async function readWatermark(views: Views, stream: string): Promise<string> {
   const mark = await views.mark(stream);

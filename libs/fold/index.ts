@@ -1,5 +1,13 @@
 export { Subscriptions, type SubscriptionsOptions } from './changes/subscriptions.ts';
-export { buildText, countsText, holesText, listDocuments, readDocument, readWatermark } from './documents.ts';
+export {
+  buildText,
+  countsText,
+  holesText,
+  listDocuments,
+  listKinds,
+  readDocument,
+  readWatermark,
+} from './documents.ts';
 export { FoldOperator, type StreamStatus } from './fold-operator.ts';
 export { FoldWorker, type FoldWorkerOptions } from './fold-worker.ts';
 export { type OpWaited, waitForOp } from './mark-watch.ts';

@@ -33,7 +33,7 @@ test('SEC-1: every route of the fold worker needs the right to read its stream, 
   const routes = routesOf(app).filter(
     ({ method, url }) => method !== 'HEAD' && !['/v1/openapi.json', '/v1/caller'].includes(url),
   );
-  expect(routes).toHaveLength(18);
+  expect(routes).toHaveLength(19);
   for (const { method, url } of routes) {
     const action = !OPERATOR.test(url) ? 'read' : method === 'GET' ? 'observe' : 'admin';
     const isOfAll = /^\/v1\/(fold|scale|stats)/.test(url);

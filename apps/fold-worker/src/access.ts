@@ -6,6 +6,7 @@ const STREAM_ROUTES: Readonly<Record<string, Action>> = {
   'GET /v1/streams/:stream/watermark': 'read',
   'GET /v1/streams/:stream/lag': 'read',
   'GET /v1/streams/:stream/changes/:kind': 'read',
+  'GET /v1/streams/:stream/documents': 'read',
   'GET /v1/streams/:stream/documents/:kind': 'read',
   'GET /v1/streams/:stream/documents/:kind/:id': 'read',
   'GET /v1/streams/:stream/parked': 'observe',

@@ -1,6 +1,6 @@
 import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { listDocuments, readDocument, readWatermark } from '@tidemark/fold';
+import { listDocuments, listKinds, readDocument, readWatermark } from '@tidemark/fold';
 import { Fault } from '@tidemark/kernel';
 import { json, once, send } from '@tidemark/service-kit';
 import type { Views } from '@tidemark/views';
@@ -30,6 +30,17 @@ export class DocumentsController {
   ) {
     const late = await this.#wait({ stream, query, request, reply });
     return send(reply, late ?? json(await readWatermark(this.#views, stream)));
+  }
+
+  @Get('documents')
+  async kinds(
+    @Param('stream') stream: string,
+    @Query() query: Record<string, unknown>,
+    @Req() request: FastifyRequest,
+    @Res() reply: FastifyReply,
+  ) {
+    const late = await this.#wait({ stream, query, request, reply });
+    return send(reply, late ?? json(await listKinds(this.#views, stream)));
   }
 
   @Get('documents/:kind')

@@ -32,6 +32,8 @@ test('the document is sound, has every route of the running service, and no othe
 
 describe('what the fold worker answers', () => {
   test('FLD-8: to readers', async () => {
+    expect(await ofStream('/documents')).toBe(200);
+    expect(await ofStream('/documents?min_seq=99')).toBe(504);
     expect(await ofStream('/documents/events/a')).toBe(200);
     expect(await ofStream('/documents/events/none')).toBe(404);
     expect(await ofStream('/documents/events?limit=1')).toBe(200);
