@@ -1,2 +1,4 @@
+export { recordMeets } from './conditions.ts';
 export * from './port.ts';
 export { oldestFirst, sumOf } from './selection.ts';
+export { parseWhere } from './where.ts';

@@ -39,6 +39,8 @@ export class JsonObject {
 export interface ReadJsonOptions {
   /** Deepest nesting accepted; default JSON_DEPTH_MAX. */
   readonly depthMax?: number;
+  /** False accepts strings with half of a surrogate pair. Default true. */
+  readonly checkSurrogates?: boolean;
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });

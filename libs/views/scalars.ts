@@ -1,0 +1,52 @@
+import { compareUtf8 } from '@tidemark/kernel';
+import { JsonNumber, type JsonValue } from '@tidemark/wire';
+
+/** What conditions compare. */
+export type Scalar = string | boolean | JsonNumber;
+
+export type ScalarType = 'text' | 'boolean' | 'number';
+
+/** A text with half of a surrogate pair is none, because it has no UTF-8 bytes to be ordered by. */
+export function isScalar(value: JsonValue): value is Scalar {
+  if (typeof value === 'string') return value.isWellFormed();
+  return typeof value === 'boolean' || value instanceof JsonNumber;
+}
+
+export function typeOf(value: Scalar): ScalarType {
+  if (typeof value === 'string') return 'text';
+  return typeof value === 'boolean' ? 'boolean' : 'number';
+}
+
+/** Numbers are compared exactly, however long they are. Null: values of different types are neither equal nor in an order. */
+export function compareScalars(a: Scalar, b: Scalar): number | null {
+  if (typeof a === 'string' && typeof b === 'string') return compareUtf8(a, b);
+  if (typeof a === 'boolean' && typeof b === 'boolean') return Number(a) - Number(b);
+  return a instanceof JsonNumber && b instanceof JsonNumber ? compareNumbers(a.text, b.text) : null;
+}
+
+function compareNumbers(a: string, b: string): number {
+  if (a === b) return 0;
+  // Rounding keeps the order, so the digits only matter for numbers that round to the same double.
+  const rounded = order(Number(a), Number(b));
+  if (rounded !== 0) return rounded;
+  const [x, y] = [decimalOf(a), decimalOf(b)];
+  if (x.sign !== y.sign) return order(x.sign, y.sign);
+  return x.sign === 0 ? 0 : x.sign * (order(x.exponent, y.exponent) || order(x.digits, y.digits));
+}
+
+function order<T extends number | bigint | string>(a: T, b: T): number {
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
+}
+
+/** The number as sign × 0.digits × 10^exponent, without zeros at either end of the digits. */
+function decimalOf(text: string): { readonly sign: number; readonly digits: string; readonly exponent: bigint } {
+  const [, minus, whole = '', fraction = '', power = '0'] = /^(-?)(\d+)(?:\.(\d+))?(?:e(.+))?$/i.exec(text)!;
+  const all = whole + fraction;
+  const start = all.search(/[1-9]/);
+  if (start === -1) return { sign: 0, digits: '', exponent: 0n };
+  let end = all.length;
+  while (all[end - 1] === '0') end--;
+  const exponent = BigInt(power) + BigInt(whole.length - start);
+  return { sign: minus === '-' ? -1 : 1, digits: all.slice(start, end), exponent };
+}

@@ -1,0 +1,82 @@
+import { Fault, asFault } from '@tidemark/kernel';
+import { JsonNumber, JsonObject, type JsonValue, readJson, writeJson } from '@tidemark/wire';
+import { type Demand, demandsOf, isMet, placeOf } from './conditions.ts';
+import type { Condition, Where } from './port.ts';
+import { compareScalars, isScalar } from './scalars.ts';
+
+const TESTS = ['eq', 'gt', 'gte', 'lt', 'lte'] as const;
+const CONDITIONS_MAX = 20;
+
+/**
+ * Reads `{"status":"open","/size/cm":{"gte":10,"lt":20}}`: conditions by field or member, all of which must be met. Fault `malformed`, with a
+ * message that begins with `where: `, also for conditions that no value can meet.
+ */
+export function parseWhere(text: string): Where {
+  const wanted = parsed(text);
+  if (!(wanted instanceof JsonObject)) throw refused('expected a JSON object such as {"status":"open"}');
+  const [twice] = wanted.repeated;
+  if (twice !== undefined) throw refused(`${JSON.stringify(twice)} is given twice`);
+  const where = [...wanted.members].flatMap(([field, value]) => conditionsOn(field, value));
+  if (where.length > CONDITIONS_MAX) throw refused(`more than ${CONDITIONS_MAX} conditions`);
+  for (const demand of demandsOf(where)) {
+    const why = whyNeverMet(demand);
+    if (why !== null) throw refused(`the conditions on ${JSON.stringify(demand.place.text)} can never match: ${why}`);
+  }
+  return where;
+}
+
+function parsed(text: string): JsonValue {
+  try {
+    return readJson(text);
+  } catch (thrown) {
+    throw refused(asFault(thrown).message);
+  }
+}
+
+function conditionsOn(field: string, value: JsonValue): readonly Condition[] {
+  if (!(value instanceof JsonObject)) return [{ field, test: 'eq', value: scalarText(field, value) }];
+  if (value.members.size === 0) throw refused(`${JSON.stringify(field)} has no condition`);
+  const [twice] = value.repeated;
+  if (twice !== undefined) throw refused(`${JSON.stringify(twice)} is given twice for ${JSON.stringify(field)}`);
+  return [...value.members].map(([name, bound]) => {
+    const test = TESTS.find((one) => one === name);
+    if (test !== undefined) return { field, test, value: scalarText(field, bound) };
+    const outer = field === 'body' ? [] : placeOf(field).path;
+    const cure = `a member of a record is named like ${JSON.stringify(spellingOf([...outer, name]))}`;
+    throw refused(`${JSON.stringify(name)} is none of ${TESTS.join(', ')}; ${cure}`);
+  });
+}
+
+/** How a condition names the member at that path: by its name, or by a JSON pointer. */
+export function spellingOf(path: readonly string[]): string {
+  if (path.length === 1 && !path[0]!.startsWith('/')) return path[0]!;
+  return path.map((step) => `/${step.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
+}
+
+function scalarText(field: string, value: JsonValue): string {
+  if (isScalar(value)) return writeJson(value);
+  const cure = Array.isArray(value) ? '; an array is found by one of its elements' : '';
+  throw refused(`${JSON.stringify(field)} can only be compared with a string, a number, true or false${cure}`);
+}
+
+/** Null: some value meets them. */
+function whyNeverMet(demand: Demand): string | null {
+  const bounds = demand.tests.map(({ bound }) => bound!);
+  const [first] = bounds;
+  if (bounds.some((bound) => compareScalars(bound, first!) === null))
+    return 'their values have different types; write all of them as strings or all as numbers';
+  return hasRoom(demand) ? null : 'no value lies within their bounds';
+}
+
+/** If any value meets the conditions, then one of a few does; only between two numbers there is always a further one. */
+function hasRoom(demand: Demand): boolean {
+  const bounds = demand.tests.map(({ bound }) => bound!);
+  const nextTexts = bounds.filter((bound) => typeof bound === 'string').map((bound) => `${bound}\0`);
+  if (isMet(demand, [...bounds, ...nextTexts, '', false, true])) return true;
+  if (!(bounds[0] instanceof JsonNumber) || demand.tests.some(({ test }) => test === 'eq')) return false;
+  const lower = demand.tests.filter(({ test }) => test === 'gt' || test === 'gte');
+  const upper = demand.tests.filter(({ test }) => test === 'lt' || test === 'lte');
+  return lower.every((from) => upper.every((to) => compareScalars(from.bound!, to.bound!)! < 0));
+}
+
+const refused = (why: string): Fault => new Fault('malformed', `where: ${why}`);
