@@ -1,3 +1,4 @@
+import { isTenantId } from '@tidemark/tables';
 import { type IngestAnswer, refuse } from './answer.ts';
 import type { BodyFormat } from './decode.ts';
 import { type Permit, type Sender, permitOf } from './permission.ts';
@@ -26,10 +27,6 @@ export interface Refusal {
   readonly kind: 'refused';
   readonly answer: IngestAnswer;
 }
-
-const TENANT_ID = /^[A-Za-z0-9_-]+$/;
-
-export const isTenantId = (text: string): boolean => TENANT_ID.test(text);
 
 /** Checks what can be checked before the body is read: tenant, table, the right to insert, content type, in this order. */
 export function admit(head: RequestHead, tables: Tables): Admitted | Refusal {

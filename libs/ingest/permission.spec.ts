@@ -1,5 +1,6 @@
+import type { CheckClause, InsertGrant } from '@tidemark/tables';
 import { JsonObject, readJson } from '@tidemark/wire';
-import { type CheckClause, EVERYTHING, type InsertGrant, additions, denial, permitOf } from './permission.ts';
+import { EVERYTHING, additions, denial, permitOf } from './permission.ts';
 
 const record = (text: string) => readJson(text) as JsonObject;
 const grant = (role: string, more: Partial<InsertGrant> = {}): InsertGrant => ({

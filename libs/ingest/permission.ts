@@ -1,3 +1,4 @@
+import { type CheckClause, type InsertGrant, isScalar } from '@tidemark/tables';
 import { JsonNumber, type JsonObject, type JsonValue, memberField } from '@tidemark/wire';
 import { type Edit, type Scalar } from './field.ts';
 
@@ -6,24 +7,6 @@ export interface Sender {
   readonly roles: readonly string[];
   /** Claims of its token. */
   readonly claims: Readonly<Record<string, unknown>>;
-}
-
-/** Where a check gets its value: from the settings, or from a claim of the sender (names from the outside in). */
-export type Source<Literal> =
-  | { readonly kind: 'literal'; readonly value: Literal }
-  | { readonly kind: 'claim'; readonly path: readonly string[] };
-
-/** What a record must have in a column. `eq`: this value, which is added if the column is absent. `in`: one of these values. */
-export type CheckClause =
-  | { readonly column: string; readonly kind: 'eq'; readonly from: Source<Scalar> }
-  | { readonly column: string; readonly kind: 'in'; readonly from: Source<readonly Scalar[]> };
-
-/** What senders with a role may insert. */
-export interface InsertGrant {
-  readonly role: string;
-  /** The members that a record may have; null: any. */
-  readonly columns: ReadonlySet<string> | null;
-  readonly checks: readonly CheckClause[];
 }
 
 /** A column and its allowed values. There are none if the sender does not have the claim; no record passes then. */
@@ -69,14 +52,6 @@ function ownMember(value: unknown, name: string): unknown {
   return typeof value === 'object' && value !== null && Object.hasOwn(value, name)
     ? (value as Record<string, unknown>)[name]
     : undefined;
-}
-
-/** Refuses the empty text, and integers that may have lost digits: a check that compares with them could admit other senders. */
-export function isScalar(value: unknown): value is Scalar {
-  if (typeof value === 'string') return value !== '' && value.isWellFormed();
-  if (typeof value === 'number')
-    return Number.isFinite(value) && (!Number.isInteger(value) || Number.isSafeInteger(value));
-  return typeof value === 'boolean';
 }
 
 /** The values that the permit adds for columns that the record does not have. */

@@ -1,7 +1,6 @@
+import type { InsertGrant, TimestampField } from '@tidemark/tables';
 import { type Field, type JsonObject, memberField } from '@tidemark/wire';
 import { type Edit } from './field.ts';
-import type { InsertGrant } from './permission.ts';
-import type { TimestampField } from './timestamp.ts';
 
 /** Null: the record matches the schema. `repeated`: it cannot be checked, because a member is given twice. */
 export type SchemaVerdict = { readonly kind: 'schema' | 'repeated'; readonly error: string } | null;

@@ -1,15 +1,5 @@
-import { type Field, JsonNumber, type JsonValue } from '@tidemark/wire';
-
-/** The unit of a number that counts from 1970 UTC. */
-export type EpochUnit = 's' | 'ms' | 'us' | 'ns';
-
-export const EPOCH_UNITS: readonly EpochUnit[] = ['s', 'ms', 'us', 'ns'];
-
-/** A field whose time is rewritten in one form. */
-export interface TimestampField extends Field {
-  /** Null: numbers are not changed. */
-  readonly epoch: EpochUnit | null;
-}
+import type { EpochUnit } from '@tidemark/tables';
+import { JsonNumber, type JsonValue } from '@tidemark/wire';
 
 /**
  * The time as RFC 3339 in UTC (`2026-11-30T01:02:03.5Z`), so that all readers see a single form. The digits of a fraction stay as they were

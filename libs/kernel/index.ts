@@ -4,5 +4,6 @@ export * from './fault.ts';
 export * from './limits.ts';
 export * from './log-limiter.ts';
 export * from './lru-map.ts';
+export * from './problems.ts';
 export * from './text.ts';
 export * from './waiting.ts';

@@ -1,1 +1,2 @@
 export * from './fold-rules.ts';
+export * from './ingest-rules.ts';

@@ -137,17 +137,3 @@ export const roleList = z
 export const callerName = z
   .string()
   .regex(/^[^\p{Cc}]{1,256}$/u, 'must be 1 to 256 characters without control characters');
-
-/** Each problem of a document with its path: `tokens[0].grants[1].actions: ...`. Values are not quoted, because they may be secret. */
-export function problemsOf(error: z.ZodError): string[] {
-  return error.issues.map((issue) => {
-    const where = pathOf(issue.path);
-    if (issue.code !== 'unrecognized_keys') return `${where}: ${issue.message}`;
-    return issue.keys.map((key) => `${pathOf([...issue.path, key])}: unknown member`).join('; ');
-  });
-}
-
-function pathOf(path: readonly PropertyKey[]): string {
-  const text = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${String(step)}`)).join('');
-  return text.replace(/^\./, '') || 'the document';
-}

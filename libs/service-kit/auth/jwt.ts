@@ -1,8 +1,8 @@
 import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { type Clock, Fault, type Sleeper } from '@tidemark/kernel';
+import { type Clock, Fault, type Sleeper, problemsOf } from '@tidemark/kernel';
 import type { CryptoKey, JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
-import { type Authenticator, callerName, grantList, problemsOf, refused, roleList, type Verdict } from './access.ts';
+import { type Authenticator, callerName, grantList, refused, roleList, type Verdict } from './access.ts';
 import type { Logger } from '../telemetry/log.ts';
 
 interface JwtOptions {

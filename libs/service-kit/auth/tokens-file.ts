@@ -1,17 +1,8 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { type Clock, fileText, type Sleeper } from '@tidemark/kernel';
+import { type Clock, fileText, type Sleeper, problemsOf } from '@tidemark/kernel';
 import { z } from 'zod';
-import {
-  type Authenticator,
-  type Caller,
-  callerName,
-  grantList,
-  problemsOf,
-  refused,
-  roleList,
-  type Verdict,
-} from './access.ts';
+import { type Authenticator, type Caller, callerName, grantList, refused, roleList, type Verdict } from './access.ts';
 import type { Logger } from '../telemetry/log.ts';
 
 const TOKENS_MAX = 1000;

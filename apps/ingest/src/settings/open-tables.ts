@@ -1,10 +1,16 @@
 import type { Broker } from '@tidemark/broker';
-import { type TenantLookup, type Tables, defaultTables, loadSchemaCompiler } from '@tidemark/ingest';
+import { type RecordSchema, type TenantLookup, type Tables, defaultTables, loadSchemaCompiler } from '@tidemark/ingest';
 import { Fault, type Sleeper, asFault } from '@tidemark/kernel';
 import { type OpenService, type ServiceParts, SettingsProblem } from '@tidemark/service-kit';
+import {
+  type ParsedTenant,
+  type SettingsFolder,
+  type TenantFiles,
+  followFolder,
+  parseTenant,
+  settingsFolder,
+} from '@tidemark/tables/files';
 import { type IngestSettings, queueBytes } from '../config.ts';
-import { type SettingsFolder, type TenantFiles, settingsFolder } from './settings-folder.ts';
-import { type ParsedTenant, parseTenant } from './tenant-settings.ts';
 
 interface OpenTables {
   readonly tables: Tables;
@@ -69,7 +75,7 @@ interface SettingsReport {
 
 export interface SettingsDirectoryParts {
   readonly folder: SettingsFolder;
-  readonly parse: (tenant: string, files: TenantFiles) => ParsedTenant;
+  readonly parse: (tenant: string, files: TenantFiles) => ParsedTenant<RecordSchema>;
   /** Opens the queue of the tenant, or changes its budget; null: the default. */
   readonly openQueue: (tenant: string, budget: bigint | null) => Promise<void>;
   readonly report: SettingsReport;
@@ -82,10 +88,6 @@ interface Tenant {
   /** Undefined: this process has not opened the queue yet. */
   readonly budget?: bigint | null;
 }
-
-const CHECK_EVERY_MS = 5000;
-/** Writers often change several files at once. Waiting this long avoids reading them halfway. */
-const SETTLE_MS = 100;
 
 /**
  * The tenants of a settings folder, kept up to date while `watch` runs. The settings of a tenant change as a whole: a request sees either the
@@ -132,18 +134,9 @@ export class SettingsDirectory implements Tables {
     }
   }
 
-  /** Applies changes when the file system reports them, and every 5 seconds. Never rejects. */
-  async watch(sleeper: Sleeper, signal: AbortSignal): Promise<void> {
-    let changed = new AbortController();
-    const watcher = this.#parts.folder.watch(() => changed.abort());
-    while (!signal.aborted) {
-      await sleeper.sleep(CHECK_EVERY_MS, AbortSignal.any([signal, changed.signal]));
-      if (changed.signal.aborted) await sleeper.sleep(SETTLE_MS, signal);
-      if (signal.aborted) break;
-      changed = new AbortController();
-      await this.look();
-    }
-    watcher.close();
+  /** Applies changes until the signal aborts. Never rejects. */
+  watch(sleeper: Sleeper, signal: AbortSignal): Promise<void> {
+    return followFolder(this.#parts.folder, () => this.look(), sleeper, signal);
   }
 
   /** Rejects if the queue cannot be opened; the tenant keeps its settings then. */

@@ -5,9 +5,8 @@ import { type SchemaCompiler, loadSchemaCompiler } from '@tidemark/ingest';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { systemSleeper } from '@tidemark/service-kit';
+import { type SettingsFolder, parseTenant, settingsFolder } from '@tidemark/tables/files';
 import { SettingsDirectory, type SettingsDirectoryParts } from './open-tables.ts';
-import { type SettingsFolder, settingsFolder } from './settings-folder.ts';
-import { parseTenant } from './tenant-settings.ts';
 
 let compileSchema: SchemaCompiler;
 let root: string;

@@ -1,6 +1,5 @@
 import { type SchemaCompiler, loadSchemaCompiler } from '@tidemark/ingest';
-import type { TenantFiles } from './settings-folder.ts';
-import { parseTenant } from './tenant-settings.ts';
+import { type TenantFiles, parseTenant } from '@tidemark/tables/files';
 
 const files = (texts: Record<string, unknown>): TenantFiles =>
   new Map(

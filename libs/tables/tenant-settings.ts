@@ -1,36 +1,36 @@
 import { z } from 'zod';
-import {
-  type CheckClause,
-  EPOCH_UNITS,
-  type InsertGrant,
-  type SchemaCompiler,
-  type TableSettings,
-  type TimestampField,
-  isScalar,
-  isTenantId,
-  openTable,
-} from '@tidemark/ingest';
-import { asFault } from '@tidemark/kernel';
-import { problemsOf } from '@tidemark/service-kit';
+import { asFault, problemsOf } from '@tidemark/kernel';
 import {
   type Field,
   JsonObject,
   type JsonValue,
   escapeToken,
+  memberField,
   parseField,
   readJson,
   unescapeToken,
 } from '@tidemark/wire';
+import {
+  type CheckClause,
+  EPOCH_UNITS,
+  type InsertGrant,
+  type TimestampField,
+  isScalar,
+  isTenantId,
+} from './ingest-rules.ts';
 import type { TenantFiles } from './settings-folder.ts';
 
-interface TenantSettings {
+/** What the file of a table says. `Compiled` is what the reader makes of a JSON Schema. */
+export type TableFile<Compiled> = z.output<ReturnType<typeof tableFile<Compiled>>>;
+
+interface TenantSettings<Compiled> {
   /** Bytes that the queue of the tenant may hold; null: the default of the service. */
   readonly budget: bigint | null;
-  readonly tables: ReadonlyMap<string, TableSettings>;
+  readonly tables: ReadonlyMap<string, TableFile<Compiled>>;
 }
 
-export type ParsedTenant =
-  | { readonly kind: 'good'; readonly settings: TenantSettings }
+export type ParsedTenant<Compiled> =
+  | { readonly kind: 'good'; readonly settings: TenantSettings<Compiled> }
   /** All problems, each with its file and its path in the file. */
   | { readonly kind: 'bad'; readonly problems: readonly string[] };
 
@@ -43,9 +43,13 @@ const tenantFile = z.strictObject({
 });
 
 /** Reads the settings of a tenant from its files, or finds all problems in them. */
-export function parseTenant(tenant: string, files: TenantFiles, rules: TableFileRules): ParsedTenant {
+export function parseTenant<Compiled>(
+  tenant: string,
+  files: TenantFiles,
+  rules: TableFileRules<Compiled>,
+): ParsedTenant<Compiled> {
   const problems: string[] = [];
-  const tables = new Map<string, TableSettings>();
+  const tables = new Map<string, TableFile<Compiled>>();
   let budget: bigint | null = null;
   if (!isTenantId(tenant)) problems.push(`the folder: the name of a tenant can have only letters, digits, _ and -`);
   if (!files.has('tenant.json')) problems.push('tenant.json: is missing; {} is enough');
@@ -116,10 +120,12 @@ function problemIn(value: JsonValue, path: string): string | null {
   return null;
 }
 
-export interface TableFileRules {
+export interface TableFileRules<Compiled> {
   /** How long the queue drops repeats. If an id was forgotten sooner, it could be claimed again, and the queue would drop its event. */
   readonly retentionMsMin: number;
-  readonly compileSchema: SchemaCompiler;
+  readonly compileSchema: (
+    document: object | boolean,
+  ) => { readonly kind: 'compiled'; readonly schema: Compiled } | { readonly kind: 'refused'; readonly reason: string };
 }
 
 /** The beginnings of JSONPath, jq paths and references. They would be taken for the name of a member that no record has. */
@@ -214,7 +220,7 @@ const timestamp = z.union(
 );
 
 /** `tables/<table>.json`. */
-const tableFile = (name: string, { retentionMsMin, compileSchema }: TableFileRules) =>
+const tableFile = <Compiled>(name: string, { retentionMsMin, compileSchema }: TableFileRules<Compiled>) =>
   z
     .strictObject({
       id_field: field.optional(),
@@ -238,9 +244,9 @@ const tableFile = (name: string, { retentionMsMin, compileSchema }: TableFileRul
         .optional(),
       grants: notEmpty(z.record(role, grant), 'a role').optional(),
     })
-    .transform((file): TableSettings => ({
+    .transform((file) => ({
       name,
-      idField: file.id_field ?? openTable(name).idField,
+      idField: file.id_field ?? memberField('event_id'),
       entity: file.entity ?? null,
       requireId: file.require_id,
       retentionMs: file.retention ?? 0,

@@ -1,7 +1,7 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { lstat, readFile, readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
-import { Fault, fileText } from '@tidemark/kernel';
+import { Fault, type Sleeper, fileText } from '@tidemark/kernel';
 
 /** The text of a file, or why it cannot be read. */
 export type FileContent =
@@ -39,6 +39,29 @@ export function settingsFolder(folder: string): SettingsFolder {
     },
     watch: (changed) => watches.start(changed),
   };
+}
+
+const CHECK_EVERY_MS = 5000;
+/** Writers often change several files at once. Waiting this long avoids reading them halfway. */
+const SETTLE_MS = 100;
+
+/** Calls `look` when the file system reports a change, and every 5 seconds. */
+export async function followFolder(
+  folder: SettingsFolder,
+  look: () => Promise<void>,
+  sleeper: Sleeper,
+  signal: AbortSignal,
+): Promise<void> {
+  let changed = new AbortController();
+  const watcher = folder.watch(() => changed.abort());
+  while (!signal.aborted) {
+    await sleeper.sleep(CHECK_EVERY_MS, AbortSignal.any([signal, changed.signal]));
+    if (changed.signal.aborted) await sleeper.sleep(SETTLE_MS, signal);
+    if (signal.aborted) break;
+    changed = new AbortController();
+    await look();
+  }
+  watcher.close();
 }
 
 const ATTEMPTS_MAX = 3;

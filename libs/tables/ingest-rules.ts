@@ -1,0 +1,45 @@
+import type { Field } from '@tidemark/wire';
+
+const TENANT_ID = /^[A-Za-z0-9_-]+$/;
+
+export const isTenantId = (text: string): boolean => TENANT_ID.test(text);
+
+/** A value that a check of a grant compares with. */
+type Scalar = string | number | boolean;
+
+/** Refuses the empty text, and integers that may have lost digits: a check that compares with them could admit other senders. */
+export function isScalar(value: unknown): value is Scalar {
+  if (typeof value === 'string') return value !== '' && value.isWellFormed();
+  if (typeof value === 'number')
+    return Number.isFinite(value) && (!Number.isInteger(value) || Number.isSafeInteger(value));
+  return typeof value === 'boolean';
+}
+
+/** Where a check gets its value: from the settings, or from a claim of the sender (names from the outside in). */
+export type Source<Literal> =
+  | { readonly kind: 'literal'; readonly value: Literal }
+  | { readonly kind: 'claim'; readonly path: readonly string[] };
+
+/** What a record must have in a column. `eq`: this value, which is added if the column is absent. `in`: one of these values. */
+export type CheckClause =
+  | { readonly column: string; readonly kind: 'eq'; readonly from: Source<Scalar> }
+  | { readonly column: string; readonly kind: 'in'; readonly from: Source<readonly Scalar[]> };
+
+/** What senders with a role may insert. */
+export interface InsertGrant {
+  readonly role: string;
+  /** The members that a record may have; null: any. */
+  readonly columns: ReadonlySet<string> | null;
+  readonly checks: readonly CheckClause[];
+}
+
+/** The unit of a number that counts from 1970 UTC. */
+export type EpochUnit = 's' | 'ms' | 'us' | 'ns';
+
+export const EPOCH_UNITS: readonly EpochUnit[] = ['s', 'ms', 'us', 'ns'];
+
+/** A field whose time is rewritten in one form. */
+export interface TimestampField extends Field {
+  /** Null: numbers are not changed. */
+  readonly epoch: EpochUnit | null;
+}
