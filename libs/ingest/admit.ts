@@ -133,7 +133,12 @@ export function listTables({ tenant: header, sender, mayReach }: TablesRequest, 
     ({ name, grants }) => mayReach(tenant, name) && permitOf(grants, sender ?? null) !== null,
   );
   seen.sort((a, b) => (a.name < b.name ? -1 : 1));
-  return { status: 200, body: JSON.stringify({ tables: seen.map(describe) }), headers: {} };
+  return { status: 200, body: `{"tables":[${seen.map(tableText).join(',')}]}`, headers: {} };
+}
+
+function tableText(table: TableSettings): string {
+  const written = Object.entries(table.written).map(([name, text]) => `,"${name}":${text}`);
+  return `${JSON.stringify(describe(table)).slice(0, -1)}${written.join('')}}`;
 }
 
 const describe = ({ name, idField, requireId, retentionMs, ordered, schema }: TableSettings) => ({

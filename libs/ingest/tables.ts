@@ -1,4 +1,4 @@
-import type { InsertGrant, TimestampField } from '@tidemark/tables';
+import { type InsertGrant, NOTHING_WRITTEN, type TimestampField, type WrittenMembers } from '@tidemark/tables';
 import { type Field, type JsonObject, memberField } from '@tidemark/wire';
 import { type Edit } from './field.ts';
 
@@ -31,6 +31,8 @@ export interface TableSettings {
   /** Who may insert what. The first that fits the sender counts. Null: every caller that can access the table may insert anything. */
   readonly grants: readonly InsertGrant[] | null;
   readonly timestamps: readonly TimestampField[];
+  /** Shown in the list of tables. */
+  readonly written: WrittenMembers;
 }
 
 /** `invalid`: the tenant exists, but its settings were never valid, so it is not served. */
@@ -60,6 +62,7 @@ export const openTable = (name: string): TableSettings => ({
   schema: null,
   grants: null,
   timestamps: [],
+  written: NOTHING_WRITTEN,
 });
 
 /** Settings that never change. */

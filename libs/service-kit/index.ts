@@ -31,3 +31,5 @@ export { statsController } from './http/stats.ts';
 export { databaseRule } from './settings/store-settings.ts';
 export { systemClock, systemRandom, systemSleeper } from './process/system.ts';
 export { traceparentFor } from './telemetry/tracing.ts';
+export { type TablesFolder, tablesFolderOf } from './settings/store-defaults.ts';
+export { olderTablesSettings, tablesRule } from './settings/tables-settings.ts';

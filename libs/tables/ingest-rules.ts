@@ -43,3 +43,9 @@ export interface TimestampField extends Field {
   /** Null: numbers are not changed. */
   readonly epoch: EpochUnit | null;
 }
+
+/** Members of a table's file as JSON texts, with all digits of their numbers. */
+export type WrittenMembers = Readonly<Record<'schema' | 'indexed' | 'revision' | 'totals', string>>;
+
+/** What stands for the members that a file leaves out. */
+export const NOTHING_WRITTEN: WrittenMembers = { schema: 'null', indexed: '[]', revision: '0', totals: '{}' };

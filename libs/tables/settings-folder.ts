@@ -21,7 +21,7 @@ export interface SettingsFolder {
 
 const FILE_BYTES_MAX = 1024 * 1024;
 
-/** `<folder>/<tenant>/tenant.json` and `<folder>/<tenant>/tables/<table>.json`. */
+/** The optional `<folder>/<tenant>/tenant.json`, and `<folder>/<tenant>/tables/<table>.json`. */
 export function settingsFolder(folder: string): SettingsFolder {
   const watches = new FolderWatches();
   return {

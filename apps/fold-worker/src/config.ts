@@ -1,12 +1,21 @@
 import { z } from 'zod';
 import type { Reducer } from '@tidemark/fold';
-import { type Logger, type Settings, address, sharedSettings, whole } from '@tidemark/service-kit';
+import {
+  type Logger,
+  type Settings,
+  address,
+  olderTablesSettings,
+  sharedSettings,
+  tablesFolderOf,
+  whole,
+} from '@tidemark/service-kit';
 import { opLogFile, viewsFile } from '@tidemark/stores/files';
 import { foldStoreSettings, storePlace } from '@tidemark/stores/settings';
 
 export const foldSettings = {
   ...sharedSettings,
   FOLD_ADDR: address.prefault('127.0.0.1:8789').describe('listen address'),
+  ...olderTablesSettings,
   ...foldStoreSettings,
   FOLD_REDUCERS: z
     .string()
@@ -61,5 +70,6 @@ export function usesOf(
     views: storePlace(FOLD_VIEWS, { file: viewsFile(settings), url, table: FOLD_VIEWS_TABLE }),
     reducers: reducers.map(({ domain, revision }) => `${domain} ${revision}`).join(', '),
     reducers_file: FOLD_REDUCERS ?? 'none: FOLD_REDUCERS is not set',
+    tables: tablesFolderOf(settings)?.folder ?? 'none: TIDEMARK_TABLES_DIR is not set',
   };
 }

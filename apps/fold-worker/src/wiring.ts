@@ -4,7 +4,7 @@ import type { Feed } from '@tidemark/feed';
 import { FoldOperator, FoldWorker, Subscriptions } from '@tidemark/fold';
 import { asFault } from '@tidemark/kernel';
 import { FoldReporter, type LifetimeParts, Timelines, wholeLog } from '@tidemark/lifetime';
-import { type OpenService, type ServiceParts, SettingsProblem } from '@tidemark/service-kit';
+import { type OpenService, type ServiceParts, SettingsProblem, tablesFolderOf } from '@tidemark/service-kit';
 import { openArchive } from '@tidemark/stores/archive';
 import { openBroker } from '@tidemark/stores/broker';
 import { openFeed } from '@tidemark/stores/feed';
@@ -18,6 +18,7 @@ import { foldMetrics, logMetrics, streamsMetrics, subscriptionMetrics, watchStat
 import { readWait } from './query.ts';
 import { openReducers, warningsOf } from './reducers.ts';
 import { foldScale } from './scale.ts';
+import { openTables } from './tables.ts';
 
 /** As the relay has them by default. */
 const HEARTBEAT_MS = 15_000;
@@ -30,6 +31,7 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
   const { reducers, indexes } = await openReducers(file, undeclared).catch((thrown: unknown) => {
     throw new SettingsProblem([`FOLD_REDUCERS: ${asFault(thrown).message}`]);
   });
+  const tables = await openTables(tablesFolderOf(settings), log);
   const opened: { close(): Promise<void> }[] = [];
   const keep = <T extends { close(): Promise<void> }>(one: T): T => {
     opened.unshift(one);
@@ -45,6 +47,7 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
     const metrics = foldMetrics(parts);
     const options = {
       ...{ feed, opStore, timelines, views, reducers, clock, sleeper, random, log, metrics, tracer },
+      tables,
       legacyGraceMs: 1000 * settings.FOLD_ADD_ERA_GRACE_SECS,
       sweepMs: 1000 * settings.FOLD_SWEEP_SECS,
       followPollMs: settings.FOLD_WATCH_POLL_MS ?? (settings.FOLD_VIEWS === 'dynamodb' ? 1000 : 100),
@@ -69,7 +72,7 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
       checks: { op_store: () => opStore.ping(), feed: () => feed.ping(), views: () => views.ping() },
       uses: usesOf(settings, reducers, log),
       warnings: () => warningsOf(worker.status()),
-      background: [(signal) => worker.run(signal), ...loops(worker, views)],
+      background: [(signal) => worker.run(signal), (signal) => tables.run(sleeper, signal), ...loops(worker, views)],
       close,
     };
   } catch (thrown) {

@@ -1,15 +1,18 @@
 import { z } from 'zod';
-import { type Settings, SettingsProblem, address, sharedSettings, whole } from '@tidemark/service-kit';
+import {
+  type Settings,
+  SettingsProblem,
+  address,
+  olderTablesSettings,
+  sharedSettings,
+  whole,
+} from '@tidemark/service-kit';
 import { ingestStoreSettings } from '@tidemark/stores/settings';
 
 export const ingestSettings = {
   ...sharedSettings,
   INGEST_ADDR: address.prefault('127.0.0.1:8788').describe('listen address'),
-  INGEST_SETTINGS_DIR: z
-    .string()
-    .min(1)
-    .optional()
-    .describe('folder of tenants and their tables; unset: tenant 0 with one open table, events'),
+  ...olderTablesSettings,
   ...ingestStoreSettings,
   INGEST_DEDUPE_LEASE_SECS: whole({ min: 1, max: 3600, default: 30 }).describe(
     'seconds that a request holds the ids that it claims',

@@ -5,6 +5,7 @@ import {
   databaseRule,
   faultAnswer,
   queryParametersOf,
+  tablesRule,
 } from '@tidemark/service-kit';
 import openApi from '../../../docs/protocol/ingest.openapi.json' with { type: 'json' };
 import { ingestAccess } from './access.ts';
@@ -16,7 +17,7 @@ export const ingest: ServiceDefinition<typeof ingestSettings> = {
   summary: 'events over HTTP, deduplicated by id and queued once',
   prefix: 'INGEST_',
   settings: ingestSettings,
-  rules: [brokerRule, databaseRule],
+  rules: [brokerRule, databaseRule, tablesRule],
   addressSetting: 'INGEST_ADDR',
   http: {
     bodyBytesMax: INGEST_BODY_BYTES_MAX,

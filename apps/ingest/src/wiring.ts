@@ -2,7 +2,7 @@ import path from 'node:path';
 import type { Broker } from '@tidemark/broker';
 import type { Deduplicator } from '@tidemark/dedupe';
 import { IngestService, type Tables, defaultTables } from '@tidemark/ingest';
-import { type OpenService, type ServiceParts, noteBroker, queuePlace } from '@tidemark/service-kit';
+import { type OpenService, type ServiceParts, noteBroker, queuePlace, tablesFolderOf } from '@tidemark/service-kit';
 import { openBroker } from '@tidemark/stores/broker';
 import { openDeduplicator } from '@tidemark/stores/dedupe';
 import { dedupeFolder, queueFolder } from '@tidemark/stores/files';
@@ -18,7 +18,7 @@ import { openTables } from './settings/open-tables.ts';
 export async function openIngest(settings: IngestSettings, parts: ServiceParts): Promise<OpenService> {
   const leaseMs = 1000 * settings.INGEST_DEDUPE_LEASE_SECS;
   // The queues of a settings folder are verified when they are opened.
-  const expected = { tenants: settings.INGEST_SETTINGS_DIR === undefined ? defaultTables.tenants() : [] };
+  const expected = { tenants: tablesFolderOf(settings) === null ? defaultTables.tenants() : [] };
   const brokerUse = { service: 'ingest', check: 'broker', postgres: ingestPostgres(settings), expected };
   const broker = await openBroker(settings, brokerUse, parts);
   refuseLongLease(leaseMs, broker.duplicateWindowMs, settings.INGEST_DEDUPE);
@@ -67,10 +67,11 @@ function openService(
 
 /** Logged when the service listens: where ids, events and settings are. */
 function usesOf(settings: IngestSettings): Readonly<Record<string, string>> {
-  const { INGEST_DEDUPE, INGEST_DEDUPE_TABLE: table, DATABASE_URL: url, INGEST_SETTINGS_DIR: folder } = settings;
+  const { INGEST_DEDUPE, INGEST_DEDUPE_TABLE: table, DATABASE_URL: url } = settings;
+  const folder = tablesFolderOf(settings)?.folder;
   return {
     ids: storePlace(INGEST_DEDUPE, { file: dedupeFolder(settings), url, table }),
     queue: queuePlace(settings, queueFolder(settings)),
-    tables: folder === undefined ? 'only events: INGEST_SETTINGS_DIR is not set' : path.resolve(folder),
+    tables: folder === undefined ? 'only events: TIDEMARK_TABLES_DIR is not set' : path.resolve(folder),
   };
 }

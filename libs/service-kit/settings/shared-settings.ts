@@ -6,11 +6,13 @@ import { corsOrigins } from '../http/cors.ts';
 import { HTTP_BOUNDS } from '../http/http-server.ts';
 import { address, type SettingsShape } from './settings.ts';
 import { dataSettings } from './store-settings.ts';
+import { tablesSettings } from './tables-settings.ts';
 import { tracingSettings } from '../telemetry/tracing.ts';
 
 /** The settings that every service has. */
 export const sharedSettings = {
   ...dataSettings,
+  ...tablesSettings,
   ...brokerSettings,
   ...archiveSettings,
   ...authSettings,

@@ -34,3 +34,17 @@ export function withStoreDefaults(env: Environment): StoreEnvironment {
   const given = Object.entries(withStoreChoices(env, STORE_DEFAULTS)).filter(([, value]) => value);
   return { ...STORE_DEFAULTS, ...Object.fromEntries(given) };
 }
+
+/** The folder of tables, and the setting that names it. */
+export interface TablesFolder {
+  readonly setting: 'TIDEMARK_TABLES_DIR' | 'INGEST_SETTINGS_DIR';
+  readonly folder: string;
+}
+
+export function tablesFolderOf(settings: {
+  readonly [Setting in TablesFolder['setting']]?: string | undefined;
+}): TablesFolder | null {
+  const setting = settings.TIDEMARK_TABLES_DIR ? 'TIDEMARK_TABLES_DIR' : 'INGEST_SETTINGS_DIR';
+  const folder = settings[setting];
+  return folder ? { setting, folder } : null;
+}

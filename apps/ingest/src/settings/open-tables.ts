@@ -1,7 +1,13 @@
 import type { Broker } from '@tidemark/broker';
 import { type RecordSchema, type TenantLookup, type Tables, defaultTables, loadSchemaCompiler } from '@tidemark/ingest';
 import { Fault, type Sleeper, asFault } from '@tidemark/kernel';
-import { type OpenService, type ServiceParts, SettingsProblem } from '@tidemark/service-kit';
+import {
+  type OpenService,
+  type ServiceParts,
+  SettingsProblem,
+  type TablesFolder,
+  tablesFolderOf,
+} from '@tidemark/service-kit';
 import {
   type ParsedTenant,
   type SettingsFolder,
@@ -24,15 +30,12 @@ export async function openTables(
   broker: Pick<Broker, 'openQueue' | 'duplicateWindowMs'>,
   parts: ServiceParts,
 ): Promise<OpenTables> {
-  const { INGEST_SETTINGS_DIR } = settings;
+  const place = tablesFolderOf(settings);
   const openQueue = (tenant: string, budget: bigint | null) => broker.openQueue(tenant, budget ?? queueBytes(settings));
-  if (INGEST_SETTINGS_DIR !== undefined) {
-    const directory = await openDirectory(INGEST_SETTINGS_DIR, broker.duplicateWindowMs, openQueue, parts);
+  if (place !== null) {
+    const directory = await openDirectory(place, broker.duplicateWindowMs, openQueue, parts);
     if (directory.tenants().length === 0)
-      parts.log.warn(
-        { folder: INGEST_SETTINGS_DIR },
-        'the settings folder has no tenants yet: all requests are refused',
-      );
+      parts.log.warn({ folder: place.folder }, 'the settings folder has no tenants yet: all requests are refused');
     return { tables: directory, background: [(signal) => directory.watch(parts.sleeper, signal)] };
   }
   for (const tenant of defaultTables.tenants()) await openQueue(tenant, null);
@@ -40,7 +43,7 @@ export async function openTables(
 }
 
 async function openDirectory(
-  folder: string,
+  { setting, folder }: TablesFolder,
   retentionMsMin: number,
   openQueue: (tenant: string, budget: bigint | null) => Promise<void>,
   parts: ServiceParts,
@@ -56,7 +59,7 @@ async function openDirectory(
   } catch (thrown) {
     const { code } = thrown as { code?: string };
     if (thrown instanceof Fault || code === undefined) throw thrown;
-    throw new SettingsProblem([`INGEST_SETTINGS_DIR: cannot read ${folder} (${code})`]);
+    throw new SettingsProblem([`${setting}: cannot read ${folder} (${code})`]);
   }
 }
 

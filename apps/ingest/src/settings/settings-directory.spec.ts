@@ -276,17 +276,12 @@ describe('watching', () => {
     await reported('removed a');
     events.length = 0;
     mkdirSync(path.join(root, 'a'));
-    await reported('refused a false: tenant.json: is missing; {} is enough');
-    write('a/tenant.json', {});
     await reported('loaded a 0');
     write('a/tables/t.json', {});
     await reported('loaded a 1');
     write('b/tables/t.json', {});
     await reported('loaded b 1');
-    expect(events).toEqual([
-      'refused a false: tenant.json: is missing; {} is enough',
-      ...['loaded a 0', 'loaded a 1', 'loaded b 1'],
-    ]);
+    expect(events).toEqual(['loaded a 0', 'loaded a 1', 'loaded b 1']);
     stop.abort();
     await watching;
   });

@@ -175,10 +175,10 @@ test('ING-9: all problems of all files are reported together', () => {
   );
 });
 
-test('ING-9: a tenant needs a tenant.json and a valid name', () => {
+test('ING-9: a tenant needs a valid name, and no tenant.json', () => {
   expect(parseTenant('acme', new Map(), RULES)).toEqual({
-    kind: 'bad',
-    problems: ['tenant.json: is missing; {} is enough'],
+    kind: 'good',
+    settings: { budget: null, tables: new Map() },
   });
   expect(problems({}, 'a.b')).toEqual([expect.stringContaining('the folder: ')]);
 });

@@ -1,0 +1,126 @@
+import { z } from 'zod';
+import { type Field, JsonObject, type JsonValue, writeJson } from '@tidemark/wire';
+import { type FoldRules, type Grouping, PERIODS } from './fold-rules.ts';
+import { NOTHING_WRITTEN, type WrittenMembers } from './ingest-rules.ts';
+import { field, refuse } from './members.ts';
+
+const INDEXED_MAX = 8;
+const TOTALS_MAX = 16;
+const BY_MAX = 4;
+const AMOUNTS_MAX = 16;
+const REVISION_MAX = 1_000_000_000;
+
+/** A total has these members beside those that it groups by. */
+const OWN_MEMBERS = ['count', 'sum', 'min', 'max', 'unreadable'];
+
+/** The members of a table's file that the fold-worker uses. */
+export const foldMembers = (table: string) => ({
+  indexed: fields(INDEXED_MAX),
+  revision: z.int(`must be a whole number from 0 to ${REVISION_MAX}`).min(0).max(REVISION_MAX).default(0),
+  totals: z
+    .record(z.string(), total, 'must be an object with a member for each total')
+    .superRefine((totals, context) => {
+      const names = Object.keys(totals);
+      if (names.length > TOTALS_MAX) refuse(context, `a table can have at most ${TOTALS_MAX} totals`);
+      for (const name of names) {
+        const message = problemOfName(name, table);
+        if (message !== null) context.addIssue({ code: 'custom', path: [name], message });
+      }
+    })
+    .default({}),
+});
+
+type FoldMembers = z.output<z.ZodObject<ReturnType<typeof foldMembers>>>;
+
+function problemOfName(name: string, table: string): string | null {
+  if (name === table)
+    return 'a total cannot have the name of its table, which is the kind of the records; give it another name';
+  if (/^[A-Za-z][\w-]{0,63}$/.test(name)) return null;
+  return 'the name of a total begins with a letter, and has at most 64 letters, digits, _ and -';
+}
+
+const placeOf = ({ path }: Field): string => JSON.stringify(path);
+const areDistinct = (texts: readonly string[]): boolean => new Set(texts).size === texts.length;
+
+const fields = (max: number) =>
+  z
+    .array(field, 'must be a list of members, such as ["fare"]')
+    .max(max, `can have at most ${max} members`)
+    .refine((all) => areDistinct(all.map(placeOf)), 'a member is given twice')
+    .default([]);
+
+const zone = z
+  .string()
+  .refine(isZone, {
+    error: ({ input }) => `unknown zone ${JSON.stringify(input)}; use a name such as Europe/Berlin or UTC`,
+  });
+
+function isZone(timeZone: string): boolean {
+  try {
+    new Intl.DateTimeFormat('en', { timeZone });
+    return /^[A-Za-z]/.test(timeZone);
+  } catch {
+    return false;
+  }
+}
+
+const member = field.transform((of): Grouping => ({ kind: 'member', field: of }));
+
+const period = z
+  .strictObject(
+    {
+      field: field.optional(),
+      every: z.enum(PERIODS, `the period must be one of ${PERIODS.join(', ')}`),
+      zone: zone.default('UTC'),
+    },
+    'must be a member, or a period such as {"field": "started_at", "every": "day"}',
+  )
+  .transform((given): Grouping => ({ ...given, kind: 'period', field: given.field ?? null }));
+
+/** A union of the two would only say that neither fits, and not what is wrong with a period. */
+const grouping = z.unknown().transform((given, context): Grouping => {
+  const parsed = (typeof given === 'string' ? member : period).safeParse(given);
+  for (const issue of parsed.error?.issues ?? []) context.addIssue({ ...issue });
+  const name = parsed.data?.field?.text ?? '';
+  if (OWN_MEMBERS.includes(name))
+    return refuse(context, `a total has its own member "${name}"; write this one as the pointer "/${name}"`);
+  return parsed.data ?? z.NEVER;
+});
+
+const total = z.strictObject({
+  where: z.record(z.string(), z.unknown(), 'must be an object of conditions, such as {"paid": true}').optional(),
+  by: z
+    .array(grouping, 'must be a list of what the records are grouped by; [] makes one group of all')
+    .max(BY_MAX, `can have at most ${BY_MAX} members`)
+    .refine((all) => areDistinct(all.map((one) => one.field?.text ?? '')), 'a member is given twice'),
+  sum: fields(AMOUNTS_MAX),
+  min: fields(AMOUNTS_MAX),
+  max: fields(AMOUNTS_MAX),
+});
+
+/** Conditions are taken from `source`, because their numbers may have more digits than a double. */
+export function foldRulesOf(
+  table: string,
+  { revision, indexed, totals }: FoldMembers,
+  source: JsonValue,
+  context: z.core.$RefinementCtx,
+): FoldRules {
+  const rules = Object.entries(totals).map(([name, { by, sum, min, max }]) => {
+    const path = ['totals', name, 'where'];
+    const where = textAt(source, path);
+    void context;
+    return { name, where, by, sum, min, max };
+  });
+  return { table, revision, indexed, totals: rules };
+}
+
+export function writtenOf(source: JsonValue): WrittenMembers {
+  const text = (name: keyof WrittenMembers) => textAt(source, [name]) ?? NOTHING_WRITTEN[name];
+  return { schema: text('schema'), indexed: text('indexed'), revision: text('revision'), totals: text('totals') };
+}
+
+function textAt(source: JsonValue, path: readonly string[]): string | null {
+  let value: JsonValue | undefined = source;
+  for (const name of path) value = value instanceof JsonObject ? value.members.get(name) : undefined;
+  return value === undefined ? null : writeJson(value);
+}

@@ -1,0 +1,18 @@
+import { z } from 'zod';
+import { type Field, parseField } from '@tidemark/wire';
+
+/** The beginnings of JSONPath, jq paths and references. They would be taken for the name of a member that no record has. */
+const OTHER_PATH = /^(?:\$[.[]|\.|#\/)/;
+
+/** Names a member of a record. */
+export const field = z.string().transform((text, context): Field => {
+  if (OTHER_PATH.test(text))
+    return refuse(context, 'is neither the name of a member nor a JSON pointer; write a nested member as "/order/id"');
+  return parseField(text) ?? refuse(context, 'must be a member, or a JSON pointer to one');
+});
+
+/** For transforms: reports that the value is refused, and why. */
+export function refuse(context: z.core.$RefinementCtx, message: string): never {
+  context.addIssue({ code: 'custom', message });
+  return z.NEVER;
+}
