@@ -28,6 +28,7 @@ test('ING-9: without settings there is tenant 0 with one open table events, whos
       schema: null,
       grants: null,
       timestamps: [],
+      written: { schema: 'null', indexed: '[]', revision: '0', totals: '{}' },
     },
     permit: EVERYTHING,
     format: 'json',
@@ -186,7 +187,7 @@ test('ING-9: the tables of a tenant are listed in the order of their names, with
           ordered: false,
           schema_hash: null,
         },
-      ],
+      ].map((table) => ({ ...table, schema: null, indexed: [], revision: 0, totals: {} })),
     },
   });
 });

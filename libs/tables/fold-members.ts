@@ -1,4 +1,6 @@
 import { z } from 'zod';
+import { asFault } from '@tidemark/kernel';
+import { parseWhere } from '@tidemark/views';
 import { type Field, JsonObject, type JsonValue, writeJson } from '@tidemark/wire';
 import { type FoldRules, type Grouping, PERIODS } from './fold-rules.ts';
 import { NOTHING_WRITTEN, type WrittenMembers } from './ingest-rules.ts';
@@ -49,11 +51,9 @@ const fields = (max: number) =>
     .refine((all) => areDistinct(all.map(placeOf)), 'a member is given twice')
     .default([]);
 
-const zone = z
-  .string()
-  .refine(isZone, {
-    error: ({ input }) => `unknown zone ${JSON.stringify(input)}; use a name such as Europe/Berlin or UTC`,
-  });
+const zone = z.string().refine(isZone, {
+  error: ({ input }) => `unknown zone ${JSON.stringify(input)}; use a name such as Europe/Berlin or UTC`,
+});
 
 function isZone(timeZone: string): boolean {
   try {
@@ -106,9 +106,12 @@ export function foldRulesOf(
   context: z.core.$RefinementCtx,
 ): FoldRules {
   const rules = Object.entries(totals).map(([name, { by, sum, min, max }]) => {
-    const path = ['totals', name, 'where'];
-    const where = textAt(source, path);
-    void context;
+    const where = textAt(source, ['totals', name, 'where']);
+    try {
+      if (where !== null) parseWhere(where);
+    } catch (thrown) {
+      context.addIssue({ code: 'custom', path: ['totals', name], message: asFault(thrown).message });
+    }
     return { name, where, by, sum, min, max };
   });
   return { table, revision, indexed, totals: rules };

@@ -65,6 +65,7 @@ test('OPS-2: a worker logs its stores and reducers, and warns of a database that
     views: 'postgres db/app',
     reducers: 'event 0',
     reducers_file: 'none: FOLD_REDUCERS is not set',
+    tables: 'none: TIDEMARK_TABLES_DIR is not set',
   });
   expect(warned).toEqual([]);
   uses({ DATABASE_URL });

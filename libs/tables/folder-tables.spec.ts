@@ -1,0 +1,65 @@
+import { FolderTables } from './folder-tables.ts';
+import type { FileContent } from './settings-folder.ts';
+
+const DENIED: FileContent = { kind: 'unreadable', problem: 'cannot be read (EACCES)' };
+const text = (file: object): FileContent => ({ kind: 'text', text: JSON.stringify(file) });
+
+/** `show` puts these files of tenant 0 into the folder, or removes the folder, and lets the tables look at it. */
+function open() {
+  let files: Record<string, FileContent> | null = {};
+  const read = async () => {
+    if (files === null) throw Object.assign(new Error('gone'), { code: 'ENOENT' });
+    return new Map([['0', new Map(Object.entries(files))]]);
+  };
+  const log = { info: jest.fn(), error: jest.fn() };
+  const tables = new FolderTables({ read, watch: () => ({ close: () => {} }) }, log);
+  const changes: (readonly string[])[] = [];
+  tables.watch((streams) => changes.push(streams));
+  const show = (now: typeof files) => {
+    files = now;
+    return tables.look();
+  };
+  return { tables, changes, log, show };
+}
+
+test('the rules of a table are found by its stream, and watchers hear only of streams whose rules differ', async () => {
+  const { tables, changes, show } = open();
+  await show({ 'tables/a.json': text({ revision: 1 }), 'tables/b%2Ec.json': text({}) });
+  expect([...tables.all().keys()]).toEqual(['0.a', '0.b%2Ec']);
+  expect([tables.rulesOf('0.b%2Ec'), tables.rulesOf('notes')]).toMatchObject([{ table: 'b.c' }, null]);
+  await show({ 'tables/a.json': text({ revision: 2 }), 'tables/b%2Ec.json': text({ ordered: true }) });
+  await show({ 'tables/a.json': text({ revision: 2 }) });
+  expect(changes).toEqual([['0.a', '0.b%2Ec'], ['0.a'], ['0.b%2Ec']]);
+  expect([tables.rulesOf('0.a'), tables.rulesOf('0.b%2Ec')]).toMatchObject([{ revision: 2 }, null]);
+});
+
+test('a bad file keeps the last valid rules, is logged once, and has no effect on other tables', async () => {
+  const { tables, log, show } = open();
+  await show({ 'tables/a.json': text({ revision: 1 }) });
+  const files = { 'tables/a.json': text({ revison: 2 }), 'tables/b.json': DENIED, 'tables/c.json': text({}) };
+  await show(files);
+  await show(files);
+  const rules = ['0.a', '0.b', '0.c'].map((stream) => tables.rulesOf(stream));
+  expect(rules).toMatchObject([{ revision: 1 }, 'invalid', { table: 'c' }]);
+  expect(tables.problems()).toEqual([
+    '0/tables/a.json: revison: unknown member',
+    '0/tables/b.json: cannot be read (EACCES)',
+  ]);
+  expect(log.error).toHaveBeenCalledTimes(1);
+});
+
+test('tables keep their rules while the folder or that of their tenant cannot be read', async () => {
+  const { tables, changes, show } = open();
+  await show({ 'tables/a.json': text({ revision: 1 }) });
+  await show(null);
+  expect(tables.problems()).toEqual(['the folder: cannot be read (ENOENT)']);
+  await show({ '.': DENIED });
+  expect(tables.problems()).toEqual(['0: cannot be read (EACCES)']);
+  expect([tables.rulesOf('0.a'), tables.rulesOf('0.b'), tables.rulesOf('1.b')]).toMatchObject([
+    { revision: 1 },
+    'invalid',
+    null,
+  ]);
+  await show({ 'tables/a.json': text({ revision: 1 }) });
+  expect([tables.problems(), tables.rulesOf('0.b'), changes]).toEqual([[], null, [['0.a']]]);
+});
