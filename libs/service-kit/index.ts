@@ -27,7 +27,7 @@ export {
 } from './settings/settings.ts';
 export { sharedSettings } from './settings/shared-settings.ts';
 export { closeHttp } from './http/shutdown.ts';
-export { statsController } from './http/stats.ts';
+export { statsController, tableFilesController } from './http/stats.ts';
 export { databaseRule } from './settings/store-settings.ts';
 export { systemClock, systemRandom, systemSleeper } from './process/system.ts';
 export { traceparentFor } from './telemetry/tracing.ts';

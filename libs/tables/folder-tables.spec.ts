@@ -54,7 +54,7 @@ test('tables keep their rules while the folder or that of their tenant cannot be
   await show(null);
   expect(tables.problems()).toEqual(['the folder: cannot be read (ENOENT)']);
   await show({ '.': DENIED });
-  expect(tables.problems()).toEqual(['0: cannot be read (EACCES)']);
+  expect(tables.problems()).toEqual(['0/.: cannot be read (EACCES)']);
   expect([tables.rulesOf('0.a'), tables.rulesOf('0.b'), tables.rulesOf('1.b')]).toMatchObject([
     { revision: 1 },
     'invalid',

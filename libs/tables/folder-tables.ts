@@ -2,15 +2,10 @@ import { type Logger, type Sleeper, asFault } from '@tidemark/kernel';
 import { parseStreamName, streamName } from '@tidemark/wire';
 import type { FoldRules, FoldTables } from './fold-rules.ts';
 import { isTenantId } from './ingest-rules.ts';
+import { folderProblem } from './report.ts';
 import { type FileContent, type SettingsFolder, type TenantFiles, followFolder } from './settings-folder.ts';
-import type { TableFileRules } from './table-file.ts';
+import { LENIENT_RULES } from './table-file.ts';
 import { parseTenant, tableFileName, tableOf } from './tenant-settings.ts';
-
-/** The schema and the retention of a table are for ingest to judge: they change nothing in what is folded. */
-const FOR_THE_FOLD: TableFileRules<null> = {
-  retentionMsMin: 0,
-  compileSchema: () => ({ kind: 'compiled', schema: null }),
-};
 
 interface Table {
   readonly tenant: string;
@@ -92,7 +87,7 @@ export class FolderTables implements FoldTables {
     } catch (thrown) {
       const err = asFault(thrown);
       if (this.#unreadable === null) this.#log.error({ err }, 'cannot read the folder of tables; all keep their rules');
-      this.#unreadable = `the folder: cannot be read (${(thrown as { code?: string }).code ?? err.message})`;
+      this.#unreadable = folderProblem(thrown);
     }
   }
 
@@ -102,7 +97,7 @@ export class FolderTables implements FoldTables {
     for (const [tenant, files] of found) {
       if (!isTenantId(tenant)) continue;
       const whole = files.get('.') ?? files.get('tables');
-      if (whole?.kind === 'unreadable') closed.set(tenant, `${tenant}: ${whole.problem}`);
+      if (whole?.kind === 'unreadable') closed.set(tenant, `${tenant}/.: ${whole.problem}`);
       for (const [name, content] of files) {
         const table = tableOf(name);
         if (table === null || name !== tableFileName(table)) continue;
@@ -118,7 +113,7 @@ export class FolderTables implements FoldTables {
 function tableAfter(before: Table | undefined, tenant: string, name: string, content: FileContent): Table {
   const seen = JSON.stringify(content);
   if (before?.seen === seen) return before;
-  const parsed = parseTenant(tenant, new Map([[name, content]]), FOR_THE_FOLD);
+  const parsed = parseTenant(tenant, new Map([[name, content]]), LENIENT_RULES);
   const problems = parsed.kind === 'bad' ? parsed.problems.map((problem) => `${tenant}/${problem}`) : [];
   const [file] = parsed.kind === 'good' ? parsed.settings.tables.values() : [];
   return { tenant, seen, rules: file?.fold ?? before?.rules ?? 'invalid', problems };

@@ -1,2 +1,3 @@
 export * from './fold-rules.ts';
 export * from './ingest-rules.ts';
+export * from './report.ts';

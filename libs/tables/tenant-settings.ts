@@ -50,6 +50,17 @@ export function parseTenant<Compiled>(
   return problems.length === 0 ? { kind: 'good', settings: { budget, tables } } : { kind: 'bad', problems };
 }
 
+/** The problems of all tenants, each with the path of its file in the folder. */
+export function problemsIn<Compiled>(
+  tenants: ReadonlyMap<string, TenantFiles>,
+  rules: TableFileRules<Compiled>,
+): string[] {
+  return [...tenants].flatMap(([tenant, files]) => {
+    const parsed = parseTenant(tenant, files, rules);
+    return parsed.kind === 'bad' ? parsed.problems.map((problem) => `${tenant}/${problem}`) : [];
+  });
+}
+
 /** The path of a table's file in the folder of its tenant. */
 export const tableFileName = (table: string): string => `tables/${escapeToken(table)}.json`;
 
@@ -83,7 +94,7 @@ function readSettingsText(text: string): SettingsText {
   const unmarked = text.replace(/^\uFEFF/, '');
   try {
     const source = readJson(unmarked);
-    const problem = problemIn(source, '');
+    const problem = ignoredIn(source, '');
     return problem === null
       ? { kind: 'read', document: JSON.parse(unmarked), source }
       : { kind: 'unreadable', problem };
@@ -93,7 +104,7 @@ function readSettingsText(text: string): SettingsText {
 }
 
 /** The first member that is given twice, or cannot be used as a name, with its path. */
-function problemIn(value: JsonValue, path: string): string | null {
+function ignoredIn(value: JsonValue, path: string): string | null {
   if (value instanceof JsonObject) {
     const of = (name: string) => `${path}.${name}`.slice(1);
     if (value.repeated[0] !== undefined) return `${of(value.repeated[0])}: is given twice`;
@@ -101,7 +112,7 @@ function problemIn(value: JsonValue, path: string): string | null {
   }
   const children = value instanceof JsonObject ? value.members : Array.isArray(value) ? value.entries() : [];
   for (const [name, child] of children) {
-    const problem = problemIn(child, typeof name === 'number' ? `${path}[${name}]` : `${path}.${name}`);
+    const problem = ignoredIn(child, typeof name === 'number' ? `${path}[${name}]` : `${path}.${name}`);
     if (problem !== null) return problem;
   }
   return null;

@@ -8,14 +8,14 @@ import { ALL_SERVICES, type Service, SERVICES } from './addresses.ts';
 import type { Api } from './api.ts';
 import type { Call, Command, Host } from './command.ts';
 import { apisOf, targetOptions } from './contexts.ts';
-import { AREAS, error, type Finding, judge, judgeDatabase, ok, skipped, warning } from './findings.ts';
+import { AREAS, error, type Finding, judge, judgeDatabase, MEND_FILE, ok, skipped, warning } from './findings.ts';
 import { otherLog } from './start-rules.ts';
 import { serviceEnv } from './supervisor.ts';
 import { survey } from './survey.ts';
 import { EXIT, messageOf, sayAll, sayJson, sayTable, withProgress } from './terminal.ts';
 
 export const doctor: Command = {
-  summary: 'check stores, rights, clocks, settings and queues of a deployment, and say what to do',
+  summary: 'check stores, rights, clocks, settings, tables and queues of a deployment, and say what to do',
   options: { strict: 'exit with 1 after warnings too, not only after errors', ...targetOptions(...ALL_SERVICES) },
   notes: [
     'It changes nothing. Without a context or addresses it also checks the settings in its own environment, the data folder',
@@ -33,7 +33,7 @@ async function run(call: Call): Promise<number> {
     const rights = await Promise.all(ready.map((api) => checkRights(api, isLocal)));
     report('checking the settings');
     const local = isLocal ? await checkEnvironment(services, call.host) : [ELSEWHERE];
-    return [...judge(found), ...rights, ...local, ...leftOut(services)];
+    return withoutRepeats([...judge(found), ...rights, ...local, ...leftOut(services)]);
   });
   findings.sort((a, b) => AREAS.indexOf(a.area) - AREAS.indexOf(b.area));
   const count = (level: Finding['level']) => findings.filter((one) => one.level === level).length;
@@ -44,6 +44,13 @@ async function run(call: Call): Promise<number> {
     sayAll(['', `${counts.errors} errors, ${counts.warnings} warnings, ${counts.skipped} skipped`]);
   }
   return counts.errors > 0 || (call.flags.has('strict') && counts.warnings > 0) ? EXIT.failed : EXIT.ok;
+}
+
+/** The problem of a table's file is found by two running services and by the checks of both. */
+function withoutRepeats(findings: readonly Finding[]): Finding[] {
+  const ofFiles = findings.filter((one) => one.level === 'error' && one.cure === MEND_FILE);
+  const firstWith = ({ what }: Finding) => ofFiles.find((one) => one.what.includes(what.replace(/^[^:]*: /, '')));
+  return findings.filter((one) => !ofFiles.includes(one) || firstWith(one) === one);
 }
 
 function rowsOf(finding: Finding): string[][] {
@@ -130,7 +137,7 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
   ];
 }
 
-const CORRECT = 'correct the variable: the next start fails with it (docs/operating/configuration.md)';
+const CORRECT = 'correct the variable or its file: the next start fails with it (docs/operating/configuration.md)';
 
 /** Asks the built service itself, so that its rules are in one place. */
 function checkSettings(app: string, folder: string, env: NodeJS.ProcessEnv): Promise<Finding[]> {
@@ -139,9 +146,14 @@ function checkSettings(app: string, folder: string, env: NodeJS.ProcessEnv): Pro
       if (failure === null) return resolve([ok('settings', `${app} accepts the settings of this environment`)]);
       const lines = stderr.split('\n').filter((line) => line.startsWith(`${app}: `));
       if (lines.length === 0) return resolve([error('settings', failure.message, 'run that command to see why')]);
-      resolve(lines.map((line) => error('settings', line, CORRECT)));
+      resolve(lines.map(findingOfCheck));
     }),
   );
+}
+
+function findingOfCheck(line: string): Finding {
+  const [, app, problem] = /^([^:]+): (?:TIDEMARK_TABLES_DIR|INGEST_SETTINGS_DIR): ([^/:\s]+\/.*)/.exec(line) ?? [];
+  return problem === undefined ? error('settings', line, CORRECT) : error('tables', `${app}: ${problem}`, MEND_FILE);
 }
 
 const FREE_MB_MIN = 500;

@@ -1,3 +1,4 @@
+import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import { type Finding, judge, judgeDatabase } from './findings.ts';
 import { type Health, skewOf, type Survey } from './survey.ts';
 import { EXIT, Problem } from './terminal.ts';
@@ -6,7 +7,13 @@ const health: Health = { service: 'ingest', url: 'u', status: 'ok', checks: {}, 
 const queue = { tenant: 't', messages: 1, bytes: 1, bytes_max: 100, oldest_ms: 0, dead_letters: 0 };
 const stream = { stream: "it's", head: 5n, folded_through: 5n, lag: 0n, parked: 0 };
 const worker = { pending: 0, lag_ops: 0, held_ops: 0, oldest_ms: 0, revisions: {}, feed_fault: null, stuck: [] };
-const fine: Survey = { services: [health], queues: [queue], streams: [stream], worker, gaps: [] };
+const files = { folder: '/tables', problems: [], rules: { '0.rides': 'a' } };
+const tables = (ingest: Partial<TablesReport>, fold: Partial<TablesReport>) => ({
+  table_files: { ingest: { ...files, ...ingest }, fold: { ...files, ...fold } },
+});
+const COMMA = { problems: ['acme/tables/t.json: invalid json'] };
+const NO_FOLDER = { problems: ['the folder: cannot be read (ENOENT)'], rules: {} };
+const fine: Survey = { services: [health], queues: [queue], streams: [stream], worker, gaps: [], ...tables({}, {}) };
 const service = (change: Partial<Health>) => ({ services: [{ ...health, ...change }] });
 
 const problems = (findings: Iterable<Finding>) =>
@@ -25,9 +32,26 @@ test.each<[RegExp, Partial<Survey>]>([
   [/^error fold: .* beyond its head/, { streams: [{ ...stream, lag: -1n }] }],
   [/folded none .*FOLD_OP_STORE/, { streams: [{ ...stream, folded_through: 0n, lag: 5n }] }],
   [/^error fold: the change feed fails: x/, { worker: { ...worker, feed_fault: 'x' } }],
+  [/^error tables: ingest and fold-worker: acme\/tables\/t\.json: .*tenant acme.* -> mend/, tables(COMMA, COMMA)],
+  [/^error tables: fold-worker: acme\/tables\/t\.json: /, tables({}, { ...COMMA, rules: {} })],
+  [/^error tables: fold-worker: the folder: .*TIDEMARK_TABLES_DIR/, tables({}, NO_FOLDER)],
+  [/^error tables: 0\.rides has totals .* reads no folder .* -> .*TIDEMARK_TABLES_DIR/, tables({}, WITHOUT_FOLDER)],
+  [
+    /^error tables: ingest \(\/tables\) and the fold-worker \(\/b\) .* 0\.rides/,
+    tables({}, { folder: '/b', rules: {} }),
+  ],
+  [/^error tables: .* different totals or indexes for 0\.rides/, tables({}, { rules: { '0.rides': 'b' } })],
+  [
+    /^warning fold: 3 ops of s were not folded: the domain d has no reducer/,
+    { worker: { ...worker, not_folded: [{ stream: 's', domain: 'd', ops: 3, has_reducer: false }] } },
+  ],
   [/^skipped fold: .*--actions observe/, { gaps: [{ service: 'fold', problem: new Problem('403', EXIT.denied) }] }],
 ])('one fault gives one finding with its cure: %s', (expected, change) => {
   expect(problems(judge({ ...fine, ...change }))).toEqual([expect.stringMatching(expected)]);
+});
+
+test.each([WITHOUT_FOLDER, NO_FOLDER])('a fold-worker needs no folder while no table has rules for it: %j', (fold) => {
+  expect(problems(judge({ ...fine, ...tables({ rules: {} }, fold) }))).toEqual([]);
 });
 
 test('many findings of an area are counted, and hide no error', () => {

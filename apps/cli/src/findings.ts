@@ -1,10 +1,11 @@
 import type { DatabaseFacts } from '@tidemark/stores/maintenance';
+import type { TablesReport } from '@tidemark/tables';
 import { SERVICES } from './addresses.ts';
 import type { WorkerStatus } from './fold.ts';
 import { type Health, type Queue, skewOf, type Stream, type Survey } from './survey.ts';
 import { EXIT } from './terminal.ts';
 
-export const AREAS = ['services', 'settings', 'stores', 'rights', 'clocks', 'queues', 'fold'] as const;
+export const AREAS = ['services', 'settings', 'tables', 'stores', 'rights', 'clocks', 'queues', 'fold'] as const;
 type Area = (typeof AREAS)[number];
 
 /** Whatever is not `ok` says what to do. */
@@ -27,19 +28,22 @@ const FULL_SHARE = 0.8;
 const SAME_KIND_MAX = 10;
 
 /** What the responses of the services mean for an operator. Pure. */
-export function judge({ services, queues, streams, worker, gaps }: Survey): Finding[] {
+export function judge({ services, queues, streams, worker, table_files, gaps }: Survey): Finding[] {
   return [
     ...services.flatMap(judgeHealth),
     ...gaps.map(({ service, problem }) => {
-      const [area, { app }] = [service === 'relay' ? 'queues' : 'fold', SERVICES[service]] as const;
+      const [area, { app }] = [AREA_OF_GAP[service], SERVICES[service]];
       return problem.exitCode === EXIT.denied
-        ? skipped(area, `${app} does not show you its backlog`, OBSERVE)
+        ? skipped(area, `${app} does not show you its ${service === 'ingest' ? 'tables' : 'backlog'}`, OBSERVE)
         : error(area, `${app}: ${problem.message}`, `the log of ${app} has the reason`);
     }),
+    ...judgeTables(table_files),
     ...(queues === null ? [] : orElse(queues.flatMap(judgeQueue), ok('queues', 'no old events and no dead letters'))),
     ...(worker === null ? [] : judgeFold(worker, streams ?? [])),
   ];
 }
+
+const AREA_OF_GAP = { relay: 'queues', ingest: 'tables', fold: 'fold' } as const;
 
 const OBSERVE = "use a token with the right observe: tidemark token --name doctor --actions observe --tenants '*'";
 
@@ -108,6 +112,57 @@ function judgeClock(owner: string, skewMs: number): Finding {
   return (ms < SKEW_MS_MAX ? warning : error)('clocks', what, 'synchronise both with NTP: leases allow for 5 s');
 }
 
+export const MEND_FILE = 'mend the file, which is read again by itself; until then its changes are not used';
+
+export function judgeTables({ ingest, fold }: Survey['table_files']): Finding[] {
+  if (ingest === null && fold === null) return [];
+  const [ofIngest, ofFold] = [ingest?.problems ?? [], fold?.problems ?? []];
+  const findings = [...new Set([...ofIngest, ...ofFold])].map((problem) => {
+    const who = [
+      ...(ofIngest.includes(problem) ? ['ingest'] : []),
+      ...(ofFold.includes(problem) ? ['fold-worker'] : []),
+    ];
+    const what = `${who.join(' and ')}: ${problem}`;
+    if (!problem.startsWith('the folder: '))
+      return error('tables', `${what} (tenant ${problem.split('/')[0]})`, MEND_FILE);
+    // A fold-worker may have the older setting without the folder. That matters only if tables have rules for it.
+    const isHarmless = !ofIngest.includes(problem) && Object.keys({ ...ingest?.rules, ...fold?.rules }).length === 0;
+    return isHarmless
+      ? null
+      : error('tables', what, 'check TIDEMARK_TABLES_DIR, and that the service may read that folder');
+  });
+  const found = findings.filter((one) => one !== null);
+  // Invalid files explain why the rules differ.
+  const differing =
+    ingest !== null && fold !== null && (found.length === 0 || fold.folder === null) ? differences(ingest, fold) : [];
+  return orElse([...found, ...differing], ok('tables', 'all files of tables are in use'));
+}
+
+function differences(ingest: TablesReport, fold: TablesReport): Finding[] {
+  const streams = Object.keys({ ...ingest.rules, ...fold.rules }).filter(
+    (one) => ingest.rules[one] !== fold.rules[one],
+  );
+  const cure = 'give both services the same TIDEMARK_TABLES_DIR; the events are in the log, and are counted then';
+  return streams.map((stream) => {
+    const what =
+      fold.folder === null
+        ? `${stream} has totals or indexes, but the fold-worker reads no folder of tables`
+        : `ingest (${ingest.folder ?? 'no folder'}) and the fold-worker (${fold.folder}) have different totals or indexes for ${stream}`;
+    return error('tables', what, cure);
+  });
+}
+
+/** Ops that became no document, as far as this worker has seen them since it started. */
+export function notFolded({ not_folded = [] }: WorkerStatus): Finding[] {
+  return not_folded.map(({ stream, domain, ops, has_reducer }) => {
+    const why = has_reducer
+      ? `the reducer of the domain ${domain} does not declare them`
+      : `the domain ${domain} has no reducer`;
+    const cure = 'if they should be documents, declare them in FOLD_REDUCERS and raise the revision (docs/reducers.md)';
+    return warning('fold', `${ops} ops of ${stream} were not folded: ${why}`, cure);
+  });
+}
+
 function* queueProblems({ tenant, messages, bytes, bytes_max, oldest_ms, dead_letters }: Queue): Generator<Finding> {
   const share = Number(bytes) / Number(bytes_max);
   if (share >= FULL_SHARE) {
@@ -147,6 +202,7 @@ function* foldProblems(worker: WorkerStatus, streams: readonly Stream[]): Genera
       `${lag_ops} ops wait, for up to ${Math.round(oldest_ms / 1000)} s`,
       'see tidemark fold holes, or add workers',
     );
+  yield* notFolded(worker);
   for (const { stream, parked, lag } of streams) {
     if (parked)
       yield warning(

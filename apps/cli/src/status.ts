@@ -1,6 +1,7 @@
 import { ALL_SERVICES, SERVICES } from './addresses.ts';
 import { type Command, wholeOption } from './command.ts';
 import { apisOf, targetOptions } from './contexts.ts';
+import { judgeTables, notFolded } from './findings.ts';
 import { type Health, sum, type Survey, survey } from './survey.ts';
 import { complain, EXIT, say, sayJson, sayTable, withProgress } from './terminal.ts';
 
@@ -62,6 +63,9 @@ function show(found: Survey, rowsMax: number): void {
     ['STREAM', 'HEAD', 'FOLDED', 'LAG', 'PARKED'],
     found.streams?.map((one) => [one.stream, one.head, one.folded_through ?? '?', one.lag ?? '?', one.parked ?? '?']),
   );
-  const notes = found.services.flatMap(({ warnings }) => warnings).length + (found.worker?.stuck.length ?? 0);
-  if (notes > 0) ['', `${notes} warnings: run tidemark doctor`].forEach(say);
+  const findings = [...judgeTables(found.table_files), ...(found.worker === null ? [] : notFolded(found.worker))];
+  const named = findings.filter(({ level }) => level !== 'ok').map(({ what }) => what);
+  const others = found.services.flatMap(({ warnings }) => warnings).length + (found.worker?.stuck.length ?? 0);
+  const notes = named.length + others;
+  if (notes > 0) ['', ...named.slice(0, rowsMax), `${notes} warnings: run tidemark doctor`].forEach(say);
 }

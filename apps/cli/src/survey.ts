@@ -1,4 +1,5 @@
 import { compareUtf8, highest } from '@tidemark/kernel';
+import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import type { Service } from './addresses.ts';
 import type { Api, Int64 } from './api.ts';
 import { type FoldedStream, jumpsAt, type WorkerStatus } from './fold.ts';
@@ -10,6 +11,8 @@ export interface Survey {
   readonly queues: readonly Queue[] | null;
   readonly streams: readonly Stream[] | null;
   readonly worker: WorkerStatus | null;
+  /** What each service makes of the folder of tables. A fold-worker of a release without totals has no folder. */
+  readonly table_files: Readonly<Record<'ingest' | 'fold', TablesReport | null>>;
   /** Why parts are missing although their service responds. */
   readonly gaps: readonly { readonly service: Service; readonly problem: Problem }[];
 }
@@ -68,11 +71,14 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
   const counted = <T>(row: T): T => (report(`reading streams and queues: ${++rows} rows`), row);
   const all = <T>(service: Service, route: string, member = 'streams') =>
     part(service, (api) => Array.fromAsync(api.list<T>(route, member), counted));
-  const [queues, worker, marks, parked] = await Promise.all([
+  const tableFiles = (api: Api) => api.ask<TablesReport>('GET', '/v1/table-files');
+  const [queues, worker, marks, parked, ofIngest, ofFold] = await Promise.all([
     all<Queue>('relay', '/v1/queues', 'queues'),
     part('fold', (api) => api.ask<WorkerStatus>('GET', '/v1/fold')),
     all<FoldedStream>('fold', '/v1/fold/streams'),
     all<{ stream: string; parked: number }>('fold', '/v1/fold/parked'),
+    part('ingest', tableFiles),
+    part('fold', tableFiles),
   ]);
   // After the watermarks, so that only a restore puts one above its head.
   const heads = (await all<{ stream: string; head: Int64 }>('relay', '/v1/streams')) ?? marks;
@@ -91,7 +97,9 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
     };
   });
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
-  return { services, queues, worker, streams: streams?.sort(byUrgency) ?? null, gaps: missing };
+  const isOlder = worker !== null && !gaps.has('fold');
+  const table_files = { ingest: ofIngest, fold: ofFold ?? (isOlder ? WITHOUT_FOLDER : null) };
+  return { services, queues, worker, streams: streams?.sort(byUrgency) ?? null, table_files, gaps: missing };
 }
 
 const needsBases = (head: bigint, mark: FoldedStream | undefined): boolean =>

@@ -20,7 +20,7 @@ import { STREAM, startFold } from './testing/fold.ts';
 const needOf = (method: string, route: string, stream: string) =>
   foldAccess({ method, route, params: { stream }, query: {}, headers: {} });
 
-const OPERATOR = /\/(parked|rebuild|fold|scale|stats)(\/|$)/;
+const OPERATOR = /\/(parked|rebuild|fold|scale|stats|table-files)(\/|$)/;
 
 test('SEC-1: every route of the fold worker needs the right to read its stream, to observe it, or to administer it', async () => {
   const services = new Proxy({}, { get: () => ({}) }) as FoldServices;
@@ -33,10 +33,10 @@ test('SEC-1: every route of the fold worker needs the right to read its stream, 
   const routes = routesOf(app).filter(
     ({ method, url }) => method !== 'HEAD' && !['/v1/openapi.json', '/v1/caller'].includes(url),
   );
-  expect(routes).toHaveLength(19);
+  expect(routes).toHaveLength(20);
   for (const { method, url } of routes) {
     const action = !OPERATOR.test(url) ? 'read' : method === 'GET' ? 'observe' : 'admin';
-    const isOfAll = /^\/v1\/(fold|scale|stats)/.test(url);
+    const isOfAll = /^\/v1\/(fold|scale|stats|table-files)/.test(url);
     const of = (stream: string, tenant: string | null) =>
       isOfAll ? { action, tenant: null, stream: null } : { action, tenant, stream };
     expect(needOf(method, url, 'acme.e')).toEqual(of('acme.e', 'acme'));

@@ -25,6 +25,7 @@ const WORKER_ROUTES: Readonly<Record<string, Action>> = {
   'GET /v1/fold/leases': 'observe',
   'GET /v1/scale': 'observe',
   'GET /v1/stats': 'observe',
+  'GET /v1/table-files': 'observe',
   'POST /v1/fold/rebuild': 'admin',
 };
 

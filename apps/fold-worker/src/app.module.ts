@@ -8,7 +8,9 @@ import {
   openApiController,
   scaleController,
   statsController,
+  tableFilesController,
 } from '@tidemark/service-kit';
+import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import openApi from '../../../docs/protocol/fold.openapi.json' with { type: 'json' };
 import { ChangesController, SUBSCRIPTIONS } from './changes.controller.ts';
@@ -23,6 +25,7 @@ export interface FoldServices {
   readonly subscriptions: Subscriptions;
   readonly feed: Feed;
   readonly metrics: Metrics;
+  readonly tableFiles?: () => TablesReport;
   readonly scale: ScaleSource;
   readonly log: Pick<Logger, 'warn'>;
 }
@@ -35,7 +38,17 @@ const COUNTERS = {
 
 @Module({})
 export class AppModule {
-  static create({ views, wait, operator, subscriptions, feed, metrics, scale, log }: FoldServices): DynamicModule {
+  static create({
+    views,
+    wait,
+    operator,
+    subscriptions,
+    feed,
+    metrics,
+    scale,
+    log,
+    tableFiles,
+  }: FoldServices): DynamicModule {
     return {
       module: AppModule,
       controllers: [
@@ -46,6 +59,7 @@ export class AppModule {
         LeasesController,
         scaleController(scale),
         statsController(metrics, COUNTERS),
+        tableFilesController(tableFiles ?? (() => WITHOUT_FOLDER)),
         openApiController(openApi),
       ],
       providers: [

@@ -11,7 +11,7 @@ import { feedRule } from '@tidemark/stores/settings';
 import openApi from '../../../docs/protocol/fold.openapi.json' with { type: 'json' };
 import { foldAccess } from './access.ts';
 import { foldSettings } from './config.ts';
-import { openFoldWorker } from './wiring.ts';
+import { checkFiles, openFoldWorker } from './wiring.ts';
 
 export const foldWorker: ServiceDefinition<typeof foldSettings> = {
   name: 'fold-worker',
@@ -22,5 +22,6 @@ export const foldWorker: ServiceDefinition<typeof foldSettings> = {
   addressSetting: 'FOLD_ADDR',
   http: { bodyBytesMax: 64 * 1024, faultAnswer, queryParameters: queryParametersOf(openApi) },
   access: foldAccess,
+  checkFiles,
   open: openFoldWorker,
 };

@@ -71,7 +71,7 @@ describe('what the fold worker answers', () => {
   });
 
   test('OPS-1: the document and the probes', async () => {
-    for (const place of ['/v1/stats', '/v1/caller', '/v1/fold/parked', '/v1/fold/leases'])
+    for (const place of ['/v1/stats', '/v1/table-files', '/v1/caller', '/v1/fold/parked', '/v1/fold/leases'])
       expect(await ask('GET', place)).toBe(200);
     for (const place of ['/v1/scale', '/v1/openapi.json', '/livez', '/readyz', '/metrics'])
       expect(await ask('GET', place)).toBe(200);

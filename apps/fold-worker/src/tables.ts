@@ -1,4 +1,7 @@
-import { type Logger, type TablesFolder, SettingsProblem } from '@tidemark/service-kit';
+import { existsSync } from 'node:fs';
+import path from 'node:path';
+import { type Logger, type TablesFolder, SettingsProblem, createLog } from '@tidemark/service-kit';
+import { type TablesReport, WITHOUT_FOLDER, tablesReport } from '@tidemark/tables';
 import { FolderTables, type SettingsFolder, settingsFolder } from '@tidemark/tables/files';
 
 const NO_FOLDER: SettingsFolder = { read: async () => new Map(), watch: () => ({ close: () => {} }) };
@@ -13,4 +16,15 @@ export async function openTables(place: TablesFolder | null, log: Logger): Promi
     throw new SettingsProblem([`${place.setting}: cannot read ${place.folder} (${thrown.code ?? thrown.message})`]);
   });
   return tables;
+}
+
+export function reportOf(place: TablesFolder | null, tables: FolderTables): TablesReport {
+  return place === null ? WITHOUT_FOLDER : tablesReport(path.resolve(place.folder), tables.problems(), tables.all());
+}
+
+/** The problems of the folder and its files, each with the setting. */
+export async function problemsOfTables(place: TablesFolder | null): Promise<readonly string[]> {
+  const tables = await openTables(place, createLog('fold-worker', 'silent'));
+  const isAbsent = place?.setting === 'INGEST_SETTINGS_DIR' && !existsSync(place.folder);
+  return isAbsent ? [] : tables.problems().map((problem) => `${place?.setting}: ${problem}`);
 }

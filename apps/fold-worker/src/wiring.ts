@@ -18,7 +18,7 @@ import { foldMetrics, logMetrics, streamsMetrics, subscriptionMetrics, watchStat
 import { readWait } from './query.ts';
 import { openReducers, warningsOf } from './reducers.ts';
 import { foldScale } from './scale.ts';
-import { openTables } from './tables.ts';
+import { openTables, problemsOfTables, reportOf } from './tables.ts';
 
 /** As the relay has them by default. */
 const HEARTBEAT_MS = 15_000;
@@ -66,6 +66,7 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
         }),
         feed,
         metrics: parts.metrics,
+        tableFiles: () => reportOf(tablesFolderOf(settings), tables),
         scale: foldScale(worker, feed),
         log,
       }),
@@ -79,6 +80,16 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
     await close();
     throw thrown;
   }
+}
+
+/** Rejects with the problems of the reducers and of the tables' files. */
+export async function checkFiles(settings: FoldSettings): Promise<void> {
+  const ofReducers = await openReducers(settings.FOLD_REDUCERS).then(
+    () => [],
+    (thrown: unknown) => [`FOLD_REDUCERS: ${asFault(thrown).message}`],
+  );
+  const problems = [...ofReducers, ...(await problemsOfTables(tablesFolderOf(settings)))];
+  if (problems.length > 0) throw new SettingsProblem(problems);
 }
 
 /** The log with its archive, and the loops that keep retention and the worker in step. */

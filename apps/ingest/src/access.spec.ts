@@ -28,6 +28,7 @@ test('SEC-1: every route of ingest requires a right', async () => {
     'GET /v1/openapi.json',
     'GET /v1/scale',
     'GET /v1/stats',
+    'GET /v1/table-files',
     'GET /v1/tables',
     'POST /v1/ingest',
   ]);
@@ -37,7 +38,7 @@ test('SEC-1: every route of ingest requires a right', async () => {
     { method: 'GET', url: '/v1/openapi.json' },
   ]);
   expect(needOf('a', 't', 'GET')).toBeUndefined();
-  for (const route of ['/v1/scale', '/v1/stats'])
+  for (const route of ['/v1/scale', '/v1/stats', '/v1/table-files'])
     expect(needOf('a', 't', 'GET', route)).toEqual({ action: 'observe', tenant: null, stream: null });
   await app.close();
 });

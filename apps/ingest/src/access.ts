@@ -7,7 +7,7 @@ import { streamName } from '@tidemark/wire';
  * later. The list of tables needs the right on at least one stream of the tenant, and shows only the tables that the caller can write to.
  */
 export const ingestAccess: Access = ({ method, route, query, headers }) => {
-  if (method === 'GET' && (route === '/v1/scale' || route === '/v1/stats'))
+  if (method === 'GET' && ['/v1/scale', '/v1/stats', '/v1/table-files'].includes(route))
     return { action: 'observe', tenant: null, stream: null };
   const lists = method === 'GET' && route === '/v1/tables';
   if (!lists && (method !== 'POST' || route !== '/v1/ingest')) return undefined;

@@ -1,7 +1,14 @@
 import { type DynamicModule, Module } from '@nestjs/common';
 import type { IngestService } from '@tidemark/ingest';
 import type { Clock } from '@tidemark/kernel';
-import { type Metrics, openApiController, scaleController, statsController } from '@tidemark/service-kit';
+import {
+  type Metrics,
+  openApiController,
+  scaleController,
+  statsController,
+  tableFilesController,
+} from '@tidemark/service-kit';
+import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import openApi from '../../../docs/protocol/ingest.openapi.json' with { type: 'json' };
 import { CLOCK, EventsController, INGEST, TablesController } from './ingest.controller.ts';
 
@@ -9,6 +16,7 @@ export interface IngestServices {
   readonly service: IngestService;
   readonly clock: Clock;
   readonly metrics: Metrics;
+  readonly tableFiles?: () => TablesReport;
 }
 
 /** Nothing waits in ingest: an answered event is queued. */
@@ -23,7 +31,7 @@ const COUNTERS = {
 
 @Module({})
 export class AppModule {
-  static create({ service, clock, metrics }: IngestServices): DynamicModule {
+  static create({ service, clock, metrics, tableFiles }: IngestServices): DynamicModule {
     return {
       module: AppModule,
       controllers: [
@@ -31,6 +39,7 @@ export class AppModule {
         TablesController,
         scaleController(async () => SCALE),
         statsController(metrics, COUNTERS),
+        tableFilesController(tableFiles ?? (() => WITHOUT_FOLDER)),
         openApiController(openApi),
       ],
       providers: [

@@ -10,6 +10,7 @@ import {
 import openApi from '../../../docs/protocol/ingest.openapi.json' with { type: 'json' };
 import { ingestAccess } from './access.ts';
 import { ingestSettings } from './config.ts';
+import { checkTables } from './settings/open-tables.ts';
 import { openIngest } from './wiring.ts';
 
 export const ingest: ServiceDefinition<typeof ingestSettings> = {
@@ -28,5 +29,6 @@ export const ingest: ServiceDefinition<typeof ingestSettings> = {
     queryParameters: queryParametersOf(openApi),
   },
   access: ingestAccess,
+  checkFiles: checkTables,
   open: openIngest,
 };

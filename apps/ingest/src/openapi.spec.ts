@@ -62,6 +62,7 @@ describe('what ingest answers', () => {
       '/v1/tables',
       '/v1/scale',
       '/v1/stats',
+      '/v1/table-files',
       '/v1/caller',
       '/v1/openapi.json',
       '/livez',

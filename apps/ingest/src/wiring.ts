@@ -33,7 +33,7 @@ export async function openIngest(settings: IngestSettings, parts: ServiceParts):
   const watch = new QueueWatch({ broker, tenants: () => tables.tables.tenants(), ...parts });
   const service = openService(deduplicator, broker, tables.tables, leaseMs, parts);
   return {
-    module: AppModule.create({ service, clock: parts.clock, metrics: parts.metrics }),
+    module: AppModule.create({ service, clock: parts.clock, metrics: parts.metrics, tableFiles: tables.report }),
     admit: admitEvents(service),
     checks: { dedupe: () => deduplicator.ping(), broker: () => broker.ping(), queues: watch.check },
     uses: usesOf(settings),

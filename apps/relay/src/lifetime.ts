@@ -60,7 +60,7 @@ async function tryToEnable({ lifetime, log }: LifetimeParts): Promise<void> {
   });
 }
 
-async function readRules(file: string, hasArchive: boolean): Promise<Rule[]> {
+export async function readRules(file: string, hasArchive: boolean): Promise<Rule[]> {
   try {
     return parseRules(await readFile(file), hasArchive);
   } catch (thrown) {

@@ -15,6 +15,7 @@ import openApi from '../../../docs/protocol/relay.openapi.json' with { type: 'js
 import { relayAccess } from './access.ts';
 import { relaySettings } from './config.ts';
 import { goneAnswer } from './lifetime.controller.ts';
+import { readRules } from './lifetime.ts';
 import { openRelay } from './wiring.ts';
 
 export const relay: ServiceDefinition<typeof relaySettings> = {
@@ -35,6 +36,9 @@ export const relay: ServiceDefinition<typeof relaySettings> = {
     queryParameters: queryParametersOf(openApi),
   },
   access: relayAccess,
+  async checkFiles({ RELAY_RETENTION_FILE: file, TIDEMARK_ARCHIVE: archive }) {
+    if (file !== undefined) await readRules(file, archive !== undefined);
+  },
   open: openRelay,
 };
 

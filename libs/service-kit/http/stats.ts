@@ -38,6 +38,18 @@ export function statsController(metrics: Metrics, counters: Counters): Type {
   return StatsController;
 }
 
+/** `GET /v1/table-files`: what this process makes of the folder of tables. */
+export function tableFilesController(report: () => object): Type {
+  @Controller('v1/table-files')
+  class TableFilesController {
+    @Get()
+    report(@Res() reply: FastifyReply) {
+      return send(reply, json(JSON.stringify(report())));
+    }
+  }
+  return TableFilesController;
+}
+
 /** Of a histogram: the sum of what it observed. 0 for a metric of a part that is switched off. */
 async function sumOf(metrics: Metrics, [name, wanted = {}]: Counters[string]): Promise<number> {
   const metric = await metrics.registry.getSingleMetric(name)?.get();

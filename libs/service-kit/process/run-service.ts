@@ -28,6 +28,7 @@ import {
   type Settings,
   type SettingsRule,
   type SettingsShape,
+  unreadable,
 } from '../settings/settings.ts';
 import type { sharedSettings } from '../settings/shared-settings.ts';
 import { withStoreChoices } from '../settings/store-defaults.ts';
@@ -81,6 +82,8 @@ export interface ServiceDefinition<S extends SettingsShape & typeof sharedSettin
   readonly http: HttpOptions;
   /** The right that each route requires. */
   readonly access: Access;
+  /** For `--check`: reads the files that its own settings name, and rejects with their problems. */
+  checkFiles?(settings: Settings<S>): Promise<void>;
   open(settings: Settings<S>, parts: ServiceParts): Promise<OpenService>;
 }
 
@@ -107,15 +110,23 @@ function readSettings<S extends SettingsShape & typeof sharedSettings>(service: 
   return parseSettings(service.settings, service.prefix, withStoreChoices(process.env, service.settings), rules);
 }
 
-/** Reports what a start would say about the settings and the tokens file. Opens no store and no port. */
+/** Reports what is wrong with the settings, and with the files that they name. Opens no store and no port. */
 async function check<S extends SettingsShape & typeof sharedSettings>(service: ServiceDefinition<S>): Promise<void> {
+  const report = (error: unknown) => {
+    for (const line of (error as Error).message.split('\n')) process.stderr.write(`${service.name}: ${line}\n`);
+    process.exitCode = 1;
+  };
   try {
-    const shared = readSettings(service) as Settings<typeof sharedSettings>;
+    const settings = readSettings(service);
+    const shared = settings as Settings<typeof sharedSettings>;
+    await service.checkFiles?.(settings).catch(report);
+    for (const [name, file] of Object.entries(settings))
+      if (name.endsWith('_PG_CA_FILE') && typeof file === 'string')
+        for (const problem of unreadable(name, file)) report(new Error(problem));
     if (shared.TIDEMARK_AUTH === 'tokens')
       await openAuthenticator(shared, { clock: systemClock, log: createLog(service.name, 'silent') });
   } catch (error) {
-    for (const line of (error as Error).message.split('\n')) process.stderr.write(`${service.name}: ${line}\n`);
-    process.exitCode = 1;
+    report(error);
   }
 }
 
@@ -241,5 +252,5 @@ async function exposition(metrics: Metrics): Promise<Answer> {
 function help<S extends SettingsShape & typeof sharedSettings>(service: ServiceDefinition<S>): void {
   process.stdout.write(`${service.name}: ${service.summary}\n\nSettings (environment variables) [default]:\n`);
   process.stdout.write(`${describeSettings(service.settings)}\n\nGET /livez, /readyz and /metrics report its state.\n`);
-  process.stdout.write('With --check it only checks these settings.\n');
+  process.stdout.write('With --check it only checks these settings, and the files that they name.\n');
 }

@@ -89,6 +89,7 @@ export function parseSettings<S extends SettingsShape>(
     else if (isOurs(name, prefix) && !isServiceLink(name) && secretOfFile(name, shape) === undefined)
       problems.push(`${name}: unknown setting${cureOf(name, prefix, shape)}`);
   }
+  problems.push(...Object.entries(env).flatMap(([name, value]) => strayControl(name, value, shape)));
   problems.push(...readSecrets(shape, env, given));
   const parsed = z.object(shape).safeParse(given, { error: standardMessages });
   for (const issue of parsed.error?.issues ?? []) {
@@ -101,6 +102,19 @@ export function parseSettings<S extends SettingsShape>(
   problems.push(...rules.flatMap((rule) => rule(given)));
   if (problems.length > 0 || !parsed.success) throw new SettingsProblem(problems.sort());
   return parsed.data as Settings<S>;
+}
+
+/** Settings that name a file or a folder. */
+const PATH_NAME = /_(FILE|DIR|DATA|REDUCERS|ARCHIVE)$/;
+
+/** A shell that reads a file with Windows line ends keeps the CR, and data would go to a folder with that name. */
+function strayControl(name: string, value: string | undefined, shape: SettingsShape): string[] {
+  const isKnown = Object.hasOwn(shape, name) || secretOfFile(name, shape) !== undefined;
+  if (!isKnown || !PATH_NAME.test(name) || !/\p{Cc}/u.test(value ?? '')) return [];
+  const shown = JSON.stringify(withoutPassword(value ?? ''));
+  return [
+    `${name}: a path cannot have a control character, as ${shown} has; save the file that sets it with Unix line ends`,
+  ];
 }
 
 const UNITS: Readonly<Record<string, string>> = { SECS: ' of seconds', MS: ' of milliseconds', BYTES: ' of bytes' };

@@ -1,6 +1,7 @@
+import path from 'node:path';
 import type { Broker } from '@tidemark/broker';
 import { type RecordSchema, type TenantLookup, type Tables, defaultTables, loadSchemaCompiler } from '@tidemark/ingest';
-import { Fault, type Sleeper, asFault } from '@tidemark/kernel';
+import { DUPLICATE_WINDOW_MS, Fault, type Sleeper, asFault } from '@tidemark/kernel';
 import {
   type OpenService,
   type ServiceParts,
@@ -8,18 +9,23 @@ import {
   type TablesFolder,
   tablesFolderOf,
 } from '@tidemark/service-kit';
+import { type TablesReport, WITHOUT_FOLDER, folderProblem, tablesReport } from '@tidemark/tables';
 import {
   type ParsedTenant,
+  type TableFile,
+  problemsIn,
   type SettingsFolder,
   type TenantFiles,
   followFolder,
   parseTenant,
   settingsFolder,
 } from '@tidemark/tables/files';
+import { streamName } from '@tidemark/wire';
 import { type IngestSettings, queueBytes } from '../config.ts';
 
 interface OpenTables {
   readonly tables: Tables;
+  readonly report: () => TablesReport;
   /** Keeps them up to date. */
   readonly background: NonNullable<OpenService['background']>;
 }
@@ -36,10 +42,25 @@ export async function openTables(
     const directory = await openDirectory(place, broker.duplicateWindowMs, openQueue, parts);
     if (directory.tenants().length === 0)
       parts.log.warn({ folder: place.folder }, 'the settings folder has no tenants yet: all requests are refused');
-    return { tables: directory, background: [(signal) => directory.watch(parts.sleeper, signal)] };
+    const report = () => directory.report(path.resolve(place.folder));
+    return { tables: directory, report, background: [(signal) => directory.watch(parts.sleeper, signal)] };
   }
   for (const tenant of defaultTables.tenants()) await openQueue(tenant, null);
-  return { tables: defaultTables, background: [] };
+  return { tables: defaultTables, report: () => WITHOUT_FOLDER, background: [] };
+}
+
+/** Rejects with the problems of all files in the folder. */
+export async function checkTables(settings: IngestSettings): Promise<void> {
+  const place = tablesFolderOf(settings);
+  if (place === null) return;
+  const tenants = await settingsFolder(place.folder)
+    .read()
+    .catch((thrown: NodeJS.ErrnoException) => {
+      throw new SettingsProblem([`${place.setting}: cannot read ${place.folder} (${thrown.code})`]);
+    });
+  const rules = { retentionMsMin: DUPLICATE_WINDOW_MS, compileSchema: await loadSchemaCompiler() };
+  const problems = problemsIn(tenants, rules);
+  if (problems.length > 0) throw new SettingsProblem(problems.map((problem) => `${place.setting}: ${problem}`));
 }
 
 async function openDirectory(
@@ -90,6 +111,10 @@ interface Tenant {
   readonly files: TenantFiles | null;
   /** Undefined: this process has not opened the queue yet. */
   readonly budget?: bigint | null;
+  /** The tables in use. */
+  readonly tables?: ReadonlyMap<string, TableFile<RecordSchema>>;
+  /** Those of the newest files. */
+  readonly problems?: readonly string[];
 }
 
 /**
@@ -99,6 +124,7 @@ interface Tenant {
 export class SettingsDirectory implements Tables {
   readonly #parts: SettingsDirectoryParts;
   readonly #tenants = new Map<string, Tenant>();
+  #unreadable: readonly string[] = [];
 
   private constructor(parts: SettingsDirectoryParts) {
     this.#parts = parts;
@@ -119,11 +145,21 @@ export class SettingsDirectory implements Tables {
     return this.#tenants.get(id)?.lookup ?? { kind: 'unknown' };
   }
 
+  report(folder: string): TablesReport {
+    const tenants = [...this.#tenants];
+    const problems = tenants.flatMap(([id, { problems = [] }]) => problems.map((problem) => `${id}/${problem}`));
+    const rules = tenants.flatMap(([id, { tables }]) =>
+      [...(tables?.values() ?? [])].map(({ name, fold }) => [streamName(id, name), fold] as const),
+    );
+    return tablesReport(folder, [...this.#unreadable, ...problems], rules);
+  }
+
   /** Reads the folder and applies its changes. Never rejects. */
   async look(): Promise<void> {
     const { folder, report } = this.#parts;
     try {
       const found = await folder.read();
+      this.#unreadable = [];
       for (const tenant of this.tenants()) {
         if (found.has(tenant)) continue;
         this.#tenants.delete(tenant);
@@ -133,6 +169,7 @@ export class SettingsDirectory implements Tables {
         await this.#apply(tenant, files).catch((thrown: unknown) => report.postponed(tenant, asFault(thrown)));
       }
     } catch (thrown) {
+      this.#unreadable = [folderProblem(thrown)];
       report.unreadable(asFault(thrown));
     }
   }
@@ -150,13 +187,13 @@ export class SettingsDirectory implements Tables {
     const parsed = parse(tenant, files);
     if (parsed.kind === 'bad') {
       const lookup = before?.lookup ?? { kind: 'invalid' };
-      this.#tenants.set(tenant, { ...before, lookup, files });
+      this.#tenants.set(tenant, { ...before, lookup, files, problems: parsed.problems });
       return report.refused(tenant, parsed.problems, lookup.kind === 'served');
     }
     const { budget, tables } = parsed.settings;
     if (before === undefined) this.#tenants.set(tenant, { lookup: { kind: 'invalid' }, files: null });
     if (before?.budget !== budget) await openQueue(tenant, budget);
-    this.#tenants.set(tenant, { lookup: { kind: 'served', tables }, files, budget });
+    this.#tenants.set(tenant, { lookup: { kind: 'served', tables }, files, budget, tables });
     report.loaded(tenant, tables.size);
   }
 }
