@@ -3,7 +3,7 @@ import type { SeenOp } from '@tidemark/op-store';
 import { RefusedChanges, type ViewChange, type Views } from '@tidemark/views';
 import { opTraceparent } from '@tidemark/wire';
 import type { Uncovered } from './mark-saver.ts';
-import type { Reducers } from './reducers/reducer.ts';
+import type { Reduced, Reducers } from './reducers/reducer.ts';
 import type { OpEnd } from './report.ts';
 
 export type OpCounts = Readonly<Record<OpEnd, number>>;
@@ -56,8 +56,8 @@ export class OpFolder {
     const unfoldable: Unfoldable[] = [];
     const uncovered: Uncovered[] = [];
     for (const seen of ops) {
-      const reduced =
-        seen.op === null ? { kind: 'refused' as const, reason: seen.problem } : this.#reducers.reduce(seen);
+      const reduced: Reduced =
+        seen.op === null ? { kind: 'refused', reason: seen.problem } : this.#reducers.reduce(seen);
       switch (reduced.kind) {
         case 'folded':
           reductions.push({ seen, changes: reduced.changes });
@@ -67,12 +67,14 @@ export class OpFolder {
           break;
         case 'refused':
           unfoldable.push({ seen, reason: reduced.reason });
+          if (reduced.changes) reductions.push({ seen, changes: reduced.changes });
           break;
         default:
           unreachable(reduced);
       }
     }
-    unfoldable.push(...(await this.#apply(stream, epoch, reductions)));
+    const refused = new Set(unfoldable.map(({ seen }) => seen));
+    unfoldable.push(...(await this.#apply(stream, epoch, reductions)).filter(({ seen }) => !refused.has(seen)));
     for (let at = 0; at < unfoldable.length; at += PARKS_AT_ONCE) {
       const some = unfoldable.slice(at, at + PARKS_AT_ONCE);
       await Promise.all(some.map((one) => this.#park(stream, epoch, one, attempts)));

@@ -6,8 +6,8 @@ import { fileText } from '@tidemark/kernel';
 
 /** The reducers of the file in FOLD_REDUCERS, and the built-in ones. */
 export async function openReducers(file: string | undefined, undeclared: 'on' | 'off' = 'on'): Promise<LoadedReducers> {
-  const { reducers, indexes } = await allReducers(file);
-  return { reducers: reducers.filter(({ domain }) => undeclared === 'on' || domain !== ANY_DOMAIN), indexes };
+  const all = await allReducers(file);
+  return { ...all, reducers: all.reducers.filter(({ domain }) => undeclared === 'on' || domain !== ANY_DOMAIN) };
 }
 
 async function allReducers(file: string | undefined): Promise<LoadedReducers> {
@@ -24,6 +24,9 @@ async function allReducers(file: string | undefined): Promise<LoadedReducers> {
 
 const readText = async (file: string): Promise<string> => fileText(await readFile(file));
 
+const AFTER_UPGRADE =
+  '. An earlier version of Tidemark also causes this, because it left out the documents of records: run tidemark fold rebuild --all';
+
 /** Reducers that an operator should correct, each with what to do. */
 export function warningsOf({ lacking, changed }: Pick<FoldStatus, 'lacking' | 'changed'>): readonly string[] {
   const missing = [...lacking].map(([domain, revision]) => `${domain} ${revision}`).join(', ');
@@ -39,7 +42,7 @@ export function warningsOf({ lacking, changed }: Pick<FoldStatus, 'lacking' | 'c
     ...changed.map(
       (domain) =>
         `the declaration of domain ${JSON.stringify(domain)} changed, but its revision did not: existing documents stay as they are. ` +
-        'Raise the revision to rebuild them',
+        `Raise the revision to rebuild them${domain === 'event' ? AFTER_UPGRADE : ''}`,
     ),
   ];
 }

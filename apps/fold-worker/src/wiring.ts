@@ -28,7 +28,11 @@ const SLOW_MS = 30_000;
 export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts): Promise<OpenService> {
   const { clock, sleeper, random, log, stopping, tracer } = parts;
   const { FOLD_REDUCERS: file, FOLD_UNDECLARED: undeclared } = settings;
-  const { reducers, indexes } = await openReducers(file, undeclared).catch((thrown: unknown) => {
+  const {
+    reducers,
+    indexes,
+    warnings = [],
+  } = await openReducers(file, undeclared).catch((thrown: unknown) => {
     throw new SettingsProblem([`FOLD_REDUCERS: ${asFault(thrown).message}`]);
   });
   const tables = await openTables(tablesFolderOf(settings), log);
@@ -72,8 +76,8 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
       }),
       checks: { op_store: () => opStore.ping(), feed: () => feed.ping(), views: () => views.ping() },
       uses: usesOf(settings, reducers, log),
-      warnings: () => warningsOf(worker.status()),
       background: [(signal) => worker.run(signal), (signal) => tables.run(sleeper, signal), ...loops(worker, views)],
+      warnings: () => [...warnings, ...warningsOf(worker.status())],
       close,
     };
   } catch (thrown) {

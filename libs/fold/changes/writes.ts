@@ -94,7 +94,7 @@ export class Writes {
 
   #writesOf(seen: SeenOp): OpWrites {
     const reduced = seen.op === null ? null : this.#reducers.reduce(seen);
-    if (reduced?.kind !== 'folded') return { seq: seen.seq, documents: [] };
+    if (reduced === null || reduced.kind === 'not_folded' || !reduced.changes) return { seq: seen.seq, documents: [] };
     const documents = new Map(reduced.changes.map(({ kind, id }) => [JSON.stringify([kind, id]), { kind, id }]));
     const deletion = reduced.changes.find(
       ({ field, member }) => field === DELETION.field && member === DELETION.member,

@@ -1,6 +1,8 @@
 import type { SequencedOp } from '@tidemark/op-store';
 import type { ViewChange } from '@tidemark/views';
 import { type DomainDeclaration, type Merge, Spot, digestOf } from './declaration.ts';
+import { checkCounts, isRecordsKind, reshapedTables } from './event-domain.ts';
+import { eventReducer } from './event-reducer.ts';
 import { compileReading } from './read.ts';
 import { type Reduced, type Reducer, WRITTEN_TWICE, writesTwice } from './reducer.ts';
 import { type Frame, Names, Scope, isOpField, overlap } from './template.ts';
@@ -15,6 +17,8 @@ export interface IndexedField {
 export interface LoadedReducers {
   readonly reducers: readonly Reducer[];
   readonly indexes: readonly IndexedField[];
+  /** What works, but may not be meant. */
+  readonly warnings?: readonly string[];
 }
 
 /** Compiles a declaration. Throws a Fault `misconfigured` that names the file and the JSON pointer of the first problem. */
@@ -30,6 +34,7 @@ export function compileDeclaration(declaration: unknown, file: string): LoadedRe
   return {
     reducers: compiled.map(({ reducer }) => reducer),
     indexes: compiled.flatMap(({ indexes }) => indexes),
+    warnings: compiled.flatMap(({ warnings }) => warnings),
   };
 }
 
@@ -37,28 +42,40 @@ interface CompiledDomain {
   readonly reducer: Reducer;
   readonly kinds: readonly { readonly kind: string; readonly spot: Spot }[];
   readonly indexes: readonly IndexedField[];
+  readonly warnings: readonly string[];
 }
+
+/** In the digest of `event`, so that a view is noticed which an earlier version folded without the documents of records. */
+const WITH_RECORDS = 'with records';
 
 function compileDomain(domain: string, spot: Spot): CompiledDomain {
   const { revision, documents, ops } = spot.members(['revision', 'documents', 'ops']);
   const indexes: IndexedField[] = [];
-  const kinds = documents.entries();
-  const declared: Documents = new Names(kinds.map(([kind, fields]) => [kind, fields, fieldsOf(kind, fields, indexes)]));
+  const isOfEvents = domain === eventReducer.domain;
+  const records = documents.entries().find(([kind, fields]) => isOfEvents && isRecordsKind(kind, fields));
+  const kinds = documents.entries().filter(([kind]) => kind !== records?.[0]);
+  const declared: Documents = new Names(
+    kinds.map(([kind, fields]) => [kind, fields, fieldsOf(kind, fields, indexes)]),
+    records && fieldsOf(...records, indexes),
+  );
   const rules = ops.items().map((op) => compileRule(op, declared));
   for (const [at, rule] of rules.entries()) {
     const twin = rules.findIndex((other, place) => place < at && !areDisjoint(rule, other));
     if (twin >= 0) rule.spot.fail(`can match the same op as ops/${twin}`);
   }
+  const declaration = spot.value as DomainDeclaration;
   return {
     reducer: {
       domain,
       revision: revision.integer(0),
-      digest: digestOf(spot.value as DomainDeclaration),
+      digest: digestOf(declaration, isOfEvents ? [WITH_RECORDS] : []),
+      ...(isOfEvents && { reshapes: reshapedTables(declaration) }),
       kinds: kinds.map(([kind]) => kind),
       reduce: (sequenced) => reduceBy(rules, sequenced),
     },
     kinds: kinds.map(([kind, place]) => ({ kind, spot: place })),
     indexes,
+    warnings: isOfEvents ? checkCounts(ops) : [],
   };
 }
 

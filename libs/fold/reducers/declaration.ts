@@ -99,11 +99,11 @@ function plain(value: JsonValue, spot: Spot): unknown {
  * Differs when the result for some op may differ. The order of members and of `ops`, and indexes, change no result. The revision is left out,
  * because digests are compared where revisions are equal.
  */
-export function digestOf({ documents, ops }: DomainDeclaration): string {
+export function digestOf({ documents, ops }: DomainDeclaration, more: readonly string[] = []): string {
   const fields = Object.entries(documents).map(([kind, fields]) =>
     Object.entries(fields).map(([field, merge]) => [kind, field, typeof merge === 'string' ? merge : merge.merge]),
   );
-  const parts = [...fields.flat(), ...ops].map((part) => JSON.stringify(part, sortMembers));
+  const parts = [...fields.flat(), ...ops, ...more].map((part) => JSON.stringify(part, sortMembers));
   return createHash('sha256').update(parts.sort().join('\n')).digest('hex').slice(0, 16);
 }
 
@@ -125,7 +125,12 @@ export class Spot {
   }
 
   fail(problem: string): never {
-    throw new Fault('misconfigured', `${this.#file}: ${this.#pointer === '' ? '/' : this.#pointer}: ${problem}`);
+    throw new Fault('misconfigured', this.about(problem));
+  }
+
+  /** The problem, after the file and the place. */
+  about(problem: string): string {
+    return `${this.#file}: ${this.#pointer === '' ? '/' : this.#pointer}: ${problem}`;
   }
 
   /** The members of an object, in their order. */

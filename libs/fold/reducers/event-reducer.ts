@@ -1,4 +1,4 @@
-import { type Reducer, isNameTooLong, jsonProblem } from './reducer.ts';
+import { type Reducer, isNameTooLong, jsonProblem, reduceSafely } from './reducer.ts';
 
 /**
  * The built-in reducer of events, as the relay's intake writes them. The document is (target_kind, target_id); its only field `body` holds the
@@ -29,3 +29,22 @@ export const eventReducer: Reducer = {
     return { kind: 'folded', changes: [change] };
   },
 };
+
+/**
+ * A user's reducer of events together with the built-in one. A record keeps its document whatever the user's reducer makes of it, even if
+ * that refuses it, unless that reducer writes documents of the table's own kind itself.
+ */
+export function withRecords(own: Reducer): Reducer {
+  return {
+    ...own,
+    reduce(sequenced) {
+      const table = sequenced.op.targetKind;
+      const reduced = reduceSafely(own, sequenced);
+      const changes = reduced.kind === 'folded' ? reduced.changes : [];
+      if (own.reshapes?.(table) || changes.some(({ kind }) => kind === table)) return reduced;
+      const record = eventReducer.reduce(sequenced);
+      if (reduced.kind === 'not_folded') return record;
+      return record.kind === 'folded' ? { ...reduced, changes: [...record.changes, ...changes] } : reduced;
+    },
+  };
+}

@@ -88,10 +88,23 @@ describe('docs/examples/wallet.ts', () => {
   });
 });
 
+describe('docs/examples/riders.mjs', () => {
+  it('FLD-1: adds a document for each customer to those of the rides', async () => {
+    const ride = (targetId: string, lamport: bigint, station: string) => {
+      const value = JSON.stringify({ customer: 'Bo', station });
+      return { domain: 'event', targetKind: 'rides', targetId, field: 'body', opType: 'set', lamport, value };
+    };
+    const ops = [ride('r1', 1n, 'Zoo'), ride('r2', 2n, 'Dock'), ride('r3', 3n, 'Zoo')];
+    const loaded = await example('riders.mjs');
+    expect(await fieldsAfter(loaded, 'rider', 'Bo', ...ops)).toEqual({ last_ride: 'r3', stations: ['Dock', 'Zoo'] });
+    expect(await fieldsAfter(loaded, 'rides', 'r2', ...ops)).toEqual({ body: { customer: 'Bo', station: 'Dock' } });
+  });
+});
+
 describe('docs/examples/events.json', () => {
   it('FLD-1: answers what the built-in reducer of events answers', async () => {
     const { reducers } = await example('events.json');
-    const declared = new Reducers(reducers);
+    const declared = new Reducers(reducers).without('*');
     const builtIn = new Reducers([eventReducer]);
     const event = fc.record({
       domain: fc.constantFrom('event', 'event', 'event', 'task'),

@@ -67,7 +67,7 @@ describe('reducers that are loaded from a file', () => {
     );
   });
 
-  it('replace the built-in reducer of events when they have one, even one that folds nothing', async () => {
+  it('give the domain event their revision when they have a reducer of it, even one that folds nothing', async () => {
     const left = { version: 1, domains: { event: { revision: 4, documents: {}, ops: [] } } };
     const { reducers } = await loadReducers('r.ts', holding(left));
     expect(reducers.map(({ domain, revision }) => [domain, revision])).toEqual([
@@ -167,25 +167,38 @@ describe('the result of a reducer in code', () => {
   });
 
   it.each([
-    ['no text for a name', { id: 7 }, 'a name that is not well-formed text'],
-    ['a name with half a character', { id: '\ud800' }, 'a name that is not well-formed text'],
-    ['a name that no path can hold', { kind: 'é'.repeat(513) }, 'a name that is too long'],
-    ['an unknown shape', { shape: 'map', member: 'm' }, 'an unknown shape'],
-    ['a register of several members', { member: 'm' }, 'a member that does not match the shape'],
-    ['a set of one nameless member', { shape: 'set' }, 'a member that does not match the shape'],
-    ['an unknown effect', { effect: 'delete' }, 'an unknown effect'],
+    ['no text for a name', { id: 7 }, 'a name that is not well-formed text: id'],
+    ['a name with half a character', { id: '\ud800' }, 'a name that is not well-formed text: id'],
+    ['a name that no path can hold', { kind: 'é'.repeat(513) }, 'a name that is too long: kind'],
+    [
+      'an unknown shape',
+      { shape: 'map', member: 'm' },
+      'an unknown shape: use one of register, set, list, counter, latest',
+    ],
+    [
+      'a register of several members',
+      { member: 'm' },
+      'a member that does not match the shape: it is "" for a register, and only there',
+    ],
+    [
+      'a set of one nameless member',
+      { shape: 'set' },
+      'a member that does not match the shape: it is "" for a register, and only there',
+    ],
+    ['an unknown effect', { effect: 'delete' }, 'an unknown effect: use register or remove'],
     ['a remove without seq', { effect: 'remove' }, 'a seq that is not a 64-bit bigint'],
-    ['an unknown rule', { rule: 'newest' }, 'an unknown rule'],
+    ['an unknown rule', { rule: 'newest' }, 'an unknown rule: use higher or lower'],
     [
       'a version of numbers',
       { version: { ...CELL.version, lamport: 1 } },
-      'a version that is not made of 64-bit bigints',
+      'a version that is not made of 64-bit bigints: rank, lamport, site and seq',
     ],
     [
       'a version beyond 64 bits',
       { version: { ...CELL.version, rank: 2n ** 63n } },
-      'a version that is not made of 64-bit bigints',
+      'a version that is not made of 64-bit bigints: rank, lamport, site and seq',
     ],
+    ['no version', { version: undefined }, 'a version that is not made of 64-bit bigints: rank, lamport, site and seq'],
     ['a value that is no text', { value: { a: 1 } }, 'a value that is not JSON text'],
     ['a value that is no JSON', { value: '{"a":1' }, 'a value that is not JSON text'],
     ['a value with more behind it', { value: '1 2' }, 'a value that is not JSON text'],
@@ -208,6 +221,9 @@ describe('the result of a reducer in code', () => {
   });
 
   it.each([[undefined], [null], [{}], [{ kind: 'done' }]])('FLD-6: refuses its op when it is %p', (reduced) => {
-    expect(answerOf(reduced)).toEqual({ kind: 'refused', reason: 'the reducer returned an unknown result' });
+    expect(answerOf(reduced)).toEqual({
+      kind: 'refused',
+      reason: 'the reducer returned an unknown result: its kind must be one of folded, not_folded, refused',
+    });
   });
 });

@@ -19,8 +19,8 @@ export interface ReducerSource {
  * file and the JSON pointer of the first problem.
  */
 export async function loadReducers(file: string, source: ReducerSource): Promise<LoadedReducers> {
-  const { reducers, indexes } = await reducersOf(file, source);
-  return { reducers: withBuiltIn(reducers), indexes };
+  const loaded = await reducersOf(file, source);
+  return { ...loaded, reducers: withBuiltIn(loaded.reducers) };
 }
 
 async function reducersOf(file: string, source: ReducerSource): Promise<LoadedReducers> {
@@ -67,8 +67,15 @@ function checkedReducer(spot: Spot): Reducer {
     .items()
     .map((kind) => kind.filledText());
   if (typeof reducer.reduce !== 'function') spot.below('reduce', reducer.reduce).fail('expected a function');
-  return { domain, revision, kinds, reduce: (sequenced) => withSeq(checked(reducer.reduce(sequenced)), sequenced.seq) };
+  return {
+    domain,
+    revision,
+    kinds,
+    reduce: (sequenced) => withSeq(checked(reducer.reduce(sequenced)), sequenced.seq),
+  };
 }
+
+const RESULTS = 'its kind must be one of folded, not_folded, refused';
 
 function checked(reduced: Reduced): Reduced {
   switch (reduced?.kind) {
@@ -77,12 +84,14 @@ function checked(reduced: Reduced): Reduced {
     case 'refused':
       return { kind: 'refused', reason: String(reduced.reason) };
     case 'folded': {
+      if (!Array.isArray(reduced.changes))
+        return { kind: 'refused', reason: 'the reducer returned no array of changes' };
       const problem = reduced.changes.map(changeProblem).find((one) => one !== null);
       if (problem !== undefined) return { kind: 'refused', reason: `the reducer returned ${problem}` };
       return writesTwice(reduced.changes) ? { kind: 'refused', reason: WRITTEN_TWICE } : reduced;
     }
     default:
-      return { kind: 'refused', reason: 'the reducer returned an unknown result' };
+      return { kind: 'refused', reason: `the reducer returned an unknown result: ${RESULTS}` };
   }
 }
 
@@ -90,18 +99,20 @@ const SHAPES: readonly FieldShape[] = ['register', 'set', 'list', 'counter', 'la
 
 function changeProblem(change: ViewChange): string | null {
   const { effect, kind, id, field, shape, member } = change;
-  for (const name of [kind, id, field, member]) {
-    if (typeof name !== 'string' || !name.isWellFormed()) return 'a name that is not well-formed text';
-    if (isNameTooLong(name)) return 'a name that is too long';
+  for (const [key, name] of Object.entries({ kind, id, field, member })) {
+    if (typeof name !== 'string' || !name.isWellFormed()) return `a name that is not well-formed text: ${key}`;
+    if (isNameTooLong(name)) return `a name that is too long: ${key}`;
   }
-  if (!SHAPES.includes(shape)) return 'an unknown shape';
+  if (!SHAPES.includes(shape)) return `an unknown shape: use one of ${SHAPES.join(', ')}`;
   const isDeletion = field === DELETION.field && member === DELETION.member;
-  if ((shape === 'register') !== (member === '') && !isDeletion) return 'a member that does not match the shape';
+  if ((shape === 'register') !== (member === '') && !isDeletion)
+    return 'a member that does not match the shape: it is "" for a register, and only there';
   if (effect === 'remove') return isInt64(change.seq) ? null : 'a seq that is not a 64-bit bigint';
-  if (effect !== 'register') return 'an unknown effect';
-  if (change.rule !== 'higher' && change.rule !== 'lower') return 'an unknown rule';
-  const { rank, lamport, site, seq } = change.version;
-  if (![rank, lamport, site, seq].every(isInt64)) return 'a version that is not made of 64-bit bigints';
+  if (effect !== 'register') return 'an unknown effect: use register or remove';
+  if (change.rule !== 'higher' && change.rule !== 'lower') return 'an unknown rule: use higher or lower';
+  const { rank, lamport, site, seq } = change.version ?? {};
+  if (![rank, lamport, site, seq].every(isInt64))
+    return 'a version that is not made of 64-bit bigints: rank, lamport, site and seq';
   if (typeof change.value !== 'string' || jsonProblem(change.value) !== null) return 'a value that is not JSON text';
   return shape === 'counter' && parseInt64(change.value) === null ? 'a count that is not a 64-bit integer' : null;
 }

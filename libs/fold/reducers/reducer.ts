@@ -8,12 +8,12 @@ import { jsonEnd } from '@tidemark/wire';
  *
  * - `folded`: these changes, in order.
  * - `not_folded`: no reducer covers ops like this one. It stays in the log, and a higher revision can fold it later.
- * - `refused`: a reducer covers it, but its content is invalid. It is parked.
+ * - `refused`: a reducer covers it, but its content is invalid. It is parked, and `changes` are applied all the same.
  */
 export type Reduced =
   | { readonly kind: 'folded'; readonly changes: readonly ViewChange[] }
   | { readonly kind: 'not_folded' }
-  | { readonly kind: 'refused'; readonly reason: string };
+  | { readonly kind: 'refused'; readonly reason: string; readonly changes?: readonly ViewChange[] };
 
 /** Turns the ops of one domain into changes. Pure: the same result for the same op, whatever came before. */
 export interface Reducer {
@@ -24,6 +24,8 @@ export interface Reducer {
   readonly digest?: string;
   /** Kinds of documents that no other domain writes. A name that ends in `*` matches every kind with that prefix. */
   readonly kinds?: readonly string[];
+  /** Of the domain `event`: whether it makes the documents of this table's own kind itself, instead of the built-in reducer. */
+  readonly reshapes?: (table: string) => boolean;
   reduce(sequenced: SequencedOp): Reduced;
 }
 
@@ -53,13 +55,18 @@ export class Reducers {
     const { domain, lamport } = sequenced.op;
     const reducer = this.#byDomain.get(domain) ?? this.#byDomain.get(ANY_DOMAIN);
     if (!reducer || lamport > FOLDED_LAMPORT_MAX) return NOT_FOLDED;
-    try {
-      return reducer.reduce(sequenced);
-    } catch (thrown) {
-      // The message may quote the op's content, which must not reach a log.
-      const name = thrown instanceof Error ? thrown.name : typeof thrown;
-      return { kind: 'refused', reason: `the reducer threw ${name}` };
-    }
+    return reduceSafely(reducer, sequenced);
+  }
+}
+
+/** An op on which the reducer throws is refused. */
+export function reduceSafely(reducer: Reducer, sequenced: SequencedOp): Reduced {
+  try {
+    return reducer.reduce(sequenced);
+  } catch (thrown) {
+    // The message may quote the op's content, which must not reach a log.
+    const name = thrown instanceof Error ? thrown.name : typeof thrown;
+    return { kind: 'refused', reason: `the reducer threw ${name}` };
   }
 }
 

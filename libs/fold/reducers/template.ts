@@ -161,8 +161,11 @@ export interface Resolved<T> {
 export class Names<T> {
   readonly #complete = new Map<string, T>();
   readonly #prefixes = new Map<string, T>();
+  readonly #others: T | undefined;
 
-  constructor(declared: readonly (readonly [string, Spot, T])[]) {
+  /** `others`: the declaration of all names that match nothing else. */
+  constructor(declared: readonly (readonly [string, Spot, T])[], others?: T) {
+    this.#others = others;
     for (const [name, spot, declaration] of declared) {
       const clash = declared.find(([other]) => other !== name && overlap(name, other));
       if (clash) spot.fail(`${clash[0]} matches the same names`);
@@ -190,7 +193,7 @@ export class Names<T> {
   }
 
   #byPrefix(name: string): T | undefined {
-    return [...this.#prefixes].find(([prefix]) => name.startsWith(prefix))?.[1];
+    return [...this.#prefixes].find(([prefix]) => name.startsWith(prefix))?.[1] ?? this.#others;
   }
 }
 

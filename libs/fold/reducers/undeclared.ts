@@ -1,15 +1,15 @@
 import { DELETION } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
-import { eventReducer } from './event-reducer.ts';
+import { eventReducer, withRecords } from './event-reducer.ts';
 import { ANY_DOMAIN, type Reduced, type Reducer, isNameTooLong, jsonProblem } from './reducer.ts';
 
-/** Adds the built-in reducers: that of events, and that of undeclared domains. A file that declares `event` or `*` itself replaces them. */
+/** Adds the built-in reducers: that of events, and that of undeclared domains. A file's reducer of `event` adds to the first; its `*` replaces the second. */
 export function withBuiltIn(reducers: readonly Reducer[]): readonly Reducer[] {
   const isDeclared = (domain: string) => reducers.some((reducer) => reducer.domain === domain);
   const undeclared = undeclaredReducer(reducers.flatMap(({ kinds = [] }) => kinds));
   return [
     ...(isDeclared(eventReducer.domain) ? [] : [eventReducer]),
-    ...reducers,
+    ...reducers.map((reducer) => (reducer.domain === eventReducer.domain ? withRecords(reducer) : reducer)),
     ...(isDeclared(ANY_DOMAIN) ? [] : [undeclared]),
   ];
 }
