@@ -35,10 +35,19 @@ export type RecordOutcome =
  * The outcomes in the order of the records. With `error`, posting ended early: records without an outcome were not sent, except those of the next
  * batch, for which see `error.outcome`. Posting them again is safe if they have ids.
  */
-export interface PostOutcome {
-  readonly outcomes: readonly RecordOutcome[];
+export interface PostOutcome<Outcome = RecordOutcome> {
+  readonly outcomes: readonly Outcome[];
   readonly error: ServiceError | null;
 }
+
+/** The result of a record with its details. Services of earlier releases give none. */
+export type DetailedOutcome =
+  | { readonly kind: 'stored'; readonly op: string | null }
+  /** `content`: how it compares with the record that its id stands for. */
+  | { readonly kind: 'duplicate'; readonly op: string | null; readonly content: 'same' | 'different' | 'unknown' }
+  /** In a dry run. `record`: its text as it would be stored. */
+  | { readonly kind: 'valid'; readonly record: string | null }
+  | { readonly kind: 'refused'; readonly reason: string };
 
 /** Sends nothing: an unreachable service shows at the first call. */
 export const connectIngest = (options: IngestOptions): IngestClient => new IngestClient(options);
@@ -57,20 +66,38 @@ export class IngestClient {
   /** Posts one record as JSON text. Rejects with a ServiceError when it is not accepted, also when the record itself is invalid. */
   async postOne(record: string, options: PostOptions = {}): Promise<RecordOutcome> {
     checkText('a record, as JSON text,', record);
-    return this.#post('application/json', record, options, ({ headers, body }) => {
+    return this.#post(this.#path, 'application/json', record, options, ({ headers, body }) => {
       const kind = Members.of(body).has('duplicate') ? 'duplicate' : 'stored';
       return { kind, op: headers.get('tidemark-op') };
     });
   }
 
   /** Posts records in their order, each as JSON text, in batches that fit into one request. */
-  async post(records: readonly string[], options: PostOptions = {}): Promise<PostOutcome> {
+  post(records: readonly string[], options: PostOptions = {}): Promise<PostOutcome> {
+    return this.#postAll(this.#path, records, options, outcomeOf);
+  }
+
+  /** As `post`, with details. A dry run stores nothing. */
+  postDetailed(
+    records: readonly string[],
+    options: PostOptions & { readonly isDryRun: boolean },
+  ): Promise<PostOutcome<DetailedOutcome>> {
+    const path = `${this.#path}&details=1${options.isDryRun ? '&validate=1' : ''}`;
+    return this.#postAll(path, records, options, detailedOutcomeOf);
+  }
+
+  async #postAll<Outcome>(
+    path: string,
+    records: readonly string[],
+    options: PostOptions,
+    read: (result: Members) => Outcome,
+  ): Promise<PostOutcome<Outcome>> {
     for (const record of records) checkText('a record, as JSON text,', record);
-    const outcomes: RecordOutcome[] = [];
+    const outcomes: Outcome[] = [];
     for (const lines of bodiesOf(records)) {
       try {
-        const batch = await this.#post('application/x-ndjson', lines.join(''), options, (answer) =>
-          outcomesIn(answer, lines.length),
+        const batch = await this.#post(path, 'application/x-ndjson', lines.join(''), options, (answer) =>
+          resultsIn(answer, lines.length).map(read),
         );
         outcomes.push(...batch);
       } catch (error) {
@@ -81,9 +108,9 @@ export class IngestClient {
     return { outcomes, error: null };
   }
 
-  #post<T>(type: string, body: string, options: PostOptions, read: (answer: Answer) => T): Promise<T> {
+  #post<T>(path: string, type: string, body: string, options: PostOptions, read: (answer: Answer) => T): Promise<T> {
     const headers = { 'content-type': type, ...this.#tenant };
-    const request = { method: 'POST', path: this.#path, headers, body, signal: options.signal } as const;
+    const request = { method: 'POST', path, headers, body, signal: options.signal } as const;
     const repeats = (error: ServiceError) =>
       isTransient(error) && (options.withoutIds !== true || error.outcome === 'not-done');
     return this.#service.call(request, read, repeats);
@@ -113,11 +140,21 @@ function lineOf(record: string): string {
   return record.replace(/[\r\n]+/g, ' ').trim() || 'null';
 }
 
-function outcomesIn({ body }: Answer, records: number): RecordOutcome[] {
+function resultsIn({ body }: Answer, records: number): Members[] {
   const results = Members.of(body).list('results');
   if (results.length !== records) throw new Fault('invalid', `results: ${results.length} of ${records}`);
-  return results.map((result) => {
-    if (result.has('error')) return { kind: 'refused', reason: result.text('error') };
-    return { kind: result.has('duplicate') ? 'duplicate' : 'stored', op: result.textOrNull('op') };
-  });
+  return results;
+}
+
+function outcomeOf(result: Members): RecordOutcome {
+  if (result.has('error')) return { kind: 'refused', reason: result.text('error') };
+  return { kind: result.has('duplicate') ? 'duplicate' : 'stored', op: result.textOrNull('op') };
+}
+
+function detailedOutcomeOf(result: Members): DetailedOutcome {
+  if (result.has('error')) return { kind: 'refused', reason: result.text('error') };
+  if (result.has('valid')) return { kind: 'valid', record: result.textOrNull('record') };
+  const [op, content] = [result.textOrNull('op'), result.textOrNull('content')];
+  if (!result.has('duplicate')) return { kind: 'stored', op };
+  return { kind: 'duplicate', op, content: content === 'same' || content === 'different' ? content : 'unknown' };
 }

@@ -8,6 +8,8 @@ export interface DedupeKey {
   readonly id: string;
   /** How often the log of the table was erased. After an erasure the same id is a new key. Absent: 0. */
   readonly erasures?: bigint;
+  /** Of the content of the event, a signed 64-bit integer. It is no part of the key, but is committed with it. */
+  readonly fingerprint?: bigint;
 }
 
 /** Which event an id stands for. When an id comes again after its retention has ended, it stands for a new event (DDP-8). */
@@ -27,6 +29,8 @@ export interface ClaimedKey extends Occurrence {
 export interface DuplicateKey extends Occurrence {
   readonly status: 'duplicate';
   readonly key: DedupeKey;
+  /** That of the key that was committed (DDP-9). Absent if it had none, as all keys of earlier releases. */
+  readonly fingerprint?: bigint;
 }
 
 /**
@@ -112,6 +116,11 @@ function firstOccurrences(keys: readonly DedupeKey[]): { distinct: StoredId[]; i
     return true;
   });
   return { distinct, isFirst };
+}
+
+/** For adapters: the answer for a committed key. */
+export function duplicateOf(key: DedupeKey, occurrence: number, fingerprint: bigint | undefined): DuplicateKey {
+  return { status: 'duplicate', key, occurrence, ...(fingerprint !== undefined && { fingerprint }) };
 }
 
 /** The claims that commit and release act on. */

@@ -24,6 +24,9 @@ export function refuse(status: number, error: string, detail: RefusalDetail = {}
   return { status, body: JSON.stringify({ error }), headers };
 }
 
+/** How a duplicate compares with the record that its id stands for. `unknown`: the id is stored without a fingerprint. */
+export type Content = 'same' | 'different' | 'unknown';
+
 /** A record that has ended, as far as the answer needs it. */
 export interface EndedRecord {
   /** `valid`: nothing is wrong with it, in a dry run. */
@@ -32,6 +35,10 @@ export interface EndedRecord {
   readonly op: string | null;
   /** What is wrong with a rejected record. */
   readonly rejected?: RecordError;
+  /** Counts only for a duplicate. */
+  readonly content?: Content;
+  /** In a dry run with details: its text as it would be stored. */
+  readonly record?: string;
 }
 
 /** The result of one record, without its claim: up to 10,000 are kept. */
@@ -41,25 +48,33 @@ interface Result extends Pick<EndedRecord, 'end' | 'op'> {
   /** Of NDJSON: the number of its line. */
   readonly line: number | undefined;
   readonly error: RecordError | undefined;
+  /** Members that the request has asked for. */
+  readonly details: object | undefined;
 }
 
 /** Counts all records of a request, and keeps the results of at most 10,000: the failed ones first, then the others in their order. */
 export class Tally {
   readonly #failed: Result[] = [];
   readonly #others: Result[] = [];
+  readonly #hasDetails: boolean;
   #total = 0;
   #failures = 0;
   #duplicates = 0;
 
+  constructor({ hasDetails = false }: { readonly hasDetails?: boolean | undefined } = {}) {
+    this.#hasDetails = hasDetails;
+  }
+
   /** Adds the next records; `raw` has their line numbers. */
   add(records: readonly EndedRecord[], raw: readonly RawRecord[] = []): void {
-    for (const [at, { end, op, rejected }] of records.entries()) {
+    for (const [at, { end, op, rejected, content, record }] of records.entries()) {
       const error = rejected ?? (end === 'valid' ? undefined : ENDS[end].recordError);
       this.#total += 1;
       if (error !== undefined) this.#failures += 1;
       else if (end === 'duplicate') this.#duplicates += 1;
       const kept = error === undefined ? this.#others : this.#failed;
-      if (kept.length < RESULTS_MAX) kept.push({ index: this.#total, line: raw[at]?.line, end, op, error });
+      const details = this.#hasDetails ? { content: end === 'duplicate' ? content : undefined, record } : undefined;
+      if (kept.length < RESULTS_MAX) kept.push({ index: this.#total, line: raw[at]?.line, end, op, error, details });
     }
   }
 
@@ -67,11 +82,11 @@ export class Tally {
   single(): IngestAnswer {
     const [result] = this.#results();
     assert(result !== undefined, 'a single object has a result');
-    const { end, op, error } = result;
+    const { end, op, error, details } = result;
     if (error !== undefined) return refuse(error.status, error.error);
     return {
       status: 200,
-      body: JSON.stringify({ [memberOf(end)]: true }),
+      body: JSON.stringify({ [memberOf(end)]: true, ...details }),
       headers: op === null ? {} : { 'Tidemark-Op': op },
     };
   }
@@ -95,10 +110,10 @@ export class Tally {
 }
 
 /** Undefined members are left out of the JSON text. The line is given only if it differs from the index, after a blank line. */
-function resultJson({ index, line: inBody, end, op, error }: Result): object {
+function resultJson({ index, line: inBody, end, op, error, details }: Result): object {
   const line = inBody === index ? undefined : inBody;
   if (error !== undefined) return { index, line, error: error.error };
-  return { index, line, [memberOf(end)]: true, op: op ?? undefined };
+  return { index, line, [memberOf(end)]: true, op: op ?? undefined, ...details };
 }
 
 /** The member of the answer that tells a success. */

@@ -1,6 +1,7 @@
 import type { Broker } from '@tidemark/broker';
 import type { Deduplicator } from '@tidemark/dedupe';
 import { type Clock, type Logger, type Tracer, WINDOW_RECORDS_MAX, untraced } from '@tidemark/kernel';
+import { decodeEvent } from '@tidemark/wire';
 import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admit, listTables } from './admit.ts';
 import { type EndedRecord, type IngestAnswer, Tally, refuse } from './answer.ts';
 import { type Decoded, type RawRecord, decode } from './decode.ts';
@@ -35,6 +36,8 @@ export interface IngestRequest extends RequestHead {
   readonly receivedMs: number;
   /** W3C traceparent that its events continue. */
   readonly traceparent?: string | undefined;
+  /** The answer also says whether a duplicate is a repeat (ING-13), and in a dry run how a record would be stored. */
+  readonly hasDetails?: boolean;
 }
 
 /**
@@ -77,10 +80,10 @@ export class IngestService {
     const decoded = await this.#decode(admission, request);
     if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
     const context = this.#contextOf(admission, request);
-    const tally = new Tally();
+    const tally = new Tally(request);
     for (const raw of windowsOf(decoded, WINDOW_RECORDS_MAX)) {
       tally.add(
-        raw.map((record) => check(record, context)),
+        raw.map((record) => check(record, context, request)),
         raw,
       );
       if (raw.length === WINDOW_RECORDS_MAX) await this.#parts.pause();
@@ -99,7 +102,7 @@ export class IngestService {
     const decoded = await this.#decode(admission, request);
     if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
     const windows = this.#windowsOf(admission, request);
-    const tally = new Tally();
+    const tally = new Tally(request);
     const raw = windowsOf(decoded, this.#parts.windowRecordsMax);
     const opened: (readonly RawRecord[])[] = [];
     const openNext = async () => {
@@ -157,7 +160,8 @@ function* windowsOf(
   if (window.length > 0) yield window;
 }
 
-function check(raw: RawRecord, context: PrepareContext): EndedRecord {
+function check(raw: RawRecord, context: PrepareContext, { hasDetails }: IngestRequest): EndedRecord {
   const prepared = prepare(raw, context);
-  return prepared.kind === 'ready' ? { end: 'valid', op: null } : { end: 'rejected', op: null, rejected: prepared };
+  if (prepared.kind !== 'ready') return { end: 'rejected', op: null, rejected: prepared };
+  return { end: 'valid', op: null, ...(hasDetails && { record: decodeEvent(prepared.body).data }) };
 }

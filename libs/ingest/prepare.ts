@@ -4,9 +4,11 @@ import {
   type Field,
   type IdText,
   JsonObject,
+  type JsonValue,
   checkJson,
   encodeEvent,
   findIn,
+  fingerprintOf,
   idText,
   idempotencyKey,
   isCut,
@@ -40,6 +42,8 @@ export interface RecordId {
   readonly key: DedupeKey;
   /** Of the id. The key of the event also depends on its occurrence, which is known when the id is claimed. */
   readonly idempotencyKey: string;
+  /** Of the record as it is stored. */
+  readonly fingerprint: bigint;
 }
 
 /** Why a record was rejected, as a metric label. */
@@ -129,7 +133,9 @@ function prepareRecord(record: JsonObject, text: string, context: PrepareContext
   if (typeof id === 'object' && id !== null) return id;
   const entity = readEntity(record, edits, table);
   if (typeof entity === 'object' && entity !== null) return entity;
-  return encode(id, entity, edits.length === 0 ? text : rewrite(text, times, added), context);
+  const data = edits.length === 0 ? text : rewrite(text, times, added);
+  const known = id === null ? null : recordId(id, edits.length === 0 ? record : readJson(data), context);
+  return encode(known, entity, data, context);
 }
 
 /** The timestamp fields whose text changes. A value that is not a time stays as it is. */
@@ -171,18 +177,18 @@ function textAt(record: JsonObject, edits: readonly Edit[], field: Field): IdTex
   return found.kind === 'repeated' ? found : idText(found.kind === 'value' ? found.value : null);
 }
 
-function encode(id: string | null, entity: string | null, data: string, context: PrepareContext): Prepared {
+function encode(id: RecordId | null, entity: string | null, data: string, context: PrepareContext): Prepared {
   const { table, receivedTimestamp, traceparent, bodyBytesMax } = context;
   const event = encodeEvent({
     table: table.name,
     receivedTimestamp,
-    id,
+    id: id?.key.id ?? null,
     entity,
     ...(traceparent !== undefined && { traceparent }),
     data,
   });
   if (event.length > bodyBytesMax) return tooLarge(event.length, context);
-  return { kind: 'ready', body: event, id: id === null ? null : recordId(id, context) };
+  return { kind: 'ready', body: event, id };
 }
 
 function tooLarge(bytes: number, { bodyBytesMax }: PrepareContext): Rejected {
@@ -190,8 +196,12 @@ function tooLarge(bytes: number, { bodyBytesMax }: PrepareContext): Rejected {
   return reject('too_large', error, 413);
 }
 
-function recordId(id: string, { tenant, table }: PrepareContext): RecordId {
-  return { key: { tenant, table: table.name, id }, idempotencyKey: idempotencyKey(tenant, table.name, id) };
+function recordId(id: string, stored: JsonValue, { tenant, table }: PrepareContext): RecordId {
+  return {
+    key: { tenant, table: table.name, id },
+    idempotencyKey: idempotencyKey(tenant, table.name, id),
+    fingerprint: fingerprintOf(stored),
+  };
 }
 
 const named = ({ text }: Field): string => JSON.stringify(text);

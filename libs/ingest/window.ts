@@ -2,7 +2,7 @@ import type { Broker, PublishOutcome, Topic } from '@tidemark/broker';
 import type { Claim, ClaimedKey, Deduplicator } from '@tidemark/dedupe';
 import { type Clock, type Fault, type Tracer, asFault, assert } from '@tidemark/kernel';
 import { occurrenceKey, queueKey } from '@tidemark/wire';
-import type { EndedRecord } from './answer.ts';
+import type { Content, EndedRecord } from './answer.ts';
 import type { RawRecord } from './decode.ts';
 import type { Erasures } from './erasures.ts';
 import type { Publication, WindowNotes } from './observe.ts';
@@ -36,6 +36,8 @@ interface SharedId {
   /** The key of the event, which is its op id in the log. Null if another request holds the id. */
   readonly op: string | null;
   readonly claim: ClaimedKey | null;
+  /** Of the record that the id stands for, if it is known. */
+  readonly fingerprint?: bigint | undefined;
   /** How the first record with the id ended. Null until it is published. */
   end: RecordEnd | null;
 }
@@ -140,7 +142,7 @@ export class RequestWindows {
 
   async #claim(ids: readonly RecordId[], erasures: bigint): Promise<ReadonlyMap<string, SharedId>> {
     if (ids.length === 0) return new Map();
-    const keys = ids.map(({ key }) => (erasures === 0n ? key : { ...key, erasures }));
+    const keys = ids.map(({ key, fingerprint }) => ({ ...key, fingerprint, ...(erasures !== 0n && { erasures }) }));
     const claims = await this.#parts.deduplicator.reserve(keys, this.#parts.leaseMs, this.#context.table.retentionMs);
     assert(claims.length === keys.length, `${claims.length} claims for ${keys.length} keys`);
     return new Map(ids.map((id, at) => [id.key.id, sharedId(id, claims[at]!)]));
@@ -207,10 +209,11 @@ export class RequestWindows {
 
 const idOf = (record: Prepared): RecordId | null => (record.kind === 'ready' ? record.id : null);
 
-function sharedId({ idempotencyKey }: RecordId, claim: Claim): SharedId {
+function sharedId({ idempotencyKey, fingerprint }: RecordId, claim: Claim): SharedId {
   if (claim.status === 'in_flight') return { op: null, claim: null, end: 'in_flight' };
   const op = occurrenceKey(idempotencyKey, claim.occurrence ?? 0);
-  return claim.status === 'claimed' ? { op, claim, end: null } : { op, claim: null, end: 'duplicate' };
+  if (claim.status === 'claimed') return { op, claim, fingerprint, end: null };
+  return { op, claim: null, fingerprint: claim.fingerprint, end: 'duplicate' };
 }
 
 type Claimed = SharedId & { readonly claim: ClaimedKey };
@@ -256,10 +259,16 @@ function endRecords(records: readonly WindowRecord[], outcomes: readonly Publish
   return records.map(({ prepared, id, isFirst }) => {
     if (prepared.kind === 'rejected') return { end: 'rejected', op: null, claim: null, rejected: prepared };
     if (id === null) return { end: nextEnd(), op: null, claim: null };
-    if (!isFirst) return { end: ENDS[id.end ?? 'unsent'].repeat, op: id.op, claim: null };
+    const content = contentOf(prepared.id?.fingerprint, id.fingerprint);
+    if (!isFirst) return { end: ENDS[id.end ?? 'unsent'].repeat, op: id.op, claim: null, content };
     id.end ??= nextEnd();
-    return { end: id.end, op: id.op, claim: id.claim };
+    return { end: id.end, op: id.op, claim: id.claim, content };
   });
+}
+
+function contentOf(own: bigint | undefined, first: bigint | undefined): Content {
+  if (first === undefined) return 'unknown';
+  return own === first ? 'same' : 'different';
 }
 
 export interface PublishRules {

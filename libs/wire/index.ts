@@ -1,4 +1,5 @@
 export { decodeEvent, encodeEvent, type EventEnvelope } from './event.ts';
+export { fingerprintOf } from './fingerprint.ts';
 export {
   checkJson,
   decodeUtf8,

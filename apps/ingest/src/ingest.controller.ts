@@ -25,8 +25,9 @@ export class EventsController {
       body: bodyOf(request),
       receivedMs: this.#clock.now(),
       traceparent: traceparentFor(request),
+      hasDetails: isSet(request, 'details'),
     };
-    return send(reply, await (isDryRun(request) ? this.#ingest.dryRun(events) : this.#ingest.ingest(events)));
+    return send(reply, await (isSet(request, 'validate') ? this.#ingest.dryRun(events) : this.#ingest.ingest(events)));
   }
 }
 
@@ -34,7 +35,7 @@ export class EventsController {
 export function admitEvents(service: IngestService): (request: FastifyRequest) => Answer | undefined {
   return (request) => {
     if (request.routeOptions.url !== '/v1/ingest' || request.method !== 'POST') return undefined;
-    isDryRun(request);
+    for (const name of ['validate', 'details']) isSet(request, name);
     const admission = service.admit(headOf(request));
     return admission.kind === 'refused' ? admission.answer : undefined;
   };
@@ -49,11 +50,10 @@ function headOf(request: FastifyRequest): RequestHead {
   };
 }
 
-/** Whether the records are only checked. */
-function isDryRun(request: FastifyRequest): boolean {
-  const validate = once(queryOf(request), 'validate') ?? '0';
-  if (validate === '0' || validate === '1') return validate === '1';
-  throw new Fault('malformed', 'validate: must be 0 or 1');
+function isSet(request: FastifyRequest, name: string): boolean {
+  const value = once(queryOf(request), name) ?? '0';
+  if (value === '0' || value === '1') return value === '1';
+  throw new Fault('malformed', `${name}: must be 0 or 1`);
 }
 
 const queryOf = (request: FastifyRequest) => request.query as Record<string, unknown>;

@@ -16,7 +16,7 @@ import { type DynamodbDedupeMetrics, TableCalls } from './calls.ts';
 import { commitAll, type CommitParts, type Held, releaseAll } from './commit.ts';
 import { pingTable, TableProbe } from './probe.ts';
 import { ReserveBreaker, reserveDistinct, type ReserveParts } from './reserve.ts';
-import { committedItem, retentionEndMs } from './table.ts';
+import { committedItem, fingerprintValue, retentionEndMs } from './table.ts';
 
 export type { DynamodbDedupeMetrics, RequestOutcome, TableOperation } from './calls.ts';
 
@@ -107,10 +107,10 @@ class DynamodbDeduplicator implements Deduplicator {
     return this.#run(() => {
       const endMs = retentionEndMs(this.#parts.clock.now(), retentionMs);
       const items = new Map(
-        heldOf(claims).map(({ stored, token, occurrence }) => [
-          stored,
-          committedItem(stored, token, endMs, occurrence),
-        ]),
+        claimedOf(claims).map(({ key, token, occurrence }) => {
+          const stored = storedKeyOf(key);
+          return [stored, { ...committedItem(stored, token, endMs, occurrence), ...fingerprintValue(key.fingerprint) }];
+        }),
       );
       return commitAll(this.#parts, [...items.values()]);
     });

@@ -1,9 +1,19 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb';
 import { asFault, type Clock, Fault, type Random, type Semaphore } from '@tidemark/kernel';
-import { type Claim, occurrenceAt, type StoredId } from '../index.ts';
+import { type Claim, duplicateOf, occurrenceAt, type StoredId } from '../index.ts';
 import { gravestOf, type TableCalls } from './calls.ts';
 import { type Held, releaseAll, type ReleaseParts } from './commit.ts';
-import { claimItem, COMMITTED, type Item, lapsedClaim, occurrenceIn, PENDING, secondsDown, statusOf } from './table.ts';
+import {
+  claimItem,
+  COMMITTED,
+  fingerprintIn,
+  type Item,
+  lapsedClaim,
+  occurrenceIn,
+  PENDING,
+  secondsDown,
+  statusOf,
+} from './table.ts';
 
 export interface ReserveParts extends ReleaseParts {
   readonly breaker: ReserveBreaker;
@@ -108,7 +118,7 @@ async function putClaim(
     const answered = { kind: 'answered', held, inTheWay } as const;
     if (status === 'claimed') return { ...answered, claim: { status, key, token, occurrence } };
     if (status === 'in_flight') return { ...answered, claim: { status, key } };
-    return { ...answered, claim: { status, key, occurrence: occurrenceIn(inTheWay) } };
+    return { ...answered, claim: duplicateOf(key, occurrenceIn(inTheWay), fingerprintIn(inTheWay)) };
   } catch (thrown) {
     return { kind: 'failed', held, fault: asFault(thrown) };
   }

@@ -13,6 +13,7 @@ import type { Claim } from '../index.ts';
  * | ex        | N           | end of lease or retention, in Unix seconds; absent: never     |
  * | tk        | B           | 16 random bytes of the claim                                  |
  * | oc        | N           | which event of the id it is; absent: its only one             |
+ * | fp        | N           | fingerprint of the committed event; absent: not known         |
  */
 export type Item = Record<string, AttributeValue>;
 
@@ -51,6 +52,14 @@ export function committedItem(stored: string, token: string, endMs: number | nul
 const occurrenceValue = (occurrence: number): Item => (occurrence === 0 ? {} : { oc: { N: `${occurrence}` } });
 
 export const occurrenceIn = (item: Item | undefined): number => Number(item?.['oc']?.N ?? 0);
+
+export const fingerprintValue = (fingerprint: bigint | undefined): Item =>
+  fingerprint === undefined ? {} : { fp: { N: `${fingerprint}` } };
+
+export function fingerprintIn(item: Item | undefined): bigint | undefined {
+  const digits = item?.['fp']?.N;
+  return digits === undefined ? undefined : BigInt(digits);
+}
 
 /** A claim whose lease has ended; null for anything else. */
 export function lapsedClaim(item: Item | undefined, nowMs: number) {

@@ -6,8 +6,10 @@
  * | `!format`               | the number of this format, in decimal digits                                                         |
  * | stored key of an id     | 0x02, then the end of its retention in nanoseconds since 1970, 0 for never: the id is committed      |
  * | the same, followed by @ | 0x01, then the end in milliseconds since 1970, then the occurrence: the event that the id stands for |
+ * | the same, followed by = | 0x01, then the end of the commit in milliseconds since 1970, then the fingerprint of its event       |
  *
- * The two values of an id have keys of their own so that neither overwrites the other. Claims are in memory alone.
+ * A fingerprint has the shape of an event, so that the sweep of every release keeps it as long as its commit.
+ * The values of an id have keys of their own so that none overwrites another. Claims are in memory alone.
  */
 import { Fault } from '@tidemark/kernel';
 import { I64_MAX } from '@tidemark/wire';
@@ -101,3 +103,27 @@ export function readEvent(value: Uint8Array): StoredEvent | null {
   const view = new DataView(value.buffer, value.byteOffset, EVENT_BYTES);
   return { endsMs: Number(view.getBigInt64(1)), occurrence: Number(view.getBigInt64(9)) };
 }
+
+export const fingerprintKey = (stored: string): string => `${stored}=`;
+
+export const isFingerprintKey = (key: string): boolean => key.endsWith('=');
+
+export function encodeFingerprint(fingerprint: bigint, expiresNs: bigint): Uint8Array {
+  const value = Buffer.allocUnsafe(EVENT_BYTES);
+  value[0] = EVENT_MARK;
+  value.writeBigInt64BE(endMsOf(expiresNs), 1);
+  value.writeBigInt64BE(fingerprint, 9);
+  return value;
+}
+
+/** Undefined unless it was written with this commit: a later commit without a fingerprint leaves the old one behind. */
+export function readFingerprint(value: Uint8Array | undefined, commit: Uint8Array): bigint | undefined {
+  if (value?.length !== EVENT_BYTES || value[0] !== EVENT_MARK) return undefined;
+  const view = new DataView(value.buffer, value.byteOffset, EVENT_BYTES);
+  const expiresNs = new DataView(commit.buffer, commit.byteOffset, COMMIT_BYTES).getBigInt64(1);
+  return view.getBigInt64(1) === endMsOf(expiresNs) ? view.getBigInt64(9) : undefined;
+}
+
+const NEVER_MS = BigInt(Number.MAX_SAFE_INTEGER);
+
+const endMsOf = (expiresNs: bigint): bigint => (expiresNs === 0n ? NEVER_MS : expiresNs / NS_PER_MS);

@@ -4,13 +4,14 @@ import {
   type DedupeKey,
   type Deduplicator,
   RunningCalls,
+  type StoredId,
   answerRepeats,
   claimedOf,
   leaseOrDefault,
   storedKeyOf,
 } from '../index.ts';
-import { checkFormat, encodeCommit, expiresAtNs } from './format.ts';
-import { joinedPuts, LevelFolder } from './level-folder.ts';
+import { checkFormat, encodeCommit, encodeFingerprint, expiresAtNs, fingerprintKey } from './format.ts';
+import { joinedPuts, LevelFolder, type Put } from './level-folder.ts';
 import { PendingClaims, type ReserveParts, reserveDistinct } from './reserve.ts';
 import { StoredIds } from './stored-ids.ts';
 import { type SweepReport, Sweeper } from './sweep.ts';
@@ -64,10 +65,9 @@ class EmbeddedDeduplicator implements Deduplicator {
   commit(claims: readonly Claim[], retentionMs: number): Promise<void> {
     return this.#calls.run(async () => {
       const { writes, pending, clock } = this.#parts;
-      const owned = claimedOf(claims).map(({ key, token }) => ({ stored: storedKeyOf(key), token }));
+      const owned = claimedOf(claims).map(({ key, token }) => ({ key, stored: storedKeyOf(key), token }));
       if (owned.length === 0) return;
-      const value = encodeCommit(expiresAtNs(clock.now(), retentionMs));
-      await writes.write(owned.map(({ stored }) => ({ type: 'put', key: stored, value })));
+      await writes.write(putsOf(owned, expiresAtNs(clock.now(), retentionMs)));
       for (const { stored, token } of owned) pending.drop(stored, token);
     });
   }
@@ -88,4 +88,15 @@ class EmbeddedDeduplicator implements Deduplicator {
       () => this.#parts.level.close(),
     );
   }
+}
+
+function putsOf(ids: readonly StoredId[], expiresNs: bigint): Put[] {
+  const value = encodeCommit(expiresNs);
+  const puts: Put[] = [];
+  for (const { key, stored } of ids) {
+    puts.push({ type: 'put', key: stored, value });
+    if (key.fingerprint !== undefined)
+      puts.push({ type: 'put', key: fingerprintKey(stored), value: encodeFingerprint(key.fingerprint, expiresNs) });
+  }
+  return puts;
 }

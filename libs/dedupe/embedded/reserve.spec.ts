@@ -2,7 +2,7 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { PendingClaims } from './reserve.ts';
 
 const LEASE_MS = 30_000;
-const VERDICTS = Promise.resolve(new Map<string, number>());
+const VERDICTS = Promise.resolve(new Map<string, never>());
 
 describe('PendingClaims', () => {
   test('OPS-4: new claims delete lapsed ones, also behind one with a long lease', () => {

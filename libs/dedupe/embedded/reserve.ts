@@ -1,7 +1,15 @@
 import type { Clock, Random } from '@tidemark/kernel';
-import { type Claim, type StoredId, occurrenceAt } from '../index.ts';
+import { type Claim, type StoredId, duplicateOf, occurrenceAt } from '../index.ts';
 import type { JoinedWrites } from '../joined-writes.ts';
-import { type StoredEvent, encodeEvent, eventKey, readEvent, stateOf } from './format.ts';
+import {
+  type StoredEvent,
+  encodeEvent,
+  eventKey,
+  fingerprintKey,
+  readEvent,
+  readFingerprint,
+  stateOf,
+} from './format.ts';
 import type { LevelFolder, Put } from './level-folder.ts';
 import type { StoredIds } from './stored-ids.ts';
 
@@ -26,6 +34,12 @@ interface Taken extends StoredId {
 /** An id that another reserve is deciding. */
 interface Awaited extends StoredId {
   readonly verdicts: Verdicts;
+}
+
+/** What is stored of a committed id. */
+interface Commit {
+  readonly occurrence: number;
+  readonly fingerprint: bigint | undefined;
 }
 
 /** By stored key. */
@@ -61,7 +75,7 @@ async function reserveFree(
   terms: ReserveTerms,
   answers: Answers,
 ): Promise<readonly StoredId[]> {
-  const verdicts = Promise.withResolvers<ReadonlyMap<string, number>>();
+  const verdicts = Promise.withResolvers<ReadonlyMap<string, Commit>>();
   const { taken, awaited } = takeFree(parts.pending, ids, verdicts.promise, answers);
   try {
     verdicts.resolve(await decide(parts, taken, terms, answers));
@@ -97,42 +111,47 @@ async function decide(
   taken: readonly Taken[],
   terms: ReserveTerms,
   answers: Answers,
-): Promise<ReadonlyMap<string, number>> {
+): Promise<ReadonlyMap<string, Commit>> {
   const { pending } = parts;
   const { committed, events } = await lookUp(parts, taken);
   const free = taken.filter(({ stored }) => !committed.has(stored));
   const begun = await begin(parts, free, events, terms.retentionMs);
   for (const { key, stored, token } of taken) {
-    const occurrence = committed.get(stored);
-    if (occurrence === undefined) {
+    const commit = committed.get(stored);
+    if (commit === undefined) {
       pending.settle(stored, terms.leaseMs);
       answers.set(stored, { status: 'claimed', key, token, occurrence: begun.get(stored) ?? 0 });
     } else {
       pending.drop(stored, token);
-      answers.set(stored, { status: 'duplicate', key, occurrence });
+      answers.set(stored, duplicateOf(key, commit.occurrence, commit.fingerprint));
     }
   }
   return committed;
 }
 
 interface Found {
-  readonly committed: ReadonlyMap<string, number>;
+  readonly committed: ReadonlyMap<string, Commit>;
   readonly events: ReadonlyMap<string, StoredEvent>;
 }
 
 async function lookUp({ level, stored, clock }: ReserveParts, taken: readonly Taken[]): Promise<Found> {
-  const asked = taken.flatMap((id) => [id.stored, eventKey(id.stored)]).filter((key) => !stored.isAbsent(key));
+  const asked = taken.flatMap(({ stored: id }) => [
+    ...(stored.isAbsent(id) ? [] : [id, fingerprintKey(id)]),
+    ...(stored.isAbsent(eventKey(id)) ? [] : [eventKey(id)]),
+  ]);
   if (asked.length === 0) return { committed: NONE, events: NONE };
   const values = await level.getMany(asked);
   const found = new Map(asked.map((key, i) => [key, values[i]]));
   const nowMs = clock.now();
-  const committed = new Map<string, number>();
+  const committed = new Map<string, Commit>();
   const events = new Map<string, StoredEvent>();
   for (const { stored: id } of taken) {
     const [commit, value] = [found.get(id), found.get(eventKey(id))];
     const event = value === undefined ? null : readEvent(value);
-    if (commit !== undefined && stateOf(commit, nowMs) === 'live') committed.set(id, event?.occurrence ?? 0);
-    else if (event !== null && nowMs < event.endsMs) events.set(id, event);
+    if (commit !== undefined && stateOf(commit, nowMs) === 'live') {
+      const fingerprint = readFingerprint(found.get(fingerprintKey(id)), commit);
+      committed.set(id, { occurrence: event?.occurrence ?? 0, fingerprint });
+    } else if (event !== null && nowMs < event.endsMs) events.set(id, event);
   }
   return { committed, events };
 }
@@ -166,15 +185,15 @@ async function begin(
 async function undecided(awaited: readonly Awaited[], answers: Answers): Promise<readonly StoredId[]> {
   const left: StoredId[] = [];
   for (const { key, stored, verdicts } of awaited) {
-    const occurrence = (await verdicts).get(stored);
-    if (occurrence === undefined) left.push({ key, stored });
-    else answers.set(stored, { status: 'duplicate', key, occurrence });
+    const commit = (await verdicts).get(stored);
+    if (commit === undefined) left.push({ key, stored });
+    else answers.set(stored, duplicateOf(key, commit.occurrence, commit.fingerprint));
   }
   return left;
 }
 
-/** The committed ones among the ids that a reserve is deciding, each with its occurrence. Never rejects. */
-type Verdicts = Promise<ReadonlyMap<string, number>>;
+/** The committed ones among the ids that a reserve is deciding. Never rejects. */
+type Verdicts = Promise<ReadonlyMap<string, Commit>>;
 
 interface PendingClaim {
   readonly token: string;

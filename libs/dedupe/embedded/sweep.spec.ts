@@ -1,6 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
-import { checkFormat, encodeCommit, encodeEvent, eventKey } from './format.ts';
+import {
+  checkFormat,
+  encodeCommit,
+  encodeEvent,
+  encodeFingerprint,
+  eventKey,
+  fingerprintKey,
+  readEvent,
+} from './format.ts';
 import { joinedPuts, LevelFolder } from './level-folder.ts';
 import { SpecFolder, keyOf, statuses } from '../testing/embedded/store.ts';
 import { StoredIds } from './stored-ids.ts';
@@ -28,6 +36,21 @@ describe('sweepOnce', () => {
     expect(await swept.pass()).toEqual({ expired: 1_000, unreadable: 1_000 });
     expect(await swept.count()).toBe(1_000);
     expect(await swept.pass()).toEqual({ expired: 0, unreadable: 0 });
+    await swept.close();
+  });
+
+  test('DDP-9: a fingerprint is an event to the sweep of every release, and goes after its commit', async () => {
+    const swept = await opened();
+    const [kept, ended] = [encodeFingerprint(-1n, 0n), encodeFingerprint(-1n, 1n)];
+    expect(readEvent(kept)).toMatchObject({ endsMs: Number.MAX_SAFE_INTEGER });
+    await swept.put([
+      ['t/t/a', FOREVER],
+      [fingerprintKey('t/t/a'), kept],
+      ['t/t/b', EXPIRED],
+      [fingerprintKey('t/t/b'), ended],
+    ]);
+    expect(await swept.pass()).toEqual({ expired: 1, unreadable: 0 });
+    expect(await swept.count()).toBe(2);
     await swept.close();
   });
 

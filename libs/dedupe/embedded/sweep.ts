@@ -1,6 +1,6 @@
 import { type Clock, type Fault, type Sleeper, asFault } from '@tidemark/kernel';
 import type { JoinedWrites } from '../joined-writes.ts';
-import { FORMAT_KEY, readEvent, stateOf } from './format.ts';
+import { FORMAT_KEY, isFingerprintKey, readEvent, stateOf } from './format.ts';
 import type { LevelFolder, Put } from './level-folder.ts';
 import type { StoredIds } from './stored-ids.ts';
 
@@ -127,8 +127,9 @@ async function deleteDead(
     dead.map((key) => ({ type: 'del', key })),
     { sync: false },
   );
-  const expired = states.filter((state) => state === 'expired').length;
-  return { expired, unreadable: dead.length - expired };
+  // A fingerprint is a part of its id, which is counted.
+  const expired = keys.filter((key, i) => states[i] === 'expired' && !isFingerprintKey(key)).length;
+  return { expired, unreadable: states.filter((state) => state === 'unreadable').length };
 }
 
 function stateOfEntry(value: Uint8Array, nowMs: number): ReturnType<typeof stateOf> {

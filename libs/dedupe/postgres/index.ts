@@ -9,6 +9,7 @@ import {
   claimedOf,
   leaseOrDefault,
 } from '../port.ts';
+import { addFingerprintColumns } from './fingerprint-columns.ts';
 import { type StoreParts, reserveDistinct } from './reserve.ts';
 import { SCHEMA } from './schema.ts';
 import { type JoinedCommits, commitAll, joinedCommits, releaseAll } from './settle.ts';
@@ -31,20 +32,20 @@ const USE: PostgresUse = {
   publicFaults: [],
 };
 
-const ON_SERVER_TIME = statementsAt('clock_timestamp()');
-
 /**
  * Ids in one Postgres database, which any number of processes share. Leases and retentions run on the database's clock.
  *
  * A commit is on disk when it resolves. Claims are not synced: when the server crashes, the last ones may end early.
  */
 export function connectPostgresDeduplicator(options: PostgresDedupeOptions): Promise<Deduplicator> {
-  const { clock, sleeper, random, statements = () => ON_SERVER_TIME } = options;
+  const { clock, sleeper, random } = options;
   return openPostgres(
     { poolMax: 4, acquireTimeoutMs: 2000, lockTimeoutMs: 2000, ...options },
     USE,
     async (connection) => {
       await migrate(connection, SCHEMA);
+      const onServerTime = statementsAt('clock_timestamp()', await addFingerprintColumns(connection, options.warn));
+      const { statements = () => onServerTime } = options;
       const commits = joinedCommits(connection);
       return new PostgresDeduplicator({ connection, commits, clock, sleeper, random, statements, warn: options.warn });
     },

@@ -1,8 +1,10 @@
 import { Proxy, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
+import pg from 'pg';
 import type { Claim, DedupeKey } from '../port.ts';
 import { PostgresHarness } from '../testing/postgres/harness.ts';
+import { connectPostgresDeduplicator } from './index.ts';
 
 const LEASE_MS = 30_000;
 const HOUR_MS = 3_600_000;
@@ -130,5 +132,43 @@ storeTest(
     await other.release(await other.reserve(keysOf('b'), LEASE_MS));
     expect(statuses(await store.reserve(keysOf('a', 'b'), LEASE_MS))).toEqual(['duplicate', 'claimed']);
     await twin.close();
+  },
+);
+
+storeTest(
+  'DDP-9: a fingerprint does not count after a build without them has reused its id',
+  async (harness, schema) => {
+    const store = await harness.open();
+    const keys = keysOf('a').map((key) => ({ ...key, fingerprint: 7n }));
+    await store.commit(await store.reserve(keys, LEASE_MS, HOUR_MS), HOUR_MS);
+    expect(await store.reserve(keys, LEASE_MS)).toMatchObject([{ status: 'duplicate', fingerprint: 7n }]);
+    await schema.query('UPDATE dedupe_ids SET claim = 0');
+    expect(await store.reserve(keys, LEASE_MS)).toEqual([{ status: 'duplicate', key: keys[0], occurrence: 0 }]);
+    expect((await schema.query('SELECT format FROM dedupe_format')).rows).toEqual([{ format: 1 }]);
+  },
+);
+
+storeTest(
+  'DDP-9: where the columns of fingerprints cannot be added, ids are kept without them',
+  async (harness, schema) => {
+    await (await harness.open()).close();
+    await schema.query('ALTER TABLE dedupe_ids DROP COLUMN fingerprint, DROP COLUMN fingerprint_claim');
+    const dump = new pg.Client(schema.url);
+    await dump.connect();
+    await dump.query('BEGIN; SELECT FROM dedupe_ids');
+    const [{ time }, warn] = [harness, jest.fn()];
+    const options = { url: schema.url, clock: time, sleeper: time, random: new SeededRandom(9), warn };
+    const store = await connectPostgresDeduplicator(options).finally(() => dump.end());
+    try {
+      expect(warn.mock.calls).toEqual([[expect.stringMatching(/dedupe_ids lacks two columns: the table is locked/)]]);
+      const keys = keysOf('a', 'b').map((key) => ({ ...key, fingerprint: 7n }));
+      await store.release(await store.reserve(keys, LEASE_MS, HOUR_MS));
+      await store.commit((await store.reserve(keys, LEASE_MS, HOUR_MS)).slice(0, 1), HOUR_MS);
+      const claims = await store.reserve(keys, LEASE_MS, HOUR_MS);
+      expect(statuses(claims)).toEqual(['duplicate', 'in_flight']);
+      expect(claims[0]).not.toHaveProperty('fingerprint');
+    } finally {
+      await store.close();
+    }
   },
 );

@@ -1,6 +1,6 @@
 import { type PostgresConnection, type WriteOptions, uuidArray } from '@tidemark/driver/postgres';
 import { type Clock, type Random, asFault } from '@tidemark/kernel';
-import type { Claim, StoredId } from '../port.ts';
+import { type Claim, type StoredId, duplicateOf } from '../port.ts';
 import { idKey } from './id-key.ts';
 import type { Statements } from './statements.ts';
 
@@ -32,7 +32,13 @@ interface Freed {
   readonly occurrence: bigint | null;
 }
 
-type Standing = [nth: number, status: Claim['status'] | 'free', claim: bigint, occurrence: bigint | null];
+type Standing = [
+  nth: number,
+  status: Claim['status'] | 'free',
+  claim: bigint,
+  occurrence: bigint | null,
+  fingerprint?: bigint | null,
+];
 
 /** A reserve that takes longer is refused: its request is better repeated than kept waiting. */
 const RESERVE_MS_MAX = 2000;
@@ -78,21 +84,20 @@ class Reserve {
   /** Answers the ids that are still open. */
   async #round(asked: Asked[]): Promise<Asked[]> {
     const { reserve, standing } = this.#parts.statements();
-    const keys = keysOf(asked);
-    const { claim, rows: answers } = await this.#take<[number, bigint | null]>(reserve, keys);
+    const { claim, rows: answers } = await this.#take<[number, bigint | null]>(reserve, asked);
     const [taken, occurrence] = answers[0] ?? [0, null];
     const isWhole = taken === asked.length;
     const rows: Standing[] = isWhole
       ? asked.map((_, i) => [i + 1, 'claimed', claim, occurrence])
-      : await this.#look(standing, [keys, claim]);
+      : await this.#look(standing, [keysOf(asked), claim]);
     const open = new Set(asked);
     const freed = new Map<bigint | null, Freed>();
-    for (const [nth, status, holder, event] of rows) {
+    for (const [nth, status, holder, event, fingerprint] of rows) {
       const one = asked[nth - 1]!;
       if (status === 'free') addFreed(freed, one, holder, event);
       else {
         open.delete(one);
-        this.#answer(one, status, `${claim}.${taken}`, event);
+        this.#answer(one, status, `${claim}.${taken}`, event, fingerprint ?? undefined);
       }
     }
     for (const group of freed.values()) for (const one of await this.#takeOver(group)) open.delete(one);
@@ -107,7 +112,7 @@ class Reserve {
   async #takeOver({ asked, claims, occurrence }: Freed): Promise<Asked[]> {
     const more = [[...claims], occurrence];
     const { takeOver } = this.#parts.statements();
-    const { claim, rows } = await this.#take<[nth: number, occurrence: bigint]>(takeOver, keysOf(asked), more);
+    const { claim, rows } = await this.#take<[nth: number, occurrence: bigint]>(takeOver, asked, more);
     return rows.map(([nth, event]) => {
       const one = asked[nth - 1]!;
       this.#answer(one, 'claimed', `${claim}.${rows.length}`, event);
@@ -115,19 +120,26 @@ class Reserve {
     });
   }
 
-  #answer({ id, place }: Asked, status: Claim['status'], token: string, event: bigint | null): void {
+  #answer(
+    { id, place }: Asked,
+    status: Claim['status'],
+    token: string,
+    event: bigint | null,
+    fingerprint?: bigint,
+  ): void {
     const { key } = id;
     const occurrence = Number(event ?? 0n);
     if (status === 'claimed') this.#answers[place] = { status, key, token, occurrence };
-    else this.#answers[place] = status === 'duplicate' ? { status, key, occurrence } : { status, key };
+    else this.#answers[place] = status === 'duplicate' ? duplicateOf(key, occurrence, fingerprint) : { status, key };
   }
 
   /** Runs a statement that takes keys under a new claim. */
-  async #take<Row extends unknown[]>(text: string, keys: Buffer, more: readonly unknown[] = []) {
+  async #take<Row extends unknown[]>(text: string, asked: readonly Asked[], more: readonly unknown[] = []) {
+    const fingerprints = asked.map(({ id }) => id.key.fingerprint ?? null);
     for (;;) {
       const claim = newClaim(this.#parts);
       this.#tried.push(claim);
-      const values = [keys, claim, ...this.#terms, ...more];
+      const values = [keysOf(asked), claim, ...this.#terms, fingerprints, ...more];
       try {
         const [rows = []] = await this.#parts.connection.write<Row>([{ text, values }], CLAIMING);
         return { claim, rows };

@@ -61,7 +61,9 @@ async function commitGroups(parts: CommitParts, groups: readonly Group[], retent
 
 function keepEach(parts: StoreParts, { ids, occurrence }: Group, retentionMs: number): Statement {
   const claim = retentionMs === 0 && occurrence === 0 ? 0n : newClaim(parts);
-  return { text: parts.statements().keepEach, values: [keysOf(ids), claim, occurrence, retentionMs || null] };
+  const fingerprints = inOrder(ids).map(({ id }) => id.key.fingerprint ?? null);
+  const values = [keysOf(ids), claim, occurrence, retentionMs || null, fingerprints];
+  return { text: parts.statements().keepEach, values };
 }
 
 /** Not synced: a crash of the server may leave a claim to lapse. */
@@ -90,7 +92,10 @@ export async function releaseAll(parts: StoreParts, claims: readonly ClaimedKey[
 }
 
 /** In their order: two calls that lock the same rows lock them in the same order. */
-const keysOf = (ids: readonly StoredId[]): Buffer => uuidArray(ids.map(idKey).sort(Buffer.compare));
+const inOrder = (ids: readonly StoredId[]): { id: StoredId; bytes: Buffer }[] =>
+  ids.map((id) => ({ id, bytes: idKey(id) })).sort((a, b) => Buffer.compare(a.bytes, b.bytes));
+
+const keysOf = (ids: readonly StoredId[]): Buffer => uuidArray(inOrder(ids).map(({ bytes }) => bytes));
 
 /** In the order of claims. */
 function groupsOf(claims: readonly ClaimedKey[]): Group[] {

@@ -1,8 +1,19 @@
 /**
  * The statements, with the time as an SQL expression. In production they run on the database's clock: clocks of services do not matter. Rows are found by their keys, never by a join that the planner may turn
- * into a scan of the table. Keys are sorted, or two calls could deadlock.
+ * into a scan of the table. Keys are sorted, or two calls could deadlock. `hasFingerprints`: see fingerprint-columns.ts.
  */
-export const statementsAt = (now: string) => ({ ...reserving(now), ...settling(now) });
+export function statementsAt(now: string, hasFingerprints = true) {
+  const printed: Printed = (sql, otherwise = '') => (hasFingerprints ? sql : otherwise);
+  return { ...reserving(now, printed), ...settling(now, printed) };
+}
+
+/** A part of a statement that needs the columns of fingerprints. */
+type Printed = (sql: string, otherwise?: string) => string;
+
+/** Inserts the keys $1 with the claim $2 and the fingerprints $5. */
+const insertIds = (printed: Printed): string => `
+  INSERT INTO dedupe_ids (key, claim${printed(', fingerprint, fingerprint_claim')})
+  SELECT key, $2::bigint${printed(', fingerprint, $2::bigint')} FROM unnest($1::uuid[], $5::bigint[]) AS asked (key, fingerprint)`;
 
 export type Statements = ReturnType<typeof statementsAt>;
 
@@ -16,7 +27,7 @@ const later = (now: string, ms: string): string => `${now} + ${ms}::float8 * int
 const newNumber = (id: string): string =>
   `generate_series(0, CASE WHEN (SELECT min(claim) FROM dedupe_ids WHERE claim >= ${id}::bigint) = ${id}::bigint THEN 1 ELSE 0 END)`;
 
-function reserving(now: string) {
+function reserving(now: string, printed: Printed) {
   const nowMs = `floor(extract(epoch FROM ${now}) * 1000)`;
   const after = (ms: string): string => later(now, ms);
   /** occurrenceAt() of the port. */
@@ -28,37 +39,39 @@ function reserving(now: string) {
     FROM ${newNumber(id)} WHERE EXISTS (SELECT FROM taken) RETURNING occurrence`;
 
   return {
-    /** Keys, claim, lease, retention or 0. Answers how many of the keys were new, and their occurrence. */
+    /** Keys, claim, lease, retention or 0, fingerprints. Answers how many of the keys were new, and their occurrence. */
     reserve: `
-      WITH taken AS (
-        INSERT INTO dedupe_ids (key, claim) SELECT key, $2::bigint FROM unnest($1::uuid[]) AS key ON CONFLICT (key) DO NOTHING RETURNING 1),
+      WITH taken AS (${insertIds(printed)} ON CONFLICT (key) DO NOTHING RETURNING 1),
       mine AS (${claimed('$2', occurrence('$4'))})
       SELECT (SELECT count(*) FROM taken)::integer, (SELECT occurrence FROM mine)`,
 
-    /** Keys, claim. For each key that is there: its place in the list, how it stands, its claim and the event that it stands for. */
+    /** Keys, claim. For each key that is there: its place in the list, how it stands, its claim, the event that it stands for, and its fingerprint. */
     standing: `
       SELECT asked.nth::integer, CASE
         WHEN ids.claim = $2::bigint THEN 'claimed' WHEN claims.state IS NULL THEN 'duplicate' WHEN claims.ends_at <= ${now} THEN 'free'
         WHEN claims.state = 1 THEN 'duplicate' ELSE 'in_flight' END,
-        ids.claim, CASE WHEN claims.ends_at > ${now} OR claims.forget_at > ${now} THEN claims.occurrence END
+        ids.claim, CASE WHEN claims.ends_at > ${now} OR claims.forget_at > ${now} THEN claims.occurrence END,
+        ${printed('CASE WHEN ids.fingerprint_claim = ids.claim THEN ids.fingerprint END', 'NULL::bigint')}
       FROM unnest($1::uuid[]) WITH ORDINALITY AS asked (key, nth)
-      CROSS JOIN LATERAL (SELECT claim FROM dedupe_ids WHERE key = asked.key LIMIT 1) ids
+      CROSS JOIN LATERAL (SELECT * FROM dedupe_ids WHERE key = asked.key LIMIT 1) ids
       LEFT JOIN LATERAL (SELECT * FROM dedupe_claims WHERE id = ids.claim LIMIT 1) claims ON true`,
 
-    /** Keys, claim, lease, retention or 0, the claims that ended, and the event that the ids stand for, or null for a new one. Answers what was taken. */
+    /** Keys, claim, lease, retention or 0, fingerprints, the claims that ended, and the event that the ids stand for, or null for a new one. Answers what was taken. */
     takeOver: `
       WITH ended AS MATERIALIZED (
-        SELECT id FROM dedupe_claims WHERE id = ANY($5::bigint[]) AND ends_at <= ${now} ORDER BY id FOR UPDATE),
+        SELECT id FROM dedupe_claims WHERE id = ANY($6::bigint[]) AND ends_at <= ${now} ORDER BY id FOR UPDATE),
       lost AS (UPDATE dedupe_claims SET state = 2 WHERE id = ANY(ARRAY(SELECT id FROM ended)) RETURNING id),
       taken AS (
-        UPDATE dedupe_ids SET claim = $2::bigint WHERE key = ANY($1::uuid[]) AND claim = ANY(ARRAY(SELECT id FROM lost)) RETURNING key),
-      mine AS (${claimed('$2', `coalesce($6::bigint, ${occurrence('$4')})`)})
+        UPDATE dedupe_ids
+        SET claim = $2::bigint${printed(', fingerprint = ($5::bigint[])[array_position($1::uuid[], key)], fingerprint_claim = $2::bigint')}
+        WHERE key = ANY($1::uuid[]) AND claim = ANY(ARRAY(SELECT id FROM lost)) AND $5::bigint[] IS NOT NULL RETURNING key),
+      mine AS (${claimed('$2', `coalesce($7::bigint, ${occurrence('$4')})`)})
       SELECT asked.nth::integer, (SELECT occurrence FROM mine)
       FROM unnest($1::uuid[]) WITH ORDINALITY AS asked (key, nth) WHERE asked.key = ANY(ARRAY(SELECT key FROM taken))`,
   };
 }
 
-function settling(now: string) {
+function settling(now: string, printed: Printed) {
   const after = (ms: string): string => later(now, ms);
   return {
     /** Claim. Answers a row if all of its ids are committed for ever now. */
@@ -73,14 +86,15 @@ function settling(now: string) {
     keep: `
       UPDATE dedupe_claims SET state = 1, ends_at = ${after('$2')}, forget_at = ${after('$2')} WHERE id = $1::bigint AND state = 0 RETURNING 1`,
 
-    /** Keys, a new claim or 0, occurrence, retention or null for ever. Commits the keys whoever holds them. */
+    /** Keys, a new claim or 0, occurrence, retention or null for ever, fingerprints. Commits the keys whoever holds them. */
     keepEach: `
       WITH kept AS (
         INSERT INTO dedupe_claims (id, state, occurrence, ends_at, forget_at)
         SELECT $2::bigint, 1, $3::bigint, ends_at, ends_at
         FROM (SELECT coalesce(${after('$4')}, 'infinity') AS ends_at) AS retention, ${newNumber('$2')} WHERE $2::bigint <> 0)
-      INSERT INTO dedupe_ids (key, claim) SELECT key, $2::bigint FROM unnest($1::uuid[]) AS key
-      ON CONFLICT (key) DO UPDATE SET claim = excluded.claim`,
+      ${insertIds(printed)}
+      ON CONFLICT (key) DO UPDATE
+      SET claim = excluded.claim${printed(', fingerprint = excluded.fingerprint, fingerprint_claim = excluded.claim')}`,
 
     /**
      * Claim. Its ids are free at once. If they can stand for another event one day, the claim only ends: an earlier holder may have published

@@ -1,6 +1,7 @@
 import { claimCases } from './conformance/claims.ts';
 import { clientCases } from './conformance/clients.ts';
 import { expiryCases, occurrenceCases } from './conformance/expiry.ts';
+import { fingerprintCases } from './conformance/fingerprints.ts';
 import type { DedupeCase, DedupeManifest } from './conformance/harness.ts';
 import { keyCases } from './conformance/keys.ts';
 
@@ -15,6 +16,7 @@ export const dedupeConformance: readonly DedupeCase[] = [
   ...keyCases,
   ...expiryCases,
   ...occurrenceCases,
+  ...fingerprintCases,
   ...clientCases,
 ];
 

@@ -7,6 +7,7 @@ import {
   type StoredId,
   answerRepeats,
   claimedOf,
+  duplicateOf,
   leaseOrDefault,
   occurrenceAt,
   storedKeyOf,
@@ -29,7 +30,7 @@ export class MemoryDeduplicator implements Deduplicator {
   async commit(claims: readonly Claim[], retentionMs: number): Promise<void> {
     this.#assertOpen();
     for (const { key, token, occurrence } of claimedOf(claims))
-      this.store.commit(storedKeyOf(key), token, retentionMs, occurrence);
+      this.store.commit(storedKeyOf(key), token, retentionMs, occurrence, key.fingerprint);
   }
 
   async release(claims: readonly Claim[]): Promise<void> {
@@ -68,7 +69,7 @@ export class MemoryDeduplicator implements Deduplicator {
     const found = this.store.look(stored);
     if (found === 'free') return this.claim(id, leaseMs, retentionMs);
     return found === 'duplicate'
-      ? { status: found, key, occurrence: this.store.occurrenceOf(stored) }
+      ? duplicateOf(key, this.store.occurrenceOf(stored), this.store.fingerprintOf(stored))
       : { status: found, key };
   }
 
@@ -98,6 +99,7 @@ export interface Committed {
   /** <= 0: for ever. */
   readonly retentionMs: number;
   readonly occurrence: number;
+  readonly fingerprint?: bigint | undefined;
   /** On the wall clock. */
   readonly sinceMs: number;
 }
@@ -154,8 +156,13 @@ export class MemoryDedupeStore {
     return this.committed.get(stored)?.occurrence ?? 0;
   }
 
-  commit(stored: string, token: string, retentionMs: number, occurrence = 0): void {
-    this.committed.set(stored, { token, retentionMs, occurrence, sinceMs: this.#clock.now() });
+  /** Of a committed key. */
+  fingerprintOf(stored: string): bigint | undefined {
+    return this.committed.get(stored)?.fingerprint;
+  }
+
+  commit(stored: string, token: string, retentionMs: number, occurrence = 0, fingerprint?: bigint): void {
+    this.committed.set(stored, { token, retentionMs, occurrence, fingerprint, sinceMs: this.#clock.now() });
     this.begun.delete(stored);
     this.#dropOwn(stored, token);
   }

@@ -57,7 +57,7 @@ export class ScriptedDeduplicator implements Deduplicator {
     return this.#retentionMs.get(storedKeyOf(key));
   }
 
-  /** The keys of all claims that were released, in the order of the calls. Keys that a failed reserve gave back are not included. */
+  /** The keys of all claims that were released, without fingerprints, in the order of the calls. Keys that a failed reserve gave back are not included. */
   get released(): readonly DedupeKey[] {
     return this.#released;
   }
@@ -90,7 +90,8 @@ export class ScriptedDeduplicator implements Deduplicator {
     await this.#upToFault('release', claims, async (part) => {
       await this.#inner.release(part);
       for (const claim of claimedOf(part)) {
-        this.#released.push(claim.key);
+        const { fingerprint: _, ...key } = claim.key;
+        this.#released.push(key);
         this.#forget(claim);
       }
     });

@@ -23,6 +23,7 @@ export interface Post {
   readonly table?: string;
   readonly tenant?: string;
   readonly type?: string;
+  readonly hasDetails?: boolean;
 }
 
 /** An ingest service on memory models whose time stands still, for this package's own tests. */
@@ -76,9 +77,9 @@ export class IngestWorld {
 
   async post(body: string | Uint8Array, post: Post = {}): Promise<Answered> {
     await this.#opened;
-    const { table = 'events', tenant, type = 'application/json' } = post;
+    const { table = 'events', tenant, type = 'application/json', hasDetails = false } = post;
     const bytes = typeof body === 'string' ? Buffer.from(body, 'utf8') : body;
-    const request = { tenant, table, contentType: type, body: bytes, receivedMs: this.time.now() };
+    const request = { tenant, table, contentType: type, body: bytes, receivedMs: this.time.now(), hasDetails };
     const answer = await this.service.ingest(request);
     return { status: answer.status, headers: answer.headers, body: JSON.parse(answer.body) };
   }

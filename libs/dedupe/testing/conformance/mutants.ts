@@ -73,6 +73,11 @@ const storeMutants: Readonly<Record<string, MemoryParts>> = {
       }
     },
   ),
+  forgetsFingerprints: withStore(
+    class extends MemoryDedupeStore {
+      override fingerprintOf(): undefined {}
+    },
+  ),
   forgetsByCount: withStore(
     class extends MemoryDedupeStore {
       override commit(...commit: Commit): void {
