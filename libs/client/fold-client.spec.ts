@@ -37,6 +37,42 @@ test('FLD-8: documents come in pages', async () => {
   );
 });
 
+test('FLD-8: a list reads on until it has a document, and remembers the deletions that it passed', async () => {
+  const pages = [
+    answer(200, '{"documents":[],"next":"1","folded_through":7,"deleted_lamport":5}', { 'tidemark-warning': 'why' }),
+    answer(200, '{"documents":[],"next":"2","folded_through":8,"deleted_lamport":3}'),
+    answer(200, `{"documents":[${document}],"next":"a/b","folded_through":9}`),
+  ];
+  const { fold, service } = foldOf((_, nth) => pages[nth - 1]!);
+  expect(await fold.documents('s', 'k', { where: { n: 1 } })).toEqual({
+    kind: 'page',
+    documents: [expect.objectContaining({ id: 'a/b' })],
+    next: 'a/b',
+    foldedThrough: 7n,
+    deletedLamport: 5n,
+  });
+  const queries = service.seen.map(({ url }) => Object.fromEntries(new URL(url).searchParams));
+  expect(queries).toEqual([{ where: '{"n":1}' }, { after: '1', where: '{"n":1}' }, { after: '2', where: '{"n":1}' }]);
+});
+
+test('FLD-8: a list that finds nothing up to the end has the warning of its first page', async () => {
+  const { fold } = foldOf((_, nth) =>
+    nth === 1
+      ? answer(200, '{"documents":[],"next":"1","folded_through":7}', { 'tidemark-warning': 'why' })
+      : answer(200, '{"documents":[],"next":null,"folded_through":7}'),
+  );
+  expect(await fold.documents('s', 'k', { where: { n: 1 } })).toMatchObject({ next: null, warning: 'why' });
+});
+
+test('FLD-8: conditions keep all digits, and an undefined one is not left out', async () => {
+  const { fold, service } = foldOf(() => answer(200, '{"documents":[],"next":null,"folded_through":7}'));
+  const where = { id: 2n ** 63n, fare: { gt: new JsonNumber('0.10') }, at: new Date(0), who: undefined };
+  await fold.documents('s', 'k', { where });
+  expect(new URL(service.seen[0]!.url).searchParams.get('where')).toBe(
+    '{"id":9223372036854775808,"fare":{"gt":0.10},"at":"1970-01-01T00:00:00.000Z","who":null}',
+  );
+});
+
 test('FLD-8: a read can require a seq, and is late when it is not folded in time', async () => {
   const { fold, service } = foldOf(() => late(7));
   expect(await fold.document('s', 'k', 'x', { minSeq: 8n, waitSecs: 3 })).toEqual({ kind: 'late', foldedThrough: 7n });

@@ -37,6 +37,8 @@ export interface DocumentsPage extends Deletions {
   /** `after` for the next page; null on the last one. */
   readonly next: string | null;
   readonly foldedThrough: bigint;
+  /** Only without documents: why `where` may have found none, such as a member that no document has. */
+  readonly warning?: string;
 }
 
 export interface Watermark {
@@ -53,7 +55,10 @@ export interface Watermark {
 export interface ListOptions extends ReadOptions {
   /** Only documents above this id. Default: all. */
   readonly after?: string | null;
-  /** Only documents whose fields meet all of these conditions, such as `{ shop: 'corner', size: { gte: 2, lt: 10 } }`. */
+  /**
+   * Only documents whose fields meet all of these conditions, such as `{ shop: 'corner', size: { gte: 2, lt: 10 } }`. For records, name their members,
+   * and nested ones by a JSON pointer: `{ '/order/id': 7 }`. A bigint keeps all its digits.
+   */
   readonly where?: Readonly<Record<string, unknown>>;
   readonly limit?: number;
 }
@@ -86,17 +91,21 @@ export class FoldClient {
     });
   }
 
-  /** One page of the documents of a kind, in the UTF-8 order of their ids. */
+  /** One page of the documents of a kind, in the UTF-8 order of their ids. It is empty only if there are no more. */
   async documents(stream: string, kind: string, options: ListOptions = {}): Promise<DocumentsPage | Late> {
+    let page = await this.#page(stream, kind, options);
+    // The fold-worker ends a page after it has passed many documents, even if it found none.
+    while (page.kind === 'page' && page.documents.length === 0 && page.next !== null) {
+      const following = await this.#page(stream, kind, { ...options, after: page.next });
+      page = following.kind === 'page' ? joined(page, following) : following;
+    }
+    return page;
+  }
+
+  #page(stream: string, kind: string, options: ListOptions): Promise<DocumentsPage | Late> {
     const { after, limit } = options;
-    // Left out, an undefined value would select more documents. As null, the fold-worker refuses it and names the field.
-    const where = options.where && JSON.stringify(options.where, (_, value: unknown) => value ?? null);
-    return this.#read(documentsPath(stream, kind), { after, limit, where }, options, [], ({ body }): DocumentsPage => {
-      const members = Members.of(body);
-      const foldedThrough = members.int64('folded_through');
-      const documents = members.list('documents').map((one) => documentIn(one, foldedThrough));
-      return { kind: 'page', documents, next: members.textOrNull('next'), foldedThrough, ...deletionsIn(members) };
-    });
+    const where = options.where && whereText(options.where);
+    return this.#read(documentsPath(stream, kind), { after, limit, where }, options, [], pageIn);
   }
 
   /** All documents of a kind, and then every change of them, until the signal aborts. Rejects with a ServiceError: go on from the last `next`. */
@@ -164,6 +173,43 @@ export class FoldClient {
 
 function documentsPath(stream: string, kind: string): string {
   return `/v1/streams/${segment(stream)}/documents/${segment(kind)}`;
+}
+
+/** Left out, an undefined value would select more documents. As null, the fold-worker refuses it and names the field. */
+function whereText(value: unknown): string {
+  if (typeof value === 'bigint') return String(value);
+  if (value instanceof JsonNumber) return value.text;
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || 'toJSON' in value)
+    return JSON.stringify(value) ?? 'null';
+  const members = Object.entries(value).map(([name, member]) => `${JSON.stringify(name)}:${whereText(member)}`);
+  return `{${members.join()}}`;
+}
+
+function pageIn({ body, headers }: Answer): DocumentsPage {
+  const members = Members.of(body);
+  const foldedThrough = members.int64('folded_through');
+  const documents = members.list('documents').map((one) => documentIn(one, foldedThrough));
+  const warning = documents.length === 0 ? headers.get('tidemark-warning') : null;
+  const next = members.textOrNull('next');
+  return {
+    kind: 'page',
+    documents,
+    next,
+    foldedThrough,
+    ...deletionsIn(members),
+    ...(warning !== null && { warning }),
+  };
+}
+
+/** An empty page and the next one as one page. The earlier watermark holds for both. */
+function joined(empty: DocumentsPage, following: DocumentsPage): DocumentsPage {
+  const { foldedThrough, warning, deletedLamport = 0n } = empty;
+  return {
+    ...following,
+    foldedThrough,
+    ...(deletedLamport > (following.deletedLamport ?? 0n) && { deletedLamport }),
+    ...(warning !== undefined && following.documents.length === 0 && { warning }),
+  };
 }
 
 function watermarkIn(members: Members): Watermark {

@@ -11,6 +11,7 @@ import {
   type Where,
   oldestFirst,
   sumOf,
+  whyNothing,
 } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
 import { emptyWatermark } from './watermark.ts';
@@ -32,12 +33,27 @@ export async function listDocuments(
   kind: string,
   after: string | null,
   limit: number,
-  where: Where = [],
 ): Promise<string> {
+  return (await findDocuments(views, stream, kind, after, limit, [])).text;
+}
+
+/** A page of the documents that meet the conditions. If the first page is empty, `warning` may say what is wrong with them. */
+export async function findDocuments(
+  views: Views,
+  stream: string,
+  kind: string,
+  after: string | null,
+  limit: number,
+  where: Where,
+): Promise<{ readonly text: string; readonly warning: string | null }> {
   const through = await foldedThrough(views, stream);
   const { documents, next, deletedLamport } = await views.documents(stream, kind, after, limit, undefined, where);
   const texts = documents.map((document) => `{${membersOf(stream, document)}}`);
-  return `{"documents":[${texts.join()}],"next":${next === null ? 'null' : quoteJson(next)},"folded_through":${through}${deletedMember(deletedLamport)}}`;
+  const findsNothing = where.length > 0 && after === null && documents.length === 0;
+  return {
+    text: `{"documents":[${texts.join()}],"next":${next === null ? 'null' : quoteJson(next)},"folded_through":${through}${deletedMember(deletedLamport)}}`,
+    warning: findsNothing ? await whyNothing(views, stream, kind, where) : null,
+  };
 }
 
 /** The last member of a page that passed deletions; otherwise empty. */

@@ -2,8 +2,8 @@ export { Subscriptions, type SubscriptionsOptions } from './changes/subscription
 export {
   buildText,
   countsText,
+  findDocuments,
   holesText,
-  listDocuments,
   listKinds,
   readDocument,
   readWatermark,

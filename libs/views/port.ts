@@ -104,6 +104,13 @@ export interface Views {
     where?: Where,
   ): Promise<DocumentPage>;
 
+  /**
+   * Makes conditions on these fields and members fast, for existing and new documents, and removes all other indexes: of several workers the last
+   * decides. An index never changes which documents are found, and never refuses a change. It may take minutes. `busy`: another worker is
+   * changing the indexes, and nothing was done. A store without indexes does nothing.
+   */
+  setIndexes(indexes: readonly FieldIndex[], signal: AbortSignal): Promise<'done' | 'busy'>;
+
   /** Resolves if the store answers; for readiness. */
   ping(): Promise<void>;
 
@@ -168,7 +175,7 @@ export interface RemoveChange extends CellName {
   readonly seq: bigint;
 }
 
-/** A field that documents of a kind are found by quickly. */
+/** A field or member that documents of a kind are found by quickly, spelled as conditions spell it. */
 export interface FieldIndex {
   readonly kind: string;
   readonly field: string;
@@ -177,11 +184,14 @@ export interface FieldIndex {
 /** All of them must be met, those on one field by the same value. */
 export type Where = readonly Condition[];
 
-/** Met if a value that the field shows is like this. Only strings, numbers and booleans of up to 1,000 bytes are found, each among its own type. */
+/**
+ * Met if a value that the field shows is like this, or an element of such a value. Only strings, numbers and booleans are found, each among its own
+ * type. In a document whose only field is `body`, `field` names a member of that record: by its name, or by a JSON pointer.
+ */
 export interface Condition {
   readonly field: string;
   readonly test: 'eq' | 'gt' | 'gte' | 'lt' | 'lte';
-  /** JSON text of a string, number or boolean. Strings are compared by their UTF-8 bytes. */
+  /** JSON text of a string, number or boolean. Strings are compared by their UTF-8 bytes, and numbers exactly. */
   readonly value: string;
 }
 

@@ -1,5 +1,5 @@
 import type { Condition, FieldShape } from './port.ts';
-import { indexConditions, seen } from './selection.ts';
+import { seen } from './selection.ts';
 
 const whereOf = (tests: object) =>
   Object.entries(tests).map(([test, value]) => ({ field: 'f', test, value: String(value) }) as Condition);
@@ -15,13 +15,4 @@ test.each<[FieldShape, object, boolean]>([
 ])('FLD-8: a %s of 1 and 20 meets %j: %s', (shape, tests, isMet) => {
   const fields = new Map([['f', { shape, members: new Map([member(20n), member(1n)]) }]]);
   expect(seen({ kind: 'k', id: 'a', fields }, whereOf(tests)) !== null).toBe(isMet);
-});
-
-test.each([
-  [{ gt: '"a"' }, { gt: '"a"' }],
-  [{ gt: '1e-99999' }, { gt: 0 }],
-  [{ eq: 0.5 }, { gte: 0.5 - 2 ** -49, lte: 0.5 + 2 ** -49 }],
-  [{ lt: 10n ** 400n }, { lte: '1e1000' }],
-])('an index is asked with bounds that its rounding cannot miss (%#)', (given, asked) => {
-  expect(indexConditions('f', whereOf(given))).toEqual(whereOf(asked));
 });

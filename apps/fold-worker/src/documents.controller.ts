@@ -1,11 +1,10 @@
 import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { listDocuments, listKinds, readDocument, readWatermark } from '@tidemark/fold';
+import { findDocuments, listKinds, readDocument, readWatermark } from '@tidemark/fold';
 import { Fault } from '@tidemark/kernel';
 import { json, once, send } from '@tidemark/service-kit';
-import type { Views } from '@tidemark/views';
+import { type Views, type Where, parseWhere } from '@tidemark/views';
 import { type ReadWait, limitOf } from './query.ts';
-import { whereOf } from './where.ts';
 
 export const VIEWS = Symbol('Views');
 export const READ_WAIT = Symbol('ReadWait');
@@ -53,7 +52,9 @@ export class DocumentsController {
   ) {
     const [after, limit, where] = [once(query, 'after') ?? null, limitOf(query), whereOf(query)];
     const late = await this.#wait({ stream, query, request, reply });
-    return send(reply, late ?? json(await listDocuments(this.#views, stream, kind, after, limit, where)));
+    if (late !== undefined) return send(reply, late);
+    const { text, warning } = await findDocuments(this.#views, stream, kind, after, limit, where);
+    return send(reply, json(text, warning === null ? {} : { 'tidemark-warning': inAscii(warning) }));
   }
 
   @Get('documents/:kind/:id')
@@ -73,3 +74,12 @@ export class DocumentsController {
     return send(reply, json(document));
   }
 }
+
+function whereOf(query: Record<string, unknown>): Where {
+  const text = once(query, 'where');
+  return text === undefined ? [] : parseWhere(text);
+}
+
+/** A header holds only ASCII. Other characters stand within JSON strings, so they are escaped as there. */
+const inAscii = (text: string): string =>
+  text.replaceAll(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);

@@ -15,6 +15,7 @@ import type { Views } from '@tidemark/views';
 import { AppModule } from './app.module.ts';
 import { type FoldSettings, usesOf } from './config.ts';
 import { foldMetrics, logMetrics, streamsMetrics, subscriptionMetrics, watchStatus } from './fold-metrics.ts';
+import { IndexKeeper } from './indexes.ts';
 import { readWait } from './query.ts';
 import { openReducers, warningsOf } from './reducers.ts';
 import { foldScale } from './scale.ts';
@@ -58,6 +59,7 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
     };
     const worker = new FoldWorker(options);
     watchStatus(worker, parts);
+    const keeper = new IndexKeeper({ views, declared: indexes, tables, sleeper, log });
     return {
       module: AppModule.create({
         views,
@@ -76,8 +78,13 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
       }),
       checks: { op_store: () => opStore.ping(), feed: () => feed.ping(), views: () => views.ping() },
       uses: usesOf(settings, reducers, log),
-      background: [(signal) => worker.run(signal), (signal) => tables.run(sleeper, signal), ...loops(worker, views)],
-      warnings: () => [...warnings, ...warningsOf(worker.status())],
+      warnings: () => [...warnings, ...warningsOf(worker.status()), ...keeper.warnings()],
+      background: [
+        (signal) => worker.run(signal),
+        (signal) => tables.run(sleeper, signal),
+        (signal) => keeper.run(signal),
+        ...loops(worker, views),
+      ],
       close,
     };
   } catch (thrown) {

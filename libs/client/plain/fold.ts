@@ -28,6 +28,8 @@ export interface DocumentsPage<Fields = Record<string, unknown>> extends Deletio
   /** `after` for the next page; null on the last one. */
   readonly next: string | null;
   readonly foldedThrough: number;
+  /** Only without documents: why `where` may have found none, such as a member that no document has. */
+  readonly warning?: string;
 }
 
 export interface ChangesPage<Fields = Record<string, unknown>>
@@ -61,7 +63,7 @@ export class FoldClient {
     return found === null ? null : plainDocument<Fields>(found);
   }
 
-  /** One page of the documents of a kind, in the UTF-8 order of their ids. */
+  /** One page of the documents of a kind, in the UTF-8 order of their ids. It is empty only if there are no more. */
   async documents<Fields = Record<string, unknown>>(
     stream: string,
     kind: string,
@@ -71,7 +73,8 @@ export class FoldClient {
     const page = await this.#folded(stream, options, (exact) =>
       this.#exact.documents(stream, kind, { ...list, ...exact }),
     );
-    return { next: page.next, ...plainPage<Fields>(page) };
+    const { next, warning } = page;
+    return { next, ...plainPage<Fields>(page), ...(warning !== undefined && { warning }) };
   }
 
   /** All documents of a kind, and then every change of them, until the signal aborts. Rejects with a ServiceError: go on from the last `next`. */

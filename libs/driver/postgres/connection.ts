@@ -107,9 +107,11 @@ export class PostgresConnection {
     });
   }
 
-  /** Lends one client of the pool. If `work` fails its session is closed, which rolls back an open transaction. */
-  async session<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
+  /** Lends one client of the pool. If `work` fails its session is closed, which rolls back an open transaction. `signal` stops the running statement. */
+  async session<T>(work: (client: PoolClient) => Promise<T>, signal?: AbortSignal): Promise<T> {
     const client = await this.#acquire();
+    const stop = () => cancel(client as unknown as Backend);
+    signal?.addEventListener('abort', stop);
     let isOver = false;
     try {
       const result = await work(client);
@@ -118,7 +120,8 @@ export class PostgresConnection {
     } catch (thrown) {
       throw this.#fault(thrown);
     } finally {
-      this.#release(client, isOver);
+      signal?.removeEventListener('abort', stop);
+      this.#release(client, isOver && signal?.aborted !== true);
     }
   }
 

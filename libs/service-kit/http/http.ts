@@ -234,7 +234,10 @@ function beginAnswer({ options, parts }: HttpLayer, request: FastifyRequest, rep
 function finalPayload(layer: HttpLayer, request: FastifyRequest, reply: FastifyReply, payload: unknown): unknown {
   const { load, parts, options } = layer;
   const warning = options.queryParameters && parametersWarning(request, options.queryParameters);
-  if (warning !== undefined && reply.statusCode < 400) reply.header('tidemark-warning', warning);
+  if (warning !== undefined && reply.statusCode < 400) {
+    const ofRoute = reply.getHeader('tidemark-warning');
+    reply.header('tidemark-warning', ofRoute === undefined ? warning : `${warning}; ${ofRoute}`);
+  }
   // Otherwise a connection that was busy when the shutdown began would be kept alive, and the shutdown would wait for it.
   if ((parts.leaving ?? parts.stopping).aborted) reply.header('connection', 'close');
   if (reply.statusCode >= 300 && !reply.hasHeader('tidemark-outcome')) {

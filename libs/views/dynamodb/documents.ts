@@ -1,7 +1,7 @@
 import { Fault, compareUtf8 } from '@tidemark/kernel';
 import { DOCUMENTS_PAGE_BYTES_MAX, type Document, type DocumentPage, type SeqRange, type Where } from '../port.ts';
 import { type PageBounds, PageReader } from '../rows.ts';
-import { areMeetable, seen } from '../selection.ts';
+import { seen } from '../selection.ts';
 import { seqsIn, toDocument } from './cells.ts';
 import {
   type Item,
@@ -50,7 +50,7 @@ export async function readPage(
   where: Where = [],
 ): Promise<DocumentPage> {
   const nothing = { documents: [], next: null };
-  if (!isStream(stream) || !kind.isWellFormed() || !areMeetable(where)) return nothing;
+  if (!isStream(stream) || !kind.isWellFormed()) return nothing;
   return inShownEpoch<DocumentPage>(table, stream, nothing, async (epoch) => {
     const answer = await pageOf(table, stream, epoch, after, { kind, limit, bytesMax, where });
     return { answer, isCertain: false };

@@ -88,6 +88,7 @@ export function dynamoViews({ client, table: name, parallelMax = PARALLEL_MAX, w
     marks: (...page) => open(() => listMarks(table, ...page)),
     document: (...document) => open(() => readDocument(table, ...document)),
     documents: (...page) => open(() => readPage(table, ...page)),
+    setIndexes: () => open(async () => 'done' as const),
     ping: () => open(async () => void (await readMark(table, PROBED_STREAM, 'shown'))),
     close: async () => {
       isClosed = true;

@@ -1,4 +1,4 @@
-import { foldPassingLabels, viewsConformance } from '../testing/index.ts';
+import { findsBehindMany, foldPassingLabels, viewsConformance } from '../testing/index.ts';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { Scratch } from '../testing/postgres/scratch.ts';
 
@@ -22,6 +22,16 @@ describe('views in Postgres', () => {
       60_000,
     );
   }
+
+  postgresTest(
+    'FLD-8: an index that another worker sets finds a record behind more others than a page passes',
+    async ({ endpoint }) => {
+      const database = (scratch ??= await Scratch.make(endpoint));
+      await database.empty();
+      await findsBehindMany(await database.open(), await database.open());
+    },
+    60_000,
+  );
 
   postgresTest('FLD-1: members removed from a set take bounded space', async ({ endpoint }) => {
     const database = (scratch ??= await Scratch.make(endpoint));

@@ -1,8 +1,8 @@
-import type { PostgresConnection } from '@tidemark/driver/postgres';
-import pg from 'pg';
-import { type Condition, DOCUMENTS_PAGE_BYTES_MAX, type Document, type DocumentPage, type Where } from '../port.ts';
-import { type CellRow, PageReader, UNSEEN_MAX, toDocument } from '../rows.ts';
-import { areMeetable, indexConditions, scalarOf } from '../selection.ts';
+import type { PostgresConnection, Statement } from '@tidemark/driver/postgres';
+import { COUNTED_MAX, FOUND_MAX, type Lookup, lookupsOf, narrowest, needCounting } from '../lookups.ts';
+import { DOCUMENTS_PAGE_BYTES_MAX, type Document, type DocumentPage, type Where } from '../port.ts';
+import { type CellRow, PageReader, toDocument } from '../rows.ts';
+import { INDEXES, UNSURE, cellsOf, keyBytes, keyOf } from './indexes.ts';
 import { cutAtNul, isStorable } from './schema.ts';
 
 const CELL = 'id, field, member, shape, rank, lamport, site, seq, value';
@@ -54,13 +54,13 @@ export async function readPage(
   where: Where = [],
 ): Promise<DocumentPage> {
   const reader = new PageReader({ kind, limit, bytesMax, where });
-  if (!isStorable(stream, kind) || !areMeetable(where)) return reader.page(true);
-  // Most documents have few members. One more cell shows that the page has ended.
-  const cellsMax = Math.min(4 * limit + 1, CELLS_MAX);
+  if (!isStorable(stream, kind)) return reader.page(true);
+  // Most documents have few members. One more cell shows that the page has ended. Conditions may pass many documents.
+  const cellsMax = where.length > 0 ? CELLS_MAX : Math.min(4 * limit + 1, CELLS_MAX);
   const start = [stream, kind, cellsMax, bytesMax];
   return connection.snapshot(async (ask) => {
-    const field = where.length === 0 ? null : await indexedField(ask, stream, kind, where);
-    if (field !== null) return readFound(ask, stream, kind, after, field, where, reader);
+    const lookup = where.length === 0 ? undefined : await bestLookup(ask, stream, lookupsOf(kind, where));
+    if (lookup !== undefined) return readFound(ask, stream, lookup, after, reader);
     let step =
       after === null ? { text: FROM_START, values: start } : { text: ABOVE_ID, values: [...start, cutAtNul(after)] };
     for (;;) {
@@ -75,75 +75,67 @@ export async function readPage(
 
 type Ask = Parameters<Parameters<PostgresConnection['snapshot']>[0]>[0];
 
-/** Of the fields that have an index now, the one that finds the fewest cells, counted up to what one page may pass. Null: none has. */
-async function indexedField(ask: Ask, stream: string, kind: string, where: Where): Promise<string | null> {
-  const text = 'SELECT field FROM view_indexes WHERE kind = $1 AND field = ANY ($2) ORDER BY field';
-  const rows = await ask<[string]>({
-    text,
-    values: [kind, where.map(({ field }) => field).filter((one) => isStorable(one))],
-  });
-  if (rows.length < 2) return rows[0]?.[0] ?? null;
+/** The planner has no statistics of the keys, and would often read all cells that an index finds only to sort them. */
+const IN_INDEX_ORDER = 'SET LOCAL enable_bitmapscan = off; SET LOCAL enable_seqscan = off; SET LOCAL jit = off';
+
+/** Undefined: no index helps. */
+async function bestLookup(ask: Ask, stream: string, possible: readonly Lookup[]): Promise<Lookup | undefined> {
+  const names = (await ask<[string]>({ text: `${INDEXES} AND indisvalid`, values: [] })).map(([name]) => name);
+  const lookups = possible.filter(({ name }) => names.includes(name));
+  if (lookups.length > 0) await ask({ text: IN_INDEX_ORDER, values: [] });
+  if (!needCounting(lookups)) return lookups[0];
   const counts: number[] = [];
-  for (const [field] of rows) {
-    const { cells, values } = cellsMeeting(stream, kind, field, where);
-    const [count] = await ask<[bigint]>({
-      text: `SELECT count(*) FROM (SELECT ${cells} LIMIT ${UNSEEN_MAX}) found`,
-      values,
-    });
+  for (const lookup of lookups) {
+    const { selects, values } = cellsFound(stream, lookup);
+    const text = `SELECT count(*) FROM (${selects.join(' UNION ALL ')} LIMIT ${COUNTED_MAX}) found`;
+    const [count] = await ask<[bigint]>({ text, values });
     counts.push(Number(count![0]));
   }
-  return rows[counts.indexOf(Math.min(...counts))]![0];
+  return narrowest(lookups, counts);
 }
-
-/** Documents that an index finds at once. */
-const FOUND_MAX = 100;
 
 const SEVERAL = `
   SELECT ${CELL} FROM view_cells
   WHERE stream = $1 AND epoch = ${SHOWN} AND kind = $2 AND id = ANY ($3) AND value IS NOT NULL ORDER BY id, field, member`;
 
-/** The next documents that meet the conditions on one indexed field; the reader looks at the others. */
+/** The next documents that an index finds; the reader decides which of them are meant. */
 async function readFound(
   ask: Ask,
   stream: string,
-  kind: string,
+  lookup: Lookup,
   after: string | null,
-  field: string,
-  where: Where,
   reader: PageReader,
 ): Promise<DocumentPage> {
-  const { cells, values } = cellsMeeting(stream, kind, field, where);
-  const last = `$${values.length + 1}`;
-  const found = (above: string) => `SELECT DISTINCT id ${cells} AND ${above} ORDER BY id LIMIT ${FOUND_MAX}`;
   for (let from = after === null ? null : cutAtNul(after); ;) {
-    const text = found(from === null ? `${last}::text IS NULL` : `id > ${last}`);
-    const ids = (await ask<[string]>({ text, values: [...values, from] })).map(([id]) => id);
-    const rows = ids.length === 0 ? [] : await ask<CellTuple>({ text: SEVERAL, values: [stream, kind, ids] });
+    const ids = (await ask<[string]>(idsOf(stream, lookup, from))).map(([id]) => id);
+    const values = [stream, lookup.index.kind, ids];
+    const rows = ids.length === 0 ? [] : await ask<CellTuple>({ text: SEVERAL, values });
     if (!rows.map(toRow).every((row) => reader.take(row))) return reader.page(false);
     if (ids.length < FOUND_MAX) return reader.page(true);
     from = ids.at(-1)!;
   }
 }
 
-/** FROM and WHERE of the cells of an indexed field that may meet the conditions, and their parameters. */
-function cellsMeeting(stream: string, kind: string, field: string, where: Where) {
-  const tests = indexConditions(field, where);
-  // Written out, because the planner uses the index only where it sees the same kind and field.
-  const indexed = `kind = ${pg.escapeLiteral(kind)} AND field = ${pg.escapeLiteral(field)} AND indexed IS NOT NULL`;
-  const met = tests.map((condition, nth) => meets(condition, `$${nth + 2}::jsonb`)).join(' AND ');
+function idsOf(stream: string, lookup: Lookup, after: string | null): Statement {
+  const { selects, values } = cellsFound(stream, lookup);
+  const [keyed, unsure] = selects;
+  const above = after === null ? '' : `WHERE id > $${values.length + 1}`;
+  const next = (cells: string) => `(SELECT DISTINCT id FROM (${cells}) found ${above} ORDER BY id LIMIT ${FOUND_MAX})`;
+  // Without OFFSET the planner may walk through all ids in their order, in the hope of meeting a key of the range soon.
+  const parts = [next(lookup.isPoint ? keyed : `${keyed} OFFSET 0`), next(unsure)];
   return {
-    cells: `FROM view_cells WHERE stream = $1 AND epoch = ${SHOWN} AND ${indexed} AND ${met}`,
-    values: [stream, ...tests.map(({ value }) => value)],
+    text: `${parts.join(' UNION ')} ORDER BY id LIMIT ${FOUND_MAX}`,
+    values: after === null ? values : [...values, after],
   };
 }
 
-const OPERATORS: Readonly<Record<Condition['test'], string>> = { eq: '=', gt: '>', gte: '>=', lt: '<', lte: '<=' };
-
-/** `value`: the parameter of the condition's value. The order of strings in jsonb depends on the database, so their bytes are compared. */
-function meets({ test, value: text }: Condition, value: string): string {
-  const operator = OPERATORS[test];
-  if (test === 'eq' || typeof scalarOf(text) !== 'string') return `indexed ${operator} ${value}`;
-  return `jsonb_typeof(indexed) = 'string' AND (indexed #>> '{}') COLLATE "C" ${operator} (${value} #>> '{}') COLLATE "C"`;
+/** Selects the ids of the cells that have a key of the look-up, and of the unsure ones. */
+function cellsFound(stream: string, { index, from, to, isPoint }: Lookup) {
+  const cells = `SELECT id FROM view_cells WHERE stream = $1 AND epoch = ${SHOWN} AND ${cellsOf(index)} AND ${keyOf(index)}`;
+  return {
+    selects: [`${cells} ${isPoint ? '= $2' : 'BETWEEN $2 AND $3'}`, `${cells} = ${UNSURE}`] as const,
+    values: [stream, ...(isPoint ? [from] : [from, to]).map(keyBytes)],
+  };
 }
 
 type CellTuple = [string, string, string, CellRow['shape'], bigint, bigint, bigint, bigint, string];

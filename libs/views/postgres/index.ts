@@ -8,12 +8,13 @@ import {
 import type { FieldIndex, Views } from '../port.ts';
 import { apply } from './apply.ts';
 import { readDocument, readPage } from './documents.ts';
+import { setIndexes } from './indexes.ts';
 import { abandonBuild, dropEpochs, listMarks, readMark, saveMark, startBuild, switchTo } from './marks.ts';
 import { SCHEMA, declareIndexes } from './schema.ts';
 import { listParked, park, unpark } from './parked.ts';
 
 export interface PostgresViewsOptions extends DatabaseOptions {
-  /** Fields that get an index, and their values in the column `indexed`. Default: none. */
+  /** Fields whose values are also in the column `indexed`, with an index for SQL queries. Default: none. */
   readonly indexes?: readonly FieldIndex[];
   /** Leaves the indexes as they are, for a tool that does not know them. */
   readonly keepsIndexes?: boolean;
@@ -74,6 +75,7 @@ function postgresViews(connection: PostgresConnection): Views {
     marks: (...given) => listMarks(connection, ...given),
     document: (...given) => readDocument(connection, ...given),
     documents: (...given) => readPage(connection, ...given),
+    setIndexes: (...given) => setIndexes(connection, ...given),
     ping: () => connection.ping('view_marks', 'stream'),
     close: () => connection.close(),
   };

@@ -1,9 +1,9 @@
-import { createHash } from 'node:crypto';
 import { type PostgresConnection, type PostgresSchema, changeOnce } from '@tidemark/driver/postgres';
 import { Fault } from '@tidemark/kernel';
 import pg, { type PoolClient } from 'pg';
 import type { MigrationInterface, QueryRunner } from 'typeorm';
 import { assertEach, assertStream, assertWellFormed, changeFault } from '../changes.ts';
+import { digestOf } from '../lookups.ts';
 import type { FieldIndex, ViewChange } from '../port.ts';
 
 /**
@@ -74,6 +74,7 @@ export const SCHEMA: PostgresSchema = { formatTable: 'view_format', lockClass: 5
 /**
  * Creates the declared indexes and removes all others: the process that opens the database last decides. The table view_indexes lists them, and all
  * writers fill the column `indexed` accordingly. Creating an index fills the column for existing cells, and blocks writes meanwhile.
+ * Column and indexes serve SQL queries of users, and the lists of earlier releases; the lists of this one use those of indexes.ts.
  */
 export async function declareIndexes(connection: PostgresConnection, declared: readonly FieldIndex[]): Promise<void> {
   const wanted = new Map(declared.map((index) => [nameOf(index), index]));
@@ -111,13 +112,7 @@ async function drop(client: PoolClient, name: string, { kind, field }: FieldInde
   await client.query('DELETE FROM view_indexes WHERE kind = $1 AND field = $2', [kind, field]);
 }
 
-/** Names in SQL are limited to 63 bytes. */
-function nameOf({ kind, field }: FieldIndex): string {
-  const digest = createHash('sha256')
-    .update(JSON.stringify([kind, field]))
-    .digest('hex');
-  return `view_cells_by_${digest.slice(0, 16)}`;
-}
+const nameOf = (index: FieldIndex): string => `view_cells_by_${digestOf(index)}`;
 
 /** The primary key of view_cells holds all names of a cell, and an index entry is limited to 2704 bytes. */
 const NAMES_BYTES_MAX = 2600;

@@ -1,9 +1,9 @@
 import { type Handle, isDiskError, mapError, openSqlite } from '@tidemark/driver/sqlite';
 import { Fault } from '@tidemark/kernel';
-import type { FieldIndex, Views } from '../port.ts';
+import type { Views } from '../port.ts';
 import { prepareApply } from './apply.ts';
 import { prepareDocuments } from './documents.ts';
-import { declareIndexes, isNameable } from './indexes.ts';
+import { setIndexes } from './indexes.ts';
 import { prepareEpochs, prepareMarks } from './marks.ts';
 import { prepareParked } from './parked.ts';
 import { SCHEMA } from './schema.ts';
@@ -13,10 +13,6 @@ export interface SqliteViewsOptions {
   readonly file: string;
   /** How long a write waits for the write of another process, which blocks this thread. Then it fails as `unavailable`. Default 2000. */
   readonly busyTimeoutMs?: number;
-  /** Default: none. */
-  readonly indexes?: readonly FieldIndex[];
-  /** Leaves the indexes as they are, for a tool that does not know them. */
-  readonly keepsIndexes?: boolean;
 }
 
 /**
@@ -27,11 +23,10 @@ export interface SqliteViewsOptions {
  * protect data that can be derived again.
  */
 export async function connectSqliteViews(options: SqliteViewsOptions): Promise<Views> {
-  const { file, busyTimeoutMs = 2000, indexes = [] } = options;
+  const { file, busyTimeoutMs = 2000 } = options;
   const handle = await openSqlite({ file, busyTimeoutMs, synchronous: 'NORMAL' }, SCHEMA);
   try {
-    if (!options.keepsIndexes) declareIndexes(handle, indexes);
-    return sqliteViews(file, handle, indexes.filter(isNameable));
+    return sqliteViews(file, handle);
   } catch (thrown) {
     handle.close();
     throw faultOf(thrown, file);
@@ -45,12 +40,12 @@ const KINDS = `
     SELECT (SELECT min(kind) FROM cells WHERE stream = @stream AND epoch = @epoch AND kind > name) FROM found WHERE name IS NOT NULL)
   SELECT name FROM found WHERE name IS NOT NULL`;
 
-function sqliteViews(file: string, handle: Handle, indexes: readonly FieldIndex[]): Views {
+function sqliteViews(file: string, handle: Handle): Views {
   const { apply } = prepareApply(handle);
   const marks = prepareMarks(handle);
   const epochs = prepareEpochs(handle);
   const parked = prepareParked(handle);
-  const documents = prepareDocuments(handle, indexes);
+  const documents = prepareDocuments(handle);
   const rowOf = handle.prepare('SELECT 1 FROM cells WHERE stream = ? AND epoch = ? AND seq BETWEEN ? AND ? LIMIT 1');
   const kinds = handle.prepare<object, string>(KINDS).pluck();
   const probe = handle.prepare('SELECT 1 FROM marks LIMIT 1');
@@ -78,6 +73,7 @@ function sqliteViews(file: string, handle: Handle, indexes: readonly FieldIndex[
     marks: (...given) => run(() => marks.marks(...given)),
     document: (...given) => run(() => documents.document(...given)),
     documents: (...given) => run(() => documents.documents(...given)),
+    setIndexes: (indexes) => run(() => setIndexes(handle, indexes)).then(() => 'done'),
     ping: () => run(() => void probe.get()),
     close: async () => void handle.close(),
   };

@@ -1,48 +1,93 @@
-import { createHash } from 'node:crypto';
 import type { Handle } from '@tidemark/driver/sqlite';
+import { JsonNumber } from '@tidemark/wire';
+import { BODY, placeOf } from '../conditions.ts';
+import { INDEX_PREFIX, KEY_CHARACTERS, type Lookup, byName } from '../lookups.ts';
 import type { FieldIndex } from '../port.ts';
-import { FOUND_BYTES_MAX } from '../selection.ts';
+import { type Scalar, compareScalars } from '../scalars.ts';
 
-/** What a value is found by: a text, a number, or 1 and 0 for true and false. The index and the query must say exactly the same. */
-export const FOUND_BY = `
-  CASE WHEN octet_length(value) > ${FOUND_BYTES_MAX} OR NOT json_valid(value) THEN NULL
-  WHEN json_type(value) IN ('text', 'integer', 'real', 'true', 'false') THEN json_extract(value, '$') END`;
+/** The key of cells that every look-up reads. */
+export const UNSURE = `x''`;
 
-/** The cells of an indexed field; also word for word the same in both. */
+/**
+ * Creates the wanted indexes and removes all others, also those of earlier releases, which make theirs again when they start. The indexes use only
+ * functions of SQLite, so earlier releases keep them up to date too.
+ */
+export function setIndexes(handle: Handle, indexes: readonly FieldIndex[]): void {
+  const wanted = byName(indexes);
+  const known = indexNames(handle);
+  for (const name of known) if (!wanted.has(name)) handle.exec(`DROP INDEX IF EXISTS ${name}`);
+  for (const [name, index] of wanted) {
+    if (known.includes(name)) continue;
+    const columns = `stream, epoch, ${keyOf(index)}, id`;
+    handle.exec(`CREATE INDEX IF NOT EXISTS ${name} ON cells (${columns}) WHERE ${cellsOf(index)}`);
+  }
+}
+
+const NAMES = `SELECT name FROM sqlite_schema WHERE name GLOB '${INDEX_PREFIX}*' OR name GLOB 'cells_by_*'`;
+
+export const indexNames = (handle: Handle): string[] => handle.prepare<[], string>(NAMES).pluck().all();
+
+/** The cells of an index: those of the field, and the records. The index and a query must say it word for word alike. */
 export const cellsOf = ({ kind, field }: FieldIndex): string =>
-  `kind = ${quoted(kind)} AND field = ${quoted(field)} AND value IS NOT NULL`;
+  `kind = ${quoted(kind)} AND field IN (${quoted(field)}, '${BODY}') AND value IS NOT NULL`;
+
+/** What a cell is found by. SQLite ends texts and names at U+0000, and a counter shows the sum of its cells. */
+export function keyOf({ field }: FieldIndex): string {
+  const paths = pathsOf(placeOf(field).path);
+  const inRecord = paths === null ? UNSURE : `coalesce(${paths.map(keyAt).join(', ')}, NULL)`;
+  return `CASE WHEN shape = 'counter' OR instr(value, '\\u0000') OR NOT json_valid(value) THEN ${UNSURE} ELSE coalesce(
+    CASE WHEN field = ${quoted(field)} THEN ${keyAt('$')} END,
+    CASE WHEN field = '${BODY}' THEN ${inRecord} END) END`;
+}
+
+const PATHS_MAX = 16;
+
+/** A step of digits is a position or a name, which SQLite spells differently. Null: there are too many spellings. */
+function pathsOf(steps: readonly string[]): string[] | null {
+  let paths = ['$'];
+  for (const step of steps) {
+    const name = `."${step.replaceAll('\\', '\\u005c').replaceAll('"', '\\u0022')}"`;
+    const spellings = /^(0|[1-9]\d{0,8})$/.test(step) ? [name, `[${step}]`] : [name];
+    paths = paths.flatMap((path) => spellings.map((spelling) => path + spelling));
+    if (paths.length > PATHS_MAX) return null;
+  }
+  return paths;
+}
+
+/** SQLite reads only the first digits and a bounded exponent, so it may be far off for a longer number. */
+const NUMBER_CHARACTERS_MAX = 100;
+
+function keyAt(path: string): string {
+  const at = quoted(path);
+  const number = `CASE WHEN length(value -> ${at}) > ${NUMBER_CHARACTERS_MAX} THEN ${UNSURE} ELSE value ->> ${at} END`;
+  return `CASE json_type(value, ${at})
+    WHEN 'text' THEN substr(value ->> ${at}, 1, ${KEY_CHARACTERS})
+    WHEN 'integer' THEN ${number} WHEN 'real' THEN ${number}
+    WHEN 'false' THEN x'00' WHEN 'true' THEN x'01' WHEN 'array' THEN ${UNSURE} END`;
+}
 
 const quoted = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
-/** SQL text ends at a NUL, and cannot hold a lone surrogate. */
-export const isNameable = ({ kind, field }: FieldIndex): boolean =>
-  [kind, field].every((name) => name.isWellFormed() && !name.includes('\0'));
+type Key = string | number | Buffer;
 
-/**
- * Creates the declared indexes and removes all others, so the process that opens the file last decides. Documents are found without them too, only
- * slower. The format of the file stays the same: older builds keep the indexes up to date.
- */
-export function declareIndexes(handle: Handle, declared: readonly FieldIndex[]): void {
-  const wanted = new Map(declared.filter(isNameable).map((index) => [nameOf(index), index]));
-  const found = handle.prepare<[], string>(`SELECT name FROM sqlite_schema WHERE name LIKE 'cells_by_%'`).pluck();
-  const isDone = () => {
-    const known = found.all();
-    return known.length === wanted.size && known.every((name) => wanted.has(name));
-  };
-  if (isDone()) return;
-  const change = handle.transaction(() => {
-    for (const name of found.all()) if (!wanted.has(name)) handle.exec(`DROP INDEX ${name}`);
-    for (const [name, index] of wanted)
-      handle.exec(
-        `CREATE INDEX IF NOT EXISTS ${name} ON cells (stream, epoch, ${FOUND_BY}, id) WHERE ${cellsOf(index)}`,
-      );
-  });
-  change.immediate();
+/** The lowest and the highest key of a look-up, which are the same if one key is enough. */
+export function keysOf({ from, to, isPoint }: Lookup): { readonly low: Key; readonly high: Key } {
+  if (!isPoint || !isExact(from)) return { low: keyNear(from, -1), high: keyNear(to, 1) };
+  const key = keyNear(from, 0);
+  return { low: key, high: key };
 }
 
-function nameOf({ kind, field }: FieldIndex): string {
-  const digest = createHash('sha256')
-    .update(JSON.stringify([kind, field]))
-    .digest('hex');
-  return `cells_by_${digest.slice(0, 16)}`;
+/** SQLite rounds other numbers in its own way, which also depends on their spelling. */
+function isExact(value: Scalar): boolean {
+  if (!(value instanceof JsonNumber)) return true;
+  const rounded = Number(value.text);
+  return Number.isSafeInteger(rounded) && compareScalars(value, new JsonNumber(String(rounded))) === 0;
+}
+
+/** A number is moved to that side by more than any rounding. */
+function keyNear(value: Scalar, side: -1 | 0 | 1): Key {
+  if (typeof value === 'string') return value;
+  if (typeof value === 'boolean') return Buffer.of(Number(value));
+  const finite = Math.max(-Number.MAX_VALUE, Math.min(Number(value.text), Number.MAX_VALUE));
+  return finite + side * (Math.abs(finite) * 2 ** -48 + 1e-300);
 }

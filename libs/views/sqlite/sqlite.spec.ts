@@ -5,10 +5,9 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { NOTHING_FOLDED, type RegisterChange, type Views } from '../port.ts';
-import { foldPassingLabels, viewsConformance } from '../testing/index.ts';
+import { findsBehindMany, foldPassingLabels, viewsConformance } from '../testing/index.ts';
 import Database from 'better-sqlite3';
 import { connectSqliteViews } from './index.ts';
-import { FOUND_BY, cellsOf } from './indexes.ts';
 import { mapError } from '@tidemark/driver/sqlite';
 
 const STREAM = '0.events';
@@ -30,7 +29,7 @@ afterEach(async () => {
 });
 
 async function open(busyTimeoutMs = 2000): Promise<Views> {
-  const views = await connectSqliteViews({ file, busyTimeoutMs, indexes: [{ kind: 'events', field: 'status' }] });
+  const views = await connectSqliteViews({ file, busyTimeoutMs });
   opened.push(views);
   return views;
 }
@@ -53,26 +52,23 @@ describe('views in SQLite', () => {
     expect(await views.document(STREAM, 'events', 'a')).toBeNull();
   });
 
-  it('FLD-8: conditions on an indexed field are found by its index, which follows the declaration', async () => {
-    const indexOf = (field: string) => connectSqliteViews({ file, indexes: [{ kind: "it's", field }] });
+  it('FLD-8: indexes follow what was set last, and replace those of earlier releases', async () => {
+    const views = await open();
+    raw((db) => db.exec('CREATE INDEX cells_by_0123 ON cells (value)'));
     for (const field of ['status', 'due']) {
-      await (await indexOf(field)).close();
-      const db = new Database(file);
-      const plan = (test: string) =>
-        db
-          .prepare(
-            `EXPLAIN QUERY PLAN SELECT id FROM cells
-             WHERE stream = 's' AND epoch = 1 AND ${cellsOf({ kind: "it's", field })} AND ${FOUND_BY} ${test}`,
-          )
-          .all('x')
-          .map((step) => (step as { detail: string }).detail);
-      for (const test of ["= json_extract(?, '$')", "> json_extract(?, '$')"])
-        expect(plan(test)).toEqual([
-          expect.stringMatching(/^SEARCH cells USING .*INDEX cells_by_\w+ \(stream=\? AND epoch=\? AND <expr>/),
-        ]);
-      expect(db.prepare(`SELECT count(*) FROM sqlite_schema WHERE name LIKE 'cells_by_%'`).pluck().get()).toBe(1);
-      db.close();
+      await views.setIndexes([{ kind: "it's", field }], new AbortController().signal);
+      raw((db) => {
+        const made = db.prepare(
+          `SELECT sql FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'cells' AND sql NOT NULL`,
+        );
+        expect(made.pluck().all()).toEqual([expect.stringContaining(`kind = 'it''s' AND field IN ('${field}'`)]);
+      });
     }
+  });
+
+  it('FLD-8: an index that another worker sets finds a record behind more others than a page passes', async () => {
+    const views = await open();
+    await findsBehindMany(views, await open());
   });
 
   it('FLD-1: members removed from a set take bounded space', async () => {

@@ -1,6 +1,8 @@
 import type { ConformanceCase } from '@tidemark/kernel/testing';
 import { buildCases, epochCases, leftEpochCases } from './conformance/epochs.ts';
 import { conditionCases, deletionCases, documentCases, refusalCases } from './conformance/documents.ts';
+import { filterCases } from './conformance/filters.ts';
+import { filterMutants } from './conformance/filter-mutants.ts';
 import { forgettingCases } from './conformance/forgetting.ts';
 import type { Mutants, ViewsHarness } from './conformance/harness.ts';
 import { listingCases, markCases, parkedCases } from './conformance/marks.ts';
@@ -9,6 +11,7 @@ import { buildMutants, epochMutants, leftEpochMutants } from './conformance/epoc
 import { documentMutants, forgettingMutants, memberMutants, registerMutants } from './conformance/cell-mutants.ts';
 import { listingMutants, markMutants, parkedMutants } from './conformance/mark-mutants.ts';
 
+export { findsBehindMany } from './conformance/filters.ts';
 export { foldPassingLabels } from './conformance/forgetting.ts';
 export type { ViewsHarness } from './conformance/harness.ts';
 export { type MemoryRows, MemoryViews, MemoryViewsStore } from './memory.ts';
@@ -21,6 +24,7 @@ export const viewsConformance: readonly ConformanceCase<ViewsHarness>[] = [
   ...documentCases,
   ...deletionCases,
   ...conditionCases,
+  ...filterCases,
   ...refusalCases,
   ...markCases,
   ...epochCases,
@@ -36,6 +40,7 @@ export const viewsMutants: Mutants = {
   ...memberMutants,
   ...forgettingMutants,
   ...documentMutants,
+  ...filterMutants,
   ...markMutants,
   ...epochMutants,
   ...buildMutants,

@@ -203,6 +203,10 @@ export class MemoryViews implements Views {
     return { documents, next: null, ...deletions };
   }
 
+  async setIndexes(): Promise<'done' | 'busy'> {
+    return 'done';
+  }
+
   async ping(): Promise<void> {}
 
   async close(): Promise<void> {}

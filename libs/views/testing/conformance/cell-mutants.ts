@@ -288,11 +288,11 @@ class KeepsFieldsOfDeleted extends MemoryViews {
   }
 }
 
-class IgnoresUpperBounds extends MemoryViews {
+class IgnoresLte extends MemoryViews {
   protected override isMeant(document: Document, where: Where): boolean {
     return super.isMeant(
       document,
-      where.filter(({ test }) => test !== 'lt' && test !== 'lte'),
+      where.filter(({ test }) => test !== 'lte'),
     );
   }
 }
@@ -307,7 +307,7 @@ class MeetsAnyCondition extends MemoryViews {
 export const documentMutants: Mutants = {
   showsDeleted: (store) => new ShowsDeleted(store),
   keepsFieldsOfDeleted: (store) => new KeepsFieldsOfDeleted(store),
-  ignoresUpperBounds: (store) => new IgnoresUpperBounds(store),
+  ignoresLte: (store) => new IgnoresLte(store),
   meetsAnyCondition: (store) => new MeetsAnyCondition(store),
   rewritesValues: (store) => new RewritesValues(store),
   endsIdsAtNul: (store) => new EndsIdsAtNul(store),

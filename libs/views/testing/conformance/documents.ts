@@ -2,7 +2,19 @@ import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
 import type { Fault } from '@tidemark/kernel';
 import type { ConformanceCase } from '@tidemark/kernel/testing';
 import { type Condition, DELETION, type RefusedChanges } from '../../port.ts';
-import { EPOCH, STREAM, type ViewsHarness, add, change, remove, show, through, valueOf, version } from './harness.ts';
+import {
+  EPOCH,
+  STREAM,
+  type ViewsHarness,
+  add,
+  change,
+  index,
+  remove,
+  show,
+  through,
+  valueOf,
+  version,
+} from './harness.ts';
 import type { Document, Views } from '../../port.ts';
 
 const ODD_IDS = [
@@ -88,6 +100,7 @@ const VALUES = [
 
 async function withValues(views: Views): Promise<void> {
   await show(views);
+  await index(views, 'status');
   const idOf = (at: number) => String(at).padStart(3, '0');
   const changes = VALUES.flatMap((value, at) => [
     change({ id: idOf(at), field: 'status', value }),
@@ -102,7 +115,7 @@ export const conditionCases: readonly ConformanceCase<ViewsHarness>[] = [
   {
     title:
       'FLD-8: documents are listed by the values of a field, each type in its own order, strings by their UTF-8 bytes',
-    kills: 'ignoresUpperBounds',
+    kills: 'ignoresLte',
     async run({ open }) {
       const views = await open();
       await withValues(views);
@@ -113,7 +126,7 @@ export const conditionCases: readonly ConformanceCase<ViewsHarness>[] = [
           return documents.map(({ id }) => VALUES[Number(id)]);
         };
         deepEqual(await found(['eq', '"b"']), ['"b"', '"\\u0062"']);
-        deepEqual(await found(['eq', '1']), ['1', '1.0']);
+        deepEqual(await found(['eq', '1']), ['1', '1.0', '[1]']);
         deepEqual(await found(['eq', 'true']), ['true']);
         deepEqual(await found(['eq', 'null']), []);
         deepEqual(await found(['eq', '9007199254740992']), []);
@@ -130,6 +143,7 @@ export const conditionCases: readonly ConformanceCase<ViewsHarness>[] = [
     async run({ open }) {
       const views = await open();
       await show(views);
+      await index(views, 'status', 'size');
       const idOf = (at: number) => String(at).padStart(4, '0');
       const all = Array.from({ length: 450 }, (_, at) => at);
       for (let from = 0; from < all.length; from += 50)

@@ -64,6 +64,12 @@ export async function show(views: Views, stream = STREAM): Promise<void> {
   await views.saveMark(stream, EPOCH, NOTHING_FOLDED, 0, REVISIONS);
 }
 
+/** Gives exactly these fields or members of the kind `events` an index. */
+export async function index(views: Views, ...fields: readonly string[]): Promise<void> {
+  const indexes = fields.map((field) => ({ kind: 'events', field }));
+  deepEqual(await views.setIndexes(indexes, new AbortController().signal), 'done');
+}
+
 export async function memberOf(views: Views, id = 'e1', field = 'body', stream = STREAM): Promise<Member | undefined> {
   return (await views.document(stream, 'events', id))?.fields.get(field)?.members.get('');
 }

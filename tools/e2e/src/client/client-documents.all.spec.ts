@@ -66,7 +66,8 @@ async function runOn(stores: Record<string, string>): Promise<void> {
   hasIndexes = stores.FOLD_VIEWS !== 'dynamodb';
   relay = connectRelay(await start('relay'));
   fold = connectFold(await start('fold-worker'));
-  for (const check of [oddValues, ranges, oddBounds, mergedFields, writeAfterDeletion]) await check(check.name);
+  await services.at(-1)!.logs(({ message }) => message === 'indexes are ready');
+  for (const check of [oddValues, ranges, oddBounds, mergedFields, events, writeAfterDeletion]) await check(check.name);
 }
 
 async function folded(stream: string, me: Writer): Promise<void> {
@@ -129,6 +130,10 @@ async function oddBounds(stream: string): Promise<void> {
   await folded(stream, me);
   for (const bound of bounds)
     for (const test of ['eq', 'gt', 'gte', 'lt', 'lte']) {
+      if (['lt""', 'ltfalse', 'gttrue'].includes(test + JSON.stringify(bound))) {
+        await expect(found(stream, { size: { [test]: bound } })).rejects.toMatchObject({ status: 400 });
+        continue;
+      }
       const by = async (field: string) => [test, bound, await found(stream, { [field]: { [test]: bound } }, 100)];
       expect(await by('size')).toEqual(await by('weight'));
     }
@@ -146,6 +151,19 @@ async function mergedFields(stream: string): Promise<void> {
   const unmet = [{ sold: 20 }, { status: 1 }, { sizes: { gt: 2, lt: 10 } }, { weights: { gt: 2, lt: 10 } }];
   const results = await Promise.all([...met, ...unmet].map((where) => found(stream, where)));
   expect(results).toEqual([...met.map(() => ['a']), ...unmet.map(() => [])]);
+}
+
+async function events(stream: string): Promise<void> {
+  const me = writer({ domain: 'event' });
+  me.setText('good', 'a', 'body', '{"type":"paid","order":{"id":9007199254740993},"tags":["bio","rye"]}');
+  me.setText('good', 'b', 'body', '{"type":"paid","order":{"id":9007199254740992},"size":3}');
+  await folded(stream, me);
+  const filters = [{ type: 'paid' }, { '/order/id': 9007199254740993n }, { tags: 'rye' }, { size: 3 }];
+  expect(await Promise.all(filters.map((where) => found(stream, where)))).toEqual([['a', 'b'], ['a'], ['a'], ['b']]);
+  expect(await fold.documents(stream, 'good', { where: { 'body.type': 'paid' } })).toMatchObject({
+    documents: [],
+    warning: 'where: no document has "body.type", so write "type"',
+  });
 }
 
 /** A device whose clock is an hour ahead deletes a document. Whoever has seen that can create it again. */

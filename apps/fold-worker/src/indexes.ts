@@ -1,0 +1,69 @@
+import { type Logger, type Sleeper, asFault } from '@tidemark/kernel';
+import type { FoldTables } from '@tidemark/tables';
+import type { FieldIndex, Views } from '@tidemark/views';
+
+interface IndexParts {
+  readonly views: Pick<Views, 'setIndexes'>;
+  /** Those of the reducers. */
+  readonly declared: readonly FieldIndex[];
+  readonly tables: Pick<FoldTables, 'all'>;
+  readonly sleeper: Sleeper;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
+}
+
+/** The rules of the tables are in memory, so a look at them is cheap. */
+const LOOK_MS = 500;
+const RETRY_MS = 30_000;
+
+/** Keeps the indexes of the views as the reducers and the files of the tables name them. Filters find the same meanwhile, only more slowly. */
+export class IndexKeeper {
+  readonly #parts: IndexParts;
+  /** The indexes that were set last, as a text to compare. */
+  #set: string | null = null;
+  #problem: string | null = null;
+
+  constructor(parts: IndexParts) {
+    this.#parts = parts;
+  }
+
+  /** For the readiness probe. */
+  warnings(): string[] {
+    return this.#problem === null ? [] : [this.#problem];
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      await this.tick(signal);
+      await this.#parts.sleeper.sleep(this.#problem === null ? LOOK_MS : RETRY_MS, signal);
+    }
+  }
+
+  /** Never rejects. */
+  async tick(signal: AbortSignal): Promise<void> {
+    const { views, log } = this.#parts;
+    const indexes = this.#wanted();
+    const text = JSON.stringify(indexes);
+    if (text === this.#set) return;
+    const isNews = indexes.length > 0 || this.#set !== null;
+    this.#set = null;
+    try {
+      if ((await views.setIndexes(indexes, signal)) === 'busy') return;
+      [this.#set, this.#problem] = [text, null];
+      if (isNews) log.info({ indexes }, 'indexes are ready');
+    } catch (thrown) {
+      if (signal.aborted) return;
+      const cure = 'filters still work but may be slow, and it is tried again';
+      this.#problem = `the indexes for "indexed" could not be changed; ${cure}; the log has the reason`;
+      log.warn({ indexes, reason: asFault(thrown).message }, `the indexes for "indexed" could not be changed; ${cure}`);
+    }
+  }
+
+  #wanted(): FieldIndex[] {
+    const { declared, tables } = this.#parts;
+    const ofTables = [...tables.all().values()].flatMap(({ table, indexed }) =>
+      indexed.map(({ text }) => ({ kind: table, field: text })),
+    );
+    // Tables of several tenants share a name, and so an index.
+    return [...new Map([...declared, ...ofTables].map((index) => [JSON.stringify(index), index])).values()];
+  }
+}

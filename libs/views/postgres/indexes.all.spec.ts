@@ -1,0 +1,95 @@
+import { serverTests } from '@tidemark/tools-services/testing';
+import { NOTHING_FOLDED, type Views } from '../port.ts';
+import { noise } from '../testing/conformance/filters.ts';
+import { STREAM, Scratch, change } from '../testing/postgres/scratch.ts';
+import { parseWhere } from '../where.ts';
+import { INDEXES } from './indexes.ts';
+
+const postgresTest = serverTests('postgres');
+const WHO = [{ kind: 'events', field: 'who' }];
+const never = new AbortController().signal;
+
+function scratchTest(title: string, run: (scratch: Scratch, views: Views) => Promise<void>): void {
+  postgresTest(
+    title,
+    async ({ endpoint }) => {
+      const scratch = await Scratch.make(endpoint);
+      try {
+        const views = await scratch.open();
+        await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, new Map());
+        await run(scratch, views);
+      } finally {
+        await scratch.remove();
+      }
+    },
+    60_000,
+  );
+}
+
+async function idsOf(views: Views, who: string): Promise<string[]> {
+  const where = parseWhere(JSON.stringify({ who }));
+  return (await views.documents(STREAM, 'events', null, 10, undefined, where)).documents.map(({ id }) => id);
+}
+
+scratchTest('FLD-8: an index takes a record with the longest id, and a long value', async (_, views) => {
+  const who = noise(500);
+  const ids = [`a${noise(2580)}`, `b${noise(1990)}`];
+  await views.setIndexes(WHO, never);
+  await views.apply(
+    STREAM,
+    1,
+    ids.map((id) => change(id, 1, { value: JSON.stringify({ who }) })),
+  );
+  expect(await idsOf(views, who)).toEqual(ids);
+});
+
+scratchTest(
+  'FLD-8: while an index is made, writes and filters go on; after a stop it is made again',
+  async (scratch, views) => {
+    // The creation waits for this transaction.
+    const writer = await scratch.client();
+    await writer.query('BEGIN; LOCK view_cells IN ROW EXCLUSIVE MODE');
+    const stop = new AbortController();
+    const making = views.setIndexes(WHO, stop.signal).catch(() => 'stopped');
+    const watcher = await scratch.client();
+    while ((await watcher.query(INDEXES)).rowCount === 0);
+
+    const other = await scratch.open();
+    expect(await other.setIndexes(WHO, never)).toBe('busy');
+    await other.apply(STREAM, 1, [change('a', 1, { value: '{"who":"Bo"}' })]);
+    expect(await idsOf(other, 'Bo')).toEqual(['a']);
+
+    stop.abort();
+    expect(await making).toBe('stopped');
+    await writer.query('COMMIT');
+    expect(await scratch.look(INDEXES)).toEqual([expect.stringMatching(/ false$/)]);
+    while ((await other.setIndexes(WHO, never)) === 'busy');
+    expect(await scratch.look(INDEXES)).toEqual([expect.stringMatching(/ true$/)]);
+    expect(await idsOf(other, 'Bo')).toEqual(['a']);
+    await other.setIndexes([], never);
+    expect(await scratch.look(INDEXES)).toEqual([]);
+  },
+);
+
+scratchTest(
+  'OPS-2: a role that does not own the tables uses their indexes, but cannot change them',
+  async (scratch, owner) => {
+    const role = `${scratch.name}_worker`;
+    const admin = await scratch.client();
+    const url = new URL(scratch.url);
+    url.username = role;
+    await admin.query(`
+    CREATE ROLE ${role} LOGIN; GRANT USAGE ON SCHEMA ${scratch.name} TO ${role};
+    GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA ${scratch.name} TO ${role}`);
+    try {
+      const views = await scratch.open({ url: url.href });
+      await expect(views.setIndexes(WHO, never)).rejects.toMatchObject({ code: 'misconfigured' });
+      while ((await owner.setIndexes(WHO, never)) === 'busy');
+      expect(await views.setIndexes(WHO, never)).toBe('done');
+      await views.apply(STREAM, 1, [change('a', 1, { value: '{"who":"Bo"}' })]);
+      expect(await idsOf(views, 'Bo')).toEqual(['a']);
+    } finally {
+      await admin.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`);
+    }
+  },
+);
