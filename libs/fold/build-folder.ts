@@ -2,6 +2,7 @@ import type { OpStore } from '@tidemark/op-store';
 import type { Revisions, StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import type { EpochFolder } from './epoch-folder.ts';
+import { rebuildStart } from './rebuild-start.ts';
 import { compareRevisions } from './reducers/reducer.ts';
 import type { FoldMetrics } from './report.ts';
 import { knowsSeqs } from './watermark.ts';
@@ -75,9 +76,9 @@ export class BuildFolder {
 
   async #start(stream: string): Promise<StoredMark | 'conflict' | 'refused'> {
     const { opStore, views, revisions, metrics } = this.#options;
-    const floor = await opStore.floor(stream);
-    if (floor > 0n) return this.#refuse(stream, floor);
-    const build = await views.startBuild(stream, revisions);
+    const start = await rebuildStart(opStore, stream, await views.mark(stream));
+    if (start === null) return this.#refuse(stream, await opStore.floor(stream));
+    const build = await views.startBuild(stream, revisions, start);
     if (build === 'conflict') return 'conflict';
     metrics.epoch('build');
     this.#log(stream, build, 'rebuild started for newer reducers');

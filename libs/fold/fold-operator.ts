@@ -1,9 +1,11 @@
 import { type Clock, Fault, highest, type Logger } from '@tidemark/kernel';
 import type { Gap, OpStore } from '@tidemark/op-store';
 import type { ParkedOp, Revisions, StoredMark, StreamMark, Views } from '@tidemark/views';
+import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker } from './fold-worker.ts';
 import { MarkSaver } from './mark-saver.ts';
 import { OpFolder } from './op-folder.ts';
+import { rebuildStart } from './rebuild-start.ts';
 import { type Reducer, Reducers, compareRevisions, digestsOf, revisionsOf } from './reducers/reducer.ts';
 import { type FoldMetrics, type FoldStatus, NO_METRICS, SILENT_LOG } from './report.ts';
 import { type FoldTimelines, jumpedAbove } from './restores.ts';
@@ -159,9 +161,9 @@ export class FoldOperator {
     if (mark === null) throw new Fault('not_found', `${named} has no watermark`);
     const ours = compareRevisions(this.#revisions, mark.revisions);
     if (ours === 'older' || ours === 'mixed') throw otherReducers(stream);
-    if ((await opStore.floor(stream)) > 0n)
-      throw new Fault('conflict', `${named} cannot be rebuilt: ops were removed from its log`);
-    const build = await views.startBuild(stream, this.#revisions);
+    const start = await rebuildStart(opStore, stream, mark);
+    if (start === null) throw new Fault('conflict', `${named} cannot be rebuilt: ops were removed from its log`);
+    const build = await views.startBuild(stream, this.#revisions, start);
     if (build === 'conflict') throw new Fault('conflict', `${named} is already being rebuilt`);
     this.#metrics.epoch('build');
     this.#log.warn({ stream, epoch: build.epoch }, 'rebuild started by an operator');
@@ -180,6 +182,11 @@ export class FoldOperator {
         throw thrown;
       }
     });
+  }
+
+  /** Deletes what the erased ops of the stream have left in the views; see eraseView. */
+  erase(stream: string, through: bigint | null): Promise<ViewErasure> {
+    return eraseView({ ...this.#options, revisions: this.#revisions }, stream, through);
   }
 
   async #parkedAt(

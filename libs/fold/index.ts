@@ -11,6 +11,7 @@ export {
 export { FoldOperator, type StreamStatus } from './fold-operator.ts';
 export { FoldWorker, type FoldWorkerOptions } from './fold-worker.ts';
 export { type OpWaited, waitForOp } from './mark-watch.ts';
+export { rebuildStart } from './rebuild-start.ts';
 export type { IndexedField, LoadedReducers } from './reducers/compile.ts';
 export type { Declaration } from './reducers/declaration.ts';
 export { eventReducer } from './reducers/event-reducer.ts';

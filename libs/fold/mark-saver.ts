@@ -139,6 +139,7 @@ export function withNotes(
   const declared = new Map([...ours, ...(notes?.declared ?? [])]);
   const { count, seqs } = notes?.late ?? { count: 0, seqs: [] };
   const allLate = { count: count + late.length, seqs: [...seqs, ...late].slice(-LATE_MAX) };
-  if (notFolded.size + declared.size + allLate.count === 0 && !notes?.hasLostOps) return undefined;
+  const isNoted = notes?.hasLostOps === true || notes?.erasedThrough !== undefined;
+  if (notFolded.size + declared.size + allLate.count === 0 && !isNoted) return undefined;
   return { ...notes, notFolded, declared, ...(allLate.count > 0 && { late: allLate }) };
 }

@@ -2,6 +2,7 @@ import type { Gap, OpStore } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import type { MarkSaver } from './mark-saver.ts';
+import { rebuildStart } from './rebuild-start.ts';
 
 /** Where the seqs of a log jump because it was restored. Ops that the restore lost had seqs within a jump. */
 export interface FoldTimelines {
@@ -63,17 +64,18 @@ const touches = (ranges: readonly SeqRange[], jump: SeqRange): boolean =>
 async function rebuild(
   { opStore, views, saver, log, onBuild }: RestoreParts,
   stream: string,
-  { epoch, revisions }: StoredMark,
+  mark: StoredMark,
   jump: SeqRange,
 ): Promise<void> {
+  const { epoch, revisions } = mark;
   const fields = { stream, epoch, lostAfter: String(jump.from - 1n) };
   const what = 'the view has ops that the restored log lacks';
-  if ((await opStore.floor(stream)) > 0n)
-    return log.warn(fields, `${what}, and cannot be rebuilt: ops were removed from the log`);
+  const start = await rebuildStart(opStore, stream, mark);
+  if (start === null) return log.warn(fields, `${what}, and cannot be rebuilt: ops were removed from the log`);
   if (!(await saver.noteLostOps(stream, epoch))) return;
   // If the epoch is a build itself. Any other build is compared when it comes to the jump.
   await views.abandonBuild(stream, epoch);
-  await views.startBuild(stream, revisions);
+  await views.startBuild(stream, revisions, start);
   log.warn(fields, `${what}: it is rebuilt`);
   onBuild?.(stream);
 }
@@ -82,9 +84,9 @@ async function rebuild(
 export async function awaitsRebuild(
   opStore: Pick<OpStore, 'floor'>,
   stream: string,
-  { notes }: StoredMark,
+  mark: StoredMark,
 ): Promise<boolean> {
-  return notes?.hasLostOps === true && (await opStore.floor(stream)) === 0n;
+  return mark.notes?.hasLostOps === true && (await rebuildStart(opStore, stream, mark)) !== null;
 }
 
 /** How many seqs above the mark are in jumps, and so are no lag. */

@@ -6,6 +6,7 @@ import { EpochFolder } from './epoch-folder.ts';
 import { HoleFolder, type StepCounts } from './holes.ts';
 import { MarkSaver, withNotes } from './mark-saver.ts';
 import { OpFolder } from './op-folder.ts';
+import { rebuildStart } from './rebuild-start.ts';
 import { ANY_DOMAIN, type Reducers, type RevisionOrder, compareRevisions } from './reducers/reducer.ts';
 import type { FoldMetrics } from './report.ts';
 import { awaitsRebuild, type FoldTimelines } from './restores.ts';
@@ -210,7 +211,8 @@ export class StreamFolder {
       // A worker may have died between abandoning one build and starting the next.
       const hasBuild = (await views.build(stream)) !== null;
       if ((await views.mark(stream))?.epoch !== recent.mark.epoch) return null;
-      if (!hasBuild) await views.startBuild(stream, revisions);
+      const start = hasBuild ? null : await rebuildStart(opStore, stream, recent.mark);
+      if (start !== null) await views.startBuild(stream, revisions, start);
     }
     if ((await views.build(stream)) !== null) onBuild(stream);
     if (recent.mark.watermark.skipped.length === 0) return 0;

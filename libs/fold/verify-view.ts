@@ -3,6 +3,7 @@ import type { OpStore, SeenOp } from '@tidemark/op-store';
 import { type Document, FIRST_EPOCH, NOTHING_FOLDED, type Views } from '@tidemark/views';
 import { documentMembers } from './documents.ts';
 import { OpFolder } from './op-folder.ts';
+import { rebuildStart } from './rebuild-start.ts';
 import { compareRevisions, digestsOf, type Reducer, Reducers, revisionsOf } from './reducers/reducer.ts';
 import { NO_METRICS, SILENT_LOG } from './report.ts';
 import type { FoldTimelines } from './restores.ts';
@@ -34,7 +35,8 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
   if (compareRevisions(revisionsOf(options.reducers), mark.revisions) !== 'same')
     throw new Fault('conflict', 'it was folded with other reducers than those of FOLD_REDUCERS');
   const assertComparable = async () => {
-    if ((await opStore.floor(stream)) > 0n) throw new Fault('conflict', 'ops were removed from its log');
+    if ((await rebuildStart(opStore, stream, mark)) === null)
+      throw new Fault('conflict', 'ops were removed from its log');
     if ((await views.mark(stream))?.epoch !== mark.epoch) throw new Fault('conflict', 'it was rebuilt meanwhile');
   };
   await assertComparable();
@@ -45,7 +47,7 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
     ops.map((one) => one.op && reducers.reduce(one)).flatMap((one) => (one?.kind === 'folded' ? one.changes : []));
   const [unsure, wrong] = [new Set<string>(), new Set<string>()];
   await scratch.saveMark(stream, FIRST_EPOCH, NOTHING_FOLDED, 0, mark.revisions);
-  for await (const ops of pagesOf(options, stream, 0n, foldedThrough)) {
+  for await (const ops of pagesOf(options, stream, await opStore.floor(stream), foldedThrough)) {
     await folder.fold(stream, FIRST_EPOCH, ops);
     const parked = new Set((await views.parked(stream, mark.epoch, ops[0]!.seq - 1n, PAGE)).map(({ seq }) => seq));
     for (const write of writesOf(ops.filter(({ seq }) => parked.has(seq)))) unsure.add(nameOf(write));
@@ -79,7 +81,7 @@ export async function repairView(
     ...{ pageOpsMax: PAGE, rangesMax: RANGES_MAX, legacyGraceMs: 0 },
     ...{ onSaved: ignore, onRead: ignore, onBuild: ignore, onRetired: ignore, yieldNow: ignore },
   });
-  await views.startBuild(stream, revisions);
+  await views.startBuild(stream, revisions, (await rebuildStart(opStore, stream, old)) ?? 0n);
   while ((await folder.foldBuild(stream)).kind === 'more');
   if ((await views.mark(stream))?.epoch === old.epoch)
     throw new Fault('conflict', 'its rebuild lacks ops, or is one for other reducers: see tidemark fold status');

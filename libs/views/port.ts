@@ -50,8 +50,11 @@ export interface Views {
   /**
    * Starts to build an epoch with a new number, never FIRST_EPOCH. Its mark is empty and has version 1. `conflict`: the stream has a build
    * already, which may be the result of this very call if its answer was lost.
+   *
+   * With `erasedThrough` the mark is at that seq from the first moment, so no worker ever folds an erased op into the
+   * epoch (see startOfEpoch).
    */
-  startBuild(stream: string, revisions: Revisions): Promise<StoredMark | 'conflict'>;
+  startBuild(stream: string, revisions: Revisions, erasedThrough?: bigint): Promise<StoredMark | 'conflict'>;
 
   /**
    * Shows the build to all readers at once, and retires the epoch that was shown. `conflict`: the epoch is not the build, or its foldedThrough
@@ -251,6 +254,13 @@ export interface WatermarkState {
 
 export const NOTHING_FOLDED: WatermarkState = { foldedThrough: 0n, ahead: [], holes: [], skipped: [], floor: 0n };
 
+/** The first mark of a build. */
+export function startOfEpoch(erasedThrough = 0n): Pick<StoredMark, 'watermark' | 'notes'> {
+  if (erasedThrough === 0n) return { watermark: NOTHING_FOLDED };
+  const notes = { notFolded: new Map(), declared: new Map(), erasedThrough };
+  return { watermark: { ...NOTHING_FOLDED, foldedThrough: erasedThrough }, notes };
+}
+
 /** Inclusive. */
 export interface SeqRange {
   readonly from: bigint;
@@ -275,6 +285,8 @@ export interface MarkNotes {
   readonly late?: LateOps;
   /** It has ops that a restore of the log has lost, and is to be replaced. */
   readonly hasLostOps?: true;
+  /** The epoch began after this seq, because the stream was erased through it. It has nothing of those ops. */
+  readonly erasedThrough?: bigint;
 }
 
 /** Ops that took effect after the mark had passed them, such as parked ones that were retried. Subscribers need them. */

@@ -58,10 +58,11 @@ type Texts = [string, string, string, string];
 
 const pair = ({ from, to }: SeqRange) => [String(from), String(to)];
 const triple = ({ from, to, firstSeenMs }: Hole) => [String(from), String(to), firstSeenMs];
-const notesCell = ({ notFolded, declared, late, hasLostOps }: MarkNotes) => ({
+const notesCell = ({ notFolded, declared, late, hasLostOps, erasedThrough }: MarkNotes) => ({
   ...{ not_folded: [...notFolded], declared: [...declared] },
   ...(late && { late: [late.count, ...late.seqs.map(String)] }),
   ...(hasLostOps && { lost: true }),
+  ...(erasedThrough !== undefined && { erased: String(erasedThrough) }),
 });
 
 export function toMark(row: MarkRow): StoredMark {
@@ -98,6 +99,7 @@ function toNotes(revisions: readonly unknown[][]): MarkNotes | undefined {
     declared: new Map(notes.declared),
     ...(count !== undefined && { late: { count: Number(count), seqs: seqs.map(BigInt) } }),
     ...(notes.lost && { hasLostOps: true }),
+    ...(notes.erased !== undefined && { erasedThrough: BigInt(notes.erased) }),
   };
 }
 

@@ -3,7 +3,15 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { ANY_DOMAIN, loadReducers, type Reducer, repairView, withBuiltIn, wrongDocuments } from '@tidemark/fold';
+import {
+  ANY_DOMAIN,
+  loadReducers,
+  rebuildStart,
+  type Reducer,
+  repairView,
+  withBuiltIn,
+  wrongDocuments,
+} from '@tidemark/fold';
 import { fileText } from '@tidemark/kernel';
 import { archiveProblem, byStream, type LifetimeParts, Timelines, verifyStream, wholeLog } from '@tidemark/lifetime';
 import type { SeenOp } from '@tidemark/op-store';
@@ -136,7 +144,7 @@ class Verification {
       this.#found(stream, through, 'the watermark is at an op that the log lacks');
     this.#sum.watermarks++;
     if (reducers === null) return;
-    if (this.#call.args.length === 0 && (await opStore.floor(stream)) > 0n) {
+    if (this.#call.args.length === 0 && (await rebuildStart(opStore, stream, await views.mark(stream))) === null) {
       this.#sum.skipped++;
       return complain(`${stream}  documents skipped: ops were erased or deleted from its log`);
     }

@@ -33,9 +33,9 @@ test('SEC-1: every route of the fold worker needs the right to read its stream, 
   const routes = routesOf(app).filter(
     ({ method, url }) => method !== 'HEAD' && !['/v1/openapi.json', '/v1/caller'].includes(url),
   );
-  expect(routes).toHaveLength(20);
+  expect(routes).toHaveLength(21);
   for (const { method, url } of routes) {
-    const action = !OPERATOR.test(url) ? 'read' : method === 'GET' ? 'observe' : 'admin';
+    const action = method === 'GET' && !OPERATOR.test(url) ? 'read' : method === 'GET' ? 'observe' : 'admin';
     const isOfAll = /^\/v1\/(fold|scale|stats|table-files)/.test(url);
     const of = (stream: string, tenant: string | null) =>
       isOfAll ? { action, tenant: null, stream: null } : { action, tenant, stream };

@@ -13,6 +13,7 @@ const STREAM_ROUTES: Readonly<Record<string, Action>> = {
   'POST /v1/streams/:stream/parked/:seq/retry': 'admin',
   'DELETE /v1/streams/:stream/parked/:seq': 'admin',
   'POST /v1/streams/:stream/rebuild': 'admin',
+  'DELETE /v1/streams/:stream': 'admin',
 };
 
 /** Routes of the whole worker, with the right that they need on all streams. */

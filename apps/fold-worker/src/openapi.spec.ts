@@ -70,6 +70,16 @@ describe('what the fold worker answers', () => {
     expect(await ask('POST', '/v1/fold/rebuild')).toBe(202);
   });
 
+  test('ERA-1, ERA-2: to an erasure', async () => {
+    expect(await ofStream('', 'DELETE')).toBe(409);
+    expect(await ofStream('?through=x', 'DELETE')).toBe(400);
+    await fold.opStore.erase(STREAM);
+    jest.spyOn(fold.views, 'switchTo').mockResolvedValueOnce('conflict');
+    expect(await ofStream('?through=2', 'DELETE')).toBe(202);
+    expect(await ofStream('', 'DELETE')).toBe(200);
+    expect(await ofStream('/documents/events/a')).toBe(404);
+  });
+
   test('OPS-1: the document and the probes', async () => {
     for (const place of ['/v1/stats', '/v1/table-files', '/v1/caller', '/v1/fold/parked', '/v1/fold/leases'])
       expect(await ask('GET', place)).toBe(200);

@@ -13,7 +13,7 @@ export const OPERATOR = Symbol('FoldOperator');
 export const FEED = Symbol('Feed');
 export const LOG = Symbol('Logger');
 
-/** For operators: lag, holes and rebuilds. Each request that changes something is logged with its caller. */
+/** For operators: lag, holes, rebuilds and erasures. Each request that changes something is logged with its caller. */
 @Controller('v1')
 export class OperatorController {
   readonly #operator: FoldOperator;
@@ -82,6 +82,23 @@ export class OperatorController {
     const epoch = await this.#operator.rebuild(stream);
     this.#log.warn({ ...callOf(request), stream, epoch }, 'rebuild requested');
     return send(reply, accepted(`{"stream":${JSON.stringify(stream)},"epoch":${epoch}}`));
+  }
+
+  /** `{"stream","erased_through","rows","done"}`; 202 while `done` is false. */
+  @Delete('streams/:stream')
+  async erase(
+    @Param('stream') stream: string,
+    @Query() query: Record<string, unknown>,
+    @Req() request: FastifyRequest,
+    @Res() reply: FastifyReply,
+  ) {
+    const given = once(query, 'through');
+    const erasure = await this.#operator.erase(stream, given === undefined ? null : seqOf('through', given));
+    const { through, rows, isDone } = erasure;
+    const fields = { ...callOf(request), stream, through: String(through), rows };
+    this.#log.warn(fields, isDone ? 'documents of a stream erased' : 'erasing the documents of a stream');
+    const body = `{"stream":${JSON.stringify(stream)},"erased_through":${through},"rows":${rows},"done":${isDone}}`;
+    return send(reply, isDone ? json(body) : accepted(body));
   }
 }
 

@@ -4,11 +4,11 @@ import { Fault } from '@tidemark/kernel';
 import {
   FIRST_EPOCH,
   type MarkNotes,
-  NOTHING_FOLDED,
   type Revisions,
   type StoredMark,
   type StreamMark,
   type WatermarkState,
+  startOfEpoch,
 } from '../port.ts';
 import { markCells, toMark } from '../rows.ts';
 import {
@@ -190,8 +190,10 @@ export async function startBuild(
   table: ViewsTable,
   stream: string,
   revisions: Revisions,
+  erasedThrough?: bigint,
 ): Promise<StoredMark | 'conflict'> {
   assertStorableStream(stream);
+  const first = startOfEpoch(erasedThrough);
   await register(table, stream);
   let item = await table.get(stream, MARK);
   for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
@@ -204,12 +206,12 @@ export async function startBuild(
       condition: `attribute_not_exists(#build) AND ${isLast}`,
       names: { '#build': 'build' },
       values: {
-        ':mark': { M: markMap(NOTHING_FOLDED, epoch, 1, revisions) },
+        ':mark': { M: markMap(first.watermark, epoch, 1, revisions, first.notes) },
         ':epoch': { N: String(epoch) },
         ...(last === 0 ? {} : { ':last': { N: String(last) } }),
       },
     });
-    if (updated.kind === 'written') return { watermark: NOTHING_FOLDED, epoch, version: 1, revisions };
+    if (updated.kind === 'written') return { ...first, epoch, version: 1, revisions };
     item = updated.item;
   }
   const what = `the epochs of stream ${JSON.stringify(stream)} are being changed by too many workers`;

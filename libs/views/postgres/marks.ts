@@ -2,11 +2,11 @@ import type { PostgresConnection, Statement } from '@tidemark/driver/postgres';
 import {
   FIRST_EPOCH,
   type MarkNotes,
-  NOTHING_FOLDED,
   type Revisions,
   type StoredMark,
   type StreamMark,
   type WatermarkState,
+  startOfEpoch,
 } from '../port.ts';
 import { type EpochRow, type MarkRow, markCells, retiredEpochs, toMark, toStreamMark } from '../rows.ts';
 import { assertStorableStream, cutAtNul, isStorable } from './schema.ts';
@@ -110,12 +110,14 @@ export async function startBuild(
   connection: PostgresConnection,
   stream: string,
   revisions: Revisions,
+  erasedThrough?: bigint,
 ): Promise<StoredMark | 'conflict'> {
   assertStorableStream(stream);
-  const values = [...markCells(NOTHING_FOLDED, revisions), stream];
+  const first = startOfEpoch(erasedThrough);
+  const values = [...markCells(first.watermark, revisions, first.notes), stream];
   const [, started] = await connection.write<[bigint]>([epochLock(stream), { text: START, values }]);
   const epoch = started?.[0]?.[0];
-  return epoch === undefined ? 'conflict' : { watermark: NOTHING_FOLDED, epoch: Number(epoch), version: 1, revisions };
+  return epoch === undefined ? 'conflict' : { ...first, epoch: Number(epoch), version: 1, revisions };
 }
 
 export async function switchTo(

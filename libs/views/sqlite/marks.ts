@@ -1,6 +1,6 @@
 import type { Handle } from '@tidemark/driver/sqlite';
 import { assertStream } from '../changes.ts';
-import { FIRST_EPOCH, NOTHING_FOLDED } from '../port.ts';
+import { FIRST_EPOCH, startOfEpoch } from '../port.ts';
 import { type EpochRow, type MarkRow, markCells, retiredEpochs, toMark, toStreamMark } from '../rows.ts';
 import type { Sync } from './sync.ts';
 
@@ -89,10 +89,11 @@ export function prepareEpochs(handle: Handle): Sync<'startBuild' | 'switchTo' | 
     return dropped;
   });
   return {
-    startBuild(stream, revisions) {
+    startBuild(stream, revisions, erasedThrough) {
       assertStream(stream);
-      const started = start.get(...markCells(NOTHING_FOLDED, revisions), stream, stream);
-      return started ? { watermark: NOTHING_FOLDED, epoch: started.epoch, version: 1, revisions } : 'conflict';
+      const first = startOfEpoch(erasedThrough);
+      const started = start.get(...markCells(first.watermark, revisions, first.notes), stream, stream);
+      return started ? { ...first, epoch: started.epoch, version: 1, revisions } : 'conflict';
     },
     // The driver replaces a lone surrogate, and would find another stream.
     switchTo: (stream, epoch) => (stream.isWellFormed() ? switchTo.immediate(stream, epoch) : 'conflict'),

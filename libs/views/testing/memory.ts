@@ -10,7 +10,6 @@ import {
   type FieldShape,
   type MarkNotes,
   type Member,
-  NOTHING_FOLDED,
   type ParkedOp,
   type RegisterChange,
   type RegisterVersion,
@@ -22,6 +21,7 @@ import {
   type Views,
   type WatermarkState,
   type Where,
+  startOfEpoch,
 } from '../port.ts';
 import { seen, withDeletion } from '../selection.ts';
 
@@ -100,12 +100,12 @@ export class MemoryViews implements Views {
     return 'saved';
   }
 
-  async startBuild(stream: string, revisions: Revisions): Promise<StoredMark | 'conflict'> {
+  async startBuild(stream: string, revisions: Revisions, erasedThrough?: bigint): Promise<StoredMark | 'conflict'> {
     assertStream(stream);
     const epochs = this.epochs(stream);
     if (epochs.build !== null) return 'conflict';
     const epoch = this.nextEpoch(epochs);
-    const build = { watermark: NOTHING_FOLDED, epoch, version: 1, revisions };
+    const build = { ...startOfEpoch(erasedThrough), epoch, version: 1, revisions };
     this.store.epochs.set(stream, { ...epochs, build, last: epoch });
     return build;
   }

@@ -15,6 +15,12 @@ class FindsNoRows extends MemoryViews {
   }
 }
 
+class BuildsErasedOps extends MemoryViews {
+  override startBuild(stream: string, revisions: Revisions): Promise<StoredMark | 'conflict'> {
+    return super.startBuild(stream, revisions);
+  }
+}
+
 class FindsNoKinds extends MemoryViews {
   override async kinds(): Promise<string[]> {
     return [];
@@ -73,6 +79,7 @@ class SwitchesForItselfAlone extends MemoryViews {
 }
 
 export const epochMutants: Mutants = {
+  buildsErasedOps: (store) => new BuildsErasedOps(store),
   findsNoKinds: (store) => new FindsNoKinds(store),
   findsNoRows: (store) => new FindsNoRows(store),
   showsUnmarkedRows: (store) => new ShowsUnmarkedRows(store),
@@ -85,18 +92,18 @@ export const epochMutants: Mutants = {
 type Save = Parameters<MemoryViews['saveMark']>;
 
 class CopiesTheShownMark extends MemoryViews {
-  override async startBuild(stream: string, revisions: Revisions): Promise<StoredMark | 'conflict'> {
-    const started = await super.startBuild(stream, revisions);
+  override async startBuild(stream: string, revisions: Revisions, erased?: bigint): Promise<StoredMark | 'conflict'> {
+    const started = await super.startBuild(stream, revisions, erased);
     const { shown } = this.epochs(stream);
     return started === 'conflict' || shown === null ? started : { ...started, watermark: shown.watermark };
   }
 }
 
 class RestartsBuilds extends MemoryViews {
-  override async startBuild(stream: string, revisions: Revisions): Promise<StoredMark | 'conflict'> {
+  override async startBuild(stream: string, revisions: Revisions, erased?: bigint): Promise<StoredMark | 'conflict'> {
     const { build } = this.epochs(stream);
     if (build !== null && revisions.get('event') === 7) await this.abandonBuild(stream, build.epoch);
-    return super.startBuild(stream, revisions);
+    return super.startBuild(stream, revisions, erased);
   }
 }
 

@@ -36,6 +36,18 @@ export const epochCases: readonly ConformanceCase<ViewsHarness>[] = [
     },
   },
   {
+    title: 'ERA-1: a build after an erasure begins at its seq, and its mark says so',
+    kills: 'buildsErasedOps',
+    async run({ open }) {
+      const views = await open();
+      const erasedThrough = 2n ** 53n + 1n;
+      const started = await views.startBuild(STREAM, REVISIONS, erasedThrough);
+      const build = await views.build(STREAM);
+      deepEqual(build, started);
+      deepEqual([build?.watermark, build?.notes?.erasedThrough], [through(erasedThrough), erasedThrough]);
+    },
+  },
+  {
     title: 'LIF-17: each kind of a stream and epoch is listed once',
     kills: 'findsNoKinds',
     async run({ open }) {

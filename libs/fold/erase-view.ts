@@ -1,0 +1,89 @@
+import { type Clock, Fault } from '@tidemark/kernel';
+import type { OpStore } from '@tidemark/op-store';
+import type { Revisions, StoredMark, Views } from '@tidemark/views';
+import { erasedThrough } from './rebuild-start.ts';
+import { knowsSeqs } from './watermark.ts';
+
+export interface EraseViewParts {
+  readonly opStore: Pick<OpStore, 'floor' | 'head' | 'readAhead'>;
+  readonly views: Views;
+  /** Those that this worker folds the stream with. */
+  readonly revisions: Revisions;
+  readonly clock: Clock;
+  readonly worker: { look(stream: string): Promise<void> };
+}
+
+export interface ViewErasure {
+  /** The log was erased through this seq. */
+  readonly through: bigint;
+  /** Rows and parked ops that this call deleted. */
+  readonly rows: number;
+  /** False: the workers go on with it. Call again to learn when it is done. */
+  readonly isDone: boolean;
+}
+
+const DROPPED_ROWS_MAX = 500;
+/** A call deletes no further rows after this long. Embedded stores keep the event loop until then. */
+const CALL_MS = 250;
+
+/**
+ * Deletes the documents, totals and parked ops that the erased ops of a stream have left (ERA-1):
+ *
+ *     start an epoch at the floor of the log ─▶ fold the ops above it, if any ─▶ show it ─▶ delete all other rows
+ *
+ * It is a rebuild that leaves the erased ops out. So a worker in the middle of a page writes to an epoch that nobody
+ * reads, subscribers get a reset, and no document of an op that the log still has is ever missing (ERA-2). Each step
+ * is found again from the stores: after a crash, call it again.
+ *
+ * `asked`: the floor of the log, which says that ops above it came after the erasure. Null: the log must have no op.
+ * Fault `conflict`, before anything is changed: the log was not erased like that.
+ */
+export async function eraseView(parts: EraseViewParts, stream: string, asked: bigint | null): Promise<ViewErasure> {
+  const { views, clock, worker } = parts;
+  const through = await erasureOfLog(parts, stream, asked);
+  if (!(await showNewEpoch(parts, stream, through))) {
+    await worker.look(stream);
+    return { through, rows: 0, isDone: false };
+  }
+  const endsAtMs = clock.monotonic() + CALL_MS;
+  let rows = 0;
+  do {
+    const dropped = await views.dropEpochs(stream, DROPPED_ROWS_MAX);
+    if (dropped === 0) return { through, rows, isDone: true };
+    rows += dropped;
+  } while (clock.monotonic() < endsAtMs);
+  return { through, rows, isDone: false };
+}
+
+/** The seq through which the log was erased; 0: it has never had an op. */
+async function erasureOfLog({ opStore, views }: EraseViewParts, stream: string, asked: bigint | null): Promise<bigint> {
+  const refusal = (reason: string) =>
+    new Fault('conflict', `the documents of stream ${JSON.stringify(stream)} were not erased: ${reason}`);
+  const shown = await views.mark(stream);
+  const floor = await opStore.floor(stream);
+  if (asked !== null && asked !== floor)
+    throw refusal(`its log is erased through seq ${floor}, not ${asked}; run tidemark erase`);
+  if ((asked === null || floor === 0n) && (await opStore.readAhead(stream, floor, 1)).length > 0)
+    throw refusal('its log has ops; erase the log first, or run tidemark erase, which does both');
+  if (shown === null) return floor;
+  if (shown.watermark.foldedThrough > (await opStore.head(stream)))
+    throw refusal('its log ends below their watermark; if the log is a copy, start a relay on it with RELAY_RESTORED');
+  if (floor === 0n && (await views.kinds(stream, shown.epoch)).length > 0)
+    throw refusal('its log has no ops and no record of an erasure; tidemark fold rebuild removes them');
+  return floor;
+}
+
+/** False: the epoch is not shown yet. It lacks ops that came after the erasure, or another worker came in between. */
+async function showNewEpoch(parts: EraseViewParts, stream: string, through: bigint): Promise<boolean> {
+  const { views, revisions } = parts;
+  const isNew = (mark: StoredMark | null) => erasedThrough(mark) === through;
+  // In this order: a build that is shown between the two reads is then not missed.
+  const found = await views.build(stream);
+  const shown = await views.mark(stream);
+  if (found !== null && !isNew(found)) await views.abandonBuild(stream, found.epoch);
+  if (isNew(shown)) return true;
+  const build = found !== null && isNew(found) ? found : await views.startBuild(stream, revisions, through);
+  if (build === 'conflict') return false;
+  if (shown !== null && !knowsSeqs(build.watermark, shown.watermark)) return false;
+  return (await views.switchTo(stream, build.epoch)) === 'switched';
+}
