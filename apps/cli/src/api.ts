@@ -49,6 +49,10 @@ export class Api {
   async verbatim<T>(route: string): Promise<T> {
     const answer = await this.send('GET', route);
     if (answer.status >= 300) throw this.refusal(answer);
+    return this.verbatimOf<T>(answer);
+  }
+
+  verbatimOf<T>(answer: Answer): T {
     return this.jsonOf<T>(answer, (_, value, at) => (typeof value === 'number' && at ? rawJSON(at.source) : value));
   }
 

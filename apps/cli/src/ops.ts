@@ -7,18 +7,10 @@ import { type Call, type Command, type Options, wholeOption } from './command.ts
 import { targetOf, targetOptions } from './contexts.ts';
 import { type Entry, type Input, openInput, utf8Of } from './input.ts';
 import { jsonRecords } from './json-records.ts';
-import {
-  complain,
-  flush,
-  messageOf,
-  Problem,
-  say,
-  sayAll,
-  sayJson,
-  shortened,
-  usage,
-  withProgress,
-} from './terminal.ts';
+import { otherStreams } from './reading/notes.ts';
+import { lineOf, linesWithSeqs } from './reading/op-lines.ts';
+import { wantsColumns } from './reading/printer.ts';
+import { complain, flush, messageOf, Problem, say, sayAll, sayJson, usage, withProgress } from './terminal.ts';
 
 export const push: Command = {
   summary: 'append the ops of a file or of standard input to a stream',
@@ -35,6 +27,7 @@ export const push: Command = {
 
 const READING: Options = {
   'limit N': 'stop after this many ops',
+  columns: 'print seq and time first also into a pipe, which otherwise gets the op id',
   pages: 'print {"ops":[...],"next":SEQ} per line, for programs that keep the cursor',
   ...targetOptions('relay'),
 };
@@ -43,6 +36,7 @@ export const pull: Command = {
   summary: 'print the ops of a stream',
   args: 'STREAM',
   options: { 'since SEQ': 'begin after this seq; default 0', ...READING },
+  notes: ['Example: tidemark pull 0.events --since 100 --limit 10'],
   run: (call) => print(call, { follow: false }),
 };
 
@@ -54,7 +48,7 @@ export const tail: Command = {
     'since SEQ': 'or after this seq',
     ...READING,
   },
-  notes: ['If the relay goes away, it waits and continues where it was.'],
+  notes: ['If the relay goes away, it waits and continues where it was.', 'Example: tidemark tail 0.events --last 3'],
   run: (call) => print(call, { follow: true }),
 };
 
@@ -138,11 +132,19 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
       );
   }
   if (follow && since === undefined) cursor = await beforeLast(api, stream, last ?? 10n);
+  if (follow && cursor === 0n) await sayIfUnknown(call, api, stream);
   const relay = connectRelay({ ...api.connection, ...(follow && { retry: { attemptsMax: 1 } }) });
   const nextPage = async (): Promise<Page | void> => {
     const options = { limit: Number(limit !== undefined && limit - count < PAGE_OPS ? limit - count : PAGE_OPS) };
     return (await (follow ? relay.tail(stream, cursor, options) : relay.pages(stream, cursor, options)).next()).value;
   };
+  // Without an answer the seqs of the page are shown as unknown, and the next page reports the failure.
+  const probe = (after: bigint, most: number) =>
+    relay
+      .pages(stream, after, { limit: most })
+      .next()
+      .then(({ value }) => value)
+      .catch(() => undefined);
   await withProgress(async (report) => {
     while (count !== limit) {
       const page = await (follow ? patiently(nextPage) : nextPage()).catch((error: unknown) => {
@@ -150,6 +152,7 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
       });
       if (page === undefined) break;
       if (call.flags.has('pages')) say(encodePage(page.ops, page.next).toString());
+      else if (wantsColumns(call)) sayAll(await linesWithSeqs(page, cursor, probe));
       else sayAll(page.ops.map(call.json ? encodeOp : lineOf));
       if (!(await flush())) return;
       [cursor, count] = [page.next, count + BigInt(page.ops.length)];
@@ -157,6 +160,14 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
     }
     complain(`${count} ops; continue with --since ${cursor}`);
   });
+  if (!follow && cursor === 0n) await sayIfUnknown(call, api, stream);
+}
+
+/** The relay answers for a mistyped name as for a stream without ops. Programs that poll are spared the listing of streams. */
+async function sayIfUnknown({ json, flags }: Call, api: Api, stream: string): Promise<void> {
+  if (json || flags.has('pages')) return;
+  const head = await api.head(stream).catch(() => null);
+  if (head === 0n) complain(`${stream} has never had an op; ${await otherStreams(api, stream)}`);
 }
 
 /** The cursor before the last `count` seqs of a stream, without those that a restore has skipped. */
@@ -184,6 +195,3 @@ async function patiently<T>(work: () => Promise<T>): Promise<T> {
     }
   }
 }
-
-const lineOf = ({ opId, opType, targetKind, targetId, field, value }: Op): string =>
-  `${opId}  ${opType}  ${targetKind}/${targetId}  ${field}  ${shortened(value ?? '')}`.trimEnd();

@@ -52,6 +52,12 @@ export const say = (line: string): void => print(process.stdout, [line]);
 export const sayAll = (lines: readonly string[]): void => print(process.stdout, lines);
 export const complain = (line: string): void => print(process.stderr, [line]);
 
+/** For a file format: only a terminal gets control characters as escapes. */
+export function sayRaw(lines: readonly string[], lineEnd: string): void {
+  if (process.stdout.isTTY) return sayAll(lines);
+  process.stdout.write(lines.map((line) => line + lineEnd).join(''));
+}
+
 export const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
 
 /** A bigint becomes a number with all its digits. */

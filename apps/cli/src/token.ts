@@ -12,9 +12,12 @@ export const token: Command = {
       'comma-separated streams, or * for all; a * at the end of a name matches every stream with that prefix',
     'roles LIST': 'comma-separated roles, for the grants of ingest tables',
     'claims JSON': 'claims for the checks of ingest tables, such as {"org":"acme"}',
-    'expires TIME': 'such as 2027-01-31T00:00:00Z; default never',
+    'expires TIME': 'a duration (15m, 12h, 30d, 8w), a day that begins in UTC (2030-01-31) or a time; default never',
   },
-  notes: ['Give --tenants, --streams or both. With both, a request must match both. No file is written.'],
+  notes: [
+    'Give --tenants, --streams or both. With both, a request must match both. No file is written.',
+    "Example: tidemark token --name mobile --streams 'project-*' --expires 90d",
+  ],
   async run({ values, json }) {
     const made = await make(values);
     if (json) return sayJson(made);
@@ -35,12 +38,30 @@ async function make({ name, actions = 'read,write', tenants, streams, roles, cla
   };
   const hash = `sha256:${createHash('sha256').update(token).digest('hex')}`;
   const entry = {
-    ...{ name, hash, ...(expires !== undefined && { expires }), grants: [grant] },
+    name,
+    hash,
+    ...(expires !== undefined && { expires: timeOf(expires) }),
+    grants: [grant],
     ...(roles !== undefined && { roles: listOf('roles', roles) }),
     ...(claims !== undefined && { claims: claimsOf(claims) }),
   };
   await judge(entry);
+  if (entry.expires !== undefined && Date.parse(entry.expires) <= Date.now())
+    throw usage(
+      `--expires: ${entry.expires} is not in the future, so the token would never work; give a later time, or a duration such as 30d`,
+    );
   return { token, entry };
+}
+
+const UNIT_SECS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 };
+
+/** A duration or a day as the time that the file wants. Any other text stays, and is judged with the entry. */
+function timeOf(text: string): string {
+  if (/^\d{4}-\d\d-\d\d$/.test(text)) return `${text}T00:00:00Z`;
+  const [, count, unit = ''] = /^(\d{1,7})([smhdw])$/.exec(text) ?? [];
+  if (count === undefined) return text;
+  const secs = Math.floor(Date.now() / 1000) + Number(count) * UNIT_SECS[unit]!;
+  return new Date(secs * 1000).toISOString().replace('.000', '');
 }
 
 function listOf(option: string, text: string): string[] {
@@ -65,6 +86,9 @@ async function judge(entry: object): Promise<void> {
   try {
     readTokens(JSON.stringify({ tokens: [entry] }));
   } catch (error) {
-    throw usage(messageOf(error).replace(/tokens\[0\]\.(?:grants\[0\]\.)?(\w+)(?:\[\d+\])?/g, '--$1'));
+    const why = messageOf(error).replace(/tokens\[0\]\.(?:grants\[0\]\.)?(\w+)(?:\[\d+\])?/g, '--$1');
+    throw usage(
+      why.replace(/--expires: must be a time such as [\w:-]+/, '$&, a day, or a duration such as 12h or 30d'),
+    );
   }
 }

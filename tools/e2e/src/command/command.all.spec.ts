@@ -83,6 +83,18 @@ test('ingest posts the good records of files once, names the bad ones, and docum
   );
 });
 
+test('documents writes columns and CSV, names what exists, and follows the records that meet a filter', async () => {
+  const event = (id: string, record: string) =>
+    op(id, record).replace('"todo"', '"event"').replace('"item"', '"rides"').replace('"t"', '"body"');
+  await tidemark('push 0.rides', {}, event('a', '{"who":"=Bo","paid":{"fare":-1.50}}') + event('b', '{"who":"Al"}'));
+  const following = begin('documents 0.rides --min-seq 2 --follow --where {"who":"=Bo"} --limit 2');
+  await following.says(/^a /m);
+  expect((await tidemark('documents 0.rides --csv')).stdout).toBe("id,who,paid.fare\r\na,'=Bo,-1.50\r\nb,Al,\r\n");
+  expect((await tidemark('documents 0.rdes')).stderr).toMatch(/^0.rdes has no documents; other streams: .*0.rides/);
+  await tidemark('push 0.rides', {}, event('c', '{"who":"Al"}') + event('d', '{"who":"=Bo"}'));
+  expect(await following.ended).toMatchObject({ code: 0, stdout: 'id  who  paid.fare\na   =Bo      -1.50\nd   =Bo\n' });
+});
+
 test('pull prints what push has read, over several pages, and a bad op stops a push in order', async () => {
   const ops = Array.from({ length: 1200 }, (_, n) => op(`o${n}`)).join('');
   const cut = await tidemark('push many', {}, `${op('o0')}{"op_id":"bad"}\n${op('late')}`);

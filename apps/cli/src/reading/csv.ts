@@ -1,0 +1,80 @@
+import { randomUUID } from 'node:crypto';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
+import os from 'node:os';
+import path from 'node:path';
+import { JsonNumber, type JsonValue } from '@tidemark/wire';
+import { flush, messageOf, Problem, sayRaw } from '../terminal.ts';
+import { Columns, type Row, textOf } from './rows.ts';
+
+/** As many as a spreadsheet has. */
+const COLUMNS_MAX = 16_384;
+const WRITE_CHARS = 256 * 1024;
+
+/**
+ * Prints rows as CSV (RFC 4180). The header must name members that only the last row has, so the rows wait in a temporary file: memory stays
+ * bounded, and a list that fails halfway prints nothing.
+ */
+export async function sayCsv(batches: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>): Promise<void> {
+  const file = await openNameless().catch(failOfSpool);
+  try {
+    const columns = new Columns();
+    for await (const rows of batches) {
+      const lines = rows.map((row) => spooled(row, columns));
+      await file.appendFile(lines.join('')).catch(failOfSpool);
+    }
+    await copy(file, columns);
+  } finally {
+    await file.close();
+  }
+}
+
+/** Its name is removed at once, so that no end of the process leaves the user's data behind. */
+async function openNameless(): Promise<FileHandle> {
+  const name = path.join(os.tmpdir(), `tidemark-${randomUUID()}`);
+  const file = await open(name, 'ax+', 0o600);
+  await unlink(name);
+  return file;
+}
+
+function failOfSpool(error: unknown): never {
+  const cure = 'set TMPDIR to a folder with room for them; nothing was printed';
+  throw new Problem(`--csv: cannot keep the rows in ${os.tmpdir()}: ${messageOf(error)}; ${cure}`);
+}
+
+/** One line: the number of columns so far, and the row with that many cells. Later columns are only appended. */
+function spooled(row: Row, columns: Columns): string {
+  columns.add(row);
+  if (columns.names.size > COLUMNS_MAX)
+    throw new Problem(`--csv: the documents have more than ${COLUMNS_MAX} members; use --json. Nothing was printed`);
+  const cells = [...columns.names.keys()].map((pointer) => csvCell(row.get(pointer) ?? null));
+  // A reader of lines would also break at these two, which JSON leaves as they are.
+  const line = JSON.stringify([cells.length, cells.join(',')]).replaceAll('\u2028', '\\u2028');
+  return `${line.replaceAll('\u2029', '\\u2029')}\n`;
+}
+
+async function copy(file: FileHandle, { names }: Columns): Promise<void> {
+  let [lines, chars] = [[[...names.values()].map(csvCell).join(',')], 0];
+  for await (const line of file.readLines({ start: 0, autoClose: false })) {
+    const [count, cells] = JSON.parse(line) as [number, string];
+    lines.push(cells + ','.repeat(names.size - count));
+    chars += cells.length + names.size;
+    if (chars < WRITE_CHARS) continue;
+    sayRaw(lines, '\r\n');
+    if (!(await flush())) return;
+    [lines, chars] = [[], 0];
+  }
+  sayRaw(lines, '\r\n');
+}
+
+/** A spreadsheet may trim a cell before it looks for a formula, and takes the full-width signs too. */
+const FORMULA = /^(?:[\t\r\n]|\s*[=+\-@＝＋－＠])/;
+
+/** Text that a spreadsheet would compute gets a `'` before it. A JSON number is no formula, so a negative one stays a number. */
+export function csvCell(value: JsonValue): string {
+  if (value === null) return '';
+  if (value instanceof JsonNumber) return value.text;
+  const text = textOf(value);
+  const inert = FORMULA.test(text) ? `'${text}` : text;
+  // Semicolons and tabs are quoted too, because many spreadsheets split at them.
+  return /[",;\t\r\n]/.test(inert) ? `"${inert.replaceAll('"', '""')}"` : inert;
+}

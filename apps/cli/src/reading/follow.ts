@@ -1,0 +1,124 @@
+import { hash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseWhere, recordMeets } from '@tidemark/views';
+import { writeJson } from '@tidemark/wire';
+import { segment, streamRoute } from '../api.ts';
+import { type Call, wholeOption } from '../command.ts';
+import { complain, EXIT, flush, messageOf, Problem, say, sayJson, usage } from '../terminal.ts';
+import { Doubts, kindsOf, sayWhatExists } from './notes.ts';
+import { type Document, listRoute, type Page, pageOf, recordOf, type Source } from './pages.ts';
+import { printerOf } from './printer.ts';
+import { pointerTo } from './rows.ts';
+
+const WAIT_SECS = 25;
+const PAUSE_MS = 1000;
+
+/** Prints the documents, and then each one that changes, until `--limit` or a signal ends it. With `id`, only that document. */
+export async function follow(call: Call, source: Source, id: string | undefined, wait: URLSearchParams): Promise<void> {
+  const { api, stream, kind } = source;
+  const meets = filterOf(call.values.where);
+  const shown = new Shown((document) => (id === undefined || document.id === id) && meets(document));
+  const [print, doubts] = [printerOf(call, source), new Doubts(source)];
+  // Waits for --min-seq, reports a wrong address at once, and tells why a filter finds nothing.
+  const query = new URLSearchParams([...wait, ['limit', '1']]);
+  if (call.values.where !== undefined) query.set('where', call.values.where);
+  doubts.warn(pageOf(api, await api.send('GET', `${listRoute(source)}?${query}`)).warning);
+  let [left, isLive] = [Number(wholeOption(call, 'limit', 1n) ?? Infinity), false];
+  for await (const page of changesOf(source, id ?? '')) {
+    const { changed, removed } = shown.take(page);
+    print(changed.slice(0, left));
+    for (const gone of removed) {
+      if (call.json) sayJson({ stream, kind, id: gone, removed: true });
+      else say(`${gone}  (removed)`);
+    }
+    doubts.warn(page.warning);
+    doubts.note(changed);
+    doubts.sayUnreadable({ withCounts: false });
+    left -= changed.length;
+    if (!(await flush()) || left <= 0) return;
+    if (isLive || !page.isComplete) continue;
+    isLive = true;
+    if (shown.count === 0) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
+    await doubts.sayIncomplete(page.foldedThrough, shown.count === 0);
+    if (!call.json) complain(`${shown.count} documents; waiting for changes, Ctrl-C ends`);
+  }
+}
+
+/** The route of changes has no filter, so the rules of a list are applied here. */
+function filterOf(text: string | undefined): (document: Document) => boolean {
+  try {
+    const where = text === undefined ? [] : parseWhere(text);
+    // A field is named as it is, never by a pointer.
+    const ofFields = where.map((condition) => ({ ...condition, field: pointerTo(condition.field) }));
+    return (document) => {
+      const record = recordOf(document);
+      return record === undefined ? recordMeets(document.fields, ofFields) : recordMeets(record, where);
+    };
+  } catch (error) {
+    throw usage(`--${messageOf(error)}`);
+  }
+}
+
+/** Pages with news. It waits for a fold-worker that has gone away, and goes on where it was. */
+async function* changesOf({ api, stream, kind }: Source, prefix: string): AsyncGenerator<Page> {
+  const query = new URLSearchParams({ wait: String(WAIT_SECS), limit: '1000', prefix });
+  const request = { timeoutMs: (WAIT_SECS + 30) * 1000 };
+  for (let isAway = false; ;) {
+    const route = `${streamRoute(stream)}/changes/${segment(kind)}?${query}`;
+    const page = await api
+      .send('GET', route, request)
+      .then((answer) => pageOf(api, answer))
+      .catch((error: unknown) => {
+        if (!(error instanceof Problem) || error.exitCode !== EXIT.unavailable) throw error;
+        if (!isAway) complain(`${error.message}; trying again until it responds`);
+        return null;
+      });
+    isAway = page === null;
+    if (page?.next == null || page.next === query.get('since')) await sleep(PAUSE_MS);
+    else {
+      query.set('since', page.next);
+      yield page;
+    }
+  }
+}
+
+/** What was printed, so that a new snapshot only prints what differs, and a document that is gone or no longer wanted is named. */
+class Shown {
+  readonly #isWanted: (document: Document) => boolean;
+  /** By id. */
+  readonly #digests = new Map<string, string>();
+  /** The ids that the snapshot in progress has not named yet. */
+  #unconfirmed = new Set<string>();
+
+  constructor(isWanted: (document: Document) => boolean) {
+    this.#isWanted = isWanted;
+  }
+
+  get count(): number {
+    return this.#digests.size;
+  }
+
+  take(page: Page): { readonly changed: Document[]; readonly removed: string[] } {
+    if (page.isReset) this.#unconfirmed = new Set(this.#digests.keys());
+    const [changed, gone] = [[] as Document[], new Set(page.removed)];
+    for (const document of page.documents) {
+      this.#unconfirmed.delete(document.id);
+      if (!this.#isWanted(document)) gone.add(document.id);
+      else if (this.#remember(document)) changed.push(document);
+    }
+    if (page.isComplete) {
+      for (const id of this.#unconfirmed) gone.add(id);
+      this.#unconfirmed.clear();
+    }
+    return { changed, removed: [...gone].filter((id) => this.#digests.delete(id)) };
+  }
+
+  /** Whether it differs from what was printed. */
+  #remember({ id, fields }: Document): boolean {
+    const digest = hash('sha1', writeJson(fields), 'base64');
+    if (this.#digests.get(id) === digest) return false;
+    // A copy, because an id that is a slice of its page's text would keep the whole page in memory.
+    this.#digests.set(Buffer.from(id).toString(), digest);
+    return true;
+  }
+}

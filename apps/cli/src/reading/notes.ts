@@ -1,0 +1,115 @@
+import { JsonNumber, JsonObject, parseStreamName } from '@tidemark/wire';
+import { type Api, type Int64, streamRoute } from '../api.ts';
+import { complain, Problem, shortened } from '../terminal.ts';
+import { type Document, type Source, totalOf } from './pages.ts';
+
+// What the reader of an answer should know beside it. All of it goes to standard error, and none of it fails the command.
+
+const NAMES_MAX = 10;
+
+/** Null: the service is too old for the route, the token may not use it, or the service has gone away. */
+async function ifAnswered<T>(api: Api, route: string): Promise<T | null> {
+  return api.ask<T>('GET', route).catch((error: unknown) => {
+    if (error instanceof Problem) return null;
+    throw error;
+  });
+}
+
+export async function kindsOf(api: Api, stream: string): Promise<readonly string[] | null> {
+  return (await ifAnswered<{ kinds?: string[] }>(api, `${streamRoute(stream)}/documents`))?.kinds ?? null;
+}
+
+export function someOf(names: readonly string[]): string {
+  const shown = names.slice(0, NAMES_MAX).map((name) => shortened(name));
+  return `${shown.join(', ')}${names.length > NAMES_MAX ? ', ...' : ''}`;
+}
+
+/** Names streams that the fold-worker or the relay has, first those that are most like the one that was asked for. */
+export async function otherStreams(api: Api, asked: string): Promise<string> {
+  const route = api.service === 'fold' ? '/v1/fold/streams' : '/v1/streams';
+  const page = await ifAnswered<{ streams?: { stream: string }[]; next: string | null }>(api, `${route}?limit=100`);
+  const table = parseStreamName(asked) === null ? `; the stream of a table is TENANT.TABLE, such as 0.${asked}` : '';
+  if (page?.streams === undefined) return `check its name${table}`;
+  const names = page.streams.map(({ stream }) => stream).filter((stream) => stream !== asked);
+  if (names.length === 0) return 'there is no other stream';
+  const alike = (name: string) => Number(name.toLowerCase().includes(asked.toLowerCase()));
+  return `other streams: ${someOf(names.toSorted((a, b) => alike(b) - alike(a)))}`;
+}
+
+/** Says what there is instead, if the stream has no documents of the kind. `streams`: false spares a program that polls their listing. */
+export async function sayWhatExists(
+  { api, stream, kind }: Source,
+  kinds: readonly string[] | null,
+  { streams }: { streams: boolean },
+): Promise<void> {
+  if (kinds === null || kinds.includes(kind)) return;
+  if (kinds.length > 0) complain(`${stream} has no kind ${kind}; its kinds: ${someOf(kinds)}`);
+  else complain(`${stream} has no documents${streams ? `; ${await otherStreams(api, stream)}` : ''}`);
+}
+
+interface Watermark {
+  readonly floor?: Int64;
+  readonly skipped?: readonly unknown[];
+  readonly not_folded?: Readonly<Record<string, number>>;
+  readonly build?: object | null;
+}
+
+/** Collects the doubts about the documents that pass it. */
+export class Doubts {
+  readonly #source: Source;
+  /** By member: the amounts that the totals so far could not read. */
+  readonly #unreadable = new Map<string, bigint>();
+  readonly #warnings = new Set<string>();
+  #hasTotals = false;
+
+  constructor(source: Source) {
+    this.#source = source;
+  }
+
+  /** Prints a `Tidemark-Warning`, unless it was printed before. */
+  warn(warning: string | null): void {
+    if (warning === null || this.#warnings.has(warning)) return;
+    this.#warnings.add(warning);
+    complain(`warning: ${warning}`);
+  }
+
+  note(documents: readonly Document[]): void {
+    for (const document of documents) {
+      const total = totalOf(this.#source, document);
+      this.#hasTotals ||= total !== null;
+      const unreadable = total?.get('unreadable');
+      if (!(unreadable instanceof JsonObject)) continue;
+      for (const [member, count] of unreadable.members)
+        if (count instanceof JsonNumber && /^\d+$/.test(count.text))
+          this.#unreadable.set(member, (this.#unreadable.get(member) ?? 0n) + BigInt(count.text));
+    }
+  }
+
+  /** Warns of each member once. The count is left out where the same total passes again and again. */
+  sayUnreadable({ withCounts }: { withCounts: boolean }): void {
+    for (const [member, count] of this.#unreadable) {
+      const events = withCounts ? `${count} of the events` : 'some events';
+      const cure = 'the column unreadable shows their groups; send amounts like 12.50';
+      this.warn(`${member} is no readable number in ${events}, and ${this.#source.kind} leaves it out there: ${cure}`);
+    }
+  }
+
+  /** Asks how far the stream is folded. An empty answer and a total look complete even when they are not. */
+  async sayIncomplete(foldedThrough: bigint, isEmpty: boolean): Promise<void> {
+    if (!this.#hasTotals && !isEmpty) return;
+    const { api, stream, kind } = this.#source;
+    const [mark, lag] = await Promise.all([
+      ifAnswered<Watermark>(api, `${streamRoute(stream)}/watermark`),
+      ifAnswered<{ lag_ops?: Int64 }>(api, `${streamRoute(stream)}/lag`),
+    ]);
+    if (BigInt(lag?.lag_ops ?? 0) > 0n)
+      this.warn(`${kind} is only complete through seq ${foldedThrough}: ${lag?.lag_ops} ops are not folded yet`);
+    if (mark?.build) this.warn(`${stream} is being folded again: new and changed totals and reducers show after that`);
+    if (this.#hasTotals && BigInt(mark?.floor ?? 0) > 0n)
+      this.warn(`${kind} may lack events up to seq ${mark?.floor}, which were deleted before they were folded`);
+    if (this.#hasTotals && mark?.skipped?.length)
+      this.warn(`${kind} lacks events that may still arrive in skipped seqs; see tidemark fold mark ${stream}`);
+    for (const [domain, ops] of Object.entries((isEmpty && mark?.not_folded) || {}))
+      this.warn(`no reducer folded ${ops} ops of the domain ${domain} in ${stream}; see tidemark fold status`);
+  }
+}

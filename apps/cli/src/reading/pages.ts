@@ -1,0 +1,92 @@
+import { JsonNumber, JsonObject, type JsonValue, parseStreamName, readJson } from '@tidemark/wire';
+import { type Answer, type Api, segment, streamRoute } from '../api.ts';
+
+/** The documents of one kind at a fold-worker. */
+export interface Source {
+  readonly api: Api;
+  readonly stream: string;
+  readonly kind: string;
+}
+
+export interface Document {
+  readonly id: string;
+  readonly fields: JsonObject;
+  /** As the fold-worker sent it. */
+  readonly whole: JsonObject;
+}
+
+/** A page of a list or of changes, with all digits and with members in their stored order. */
+export interface Page {
+  readonly documents: readonly Document[];
+  readonly next: string | null;
+  readonly foldedThrough: bigint;
+  readonly warning: string | null;
+  /** The other three are only set in a page of changes. */
+  readonly removed: readonly string[];
+  readonly isReset: boolean;
+  readonly isComplete: boolean;
+}
+
+export const listRoute = ({ stream, kind }: Source): string => `${streamRoute(stream)}/documents/${segment(kind)}`;
+
+/** Throws a Problem if the answer is a refusal, or no page. */
+export function pageOf(api: Api, answer: Answer): Page {
+  const { members } = bodyOf(api, answer);
+  const [documents, next, removed] = [members.get('documents'), members.get('next'), members.get('removed')];
+  if (!Array.isArray(documents) || (next !== null && typeof next !== 'string')) throw api.stranger();
+  const through = members.get('folded_through');
+  return {
+    documents: documents.map((one) => documentOf(api, one)),
+    next,
+    foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
+    warning: answer.headers.get('tidemark-warning'),
+    removed: Array.isArray(removed) ? removed.map(String) : [],
+    isReset: members.get('reset') === true,
+    isComplete: members.get('complete') === true,
+  };
+}
+
+/** The answer with one document, as a page that holds it. */
+export function pageOfOne(api: Api, answer: Answer): Page {
+  const whole = bodyOf(api, answer);
+  const through = whole.members.get('folded_through');
+  return {
+    documents: [documentOf(api, whole)],
+    next: null,
+    foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
+    warning: answer.headers.get('tidemark-warning'),
+    removed: [],
+    isReset: false,
+    isComplete: true,
+  };
+}
+
+function bodyOf(api: Api, answer: Answer): JsonObject {
+  if (answer.status >= 300) throw api.refusal(answer);
+  try {
+    const body = readJson(answer.text, { depthMax: Infinity, checkSurrogates: false });
+    if (body instanceof JsonObject) return body;
+  } catch {
+    // Reported below, like JSON of another form.
+  }
+  throw api.stranger();
+}
+
+function documentOf(api: Api, whole: JsonValue): Document {
+  if (!(whole instanceof JsonObject)) throw api.stranger();
+  const [id, fields] = [whole.members.get('id'), whole.members.get('fields')];
+  if (typeof id !== 'string' || !(fields instanceof JsonObject)) throw api.stranger();
+  return { id, fields, whole };
+}
+
+/** The value of a document whose only field is `body`, such as a record or a total. */
+export function recordOf({ fields: { members } }: Document): JsonValue | undefined {
+  return members.size === 1 ? members.get('body') : undefined;
+}
+
+/** The members of a total: a document in the stream of a table that is no record, and has a count. Null for other documents. */
+export function totalOf({ stream, kind }: Source, document: Document): JsonObject['members'] | null {
+  const [table, body] = [parseStreamName(stream)?.table, recordOf(document)];
+  if (table === undefined || table === kind || !(body instanceof JsonObject)) return null;
+  return body.members.get('count') instanceof JsonNumber ? body.members : null;
+}
