@@ -1,17 +1,18 @@
 import type { OpStore } from '@tidemark/op-store';
-import type { Revisions, StoredMark, Views } from '@tidemark/views';
+import type { StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import type { EpochFolder } from './epoch-folder.ts';
 import { rebuildStart } from './rebuild-start.ts';
-import { compareRevisions } from './reducers/reducer.ts';
 import type { FoldMetrics } from './report.ts';
+import { totalsOf } from './totals/epoch-totals.ts';
+import type { StreamRevisions } from './totals/revisions.ts';
 import { knowsSeqs } from './watermark.ts';
 
 export interface BuildFolderOptions {
   readonly opStore: OpStore;
   readonly views: Views;
   readonly epochs: EpochFolder;
-  readonly revisions: Revisions;
+  readonly wanted: StreamRevisions;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: FoldMetrics;
   /** Called with the mark of an epoch that has just become the shown one. */
@@ -62,10 +63,10 @@ export class BuildFolder {
 
   /** Abandons a build whose reducers are older than ours. */
   async #current(stream: string): Promise<StoredMark | 'others' | null> {
-    const { views, revisions, metrics } = this.#options;
+    const { views, wanted, metrics } = this.#options;
     const build = await views.build(stream);
     if (build === null) return null;
-    const ours = compareRevisions(revisions, build.revisions);
+    const ours = wanted.order(stream, build.revisions);
     if (ours === 'same') return build;
     if (ours !== 'newer') return 'others';
     await views.abandonBuild(stream, build.epoch);
@@ -75,13 +76,20 @@ export class BuildFolder {
   }
 
   async #start(stream: string): Promise<StoredMark | 'conflict' | 'refused'> {
-    const { opStore, views, revisions, metrics } = this.#options;
-    const start = await rebuildStart(opStore, stream, await views.mark(stream));
+    const { opStore, views, wanted, metrics } = this.#options;
+    const shown = await views.mark(stream);
+    const start = await rebuildStart(opStore, stream, shown);
     if (start === null) return this.#refuse(stream, await opStore.floor(stream));
-    const build = await views.startBuild(stream, revisions, start);
+    const build = await views.startBuild(stream, wanted.next(stream, shown?.revisions), start);
     if (build === 'conflict') return 'conflict';
     metrics.epoch('build');
-    this.#log(stream, build, 'rebuild started for newer reducers');
+    this.#log(
+      stream,
+      build,
+      totalsOf(build.revisions) === null
+        ? 'rebuild started for newer reducers'
+        : 'rebuild started for newer reducers or totals',
+    );
     return build;
   }
 

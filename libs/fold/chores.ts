@@ -1,8 +1,8 @@
 import { type BackoffShape, type Clock, type Logger, type Random, asFault, backoffMs } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import { FIRST_EPOCH, type Revisions, type StoredMark, type Views } from '@tidemark/views';
+import { FIRST_EPOCH, type StoredMark, type Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
-import { compareRevisions } from './reducers/reducer.ts';
+import type { StreamRevisions } from './totals/revisions.ts';
 
 /** Does a part of the work. Returns the milliseconds until the next part; null: it is done. */
 type Chore = (signal?: AbortSignal) => Promise<number | null>;
@@ -79,8 +79,7 @@ export interface SweepOptions {
   readonly opStore: OpStore;
   readonly views: Views;
   readonly backlog: Backlog;
-  /** Of this worker's reducers. */
-  readonly revisions: Revisions;
+  readonly wanted: StreamRevisions;
   readonly clock: Clock;
   /** Until the next sweep; null: there is none. */
   readonly sweepMs: number | null;
@@ -98,7 +97,7 @@ const PAGE_PAUSE_MS = 50;
  * seqs at the end of a stream, holes, skipped seqs, a lost change, or a view of older reducers. Streams without a mark come from the feed.
  */
 export function sweepOf(options: SweepOptions): Chore {
-  const { opStore, views, backlog, revisions, clock, sweepMs, onRead, onRetired } = options;
+  const { opStore, views, backlog, wanted, clock, sweepMs, onRead, onRetired } = options;
   let after: string | null = null;
   return async () => {
     // Queued work comes first.
@@ -109,7 +108,7 @@ export function sweepOf(options: SweepOptions): Chore {
       if (mark.epoch > FIRST_EPOCH) onRetired(stream);
       const head = await opStore.head(stream);
       const { foldedThrough, skipped } = mark.watermark;
-      const isOutdated = compareRevisions(revisions, mark.revisions) === 'newer' || mark.notes?.hasLostOps;
+      const isOutdated = wanted.order(stream, mark.revisions) === 'newer' || mark.notes?.hasLostOps;
       if (head > foldedThrough || skipped.length > 0 || isOutdated || (await views.build(stream)) !== null)
         backlog.add(stream, head, clock.monotonic());
     }

@@ -14,6 +14,7 @@ import {
   whyNothing,
 } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
+import { shownRevisions } from './totals/revisions.ts';
 import { emptyWatermark } from './watermark.ts';
 
 // What readers get over HTTP, as JSON text. Values are inserted as they were written, and 64-bit integers as integers. The mark is read before the
@@ -134,7 +135,7 @@ export async function readWatermark(views: Views, stream: string): Promise<strin
   return (
     `{"stream":${quoteJson(stream)},"epoch":${epoch},"folded_through":${foldedThrough},` +
     `"ahead":${rangesText(ahead)},"holes":${holesText(holes)},"skipped":${rangesText(skipped)},"floor":${floor},` +
-    `${notFolded}"revisions":${countsText(revisions)},"build":${build === null ? 'null' : buildText(build)}}`
+    `${notFolded}"revisions":${countsText(shownRevisions(revisions))},"build":${build === null ? 'null' : buildText(build)}}`
   );
 }
 

@@ -4,9 +4,11 @@ import type { StoredMark } from '@tidemark/views';
 import { traceparentsOf } from '@tidemark/wire';
 import { HoleFolder, OPS_REMOVED, PAGE_BYTES_MAX, type Step, type StepParts, passMissing } from './holes.ts';
 import { runsOf, without } from './seq-ranges.ts';
+import type { TotalsFolder } from './totals/totals-folder.ts';
 import { coverAll, raiseFloor, unknownOf, withFloor } from './watermark.ts';
 
 export interface EpochFolderParts extends StepParts {
+  readonly totals: TotalsFolder;
   readonly tracer: Tracer;
   /** Called after each page; lets other work of the process run. */
   readonly yieldNow: () => Promise<void>;
@@ -101,16 +103,18 @@ export class EpochFolder {
   }
 
   async #foldPage(stream: string, mark: StoredMark, page: ReadPage): Promise<Step> {
-    const { clock, count, saver, tracer } = this.#parts;
-    const { watermark, epoch } = mark;
+    const { clock, count, saver, totals, tracer } = this.#parts;
+    const { watermark } = mark;
     const ops = unknownOf(watermark, page.ops);
     const traces = traceparentsOf(ops.map(({ op }) => op));
-    const counts = await tracer.span('fold', () => this.#parts.ops.fold(stream, epoch, ops), traces);
+    const counts = await tracer.span('fold', () => this.#parts.ops.fold(stream, mark, ops), traces);
     const range = { from: watermark.foldedThrough + 1n, to: page.next };
     const present = runsOf(page.ops.map(({ seq }) => seq));
     const missing = await passMissing(this.#parts, stream, mark, without(without([range], present), watermark.ahead));
     const next = withFloor(coverAll(watermark, [range, ...missing.jumps], clock.now()), missing.floor);
-    const saved = await saver.save(stream, mark, next, counts.uncovered);
+    const counting = await saver.beginCounting(stream, mark);
+    if (counting !== null) await totals.add(counting, page.ops, page.next);
+    const saved = await saver.save(stream, mark, next, counts.uncovered, [], counting);
     count.ops(counts);
     missing.count();
     return { mark: saved, ops: ops.length };

@@ -1,15 +1,19 @@
 import { type Clock, Fault, highest, type Logger } from '@tidemark/kernel';
 import type { Gap, OpStore } from '@tidemark/op-store';
+import type { FoldTables } from '@tidemark/tables';
 import type { ParkedOp, Revisions, StoredMark, StreamMark, Views } from '@tidemark/views';
 import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker } from './fold-worker.ts';
 import { MarkSaver } from './mark-saver.ts';
 import { OpFolder } from './op-folder.ts';
 import { rebuildStart } from './rebuild-start.ts';
-import { type Reducer, Reducers, compareRevisions, digestsOf, revisionsOf } from './reducers/reducer.ts';
+import { type Reducer, Reducers, digestsOf, revisionsOf } from './reducers/reducer.ts';
 import { type FoldMetrics, type FoldStatus, NO_METRICS, SILENT_LOG } from './report.ts';
 import { type FoldTimelines, jumpedAbove } from './restores.ts';
 import { countOf } from './seq-ranges.ts';
+import { totalsOf } from './totals/epoch-totals.ts';
+import { StreamRevisions, hasReducersOf } from './totals/revisions.ts';
+import { TotalsFolder } from './totals/totals-folder.ts';
 
 export interface FoldOperatorOptions {
   /** The worker of this process. */
@@ -19,6 +23,7 @@ export interface FoldOperatorOptions {
   readonly views: Views;
   /** The same as the worker's. */
   readonly reducers: readonly Reducer[];
+  readonly tables?: FoldTables | undefined;
   readonly clock: Clock;
   readonly log?: Pick<Logger, 'info' | 'warn'>;
   readonly metrics?: FoldMetrics;
@@ -54,6 +59,7 @@ export class FoldOperator {
   readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #metrics: FoldMetrics;
   readonly #revisions: Revisions;
+  readonly #wanted: StreamRevisions;
   readonly #ops: OpFolder;
   readonly #saver: MarkSaver;
 
@@ -62,9 +68,11 @@ export class FoldOperator {
     this.#log = options.log ?? SILENT_LOG;
     this.#metrics = options.metrics ?? NO_METRICS;
     this.#revisions = revisionsOf(options.reducers);
+    this.#wanted = new StreamRevisions(this.#revisions, options.tables);
     this.#ops = new OpFolder({ ...options, reducers: new Reducers(options.reducers), log: this.#log });
     const declared = digestsOf(options.reducers);
-    this.#saver = new MarkSaver({ views: options.views, metrics: this.#metrics, declared, onSaved() {} });
+    const totals = new TotalsFolder({ ...options, pageOpsMax: 1, yieldNow: async () => {} });
+    this.#saver = new MarkSaver({ views: options.views, totals, metrics: this.#metrics, declared, onSaved() {} });
   }
 
   /** Of the worker of this process, with the revisions of its reducers. */
@@ -121,7 +129,7 @@ export class FoldOperator {
   async retry(stream: string, seq: bigint): Promise<Retried> {
     const { opStore, views, clock } = this.#options;
     const { epoch, revisions, parked } = await this.#parkedAt(stream, seq);
-    if (compareRevisions(this.#revisions, revisions) !== 'same') throw otherReducers(stream);
+    if (!hasReducersOf(this.#revisions, revisions)) throw otherReducers(stream);
     const attempts = parked.attempts + 1;
     const [seen] = await opStore.readAhead(stream, seq - 1n, 1);
     if (seen?.seq !== seq) {
@@ -129,7 +137,9 @@ export class FoldOperator {
       await views.park(stream, epoch, { ...parked, reason, parkedAtMs: clock.now(), attempts });
       return { kind: 'parked', reason };
     }
-    const counts = await this.#ops.fold(stream, epoch, [seen], attempts);
+    // Totals count every event that can be read, parked or not. This one they have passed.
+    if (parked.opId === null && totalsOf(revisions)?.eventOf(seen)) await this.#recount(stream);
+    const counts = await this.#ops.fold(stream, { epoch, revisions }, [seen], attempts);
     // Also when it is parked again: some of its changes may be stored now.
     await this.#saver.noteLate(stream, epoch, seq);
     if (counts.parked > 0) {
@@ -159,11 +169,11 @@ export class FoldOperator {
     const mark = await views.mark(stream);
     const named = `stream ${JSON.stringify(stream)}`;
     if (mark === null) throw new Fault('not_found', `${named} has no watermark`);
-    const ours = compareRevisions(this.#revisions, mark.revisions);
+    const ours = this.#wanted.order(stream, mark.revisions);
     if (ours === 'older' || ours === 'mixed') throw otherReducers(stream);
     const start = await rebuildStart(opStore, stream, mark);
     if (start === null) throw new Fault('conflict', `${named} cannot be rebuilt: ops were removed from its log`);
-    const build = await views.startBuild(stream, this.#revisions, start);
+    const build = await views.startBuild(stream, this.#wanted.next(stream, mark.revisions), start);
     if (build === 'conflict') throw new Fault('conflict', `${named} is already being rebuilt`);
     this.#metrics.epoch('build');
     this.#log.warn({ stream, epoch: build.epoch }, 'rebuild started by an operator');
@@ -185,8 +195,21 @@ export class FoldOperator {
   }
 
   /** Deletes what the erased ops of the stream have left in the views; see eraseView. */
-  erase(stream: string, through: bigint | null): Promise<ViewErasure> {
-    return eraseView({ ...this.#options, revisions: this.#revisions }, stream, through);
+  async erase(stream: string, through: bigint | null): Promise<ViewErasure> {
+    const revisions = this.#wanted.next(stream, (await this.#options.views.mark(stream))?.revisions);
+    return eraseView({ ...this.#options, revisions }, stream, through);
+  }
+
+  /** Marks the shown epoch as wrong, and starts a build to replace it. A build that is running may have passed the op too. */
+  async #recount(stream: string): Promise<void> {
+    const { opStore, views, worker } = this.#options;
+    const build = await views.build(stream);
+    if (build !== null) await this.#saver.noteLostOps(stream, build.epoch);
+    const shown = await views.mark(stream);
+    if (shown === null || !(await this.#saver.noteLostOps(stream, shown.epoch))) return;
+    const start = await rebuildStart(opStore, stream, shown);
+    if (start !== null) await views.startBuild(stream, shown.revisions, start);
+    await worker.look(stream);
   }
 
   async #parkedAt(

@@ -12,6 +12,7 @@ import {
   untraced,
 } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
+import type { FoldTables } from '@tidemark/tables';
 import type { StoredMark, Views } from '@tidemark/views';
 import { Backlog, type Task, type Trouble } from './backlog.ts';
 import { Chores, sweepOf, type SweepOptions } from './chores.ts';
@@ -21,6 +22,7 @@ import { type FoldMetrics, type FoldStatus, MarkFindings, NO_METRICS, SILENT_LOG
 import { type FoldTimelines, jumpedAbove } from './restores.ts';
 import { countOf } from './seq-ranges.ts';
 import { StreamFolder } from './stream-folder.ts';
+import { StreamRevisions } from './totals/revisions.ts';
 import { RANGES_MAX } from './watermark.ts';
 
 export interface FoldWorkerOptions {
@@ -29,6 +31,8 @@ export interface FoldWorkerOptions {
   readonly timelines?: FoldTimelines | undefined;
   readonly views: Views;
   readonly reducers: readonly Reducer[];
+  /** Where new totals come from. Without it the worker still continues the totals that streams have. */
+  readonly tables?: FoldTables | undefined;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly random: Random;
@@ -37,6 +41,8 @@ export interface FoldWorkerOptions {
   readonly tracer?: Tracer;
   /** Ops read, folded and marked together. Default 500. */
   readonly pageOpsMax?: number;
+  /** Memory for the groups of totals that are kept between pages. Default 100 MB. */
+  readonly groupBytesMax?: number;
   /** Ranges above holes that a mark keeps. At this bound nothing more is folded above holes until some are closed. Default RANGES_MAX. */
   readonly rangesMax?: number;
   /**
@@ -103,6 +109,7 @@ export class FoldWorker {
   readonly #chores: Chores;
   readonly #sweep: SweepOptions;
   readonly #findings: MarkFindings;
+  readonly #tablesWatch: { close(): void } | undefined;
   #yieldedAtMs: number;
   #feedFault: Fault | null = null;
   /** The last one that was checkpointed. */
@@ -117,6 +124,7 @@ export class FoldWorker {
     this.#chores = new Chores({ ...options, log });
     this.#findings = new MarkFindings(reducers);
     const revisions = revisionsOf(reducers);
+    const wanted = new StreamRevisions(revisions, options.tables);
     const onRead = (stream: string, mark: StoredMark) => this.#findings.read(stream, mark);
     const onRetired = (stream: string) => this.#chores.add(`drop ${stream}`, () => this.#dropRetired(stream));
     this.#folder = new StreamFolder({
@@ -127,6 +135,7 @@ export class FoldWorker {
       ...options,
       reducers: new Reducers(reducers),
       revisions,
+      wanted,
       declared: digestsOf(reducers),
       log,
       metrics,
@@ -139,8 +148,12 @@ export class FoldWorker {
       onRetired,
       yieldNow: () => this.#yieldNow(),
     });
-    this.#sweep = { ...options, backlog: this.#backlog, revisions, sweepMs, onRead, onRetired };
+    this.#sweep = { ...options, backlog: this.#backlog, wanted, sweepMs, onRead, onRetired };
     if (sweepMs > 0) this.#chores.add('sweep', sweepOf(this.#sweep));
+    this.#tablesWatch = options.tables?.watch((streams) => this.#reviewTables(streams));
+    this.#reviewTables(
+      [...(options.tables?.all() ?? [])].filter(([, { totals }]) => totals.length > 0).map(([stream]) => stream),
+    );
   }
 
   /** Compares every mark with the head of its stream once more. */
@@ -156,6 +169,7 @@ export class FoldWorker {
       attempt = feedFault ? attempt + 1 : 0;
       if (feedFault) await this.#options.sleeper.sleep(backoffMs(attempt, RETRY, this.#options.random), signal);
     }
+    this.#tablesWatch?.close();
   }
 
   /** Reads the feed once, gives some streams one turn each, and checkpoints once. Faults are reported, not thrown. Not reentrant. */
@@ -280,6 +294,19 @@ export class FoldWorker {
       );
     }
     this.#backlog.retryAt(task, nowMs + backoffMs(task.attempt, RETRY, random), trouble);
+  }
+
+  /** Gives the streams a turn if the files of their tables ask for a new epoch. No change in the log has to name them. */
+  #reviewTables(streams: readonly string[]): void {
+    for (const stream of streams) {
+      this.#chores.add(`review ${stream}`, async () => {
+        const mark = await this.#options.views.mark(stream);
+        if (mark === null) return null;
+        this.#sweep.onRead(stream, mark);
+        if (this.#sweep.wanted.order(stream, mark.revisions) === 'newer') await this.look(stream);
+        return null;
+      });
+    }
   }
 
   #addBuild(stream: string): void {

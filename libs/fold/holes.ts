@@ -151,9 +151,9 @@ export class HoleFolder {
     return fitting;
   }
 
-  async #fold(stream: string, { epoch }: StoredMark, ops: readonly SeenOp[], unsaved: Unsaved): Promise<void> {
+  async #fold(stream: string, mark: StoredMark, ops: readonly SeenOp[], unsaved: Unsaved): Promise<void> {
     const { ops: folder, count, clock } = this.#parts;
-    const counts = await folder.fold(stream, epoch, ops);
+    const counts = await folder.fold(stream, mark, ops);
     unsaved.uncovered.push(...counts.uncovered);
     unsaved.onSaved.push(() => count.ops(counts));
     unsaved.state = coverAll(unsaved.state, runsOf(ops.map(({ seq }) => seq)), clock.now());

@@ -1,7 +1,9 @@
 import type { StoredMark, WatermarkState } from '@tidemark/views';
+import { MemoryOpStore } from '@tidemark/op-store/testing';
 import { MemoryViews } from '@tidemark/views/testing';
 import { MarkSaver } from './mark-saver.ts';
 import { NO_METRICS } from './report.ts';
+import { TotalsFolder } from './totals/totals-folder.ts';
 import { emptyWatermark } from './watermark.ts';
 
 const STREAM = '0.events';
@@ -15,7 +17,8 @@ function through(foldedThrough: bigint, ahead: WatermarkState['ahead'] = []): Wa
 function aSaver(views = new MemoryViews()) {
   const saved: StoredMark[] = [];
   const onSaved = (_: string, mark: StoredMark) => void saved.push(mark);
-  return { views, saved, saver: new MarkSaver({ views, metrics: NO_METRICS, declared: new Map(), onSaved }) };
+  const totals = new TotalsFolder({ opStore: new MemoryOpStore(), views, pageOpsMax: 2, yieldNow: async () => {} });
+  return { views, saved, saver: new MarkSaver({ views, totals, metrics: NO_METRICS, declared: new Map(), onSaved }) };
 }
 
 describe('saving a mark', () => {

@@ -1,11 +1,15 @@
 import { Fault } from '@tidemark/kernel';
-import type { MarkNotes, StoredMark, Views, WatermarkState } from '@tidemark/views';
+import type { MarkNotes, SeqRange, StoredMark, Views, WatermarkState } from '@tidemark/views';
 import { compareRevisions } from './reducers/reducer.ts';
 import type { FoldMetrics } from './report.ts';
+import { joined, without } from './seq-ranges.ts';
+import { totalsOf } from './totals/epoch-totals.ts';
+import { type Counting, type TotalsFolder, passedWithoutProof, unproved } from './totals/totals-folder.ts';
 import { isCovered, knows, union } from './watermark.ts';
 
 export interface MarkSaverOptions {
   readonly views: Views;
+  readonly totals: TotalsFolder;
   readonly metrics: Pick<FoldMetrics, 'conflict'>;
   /** Digests of this worker's declarations, by domain. */
   readonly declared: ReadonlyMap<string, string>;
@@ -36,6 +40,7 @@ export class MarkSaver {
    *
    * `uncovered`: the ops between `mark` and `watermark` that no reducer covers. Each is counted once, by the worker whose mark passes it first.
    * `late`: seqs of ops that took effect although `mark` had passed them.
+   * `counting`: the totals as far as the caller has brought them. No mark is stored before the totals have reached it, not even a merged one.
    */
   async save(
     stream: string,
@@ -43,29 +48,86 @@ export class MarkSaver {
     watermark: WatermarkState,
     uncovered: readonly Uncovered[] = [],
     late: readonly bigint[] = [],
+    counting: Counting | null = null,
   ): Promise<StoredMark | null> {
-    const { views, metrics, declared, onSaved } = this.#options;
-    const { epoch, revisions } = mark;
+    const { metrics, declared } = this.#options;
+    let stored = mark;
     let next = watermark;
-    let version = mark.version;
     let notes = withNotes(mark.notes, declared, uncovered, late);
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts++) {
-      if ((await views.saveMark(stream, epoch, next, version, revisions, notes)) === 'saved') {
-        const saved = { watermark: next, epoch, version: version + 1, revisions, ...(notes && { notes }) };
-        onSaved(stream, saved);
-        return saved;
-      }
+      const saved = await this.#saveOn(stream, stored, next, notes, conflicts === 0 ? counting : null);
+      if (saved !== null) return saved;
       metrics.conflict();
-      const stored = await this.#stored(stream, epoch);
-      if (stored === null || stored.version < version) return null;
-      if (compareRevisions(revisions, stored.revisions) !== 'same') return null;
-      if (knows(stored.watermark, watermark)) return stored;
-      version = stored.version;
-      next = union(next, stored.watermark);
-      const uncounted = uncovered.filter(({ seq }) => !isCovered(stored.watermark, { from: seq, to: seq }));
-      notes = withNotes(stored.notes, declared, uncounted, late);
+      const newer = await this.#storedSince(stream, stored);
+      if (newer === null || knows(newer.watermark, watermark)) return newer;
+      stored = newer;
+      next = union(next, newer.watermark);
+      const uncounted = uncovered.filter(({ seq }) => !isCovered(newer.watermark, { from: seq, to: seq }));
+      notes = withNotes(newer.notes, declared, uncounted, late);
     }
     throw contended(stream);
+  }
+
+  /**
+   * Begins to count on top of the mark. Null: the epoch has no totals, or the store does not have that mark any more. A failover may have undone
+   * it together with its totals, and a total that is built on those would have a gap for ever.
+   */
+  async beginCounting(stream: string, mark: StoredMark): Promise<Counting | null> {
+    if (totalsOf(mark.revisions) === null) return null;
+    const stored = await this.#storedSince(stream, mark);
+    return stored?.version === mark.version ? this.#options.totals.begin(stream, mark) : null;
+  }
+
+  /** One attempt. Null: `mark` is not the stored one. */
+  async #saveOn(
+    stream: string,
+    mark: StoredMark,
+    watermark: WatermarkState,
+    notes: MarkNotes | undefined,
+    begun: Counting | null,
+  ): Promise<StoredMark | null> {
+    if (totalsOf(mark.revisions) === null) return this.#replace(stream, mark, watermark, notes);
+    const { totals, declared } = this.#options;
+    const counting = begun ?? (await this.beginCounting(stream, mark));
+    if (counting === null) return null;
+    const noted = await this.#noteSkipping(stream, mark, watermark);
+    if (noted === null) return null;
+    const counted = await totals.finish(stream, counting, watermark);
+    const passed = passedWithoutProof(noted);
+    const isWrong = await totals.hasLateOps(stream, passed, counted);
+    const open = withSkipping(notes, declared, without(unproved(counted, passed), counted.skipped));
+    const saved = await this.#replace(stream, noted, counted, isWrong ? withLostOps(open, declared) : open);
+    if (saved !== null) totals.saved(stream, saved, counting);
+    return saved;
+  }
+
+  /** A skip is stored before totals pass it. Otherwise this worker could die after their write, and another one fold the op unaware. */
+  async #noteSkipping(stream: string, mark: StoredMark, { skipped }: WatermarkState): Promise<StoredMark | null> {
+    const unnoted = without(skipped, passedWithoutProof(mark));
+    if (unnoted.length === 0) return mark;
+    const skipping = joined([...(mark.notes?.skipping ?? []), ...unnoted]);
+    return this.#replace(stream, mark, mark.watermark, withSkipping(mark.notes, this.#options.declared, skipping));
+  }
+
+  /** Null: `mark` is not the stored one. */
+  async #replace(
+    stream: string,
+    { epoch, version, revisions }: StoredMark,
+    watermark: WatermarkState,
+    notes: MarkNotes | undefined,
+  ): Promise<StoredMark | null> {
+    const { views, onSaved } = this.#options;
+    if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) !== 'saved') return null;
+    const saved = { watermark, epoch, version: version + 1, revisions, ...(notes && { notes }) };
+    onSaved(stream, saved);
+    return saved;
+  }
+
+  /** The stored mark, if it is this one or a later one of the same fold. */
+  async #storedSince(stream: string, { epoch, version, revisions }: StoredMark): Promise<StoredMark | null> {
+    const stored = await this.#stored(stream, epoch);
+    if (stored === null || stored.version < version) return null;
+    return compareRevisions(revisions, stored.revisions) === 'same' ? stored : null;
   }
 
   /** Notes that an op which the mark had passed took effect now. Call it when the changes of the op are stored. */
@@ -73,24 +135,17 @@ export class MarkSaver {
     await this.#note(stream, epoch, (notes) => withNotes(notes, this.#options.declared, [], [seq]));
   }
 
-  /** Notes that the epoch has ops which the log has lost. False: it is retired. */
+  /** Notes that the epoch has ops which the log has lost, or lacks some in its totals. False: it is retired. */
   noteLostOps(stream: string, epoch: number): Promise<boolean> {
-    const { declared } = this.#options;
-    return this.#note(stream, epoch, (notes) => ({ notFolded: new Map(), declared, ...notes, hasLostOps: true }));
+    return this.#note(stream, epoch, (notes) => withLostOps(notes, this.#options.declared));
   }
 
   async #note(stream: string, epoch: number, change: (notes?: MarkNotes) => MarkNotes | undefined): Promise<boolean> {
-    const { views, metrics, onSaved } = this.#options;
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts++) {
       const mark = await this.#stored(stream, epoch);
       if (mark === null) return false;
-      const { watermark, version, revisions } = mark;
-      const notes = change(mark.notes);
-      if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) === 'saved') {
-        onSaved(stream, { ...mark, version: version + 1, ...(notes && { notes }) });
-        return true;
-      }
-      metrics.conflict();
+      if ((await this.#replace(stream, mark, mark.watermark, change(mark.notes))) !== null) return true;
+      this.#options.metrics.conflict();
     }
     throw contended(stream);
   }
@@ -105,6 +160,21 @@ export class MarkSaver {
     const again = await views.mark(stream);
     return again?.epoch === epoch ? again : null;
   }
+}
+
+function withLostOps(notes: MarkNotes | undefined, declared: MarkNotes['declared']): MarkNotes {
+  return { notFolded: new Map(), declared, ...notes, hasLostOps: true };
+}
+
+function withSkipping(
+  notes: MarkNotes | undefined,
+  declared: MarkNotes['declared'],
+  skipping: readonly SeqRange[],
+): MarkNotes | undefined {
+  if (skipping.length > 0) return { notFolded: new Map(), declared, ...notes, skipping };
+  if (notes === undefined) return undefined;
+  const { skipping: _, ...others } = notes;
+  return others;
 }
 
 function contended(stream: string): Fault {
@@ -139,7 +209,7 @@ export function withNotes(
   const declared = new Map([...ours, ...(notes?.declared ?? [])]);
   const { count, seqs } = notes?.late ?? { count: 0, seqs: [] };
   const allLate = { count: count + late.length, seqs: [...seqs, ...late].slice(-LATE_MAX) };
-  const isNoted = notes?.hasLostOps === true || notes?.erasedThrough !== undefined;
+  const isNoted = notes?.hasLostOps === true || notes?.erasedThrough !== undefined || notes?.skipping !== undefined;
   if (notFolded.size + declared.size + allLate.count === 0 && !isNoted) return undefined;
   return { ...notes, notFolded, declared, ...(allLate.count > 0 && { late: allLate }) };
 }

@@ -1,10 +1,11 @@
 import { type Clock, Fault, type Logger, unreachable } from '@tidemark/kernel';
 import type { SeenOp } from '@tidemark/op-store';
-import { RefusedChanges, type ViewChange, type Views } from '@tidemark/views';
+import { RefusedChanges, type StoredMark, type ViewChange, type Views } from '@tidemark/views';
 import { opTraceparent } from '@tidemark/wire';
 import type { Uncovered } from './mark-saver.ts';
 import type { Reduced, Reducers } from './reducers/reducer.ts';
 import type { OpEnd } from './report.ts';
+import { totalsOf } from './totals/epoch-totals.ts';
 
 export type OpCounts = Readonly<Record<OpEnd, number>>;
 
@@ -30,7 +31,8 @@ const PARKS_AT_ONCE = 16;
 
 /**
  * Gives each op its effect: its changes are in the view, or no reducer covers it, or it is parked with the reason (FLD-6). All of it is
- * stored when `fold` resolves, so the mark may pass the ops. Idempotent.
+ * stored when `fold` resolves, so the mark may pass the ops. Idempotent. Only counting writes a total: changes to the kind of
+ * one are left out, and their op counts as not covered.
  */
 export class OpFolder {
   readonly #views: Views;
@@ -51,7 +53,14 @@ export class OpFolder {
   }
 
   /** `attempts`: stored with the ops that get parked; how often they were tried, including this time. */
-  async fold(stream: string, epoch: number, ops: readonly SeenOp[], attempts = 1): Promise<FoldedOps> {
+  async fold(
+    stream: string,
+    { epoch, revisions }: Pick<StoredMark, 'epoch' | 'revisions'>,
+    ops: readonly SeenOp[],
+    attempts = 1,
+  ): Promise<FoldedOps> {
+    const totals = totalsOf(revisions)?.all;
+    const isOfTotal = ({ kind }: ViewChange) => totals?.has(kind) === true;
     const reductions: Reduction[] = [];
     const unfoldable: Unfoldable[] = [];
     const uncovered: Uncovered[] = [];
@@ -60,7 +69,12 @@ export class OpFolder {
         seen.op === null ? { kind: 'refused', reason: seen.problem } : this.#reducers.reduce(seen);
       switch (reduced.kind) {
         case 'folded':
-          reductions.push({ seen, changes: reduced.changes });
+          if (totals === undefined || !reduced.changes.some(isOfTotal)) {
+            reductions.push({ seen, changes: reduced.changes });
+            break;
+          }
+          reductions.push({ seen, changes: reduced.changes.filter((change) => !isOfTotal(change)) });
+          uncovered.push({ seq: seen.seq, domain: seen.op!.domain });
           break;
         case 'not_folded':
           uncovered.push({ seq: seen.seq, domain: seen.op!.domain });
@@ -79,8 +93,14 @@ export class OpFolder {
       const some = unfoldable.slice(at, at + PARKS_AT_ONCE);
       await Promise.all(some.map((one) => this.#park(stream, epoch, one, attempts)));
     }
-    const folded = ops.length - uncovered.length - unfoldable.length;
-    return { folded, not_folded: uncovered.length, parked: unfoldable.length, uncovered };
+    const parked = new Set(unfoldable.map(({ seen }) => seen.seq));
+    const notFolded = uncovered.filter(({ seq }) => !parked.has(seq)).length;
+    return {
+      folded: ops.length - notFolded - parked.size,
+      not_folded: notFolded,
+      parked: unfoldable.length,
+      uncovered,
+    };
   }
 
   /**

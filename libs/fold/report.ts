@@ -1,6 +1,7 @@
 import type { Fault, Logger } from '@tidemark/kernel';
 import type { Revisions, StoredMark } from '@tidemark/views';
 import { type Reducer, digestsOf, revisionsOf } from './reducers/reducer.ts';
+import { withoutTotals } from './totals/revisions.ts';
 
 /** What became of an op that the mark passed. */
 export type OpEnd = 'folded' | 'not_folded' | 'parked';
@@ -107,7 +108,9 @@ export class MarkFindings {
   }
 
   read(stream: string, { revisions, notes }: StoredMark): void {
-    const lacking = [...revisions].filter(([domain, revision]) => revision > (this.#revisions.get(domain) ?? -1));
+    const lacking = [...withoutTotals(revisions)].filter(
+      ([domain, revision]) => revision > (this.#revisions.get(domain) ?? -1),
+    );
     keep(this.#lacking, stream, new Map(lacking));
     const changed = [...(notes?.declared ?? [])].filter(([domain, digest]) => {
       const isSameRevision = revisions.get(domain) === this.#revisions.get(domain);

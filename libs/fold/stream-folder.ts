@@ -7,9 +7,11 @@ import { HoleFolder, type StepCounts } from './holes.ts';
 import { MarkSaver, withNotes } from './mark-saver.ts';
 import { OpFolder } from './op-folder.ts';
 import { rebuildStart } from './rebuild-start.ts';
-import { ANY_DOMAIN, type Reducers, type RevisionOrder, compareRevisions } from './reducers/reducer.ts';
+import { ANY_DOMAIN, type Reducers, type RevisionOrder } from './reducers/reducer.ts';
 import type { FoldMetrics } from './report.ts';
 import { awaitsRebuild, type FoldTimelines } from './restores.ts';
+import { type StreamRevisions, entryIn, hasReducersOf, withTotals } from './totals/revisions.ts';
+import { TotalsFolder } from './totals/totals-folder.ts';
 import { emptyWatermark } from './watermark.ts';
 
 export interface StreamFolderOptions {
@@ -17,7 +19,9 @@ export interface StreamFolderOptions {
   readonly timelines?: FoldTimelines | undefined;
   readonly views: Views;
   readonly reducers: Reducers;
+  /** Of the reducers. */
   readonly revisions: Revisions;
+  readonly wanted: StreamRevisions;
   /** Digests of this worker's declarations, by domain. */
   readonly declared: ReadonlyMap<string, string>;
   readonly clock: Clock;
@@ -27,6 +31,7 @@ export interface StreamFolderOptions {
   readonly pageOpsMax: number;
   readonly rangesMax: number;
   readonly legacyGraceMs: number;
+  readonly groupBytesMax?: number;
   /** Called after each save of a shown mark, and after a switch to another epoch. */
   readonly onSaved: (stream: string, mark: StoredMark) => void;
   /** Called with each shown mark that is read. */
@@ -84,6 +89,7 @@ export class StreamFolder {
   readonly #declaredOnly: EpochFolder;
   readonly #holes: HoleFolder;
   readonly #builds: BuildFolder;
+  readonly #totals: TotalsFolder;
   /** Streams already logged as left to other workers. */
   readonly #loggedOthers = new Set<string>();
   readonly #refused = new Set<string>();
@@ -91,12 +97,20 @@ export class StreamFolder {
   constructor(options: StreamFolderOptions) {
     this.#options = options;
     const { metrics, onSaved, onRetired } = options;
-    const parts = { ...options, ops: new OpFolder(options), saver: new MarkSaver(options), count: countsOf(metrics) };
+    const totals = new TotalsFolder(options);
+    this.#totals = totals;
+    const parts = {
+      ...options,
+      totals,
+      ops: new OpFolder(options),
+      saver: new MarkSaver({ ...options, totals }),
+      count: countsOf(metrics),
+    };
     this.#shown = new EpochFolder(parts);
     const reducers = options.reducers.without(ANY_DOMAIN);
     this.#declaredOnly = new EpochFolder({ ...parts, ops: new OpFolder({ ...options, reducers }) });
     this.#holes = new HoleFolder(parts);
-    const saver = new MarkSaver({ ...options, onSaved() {} });
+    const saver = new MarkSaver({ ...options, totals, onSaved() {} });
     const epochs = new EpochFolder({ ...parts, saver, count: replayCountsOf(metrics) });
     const onSwitched = (stream: string, mark: StoredMark) => {
       this.#recent.delete(stream);
@@ -111,8 +125,8 @@ export class StreamFolder {
     const recent = (await this.#remembered(stream, turn.head)) ?? (await this.#load(stream).catch(faultOfInvalid));
     if (recent instanceof Fault) return this.#refuse(stream, recent);
     const { mark } = recent;
-    const ours = compareRevisions(this.#options.revisions, mark.revisions);
-    if (ours === 'same') return this.#foldShown(stream, recent, turn);
+    const ours = this.#options.wanted.order(stream, mark.revisions);
+    if (ours === 'same' || (await this.#keepsItsTotals(stream, mark))) return this.#foldShown(stream, recent, turn);
     // Other workers move this mark, so it is read again in each turn.
     this.#recent.delete(stream);
     const isServed = mark.watermark.foldedThrough >= turn.head;
@@ -124,6 +138,7 @@ export class StreamFolder {
   /** Reads every mark again before it is used. For after a failure of the stores: a failover may have undone the last saves. */
   forgetMarks(): void {
     this.#recent = new LruMap(RECENT_MAX);
+    this.#totals.forget();
   }
 
   /** A bounded part of the work on a build; `none` when there is none. */
@@ -144,6 +159,12 @@ export class StreamFolder {
     return named >= foldedThrough || (await this.#options.opStore.head(stream)) >= foldedThrough ? recent : undefined;
   }
 
+  /** Newer totals need every event. Once ops were removed from the log, the epoch goes on with the totals that it has. */
+  async #keepsItsTotals(stream: string, mark: StoredMark): Promise<boolean> {
+    const { opStore, revisions } = this.#options;
+    return hasReducersOf(revisions, mark.revisions) && (await rebuildStart(opStore, stream, mark)) === null;
+  }
+
   async #load(stream: string): Promise<RecentStream> {
     const { views, onRetired, onRead } = this.#options;
     const mark = (await views.mark(stream)) ?? (await this.#createMark(stream));
@@ -155,7 +176,8 @@ export class StreamFolder {
 
   /** A new stream's mark is stored before any row, so that only workers with the same reducer revisions fold its first epoch. */
   async #createMark(stream: string): Promise<StoredMark> {
-    const { opStore, views, revisions } = this.#options;
+    const { opStore, views, wanted } = this.#options;
+    const revisions = wanted.next(stream);
     const watermark = emptyWatermark();
     // The change may name a stream that was deleted.
     if ((await opStore.head(stream)) === 0n) return { watermark, epoch: FIRST_EPOCH, version: 0, revisions };
@@ -189,37 +211,46 @@ export class StreamFolder {
   async #foldShown(stream: string, recent: RecentStream, { head, holes, signal }: StreamTurn): Promise<StreamProgress> {
     const turn = { head, holes, pagesMax: PAGES_PER_TURN, signal };
     const { kind, mark, ops } = await this.#shown.advance(stream, recent.mark, turn);
+    if (mark.notes?.hasLostOps && !recent.mark.notes?.hasLostOps) recent.checkAtMs = -Infinity;
     recent.mark = mark;
     const lateOps = kind === 'retired' ? null : await this.#check(stream, recent, head);
     if (kind === 'retired' || lateOps === null) {
       this.#recent.delete(stream);
       return { kind: 'more', mark, ops, reason: '' };
     }
-    this.#recent.set(stream, recent);
+    // A mark that is not stored yet would keep the revisions of this moment.
+    if (recent.mark.version > 0) this.#recent.set(stream, recent);
     const reason = `seq ${recent.mark.watermark.foldedThrough + 1n} is missing, and may still arrive`;
     return { kind: kind === 'through' ? 'served' : kind, mark: recent.mark, ops: ops + lateOps, reason };
   }
 
   /** Looks now and then for what no change announces: a build, and late ops. Returns how many late ops were folded; null: the epoch was retired. */
   async #check(stream: string, recent: RecentStream, named: bigint): Promise<number | null> {
-    const { clock, opStore, views, revisions, onBuild } = this.#options;
+    const { clock, views, onBuild } = this.#options;
     const nowMs = clock.monotonic();
     const isLate = recent.mark.watermark.skipped.some(({ from, to }) => from <= named && named <= to);
     if (nowMs < recent.checkAtMs && !isLate) return 0;
     recent.checkAtMs = nowMs + CHECK_MS;
-    if (await awaitsRebuild(opStore, stream, recent.mark)) {
-      // A worker may have died between abandoning one build and starting the next.
-      const hasBuild = (await views.build(stream)) !== null;
-      if ((await views.mark(stream))?.epoch !== recent.mark.epoch) return null;
-      const start = hasBuild ? null : await rebuildStart(opStore, stream, recent.mark);
-      if (start !== null) await views.startBuild(stream, revisions, start);
-    }
+    if ((await this.#replaceIfWrong(stream, recent.mark)) === 'retired') return null;
     if ((await views.build(stream)) !== null) onBuild(stream);
     if (recent.mark.watermark.skipped.length === 0) return 0;
     const { mark, ops } = await this.#holes.foldLate(stream, recent.mark, named, recent.checks++);
-    if (mark === null) return null;
+    if (mark === null || (await this.#replaceIfWrong(stream, mark)) === 'retired') return null;
     recent.mark = mark;
     return ops;
+  }
+
+  /** Sees to it that an epoch with lost ops, or with totals that lack a late op, has a build. */
+  async #replaceIfWrong(stream: string, mark: StoredMark): Promise<'shown' | 'retired'> {
+    const { opStore, views, wanted, onBuild } = this.#options;
+    if (!(await awaitsRebuild(opStore, stream, mark))) return 'shown';
+    // A worker may have died between abandoning one build and starting the next.
+    const hasBuild = (await views.build(stream)) !== null;
+    if ((await views.mark(stream))?.epoch !== mark.epoch) return 'retired';
+    const start = hasBuild ? null : await rebuildStart(opStore, stream, mark);
+    if (start !== null) await views.startBuild(stream, wanted.next(stream, mark.revisions), start);
+    onBuild(stream);
+    return 'shown';
   }
 
   /** Works on an epoch for our reducers, which are newer than those of the shown one. Null: other workers have to do it. */
@@ -230,8 +261,9 @@ export class StreamFolder {
     // The build continues even if no more changes arrive.
     this.#options.onBuild(stream);
     // Readers need not wait for a long build. One that has reached the head is not outrun, so that it can be switched to.
-    if (kind === 'more' && this.#lacksOnlyUndeclared(mark)) {
-      const shown = await this.#declaredOnly.advance(stream, mark, { ...turn, pagesMax: PAGES_PER_TURN });
+    const folder = kind === 'more' ? this.#folderOf(mark) : null;
+    if (folder !== null) {
+      const shown = await folder.advance(stream, mark, { ...turn, pagesMax: PAGES_PER_TURN });
       return { kind: 'more', mark: shown.mark, ops: ops + shown.ops, reason: '' };
     }
     return {
@@ -242,14 +274,18 @@ export class StreamFolder {
     };
   }
 
-  #lacksOnlyUndeclared({ revisions }: StoredMark): boolean {
+  /** What can continue an outdated epoch: one that differs only in its totals, or lacks only the reducer of undeclared domains. */
+  #folderOf({ revisions }: StoredMark): EpochFolder | null {
+    if (hasReducersOf(this.#options.revisions, revisions)) return this.#shown;
     const declared = new Map([...this.#options.revisions].filter(([domain]) => domain !== ANY_DOMAIN));
-    return compareRevisions(declared, revisions) === 'same';
+    return hasReducersOf(declared, revisions) ? this.#declaredOnly : null;
   }
 
   /** A view that cannot be rebuilt is kept, and our reducers fold new ops into it: readers keep documents that the log cannot reproduce. */
   async #takeOver(stream: string, mark: StoredMark): Promise<StreamProgress> {
-    const { views, revisions, declared, log } = this.#options;
+    const { views, declared, log } = this.#options;
+    // A total that began now would lack the earlier events.
+    const revisions = withTotals(this.#options.revisions, entryIn(mark.revisions));
     const { epoch, watermark, version } = mark;
     const notes = withNotes(mark.notes && { ...mark.notes, declared }, declared, []);
     if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) === 'saved')

@@ -4,10 +4,14 @@ import { type Document, FIRST_EPOCH, NOTHING_FOLDED, type Views } from '@tidemar
 import { documentMembers } from './documents.ts';
 import { OpFolder } from './op-folder.ts';
 import { rebuildStart } from './rebuild-start.ts';
-import { compareRevisions, digestsOf, type Reducer, Reducers, revisionsOf } from './reducers/reducer.ts';
+import { digestsOf, type Reducer, Reducers, revisionsOf } from './reducers/reducer.ts';
 import { NO_METRICS, SILENT_LOG } from './report.ts';
 import type { FoldTimelines } from './restores.ts';
 import { StreamFolder } from './stream-folder.ts';
+import { totalsOf } from './totals/epoch-totals.ts';
+import { Groups } from './totals/group-cache.ts';
+import { StreamRevisions, hasReducersOf } from './totals/revisions.ts';
+import { Tally } from './totals/tally.ts';
 import { RANGES_MAX } from './watermark.ts';
 
 export interface VerifyViewOptions {
@@ -32,7 +36,7 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
   const { opStore, views, scratch, clock } = options;
   const mark = await views.mark(stream);
   if (mark === null) return [];
-  if (compareRevisions(revisionsOf(options.reducers), mark.revisions) !== 'same')
+  if (!hasReducersOf(revisionsOf(options.reducers), mark.revisions))
     throw new Fault('conflict', 'it was folded with other reducers than those of FOLD_REDUCERS');
   const assertComparable = async () => {
     if ((await rebuildStart(opStore, stream, mark)) === null)
@@ -43,19 +47,27 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
   const { foldedThrough } = mark.watermark;
   const reducers = new Reducers(options.reducers);
   const folder = new OpFolder({ views: scratch, reducers, clock, log: SILENT_LOG });
+  const totals = totalsOf(mark.revisions);
   const writesOf = (ops: readonly SeenOp[]) =>
-    ops.map((one) => one.op && reducers.reduce(one)).flatMap((one) => (one?.kind === 'folded' ? one.changes : []));
+    ops
+      .map((one) => one.op && reducers.reduce(one))
+      .flatMap((one) => (one?.kind === 'folded' ? one.changes : []))
+      .filter(({ kind }) => !totals?.all.has(kind));
   const [unsure, wrong] = [new Set<string>(), new Set<string>()];
   await scratch.saveMark(stream, FIRST_EPOCH, NOTHING_FOLDED, 0, mark.revisions);
   for await (const ops of pagesOf(options, stream, await opStore.floor(stream), foldedThrough)) {
-    await folder.fold(stream, FIRST_EPOCH, ops);
+    await folder.fold(stream, { epoch: FIRST_EPOCH, revisions: mark.revisions }, ops);
+    const tally = totals && new Tally({ views: scratch, stream, epoch: FIRST_EPOCH, totals, groups: new Groups() });
+    await tally?.add(ops);
+    await tally?.write();
     const parked = new Set((await views.parked(stream, mark.epoch, ops[0]!.seq - 1n, PAGE)).map(({ seq }) => seq));
     for (const write of writesOf(ops.filter(({ seq }) => parked.has(seq)))) unsure.add(nameOf(write));
   }
   const kinds = new Set([...(await views.kinds(stream, mark.epoch)), ...(await scratch.kinds(stream, FIRST_EPOCH))]);
   for (const kind of kinds) for await (const name of differences(views, scratch, stream, kind)) wrong.add(name);
   for await (const ops of pagesOf(options, stream, foldedThrough, await opStore.head(stream)))
-    for (const write of writesOf(ops)) wrong.delete(nameOf(write));
+    for (const write of [...writesOf(ops), ...ops.flatMap((one) => totals?.documentsOf(one) ?? [])])
+      wrong.delete(nameOf(write));
   await assertComparable();
   return [...wrong].filter((name) => !unsure.has(name));
 }
@@ -74,14 +86,16 @@ export async function repairView(
   if (old.watermark.foldedThrough > (await opStore.head(stream)))
     throw new Fault('conflict', 'the log ends below it: if the log is a copy, start a relay on it with RELAY_RESTORED');
   const revisions = revisionsOf(reducers);
+  const wanted = new StreamRevisions(revisions);
   const ignore = async () => {};
   const folder = new StreamFolder({
+    wanted,
     ...{ ...options, log: SILENT_LOG, metrics: NO_METRICS, tracer: untraced },
     ...{ reducers: new Reducers(reducers), revisions, declared: digestsOf(reducers) },
     ...{ pageOpsMax: PAGE, rangesMax: RANGES_MAX, legacyGraceMs: 0 },
     ...{ onSaved: ignore, onRead: ignore, onBuild: ignore, onRetired: ignore, yieldNow: ignore },
   });
-  await views.startBuild(stream, revisions, (await rebuildStart(opStore, stream, old)) ?? 0n);
+  await views.startBuild(stream, wanted.next(stream, old.revisions), (await rebuildStart(opStore, stream, old)) ?? 0n);
   while ((await folder.foldBuild(stream)).kind === 'more');
   if ((await views.mark(stream))?.epoch === old.epoch)
     throw new Fault('conflict', 'its rebuild lacks ops, or is one for other reducers: see tidemark fold status');

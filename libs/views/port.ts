@@ -77,6 +77,18 @@ export interface Views {
   /** The kinds that have rows in the epoch, in no order. Costs one look-up for each. */
   kinds(stream: string, epoch: number): Promise<readonly string[]>;
 
+  /**
+   * By id, the register `field` of those documents of the epoch that have it, as it is stored: the epoch need not be shown, and a deletion of the
+   * document is not looked at. It sees every change that was applied before the call, by any worker.
+   */
+  registers(
+    stream: string,
+    epoch: number,
+    kind: string,
+    field: string,
+    ids: readonly string[],
+  ): Promise<ReadonlyMap<string, Member>>;
+
   /** Stores the op as parked, and replaces one with the same seq. */
   park(stream: string, epoch: number, op: ParkedOp): Promise<void>;
 
@@ -275,7 +287,7 @@ export interface Hole extends SeqRange {
 /** By domain, the revision of the reducer that folded an epoch: { event: 0, task: 2 }. */
 export type Revisions = ReadonlyMap<string, number>;
 
-/** What else is known of an epoch. Folding does not depend on it. */
+/** What else is known of an epoch. */
 export interface MarkNotes {
   /** By domain, how many ops the mark passed that no reducer covers. */
   readonly notFolded: ReadonlyMap<string, number>;
@@ -283,10 +295,12 @@ export interface MarkNotes {
   readonly declared: ReadonlyMap<string, string>;
   /** Missing: there were none. */
   readonly late?: LateOps;
-  /** It has ops that a restore of the log has lost, and is to be replaced. */
+  /** It has ops that a restore of the log has lost, or its totals lack an op that came late. It is to be replaced. */
   readonly hasLostOps?: true;
   /** The epoch began after this seq, because the stream was erased through it. It has nothing of those ops. */
   readonly erasedThrough?: bigint;
+  /** Seqs that a worker is about to skip. Its totals may pass them before it saves the watermark that says so. */
+  readonly skipping?: readonly SeqRange[];
 }
 
 /** Ops that took effect after the mark had passed them, such as parked ones that were retried. Subscribers need them. */

@@ -58,11 +58,12 @@ type Texts = [string, string, string, string];
 
 const pair = ({ from, to }: SeqRange) => [String(from), String(to)];
 const triple = ({ from, to, firstSeenMs }: Hole) => [String(from), String(to), firstSeenMs];
-const notesCell = ({ notFolded, declared, late, hasLostOps, erasedThrough }: MarkNotes) => ({
+const notesCell = ({ notFolded, declared, late, hasLostOps, erasedThrough, skipping }: MarkNotes) => ({
   ...{ not_folded: [...notFolded], declared: [...declared] },
   ...(late && { late: [late.count, ...late.seqs.map(String)] }),
   ...(hasLostOps && { lost: true }),
   ...(erasedThrough !== undefined && { erased: String(erasedThrough) }),
+  ...(skipping && { skipping: skipping.map(pair) }),
 });
 
 export function toMark(row: MarkRow): StoredMark {
@@ -100,6 +101,7 @@ function toNotes(revisions: readonly unknown[][]): MarkNotes | undefined {
     ...(count !== undefined && { late: { count: Number(count), seqs: seqs.map(BigInt) } }),
     ...(notes.lost && { hasLostOps: true }),
     ...(notes.erased !== undefined && { erasedThrough: BigInt(notes.erased) }),
+    ...(notes.skipping && { skipping: notes.skipping.map(toRange) }),
   };
 }
 
@@ -151,6 +153,14 @@ export function toParked({ seq, op }: ParkedRow): ParkedOp {
   } catch (cause) {
     throw new Fault('corrupt', `the stored parked op with seq ${seq} is damaged`, { cause });
   }
+}
+
+export type RegisterRow = [id: string, rank: bigint, lamport: bigint, site: bigint, seq: bigint, value: string];
+
+export function toRegisters(rows: readonly RegisterRow[]): ReadonlyMap<string, Member> {
+  return new Map(
+    rows.map(([id, rank, lamport, site, seq, value]) => [id, { value, version: { rank, lamport, site, seq } }]),
+  );
 }
 
 /** A member of a document. */

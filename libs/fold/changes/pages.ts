@@ -4,8 +4,9 @@ import type { OpStore } from '@tidemark/op-store';
 import type { Deletions, DocumentPage, Revisions, StoredMark, Views } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
 import { deletedMember, documentMembers } from '../documents.ts';
-import { type Reducer, Reducers, compareRevisions, revisionsOf } from '../reducers/reducer.ts';
+import { type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
 import { awaitsRebuild, type FoldTimelines } from '../restores.ts';
+import { hasReducersOf } from '../totals/revisions.ts';
 import { BEHIND_OPS_MAX, type Position, nextStep, parsePosition, positionText, shownPosition } from './position.ts';
 import { type DocumentName, type OpWrites, Writes } from './writes.ts';
 
@@ -75,7 +76,7 @@ export class ChangePages {
 
   /** Whether this worker's reducers tell what the ops of the shown epoch write. */
   mayName(mark: StoredMark | null): boolean {
-    return mark === null || compareRevisions(this.#revisions, mark.revisions) === 'same';
+    return mark === null || hasReducersOf(this.#revisions, mark.revisions);
   }
 
   /** `since` null: from the start. Where there is nothing new, `next` is `since`. Faults: those of the stores, `malformed`. */
@@ -204,7 +205,7 @@ export class ChangePages {
       ids: documents.filter((one) => isIn(topic, one)).map(({ id }) => id),
       deletedLamport,
     });
-    const writes = await this.writes.between(stream, since.through, end.through);
+    const writes = await this.writes.between(stream, since.through, end.through, mark?.revisions ?? new Map());
     if (writes === null) return null;
     const missing: MissingWrites[] = [];
     const lateCount = end.late - since.late;

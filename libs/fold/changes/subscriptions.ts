@@ -165,7 +165,7 @@ export class Subscriptions {
     if (told === null || !this.#pages.mayName(mark)) return null;
     if (nextStep(told, shown, true) !== 'changes' || told.late !== shown.late) return null;
     try {
-      const writes = await this.#pages.writes.between(stream, told.through, shown.through);
+      const writes = await this.#pages.writes.between(stream, told.through, shown.through, mark.revisions);
       return writes && writes.flatMap(({ documents }) => documents);
     } catch (thrown) {
       this.#options.log.warn({ stream, error: asFault(thrown).message }, 'cannot read which documents changed');

@@ -1,7 +1,8 @@
 import { LruMap } from '@tidemark/kernel';
 import type { OpStore, SeenOp } from '@tidemark/op-store';
-import { DELETION, type Deletions } from '@tidemark/views';
+import { DELETION, type Deletions, type Revisions } from '@tidemark/views';
 import type { Reducers } from '../reducers/reducer.ts';
+import { type EpochTotals, totalsOf } from '../totals/epoch-totals.ts';
 
 export interface DocumentName {
   readonly kind: string;
@@ -16,6 +17,8 @@ export interface OpWrites extends Deletions {
 
 /** The newest ops of a stream, without those that write nothing. */
 interface Recent {
+  /** Those that `ops` was found with. */
+  readonly totals: EpochTotals | null;
   /** All writes above this seq, up to `through`, are in `ops`. */
   after: bigint;
   through: bigint;
@@ -30,7 +33,7 @@ const PAGE_OPS_MAX = 1000;
 const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * Which documents the ops of a stream write: the log is the list of changes, and the reducers tell what an op writes. So no store keeps a list of
+ * Which documents the ops of a stream write: the log is the list of changes, and the reducers and the totals of the epoch tell what an op writes. So no store keeps a list of
  * changes. New ops are read once, however many ask.
  */
 export class Writes {
@@ -44,8 +47,16 @@ export class Writes {
   }
 
   /** The ops above `after` up to `through`, which the mark must have passed. Null: some were removed from the log. */
-  async between(stream: string, after: bigint, through: bigint): Promise<readonly OpWrites[] | null> {
+  async between(
+    stream: string,
+    after: bigint,
+    through: bigint,
+    revisions: Revisions,
+  ): Promise<readonly OpWrites[] | null> {
+    const totals = totalsOf(revisions);
+    if (this.#streams.get(stream)?.totals !== totals) this.#streams.delete(stream);
     const recent = this.#streams.getOrInsert(stream, () => ({
+      totals,
       ...nothingAfter(after),
       reading: Promise.resolve(),
     }));
@@ -54,18 +65,18 @@ export class Writes {
     return reading;
   }
 
-  /** Of one op; empty when the log does not have it any more. */
+  /** Of one late op, which changes no total; empty when the log does not have it any more. */
   async of(stream: string, seq: bigint): Promise<OpWrites> {
     const [seen] = await this.#opStore.readAhead(stream, seq - 1n, 1);
-    return seen?.seq === seq ? this.#writesOf(seen) : { seq, documents: [] };
+    return seen?.seq === seq ? this.#writesOf(seen, null) : { seq, documents: [] };
   }
 
   async #readUpTo(stream: string, recent: Recent, after: bigint, through: bigint): Promise<readonly OpWrites[] | null> {
-    if (after < recent.after) return this.#read(stream, after, through);
+    if (after < recent.after) return this.#read(stream, after, through, recent.totals);
     if (after > recent.through) Object.assign(recent, nothingAfter(after));
     let { ops } = recent;
     if (through > recent.through) {
-      const read = await this.#read(stream, recent.through, through);
+      const read = await this.#read(stream, recent.through, through, recent.totals);
       if (read === null) {
         Object.assign(recent, nothingAfter(through));
         return null;
@@ -77,13 +88,13 @@ export class Writes {
     return ops.filter(({ seq }) => seq > after && seq <= through);
   }
 
-  async #read(stream: string, after: bigint, through: bigint): Promise<OpWrites[] | null> {
+  async #read(stream: string, after: bigint, through: bigint, totals: EpochTotals | null): Promise<OpWrites[] | null> {
     const writes: OpWrites[] = [];
     let count = 0n;
     for (let from = after; from < through;) {
       const seen = await this.#opStore.readAhead(stream, from, PAGE_OPS_MAX, PAGE_BYTES_MAX);
       const passed = seen.filter(({ seq }) => seq <= through);
-      writes.push(...passed.map((one) => this.#writesOf(one)).filter(({ documents }) => documents.length > 0));
+      writes.push(...passed.map((one) => this.#writesOf(one, totals)).filter(({ documents }) => documents.length > 0));
       count += BigInt(passed.length);
       from = passed.length < seen.length ? through : (seen.at(-1)?.seq ?? through);
     }
@@ -92,18 +103,19 @@ export class Writes {
     return isWhole ? writes : null;
   }
 
-  #writesOf(seen: SeenOp): OpWrites {
+  #writesOf(seen: SeenOp, totals: EpochTotals | null): OpWrites {
+    const counted = totals?.documentsOf(seen) ?? [];
     const reduced = seen.op === null ? null : this.#reducers.reduce(seen);
-    if (reduced === null || reduced.kind === 'not_folded' || !reduced.changes) return { seq: seen.seq, documents: [] };
-    const documents = new Map(reduced.changes.map(({ kind, id }) => [JSON.stringify([kind, id]), { kind, id }]));
-    const deletion = reduced.changes.find(
-      ({ field, member }) => field === DELETION.field && member === DELETION.member,
-    );
+    if (reduced === null || reduced.kind === 'not_folded' || !reduced.changes)
+      return { seq: seen.seq, documents: counted };
+    const changes = reduced.changes.filter(({ kind }) => !totals?.all.has(kind));
+    const documents = new Map(changes.map(({ kind, id }) => [JSON.stringify([kind, id]), { kind, id }]));
+    const deletion = changes.find(({ field, member }) => field === DELETION.field && member === DELETION.member);
     const deleted = deletion?.effect === 'register' && { deletedLamport: deletion.version.lamport };
-    return { seq: seen.seq, documents: [...documents.values()], ...deleted };
+    return { seq: seen.seq, documents: [...documents.values(), ...counted], ...deleted };
   }
 }
 
-function nothingAfter(seq: bigint): Omit<Recent, 'reading'> {
+function nothingAfter(seq: bigint): Omit<Recent, 'reading' | 'totals'> {
   return { after: seq, through: seq, ops: [] };
 }

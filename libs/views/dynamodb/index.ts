@@ -6,6 +6,7 @@ import { apply } from './apply.ts';
 import { hasRowsOf, listKinds, readDocument, readPage } from './documents.ts';
 import { abandonBuild, dropEpochs, listMarks, readMark, saveMark, startBuild, switchTo } from './marks.ts';
 import { listParked, park, unpark } from './parked.ts';
+import { readRegisters } from './registers.ts';
 import { probeViewsTable } from './tables.ts';
 import { ViewsTable, type Waits } from './views-table.ts';
 
@@ -82,6 +83,7 @@ export function dynamoViews({ client, table: name, parallelMax = PARALLEL_MAX, w
     dropEpochs: (...drop) => open(() => dropEpochs(table, ...drop, parallelMax)),
     hasRowsOf: (...seqs) => open(() => hasRowsOf(table, ...seqs)),
     kinds: (...epoch) => open(() => listKinds(table, ...epoch)),
+    registers: (...named) => open(() => readRegisters(table, ...named)),
     park: (...op) => open(() => park(table, ...op)),
     parked: (...page) => open(() => listParked(table, ...page)),
     unpark: (...op) => open(() => unpark(table, ...op)),

@@ -12,6 +12,7 @@ import { setIndexes } from './indexes.ts';
 import { abandonBuild, dropEpochs, listMarks, readMark, saveMark, startBuild, switchTo } from './marks.ts';
 import { SCHEMA, declareIndexes } from './schema.ts';
 import { listParked, park, unpark } from './parked.ts';
+import { readRegisters } from './registers.ts';
 
 export interface PostgresViewsOptions extends DatabaseOptions {
   /** Fields whose values are also in the column `indexed`, with an index for SQL queries. Default: none. */
@@ -69,6 +70,7 @@ function postgresViews(connection: PostgresConnection): Views {
     hasRowsOf: async (stream, epoch, { from, to }) =>
       (await connection.read({ text: ROW_OF, values: [stream, epoch, from, to] }, SEARCH_MS_MAX)).length > 0,
     kinds: async (...values) => (await connection.read<[string]>({ text: KINDS, values })).flat(),
+    registers: (...given) => readRegisters(connection, ...given),
     park: (...given) => park(connection, ...given),
     parked: (...given) => listParked(connection, ...given),
     unpark: (...given) => unpark(connection, ...given),

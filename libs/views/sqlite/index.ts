@@ -6,6 +6,7 @@ import { prepareDocuments } from './documents.ts';
 import { setIndexes } from './indexes.ts';
 import { prepareEpochs, prepareMarks } from './marks.ts';
 import { prepareParked } from './parked.ts';
+import { prepareRegisters } from './registers.ts';
 import { SCHEMA } from './schema.ts';
 
 export interface SqliteViewsOptions {
@@ -42,6 +43,7 @@ const KINDS = `
 
 function sqliteViews(file: string, handle: Handle): Views {
   const { apply } = prepareApply(handle);
+  const { registers } = prepareRegisters(handle);
   const marks = prepareMarks(handle);
   const epochs = prepareEpochs(handle);
   const parked = prepareParked(handle);
@@ -67,6 +69,7 @@ function sqliteViews(file: string, handle: Handle): Views {
     dropEpochs: (...given) => run(() => epochs.dropEpochs(...given)),
     hasRowsOf: (stream, epoch, { from, to }) => run(() => rowOf.get(stream, epoch, from, to) !== undefined),
     kinds: (stream, epoch) => run(() => kinds.all({ stream, epoch })),
+    registers: (...given) => run(() => registers(...given)),
     park: (...given) => run(() => parked.park(...given)),
     parked: (...given) => run(() => parked.parked(...given)),
     unpark: (...given) => run(() => parked.unpark(...given)),

@@ -150,6 +150,22 @@ export class MemoryViews implements Views {
     return keys.filter((key) => key[0] === stream && key[1] === epoch).map((key) => key[2]);
   }
 
+  async registers(
+    stream: string,
+    epoch: number,
+    kind: string,
+    field: string,
+    ids: readonly string[],
+  ): Promise<ReadonlyMap<string, Member>> {
+    const rows = this.rows(stream, epoch, kind);
+    const registers = new Map<string, Member>();
+    for (const id of ids) {
+      const member = rows.get(this.storedId(id))?.get(field)?.members.get('');
+      if (member) registers.set(id, member);
+    }
+    return registers;
+  }
+
   async park(stream: string, epoch: number, op: ParkedOp): Promise<void> {
     this.parkedOps(stream, epoch).set(op.seq, op);
   }

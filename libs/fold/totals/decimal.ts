@@ -1,0 +1,54 @@
+import { JsonNumber, type JsonValue } from '@tidemark/wire';
+
+/** The exact number `units` / 10^`scale`. The scale is the number of digits after the point, so 1.50 keeps its zero. */
+export interface Decimal {
+  readonly units: bigint;
+  readonly scale: number;
+}
+
+/** Digits that an amount may have on each side of the point, written without an exponent. It bounds the size of a total. */
+export const AMOUNT_DIGITS_MAX = 1000;
+
+const NUMBER = /^([+-]?)(\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
+
+/** A JSON number, or a text that is a plain decimal number. Null: the value is neither, or has too many digits. */
+export function amountOf(value: JsonValue): Decimal | null {
+  const isText = typeof value === 'string';
+  if (!isText && !(value instanceof JsonNumber)) return null;
+  const [, sign, whole = '', fraction = '', exponent] = NUMBER.exec(isText ? value : value.text) ?? [];
+  // A text such as "1e5" is more often a code than an amount.
+  if (whole.length + fraction.length === 0 || (isText && exponent !== undefined)) return null;
+  const shift = Number(exponent ?? 0);
+  const scale = fraction.length - shift;
+  if (whole.length + shift > AMOUNT_DIGITS_MAX || scale > AMOUNT_DIGITS_MAX) return null;
+  const units = BigInt(sign + whole + fraction);
+  return scale >= 0 ? { units, scale } : { units: units * 10n ** BigInt(-scale), scale: 0 };
+}
+
+/** Reads what decimalText wrote. It has no limit, because a sum may be longer than any amount. */
+export function decimalOf(text: string): Decimal {
+  const point = text.indexOf('.');
+  return { units: BigInt(text.replace('.', '')), scale: point < 0 ? 0 : text.length - point - 1 };
+}
+
+/** A JSON number without an exponent. */
+export function decimalText({ units, scale }: Decimal): string {
+  if (scale === 0) return String(units);
+  const digits = String(units < 0n ? -units : units).padStart(scale + 1, '0');
+  return `${units < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
+}
+
+/** The sum has as many digits after the point as the longer of the two. */
+export function plus(a: Decimal, b: Decimal): Decimal {
+  const scale = Math.max(a.scale, b.scale);
+  return { units: unitsAt(a, scale) + unitsAt(b, scale), scale };
+}
+
+export function isLess(a: Decimal, b: Decimal): boolean {
+  const scale = Math.max(a.scale, b.scale);
+  return unitsAt(a, scale) < unitsAt(b, scale);
+}
+
+function unitsAt({ units, scale }: Decimal, wanted: number): bigint {
+  return scale === wanted ? units : units * 10n ** BigInt(wanted - scale);
+}

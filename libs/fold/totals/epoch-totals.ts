@@ -1,0 +1,61 @@
+import { Fault, LruMap, asFault } from '@tidemark/kernel';
+import type { SeenOp } from '@tidemark/op-store';
+import type { Revisions } from '@tidemark/views';
+import { type JsonValue, readJson } from '@tidemark/wire';
+import { definitionOf, entryIn } from './revisions.ts';
+import { type Event, Total } from './total.ts';
+
+/** The totals that an epoch is folded with. */
+export class EpochTotals {
+  readonly table: string;
+  /** By name, which is the kind of their documents. */
+  readonly all: ReadonlyMap<string, Total>;
+
+  constructor(definition: string) {
+    const { table, totals } = definitionOf(definition);
+    this.table = table;
+    this.all = new Map(totals.map((rule) => [rule.name, new Total(rule)]));
+  }
+
+  /** Null: the op is no event of the table. What the reducers make of it plays no part, so a parked event counts too. */
+  eventOf({ seq, op }: SeenOp): Event | null {
+    if (op?.domain !== 'event' || op.targetKind !== this.table || op.field !== 'body' || op.opType !== 'set')
+      return null;
+    return { seq, record: recordOf(op.value), arrivedAt: op.wallClock };
+  }
+
+  /** The documents that the op changes. */
+  documentsOf(seen: SeenOp): { readonly kind: string; readonly id: string }[] {
+    const event = this.eventOf(seen);
+    if (event === null) return [];
+    return [...this.all].flatMap(([kind, total]) => {
+      const placed = total.place(event);
+      return placed === null ? [] : [{ kind, id: placed.id }];
+    });
+  }
+}
+
+const compiled = new LruMap<string, EpochTotals>(1000);
+
+/** Null: the epoch has no totals. Fault `misconfigured`: this process cannot compute them, such as for a zone that its Node does not know. */
+export function totalsOf(revisions: Revisions): EpochTotals | null {
+  const entry = entryIn(revisions);
+  if (entry === null) return null;
+  try {
+    const totals = compiled.getOrInsert(entry.definition, () => new EpochTotals(entry.definition));
+    return totals.all.size === 0 ? null : totals;
+  } catch (cause) {
+    const what = `this worker cannot compute the totals of the stream (${asFault(cause).message})`;
+    throw new Fault('misconfigured', `${what}: run the same version of Tidemark and Node in all fold-workers`, {
+      cause,
+    });
+  }
+}
+
+function recordOf(value: string | null): JsonValue {
+  try {
+    return value === null ? null : readJson(value);
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,98 @@
+import type { StoredMark } from '@tidemark/views';
+import type { Group } from './total.ts';
+
+/** About 100 MB in all. */
+const BYTES_MAX = 100 * 1024 * 1024;
+const GROUP_BYTES = 200;
+const RESULT_BYTES = 64;
+const EPOCHS_MAX = 10_000;
+
+/** Groups of one epoch, by total and id. Each holds every event of its group up to the seq that its holder has counted through. */
+export class Groups {
+  readonly #byTotal = new Map<string, Map<string, Group>>();
+  #bytes = 0;
+
+  /** An estimate of the memory that they take. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  of(total: string): ReadonlyMap<string, Group> {
+    return this.#of(total);
+  }
+
+  add(total: string, id: string, group: Group): void {
+    this.#of(total).set(id, group);
+    this.#bytes += bytesOf(id, group);
+  }
+
+  /** Forgets groups, those of the totals with the most first. Only for groups that are stored as they are. */
+  shrinkTo(bytesMax: number): void {
+    if (this.#bytes <= bytesMax) return;
+    for (const groups of [...this.#byTotal.values()].sort((a, b) => b.size - a.size)) {
+      for (const [id, group] of groups) {
+        // Some room is made, because each pass over a map begins with the gaps of the last one.
+        if (this.#bytes <= 0.9 * bytesMax) return;
+        groups.delete(id);
+        this.#bytes -= bytesOf(id, group);
+      }
+    }
+  }
+
+  #of(total: string): Map<string, Group> {
+    const groups = this.#byTotal.get(total) ?? new Map<string, Group>();
+    this.#byTotal.set(total, groups);
+    return groups;
+  }
+}
+
+const bytesOf = (id: string, { head, results }: Group): number =>
+  GROUP_BYTES + id.length + head.length + RESULT_BYTES * results.length;
+
+/**
+ * Keeps groups from one save of a mark to the next, so that a busy total is not read for every page. They are handed out only for the very mark
+ * that this worker saved with them: after a save of another worker they may lack the events that it counted.
+ */
+export class GroupCache {
+  readonly bytesMax: number;
+  /** The least recently saved first. */
+  readonly #kept = new Map<string, { readonly mark: StoredMark; readonly groups: Groups }>();
+  #bytes = 0;
+
+  constructor(bytesMax = BYTES_MAX) {
+    this.bytesMax = bytesMax;
+  }
+
+  /** The groups leave the cache, so what a failed step has added to them is never used. */
+  take(stream: string, mark: StoredMark): Groups {
+    const kept = this.#remove(keyOf(stream, mark));
+    const isOurs =
+      kept?.mark.version === mark.version && kept.mark.watermark.foldedThrough === mark.watermark.foldedThrough;
+    return isOurs ? kept.groups : new Groups();
+  }
+
+  /** `mark`: the one that this worker has just saved. */
+  keep(stream: string, mark: StoredMark, groups: Groups): void {
+    this.#remove(keyOf(stream, mark));
+    for (const oldest of this.#kept.keys()) {
+      if (this.#bytes + groups.bytes <= this.bytesMax && this.#kept.size < EPOCHS_MAX) break;
+      this.#remove(oldest);
+    }
+    this.#kept.set(keyOf(stream, mark), { mark, groups });
+    this.#bytes += groups.bytes;
+  }
+
+  clear(): void {
+    this.#kept.clear();
+    this.#bytes = 0;
+  }
+
+  #remove(key: string) {
+    const kept = this.#kept.get(key);
+    this.#kept.delete(key);
+    this.#bytes -= kept?.groups.bytes ?? 0;
+    return kept;
+  }
+}
+
+const keyOf = (stream: string, { epoch }: StoredMark): string => `${epoch} ${stream}`;

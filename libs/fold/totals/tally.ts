@@ -1,0 +1,108 @@
+import { Fault } from '@tidemark/kernel';
+import type { SeenOp } from '@tidemark/op-store';
+import type { Member, RegisterChange, Views } from '@tidemark/views';
+import type { EpochTotals } from './epoch-totals.ts';
+import type { Groups } from './group-cache.ts';
+import { type Event, type Group, type Total, ownCopy } from './total.ts';
+
+export interface TallyOptions {
+  readonly views: Pick<Views, 'registers' | 'apply'>;
+  readonly stream: string;
+  readonly epoch: number;
+  readonly totals: EpochTotals;
+  /** They hold every event below the first one that is added. So must the stored totals. */
+  readonly groups: Groups;
+}
+
+/** The one field of a total's document. */
+export const BODY = 'body';
+const WRITES_MAX = 2000;
+
+/**
+ * Adds the next ops of a log to the totals of an epoch. A total is one register: the result for the log up to a seq, and the highest seq stays. Any
+ * two workers that reach the same seq write the same bytes, so no transaction is needed (TOT-2).
+ */
+export class Tally {
+  readonly groups: Groups;
+  readonly #options: TallyOptions;
+  /** By total: the groups that are ahead of the store. */
+  readonly #unwritten = new Map<Total, Map<string, Group>>();
+
+  constructor(options: TallyOptions) {
+    this.#options = options;
+    this.groups = options.groups;
+  }
+
+  /** `ops`: all that follow those of the last call, ascending. An op that is left out can never be added. */
+  async add(ops: readonly SeenOp[]): Promise<void> {
+    const { totals } = this.#options;
+    const events = ops.map((seen) => totals.eventOf(seen)).filter((event) => event !== null);
+    for (const total of totals.all.values()) await this.#addTo(total, events);
+  }
+
+  /** Stores the groups that have changed. Idempotent. */
+  async write(): Promise<void> {
+    const { views, stream, epoch } = this.#options;
+    let changes: RegisterChange[] = [];
+    for (const [total, groups] of this.#unwritten) {
+      // Neighbours share the pages of an index.
+      for (const id of [...groups.keys()].sort()) {
+        changes.push(changeOf(total, id, groups.get(id)!));
+        if (changes.length < WRITES_MAX) continue;
+        await views.apply(stream, epoch, changes);
+        changes = [];
+      }
+    }
+    if (changes.length > 0) await views.apply(stream, epoch, changes);
+    this.#unwritten.clear();
+  }
+
+  async #addTo(total: Total, events: readonly Event[]): Promise<void> {
+    const { views, stream, epoch } = this.#options;
+    const { name } = total.rule;
+    const known = this.groups.of(name);
+    const places = events.map((event) => total.place(event));
+    const groups = places.map((placed) => placed && known.get(placed.id));
+    const unknown = new Set(places.filter((_, nth) => groups[nth] === undefined).map((placed) => placed!.id));
+    const stored = unknown.size === 0 ? null : await views.registers(stream, epoch, name, BODY, [...unknown]);
+    const unwritten = this.#unwritten.get(total) ?? new Map<string, Group>();
+    this.#unwritten.set(total, unwritten);
+    for (const [nth, placed] of places.entries()) {
+      if (placed === null) continue;
+      let group = groups[nth] ?? known.get(placed.id);
+      if (group === undefined) {
+        const member = stored?.get(placed.id);
+        group = member === undefined ? total.begin(placed) : this.#groupOf(total, placed.id, member);
+        this.groups.add(name, ownCopy(placed.id), group);
+      }
+      const event = events[nth]!;
+      // Another worker, or one that died before it saved the mark, has counted this far.
+      if (event.seq <= group.through) continue;
+      total.add(group, event, placed);
+      unwritten.set(placed.id, group);
+    }
+  }
+
+  #groupOf(total: Total, id: string, { value, version }: Member): Group {
+    try {
+      return total.groupOf(value, version.seq);
+    } catch (cause) {
+      const named = `${JSON.stringify(total.rule.name)} ${JSON.stringify(id)} of stream ${JSON.stringify(this.#options.stream)}`;
+      throw new Fault('corrupt', `the stored total ${named} is damaged: rebuild the stream`, { cause });
+    }
+  }
+}
+
+function changeOf(total: Total, id: string, group: Group): RegisterChange {
+  return {
+    effect: 'register',
+    kind: total.rule.name,
+    id,
+    field: BODY,
+    shape: 'register',
+    member: '',
+    value: total.bodyOf(group),
+    rule: 'higher',
+    version: { rank: 0n, lamport: group.through, site: 0n, seq: group.through },
+  };
+}

@@ -1,0 +1,114 @@
+import type { OpStore, SeenOp } from '@tidemark/op-store';
+import type { SeqRange, StoredMark, Views, WatermarkState } from '@tidemark/views';
+import { joined, without } from '../seq-ranges.ts';
+import { withFloor } from '../watermark.ts';
+import { totalsOf } from './epoch-totals.ts';
+import { GroupCache } from './group-cache.ts';
+import { Tally } from './tally.ts';
+
+export interface TotalsFolderOptions {
+  readonly opStore: Pick<OpStore, 'readAhead' | 'floor'>;
+  readonly views: Views;
+  readonly pageOpsMax: number;
+  /** Memory for groups that are kept between pages. Default 100 MB. */
+  readonly groupBytesMax?: number;
+  /** Called after each page; lets other work of the process run. */
+  readonly yieldNow: () => Promise<void>;
+}
+
+/** Totals on their way up from a mark. */
+export interface Counting {
+  readonly tally: Tally;
+  /** Every op up to this seq was added. */
+  through: bigint;
+}
+
+const PAGE_BYTES_MAX = 4 * 1024 * 1024;
+
+/**
+ * Brings the totals of an epoch up to a watermark before that is saved (TOT-1):
+ *
+ *     a mark is stored ─▶ read the totals that the next ops touch ─▶ add the ops above their seq ─▶ write them ─▶ save the next mark
+ *
+ * Totals take ops in order and without a gap. Ops that were folded above a hole are read again when the watermark passes them.
+ */
+export class TotalsFolder {
+  readonly #options: TotalsFolderOptions;
+  readonly #cache: GroupCache;
+
+  constructor(options: TotalsFolderOptions) {
+    this.#options = options;
+    this.#cache = new GroupCache(options.groupBytesMax);
+  }
+
+  /** Null: the epoch has no totals. The caller has just seen that `mark`, or a later one, is stored. */
+  begin(stream: string, mark: StoredMark): Counting | null {
+    const totals = totalsOf(mark.revisions);
+    if (totals === null) return null;
+    const groups = this.#cache.take(stream, mark);
+    const tally = new Tally({ views: this.#options.views, stream, epoch: mark.epoch, totals, groups });
+    return { tally, through: mark.watermark.foldedThrough };
+  }
+
+  /** Adds a page that holds every op above `counting.through` up to `through`. */
+  async add(counting: Counting, ops: readonly SeenOp[], through: bigint): Promise<void> {
+    await counting.tally.add(ops);
+    counting.through = through;
+    if (counting.tally.groups.bytes > this.#cache.bytesMax) await this.#write(counting);
+  }
+
+  /** Stores the totals through the watermark, and returns it: with a higher floor if ops were removed before they were counted. */
+  async finish(stream: string, counting: Counting, watermark: WatermarkState): Promise<WatermarkState> {
+    const { opStore, pageOpsMax, yieldNow } = this.#options;
+    const [after, end] = [counting.through, watermark.foldedThrough];
+    while (counting.through < end) {
+      const read = await opStore.readAhead(stream, counting.through, pageOpsMax, PAGE_BYTES_MAX);
+      const last = read.at(-1)?.seq ?? end;
+      const ops = read.filter(({ seq }) => seq <= end);
+      await this.add(counting, ops, last < end ? last : end);
+      await yieldNow();
+    }
+    // Read after the ops: a floor is stored before the first op is removed.
+    const floor = after < end ? await opStore.floor(stream) : 0n;
+    await this.#write(counting);
+    return floor > after ? withFloor(watermark, floor < end ? floor : end) : watermark;
+  }
+
+  /** To be called with the mark that this worker saved after `finish`. */
+  saved(stream: string, mark: StoredMark, { tally, through }: Counting): void {
+    if (through === mark.watermark.foldedThrough) this.#cache.keep(stream, mark, tally.groups);
+  }
+
+  /** Reads every total again before it is used. */
+  forget(): void {
+    this.#cache.clear();
+  }
+
+  /**
+   * Whether `next` has an op that totals may have passed without counting it: one in a skipped range, which arrived late. `passed`: see
+   * passedWithoutProof.
+   */
+  async hasLateOps(stream: string, passed: readonly SeqRange[], next: WatermarkState): Promise<boolean> {
+    for (const { from, to } of without(passed, unproved(next, passed))) {
+      const [first] = await this.#options.opStore.readAhead(stream, from - 1n, 1);
+      if (first !== undefined && first.seq <= to) return true;
+    }
+    return false;
+  }
+
+  async #write({ tally }: Counting): Promise<void> {
+    await tally.write();
+    tally.groups.shrinkTo(this.#cache.bytesMax);
+  }
+}
+
+/** The seqs that totals of the epoch may have passed although an op can still arrive there. */
+export function passedWithoutProof({ watermark, notes }: StoredMark): SeqRange[] {
+  return joined([...watermark.skipped, ...(notes?.skipping ?? [])]);
+}
+
+/** Those of the seqs that are unknown to the watermark, or skipped. */
+export function unproved({ foldedThrough, ahead, skipped }: WatermarkState, seqs: readonly SeqRange[]): SeqRange[] {
+  const covered = foldedThrough > 0n ? [{ from: 1n, to: foldedThrough }, ...ahead] : ahead;
+  return without(seqs, without(covered, skipped));
+}
