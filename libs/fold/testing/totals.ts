@@ -1,0 +1,75 @@
+import type { FoldRules, FoldTables, TotalRule } from '@tidemark/tables';
+import type { Views } from '@tidemark/views';
+import { type Field, type Op, parseField } from '@tidemark/wire';
+import { anEvent } from './rig.ts';
+
+export const field = (text: string): Field => parseField(text)!;
+
+interface TotalParts extends Partial<Record<'sum' | 'min' | 'max', readonly string[]>> {
+  readonly by?: readonly (string | TotalRule['by'][number])[];
+  readonly where?: string;
+}
+
+export function aTotal(name: string, { by = [], sum = [], min = [], max = [], where }: TotalParts = {}): TotalRule {
+  return {
+    name,
+    where: where ?? null,
+    by: by.map((one) => (typeof one === 'string' ? { kind: 'member', field: field(one) } : one)),
+    sum: sum.map(field),
+    min: min.map(field),
+    max: max.map(field),
+  };
+}
+
+export const PER_CUSTOMER = aTotal('per_customer', { by: ['customer'], sum: ['fare'] });
+
+/** The files of tables named `events`, by stream, which a test changes while workers run. */
+export class MemoryTables implements FoldTables {
+  readonly #rules = new Map<string, FoldRules | 'invalid'>();
+  readonly #watchers = new Set<(streams: readonly string[]) => void>();
+
+  set(stream: string, revision: number, ...totals: TotalRule[]): this {
+    return this.put(stream, { table: 'events', revision, indexed: [], totals });
+  }
+
+  put(stream: string, rules: FoldRules | 'invalid' | null): this {
+    if (rules === null) this.#rules.delete(stream);
+    else this.#rules.set(stream, rules);
+    for (const changed of this.#watchers) changed([stream]);
+    return this;
+  }
+
+  rulesOf(stream: string): FoldRules | null | 'invalid' {
+    return this.#rules.get(stream) ?? null;
+  }
+
+  all(): ReadonlyMap<string, FoldRules> {
+    return new Map([...this.#rules].filter((entry): entry is [string, FoldRules] => entry[1] !== 'invalid'));
+  }
+
+  watch(changed: (streams: readonly string[]) => void): { close(): void } {
+    this.#watchers.add(changed);
+    return { close: () => void this.#watchers.delete(changed) };
+  }
+}
+
+/** The fare of the nth ride is 2^n, so a sum tells which rides it has, and how often. */
+export function aRide(nth: number, customer = 'Bo'): Op {
+  return anEvent(`ride-${nth}`, nth, { value: `{"customer":"${customer}","fare":${2n ** BigInt(nth)}}` });
+}
+
+/** The body of PER_CUSTOMER for these rides. */
+export function bodyOfRides(rides: readonly number[], customer = 'Bo'): string {
+  const fare = rides.reduce((sum, nth) => sum + 2n ** BigInt(nth), 0n);
+  return `{"customer":"${customer}","count":${rides.length},"sum":{"fare":${fare}}}`;
+}
+
+/** The bodies that readers get, by id. */
+export async function shownTotals(
+  views: Views,
+  stream: string,
+  kind = PER_CUSTOMER.name,
+): Promise<Record<string, string>> {
+  const { documents } = await views.documents(stream, kind, null, 10_000);
+  return Object.fromEntries(documents.map(({ id, fields }) => [id, fields.get('body')!.members.get('')!.value]));
+}
