@@ -13,7 +13,7 @@ export interface EventOp {
  * | Member        | From                                                                                                         |
  * | ------------- | ------------------------------------------------------------------------------------------------------------ |
  * | `op_id`       | the idempotency key, which ingest gives to one event alone; without one, the queue's name and the event's seq |
- * | `lamport`     | the event's seq, so that the last event of a document wins; the intake raises it where the log is ahead       |
+ * | `lamport`     | the event's seq, so that the last event of a document wins; the intake raises it above those in the log       |
  * | `target_id`   | the entity, else the id, else the op id; a name that is too long for a path is replaced by its hash           |
  * | `traceparent` | the event's trace                                                                                            |
  *

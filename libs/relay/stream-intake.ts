@@ -8,12 +8,14 @@ import {
   type Tracer,
   asFault,
   backoffMs,
+  highest,
   isInputFault,
   untraced,
 } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import { type Op, traceparentsOf } from '@tidemark/wire';
 import { eventOp } from './event-op.ts';
+import { PushedLamports } from './pushed-lamports.ts';
 
 /** What writing events needs of the op log. */
 export type EventLog = Pick<OpStore, 'append' | 'refusal' | 'head' | 'readAhead' | 'floor'> & {
@@ -71,7 +73,8 @@ export class StreamIntake {
   readonly #stream: string;
   readonly #consumer: Pick<Consumer, 'deadLetter' | 'nak'>;
   readonly #options: StreamIntakeOptions;
-  /** The queue's numbers are above the lamports of all events in the log, so each event keeps its own, also one that comes late. */
+  readonly #pushed: PushedLamports;
+  /** The queue's numbers are above the lamports of all ops in the log, so each event keeps its own, also one that comes late. */
   #isAhead = false;
   /** Of the newest event in the log; null: unknown. */
   #lamport: bigint | null = null;
@@ -83,6 +86,7 @@ export class StreamIntake {
     this.#stream = stream;
     this.#consumer = consumer;
     this.#options = options;
+    this.#pushed = new PushedLamports(options.opStore, stream);
   }
 
   /**
@@ -137,6 +141,9 @@ export class StreamIntake {
   async #append(entries: readonly Entry[]): Promise<Fault | null> {
     try {
       const events = entries.map(({ op }) => op);
+      await this.#pushed.readNew(entries[0]!.op);
+      if (this.#isAhead && events.some(({ lamport }) => lamport <= this.#pushed.highest))
+        [this.#isAhead, this.#lamport] = [false, null];
       const first = this.#isPastRestore ? -1 : events.findIndex((op) => followsRestore(this.#options.opStore, op));
       const restored = first < 0 ? [] : events.splice(first);
       await (this.#isAhead ? this.#store(events) : this.#storeRising(events));
@@ -153,11 +160,12 @@ export class StreamIntake {
     }
   }
 
-  /** Events keep their lamports, unless the log holds higher ones, of a queue that was used before: then they are raised above these. */
+  /** Events keep their lamports, unless the log holds higher ones, of a client or of a queue that was used before: then they are raised above these. */
   async #storeRising(events: readonly Op[]): Promise<void> {
     const [next] = events;
     if (next === undefined) return;
-    const last = (this.#lamport ??= await lastEventLamport(this.#options.opStore, this.#stream, next));
+    const ofEvents = this.#lamport ?? (await lastEventLamport(this.#options.opStore, this.#stream, next));
+    const last = (this.#lamport = highest(ofEvents, this.#pushed.highest));
     // Not above the newest event in the log: repeats, or from a queue whose numbers lie below those of a former one.
     await this.#store(
       risingLamports(
@@ -175,6 +183,7 @@ export class StreamIntake {
     if (ops.length === 0) return;
     const { opStore, metrics, tracer = untraced } = this.#options;
     const outcomes = await tracer.span('append', () => opStore.append(this.#stream, ops), traceparentsOf(ops));
+    this.#pushed.passOwn(outcomes);
     const fresh = ops.filter((_op, at) => outcomes[at]?.kind === 'stored');
     // A repeat has the lamport that it was stored with.
     this.#lamport = fresh.at(-1)?.lamport ?? this.#lamport;
@@ -218,23 +227,23 @@ const SEARCHED_OPS_MAX = 1000;
 
 /**
  * The highest lamport of the queued events at the end of the log; 0 when there are none. The last event alone is not enough: a dead letter
- * that was replayed has its old number. Events that clients pushed do not count: they have a site, and lamports that no queue has to follow.
+ * that was replayed has its old number. Events that clients pushed have a site, and are left to PushedLamports.
  *
  * The documents of an erased stream stay, with lamports that are no longer in its log. They are assumed to be lower than the microsecond in
  * which `next` was received, as the numbers of every queue are. So are those of events that a restore has lost, and that may come back.
  */
 async function lastEventLamport(log: EventLog, stream: string, next: Pick<Op, 'wallClock'>): Promise<bigint> {
   const head = await log.head(stream);
-  let highest = followsRestore(log, next) ? BigInt(Date.parse(next.wallClock)) * 1000n : 0n;
-  if (head === 0n) return highest;
+  let last = followsRestore(log, next) ? BigInt(Date.parse(next.wallClock)) * 1000n : 0n;
+  if (head === 0n) return last;
   for (const count of [...SEARCHED_OPS, SEARCHED_OPS_MAX]) {
-    if (count === SEARCHED_OPS_MAX && highest > 0n) break;
+    if (count === SEARCHED_OPS_MAX && last > 0n) break;
     for (const { op } of await log.readAhead(stream, head - BigInt(count), count))
-      if (op?.domain === 'event' && op.site === 0n && op.lamport > highest) highest = op.lamport;
+      if (op?.domain === 'event' && op.site === 0n && op.lamport > last) last = op.lamport;
   }
-  if (highest > 0n || (await log.floor(stream)) === 0n) return highest;
+  if (last > 0n || (await log.floor(stream)) === 0n) return last;
   const receivedMs = Date.parse(next.wallClock);
-  return Number.isNaN(receivedMs) ? highest : BigInt(receivedMs) * 1000n;
+  return Number.isNaN(receivedMs) ? last : BigInt(receivedMs) * 1000n;
 }
 
 function followsRestore(log: EventLog, { wallClock }: Pick<Op, 'wallClock'>): boolean {

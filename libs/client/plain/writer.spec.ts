@@ -175,3 +175,22 @@ test('a state that is full does not stop a push', async () => {
   Object.preventExtensions(me.state);
   expect([(await me.push(relay, 's')).stored, me.unpushed]).toEqual([2, []]);
 });
+
+test('RLY-20: a deletion or correction of a record of a table is pushed with microseconds, and later ops stay later', async () => {
+  const pushedLamports = async (stream: string): Promise<number[]> => {
+    const log = new PushLog();
+    const me = writerWith();
+    me.set('my stock', 'a', 'note', 'first');
+    me.delete('my stock', 'a');
+    me.set('my stock', 'a', 'body', {});
+    me.set('my stock', 'a', 'note', 'last');
+    me.pending(0);
+    await me.push(connectRelay(new ScriptedService(({ body }) => log.store(body)).options), stream);
+    me.set('my stock', 'a', 'note', 'after the push');
+    return me.pending(0).map(({ lamport }) => Number(lamport));
+  };
+  const [ms, us] = [time.now(), time.now() * 1000];
+  expect(await pushedLamports('0.my%20stock')).toEqual([ms + 1, us, us + 1, us + 2, us + 3]);
+  for (const stream of ['my%20stock', '0.other'])
+    expect(await pushedLamports(stream)).toEqual([ms + 1, ms + 2, ms + 3, ms + 4, ms + 5]);
+});

@@ -172,6 +172,7 @@ export class Writer {
 
   /** Pushes them all. Never rejects for a relay that fails: see {@link Pushed.error}. */
   async push(relay: Target, stream: string, options: CallOptions = {}): Promise<Pushed> {
+    this.#numberAsEvents(stream);
     let waiting = this.unpushed;
     let [stored, repeated] = [0, 0];
     let highestSeq: number | null = null;
@@ -195,6 +196,22 @@ export class Writer {
   /** Forgets an op, so that it will not be pushed. If it was pushed before, it stays in the stream. */
   drop({ opId }: Pick<Op, 'opId'>): void {
     delete this.state[this.#opKey + opId];
+  }
+
+  /**
+   * The lamports of events count microseconds. So an op that deletes or replaces the record of an event gets the
+   * microsecond in which it was written, and the ops after it stay above it.
+   */
+  #numberAsEvents(stream: string): void {
+    let least = 0n;
+    for (const op of this.unpushed) {
+      const writtenUs = competesWithEvents(op, stream) ? BigInt(Date.parse(op.wallClock)) * 1000n : 0n;
+      if (writtenUs > least) least = writtenUs;
+      if (BigInt(op.lamport) >= least) continue;
+      const raised = { ...op, lamport: int64(least++) };
+      this.saw([raised]);
+      this.state[this.#opKey + op.opId] = JSON.stringify(raised);
+    }
   }
 
   #keepPushed(op: Op, seq: number): void {
@@ -235,6 +252,13 @@ export class Writer {
   #randomSite(): number {
     return Number(BigInt(`0x${hex(this.#world.random.bytes(7))}`) % (2n ** 53n - 1n)) + 1;
   }
+}
+
+/** The records of a table are the field `body` of documents of its kind, in the stream `<tenant>.<table>`. */
+function competesWithEvents({ targetKind, field, opType }: Op, stream: string): boolean {
+  const escaped = (mark: string) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`;
+  const table = encodeURIComponent(targetKind).replace(/[.!~*'()]/g, escaped);
+  return (opType === 'delete' || field === 'body') && /^[\w%-]+\.(.+)$/.exec(stream)?.[1] === table;
 }
 
 const byTime = (a: Op, b: Op) => Number(isLater(a, b)) - Number(isLater(b, a));

@@ -1,0 +1,66 @@
+import { highest } from '@tidemark/kernel';
+import type { AppendOutcome, OpStore } from '@tidemark/op-store';
+import type { Op } from '@tidemark/wire';
+
+/** Ops above 2^62 are not folded. Events that followed one just below it would soon be lost. */
+const FOLLOWED_MAX = 2n ** 62n - 2n ** 48n;
+/** Of the ops that others appended since the last look, so many of the newest are read. */
+const READ_OPS_MAX = 1000n;
+/** The same at the first look. The last event is above all that came before it, and is seldom far from the end. */
+const FIRST_OPS_MAX = 100n;
+
+/**
+ * The highest lamport that clients have pushed to a stream, so that a later event can win over their deletions and
+ * corrections (RLY-20). While only the intake appends, a look costs one read of the head.
+ */
+export class PushedLamports {
+  readonly #log: Pick<OpStore, 'head' | 'readAhead'>;
+  readonly #stream: string;
+  #highest = 0n;
+  /** Ops up to this seq need no reading; null: there was no look yet. */
+  #through: bigint | null = null;
+
+  constructor(log: Pick<OpStore, 'head' | 'readAhead'>, stream: string) {
+    this.#log = log;
+    this.#stream = stream;
+  }
+
+  get highest(): bigint {
+    return this.#highest;
+  }
+
+  /**
+   * Takes in the pushes that were acknowledged before the call. If they are too many to read, they are assumed to be
+   * below the microsecond in which `next` was received, as clients number them.
+   */
+  async readNew(next: Pick<Op, 'wallClock'>): Promise<void> {
+    const head = await this.#log.head(this.#stream);
+    const known = this.#through ?? 0n;
+    const after = highest(known, head - (this.#through === null ? FIRST_OPS_MAX : READ_OPS_MAX));
+    const { events, pushed } = await this.#read(after, head);
+    const receivedMs = Date.parse(next.wallClock);
+    if (after > known && events === 0 && pushed > 0 && !Number.isNaN(receivedMs))
+      this.#highest = highest(this.#highest, BigInt(receivedMs) * 1000n);
+    this.#through = head;
+  }
+
+  /** To be called with the outcomes of the intake's own appends, which then need no reading. */
+  passOwn(outcomes: readonly AppendOutcome[]): void {
+    for (const { seq } of outcomes) if (seq - 1n === this.#through) this.#through = seq;
+  }
+
+  async #read(after: bigint, head: bigint): Promise<{ readonly events: number; readonly pushed: number }> {
+    const counts = { events: 0, pushed: 0 };
+    for (let from = after; from < head;) {
+      const page = await this.#log.readAhead(this.#stream, from, Number(head - from));
+      for (const { op } of page) {
+        if (op === null || op.lamport >= FOLLOWED_MAX) continue;
+        const isQueued = op.domain === 'event' && op.site === 0n;
+        counts[isQueued ? 'events' : 'pushed']++;
+        if (!isQueued) this.#highest = highest(this.#highest, op.lamport);
+      }
+      from = page.at(-1)?.seq ?? head;
+    }
+    return counts;
+  }
+}
