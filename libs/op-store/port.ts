@@ -218,6 +218,8 @@ export interface PresenceBoard {
   announce(stream: string, hello: Announcement, nowSecs: bigint, forgetBeforeSecs: bigint): Promise<void>;
   /** Machines with lastSeenSecs >= seenSinceSecs. */
   machines(stream: string, seenSinceSecs: bigint, limit: number): Promise<PresentMachines>;
+  /** Deletes the rows of all machines of the stream. Idempotent. */
+  clear(stream: string): Promise<void>;
 }
 
 /** Whether a stored `extra` is what it must be: the JSON text of an object. */

@@ -21,6 +21,14 @@ export interface EventIntake {
    * call is in the log. Any number of callers costs one check.
    */
   waitUntilIdle(waitMs: number, signal: AbortSignal): Promise<bigint>;
+  queued(tenant: string): Promise<Queued>;
+}
+
+/** The events of a tenant that have not become ops yet. */
+export interface Queued {
+  readonly pending: bigint;
+  /** None of them was queued longer ago. */
+  readonly oldestMs: number;
 }
 
 /** When a replica dies, another one drains its queues after at most this time. */
@@ -89,6 +97,12 @@ export class Intake implements EventIntake {
       if (clock.monotonic() >= endsAtMs || signal.aborted) return this.pending();
     }
     return 0n;
+  }
+
+  async queued(tenant: string): Promise<Queued> {
+    const { broker } = this.#options;
+    const pending = (await broker.queues()).includes(tenant) ? await this.#pendingOf(tenant) : 0n;
+    return { pending, oldestMs: pending === 0n ? 0 : (await broker.stats(tenant)).oldestAgeMs };
   }
 
   /** Whether every queue is empty, by a check that begins after the call. */
@@ -210,5 +224,11 @@ export class MigratingIntake implements EventIntake {
     const endsAtMs = this.#clock.monotonic() + waitMs;
     const left = this.#isDrained ? 0n : await this.#former.waitUntilIdle(waitMs, signal);
     return left + (await this.#current.waitUntilIdle(Math.max(0, endsAtMs - this.#clock.monotonic()), signal));
+  }
+
+  async queued(tenant: string): Promise<Queued> {
+    const former = this.#isDrained ? { pending: 0n, oldestMs: 0 } : await this.#former.queued(tenant);
+    const current = await this.#current.queued(tenant);
+    return { pending: former.pending + current.pending, oldestMs: Math.max(former.oldestMs, current.oldestMs) };
   }
 }

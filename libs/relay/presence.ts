@@ -40,6 +40,11 @@ export class PresenceService {
     return `{"machines":[${rows.join(',')}],"truncated":${truncated}}`;
   }
 
+  /** Forgets all machines of the stream. One that is still running announces itself again. */
+  clear(stream: string): Promise<void> {
+    return this.#board.clear(stream);
+  }
+
   /** A clock before 1970 reads 0. */
   #nowSecs(): bigint {
     return BigInt(Math.max(0, Math.floor(this.#clock.now() / 1000)));

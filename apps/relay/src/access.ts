@@ -13,10 +13,12 @@ const OF_A_STREAM: Readonly<Record<string, Action>> = {
   'PUT /v1/streams/:stream/readers/:name': 'read',
   'DELETE /v1/streams/:stream/readers/:name': 'read',
   'DELETE /v1/streams/:stream': 'admin',
+  'DELETE /v1/streams/:stream/machines': 'admin',
 };
 
 /** Of one tenant. The list of dead letters has no bodies. */
 const OF_A_TENANT: Readonly<Record<string, Action>> = {
+  'GET /v1/intake/:tenant': 'observe',
   'GET /v1/dead-letters/:tenant': 'observe',
   'GET /v1/dead-letters/:tenant/:id': 'admin',
   'POST /v1/dead-letters/:tenant/:id/replay': 'admin',

@@ -108,6 +108,13 @@ export class IntakeController {
     const pending = await this.#intake.waitUntilIdle(waitMs(query), this.#stopping);
     return send(reply, json(`{"pending":${pending}}`));
   }
+
+  /** `{"pending","oldest_ms"}` of one tenant. */
+  @Get(':tenant')
+  async queued(@Param('tenant') tenant: string, @Res() reply: FastifyReply) {
+    const { pending, oldestMs } = await this.#intake.queued(tenant);
+    return send(reply, json(`{"pending":${pending},"oldest_ms":${Math.round(oldestMs)}}`));
+  }
 }
 
 /** For operators: the events of a tenant that could not become ops. Each replay and drop is logged with its caller. */

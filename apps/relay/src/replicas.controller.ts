@@ -1,4 +1,4 @@
-import { Controller, Get, Inject, Param, Post, Req, Res } from '@nestjs/common';
+import { Controller, Delete, Get, Inject, Param, Post, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { PrefixRegistry } from '@tidemark/op-store';
 import type { PresenceService } from '@tidemark/relay';
@@ -28,7 +28,7 @@ export class PrefixController {
   }
 }
 
-@Controller('streams/:stream/machines')
+@Controller()
 export class PresenceController {
   readonly #presence: PresenceService;
 
@@ -36,14 +36,21 @@ export class PresenceController {
     this.#presence = presence;
   }
 
-  @Post()
+  @Post('streams/:stream/machines')
   async announce(@Param('stream') stream: string, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
     await this.#presence.announce(stream, bodyOf(request));
     return send(reply, { status: 204, body: '' });
   }
 
-  @Get()
+  @Get('streams/:stream/machines')
   async list(@Param('stream') stream: string, @Res() reply: FastifyReply) {
     return send(reply, json(await this.#presence.list(stream)));
+  }
+
+  /** For operators. */
+  @Delete('v1/streams/:stream/machines')
+  async clear(@Param('stream') stream: string, @Res() reply: FastifyReply) {
+    await this.#presence.clear(stream);
+    return send(reply, { status: 204, body: '' });
   }
 }

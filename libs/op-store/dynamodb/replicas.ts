@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import {
   type AttributeValue,
   type CancellationReason,
+  DeleteItemCommand,
   GetItemCommand,
   PutItemCommand,
   QueryCommand,
@@ -186,7 +187,7 @@ interface Row extends PresentMachine {
 const PAGES_MAX = 2;
 
 /**
- * Each announcement overwrites the machine's row, whatever the clocks say. Nothing is deleted here: a row has the end of its own retention
+ * Each announcement overwrites the machine's row, whatever the clocks say. Only `clear` deletes: a row has the end of its own retention
  * for the table's TTL, which may come late or never, and a list leaves out the machines that a newer announcement in it has forgotten.
  * Lists are read eventually consistent: they are asked for often, and presence is only what the machines claim.
  */
@@ -226,7 +227,33 @@ export function dynamodbPresenceBoard({ client, table }: PresenceParts): Presenc
       }
       return listOf(rows, limit, from !== undefined);
     },
+
+    async clear(stream) {
+      if (isStreamId(stream)) await deleteMachines({ client, table }, stream);
+    },
   };
+}
+
+async function deleteMachines({ client, table }: PresenceParts, stream: string): Promise<void> {
+  let from: Item | undefined;
+  do {
+    const query = new QueryCommand({
+      TableName: table,
+      ...machinesSince(stream, 0n),
+      ProjectionExpression: 'stream_id, sk',
+      ConsistentRead: true,
+      ExclusiveStartKey: from,
+    });
+    const { Items = [], LastEvaluatedKey } = await client.send(query).catch((thrown: unknown) => {
+      throw mapError(thrown, table);
+    });
+    for (const Key of Items) {
+      await client.send(new DeleteItemCommand({ TableName: table, Key })).catch((thrown: unknown) => {
+        throw mapWriteError(thrown, table);
+      });
+    }
+    from = LastEvaluatedKey;
+  } while (from !== undefined);
 }
 
 const MACHINE = 'machine#';

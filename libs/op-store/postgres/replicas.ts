@@ -74,6 +74,8 @@ const SEEN = `
   SELECT machine_id, name, last_seen, interval_secs FROM machine_presence
   WHERE stream_id = $1 AND last_seen >= $2 ORDER BY last_seen DESC, machine_id COLLATE "C" LIMIT $3`;
 
+const CLEAR = 'DELETE FROM machine_presence WHERE stream_id = $1';
+
 export function postgresPresenceBoard(connection: PostgresConnection): PresenceBoard {
   return {
     async announce(stream, { machineId, name, intervalSecs }, nowSecs, forgetBeforeSecs) {
@@ -91,6 +93,9 @@ export function postgresPresenceBoard(connection: PostgresConnection): PresenceB
         .slice(0, limit)
         .map(([machineId, name, lastSeenSecs, intervalSecs]) => ({ machineId, name, lastSeenSecs, intervalSecs }));
       return { machines, truncated: rows.length > limit };
+    },
+    async clear(stream) {
+      if (isStorable(stream)) await connection.write([{ text: CLEAR, values: [stream] }]);
     },
   };
 }

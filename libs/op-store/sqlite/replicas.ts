@@ -65,6 +65,8 @@ const SEEN = `
   SELECT machine_id, name, last_seen, interval_secs FROM machine_presence
   WHERE stream_id = ? AND last_seen >= ? ORDER BY last_seen DESC, machine_id LIMIT ?`;
 
+const CLEAR = 'DELETE FROM machine_presence WHERE stream_id = ?';
+
 export function sqlitePresenceBoard(connection: SqliteConnection): PresenceBoard {
   const seen = connection.handle.prepare<[string, bigint, number], Row>(SEEN).raw().safeIntegers();
   return {
@@ -77,6 +79,9 @@ export function sqlitePresenceBoard(connection: SqliteConnection): PresenceBoard
         const machines = Array.from(seen.iterate(stream, seenSinceSecs, limit + 1), toMachine);
         return { machines: machines.slice(0, limit), truncated: machines.length > limit };
       }),
+    clear: async (stream) => {
+      await connection.write({ kind: 'statements', statements: [{ text: CLEAR, values: [stream] }] });
+    },
   };
 }
 

@@ -318,6 +318,10 @@ export class MemoryPresenceBoard implements PresenceBoard {
     seen.sort(mostRecentFirst);
     return { machines: seen.slice(0, limit), truncated: seen.length > limit };
   }
+
+  async clear(stream: string): Promise<void> {
+    this.rows.delete(stream);
+  }
 }
 
 function mostRecentFirst(a: PresentMachine, b: PresentMachine): number {

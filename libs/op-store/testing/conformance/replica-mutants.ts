@@ -136,6 +136,9 @@ export const presenceBoardMutants: Readonly<Record<string, new (rows: MemoryRows
         : row;
     }
   },
+  'never-clears': class extends MemoryPresenceBoard {
+    override async clear(): Promise<void> {}
+  },
   'never-forgets': class extends MemoryPresenceBoard {
     override async announce(stream: string, hello: Announcement, nowSecs: bigint): Promise<void> {
       await super.announce(stream, hello, nowSecs, 0n);

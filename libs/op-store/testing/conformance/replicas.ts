@@ -230,6 +230,20 @@ export const presenceBoardConformance: readonly ConformanceCase<PresenceBoardHar
     },
   },
   {
+    title: 'ERA-1: clearing a stream deletes its machines, and no others',
+    kills: 'never-clears',
+    async run({ open }) {
+      const board = await open();
+      for (const stream of ['s', 'other']) await hello(board, stream, stream, 100n);
+      await hello(board, 's', 'second', 100n);
+      await board.clear('s');
+      await board.clear('unknown');
+      await hello(board, 's', 'new', 100n);
+      deepEqual(idsOf(await board.machines('s', 0n, 100)), ['new']);
+      deepEqual(idsOf(await board.machines('other', 0n, 100)), ['other']);
+    },
+  },
+  {
     title: 'RLY-18: machines announced through any handle are listed by every handle, also by one that opens later',
     kills: 'forgets-on-open',
     async run({ open }) {
