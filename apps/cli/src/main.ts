@@ -12,6 +12,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command | Group>>> = {
   pull: async () => (await import('./ops.ts')).pull,
   tail: async () => (await import('./ops.ts')).tail,
   documents: async () => (await import('./documents.ts')).documents,
+  erase: async () => (await import('./erase.ts')).erase,
   status: async () => (await import('./status.ts')).status,
   doctor: async () => (await import('./doctor.ts')).doctor,
   dlq: async () => (await import('./dlq.ts')).dlq,

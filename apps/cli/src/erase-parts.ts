@@ -1,0 +1,180 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseStreamName } from '@tidemark/wire';
+import { type Api, type Int64, segment, streamRoute } from './api.ts';
+import { EXIT, Problem, type Progress } from './terminal.ts';
+
+/** The services that hold parts of a stream. */
+export interface Holders {
+  readonly relay: Api;
+  /** Null: the deployment has none. */
+  readonly fold: Api | null;
+  /** False: the deployment takes no events, so it has no queues and no ids. */
+  readonly hasIngest: boolean;
+}
+
+/** What a stream holds now. */
+export interface Holdings {
+  readonly stream: string;
+  /** Seqs that were given since the last erasure or deletion. */
+  readonly ops: bigint;
+  readonly deadLetters: number;
+  readonly machines: number;
+  /** Of its documents. */
+  readonly kinds: readonly string[];
+  /** It holds something, or did before an erasure. */
+  readonly isKnown: boolean;
+}
+
+/** One step of an erasure. Each can be repeated. */
+export interface Part {
+  readonly name: string;
+  /** Resolves when the part is gone; to a count, where there is one. */
+  erase(report: Progress): Promise<bigint | void>;
+}
+
+const POLL_MS = 100;
+/** A wait ends when nothing has moved for this long. */
+const STALLED_MS = 60_000;
+/** The age of a queued event is only as exact as the clocks of the servers. */
+const SKEW_MS = 1000;
+
+/** Only reads. It asks every service that the erasure needs, so one that is away is noticed before anything is gone. */
+export async function holdingsOf(holders: Holders, stream: string): Promise<Holdings> {
+  const { relay, fold } = holders;
+  const { head, floor } = await endsOf(relay, stream);
+  const { machines } = await relay.ask<{ machines: unknown[] }>('GET', `/streams/${segment(stream)}/machines`);
+  const deadLetters = (await deadLettersOf(holders, stream)).length;
+  const { kinds } = (await fold?.ask<{ kinds: string[] }>('GET', `${streamRoute(stream)}/documents`).catch(noFold)) ?? {
+    kinds: [],
+  };
+  const isKnown = head > 0n || deadLetters + machines.length + kinds.length > 0;
+  return { stream, ops: head - floor, deadLetters, machines: machines.length, kinds, isKnown };
+}
+
+function noFold(error: unknown): never {
+  if (!(error instanceof Problem)) throw error;
+  if (error.exitCode === EXIT.notFound) throw new Problem('the fold-worker is too old to erase documents: upgrade it');
+  if (error.exitCode !== EXIT.unavailable) throw error;
+  throw new Problem([...error.lines, 'if this deployment has no fold-worker, add --no-fold'], error.exitCode);
+}
+
+/** In the order in which they must go: nothing that is left can bring back what is gone. */
+export function partsOf(holders: Holders, stream: string): Part[] {
+  const { relay, fold } = holders;
+  const parts: Part[] = [];
+  const isOfTable = topicOf(holders, stream) !== null;
+  if (isOfTable) parts.push({ name: 'dead letters', erase: () => dropDeadLetters(holders, stream) });
+  parts.push({ name: isOfTable ? 'ops and ids' : 'ops', erase: () => eraseLog(relay, stream) });
+  if (fold !== null)
+    parts.push({ name: 'documents, totals and parked ops', erase: (report) => eraseView(relay, fold, stream, report) });
+  parts.push({ name: 'presence', erase: () => clearMachines(relay, stream) });
+  return parts;
+}
+
+/**
+ * Waits until the events that the stream's tenant had queued before the call are ops or dead letters, which can be
+ * erased. A queue cannot give up the events of one table. Later events may go on arriving.
+ */
+export async function drainQueue(holders: Holders, stream: string, report: Progress): Promise<void> {
+  const topic = topicOf(holders, stream);
+  if (topic === null) return;
+  const startedMs = performance.now();
+  const stall = new Stall(`the queue of tenant ${topic.tenant} does not move: see tidemark doctor`);
+  for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
+    const askedMs = performance.now();
+    const queued = await queuedOf(holders.relay, topic.tenant);
+    const queuedAtMs = askedMs - queued.oldest_ms;
+    if (queued.pending === 0 || queuedAtMs > startedMs + SKEW_MS) return;
+    report(`waiting for ${queued.pending} queued events of tenant ${topic.tenant}`);
+    if (queued.pending >= fewest && queuedAtMs < earliestMs + SKEW_MS) stall.check();
+    else {
+      [fewest, earliestMs] = [queued.pending, queuedAtMs];
+      stall.moved();
+    }
+  }
+}
+
+async function queuedOf(relay: Api, tenant: string): Promise<{ readonly pending: number; readonly oldest_ms: number }> {
+  const answer = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
+  if (answer.status === 200) return relay.jsonOf(answer);
+  if (answer.status !== 404) throw relay.refusal(answer);
+  throw new Problem([
+    `${relay.url} cannot erase queued events and ids: it runs with RELAY_INTAKE=off, or is an older version`,
+    'give another relay with --relay; if this deployment has no ingest, add --no-ingest',
+  ]);
+}
+
+const topicOf = ({ hasIngest }: Holders, stream: string) => (hasIngest ? parseStreamName(stream) : null);
+
+async function endsOf(relay: Api, stream: string): Promise<{ readonly head: bigint; readonly floor: bigint }> {
+  const { head, floor } = await relay.ask<{ head: Int64; floor: Int64 }>('GET', `${streamRoute(stream)}/head`);
+  return { head: BigInt(head), floor: BigInt(floor) };
+}
+
+/** The route of each. */
+async function deadLettersOf(holders: Holders, stream: string): Promise<string[]> {
+  const topic = topicOf(holders, stream);
+  if (topic === null) return [];
+  const route = `/v1/dead-letters/${segment(topic.tenant)}`;
+  const routes: string[] = [];
+  try {
+    for await (const { id, table } of holders.relay.list<{ id: Int64; table: string }>(route, 'dead_letters'))
+      if (table === topic.table) routes.push(`${route}/${id}`);
+  } catch (error) {
+    const hasNoQueue = error instanceof Problem && error.exitCode === EXIT.notFound;
+    if (!hasNoQueue) throw error;
+  }
+  return routes;
+}
+
+async function dropDeadLetters(holders: Holders, stream: string): Promise<bigint> {
+  let dropped = 0n;
+  for (const route of await deadLettersOf(holders, stream)) {
+    const answer = await holders.relay.send('DELETE', route);
+    if (answer.status === 204) dropped++;
+    else if (answer.status !== 404) throw holders.relay.refusal(answer);
+  }
+  return dropped;
+}
+
+async function eraseLog(relay: Api, stream: string): Promise<bigint> {
+  return BigInt((await relay.ask<{ erased: Int64 }>('DELETE', streamRoute(stream))).erased);
+}
+
+async function eraseView(relay: Api, fold: Api, stream: string, report: Progress): Promise<void> {
+  const route = `${streamRoute(stream)}?through=${(await endsOf(relay, stream)).floor}`;
+  const stall = new Stall(
+    'the fold-worker has not folded the ops that came after the erasure: see tidemark fold status',
+  );
+  for (let deleted = 0; ;) {
+    const { rows, done } = await fold.ask<{ rows: number; done: boolean }>('DELETE', route);
+    if (done) return;
+    deleted += rows;
+    report(`${stream}: ${deleted} rows of documents deleted`);
+    if (rows > 0) stall.moved();
+    else await sleep(POLL_MS);
+    stall.check();
+  }
+}
+
+async function clearMachines(relay: Api, stream: string): Promise<void> {
+  await relay.ask('DELETE', `${streamRoute(stream)}/machines`);
+}
+
+/** Ends a wait for something that has stopped moving. */
+class Stall {
+  readonly #message: string;
+  #movedMs = performance.now();
+
+  constructor(message: string) {
+    this.#message = message;
+  }
+
+  moved(): void {
+    this.#movedMs = performance.now();
+  }
+
+  check(): void {
+    if (performance.now() - this.#movedMs > STALLED_MS) throw new Problem(this.#message, EXIT.unavailable);
+  }
+}
