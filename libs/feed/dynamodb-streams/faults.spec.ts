@@ -28,6 +28,10 @@ dynamodbTest(
   async ({ endpoint }) => {
     const tables = await specTables(endpoint);
     const proxy = await startFaultProxy(endpoint);
+    const taken = new Map<string, string>();
+    const note = ({ lease, event }: { lease?: string; event?: string }) => {
+      if (lease !== undefined && event !== undefined) taken.set(lease, event);
+    };
     const feed = await connectDynamodbStreams({
       ...SPEC_AWS,
       endpoint: proxy.endpoint,
@@ -35,6 +39,7 @@ dynamodbTest(
       leasesTable: tables.leasesTable,
       name: 'fold',
       workerId: 'w',
+      log: { info: note, warn: note, error: note },
       clock: QUICK,
       sleeper: QUICK,
       random: new SeededRandom(1),
@@ -62,8 +67,11 @@ dynamodbTest(
       }
       proxy.clear();
       await feed.close();
-      const rows = [...(await tables.leases()).values()];
-      expect(rows.every(({ owner }) => owner === null)).toBe(true);
+      // A lease whose taking got no answer is not held, and expires instead.
+      const rows = await tables.leases();
+      expect(taken.size).toBeGreaterThan(0);
+      for (const [lease, event] of taken)
+        expect({ lease, event, owner: rows.get(lease)?.owner }).toEqual({ lease, event: 'released', owner: null });
     } finally {
       await feed.close();
       await proxy.close();
