@@ -52,9 +52,14 @@ async function compose() {
   return [[], ['--postgres'], ['--postgres', '--release', LAST_RELEASE]].map((args) => npm('test:compose', ...args));
 }
 
-function kubernetes({ 'load-image': loadImage, 'own-cluster': isOwn }) {
-  if (isOwn) return ['.ci/kubernetes', '--updates', '2'];
-  return npm('test:kubernetes', '--updates', '2', ...(loadImage === undefined ? [] : ['--load-image', loadImage]));
+function kubernetes(options) {
+  if (options['own-cluster']) return ['.ci/kubernetes', '--updates', '2'];
+  return npm('test:kubernetes', '--updates', '2', ...clusterFlags(options));
+}
+
+function clusterFlags({ 'load-image': loadImage, 'own-cluster': isOwn }) {
+  if (isOwn) return ['--own-cluster'];
+  return loadImage === undefined ? [] : ['--load-image', loadImage];
 }
 
 function readArguments(args) {
@@ -70,11 +75,10 @@ function readArguments(args) {
 }
 
 /** The command that runs only this part. */
-function commandFor(name, { 'load-image': loadImage, 'own-cluster': isOwn }) {
-  const command = `npm run test:release -- ${name}`;
-  if (name !== 'kubernetes') return command;
-  if (isOwn) return `${command} --own-cluster`;
-  return loadImage === undefined ? command : `${command} --load-image '${loadImage.replaceAll("'", "'\\''")}'`;
+function commandFor(name, options) {
+  const quoted = (word) => (/^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+  const flags = name === 'kubernetes' ? clusterFlags(options) : [];
+  return npm('test:release', name, ...flags.map(quoted)).join(' ');
 }
 
 /** Whether the command succeeds. CI is set, so that a missing server is a failure and not a skip. */
