@@ -14,6 +14,7 @@ import {
   whyNothing,
 } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
+import type { TotalsNotices } from './totals/notices.ts';
 import { shownRevisions } from './totals/revisions.ts';
 import { emptyWatermark } from './watermark.ts';
 
@@ -22,9 +23,31 @@ import { emptyWatermark } from './watermark.ts';
 
 /** Null: there is no such document, or its stream has no mark. */
 export async function readDocument(views: Views, stream: string, kind: string, id: string): Promise<string | null> {
-  const through = await foldedThrough(views, stream);
+  return (await findDocument(views, stream, kind, id))?.text ?? null;
+}
+
+/** An answer, and what its reader should know. */
+export interface Found {
+  readonly text: string;
+  readonly warning: string | null;
+}
+
+/** Null: there is no such document. Faults: those of TotalsNotices.assertComputed. */
+export async function findDocument(
+  views: Views,
+  stream: string,
+  kind: string,
+  id: string,
+  totals?: TotalsNotices,
+): Promise<Found | null> {
+  const mark = await views.mark(stream);
+  await totals?.assertComputed(stream, kind, mark);
   const document = await views.document(stream, kind, id);
-  return document && `{${membersOf(stream, document)},"folded_through":${through}}`;
+  if (document === null) return null;
+  return {
+    text: `{${membersOf(stream, document)},"folded_through":${foldedThrough(mark)}}`,
+    warning: (await totals?.warningOf(stream, kind, mark, [document], false)) ?? null,
+  };
 }
 
 /** A page of documents, and the `after` of the next page. Empty if there is no such stream or kind. */
@@ -46,23 +69,29 @@ export async function findDocuments(
   after: string | null,
   limit: number,
   where: Where,
-): Promise<{ readonly text: string; readonly warning: string | null }> {
-  const through = await foldedThrough(views, stream);
+  totals?: TotalsNotices,
+): Promise<Found> {
+  const mark = await views.mark(stream);
+  await totals?.assertComputed(stream, kind, mark);
+  const through = foldedThrough(mark);
   const { documents, next, deletedLamport } = await views.documents(stream, kind, after, limit, undefined, where);
   const texts = documents.map((document) => `{${membersOf(stream, document)}}`);
   const findsNothing = where.length > 0 && after === null && documents.length === 0;
+  const isAll = where.length === 0 && after === null && next === null;
+  const warnings = [
+    await totals?.warningOf(stream, kind, mark, documents, isAll),
+    findsNothing ? await whyNothing(views, stream, kind, where) : null,
+  ];
   return {
     text: `{"documents":[${texts.join()}],"next":${next === null ? 'null' : quoteJson(next)},"folded_through":${through}${deletedMember(deletedLamport)}}`,
-    warning: findsNothing ? await whyNothing(views, stream, kind, where) : null,
+    warning: warnings.filter(Boolean).join('; ') || null,
   };
 }
 
 /** The last member of a page that passed deletions; otherwise empty. */
 export const deletedMember = (lamport = 0n): string => (lamport > 0n ? `,"deleted_lamport":${lamport}` : '');
 
-async function foldedThrough(views: Views, stream: string): Promise<bigint> {
-  return (await views.mark(stream))?.watermark.foldedThrough ?? 0n;
-}
+const foldedThrough = (mark: StoredMark | null): bigint => mark?.watermark.foldedThrough ?? 0n;
 
 function membersOf(stream: string, document: Document): string {
   return `"stream":${quoteJson(stream)},${documentMembers(document)}`;

@@ -22,6 +22,7 @@ import { type FoldMetrics, type FoldStatus, MarkFindings, NO_METRICS, SILENT_LOG
 import { type FoldTimelines, jumpedAbove } from './restores.ts';
 import { countOf } from './seq-ranges.ts';
 import { StreamFolder } from './stream-folder.ts';
+import { TotalsNotices } from './totals/notices.ts';
 import { StreamRevisions } from './totals/revisions.ts';
 import { RANGES_MAX } from './watermark.ts';
 
@@ -101,6 +102,7 @@ const DROPPED_ROWS_MAX = 500;
  * again later, and holds back the position but no other stream. Two workers on one stream do the same work and merge their marks (FLD-5).
  */
 export class FoldWorker {
+  readonly totals: TotalsNotices;
   readonly #options: FoldWorkerOptions;
   readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #backlog = new Backlog(STREAMS_MAX);
@@ -125,7 +127,11 @@ export class FoldWorker {
     this.#findings = new MarkFindings(reducers);
     const revisions = revisionsOf(reducers);
     const wanted = new StreamRevisions(revisions, options.tables);
-    const onRead = (stream: string, mark: StoredMark) => this.#findings.read(stream, mark);
+    this.totals = new TotalsNotices(options);
+    const onRead = (stream: string, mark: StoredMark) => {
+      this.#findings.read(stream, mark);
+      this.totals.saw(stream, mark);
+    };
     const onRetired = (stream: string) => this.#chores.add(`drop ${stream}`, () => this.#dropRetired(stream));
     this.#folder = new StreamFolder({
       pageOpsMax: PAGE_OPS_MAX,
@@ -144,6 +150,7 @@ export class FoldWorker {
         onRead(stream, mark);
       },
       onRead,
+      onKept: (stream, mark) => this.totals.saw(stream, mark, true),
       onBuild: (stream) => this.#addBuild(stream),
       onRetired,
       yieldNow: () => this.#yieldNow(),

@@ -2,6 +2,8 @@ export { Subscriptions, type SubscriptionsOptions } from './changes/subscription
 export {
   buildText,
   countsText,
+  type Found,
+  findDocument,
   findDocuments,
   holesText,
   listKinds,
@@ -19,4 +21,5 @@ export { loadReducers } from './reducers/load.ts';
 export { ANY_DOMAIN, type Reduced, type Reducer, Reducers } from './reducers/reducer.ts';
 export { withBuiltIn } from './reducers/undeclared.ts';
 export type { FoldMetrics, FoldStatus } from './report.ts';
+export type { TotalsNotices } from './totals/notices.ts';
 export { repairView, wrongDocuments } from './verify-view.ts';

@@ -36,6 +36,8 @@ export interface StreamFolderOptions {
   readonly onSaved: (stream: string, mark: StoredMark) => void;
   /** Called with each shown mark that is read. */
   readonly onRead: (stream: string, mark: StoredMark) => void;
+  /** Called with a shown mark whose totals cannot be replaced by those of the table's file. */
+  readonly onKept?: (stream: string, mark: StoredMark) => void;
   /** Called when the stream has a build that needs more turns. */
   readonly onBuild: (stream: string) => void;
   /** Called when rows of retired epochs may have to be deleted. */
@@ -92,6 +94,8 @@ export class StreamFolder {
   readonly #totals: TotalsFolder;
   /** Streams already logged as left to other workers. */
   readonly #loggedOthers = new Set<string>();
+  /** The epochs whose totals were logged as having deleted ops. */
+  readonly #loggedDeleted = new LruMap<string, number>(RECENT_MAX);
   readonly #refused = new Set<string>();
 
   constructor(options: StreamFolderOptions) {
@@ -161,8 +165,10 @@ export class StreamFolder {
 
   /** Newer totals need every event. Once ops were removed from the log, the epoch goes on with the totals that it has. */
   async #keepsItsTotals(stream: string, mark: StoredMark): Promise<boolean> {
-    const { opStore, revisions } = this.#options;
-    return hasReducersOf(revisions, mark.revisions) && (await rebuildStart(opStore, stream, mark)) === null;
+    const { opStore, revisions, onKept } = this.#options;
+    if (!hasReducersOf(revisions, mark.revisions) || (await rebuildStart(opStore, stream, mark)) !== null) return false;
+    onKept?.(stream, mark);
+    return true;
   }
 
   async #load(stream: string): Promise<RecentStream> {
@@ -171,7 +177,19 @@ export class StreamFolder {
     onRead(stream, mark);
     const isAboveLog = await this.#isAboveLog(stream, mark.watermark.foldedThrough);
     if (mark.epoch > FIRST_EPOCH) onRetired(stream);
+    await this.#warnOfDeletedOps(stream, mark);
     return { mark, isAboveLog, checkAtMs: -Infinity, checks: 0 };
+  }
+
+  async #warnOfDeletedOps(stream: string, mark: StoredMark): Promise<void> {
+    const { opStore, log } = this.#options;
+    if (entryIn(mark.revisions) === null || this.#loggedDeleted.get(stream) === mark.epoch) return;
+    if ((await rebuildStart(opStore, stream, mark)) !== null) return;
+    this.#loggedDeleted.set(stream, mark.epoch);
+    log.warn(
+      { stream },
+      'ops were deleted from the log: the totals of the stream keep them, and cannot be changed or rebuilt',
+    );
   }
 
   /** A new stream's mark is stored before any row, so that only workers with the same reducer revisions fold its first epoch. */

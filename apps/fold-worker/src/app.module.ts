@@ -1,6 +1,6 @@
 import { type DynamicModule, Module } from '@nestjs/common';
 import type { Feed } from '@tidemark/feed';
-import type { FoldOperator, Subscriptions } from '@tidemark/fold';
+import type { FoldOperator, Subscriptions, TotalsNotices } from '@tidemark/fold';
 import {
   type Logger,
   type ScaleSource,
@@ -14,13 +14,14 @@ import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import openApi from '../../../docs/protocol/fold.openapi.json' with { type: 'json' };
 import { ChangesController, SUBSCRIPTIONS } from './changes.controller.ts';
-import { DocumentsController, READ_WAIT, VIEWS } from './documents.controller.ts';
+import { DocumentsController, READ_WAIT, TOTALS, VIEWS } from './documents.controller.ts';
 import { FEED, LeasesController, LOG, OPERATOR, OperatorController, ParkedController } from './operator.controller.ts';
 import type { ReadWait } from './query.ts';
 
 export interface FoldServices {
   readonly views: Views;
   readonly wait: ReadWait;
+  readonly totals: TotalsNotices;
   readonly operator: FoldOperator;
   readonly subscriptions: Subscriptions;
   readonly feed: Feed;
@@ -41,6 +42,7 @@ export class AppModule {
   static create({
     views,
     wait,
+    totals,
     operator,
     subscriptions,
     feed,
@@ -65,6 +67,7 @@ export class AppModule {
       providers: [
         { provide: VIEWS, useValue: views },
         { provide: READ_WAIT, useValue: wait },
+        { provide: TOTALS, useValue: totals },
         { provide: OPERATOR, useValue: operator },
         { provide: SUBSCRIPTIONS, useValue: subscriptions },
         { provide: FEED, useValue: feed },

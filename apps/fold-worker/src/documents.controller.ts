@@ -1,23 +1,26 @@
 import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { findDocuments, listKinds, readDocument, readWatermark } from '@tidemark/fold';
+import { type Found, type TotalsNotices, findDocument, findDocuments, listKinds, readWatermark } from '@tidemark/fold';
 import { Fault } from '@tidemark/kernel';
-import { json, once, send } from '@tidemark/service-kit';
+import { type Answer, json, once, send } from '@tidemark/service-kit';
 import { type Views, type Where, parseWhere } from '@tidemark/views';
 import { type ReadWait, limitOf } from './query.ts';
 
 export const VIEWS = Symbol('Views');
 export const READ_WAIT = Symbol('ReadWait');
+export const TOTALS = Symbol('TotalsNotices');
 
 /** What readers of a stream get. Every route can wait until the stream is folded far enough. */
 @Controller('v1/streams/:stream')
 export class DocumentsController {
   readonly #views: Views;
   readonly #wait: ReadWait;
+  readonly #totals: TotalsNotices;
 
-  constructor(@Inject(VIEWS) views: Views, @Inject(READ_WAIT) wait: ReadWait) {
+  constructor(@Inject(VIEWS) views: Views, @Inject(READ_WAIT) wait: ReadWait, @Inject(TOTALS) totals: TotalsNotices) {
     this.#views = views;
     this.#wait = wait;
+    this.#totals = totals;
   }
 
   @Get('watermark')
@@ -53,8 +56,7 @@ export class DocumentsController {
     const [after, limit, where] = [once(query, 'after') ?? null, limitOf(query), whereOf(query)];
     const late = await this.#wait({ stream, query, request, reply });
     if (late !== undefined) return send(reply, late);
-    const { text, warning } = await findDocuments(this.#views, stream, kind, after, limit, where);
-    return send(reply, json(text, warning === null ? {} : { 'tidemark-warning': inAscii(warning) }));
+    return send(reply, answerOf(await findDocuments(this.#views, stream, kind, after, limit, where, this.#totals)));
   }
 
   @Get('documents/:kind/:id')
@@ -68,11 +70,15 @@ export class DocumentsController {
   ) {
     const late = await this.#wait({ stream, query, request, reply });
     if (late !== undefined) return send(reply, late);
-    const document = await readDocument(this.#views, stream, kind, id);
+    const document = await findDocument(this.#views, stream, kind, id, this.#totals);
     if (document === null)
       throw new Fault('not_found', `no document ${JSON.stringify(id)} of kind ${JSON.stringify(kind)}`);
-    return send(reply, json(document));
+    return send(reply, answerOf(document));
   }
+}
+
+function answerOf({ text, warning }: Found): Answer {
+  return json(text, warning === null ? {} : { 'tidemark-warning': inAscii(warning) });
 }
 
 function whereOf(query: Record<string, unknown>): Where {

@@ -64,10 +64,12 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
       module: AppModule.create({
         views,
         wait: readWait({ worker, opStore, clock, stopping }),
+        totals: worker.totals,
         operator: new FoldOperator({ ...options, worker }),
         subscriptions: new Subscriptions({
           ...{ ...options, stopping, metrics: subscriptionMetrics(parts) },
           ...{ readersMax: settings.FOLD_SUBSCRIBERS, heartbeatMs: HEARTBEAT_MS, slowMs: SLOW_MS },
+          totals: worker.totals,
           follow: (stream, onMark) => worker.follow(stream, onMark),
         }),
         feed,
@@ -78,7 +80,7 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
       }),
       checks: { op_store: () => opStore.ping(), feed: () => feed.ping(), views: () => views.ping() },
       uses: usesOf(settings, reducers, log),
-      warnings: () => [...warnings, ...warningsOf(worker.status()), ...keeper.warnings()],
+      warnings: () => [...warnings, ...warningsOf(worker.status()), ...worker.totals.warnings(), ...keeper.warnings()],
       background: [
         (signal) => worker.run(signal),
         (signal) => tables.run(sleeper, signal),

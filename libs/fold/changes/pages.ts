@@ -6,6 +6,7 @@ import { quoteJson } from '@tidemark/wire';
 import { deletedMember, documentMembers } from '../documents.ts';
 import { type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
 import { awaitsRebuild, type FoldTimelines } from '../restores.ts';
+import type { TotalsNotices } from '../totals/notices.ts';
 import { hasReducersOf } from '../totals/revisions.ts';
 import { BEHIND_OPS_MAX, type Position, nextStep, parsePosition, positionText, shownPosition } from './position.ts';
 import { type DocumentName, type OpWrites, Writes } from './writes.ts';
@@ -39,6 +40,7 @@ export interface ChangePagesOptions {
   readonly timelines?: FoldTimelines | undefined;
   /** The same as the worker's. */
   readonly reducers: readonly Reducer[];
+  readonly totals?: Pick<TotalsNotices, 'isAwaited'>;
 }
 
 /** The view may switch to another epoch while a page is read. */
@@ -97,11 +99,13 @@ export class ChangePages {
   async #page(topic: Topic, since: Position | null, mark: StoredMark | null, bounds: PageBounds): Promise<ChangePage> {
     const shown = shownPosition(mark);
     const step = nextStep(since, shown, this.mayName(mark));
-    const { timelines, opStore } = this.#options;
+    const { timelines, opStore, totals } = this.#options;
     if (step === 'snapshot' || since!.through > shown.through) await timelines?.refresh();
     const base = mark === null ? 0n : (timelines?.base ?? 0n);
     // After a restore a view is compared with the log when its mark passes the base (LIF-14).
-    if (shown.through < base || (mark?.notes?.hasLostOps && (await awaitsRebuild(opStore, topic.stream, mark))))
+    const isInDoubt =
+      shown.through < base || (mark?.notes?.hasLostOps && (await awaitsRebuild(opStore, topic.stream, mark)));
+    if (isInDoubt || (await totals?.isAwaited(topic.stream, topic.kind, mark)))
       return { isReset: since === null, documents: [], removed: [], next: since ?? NOT_BEGUN };
     // A subscriber from before the restore may have lost ops that the view, a copy itself, never had.
     if (since === null || step === 'snapshot' || since.through < base) return this.#newSnapshot(topic, shown, bounds);

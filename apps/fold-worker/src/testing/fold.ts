@@ -13,6 +13,7 @@ import {
   systemClock,
   systemSleeper,
 } from '@tidemark/service-kit';
+import type { FoldTables } from '@tidemark/tables';
 import { MemoryViews } from '@tidemark/views/testing';
 import { AppModule } from '../app.module.ts';
 import { foldWorker } from '../fold-worker.ts';
@@ -26,13 +27,14 @@ export async function startFold(
   reducers: readonly Reducer[] = [eventReducer],
   gate?: Parameters<typeof createHttp>[2]['gate'],
   timelines?: ConstructorParameters<typeof FoldOperator>[0]['timelines'],
+  tables?: FoldTables,
 ) {
   const changes = new MemoryChangeLog();
   const opStore = new MemoryOpStore();
   const views = new MemoryViews();
   const real = { clock: systemClock, sleeper: systemSleeper, random: new SeededRandom(1) };
   const feed = new MemoryFeed(changes, systemSleeper);
-  const options = { feed, opStore, views, reducers, ...real };
+  const options = { feed, opStore, views, reducers, tables, ...real };
   const worker = new FoldWorker(options);
   const operator = new FoldOperator({ ...options, worker, timelines });
   const stop = new AbortController();
@@ -42,6 +44,7 @@ export async function startFold(
   const subscriptions = new Subscriptions({
     ...{ ...options, log, stopping, readersMax: 5, heartbeatMs: 15_000, slowMs: 30_000 },
     metrics: { waiting: (readers) => void (counts.waiting = readers), delivered() {}, dropped() {} },
+    totals: worker.totals,
     follow: worker.follow.bind(worker),
   });
   const metrics = new Metrics('fold-worker');
@@ -55,7 +58,17 @@ export async function startFold(
     contentType: metrics.registry.contentType,
   });
   const module = ProbesModule.around(
-    AppModule.create({ views, wait, operator, subscriptions, feed, metrics, scale: foldScale(worker, feed), log }),
+    AppModule.create({
+      views,
+      wait,
+      totals: worker.totals,
+      operator,
+      subscriptions,
+      feed,
+      metrics,
+      scale: foldScale(worker, feed),
+      log,
+    }),
     probes,
     exposition,
   );

@@ -1,0 +1,153 @@
+import { Fault, LruMap } from '@tidemark/kernel';
+import type { OpStore } from '@tidemark/op-store';
+import type { FoldRules, FoldTables } from '@tidemark/tables';
+import type { Document, StoredMark } from '@tidemark/views';
+import { rebuildStart } from '../rebuild-start.ts';
+import { doubtsAbout } from './doubts.ts';
+import { totalsOf } from './epoch-totals.ts';
+import { definitionOf, definitionText, entryIn, replaces } from './revisions.ts';
+
+export interface TotalsNoticesOptions {
+  readonly tables?: Pick<FoldTables, 'rulesOf'> | undefined;
+  readonly opStore: Pick<OpStore, 'floor'>;
+}
+
+const STREAMS_MAX = 10_000;
+const WARNINGS_MAX = 10;
+
+/** Tells readers and operators where the totals that a stream shows are not those of its table's file, or lack events (TOT-4). */
+export class TotalsNotices {
+  readonly #options: TotalsNoticesOptions;
+  /** Streams that have totals or should have, the least recently seen first. */
+  readonly #seen = new Map<string, { readonly mark: StoredMark; readonly isKept: boolean }>();
+
+  constructor(options: TotalsNoticesOptions) {
+    this.#options = options;
+  }
+
+  /** Remembers a shown mark for `warnings`. `isKept`: the epoch cannot be replaced, because ops were removed from the log. */
+  saw(stream: string, mark: StoredMark, isKept = false): void {
+    const known = this.#seen.get(stream);
+    this.#seen.delete(stream);
+    if (entryIn(mark.revisions) === null && !this.#rulesOf(stream)?.totals.length) return;
+    if (this.#seen.size >= STREAMS_MAX) this.#seen.delete(this.#seen.keys().next().value!);
+    this.#seen.set(stream, { mark, isKept: isKept || (known?.isKept === true && known.mark.epoch === mark.epoch) });
+  }
+
+  /** What an operator should mend, each with the cure; a few of them. */
+  warnings(): string[] {
+    const warnings: string[] = [];
+    for (const [stream, { mark, isKept }] of this.#seen) {
+      const problems = [this.#disagreement(stream, mark, isKept), lackOf(mark)].filter((one) => one !== null);
+      warnings.push(...problems.map((problem) => `stream ${JSON.stringify(stream)}: ${problem}`));
+      if (warnings.length >= WARNINGS_MAX) break;
+    }
+    return warnings;
+  }
+
+  /**
+   * Whether the kind is a total of the table's file that a rebuild is about to bring. Fault `conflict`: none will, so an
+   * empty answer would be wrong for good.
+   */
+  async isAwaited(stream: string, kind: string, mark: StoredMark | null): Promise<boolean> {
+    const rules = this.#rulesOf(stream);
+    if (mark === null || !rules?.totals.some(({ name }) => name === kind) || namesIn(mark).includes(kind)) return false;
+    const problem = this.#disagreement(stream, mark, await this.#isKept(stream, mark));
+    if (problem === null) return true;
+    throw new Fault('conflict', `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(kind)}: ${problem}`);
+  }
+
+  /** Faults: those of isAwaited, and `unavailable` while it is true. */
+  async assertComputed(stream: string, kind: string, mark: StoredMark | null): Promise<void> {
+    if (!(await this.isAwaited(stream, kind, mark))) return;
+    const named = `the total ${JSON.stringify(kind)} of stream ${JSON.stringify(stream)}`;
+    throw new Fault('unavailable', `${named} is still being computed from the log: ask again`, { retryAfterMs: 1000 });
+  }
+
+  /** What a reader of these documents of the kind should know; null: nothing. `isAll`: the kind has no others. */
+  async warningOf(
+    stream: string,
+    kind: string,
+    mark: StoredMark | null,
+    documents: readonly Document[],
+    isAll: boolean,
+  ): Promise<string | null> {
+    const total = mark !== null && namesIn(mark).includes(kind) ? totalsOf(mark.revisions)!.all.get(kind)! : null;
+    if (mark === null || total === null) {
+      const isInvalid = this.#options.tables?.rulesOf(stream) === 'invalid' && isAll && documents.length === 0;
+      return isInvalid
+        ? 'this fold-worker cannot read the file of the table, so new totals are not computed: run tidemark doctor'
+        : null;
+    }
+    const hasEvents = mark.watermark.foldedThrough > (mark.notes?.erasedThrough ?? 0n);
+    const warnings = [
+      lackOf(mark),
+      await this.#outdated(stream, kind, mark),
+      ...(hasEvents ? doubtsAbout(total, documents, isAll) : []),
+    ];
+    return warnings.filter((one) => one !== null).join('; ') || null;
+  }
+
+  /** Null: the file defines the total as the epoch does, or there is no file to compare with. */
+  async #outdated(stream: string, kind: string, mark: StoredMark): Promise<string | null> {
+    const rules = this.#rulesOf(stream);
+    if (rules === null) return null;
+    const alone = ({ table, totals }: Pick<FoldRules, 'table' | 'totals'>) =>
+      definitionText({ table, totals: totals.filter(({ name }) => name === kind) });
+    const entry = entryIn(mark.revisions)!;
+    if (alone(rules) === alone(definitionOf(entry.definition))) return null;
+    const rebuilding = `this is still the total of revision ${entry.revision}, until revision ${rules.revision} is computed`;
+    return this.#disagreement(stream, mark, await this.#isKept(stream, mark)) ?? rebuilding;
+  }
+
+  /** Null: the epoch has the totals of the file, or is being replaced by one that has. */
+  #disagreement(stream: string, mark: StoredMark, isKept: boolean): string | null {
+    const rules = this.#options.tables?.rulesOf(stream) ?? null;
+    const entry = entryIn(mark.revisions);
+    // The reader of the folder reports such a file.
+    if (rules === 'invalid') return null;
+    if (rules === null) return namesIn(mark).length === 0 ? null : NO_FILE;
+    if (definitionText(rules) === entry?.definition) return null;
+    const file = `the file of table ${JSON.stringify(rules.table)}`;
+    if (replaces(rules, entry)) return isKept ? `the totals in ${file} cannot be computed, ${OPS_DELETED}` : null;
+    if (entry === null) return null;
+    const cure = `set "revision" to ${entry.revision + 1} to compute those of the file`;
+    return rules.revision === entry.revision
+      ? `the totals in ${file} changed, but its revision did not, so the earlier ones go on; ${cure}`
+      : `${file} has revision ${rules.revision}, so the totals of revision ${entry.revision} go on; bring back the newer file, or ${cure}`;
+  }
+
+  async #isKept(stream: string, mark: StoredMark): Promise<boolean> {
+    return (await rebuildStart(this.#options.opStore, stream, mark)) === null;
+  }
+
+  #rulesOf(stream: string): FoldRules | null {
+    const rules = this.#options.tables?.rulesOf(stream) ?? null;
+    return rules === 'invalid' ? null : rules;
+  }
+}
+
+const NO_FILE =
+  'its totals go on, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
+const OPS_DELETED =
+  'because ops were deleted from the log, so the earlier totals go on; undo the change, or import the events into a new table';
+
+/** Null: the totals of the epoch have every event up to its watermark. */
+function lackOf(mark: StoredMark): string | null {
+  const { watermark, notes } = mark;
+  if (namesIn(mark).length === 0) return null;
+  if (watermark.floor > 0n)
+    return `the totals lack events up to seq ${watermark.floor}, which were deleted before they were counted; run tidemark erase and import them again`;
+  if (notes?.hasLostOps)
+    return 'the totals lack an event that came late, or have one that a restore lost; they are being rebuilt, unless ops were deleted from the log';
+  return null;
+}
+
+const names = new LruMap<string, readonly string[]>(1000);
+
+/** Of the totals of the epoch. Also works where this process could not compute them. */
+function namesIn({ revisions }: StoredMark): readonly string[] {
+  const definition = entryIn(revisions)?.definition;
+  if (definition === undefined) return [];
+  return names.getOrInsert(definition, () => definitionOf(definition).totals.map(({ name }) => name));
+}
