@@ -617,6 +617,9 @@ test('what the former broker still holds is pending, and goes into the log befor
   const intake = new MigratingIntake(old, next, time, log);
   const stop = new AbortController();
   expect(await intake.waitUntilIdle(0, stop.signal)).toBe(301n);
+  await world.pass(700);
+  expect(await intake.queued(TENANT)).toEqual({ pending: 301n, oldestMs: 700 });
+  expect(await intake.queued('nobody')).toEqual({ pending: 0n, oldestMs: 0 });
   const running = intake.run(stop.signal);
   const waiting = intake.waitUntilIdle(60_000, stop.signal);
   await world.pass(5000);

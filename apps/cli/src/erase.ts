@@ -94,12 +94,14 @@ async function confirm(holders: Holders, found: Found): Promise<void> {
 
 function describe(holders: Holders, { stream, ops, deadLetters, machines, kinds, isKnown }: Holdings): string {
   if (!isKnown) return 'nothing so far';
-  const parts = [`up to ${ops} ops`];
+  const parts = [`up to ${counted(ops, 'op')}`];
   if (holders.hasIngest && parseStreamName(stream) !== null)
-    parts.push('their ids', 'queued events', `${deadLetters} dead letters`);
+    parts.push('their ids', 'queued events', counted(deadLetters, 'dead letter'));
   if (holders.fold !== null) parts.push(`documents and totals (${kinds.join(', ') || 'none'})`, 'parked ops');
-  return [...parts, `the presence of ${machines} machines`].join(', ');
+  return [...parts, `the presence of ${counted(machines, 'machine')}`].join(', ');
 }
+
+const counted = (count: number | bigint, noun: string): string => `${count} ${noun}${Number(count) === 1 ? '' : 's'}`;
 
 /** Names each part when it is gone. A failure names all that are left. */
 async function eraseAll({ json }: Call, holders: Holders, found: Found, report: Progress): Promise<void> {

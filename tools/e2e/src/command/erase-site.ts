@@ -1,0 +1,123 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Ended, Launcher, newSite, type Site, TIDEMARK } from '../testing/launcher.ts';
+import { getJson, readViews } from '../testing/whole-path.ts';
+
+const PER_CUSTOMER = { per_customer: { by: ['customer'], sum: ['minutes'] } };
+const WRONG = 'ride_no,customer,minutes\nr1,Ana,10\nr2,Bo,2000\nr3,Bo,15\nr4,Cy,7\n';
+const RIGHT = 'ride_no,customer,minutes\nr1,Ana,10\nr2,Bo,20\nr3,Bo,15\n';
+
+/** Running services with the tables `rides` and `stock`, and the command. */
+export class EraseSite {
+  readonly site: Site;
+  readonly #services: Launcher;
+
+  static async start(settings: Record<string, string> = {}): Promise<EraseSite> {
+    const site = await newSite();
+    Object.assign(site.env, settings, { TIDEMARK_TABLES_DIR: path.join(site.folder, 'tables') });
+    const started = new EraseSite(site);
+    await started.#services.says(/.*\n/);
+    return started;
+  }
+
+  private constructor(site: Site) {
+    this.site = site;
+    this.saveTable('rides', { id_field: 'ride_no', totals: PER_CUSTOMER });
+    this.saveTable('stock', { entity: 'ware' });
+    this.#services = this.begin('start --json');
+  }
+
+  async stop(): Promise<void> {
+    await this.#services.destroy(this.site);
+    this.site.remove();
+  }
+
+  saveTable(table: string, content: object): void {
+    const folder = path.join(this.site.folder, 'tables/0/tables');
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(path.join(folder, `${table}.json`), JSON.stringify(content));
+  }
+
+  /** `line` is split at spaces. */
+  begin(line: string, stdin = '', nodeFlags: readonly string[] = []): Launcher {
+    const [node, ...script] = TIDEMARK.command;
+    const program = { command: [node, ...nodeFlags, ...script] as const, cwd: this.site.folder, stdin };
+    return new Launcher(this.site, line.split(' '), program);
+  }
+
+  tidemark(line: string, stdin = '', nodeFlags: readonly string[] = []): Promise<Ended> {
+    return this.begin(line, stdin, nodeFlags).ended;
+  }
+
+  async load(csv: string): Promise<void> {
+    const ended = await this.tidemark('ingest - --format csv --table rides --numbers minutes --wait --json', csv);
+    expect(ended).toMatchObject({ code: 0, stdout: expect.stringContaining('"duplicates":0') });
+  }
+
+  async post(url: string, body: object): Promise<void> {
+    const headers = { 'content-type': 'application/json' };
+    const answer = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) });
+    if (!answer.ok) throw new Error(`${url}: ${answer.status} ${await answer.text()}`);
+  }
+
+  async ids(stream: string, kind: string): Promise<string[]> {
+    return [...(await readViews(this.site, stream, kind)).keys()];
+  }
+
+  /** Of the total `per_customer`. */
+  async minutes(): Promise<Record<string, number>> {
+    const totals = [...(await readViews(this.site, '0.rides', 'per_customer')).values()];
+    const sumOf = (body: unknown) => (body as { sum: { minutes: number } }).sum.minutes;
+    return Object.fromEntries(totals.map(({ id, fields }) => [id, sumOf(fields.body)]));
+  }
+
+  async epochAbove(epoch: number): Promise<number> {
+    for (; ; await sleep(20)) {
+      const now = await getJson<{ epoch: number }>(`${this.site.urls.fold}/v1/streams/0.rides/watermark`);
+      if (now.epoch > epoch) return now.epoch;
+    }
+  }
+}
+
+/** A wrong file is imported, erased and imported again. `stored`: all that the store of the views holds, as text. */
+export async function correctsAnImport(at: EraseSite, stored: () => Promise<string>): Promise<void> {
+  const { relay, fold } = at.site.urls;
+  await at.load(WRONG);
+  await at.post(`${relay}/streams/0.rides/machines`, { machine_id: 'm', name: 'Till', interval_secs: 60 });
+  expect(await at.minutes()).toEqual({ Ana: 10, Bo: 2015, Cy: 7 });
+  expect(await stored()).toContain('Cy');
+  const changes = `${fold}/v1/streams/0.rides/changes/per_customer`;
+  const { next } = await getJson<{ next: string }>(changes);
+  const subscribed = getJson(`${changes}?since=${next}&wait=55`);
+
+  expect(await at.tidemark('erase rides --yes')).toMatchObject({
+    code: 0,
+    stderr: '',
+    stdout: [
+      '0.rides: erased dead letters (0)',
+      '0.rides: erased ops and ids (4)',
+      '0.rides: erased documents, totals and parked ops',
+      '0.rides: erased presence\n',
+    ].join('\n'),
+  });
+  expect(await stored()).not.toMatch(/Ana|Bo|Cy/);
+  expect(await subscribed).toMatchObject({ reset: true, documents: [], complete: true });
+  expect(await getJson(`${relay}/streams/0.rides/machines`)).toMatchObject({ machines: [] });
+  expect(await getJson(`${relay}/streams/0.rides/ops`)).toMatchObject({ ops: [] });
+
+  await at.load(RIGHT);
+  const expectRight = async () => {
+    expect(await at.ids('0.rides', 'rides')).toEqual(['r1', 'r2', 'r3']);
+    expect(await at.minutes()).toEqual({ Ana: 10, Bo: 35 });
+  };
+  await expectRight();
+  const erased = await at.epochAbove(1);
+  await at.post(`${fold}/v1/streams/0.rides/rebuild`, {});
+  const rebuilt = await at.epochAbove(erased);
+  await expectRight();
+  at.saveTable('rides', { id_field: 'ride_no', revision: 2, totals: { ...PER_CUSTOMER, overall: { by: [] } } });
+  await at.epochAbove(rebuilt);
+  await expectRight();
+  expect((await readViews(at.site, '0.rides', 'overall')).get('all')?.fields.body).toMatchObject({ count: 3 });
+}
