@@ -1,11 +1,13 @@
 import type { Views } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
+import type { Op } from '@tidemark/wire';
 import { FoldOperator } from './fold-operator.ts';
 import type { FoldWorker } from './fold-worker.ts';
 import { eventReducer } from './reducers/event-reducer.ts';
 import { Crash, crashing } from './testing/crash.ts';
 import { Rig, anEvent, settle } from './testing/rig.ts';
 import { Subscriber, subscriptionsOf } from './testing/subscriber.ts';
+import { MemoryTables, PER_CUSTOMER, aRide, bodyOfRides, shownTotals } from './testing/totals.ts';
 import { wrongDocuments } from './verify-view.ts';
 
 const A = '0.a';
@@ -156,6 +158,28 @@ test.each(['shown', 'build'])('ERA-1: a worker in the middle of a page of the %s
   expect(await world.shown()).toEqual([]);
   await finish(second);
   expect(world.stored()).toEqual([]);
+});
+
+test('ERA-1, ERA-3: a worker with cached totals counts a second import from nothing, also for a higher revision', async () => {
+  const rig = new Rig();
+  const tables = new MemoryTables().set(A, 1, PER_CUSTOMER);
+  const worker = rig.worker({ tables });
+  const load = async (...rides: Op[]) => {
+    await rig.append(A, ...rides);
+    await rig.announce(A);
+    await finish(worker);
+  };
+  await load(aRide(1), aRide(2), aRide(3, 'Cy'));
+  const { opStore, views, time: clock } = rig;
+  await opStore.erase(A);
+  await new FoldOperator({ worker: rig.worker({ tables }), opStore, views, reducers, tables, clock }).erase(A, null);
+  await load(aRide(1), aRide(4));
+  expect(await shownTotals(views, A)).toEqual({ Bo: bodyOfRides([1, 4]) });
+  const rows = [...rig.viewsStore.rows.values()].flatMap((some) => [...some.keys()]);
+  expect(rows.sort()).toEqual(['Bo', 'ride-1', 'ride-4']);
+  tables.set(A, 2, { ...PER_CUSTOMER, name: 'renamed' });
+  await load(aRide(5));
+  expect(await shownTotals(views, A, 'renamed')).toEqual({ Bo: bodyOfRides([1, 4, 5]) });
 });
 
 test('ERA-1: after a crash at any call, the same request finishes the erasure', async () => {
