@@ -62,12 +62,21 @@ describe('documents', () => {
     expect(stdout).toMatch(/^id {2}count {2}sum.fare {2}unreadable.fare\nAl +3 +0.30 +2\nBo /);
     expect(stderr.trimEnd().split('\n')).toEqual([
       '2 documents',
-      like(/^warning: fare is no readable number in 4 of the events/),
+      like(/^warning: per_customer cannot read fare in 4 of the events/),
       like(/^warning: per_customer is only complete through seq 7: 5 ops/),
       like(/^warning: 0.rides is being folded again/),
       like(/^warning: per_customer may lack events up to seq 3/),
       like(/^warning: .*skipped seqs/),
     ]);
+  });
+
+  test('names the members that no group of a total has a value of, unless only some groups were read', async () => {
+    const total = (id: string, tip: string) =>
+      document(id, `{"custmer":null,"count":1,"sum":{"fre":null,"tip":${tip}}}`);
+    const routes = { '/per': page([total('a', '1'), total('b', 'null')]) };
+    const { stderr } = await tidemark('documents 0.rides per --json', routes);
+    expect(stderr.match(/(?<=no event of per has the member )\w+/g)).toEqual(['custmer', 'fre']);
+    expect((await tidemark('documents 0.rides per --json --after 0', routes)).stderr).toBe('');
   });
 
   test('says why a filter found nothing, unless a later page found something', async () => {

@@ -160,13 +160,14 @@ class Listing {
   }
 
   async sayEnd(): Promise<void> {
-    const { args, json } = this.#call;
+    const { args, json, values } = this.#call;
     const isEmpty = this.count === 0;
     const ofKind = isEmpty && args.length === 2 ? ` of the kind ${this.#source.kind}` : '';
     const rest = this.#after === null ? '' : `; continue with --after ${this.#after}`;
     if (!json) complain(`${this.count} documents${ofKind}${rest}`);
     if (isEmpty) this.#doubts.warn(this.#whyEmpty);
     this.#doubts.sayUnreadable({ withCounts: true });
+    if (this.#after === null && !('where' in values || 'after' in values)) this.#doubts.sayAbsent();
     await this.#doubts.sayIncomplete(this.#foldedThrough ?? 0n, isEmpty);
   }
 }

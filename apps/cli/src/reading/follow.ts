@@ -39,6 +39,7 @@ export async function follow(call: Call, source: Source, id: string | undefined,
     if (isLive || !page.isComplete) continue;
     isLive = true;
     if (shown.count === 0) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
+    if (id === undefined && call.values.where === undefined) doubts.sayAbsent();
     await doubts.sayIncomplete(page.foldedThrough, shown.count === 0);
     if (!call.json) complain(`${shown.count} documents; waiting for changes, Ctrl-C ends`);
   }

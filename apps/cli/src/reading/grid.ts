@@ -16,7 +16,7 @@ export class Grid {
   readonly #widthMax: number;
   #columns = new Columns();
   #widths = new Map<string, number>();
-  /** The columns whose first value was a number. */
+  /** The columns whose first value other than null was a number. */
   #isNumeric = new Map<string, boolean>();
   #header: string | null = null;
 
@@ -44,7 +44,7 @@ export class Grid {
     for (const [pointer, value] of row) {
       const before = this.#widths.get(pointer) ?? widthOf(printable(this.#columns.names.get(pointer)!));
       this.#widths.set(pointer, Math.max(before, widthOf(cellOf(pointer, value))));
-      if (!this.#isNumeric.has(pointer)) this.#isNumeric.set(pointer, value instanceof JsonNumber);
+      if (value !== null && !this.#isNumeric.has(pointer)) this.#isNumeric.set(pointer, value instanceof JsonNumber);
     }
   }
 

@@ -1,4 +1,4 @@
-import { JsonNumber, JsonObject, parseStreamName } from '@tidemark/wire';
+import { JsonNumber, JsonObject, type JsonValue, parseStreamName } from '@tidemark/wire';
 import { type Api, type Int64, streamRoute } from '../api.ts';
 import { complain, Problem, shortened } from '../terminal.ts';
 import { type Document, type Source, totalOf } from './pages.ts';
@@ -60,6 +60,8 @@ export class Doubts {
   /** By member: the amounts that the totals so far could not read. */
   readonly #unreadable = new Map<string, bigint>();
   readonly #warnings = new Set<string>();
+  /** By member that totals group by or measure: whether one of them had a value of it. */
+  readonly #hasValue = new Map<string, boolean>();
   #hasTotals = false;
 
   constructor(source: Source) {
@@ -77,6 +79,8 @@ export class Doubts {
     for (const document of documents) {
       const total = totalOf(this.#source, document);
       this.#hasTotals ||= total !== null;
+      for (const [member, value] of total === null ? [] : namedIn(total))
+        this.#hasValue.set(member, value !== null || this.#hasValue.get(member) === true);
       const unreadable = total?.get('unreadable');
       if (!(unreadable instanceof JsonObject)) continue;
       for (const [member, count] of unreadable.members)
@@ -89,9 +93,17 @@ export class Doubts {
   sayUnreadable({ withCounts }: { withCounts: boolean }): void {
     for (const [member, count] of this.#unreadable) {
       const events = withCounts ? `${count} of the events` : 'some events';
-      const cure = 'the column unreadable shows their groups; send amounts like 12.50';
-      this.warn(`${member} is no readable number in ${events}, and ${this.#source.kind} leaves it out there: ${cure}`);
+      const cure =
+        'the column unreadable shows their groups; amounts look like 12.50, and times like 2026-01-31T12:00:00Z';
+      this.warn(`${this.#source.kind} cannot read ${member} in ${events}, and leaves it out there: ${cure}`);
     }
+  }
+
+  /** After all groups have passed: a member that none of them has a value of is probably misspelled. */
+  sayAbsent(): void {
+    for (const [member, hasValue] of this.#hasValue)
+      if (!hasValue && !this.#unreadable.has(member))
+        this.warn(`no event of ${this.#source.kind} has the member ${member}: check its name in the file of the table`);
   }
 
   /** Asks how far the stream is folded. An empty answer and a total look complete even when they are not. */
@@ -112,4 +124,12 @@ export class Doubts {
     for (const [domain, ops] of Object.entries((isEmpty && mark?.not_folded) || {}))
       this.warn(`no reducer folded ${ops} ops of the domain ${domain} in ${stream}; see tidemark fold status`);
   }
+}
+
+/** The members of records that a total groups by or measures, each with its value there. */
+function namedIn(total: JsonObject['members']): (readonly [string, JsonValue])[] {
+  return [...total].flatMap(([name, value]): (readonly [string, JsonValue])[] => {
+    if (name === 'count' || name === 'unreadable') return [];
+    return ['sum', 'min', 'max'].includes(name) && value instanceof JsonObject ? [...value.members] : [[name, value]];
+  });
 }
