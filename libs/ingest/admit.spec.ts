@@ -26,6 +26,7 @@ test('ING-9: without settings there is tenant 0 with one open table events, whos
       retentionMs: 0,
       ordered: false,
       schema: null,
+      sender: null,
       grants: null,
       timestamps: [],
       written: { schema: 'null', indexed: '[]', revision: '0', totals: '{}' },

@@ -1,4 +1,4 @@
-import { isTenantId } from '@tidemark/tables';
+import { isTenantId, writtenIdField } from '@tidemark/tables';
 import { type IngestAnswer, refuse } from './answer.ts';
 import type { BodyFormat } from './decode.ts';
 import { type Permit, type Sender, permitOf } from './permission.ts';
@@ -141,12 +141,14 @@ function tableText(table: TableSettings): string {
   return `${JSON.stringify(describe(table)).slice(0, -1)}${written.join('')}}`;
 }
 
-const describe = ({ name, idField, requireId, retentionMs, ordered, schema }: TableSettings) => ({
+const describe = ({ name, idField, requireId, retentionMs, ordered, schema, sender }: TableSettings) => ({
   name,
-  id_field: idField.text,
+  id_field: writtenIdField(idField),
   require_id: requireId,
   /** null: ids are remembered for ever. */
   retention_secs: retentionMs === 0 ? null : retentionMs / 1000,
   ordered,
   schema_hash: schema?.hash ?? null,
+  /** Left out for a table without one. */
+  sender: sender === null ? undefined : { format: sender.format },
 });

@@ -1,5 +1,6 @@
 import { type Outcome, RESULTS_MAX, assert } from '@tidemark/kernel';
 import type { RawRecord } from './decode.ts';
+import type { RejectReason } from './prepare.ts';
 import { ENDS, type RecordEnd, type RecordError } from './settle.ts';
 
 /** An HTTP answer as a value. The app adds the headers that every answer has. */
@@ -34,11 +35,16 @@ export interface EndedRecord {
   /** Its op id, by which a producer can wait for its own write. Null for a record without id. */
   readonly op: string | null;
   /** What is wrong with a rejected record. */
-  readonly rejected?: RecordError;
+  readonly rejected?: RecordError & { readonly reason?: RejectReason };
   /** Counts only for a duplicate. */
   readonly content?: Content;
   /** In a dry run with details: its text as it would be stored. */
   readonly record?: string;
+}
+
+/** Why a record failed alone; undefined if it did not. */
+export function errorOf({ end, rejected }: EndedRecord): RecordError | undefined {
+  return rejected ?? (end === 'valid' ? undefined : ENDS[end].recordError);
 }
 
 /** The result of one record, without its claim: up to 10,000 are kept. */
@@ -67,8 +73,9 @@ export class Tally {
 
   /** Adds the next records; `raw` has their line numbers. */
   add(records: readonly EndedRecord[], raw: readonly RawRecord[] = []): void {
-    for (const [at, { end, op, rejected, content, record }] of records.entries()) {
-      const error = rejected ?? (end === 'valid' ? undefined : ENDS[end].recordError);
+    for (const [at, ended] of records.entries()) {
+      const { end, op, content, record } = ended;
+      const error = errorOf(ended);
       this.#total += 1;
       if (error !== undefined) this.#failures += 1;
       else if (end === 'duplicate') this.#duplicates += 1;

@@ -8,14 +8,15 @@ export type BodyFormat = 'json' | 'ndjson';
 /** The text of one record, not parsed yet. In NDJSON it has the number of its line, from 1. */
 export type RawRecord = { readonly line?: number } & (
   | { readonly kind: 'text'; readonly text: string }
-  | { readonly kind: 'unreadable'; readonly error: string }
+  | { readonly kind: 'unreadable'; readonly error: string; readonly bytes: Uint8Array }
 );
 
-export type Decoded =
+export type Records =
   | { readonly kind: 'single'; readonly record: RawRecord }
   /** In the order of the body. Each is cut out when it is needed. */
-  | { readonly kind: 'batch'; readonly records: Iterable<RawRecord> }
-  | { readonly kind: 'refused'; readonly status: number; readonly error: string };
+  | { readonly kind: 'batch'; readonly records: Iterable<RawRecord> };
+
+export type Decoded = Records | { readonly kind: 'refused'; readonly status: number; readonly error: string };
 
 /**
  * Finds the records of a body. A JSON body that is not a single valid document is refused as a whole, before any of its records is processed.
@@ -35,7 +36,8 @@ export function decode(format: BodyFormat, body: Uint8Array): Decoded {
   }
 }
 
-function readText(body: Uint8Array): string {
+/** Fault `malformed` with the place of the first byte that is not UTF-8. */
+export function readText(body: Uint8Array): string {
   const text = decodeOrNull(body);
   if (text !== null) return text;
   const before = new TextDecoder().decode(body.subarray(0, utf8End(body)));
@@ -78,8 +80,8 @@ function* linesOf(body: Uint8Array): Generator<RawRecord> {
   const text = decodeOrNull(body);
   // Decoding the whole body is fast. Only if it is not UTF-8 are the lines decoded one by one, to find the bad ones.
   for (const [line, found] of text === null ? splitBytes(body) : splitText(text)) {
-    if (found === null) yield { kind: 'unreadable', error: 'invalid json: the line is not UTF-8', line };
-    else yield { kind: 'text', text: found, line };
+    if (typeof found === 'string') yield { kind: 'text', text: found, line };
+    else yield { kind: 'unreadable', error: 'invalid json: the line is not UTF-8', bytes: found, line };
   }
 }
 
@@ -99,8 +101,8 @@ function* splitText(text: string): Generator<[number, string]> {
   }
 }
 
-/** The same for bytes, with null for a line that is not UTF-8. */
-function* splitBytes(body: Uint8Array): Generator<[number, string | null]> {
+/** The same for bytes, where a line that is not UTF-8 stays bytes. */
+function* splitBytes(body: Uint8Array): Generator<[number, string | Uint8Array]> {
   const first = markBytes(body);
   for (let line = 1, start = first, at = first; at < body.length; at++) {
     if (body[at] === LF) {
@@ -112,12 +114,12 @@ function* splitBytes(body: Uint8Array): Generator<[number, string | null]> {
     const text = decodeOrNull(body.subarray(start, end));
     // Decoding drops the byte order mark, which belongs to the line here.
     const mark = markBytes(body, start) > 0 ? '\uFEFF' : '';
-    yield [line, text === null ? null : mark + text];
+    yield [line, text === null ? body.subarray(start, end) : mark + text];
     at = end - 1;
   }
 }
 
-function decodeOrNull(bytes: Uint8Array): string | null {
+export function decodeOrNull(bytes: Uint8Array): string | null {
   try {
     return decodeUtf8(bytes);
   } catch {

@@ -6,4 +6,5 @@ export type { IngestMetrics, RecordEvent } from './observe.ts';
 export type { Sender } from './permission.ts';
 export type { RejectReason } from './prepare.ts';
 export { loadSchemaCompiler, type SchemaCompiler } from './schema/load.ts';
+export { SIGNED_BODY_BYTES_MAX, type SenderHead } from './senders/admit.ts';
 export * from './tables.ts';

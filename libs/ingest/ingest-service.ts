@@ -4,13 +4,25 @@ import { type Clock, type Logger, type Tracer, WINDOW_RECORDS_MAX, untraced } fr
 import { decodeEvent } from '@tidemark/wire';
 import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admit, listTables } from './admit.ts';
 import { type EndedRecord, type IngestAnswer, Tally, refuse } from './answer.ts';
-import { type Decoded, type RawRecord, decode } from './decode.ts';
+import { type Decoded, type RawRecord, type Records, decode } from './decode.ts';
 import { Erasures } from './erasures.ts';
 import { misreading } from './misread.ts';
 import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
+import { EVERYTHING } from './permission.ts';
 import { type PrepareContext, prepare } from './prepare.ts';
+import {
+  type AdmittedSender,
+  type SenderHead,
+  type SenderRefusal,
+  admitSender,
+  refuseSignature,
+} from './senders/admit.ts';
+import { readRecords } from './senders/formats.ts';
+import { Rejects, rejectsOf } from './senders/rejects.ts';
+import { verify } from './senders/signatures.ts';
+import type { Failure } from './settle.ts';
 import type { Tables } from './tables.ts';
-import { RequestWindows, mayStore } from './window.ts';
+import { type OpenedWindow, RequestWindows, mayStore } from './window.ts';
 
 export interface IngestParts {
   readonly deduplicator: Pick<Deduplicator, 'reserve' | 'commit' | 'release'>;
@@ -30,7 +42,13 @@ export interface IngestParts {
   readonly pause?: () => Promise<void>;
 }
 
-export interface IngestRequest extends RequestHead {
+export type IngestRequest = RequestHead & Arrival;
+export type SenderRequest = SenderHead & Arrival;
+
+/** Where the records of an admitted request go. */
+type Target = Pick<Admitted, 'tenant' | 'table' | 'permit'>;
+
+interface Arrival {
   readonly body: Uint8Array;
   /** Wall clock: when the request arrived. All its records get this time. */
   readonly receivedMs: number;
@@ -101,9 +119,53 @@ export class IngestService {
     if (admission.kind === 'refused') return admission.answer;
     const decoded = await this.#decode(admission, request);
     if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
-    const windows = this.#windowsOf(admission, request);
     const tally = new Tally(request);
-    const raw = windowsOf(decoded, this.#parts.windowRecordsMax);
+    const failure = await this.#store(decoded, tally, this.#windowsOf(admission, request), null);
+    if (failure !== null) return refuse(failure.status, failure.error, failure);
+    return decoded.kind === 'single' ? tally.single() : tally.batch();
+  }
+
+  /** Checks a request of a sender before its body arrives. */
+  admitSender(head: SenderHead): AdmittedSender | SenderRefusal {
+    const admission = admitSender(head, this.#parts.tables);
+    return admission.kind === 'refused' ? this.#noted(head, admission) : admission;
+  }
+
+  /**
+   * Like `ingest`, for a sender that reads only the status. The signature is checked before anything is parsed or claimed
+   * (SND-4). After a 200 every record is in the queue, as an event or as a reject (SND-1).
+   */
+  async receive(request: SenderRequest): Promise<IngestAnswer> {
+    const admission = this.admitSender(request);
+    if (admission.kind === 'refused') return admission.answer;
+    const { signature, sender, table } = admission;
+    const forged = signature === null ? null : verify(signature, request.body, sender.keys);
+    if (forged !== null) return this.#noted(request, refuseSignature(request, forged)).answer;
+    const { headers, body } = request;
+    const decoded = await readRecords(sender.format, {
+      headers,
+      body,
+      idField: table.idField,
+      pause: this.#parts.pause,
+    });
+    if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
+    const windows = this.#windowsOf(admission, request);
+    const rejects = this.#rejectsOf(admission, request);
+    const tally = new Tally();
+    const failure = await this.#store(decoded, tally, windows, rejects);
+    if (failure === null) return tally.batch();
+    const isPartly = failure.outcome === 'not-done' && (windows.hasQueued || rejects.hasQueued);
+    return refuse(failure.status, failure.error, isPartly ? { ...failure, outcome: 'partly' } : failure);
+  }
+
+  /** Adds the end of each record to the tally. Null if no window has failed. */
+  async #store(
+    records: Records,
+    tally: Tally,
+    windows: RequestWindows,
+    rejects: Rejects | null,
+  ): Promise<Failure | null> {
+    const raw = windowsOf(records, this.#parts.windowRecordsMax);
     const opened: (readonly RawRecord[])[] = [];
     const openNext = async () => {
       const next = raw.next();
@@ -113,16 +175,36 @@ export class IngestService {
     };
     // Windows with only rejected records do no I/O. The pause lets other requests run between them.
     const openLater = async () => (await Promise.all([openNext(), this.#parts.pause()]))[0];
+    const close = async (window: OpenedWindow): Promise<Failure | null> => {
+      const end = await windows.close(window);
+      if (end.kind === 'failed') return end.failure;
+      const ofWindow = opened.shift() ?? [];
+      tally.add(end.records, ofWindow);
+      return rejects === null ? null : rejects.keep(end.records, ofWindow);
+    };
     for (let window = await openNext(); window !== null;) {
-      const [end, next] = await Promise.all([windows.close(window), mayStore(window) ? openLater() : null]);
-      if (end.kind === 'failed') {
+      const [failure, next] = await Promise.all([close(window), mayStore(window) ? openLater() : null]);
+      if (failure !== null) {
         if (next !== null) await windows.drop(next);
-        return refuse(end.failure.status, end.failure.error, end.failure);
+        return failure;
       }
-      tally.add(end.records, opened.shift());
       window = next;
     }
-    return decoded.kind === 'single' ? tally.single() : tally.batch();
+    return null;
+  }
+
+  /** A stranger is not told why his signature was refused, so the operator is. */
+  #noted({ tenant, table }: SenderHead, refusal: SenderRefusal): SenderRefusal {
+    if (refusal.signature === undefined) return refusal;
+    this.#parts.metrics.unsigned(refusal.signature.reason, tenant, table);
+    this.#log.warn({ tenant, table, reason: refusal.signature.error }, 'signature refused');
+    return refusal;
+  }
+
+  #rejectsOf({ tenant, table }: Target, request: Arrival): Rejects {
+    const windows = this.#windowsOf({ tenant, table: rejectsOf(table), permit: EVERYTHING }, request);
+    const { broker, metrics } = this.#parts;
+    return new Rejects(windows, broker.bodyBytesMax, (reason) => metrics.kept(reason, tenant, table.name));
   }
 
   /** Checks NDJSON as a whole before its first record is processed, so that nothing of a body in another format is stored. */
@@ -133,24 +215,21 @@ export class IngestService {
     return error === null ? decoded : { kind: 'refused', status: 400, error };
   }
 
-  #windowsOf(admitted: Admitted, request: IngestRequest): RequestWindows {
+  #windowsOf(admitted: Target, request: Arrival): RequestWindows {
     const { metrics, clock } = this.#parts;
     const notes = new WindowNotes(this.#log, metrics, clock, admitted);
     const parts = { ...this.#parts, notes, erasures: this.#erasures };
     return new RequestWindows(parts, this.#contextOf(admitted, request));
   }
 
-  #contextOf({ tenant, table, permit }: Admitted, { receivedMs, traceparent }: IngestRequest): PrepareContext {
+  #contextOf({ tenant, table, permit }: Target, { receivedMs, traceparent }: Arrival): PrepareContext {
     const receivedTimestamp = new Date(receivedMs).toISOString();
     return { tenant, table, permit, receivedTimestamp, traceparent, bodyBytesMax: this.#parts.broker.bodyBytesMax };
   }
 }
 
 /** The records of a body in windows of at most `recordsMax`. */
-function* windowsOf(
-  decoded: Exclude<Decoded, { readonly kind: 'refused' }>,
-  recordsMax: number,
-): Generator<readonly RawRecord[]> {
+function* windowsOf(decoded: Records, recordsMax: number): Generator<readonly RawRecord[]> {
   let window: RawRecord[] = [];
   for (const record of decoded.kind === 'single' ? [decoded.record] : decoded.records) {
     if (window.push(record) < recordsMax) continue;

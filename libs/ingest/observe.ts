@@ -2,6 +2,7 @@ import type { PublishOutcome } from '@tidemark/broker';
 import { type Clock, type Fault, type Logger, LogLimiter } from '@tidemark/kernel';
 import type { Admitted } from './admit.ts';
 import type { Prepared, RejectReason } from './prepare.ts';
+import type { BadSignature } from './senders/signatures.ts';
 import { ENDS, type Failure, type RecordEnd } from './settle.ts';
 
 /** Each record counts once under the `metric` of its end. In addition it can count as `missing_id` and `commit_failed`. */
@@ -19,6 +20,10 @@ export interface IngestMetrics {
   count(event: RecordEvent, tenant: string, table: string, records: number): void;
   /** Why records were rejected. */
   rejected(reason: RejectReason, tenant: string, table: string, records: number): void;
+  /** A rejected record of a sender was stored in the table of rejects; its repeats do not count. */
+  kept(reason: RejectReason, tenant: string, table: string): void;
+  /** A request to a table with a secret was refused for its signature. */
+  unsigned(reason: BadSignature['reason'], tenant: string, table: string): void;
   /** How publishes ended. */
   published(outcome: Publication['outcomes'][number], tenant: string, table: string, events: number): void;
   /** Time from when the records of a window were read until their ids were committed. */
@@ -27,7 +32,14 @@ export interface IngestMetrics {
 
 export const silentLog: Logger = { info: () => {}, warn: () => {}, error: () => {} };
 
-export const noMetrics: IngestMetrics = { count: () => {}, rejected: () => {}, published: () => {}, window: () => {} };
+export const noMetrics: IngestMetrics = {
+  count: () => {},
+  rejected: () => {},
+  kept: () => {},
+  unsigned: () => {},
+  published: () => {},
+  window: () => {},
+};
 
 const LOG_EVERY_MS = 60_000;
 

@@ -146,7 +146,10 @@ test('ING-11b: a record whose event is larger than the queue takes is refused he
 });
 
 test('ING-11: an unreadable line keeps its reason', () => {
-  expect(prepare({ kind: 'unreadable', error: 'why' }, CONTEXT)).toMatchObject({ status: 400, error: 'why' });
+  expect(prepare({ kind: 'unreadable', error: 'why', bytes: new Uint8Array() }, CONTEXT)).toMatchObject({
+    status: 400,
+    error: 'why',
+  });
 });
 
 test('OPS-1: the event has the trace of its request, and no member for it without one', () => {

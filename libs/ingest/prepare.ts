@@ -150,14 +150,27 @@ function canonicalTimes(record: JsonObject, { timestamps }: TableSettings): Edit
   return edits;
 }
 
-/** The text of the id; null: it has none. */
+/** The text of the id; null: it has none. That of several fields is the JSON array of their texts. */
 function readId(record: JsonObject, edits: readonly Edit[], table: TableSettings): string | null | Rejected {
-  const where = `dedupe id field ${named(table.idField)}`;
-  const id = textAt(record, edits, table.idField);
+  const { idField, requireId } = table;
+  if (!('fields' in idField)) return readIdField(record, edits, idField, requireId);
+  const parts = idField.fields.map((field) => readIdField(record, edits, field, requireId));
+  const rejected = parts.find((part) => typeof part === 'object' && part !== null);
+  return rejected ?? (parts.includes(null) ? null : JSON.stringify(parts));
+}
+
+function readIdField(
+  record: JsonObject,
+  edits: readonly Edit[],
+  field: Field,
+  isRequired: boolean,
+): string | null | Rejected {
+  const id = textAt(record, edits, field);
+  if (id.kind === 'id') return id.text;
+  const where = `dedupe id field ${named(field)}`;
   if (id.kind === 'repeated') return reject('repeated', `${where} is given twice`);
   if (id.kind === 'refused') return reject('id', `${where}: ${id.reason}`);
-  if (id.kind === 'id') return id.text;
-  return table.requireId ? reject('missing_id', `missing ${where}`) : null;
+  return isRequired ? reject('missing_id', `missing ${where}`) : null;
 }
 
 /** The text of the entity; null: the record is about its id. */

@@ -1,4 +1,11 @@
-import { type InsertGrant, NOTHING_WRITTEN, type TimestampField, type WrittenMembers } from '@tidemark/tables';
+import {
+  type IdField,
+  type SenderSettings,
+  type InsertGrant,
+  NOTHING_WRITTEN,
+  type TimestampField,
+  type WrittenMembers,
+} from '@tidemark/tables';
 import { type Field, type JsonObject, memberField } from '@tidemark/wire';
 import { type Edit } from './field.ts';
 
@@ -16,8 +23,8 @@ export interface RecordSchema {
 /** The rules of a table. They are read once per request, so that a reload takes effect at the next request. */
 export interface TableSettings {
   readonly name: string;
-  /** The field with the id of a record. */
-  readonly idField: Field;
+  /** The field or fields with the id of a record. */
+  readonly idField: IdField;
   /** The field with what the record is about; null: its id. */
   readonly entity: Field | null;
   /** True: a record without id is rejected. False: it is accepted, but not deduplicated. */
@@ -31,6 +38,8 @@ export interface TableSettings {
   /** Who may insert what. The first that fits the sender counts. Null: every caller that can access the table may insert anything. */
   readonly grants: readonly InsertGrant[] | null;
   readonly timestamps: readonly TimestampField[];
+  /** Null: the table has no route `/v1/in`. */
+  readonly sender: SenderSettings | null;
   /** Shown in the list of tables. */
   readonly written: WrittenMembers;
 }
@@ -62,6 +71,7 @@ export const openTable = (name: string): TableSettings => ({
   schema: null,
   grants: null,
   timestamps: [],
+  sender: null,
   written: NOTHING_WRITTEN,
 });
 

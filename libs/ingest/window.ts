@@ -90,6 +90,11 @@ export class RequestWindows {
     this.#topic = { tenant: context.tenant, table: context.table.name };
   }
 
+  /** Whether a window has ended with records in the queue. */
+  get hasQueued(): boolean {
+    return this.#queued;
+  }
+
   /** May run while the window before is closed. */
   async open(raw: readonly RawRecord[]): Promise<OpenedWindow> {
     const { erasures, notes } = this.#parts;

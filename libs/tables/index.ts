@@ -1,3 +1,4 @@
 export * from './fold-rules.ts';
 export * from './ingest-rules.ts';
 export * from './report.ts';
+export * from './sender-rules.ts';

@@ -2,6 +2,7 @@ import { type FSWatcher, watch } from 'node:fs';
 import { lstat, readFile, readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import { Fault, type Sleeper, fileText } from '@tidemark/kernel';
+import { secretEntry, secretNamedIn } from './secrets.ts';
 
 /** The text of a file, or why it cannot be read. */
 export type FileContent =
@@ -21,13 +22,20 @@ export interface SettingsFolder {
 
 const FILE_BYTES_MAX = 1024 * 1024;
 
-/** The optional `<folder>/<tenant>/tenant.json`, and `<folder>/<tenant>/tables/<table>.json`. */
-export function settingsFolder(folder: string): SettingsFolder {
+/** Where the secrets of senders are: in the folder that is set, or else in `secrets` beside the folder of tables. */
+export const secretsFolderOf = (tablesFolder: string, setting: string | undefined): string =>
+  path.resolve(setting ?? path.join(tablesFolder, '..', 'secrets'));
+
+/**
+ * The optional `<folder>/<tenant>/tenant.json`, and `<folder>/<tenant>/tables/<table>.json`. With a folder of `secrets`,
+ * the files of a tenant include the secrets that its tables name.
+ */
+export function settingsFolder(folder: string, secrets: string | null = null): SettingsFolder {
   const watches = new FolderWatches();
   return {
     async read() {
       for (let attempt = 1; ; attempt++) {
-        const { tenants, gone } = await readTenants(folder, watches);
+        const { tenants, gone } = await readTenants(folder, secrets, watches);
         const now = await namesIn(folder);
         // A tenant that was gone only for a moment, while the whole folder was replaced, was not removed.
         const back = gone.filter((name) => now.includes(name));
@@ -70,7 +78,7 @@ class Unsettled extends Error {
   readonly code = 'EBUSY';
 }
 
-async function readTenants(folder: string, watches: FolderWatches) {
+async function readTenants(folder: string, secrets: string | null, watches: FolderWatches) {
   const seen = new Set<string>();
   /** Watches the folder before it is read, so that no later change is missed. */
   const open = async (place: string): Promise<readonly string[]> => {
@@ -84,10 +92,24 @@ async function readTenants(folder: string, watches: FolderWatches) {
     const place = path.join(folder, name);
     const files = await readTenantIn(place, open);
     if (files === 'gone') gone.push(name);
-    else if (files !== 'file') tenants.set(name, files);
+    else if (files !== 'file') tenants.set(name, secrets === null ? files : await withSecrets(files, secrets, open));
   }
   watches.keepOnly(seen);
   return { tenants, gone };
+}
+
+async function withSecrets(
+  files: TenantFiles,
+  secrets: string,
+  open: (place: string) => Promise<readonly string[]>,
+): Promise<TenantFiles> {
+  const named = [...files.values()].flatMap((file) => (file.kind === 'text' ? (secretNamedIn(file.text) ?? []) : []));
+  if (named.length === 0) return files;
+  // Only for the watch. If the folder is missing, so is each file, which is reported.
+  await open(secrets).catch(() => []);
+  const all = new Map(files);
+  for (const secret of named) all.set(secretEntry(secret), await readContent(path.join(secrets, secret)));
+  return all;
 }
 
 async function readTenantIn(

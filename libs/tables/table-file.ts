@@ -1,8 +1,10 @@
 import { z } from 'zod';
-import { type JsonValue, memberField } from '@tidemark/wire';
+import type { JsonValue } from '@tidemark/wire';
 import { foldMembers, foldRulesOf, writtenOf } from './fold-members.ts';
 import { type CheckClause, EPOCH_UNITS, type InsertGrant, type TimestampField, isScalar } from './ingest-rules.ts';
 import { field, refuse } from './members.ts';
+import { checkSenderId, idField, sender } from './sender-members.ts';
+import { SENDER_ID_FIELDS } from './sender-rules.ts';
 
 /** What the file of a table says. `Compiled` is what the reader makes of a JSON Schema. */
 export type TableFile<Compiled> = z.output<ReturnType<typeof tableFile<Compiled>>>;
@@ -111,7 +113,8 @@ export const tableFile = <Compiled>(
 ) =>
   z
     .strictObject({
-      id_field: field.optional(),
+      id_field: idField.optional(),
+      sender: sender.optional(),
       require_id: z.boolean().default(false),
       entity: field.optional(),
       retention: retention(retentionMsMin).optional(),
@@ -133,9 +136,11 @@ export const tableFile = <Compiled>(
       grants: notEmpty(z.record(role, grant), 'a role').optional(),
       ...foldMembers(name),
     })
+    .superRefine(checkSenderId)
     .transform((file, context) => ({
       name,
-      idField: file.id_field ?? memberField('event_id'),
+      idField: file.id_field ?? SENDER_ID_FIELDS[file.sender?.format ?? 'json'],
+      sender: file.sender ?? null,
       entity: file.entity ?? null,
       requireId: file.require_id,
       retentionMs: file.retention ?? 0,

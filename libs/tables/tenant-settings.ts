@@ -2,6 +2,8 @@ import { z } from 'zod';
 import { asFault, problemsOf } from '@tidemark/kernel';
 import { JsonObject, type JsonValue, escapeToken, readJson, unescapeToken } from '@tidemark/wire';
 import { isTenantId } from './ingest-rules.ts';
+import { isSecretEntry, keysIn, secretEntry } from './secrets.ts';
+import { rejectsTable } from './sender-rules.ts';
 import type { TenantFiles } from './settings-folder.ts';
 import { type TableFile, type TableFileRules, tableFile } from './table-file.ts';
 
@@ -35,6 +37,7 @@ export function parseTenant<Compiled>(
   let budget: bigint | null = null;
   if (!isTenantId(tenant)) problems.push(`the folder: the name of a tenant can have only letters, digits, _ and -`);
   for (const [name, content] of files) {
+    if (isSecretEntry(name)) continue;
     const report = (problem: string) => problems.push(`${name}: ${problem}`);
     const table = tableOf(name);
     if (content.kind === 'unreadable') report(content.problem);
@@ -44,9 +47,12 @@ export function parseTenant<Compiled>(
     else if (tableFileName(table) !== name) report(`must be named ${tableFileName(table)}`);
     else {
       const settings = parse((source) => tableFile(table, source, rules), content.text, report);
-      if (settings !== null) tables.set(table, settings);
+      if (settings !== null) tables.set(table, withKeys(settings, files, report));
     }
   }
+  for (const { name, sender } of tables.values())
+    if (sender !== null && files.has(tableFileName(rejectsTable(name))))
+      problems.push(`${tableFileName(rejectsTable(name))}: this table keeps the rejects of ${name}; rename the file`);
   return problems.length === 0 ? { kind: 'good', settings: { budget, tables } } : { kind: 'bad', problems };
 }
 
@@ -59,6 +65,22 @@ export function problemsIn<Compiled>(
     const parsed = parseTenant(tenant, files, rules);
     return parsed.kind === 'bad' ? parsed.problems.map((problem) => `${tenant}/${problem}`) : [];
   });
+}
+
+/** Gives the sender of a table its keys. A reader of the folder that was given no folder of secrets leaves it without. */
+function withKeys<Compiled>(
+  table: TableFile<Compiled>,
+  files: TenantFiles,
+  report: (problem: string) => void,
+): TableFile<Compiled> {
+  const { sender } = table;
+  const content = sender?.secret == null ? undefined : files.get(secretEntry(sender.secret));
+  if (sender === null || content === undefined) return table;
+  const read = content.kind === 'text' ? keysIn(content.text, sender.format) : content;
+  if (read.kind === 'keys') return { ...table, sender: { ...sender, keys: read.keys } };
+  const file = `the file ${sender.secret} in INGEST_SECRETS_DIR`;
+  report(`sender.secret: ${file} ${read.problem}; write the signing secret of the sender into it`);
+  return table;
 }
 
 /** The path of a table's file in the folder of its tenant. */

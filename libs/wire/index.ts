@@ -12,6 +12,7 @@ export {
   readJson,
   type ReadJsonOptions,
   splitJsonArray,
+  splitJsonMember,
 } from './json-read.ts';
 export { isCut, lineAt, placeIn, textAfter } from './json-scanner.ts';
 export { quoteJson, writeJson } from './json-write.ts';

@@ -194,6 +194,26 @@ export function splitJsonArray(text: string): Iterable<string> {
   }
 }
 
+/**
+ * The same for the array in the member `name` of an object, in one pass. Null if the text has no such array, or an empty
+ * one. Fault 'malformed' also if the member is given twice.
+ */
+export function splitJsonMember(text: string, name: string): Iterable<string> | null {
+  const scan = new JsonScanner(text, { depthMax: JSON_DEPTH_MAX + 2, checkSurrogates: false });
+  if (scan.peek() !== OPEN_BRACE) return null;
+  let bounds: Uint32Array | null = null;
+  let isFound = false;
+  for (let more = scan.enter(OPEN_BRACE); more; more = scan.more(OPEN_BRACE)) {
+    const isWanted = scan.key() === name;
+    if (isWanted && isFound) refuseJson(text, scan.at, `the member "${name}" is given twice`);
+    isFound ||= isWanted;
+    if (isWanted && scan.peek() === OPEN_BRACKET) bounds = boundsOfElements(text, scan);
+    else scan.skip();
+  }
+  scan.end();
+  return bounds === null || bounds.length === 0 ? null : cut(text, bounds);
+}
+
 function* cut(text: string, bounds: Uint32Array): Generator<string> {
   for (let at = 0; at < bounds.length; at += 2) yield text.slice(bounds[at], bounds[at + 1]);
 }

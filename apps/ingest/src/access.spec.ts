@@ -30,6 +30,8 @@ test('SEC-1: every route of ingest requires a right', async () => {
     'GET /v1/stats',
     'GET /v1/table-files',
     'GET /v1/tables',
+    'POST /v1/in/:tenant/:table',
+    'POST /v1/in/:tenant/:table/v1/batch',
     'POST /v1/ingest',
   ]);
   // These need no right.

@@ -2,11 +2,15 @@ import { readTenant } from '@tidemark/ingest';
 import { type Access, type Need, SOME_STREAM, once } from '@tidemark/service-kit';
 import { streamName } from '@tidemark/wire';
 
+/** RudderStack appends `/v1/batch` to the address that it is given. */
+export const SENDER_ROUTES: readonly string[] = ['/v1/in/:tenant/:table', '/v1/in/:tenant/:table/v1/batch'];
+
 /**
  * To insert into a table a caller needs the right to write its stream. An invalid tenant needs the right on all tenants; the request is refused
  * later. The list of tables needs the right on at least one stream of the tenant, and shows only the tables that the caller can write to.
  */
-export const ingestAccess: Access = ({ method, route, query, headers }) => {
+export const ingestAccess: Access = ({ method, route, params, query, headers }) => {
+  if (method === 'POST' && SENDER_ROUTES.includes(route)) return toWrite(params['tenant'] ?? '', params['table'] ?? '');
   if (method === 'GET' && ['/v1/scale', '/v1/stats', '/v1/table-files'].includes(route))
     return { action: 'observe', tenant: null, stream: null };
   const lists = method === 'GET' && route === '/v1/tables';

@@ -11,6 +11,7 @@ import {
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import openApi from '../../../docs/protocol/ingest.openapi.json' with { type: 'json' };
 import { CLOCK, EventsController, INGEST, TablesController } from './ingest.controller.ts';
+import { SendersController } from './senders.controller.ts';
 
 export interface IngestServices {
   readonly service: IngestService;
@@ -36,6 +37,7 @@ export class AppModule {
       module: AppModule,
       controllers: [
         EventsController,
+        SendersController,
         TablesController,
         scaleController(async () => SCALE),
         statsController(metrics, COUNTERS),

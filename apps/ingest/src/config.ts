@@ -13,6 +13,11 @@ export const ingestSettings = {
   ...sharedSettings,
   INGEST_ADDR: address.prefault('127.0.0.1:8788').describe('listen address'),
   ...olderTablesSettings,
+  INGEST_SECRETS_DIR: z
+    .string()
+    .min(1)
+    .optional()
+    .describe('folder with the signing secrets of senders; unset: secrets, beside the folder of tables'),
   ...ingestStoreSettings,
   INGEST_DEDUPE_LEASE_SECS: whole({ min: 1, max: 3600, default: 30 }).describe(
     'seconds that a request holds the ids that it claims',

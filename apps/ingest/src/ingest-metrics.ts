@@ -11,6 +11,16 @@ export function ingestMetrics(metrics: Metrics): IngestMetrics {
     ...of,
     'outcome',
   ]);
+  const kept = metrics.counter(
+    'tidemark_ingest_rejects_kept_total',
+    'Records of senders that were stored as rejects, by reason.',
+    [...of, 'reason'],
+  );
+  const unsigned = metrics.counter(
+    'tidemark_ingest_signatures_refused_total',
+    'Requests that were refused for their signature, by reason.',
+    [...of, 'reason'],
+  );
   const windows = metrics.histogram(
     'tidemark_ingest_window_seconds',
     'Time from reading the records of a window to committing their ids.',
@@ -19,6 +29,8 @@ export function ingestMetrics(metrics: Metrics): IngestMetrics {
   return {
     count: (event, tenant, table, n) => records.inc({ tenant, table, event }, n),
     rejected: (reason, tenant, table, n) => rejects.inc({ tenant, table, reason }, n),
+    kept: (reason, tenant, table) => kept.inc({ tenant, table, reason }),
+    unsigned: (reason, tenant, table) => unsigned.inc({ tenant, table, reason }),
     published: (outcome, tenant, table, n) => publishes.inc({ tenant, table, outcome }, n),
     window: (ms) => windows.observe(ms / 1000),
   };

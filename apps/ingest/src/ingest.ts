@@ -8,7 +8,7 @@ import {
   tablesRule,
 } from '@tidemark/service-kit';
 import openApi from '../../../docs/protocol/ingest.openapi.json' with { type: 'json' };
-import { ingestAccess } from './access.ts';
+import { SENDER_ROUTES, ingestAccess } from './access.ts';
 import { ingestSettings } from './config.ts';
 import { checkTables } from './settings/open-tables.ts';
 import { openIngest } from './wiring.ts';
@@ -29,6 +29,7 @@ export const ingest: ServiceDefinition<typeof ingestSettings> = {
     queryParameters: queryParametersOf(openApi),
   },
   access: ingestAccess,
+  signedRoutes: SENDER_ROUTES,
   checkFiles: checkTables,
   open: openIngest,
 };

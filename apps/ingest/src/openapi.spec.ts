@@ -1,4 +1,6 @@
 import * as zlib from 'node:zlib';
+import { fixedTables, openTable } from '@tidemark/ingest';
+import { senderTable } from '@tidemark/ingest/testing';
 import { Fault } from '@tidemark/kernel';
 import { routesOf } from '@tidemark/service-kit';
 import { OpenApiCheck } from '@tidemark/service-kit/testing';
@@ -9,7 +11,9 @@ const check = new OpenApiCheck(document);
 let ingest: Awaited<ReturnType<typeof startIngest>>;
 
 beforeAll(async () => {
-  ingest = await startIngest();
+  ingest = await startIngest(
+    fixedTables({ '0': [openTable('events'), senderTable('ce', 'cloudevents'), senderTable('hook', 'stripe')] }),
+  );
 });
 afterAll(() => ingest.close());
 
@@ -19,7 +23,7 @@ test('the published document is served', async () => {
 
 test('the document has every route of the running service, and no other', () => {
   const running = routesOf(ingest.app).filter(({ method }) => method !== 'HEAD');
-  expect(check.routes).toEqual(running.map(({ method, url }) => `${method} ${url}`).sort());
+  expect(check.routes).toEqual(running.map(({ method, url }) => `${method} ${url.replace(/:(\w+)/g, '{$1}')}`).sort());
 });
 
 test('the document is sound', () => {
@@ -55,6 +59,19 @@ describe('what ingest answers', () => {
     expect(await post('{"event_id":"e"}')).toBe(500);
     jest.spyOn(ingest.broker, 'publish').mockResolvedValueOnce({ kind: 'full', detail: 'x' });
     expect(await post('{"event_id":"f"}')).toBe(503);
+  });
+
+  test('SND-1: the requests of senders, and their refusals', async () => {
+    const init = {
+      body: '[{"source":"s","id":"a"},1]',
+      headers: { 'content-type': 'application/cloudevents-batch+json' },
+    };
+    expect(await ask('POST', '/v1/in/0/ce', init)).toBe(200);
+    expect(await ask('POST', '/v1/in/0/ce/v1/batch', init)).toBe(200);
+    expect(await ask('POST', '/v1/in/0/ce', { ...init, body: '[' })).toBe(400);
+    expect(await ask('POST', '/v1/in/0/hook', init)).toBe(401);
+    expect(await ask('POST', '/v1/in/0/events', init)).toBe(404);
+    expect(await ask('POST', '/v1/in/0/ce', { body: '{}' })).toBe(415);
   });
 
   test('ING-9, OPS-1: tables, the document and the probes', async () => {

@@ -2,7 +2,15 @@ import path from 'node:path';
 import type { Broker } from '@tidemark/broker';
 import type { Deduplicator } from '@tidemark/dedupe';
 import { IngestService, type Tables, defaultTables } from '@tidemark/ingest';
-import { type OpenService, type ServiceParts, noteBroker, queuePlace, tablesFolderOf } from '@tidemark/service-kit';
+import type { Clock } from '@tidemark/kernel';
+import {
+  type CorsOrigins,
+  type OpenService,
+  type ServiceParts,
+  noteBroker,
+  queuePlace,
+  tablesFolderOf,
+} from '@tidemark/service-kit';
 import { openBroker } from '@tidemark/stores/broker';
 import { openDeduplicator } from '@tidemark/stores/dedupe';
 import { dedupeFolder, queueFolder } from '@tidemark/stores/files';
@@ -12,6 +20,7 @@ import { type IngestSettings, refuseLongLease } from './config.ts';
 import { dedupeTableMetrics, ingestMetrics, sweepMetrics } from './ingest-metrics.ts';
 import { admitEvents } from './ingest.controller.ts';
 import { QueueWatch } from './queue-watch.ts';
+import { admitSenders } from './senders.controller.ts';
 import { openTables } from './settings/open-tables.ts';
 
 /** Opens the stores of ingest and builds its flow on them. */
@@ -34,7 +43,7 @@ export async function openIngest(settings: IngestSettings, parts: ServiceParts):
   const service = openService(deduplicator, broker, tables.tables, leaseMs, parts);
   return {
     module: AppModule.create({ service, clock: parts.clock, metrics: parts.metrics, tableFiles: tables.report }),
-    admit: admitEvents(service),
+    admit: admitRequests(service, parts.clock, settings.TIDEMARK_CORS_ORIGINS ?? []),
     checks: { dedupe: () => deduplicator.ping(), broker: () => broker.ping(), queues: watch.check },
     uses: usesOf(settings),
     background: [...tables.background, (signal) => watch.run(parts.sleeper, signal)],
@@ -43,6 +52,17 @@ export async function openIngest(settings: IngestSettings, parts: ServiceParts):
       await broker.close();
     },
   };
+}
+
+/** Refuses what can be refused before a body is read. */
+export function admitRequests(
+  service: IngestService,
+  clock: Clock,
+  origins: CorsOrigins,
+): NonNullable<OpenService['admit']> {
+  const events = admitEvents(service);
+  const senders = admitSenders(service, clock, origins);
+  return (request) => events(request) ?? senders(request);
 }
 
 function openService(

@@ -6,6 +6,7 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { type EventEnvelope, decodeEvent } from '@tidemark/wire';
 import { type IngestParts, IngestService } from '../ingest-service.ts';
 import type { RecordEvent } from '../observe.ts';
+import type { Headers } from '../senders/headers.ts';
 import { defaultTables } from '../tables.ts';
 
 export const LEASE_MS = 30_000;
@@ -57,6 +58,8 @@ export class IngestWorld {
       metrics: {
         count: (event, _tenant, _table, n) => void (this.counts[event] = (this.counts[event] ?? 0) + n),
         rejected: (reason, tenant, table, n) => void this.details.push(`${n} ${tenant}/${table} rejected: ${reason}`),
+        kept: (reason, tenant, table) => void this.details.push(`${tenant}/${table} kept: ${reason}`),
+        unsigned: (reason, tenant, table) => void this.details.push(`${tenant}/${table} unsigned: ${reason}`),
         published: (outcome, tenant, table, n) =>
           void this.details.push(`${n} ${tenant}/${table} published: ${outcome}`),
         window: (ms) => void this.windowsMs.push(ms),
@@ -81,6 +84,20 @@ export class IngestWorld {
     const bytes = typeof body === 'string' ? Buffer.from(body, 'utf8') : body;
     const request = { tenant, table, contentType: type, body: bytes, receivedMs: this.time.now(), hasDetails };
     const answer = await this.service.ingest(request);
+    return { status: answer.status, headers: answer.headers, body: JSON.parse(answer.body) };
+  }
+
+  /** A request to `/v1/in` of tenant 0. */
+  async receive(table: string, body: string | Uint8Array, headers: Record<string, string> = {}): Promise<Answered> {
+    await this.#opened;
+    const request = {
+      tenant: '0',
+      table,
+      headers: headersOf(headers),
+      body: Buffer.from(body),
+      receivedMs: this.time.now(),
+    };
+    const answer = await this.service.receive(request);
     return { status: answer.status, headers: answer.headers, body: JSON.parse(answer.body) };
   }
 
@@ -123,6 +140,9 @@ class InterruptedBroker extends MemoryBroker {
     return super.publish(topic, body, options);
   }
 }
+
+export const headersOf = (headers: Record<string, string | string[]>): Headers =>
+  Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), [value].flat()]));
 
 export const key = (id: string): DedupeKey => ({ tenant: '0', table: 'events', id });
 

@@ -20,6 +20,11 @@ export type Guard = (request: FastifyRequest, word: (fault: Fault) => Answer) =>
 interface GuardParts {
   readonly authenticator: Authenticator;
   readonly access: Access;
+  /**
+   * Routes on which a signature can replace the token. The guard refuses nobody there: the route must ask for
+   * `withheldRefusal`, and answer with it unless the request proves itself.
+   */
+  readonly signedRoutes?: readonly string[] | undefined;
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Metrics;
@@ -47,12 +52,18 @@ declare module 'fastify' {
   interface FastifyRequest {
     /** undefined without authentication, and before the check. */
     judged: Judged | undefined;
+    withheldRefusal: (() => Answer) | undefined;
   }
 }
 
 /** The caller of the request; null without authentication. */
 export function identityOf({ judged }: FastifyRequest): Caller | null {
   return judged?.caller ?? null;
+}
+
+/** On a signed route: makes and counts the refusal for a caller without the right. Undefined if the caller has it. */
+export function withheldRefusal(request: FastifyRequest): (() => Answer) | undefined {
+  return request.withheldRefusal;
 }
 
 /** The name of the caller; null without authentication. */
@@ -76,7 +87,7 @@ type Judgement =
   | { readonly kind: 'lacking'; readonly caller: Caller; readonly lack: string };
 
 /** Checks the credentials (401), then the rights of the caller (403). */
-export function guardOf({ authenticator, access, clock, log, metrics }: GuardParts): Guard {
+export function guardOf({ authenticator, access, signedRoutes = [], clock, log, metrics }: GuardParts): Guard {
   const refusals = metrics.counter(
     'tidemark_auth_refused_total',
     'Requests refused by authentication (401) or authorization (403).',
@@ -109,6 +120,12 @@ export function guardOf({ authenticator, access, clock, log, metrics }: GuardPar
     return { ...answer, status: 401, headers: { ...answer.headers, 'www-authenticate': challenge } };
   };
 
+  const forbidden = (request: FastifyRequest, word: (fault: Fault) => Answer, lack: string): Answer => {
+    refusals.inc({ status: '403' });
+    log.info({ request_id: request.id, caller: callerOf(request), reason: lack }, 'request refused');
+    return word(new Fault('denied', lack));
+  };
+
   const judgeAgain = async (request: FastifyRequest): Promise<boolean> => {
     const judgement = await judge(request);
     if (judgement.kind === 'passed') return true;
@@ -127,14 +144,17 @@ export function guardOf({ authenticator, access, clock, log, metrics }: GuardPar
   return async (request, word) => {
     if (OPEN.has(request.routeOptions.url ?? '')) return undefined;
     const judgement = await judge(request);
-    if (judgement.kind === 'unauthenticated') return unauthenticated(request, word, judgement.reason);
-    const { caller } = judgement;
-    request.judged = { caller, stillAllowed, atMs: clock.monotonic(), passes: true };
+    if (judgement.kind !== 'unauthenticated')
+      request.judged = { caller: judgement.caller, stillAllowed, atMs: clock.monotonic(), passes: true };
     // A path with an empty segment matches no route and is answered 404 later.
-    if (judgement.kind === 'passed' || hasEmptySegment(request)) return undefined;
-    refusals.inc({ status: '403' });
-    log.info({ request_id: request.id, caller: caller.name, reason: judgement.lack }, 'request refused');
-    return word(new Fault('denied', judgement.lack));
+    if (judgement.kind === 'passed' || (judgement.kind === 'lacking' && hasEmptySegment(request))) return undefined;
+    const refusal = (): Answer =>
+      judgement.kind === 'lacking'
+        ? forbidden(request, word, judgement.lack)
+        : unauthenticated(request, word, judgement.reason);
+    if (!signedRoutes.includes(request.routeOptions.url ?? '')) return refusal();
+    request.withheldRefusal = refusal;
+    return undefined;
   };
 }
 

@@ -3,7 +3,7 @@ import { Readable, Transform } from 'node:stream';
 import * as zlib from 'node:zlib';
 import { Fault } from '@tidemark/kernel';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { bodyTooLarge, type HttpLoad } from './http-load.ts';
+import { bodyBytesMax, bodyTooLarge, type HttpLoad } from './http-load.ts';
 
 /** Fastify caches which content types match an expression, but parses the type of each request that only '*' matches. */
 const EVERY_TYPE = /^/;
@@ -40,13 +40,14 @@ export function refuseEncoded(request: FastifyRequest, reply: FastifyReply, comp
 /** Decompresses bodies. Of compressed and of chunked bodies, whose size is not known before, memory is reserved while they arrive. */
 export function countBodies(fastify: FastifyInstance, load: HttpLoad): void {
   fastify.decorateRequest('heldBytes', undefined);
+  fastify.decorateRequest('unprovenBytesMax', undefined);
   fastify.addHook('onClose', async () => load.close());
   fastify.addHook('preParsing', (request, reply, payload, done) => {
     load.awaitBody(request, reply);
     const coding = codingOf(request);
     if (coding === null && request.headers['transfer-encoding'] === undefined) return done(null, payload);
     const rules = {
-      bytesMax: request.routeOptions.bodyLimit,
+      bytesMax: bodyBytesMax(request),
       take: (bytes: number) => load.holdBody(request, reply, bytes),
       tooLarge: () => bodyTooLarge(request, coding !== null),
     };

@@ -37,7 +37,7 @@ const EXPOSED = [
 ].join(', ');
 /** The headers that a page can send, beside those that browsers always allow. */
 const HEADERS =
-  'Authorization, Content-Type, Content-Encoding, Last-Event-ID, X-Request-Id, X-Tenant-ID, traceparent, tracestate';
+  'Authorization, Content-Type, Content-Encoding, Idempotency-Key, Last-Event-ID, X-Request-Id, X-Tenant-ID, traceparent, tracestate';
 const PREFLIGHT_SECS = '600';
 
 /**
@@ -47,7 +47,7 @@ const PREFLIGHT_SECS = '600';
 export function allowOrigin(origins: CorsOrigins, request: FastifyRequest, reply: FastifyReply): void {
   reply.header('vary', [reply.getHeader('vary') ?? [], 'Origin'].flat().join(', '));
   const { origin } = request.headers;
-  if (!isAllowed(origins, origin)) return;
+  if (!isAllowedOrigin(origins, origin)) return;
   reply.header('access-control-allow-origin', origins === '*' ? '*' : origin);
   reply.header('access-control-expose-headers', EXPOSED);
 }
@@ -62,7 +62,7 @@ export function preflightAnswer(
   { method, headers }: FastifyRequest,
 ): Answer | undefined {
   const asked = method === 'OPTIONS' && headers['access-control-request-method'] !== undefined;
-  if (!asked || !isAllowed(origins, headers.origin)) return undefined;
+  if (!asked || !isAllowedOrigin(origins, headers.origin)) return undefined;
   return {
     status: 204,
     body: '',
@@ -74,5 +74,5 @@ export function preflightAnswer(
   };
 }
 
-const isAllowed = (origins: CorsOrigins, origin: string | undefined): origin is string =>
+export const isAllowedOrigin = (origins: CorsOrigins, origin: string | undefined): origin is string =>
   origin !== undefined && (origins === '*' || origins.includes(origin));

@@ -12,8 +12,20 @@ declare module 'fastify' {
   interface FastifyRequest {
     /** Bytes reserved for its body; undefined: none yet, null: all released. */
     heldBytes: number | null | undefined;
+    unprovenBytesMax: number | undefined;
   }
 }
+
+/**
+ * Marks a request whose body must be read before it is known who sent it. Call it before the body is read. Such bodies
+ * have a smaller limit and share half of the memory for bodies, so that they cannot keep other callers out.
+ */
+export function limitUnproven(request: FastifyRequest, bytesMax: number): void {
+  request.unprovenBytesMax = bytesMax;
+}
+
+/** An unproven body gets at most this part of what is free for them, so that a flood of large ones leaves room for smaller ones. */
+const UNPROVEN_PART = 1 / 4;
 
 /** Answered at any load: orchestrators restart a process whose probes fail. */
 const PROBES: readonly (string | undefined)[] = ['/livez', '/readyz', '/metrics'];
@@ -30,6 +42,8 @@ export class HttpLoad {
   readonly servers: Server[] = [];
   readonly bounds: HttpBounds;
   readonly #bodies: ByteBudget;
+  /** The part of the bodies that is unproven. */
+  readonly #unproven: ByteBudget;
   readonly #pace: BodyPace;
   readonly #answers: ByteBudget;
   /** Answers in memory, with the number of requests that share each. */
@@ -42,6 +56,7 @@ export class HttpLoad {
     this.traffic = new Traffic(clock);
     this.#pace = new BodyPace(bounds, clock, sleeper);
     this.#bodies = new ByteBudget(bounds.bodiesBytesMax);
+    this.#unproven = new ByteBudget(bounds.bodiesBytesMax / 2);
     this.#answers = new ByteBudget(bounds.bodiesBytesMax);
     const held = () => ({ bodies: this.#bodies.held, answers: this.#answers.held });
     metrics.gaugesOf(
@@ -83,7 +98,7 @@ export class HttpLoad {
    */
   reserveBody(request: FastifyRequest, reply: FastifyReply): void {
     const bytes = bodyBytes(request);
-    if (bytes > request.routeOptions.bodyLimit) throw bodyTooLarge(request);
+    if (bytes > bodyBytesMax(request)) throw bodyTooLarge(request);
     if (bytes > 0) this.holdBody(request, reply, bytes);
   }
 
@@ -94,14 +109,19 @@ export class HttpLoad {
   holdBody(request: FastifyRequest, reply: FastifyReply, bytes: number): void {
     const held = request.heldBytes;
     if (held === null) throw new Fault('malformed', 'invalid request body');
+    const total = (held ?? 0) + bytes;
+    const isUnproven = request.unprovenBytesMax !== undefined;
+    if (isUnproven && total > (this.#unproven.free + (held ?? 0)) * UNPROVEN_PART) throw this.#refusal('bodies');
     if (!this.#bodies.reserve(bytes)) throw this.#refusal('bodies');
-    request.heldBytes = (held ?? 0) + bytes;
+    if (isUnproven) this.#unproven.hold(bytes);
+    request.heldBytes = total;
     if (held === undefined) this.traffic.whenEnded(request.raw, reply.raw, () => this.dropBody(request));
   }
 
   /** Releases the memory of its body. What still arrives of it is not kept. */
   dropBody(request: FastifyRequest): void {
     this.#bodies.release(request.heldBytes ?? 0);
+    if (request.unprovenBytesMax !== undefined) this.#unproven.release(request.heldBytes ?? 0);
     request.heldBytes = null;
   }
 
@@ -174,9 +194,12 @@ const WORDS: Readonly<Record<Bound, string>> = {
   answers: 'too many answers that clients have not read',
 };
 
-export function bodyTooLarge({ routeOptions }: FastifyRequest, inflated = false): Fault {
+export const bodyBytesMax = (request: FastifyRequest): number =>
+  request.unprovenBytesMax ?? request.routeOptions.bodyLimit;
+
+export function bodyTooLarge(request: FastifyRequest, inflated = false): Fault {
   const how = inflated ? ' when decompressed' : '';
-  return new Fault('too_large', `request body exceeded ${routeOptions.bodyLimit} bytes${how}`);
+  return new Fault('too_large', `request body exceeded ${bodyBytesMax(request)} bytes${how}`);
 }
 
 /** 0 for chunked bodies, which are counted while they arrive. */
@@ -195,6 +218,10 @@ class ByteBudget {
 
   get held(): number {
     return this.#held;
+  }
+
+  get free(): number {
+    return this.bytesMax - this.#held;
   }
 
   get full(): boolean {

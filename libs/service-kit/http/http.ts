@@ -173,7 +173,8 @@ function serverOptions(layer: HttpLayer) {
 function addHooks(fastify: FastifyInstance, layer: HttpLayer): void {
   const { options, parts, load, routes } = layer;
   const { gate: { tracing = null } = {} } = parts;
-  for (const property of ['startedMs', 'workContext', 'judged'] as const) fastify.decorateRequest(property, undefined);
+  for (const property of ['startedMs', 'workContext', 'judged', 'withheldRefusal'] as const)
+    fastify.decorateRequest(property, undefined);
   readBodiesAsBytes(fastify);
   countBodies(fastify, load);
   fastify.addHook('onRoute', (route) => {

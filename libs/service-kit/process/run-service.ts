@@ -82,6 +82,8 @@ export interface ServiceDefinition<S extends SettingsShape & typeof sharedSettin
   readonly http: HttpOptions;
   /** The right that each route requires. */
   readonly access: Access;
+  /** Routes on which a signature can replace the token; see `withheldRefusal`. */
+  readonly signedRoutes?: readonly string[];
   /** For `--check`: reads the files that its own settings name, and rejects with their problems. */
   checkFiles?(settings: Settings<S>): Promise<void>;
   open(settings: Settings<S>, parts: ServiceParts): Promise<OpenService>;
@@ -148,7 +150,8 @@ async function start<S extends SettingsShape & typeof sharedSettings>(service: S
   const wait = new StoreWait({ ...world, log, stopping, warn: warnParent, report, word });
   const parts = { ...world, log, metrics, tracer: tracing, stopping, reach: wait.reach };
   const authenticator = await openAuthenticator(shared, parts);
-  const guard = authenticator && guardOf({ ...parts, authenticator, access: service.access });
+  const { access, signedRoutes } = service;
+  const guard = authenticator && guardOf({ ...parts, authenticator, access, signedRoutes });
   const apart = shared.TIDEMARK_METRICS_ADDR;
   const metricsListener =
     apart && (await listening(METRICS_ADDRESS, () => listenForMetrics(apart, () => exposition(metrics))));

@@ -18,6 +18,7 @@ import {
   type TenantFiles,
   followFolder,
   parseTenant,
+  secretsFolderOf,
   settingsFolder,
 } from '@tidemark/tables/files';
 import { streamName } from '@tidemark/wire';
@@ -39,7 +40,7 @@ export async function openTables(
   const place = tablesFolderOf(settings);
   const openQueue = (tenant: string, budget: bigint | null) => broker.openQueue(tenant, budget ?? queueBytes(settings));
   if (place !== null) {
-    const directory = await openDirectory(place, broker.duplicateWindowMs, openQueue, parts);
+    const directory = await openDirectory(place, filesOf(place, settings), broker.duplicateWindowMs, openQueue, parts);
     if (directory.tenants().length === 0)
       parts.log.warn({ folder: place.folder }, 'the settings folder has no tenants yet: all requests are refused');
     const report = () => directory.report(path.resolve(place.folder));
@@ -53,7 +54,7 @@ export async function openTables(
 export async function checkTables(settings: IngestSettings): Promise<void> {
   const place = tablesFolderOf(settings);
   if (place === null) return;
-  const tenants = await settingsFolder(place.folder)
+  const tenants = await filesOf(place, settings)
     .read()
     .catch((thrown: NodeJS.ErrnoException) => {
       throw new SettingsProblem([`${place.setting}: cannot read ${place.folder} (${thrown.code})`]);
@@ -63,8 +64,12 @@ export async function checkTables(settings: IngestSettings): Promise<void> {
   if (problems.length > 0) throw new SettingsProblem(problems.map((problem) => `${place.setting}: ${problem}`));
 }
 
+const filesOf = ({ folder }: TablesFolder, { INGEST_SECRETS_DIR }: IngestSettings): SettingsFolder =>
+  settingsFolder(folder, secretsFolderOf(folder, INGEST_SECRETS_DIR));
+
 async function openDirectory(
   { setting, folder }: TablesFolder,
+  files: SettingsFolder,
   retentionMsMin: number,
   openQueue: (tenant: string, budget: bigint | null) => Promise<void>,
   parts: ServiceParts,
@@ -72,7 +77,7 @@ async function openDirectory(
   const rules = { retentionMsMin, compileSchema: await loadSchemaCompiler() };
   try {
     return await SettingsDirectory.open({
-      folder: settingsFolder(folder),
+      folder: files,
       parse: (tenant, files) => parseTenant(tenant, files, rules),
       openQueue,
       report: reportSettings(parts),

@@ -5,13 +5,14 @@ import { IngestService, type Tables, defaultTables } from '@tidemark/ingest';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { Metrics, ProbesModule, createHttp, createLog, json } from '@tidemark/service-kit';
 import { AppModule } from '../app.module.ts';
-import { admitEvents } from '../ingest.controller.ts';
 import { ingest } from '../ingest.ts';
+import { admitRequests } from '../wiring.ts';
 
 type HttpParts = Parameters<typeof createHttp>[2];
+type Bounds = NonNullable<Parameters<typeof createHttp>[1]['bounds']>;
 
 /** Ingest over HTTP on memory models, for specs. */
-export async function startIngest(tables: Tables = defaultTables, more: Partial<HttpParts> = {}) {
+export async function startIngest(tables: Tables = defaultTables, more: Partial<HttpParts> = {}, bounds: Bounds = {}) {
   const time = new ManualTime();
   const broker = new MemoryBroker({ clock: time, sleeper: time });
   for (const tenant of tables.tenants()) await broker.openQueue(tenant, 1n << 30n);
@@ -29,7 +30,7 @@ export async function startIngest(tables: Tables = defaultTables, more: Partial<
   });
   const app = await createHttp(
     ProbesModule.around(AppModule.create({ service, clock: time, metrics }), probes, exposition),
-    { ...ingest.http, admit: admitEvents(service) },
+    { ...ingest.http, bounds, admit: admitRequests(service, time, more.gate?.cors ?? []) },
     { ...parts, ...more },
   );
   await app.listen(0, '127.0.0.1');
@@ -38,6 +39,8 @@ export async function startIngest(tables: Tables = defaultTables, more: Partial<
     app,
     service,
     broker,
+    deduplicator,
+    time,
     url,
     post: (body: string | Uint8Array<ArrayBuffer>, headers: Record<string, string> = {}, query = '?table=events') =>
       fetch(`${url}/v1/ingest${query}`, {

@@ -1,0 +1,85 @@
+import { type SenderSettings, isSigned } from '@tidemark/tables';
+import { type IngestAnswer, refuse } from '../answer.ts';
+import { EVERYTHING, type Permit, type Sender, permitOf } from '../permission.ts';
+import { type TableSettings, type Tables, lookupRefusal } from '../tables.ts';
+import type { Headers } from './headers.ts';
+import { type BadSignature, type Signature, readSignature, signedAs } from './signatures.ts';
+
+/** Anyone can send a body to the check of a signature, so it is small. */
+export const SIGNED_BODY_BYTES_MAX = 1024 * 1024;
+
+/** What is known of a request to `/v1/in` before its body arrives. */
+export interface SenderHead {
+  readonly tenant: string;
+  readonly table: string;
+  readonly headers: Headers;
+  /** Wall clock: when the request arrived. */
+  readonly receivedMs: number;
+  /** Absent: the service does not authenticate its callers, or the caller is a stranger. */
+  readonly sender?: Sender | undefined;
+  /**
+   * Set for a stranger: a caller without a token that may write to the table. It makes the one refusal that he gets for
+   * a wrong signature, an unknown tenant and an unknown table.
+   */
+  readonly refuseStranger?: (() => IngestAnswer) | undefined;
+}
+
+export interface AdmittedSender {
+  readonly kind: 'admitted';
+  readonly tenant: string;
+  readonly table: TableSettings;
+  readonly sender: SenderSettings;
+  readonly permit: Permit;
+  /** What the body must match; null for a format without signatures. */
+  readonly signature: Signature | null;
+}
+
+export interface SenderRefusal {
+  readonly kind: 'refused';
+  readonly answer: IngestAnswer;
+  /** Set if the signature was the cause. */
+  readonly signature?: BadSignature;
+}
+
+/** Checks what can be checked before the body is read. It asks no store. */
+export function admitSender(head: SenderHead, tables: Tables): AdmittedSender | SenderRefusal {
+  const { tenant, headers, refuseStranger } = head;
+  if (headers['x-tenant-id']?.some((named) => named !== '' && named !== tenant))
+    return refusal(400, 'invalid X-Tenant-ID: it differs from the tenant in the path');
+  // Before the look-up, so that these answers do not tell a stranger which tables exist.
+  const unfit = refuseStranger !== undefined && signedAs(headers) !== null ? unfitBody(headers) : null;
+  if (unfit !== null) return unfit;
+  const lookup = tables.tenant(tenant);
+  // A sender that is told 401 may give up, although its events can be stored as soon as the settings are mended.
+  if (lookup.kind === 'invalid') return refusal(...lookupRefusal(tenant, lookup.kind));
+  const table = lookup.kind === 'served' ? lookup.tables.get(head.table) : undefined;
+  const sender = table?.sender ?? null;
+  if (table !== undefined && sender !== null && isSigned(sender.format)) {
+    const signature = readSignature(sender.format, headers, head.receivedMs);
+    if (signature.kind === 'bad') return refuseSignature(head, signature);
+    return unfitBody(headers) ?? { kind: 'admitted', tenant, table, sender, permit: EVERYTHING, signature };
+  }
+  if (refuseStranger !== undefined) return { kind: 'refused', answer: refuseStranger() };
+  if (lookup.kind !== 'served') return refusal(...lookupRefusal(tenant, lookup.kind));
+  if (table === undefined) return refusal(404, `unknown table: ${head.table}`);
+  if (sender === null)
+    return refusal(404, `the table ${head.table} has no sender: add one to its file, or use /v1/ingest`);
+  const permit = permitOf(table.grants, head.sender ?? null);
+  if (permit === null) return refusal(403, 'forbidden: no role of the caller may insert into the table');
+  return { kind: 'admitted', tenant, table, sender, permit, signature: null };
+}
+
+export function refuseSignature({ refuseStranger }: SenderHead, signature: BadSignature): SenderRefusal {
+  return { kind: 'refused', answer: refuseStranger?.() ?? refuse(401, signature.error), signature };
+}
+
+/** Refuses a signed body that is compressed or too large. */
+function unfitBody(headers: Headers): SenderRefusal | null {
+  if (headers['content-encoding']?.some((coding) => coding.toLowerCase() !== 'identity'))
+    return refusal(415, 'a signed body cannot have a Content-Encoding: send it uncompressed');
+  if (Number(headers['content-length']?.[0] ?? 0) > SIGNED_BODY_BYTES_MAX)
+    return refusal(413, `request body exceeded ${SIGNED_BODY_BYTES_MAX} bytes`);
+  return null;
+}
+
+const refusal = (status: number, error: string): SenderRefusal => ({ kind: 'refused', answer: refuse(status, error) });

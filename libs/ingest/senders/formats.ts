@@ -1,0 +1,104 @@
+import { Fault, type FaultCode } from '@tidemark/kernel';
+import type { IdField, SenderFormat } from '@tidemark/tables';
+import { quoteJson } from '@tidemark/wire';
+import { readContentType } from '../admit.ts';
+import { type BodyFormat, type Decoded, type RawRecord, type Records, decode, decodeOrNull } from '../decode.ts';
+import { misreading } from '../misread.ts';
+import { binaryEvent, isBinary, isStructured } from './cloudevents.ts';
+import { type Headers, mediaTypeOf, requiredHeader, webhookHeader } from './headers.ts';
+import { withIdempotencyKey } from './idempotency-key.ts';
+import { jsonProblem, refusedRecord } from './record-text.ts';
+import { isEnvelope, segmentEvents } from './segment.ts';
+import { signedAs } from './signatures.ts';
+
+/** The records of a request, or why it has none in this format. */
+export async function readRecords(format: SenderFormat, request: FormatRequest): Promise<Decoded> {
+  try {
+    return await FORMATS[format](request);
+  } catch (thrown) {
+    if (!(thrown instanceof Fault)) throw thrown;
+    return { kind: 'refused', status: STATUSES[thrown.code] ?? 400, error: thrown.message };
+  }
+}
+
+const STATUSES: Partial<Record<FaultCode, number>> = { too_large: 413, unsupported: 415 };
+
+/**
+ * A format is a pure function from headers and body to records that contain their id. Bodies are embedded as text,
+ * digit for digit. A request that has no records in this format is a Fault `malformed` or `unsupported`.
+ */
+type Format = (request: FormatRequest) => Records | Promise<Records>;
+
+interface FormatRequest {
+  readonly headers: Headers;
+  readonly body: Uint8Array;
+  readonly idField: IdField;
+  /** Lets other requests run while a long body is checked. */
+  readonly pause: () => Promise<void>;
+}
+
+const FORMATS: Readonly<Record<SenderFormat, Format>> = {
+  json,
+  cloudevents,
+  segment: ({ body }) => segmentEvents(body),
+  'standard-webhooks': ({ headers, body }) => webhook(headers, body, { id: webhookHeader(headers, 'id') }),
+  github: ({ headers, body }) =>
+    webhook(headers, body, {
+      id: requiredHeader(headers, 'X-GitHub-Delivery'),
+      event: requiredHeader(headers, 'X-GitHub-Event'),
+    }),
+  stripe: ({ headers, body }) => webhook(headers, body, null),
+};
+
+/** The requests of the other formats are refused: as plain JSON they would lose their ids, or store a write key. */
+async function json({ headers, body, idField, pause }: FormatRequest): Promise<Records> {
+  const other = isBinary(headers) || isStructured(headers) ? 'cloudevents' : signedAs(headers);
+  if (other !== null) throw otherFormat(other);
+  const type = readContentType(headers['content-type']);
+  if (type.kind === 'unsupported') throw new Fault('unsupported', type.error);
+  const records = recordsOf(type.format, body);
+  const misread = type.format === 'ndjson' ? await misreading(body, pause) : null;
+  if (misread !== null) throw new Fault('malformed', misread);
+  if (records.kind === 'single' && records.record.kind === 'text' && isEnvelope(records.record.text))
+    throw otherFormat('segment');
+  return withIdempotencyKey(records, headers, idField);
+}
+
+const otherFormat = (format: SenderFormat): Fault =>
+  new Fault('malformed', `the request has the format ${format}, and the table takes json: change its sender.format`);
+
+function cloudevents({ headers, body }: FormatRequest): Records {
+  if (isStructured(headers)) {
+    if (mediaTypeOf(headers).endsWith('+json')) return recordsOf('json', body);
+    throw new Fault('unsupported', 'CloudEvents are read only as JSON: send application/cloudevents+json');
+  }
+  if (isBinary(headers)) return { kind: 'single', record: binaryEvent(headers, body) };
+  const modes = 'application/cloudevents+json, application/cloudevents-batch+json, or the header ce-specversion';
+  throw new Fault('unsupported', `the table takes the format cloudevents: send ${modes}`);
+}
+
+function recordsOf(format: BodyFormat, body: Uint8Array): Records {
+  const decoded = decode(format, body);
+  if (decoded.kind === 'refused') throw new Fault(decoded.status === 413 ? 'too_large' : 'malformed', decoded.error);
+  return decoded;
+}
+
+/** The record has the `members` and the `body`. Without members it is the body. */
+function webhook(headers: Headers, body: Uint8Array, members: Readonly<Record<string, string>> | null): Records {
+  if (mediaTypeOf(headers) === 'application/x-www-form-urlencoded')
+    throw new Fault('unsupported', 'the body is a form: choose the content type application/json at the sender');
+  if (body.length === 0) throw new Fault('malformed', 'empty body');
+  return { kind: 'single', record: webhookRecord(body, members) };
+}
+
+const NOT_UTF8 = 'invalid json: the body is not UTF-8';
+
+function webhookRecord(body: Uint8Array, members: Readonly<Record<string, string>> | null): RawRecord {
+  const text = decodeOrNull(body);
+  if (members === null)
+    return text === null ? { kind: 'unreadable', error: NOT_UTF8, bytes: body } : { kind: 'text', text };
+  const around = (value: string): string => `${JSON.stringify(members).slice(0, -1)},"body":${value}}`;
+  if (text === null) return refusedRecord(around(quoteJson(Buffer.from(body).toString())), NOT_UTF8);
+  const problem = jsonProblem(text);
+  return problem === null ? { kind: 'text', text: around(text) } : refusedRecord(around(quoteJson(text)), problem);
+}

@@ -1,0 +1,36 @@
+import { Fault } from '@tidemark/kernel';
+
+/** The headers of a request by their names in lower case, each with all its values. A character of a value is one byte. */
+export type Headers = Readonly<Record<string, readonly string[] | undefined>>;
+
+/** The value of a header; null if it is absent or empty. Fault `malformed` if it is repeated. */
+export function headerOf(headers: Headers, name: string): string | null {
+  const [value = '', ...more] = headers[name.toLowerCase()] ?? [];
+  if (more.length > 0) throw new Fault('malformed', `the header ${name} is sent more than once`);
+  return value === '' ? null : value;
+}
+
+/** The same, with the Fault `malformed` if it is absent too. */
+export function requiredHeader(headers: Headers, name: string): string {
+  const value = headerOf(headers, name);
+  if (value === null) throw new Fault('malformed', `the header ${name} is missing`);
+  return value;
+}
+
+/** The Content-Type in lower case and without parameters; empty if there is none. */
+export function mediaTypeOf(headers: Headers): string {
+  const [type = ''] = (headerOf(headers, 'Content-Type') ?? '').split(';', 1);
+  return type.trim().toLowerCase();
+}
+
+/** The content of a quoted string of HTTP. Any other value stays as it is. */
+export function unquoted(value: string): string {
+  const quoted = /^"((?:[^"\\]|\\.)*)"$/.exec(value)?.[1];
+  return quoted === undefined ? value : quoted.replace(/\\(.)/g, '$1');
+}
+
+/** Standard Webhooks began as the scheme of Svix, which still sends the headers under its own name. */
+export function webhookHeader(headers: Headers, part: 'id' | 'timestamp' | 'signature'): string {
+  const isSvix = headers['webhook-signature'] === undefined && headers['svix-signature'] !== undefined;
+  return requiredHeader(headers, `${isSvix ? 'svix' : 'webhook'}-${part}`);
+}

@@ -1,0 +1,53 @@
+import type { KeyObject } from 'node:crypto';
+import { type Field, memberField } from '@tidemark/wire';
+
+/** The formats whose requests carry a signature instead of a token. */
+export const SIGNED_FORMATS = ['standard-webhooks', 'github', 'stripe'] as const;
+export const SENDER_FORMATS = ['json', 'cloudevents', 'segment', ...SIGNED_FORMATS] as const;
+
+export type SignedFormat = (typeof SIGNED_FORMATS)[number];
+/** How the requests of a sender become records. */
+export type SenderFormat = (typeof SENDER_FORMATS)[number];
+
+export const isSigned = (format: SenderFormat): format is SignedFormat =>
+  SIGNED_FORMATS.some((signed) => signed === format);
+
+/** Who sends to a table on `/v1/in`. */
+export interface SenderSettings {
+  readonly format: SenderFormat;
+  /** The name of the file with its secrets; null for a format without signatures. */
+  readonly secret: string | null;
+  /** Any of them may have signed a request. Only ingest reads them; a key does not print its bytes. */
+  readonly keys: readonly KeyObject[];
+}
+
+/** Several fields that are the id together. The id is the JSON array of their texts. */
+export interface FieldList {
+  /** For messages. */
+  readonly text: string;
+  readonly fields: readonly Field[];
+}
+
+export type IdField = Field | FieldList;
+
+export const fieldList = (fields: readonly Field[]): FieldList => ({
+  text: fields.map(({ text }) => text).join(', '),
+  fields,
+});
+
+/** As it is written in the file of a table. */
+export const writtenIdField = (id: IdField): string | string[] =>
+  'fields' in id ? id.fields.map(({ text }) => text) : id.text;
+
+/** Where the records of each format have their id, unless the table names another place. */
+export const SENDER_ID_FIELDS: Readonly<Record<SenderFormat, IdField>> = {
+  json: memberField('event_id'),
+  cloudevents: fieldList([memberField('source'), memberField('id')]),
+  segment: memberField('messageId'),
+  'standard-webhooks': memberField('id'),
+  github: memberField('id'),
+  stripe: memberField('id'),
+};
+
+/** The table that keeps what the sender of a table has sent and the table has refused. */
+export const rejectsTable = (table: string): string => `${table}_rejected`;
