@@ -1,155 +1,161 @@
+import { setTimeout } from 'node:timers/promises';
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
-import { type Chunks, countLines, type Entry, entryOf, peek } from './input.ts';
+import { type Column, type ColumnOptions, Columns, type Note } from './csv/columns.ts';
+import { Footer } from './csv/footer.ts';
+import { findHeader, type Header, type HeaderOptions } from './csv/header.ts';
+import { BYTE_ORDER_MARK, readRow, type Row, type Syntax, trimmed } from './csv/rows.ts';
+import { type Chunks, countLines, type Entry } from './input.ts';
 import { Problem } from './terminal.ts';
 
-export interface CsvOptions {
-  /** The header is the first row with this column. */
-  readonly idColumn: string;
-  /** Without such a row, the first one is the header. */
-  readonly allowMissingIds: boolean;
-  /** Columns that become JSON numbers. */
-  readonly numbers: readonly string[];
+export interface CsvOptions extends HeaderOptions, ColumnOptions {
+  /** Called with the columns that have names, before the first record. */
+  readonly found?: (line: number, columns: readonly Column[]) => void;
+  /** Gets what a person should know about how the file was read. */
+  readonly warn?: (line: number, text: string) => void;
 }
 
-const DELIMITERS = [',', ';', '\t', '|'];
-const HEAD_BYTES = 64 * 1024;
-const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
-/** Of a spreadsheet that has rounded a long number. Different ids would become duplicates. */
-const ROUNDED = /^\d([.,]\d+)?E\+\d\d$/;
-const TOTAL = /^(grand |sub)?totals?:?$/i;
-const QUOTE = 'a quote in this row is misplaced or not closed: write a cell with quotes as "a ""b"" c"';
-const SYNTAX = {
-  ...{ encoding: 'latin1' as const, record_delimiter: ['\r\n', '\n', '\r'] as string[] },
-  ...{ relax_column_count: true, max_record_size: INGEST_BODY_BYTES_MAX },
-} as const;
-
-/** One object for each row below the header. Cells stay text, so that no date, decimal comma or leading zero is misread. */
+/**
+ * One object for each row below the header, as soon as the row has arrived. Cells stay text unless the options give them
+ * a type, so that no date, decimal comma or leading zero is misread.
+ */
 export async function* csvRecords(name: string, chunks: Chunks, options: CsvOptions): AsyncGenerator<readonly Entry[]> {
-  const { head, all } = await peek(chunks, HEAD_BYTES);
-  if (head.length < HEAD_BYTES && head.toString().trim() === '') return;
-  const header = await findHeader(name, head.toString('latin1'), options);
-  let [line, skipped] = [header.line, header.offset];
-  const entries: Entry[] = [];
-  const broken = (why: string) => new Problem(`${name}:${line}: ${why}; the rest was not read`);
-  const { parse } = await import('csv-parse');
-  const parser = parse({
-    ...{ ...SYNTAX, delimiter: header.delimiter, ltrim: header.isSpaced, relax_quotes: true, raw: true },
-    on_record(row: unknown) {
-      const { record: cells, raw } = row as { record: string[]; raw: string };
-      if (cells.some((cell) => isHalfQuoted(cell, raw))) throw broken(QUOTE);
-      if (header.isOther(cells))
-        throw broken('this header differs from the first: give each part as a file of its own');
-      if (cells.some((cell) => trimmed(cell) !== '') && !header.matches(cells)) entries.push(header.read(line, cells));
-      line += 1 + countLines(cells.join());
-      return null;
-    },
-  });
-  // Errors arrive through the callbacks below.
-  parser.on('error', () => {}).resume();
-  async function* feed(write: (done: (error?: unknown) => void) => void) {
-    const error = await new Promise(write);
-    if (entries.length > 0) yield entries.splice(0);
-    if (error) throw error instanceof Problem ? error : broken(QUOTE);
+  const source = new Source(chunks);
+  try {
+    const header = await readHeader(name, source, options);
+    if (header === null) return;
+    const table = new Table(name, header, source.text, options);
+    source.text = source.text.slice(header.end);
+    for (;;) {
+      const { entries, end, broken } = table.take(source.text, source.isOver);
+      if (entries.length > 0) yield entries;
+      if (broken !== undefined) throw broken;
+      if (source.isOver) return;
+      source.text = source.text.slice(end);
+      await source.more();
+    }
+  } finally {
+    source.close();
   }
-  for await (const chunk of all) {
-    yield* feed((done) => parser.write(chunk.subarray(skipped), done));
-    skipped = 0;
-  }
-  yield* feed((done) => parser.end(done));
 }
 
-/** A quote inside of a cell, as in `5" nail`, is text. One that opens a cell and does not close it may have swallowed rows. */
-const isHalfQuoted = (cell: string, row: string): boolean =>
-  cell.startsWith('"') && !row.includes(`"${cell.replaceAll('"', '""')}"`);
+/** The text that has arrived and is not read yet, with one character for each byte. */
+class Source {
+  text = '';
+  isOver = false;
+  readonly #chunks: AsyncIterator<Buffer>;
+  #reading: Promise<IteratorResult<Buffer>> | null = null;
 
-/** Not `trim`, which also removes the byte A0 of a character. */
-const trimmed = (cell: string): string => cell.replace(/^(\xef\xbb\xbf)?[ \t\x1a]*|(?<![ \t])[ \t]+$/g, '');
-/** After a byte order mark, quotes stay in the cell. */
-const bareName = (cell = ''): string => trimmed(cell.replace(/^\xef\xbb\xbf"(.*)"$/, '$1'));
-const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
-const textOf = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
-/** `Event ID` is `event_id`. */
-const looseName = (name: string): string =>
-  textOf(name)
-    .toLowerCase()
-    .replace(/[\s_-]/g, '');
+  constructor(chunks: Chunks) {
+    this.#chunks = chunks[Symbol.asyncIterator]();
+  }
 
-async function findHeader(name: string, head: string, options: CsvOptions) {
-  const { parse } = await import('csv-parse/sync');
-  const bytes = Buffer.from(head.slice(0, HEAD_BYTES), 'latin1');
-  const lines = head.slice(0, HEAD_BYTES).matchAll(/^(\xef\xbb\xbf)?(?!\xef\xbb\xbf|"?sep=)(.+)/gm);
-  const rows = [...lines].slice(0, 50).flatMap(({ 1: mark = '', 2: text = '', index }) => {
-    const offset = index + mark.length;
-    const readings = DELIMITERS.flatMap((delimiter) => {
-      const isSpaced = delimiter !== '\t' && text.replace(/"[^"]*"/g, '""').includes(`${delimiter} `);
-      try {
-        const [cells = []] = parse(bytes.subarray(offset), { ...SYNTAX, delimiter, ltrim: isSpaced, to: 1 });
-        return { offset, delimiter, isSpaced, names: cells.map(trimmed) };
-      } catch {
-        // With another delimiter than the file's, its quotes are misplaced.
-        return [];
-      }
+  async more(): Promise<void> {
+    const next = await this.#next();
+    this.#reading = null;
+    if (next.done) this.isOver = true;
+    else this.text += next.value.toString('latin1');
+  }
+
+  /** Whether nothing arrives for that long. */
+  async pauses(ms: number): Promise<boolean> {
+    const over = new AbortController();
+    const paused = setTimeout(ms, true, { signal: over.signal });
+    return Promise.race([this.#next().then(() => false), paused]).finally(() => over.abort());
+  }
+
+  close(): void {
+    void this.#chunks.return?.().catch(() => {});
+  }
+
+  #next(): Promise<IteratorResult<Buffer>> {
+    return (this.#reading ??= this.#chunks.next());
+  }
+}
+
+/** A pipe may never send the rows that would show that no header has the id. */
+const PAUSE_MS = 250;
+
+/** Null: the file is empty. */
+async function readHeader(name: string, source: Source, options: CsvOptions): Promise<Header | null> {
+  for (;;) {
+    await source.more();
+    const { text, isOver } = source;
+    if (isOver && text.replace(BYTE_ORDER_MARK, '').trim() === '') return null;
+    let header = findHeader(name, text, isOver ? 'never' : 'coming', options);
+    if (header === null && options.allowMissingIds && (await source.pauses(PAUSE_MS)))
+      header = findHeader(name, text, 'later', options);
+    if (header !== null) return header;
+  }
+}
+
+const MISQUOTED = 'a quote in this row is misplaced or not closed: write a cell with quotes as "a ""b"" c"';
+const OTHER_HEADER = 'this header differs from the first: give each part as a file of its own';
+const DOUBTS = {
+  joined: 'a cell in quotes spans lines that look like whole rows; they are read as one row',
+  parted: 'a quote is not closed in this row, and is read as text because a whole row follows',
+};
+
+/** The rows below a header. */
+class Table {
+  readonly #name: string;
+  readonly #syntax: Syntax;
+  readonly #columns: Columns;
+  readonly #footer: Footer;
+  readonly #note: Note;
+  #line: number;
+
+  constructor(name: string, header: Header, head: string, options: CsvOptions) {
+    const noted = new Set<string>();
+    this.#note = (topic, line, text) => {
+      if (!noted.has(topic)) options.warn?.(line, text);
+      noted.add(topic);
+    };
+    this.#name = name;
+    this.#columns = new Columns(name, header, options, this.#note);
+    this.#syntax = { delimiter: header.delimiter, isSpaced: header.isSpaced, width: this.#columns.cellsMin };
+    const named = this.#columns.all.filter((column) => column.name !== '');
+    const [idAt] = header.ids.keys();
+    this.#footer = new Footer(idAt, named.length);
+    this.#line = 1 + countLines(head.slice(0, header.end));
+    options.found?.(header.line, named);
+    if (idAt === undefined && named.some((column) => /^[-\d.,:/T ]*\d$|@/.test(column.name)))
+      this.#note(
+        'header',
+        header.line,
+        'this row is taken for the header, but looks like data; if it is, add a header',
+      );
+  }
+
+  /** Reads the whole rows of the text, up to `end`. `broken`: why nothing more can be read. */
+  take(text: string, isLast: boolean): { entries: Entry[]; end: number; broken?: Problem } {
+    const entries: Entry[] = [];
+    let end = 0;
+    const broken = (why: string) => ({
+      entries: [...entries, ...this.#footer.end()],
+      end,
+      broken: new Problem(`${this.#name}:${this.#line}: ${why}; the rest was not read`),
     });
-    return readings.sort((a, b) => b.names.length - a.names.length);
-  });
-  const id = looseName(bytesOf(options.idColumn));
-  const withId = rows.find(({ names }) => names.some((one) => looseName(one) === id));
-  const found = withId ?? (options.allowMissingIds ? rows[0] : undefined);
-  if (found === undefined) {
-    const first = textOf(rows[0]?.names.join(', ') ?? '').slice(0, 200);
-    const cure = 'name the column of the ids with --id, or give --allow-missing-ids';
-    throw new Problem(`${name}: no header has the column ${options.idColumn} (the first row is: ${first}); ${cure}`);
+    while (end < text.length) {
+      const row = readRow(text, end, this.#syntax, isLast);
+      if (row === 'misquoted') return broken(MISQUOTED);
+      if (row === 'cut') break;
+      if (this.#columns.isOtherHeader(row.cells)) return broken(OTHER_HEADER);
+      entries.push(...this.#entriesOf(row));
+      this.#line += countLines(text.slice(end, row.end));
+      end = row.end;
+    }
+    if (text.length - end > INGEST_BODY_BYTES_MAX)
+      return broken('this row is longer than 16 MiB, or has an open quote');
+    if (isLast) entries.push(...this.#footer.end());
+    return { entries, end };
   }
-  const lineOf = ({ offset }: typeof found) => 1 + countLines(head.slice(0, offset));
-  const line = lineOf(found);
-  // A title is narrower than the table, or stands apart.
-  const above = rows.findLast(({ offset, delimiter }) => offset < found.offset && delimiter === found.delimiter);
-  if (above && lineOf(above) === line - 1 && above.names.filter(Boolean).length >= Math.max(2, found.names.length))
-    throw new Problem(
-      `${name}:${line}: this row names ${options.idColumn}, but the rows above it look like data: remove them, or name the column of the ids with --id`,
-    );
-  return { ...found, line, ...columnsOf(name, found.names, options) };
-}
 
-function columnsOf(file: string, given: readonly string[], options: CsvOptions) {
-  const id = bytesOf(options.idColumn);
-  const names = given.includes(id) ? given : given.map((name) => (looseName(name) === looseName(id) ? id : name));
-  const twice = names.find((name, at) => name !== '' && names.indexOf(name) < at);
-  if (twice !== undefined) throw new Problem(`${file}: two columns are named ${textOf(twice)}: rename one`);
-  const numbers = options.numbers.map(bytesOf);
-  const unknown = numbers.find((name) => !names.includes(name));
-  if (unknown !== undefined) throw new Problem(`--numbers: ${file} has no column ${textOf(unknown)}`);
-  const cellsMin = names.findLastIndex((name) => name !== '') + 1;
-  const [known, idAt] = [new Set(given.filter(Boolean)), names.indexOf(id)];
-  /** Joined files repeat the header. */
-  const matches = (cells: readonly string[]) => given.every((name, at) => name === bareName(cells[at]));
-  return {
-    matches,
-    /** The header of a joined file with other columns, whose cells would be stored under wrong names. */
-    isOther(cells: readonly string[]): boolean {
-      const named = new Set(cells.map(bareName).filter((cell) => known.has(cell)));
-      const hasId = named.has(given[idAt] ?? '') && (named.size > 1 || bareName(cells[idAt]) === given[idAt]);
-      return (hasId || named.size === known.size) && !matches(cells);
-    },
-    read(line: number, cells: readonly string[]): Entry {
-      if (cells.length < cellsMin) return { line, error: `the row has ${cells.length} of ${cellsMin} cells` };
-      const members: string[] = [];
-      for (const [at, cell] of cells.entries()) {
-        const [name = '', bare] = [names[at], trimmed(cell)];
-        const refused = (why: string) => ({ line, error: `${JSON.stringify(textOf(bare).slice(0, 80))} ${why}` });
-        if (name === '' && bare === '') continue;
-        if (name === '') return refused(`is in column ${at + 1}, which has no name: name it, or quote the cell before`);
-        if (name === id && ROUNDED.test(bare)) return refused('is a rounded id: export the column as text');
-        if (name === id && TOTAL.test(bare))
-          return refused('is taken for a row of sums, not for an id: remove the row');
-        const isNumber = numbers.includes(name);
-        if (isNumber && bare !== '' && !JSON_NUMBER.test(bare))
-          return refused(`in the column ${textOf(name)} is not a number such as -1234.5`);
-        members.push(
-          `${JSON.stringify(name)}:${isNumber ? bare || 'null' : JSON.stringify(name === id ? bare : cell)}`,
-        );
-      }
-      return entryOf(line, `{${members.join()}}`);
-    },
-  };
+  #entriesOf({ cells, doubt }: Row): Entry[] {
+    if (doubt !== undefined) this.#note(doubt, this.#line, DOUBTS[doubt]);
+    if (this.#columns.isHeader(cells)) return this.#footer.end();
+    if (cells.some((cell) => trimmed(cell) !== ''))
+      return this.#footer.pass(this.#columns.read(this.#line, cells), cells);
+    this.#footer.gap();
+    return [];
+  }
 }

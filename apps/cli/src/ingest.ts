@@ -1,13 +1,13 @@
-import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
-import { connectIngest, type IngestClient, type RecordOutcome } from '@tidemark/libs-client';
-import { JsonObject, type JsonValue, readJson, streamName, writeJson } from '@tidemark/wire';
-import { type Api, type Int64, streamRoute } from './api.ts';
-import type { Call, Command } from './command.ts';
+import { streamName } from '@tidemark/wire';
+import type { Api } from './api.ts';
+import { type Call, type Command, wholeOption } from './command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from './contexts.ts';
-import { csvRecords } from './csv-records.ts';
-import { type Entry, type Input, openInput, utf8Of } from './input.ts';
-import { jsonRecords, NO_OBJECT } from './json-records.ts';
-import { complain, EXIT, Problem, type Progress, sayJson, sayTable, usage, withProgress } from './terminal.ts';
+import { endBy, untilInterrupted } from './ingest/interrupt.ts';
+import { Report } from './ingest/report.ts';
+import { isCsv, type Reading, Upload, type UploadOptions } from './ingest/upload.ts';
+import { waitForTotals, waitUntilFolded, warningsAbout } from './ingest/wait.ts';
+import { type Input, openInput } from './input.ts';
+import { complain, EXIT, Problem, type Progress, usage, withProgress } from './terminal.ts';
 
 export const ingest: Command = {
   summary: 'post the records of files as events: NDJSON, JSON or CSV',
@@ -15,207 +15,111 @@ export const ingest: Command = {
   options: {
     'table NAME': 'default events',
     ...TENANT_OPTION,
-    'id NAME': 'copy this column or member to the id field of the table',
+    'id LIST': 'copy these columns or members to the id field of the table; a nested one is a JSON pointer',
     'allow-missing-ids': 'also post records without an id; a second run stores them again',
     'format json|csv': 'default: csv for files named .csv or .tsv, otherwise json',
     'encoding NAME': 'such as windows-1252; default UTF-8, and UTF-16 is recognised',
-    'numbers LIST': 'comma-separated columns of a CSV file that are numbers; all others stay text',
-    wait: 'wait until the events are in the documents',
+    'numbers LIST': 'columns of a CSV file that are numbers, beside those that the schema of the table names',
+    'decimal comma|point': 'the decimal mark of these numbers: 1.234,5 or 1,234.5',
+    'from-line N': 'skip the records above this line of the first file',
+    'dry-run': 'store nothing; show the columns, the first records as they would be stored, and all problems',
+    wait: 'wait until the events are in the documents and totals',
     ...targetOptions('ingest', 'relay', 'fold'),
   },
   notes: [
     'The file - is standard input. gzip is unpacked. A bad record is named by its line, and the others are posted.',
-    'After any failure, run the command again: records that were accepted count as duplicates.',
+    'A record that has the id of a different one is a bad record. A repeat is a duplicate, so after any failure you can',
+    'run the command again.',
+    '',
+    'Examples:',
+    '  tidemark ingest rides.csv --table rides --dry-run',
+    '  tidemark ingest rides.csv --table rides --wait',
+    '  tidemark ingest lines.csv --id order,sku --numbers qty,price --decimal comma',
+    '  tidemark ingest orders.ndjson.gz --id /order/id',
   ],
   run,
 };
 
-const FAILURES_SHOWN = 20;
-const BATCH_RECORDS_MAX = 1024;
-const WAIT_SECS = 2;
-
 async function run(call: Call): Promise<number> {
   const { args, values, flags, json } = call;
   if (args.length === 0) throw usage('ingest: give a file, or - for standard input');
-  if (!/^(json|jsonl|ndjson|csv|tsv)$/.test(values.format ?? 'json')) throw usage('--format: must be json or csv');
   const inputs = args.map((file) => openInput(file));
+  const reading = readingOf(call, inputs);
+  const fromLine = Number(wholeOption(call, 'from-line', 1n) ?? 1n);
+  const isDryRun = flags.has('dry-run');
+  if (isDryRun && flags.has('wait')) throw usage('--wait: a dry run stores nothing to wait for');
   const { api, tenant } = targetOf(call);
   const readers = flags.has('wait') ? ([api('relay'), api('fold')] as const) : null;
-  const table = values.table ?? 'events';
-  const upload: Upload = await Upload.open(api('ingest'), {
-    ...{ tenant, table, allowMissingIds: flags.has('allow-missing-ids') },
-    refused: (failure) => sayFailure(failure, upload.counts.failed, json),
-  });
-  const { counts } = upload;
+  const [table, report, stop] = [values.table ?? 'events', new Report(json, isDryRun), new AbortController()];
+  const options = { tenant, table, id: values.id, allowMissingIds: flags.has('allow-missing-ids'), isDryRun };
+  const upload = await Upload.open(api('ingest'), { ...options, stop: stop.signal, ...listeners(report, reading) });
   const stream = streamName(tenant, table);
+  let posted = 0;
+  async function work(progress: Progress): Promise<void> {
+    for (const input of inputs) {
+      await upload.post(input, posted === 0 ? { ...reading, fromLine } : reading, progress);
+      // Ctrl-C also ends the program that writes into a pipe.
+      stop.signal.throwIfAborted();
+      posted++;
+    }
+    if (readers !== null) await wait(...readers, stream, upload, progress);
+  }
   try {
-    await withProgress(async (report) => {
-      for (const input of inputs) await upload.post(input, values, report);
-      if (readers !== null) await waitUntilFolded(...readers, stream, report, upload.last);
-    });
+    await withProgress((progress) => untilInterrupted(work(progress), upload, stop));
   } finally {
-    if (json) sayJson({ stream, ...counts });
-    else sayTable(Object.entries({ stream, ...counts }));
+    report.end(stream, upload);
   }
-  if (counts.accepted + counts.duplicates + counts.failed === 0) throw new Problem(`no records in ${args.join(', ')}`);
-  return counts.failed === 0 ? EXIT.ok : EXIT.failed;
+  if (stop.signal.aborted) {
+    (isDryRun ? ['interrupted'] : howToGoOn(upload, inputs.slice(posted))).forEach(complain);
+    await endBy(stop.signal.reason as NodeJS.Signals);
+    return EXIT.failed;
+  }
+  const part = fromLine > 1 ? ` from line ${fromLine} on` : '';
+  if (upload.records === 0) throw new Problem(`no records in ${args.join(', ')}${part}`);
+  return upload.counts.failed === 0 ? EXIT.ok : EXIT.failed;
 }
 
-interface Failure {
-  readonly file: string;
-  readonly line: number;
-  /** Counted from 1 over all files. */
-  readonly record: number;
-  readonly error: string;
+/** Refuses options that would have no effect. */
+function readingOf({ values }: Call, inputs: readonly Input[]): Reading {
+  const { format, encoding, numbers, decimal } = values;
+  if (!/^(json|jsonl|ndjson|csv|tsv)$/.test(format ?? 'json')) throw usage('--format: must be json or csv');
+  if (decimal !== undefined && decimal !== 'comma' && decimal !== 'point')
+    throw usage('--decimal: must be comma or point');
+  const ofCsv = ['numbers', 'decimal'].find((name) => values[name] !== undefined);
+  if (ofCsv !== undefined && !inputs.some((input) => isCsv(input, { format })))
+    throw usage(`--${ofCsv}: is for CSV, and JSON is posted as it is; leave it out, or give --format csv`);
+  return { format, encoding, numbers: numbers?.split(/, */), decimal };
 }
 
-function sayFailure(failure: Failure, count: number, json: boolean): void {
-  const { file, line, record, error } = failure;
-  const hint = record === 1 && error === NO_OBJECT ? '; if this is CSV, give --format csv' : '';
-  if (json) sayJson(failure);
-  else if (count <= FAILURES_SHOWN) complain(`${file}:${line}: record ${record}: ${error}${hint}`);
-  else if (count === FAILURES_SHOWN + 1) complain('more records fail: --json lists all of them');
+function listeners(report: Report, { decimal }: Reading): Pick<UploadOptions, 'refused' | 'valid' | 'warn' | 'found'> {
+  return {
+    refused: (failure) => report.refused(failure),
+    valid: (place, record) => report.valid(place, record),
+    warn: ({ file, line }, text) => complain(`${file}:${line}: warning: ${text}`),
+    found(header, columns) {
+      report.found(header, columns);
+      if (decimal === undefined || columns.some(({ type }) => type.types.includes('number'))) return;
+      throw usage(`--decimal: ${header.file} has no column of numbers, and was not posted; name them with --numbers`);
+    },
+  };
 }
 
-type LastOps = Record<'stored' | 'duplicate', string | null>;
-
-interface UploadOptions {
-  readonly tenant: string;
-  readonly table: string;
-  readonly allowMissingIds: boolean;
-  readonly refused: (failure: Failure) => void;
+async function wait(relay: Api, fold: Api, stream: string, upload: Upload, progress: Progress): Promise<void> {
+  const seq = await waitUntilFolded(relay, fold, stream, progress, upload.last);
+  await waitForTotals(fold, stream, seq, upload.table, progress);
+  for (const warning of await warningsAbout(fold, stream, upload.counts.accepted > 0)) complain(`warning: ${warning}`);
 }
 
-/** Posts records to one table in their order, one request at a time. */
-export class Upload {
-  readonly counts = { accepted: 0, duplicates: 0, failed: 0 };
-  /** The ops of the last new event and of the last duplicate, if they have ids. */
-  readonly last: LastOps = { stored: null, duplicate: null };
-  readonly #api: Api;
-  readonly #client: IngestClient;
-  readonly #options: UploadOptions;
-  readonly #idField: string;
-
-  /** Fails at once if the service is away, or the caller cannot write to the table. */
-  static async open(api: Api, options: UploadOptions): Promise<Upload> {
-    const { tenant, table } = options;
-    if (!/^[\w-]+$/.test(tenant)) throw usage('--tenant: must consist of letters, digits, _ and -');
-    const request = { headers: { 'x-tenant-id': tenant } };
-    const { tables } = await api.ask<{ tables?: { name: string; id_field: string }[] }>('GET', '/v1/tables', request);
-    if (tables === undefined) throw api.stranger();
-    const found = tables.find(({ name }) => name === table);
-    if (found !== undefined) return new Upload(api, options, found.id_field);
-    const others = tables.map(({ name }) => name).join(', ') || 'none';
-    throw new Problem(`--table: tenant ${tenant} has no table ${table} for you; it has: ${others}`, EXIT.notFound);
-  }
-
-  constructor(api: Api, options: UploadOptions, idField: string) {
-    this.#api = api;
-    this.#client = connectIngest({ ...api.connection, tenant: options.tenant, table: options.table });
-    this.#options = options;
-    this.#idField = idField;
-  }
-
-  async post(input: Input, { format, encoding, id, numbers }: Call['values'], report: Progress): Promise<void> {
-    if (id !== undefined && this.#idField.startsWith('/'))
-      throw usage(`--id: cannot fill ${this.#idField}, the nested id field of this table`);
-    const isCsv = /\.[ct]sv(\.gz)?$/i.test(format === undefined ? input.name : `.${format}`);
-    const csv = { ...this.#options, idColumn: id ?? this.#idField, numbers: numbers?.split(/, */) ?? [] };
-    const bytes = utf8Of(input, encoding);
-    for await (const entries of isCsv ? csvRecords(input.name, bytes, csv) : jsonRecords(input.name, bytes))
-      for (let at = 0; at < entries.length; at += BATCH_RECORDS_MAX) {
-        report(`${this.#records} records, reading ${input.name}`, input.share());
-        const batch = entries.slice(at, at + BATCH_RECORDS_MAX).map((entry) => this.#identified(entry, id));
-        await this.#send(input.name, batch);
-      }
-  }
-
-  get #records(): number {
-    return this.counts.accepted + this.counts.duplicates + this.counts.failed;
-  }
-
-  /** `source` is the member that has the id, if that is not the id field. */
-  #identified(entry: Entry, source = this.#idField): Entry & { readonly lacksId?: true } {
-    if ('error' in entry) return entry;
-    const { line, text } = entry;
-    if (Buffer.byteLength(text) >= INGEST_BODY_BYTES_MAX) return { line, error: 'the record is longer than 16 MiB' };
-    const record = readJson(text) as JsonObject;
-    const id = memberAt(record, source) ?? '';
-    if (id === '' && this.#options.allowMissingIds) return { ...entry, lacksId: true };
-    if (id === '') return { line, error: `no id in ${source}: ${cureOfMissingId(record)}` };
-    if (source === this.#idField) return entry;
-    if (record.members.has(this.#idField)) return { line, error: `--id would replace its ${this.#idField}` };
-    return { line, text: `{${JSON.stringify(this.#idField)}:${writeJson(id)},${text.slice(1)}` };
-  }
-
-  async #send(file: string, entries: readonly Entry[]): Promise<void> {
-    const texts = entries.flatMap((entry) => ('text' in entry ? entry.text : []));
-    const withoutIds = entries.some((entry) => 'lacksId' in entry);
-    const { outcomes, error } = await this.#client.post(texts, { withoutIds });
-    let answered = 0;
-    for (const entry of entries) {
-      const outcome = 'text' in entry ? outcomes[answered++] : ({ kind: 'refused', reason: entry.error } as const);
-      if (outcome !== undefined) this.#count(file, entry.line, outcome);
-      else if (error !== null) {
-        const state = error.outcome === 'not-done' ? 'none is stored' : 'some may be stored';
-        const again = 'run the command again, and records with ids are not stored twice';
-        throw this.#api.failure(error, `of the records from ${file}:${entry.line} on, ${state}: ${again}`);
-      }
-    }
-  }
-
-  #count(file: string, line: number, outcome: RecordOutcome): void {
-    this.counts[({ stored: 'accepted', duplicate: 'duplicates', refused: 'failed' } as const)[outcome.kind]]++;
-    if (outcome.kind === 'refused') this.#options.refused({ file, line, record: this.#records, error: outcome.reason });
-    else this.last[outcome.kind] = outcome.op;
-  }
-}
-
-/** `field` is a name or a JSON pointer. */
-function memberAt(record: JsonObject, field: string): JsonValue | undefined {
-  if (!field.startsWith('/')) return record.members.get(field);
-  let value: JsonValue | undefined = record;
-  for (const step of field.split('/').slice(1)) {
-    if (value instanceof JsonObject) value = value.members.get(step.replaceAll('~1', '/').replaceAll('~0', '~'));
-    else value = Array.isArray(value) ? value[Number(step)] : undefined;
-  }
-  return value;
-}
-
-function cureOfMissingId({ members }: JsonObject): string {
-  const [list] = [...members].find(([, value]) => Array.isArray(value) && value[0] instanceof JsonObject) ?? [];
-  const unwrap = list === undefined ? '' : `; if the records are in ${JSON.stringify(list)}, post only that array`;
-  return `name another member with --id, or give --allow-missing-ids${unwrap}`;
-}
-
-/**
- * Waits until the last new event is folded, or else until the queues are empty and the stream is folded up to its head: an event that became a dead letter
- * never arrives. Resolves to the watermark.
- */
-export async function waitUntilFolded(
-  relay: Api,
-  fold: Api,
-  stream: string,
-  report: Progress,
-  last?: LastOps,
-): Promise<bigint> {
-  let goal = last?.stored ? `min_op=${last.stored}` : null;
-  for (;;) {
-    if (goal !== null) {
-      const answer = await fold.send('GET', `${streamRoute(stream)}/watermark?${goal}&wait=${WAIT_SECS}`);
-      if (answer.status !== 200 && answer.status !== 504) throw fold.refusal(answer);
-      const { folded_through } = fold.jsonOf<{ folded_through: Int64 }>(answer);
-      if (answer.status === 200) return BigInt(folded_through);
-      report(`waiting for the documents: ${stream} is folded through ${folded_through}`);
-      if (goal.startsWith('min_seq')) continue;
-    }
-    const answer = await relay.send('GET', `/v1/intake?wait=${goal === null ? WAIT_SECS : 0}`);
-    // To wait for an op, the right to read its stream is enough.
-    if (answer.status === 403 && last?.duplicate) goal ??= `min_op=${last.duplicate}`;
-    if (answer.status === 403 && goal !== null) continue;
-    if (answer.status !== 200) throw relay.refusal(answer);
-    const { pending } = relay.jsonOf<{ pending: Int64 }>(answer);
-    if (pending === 0) goal = `min_seq=${await relay.head(stream)}`;
-    else report(`waiting for the relay: ${pending} events are queued`);
-  }
+/** `left`: the inputs that are not posted in full. */
+function howToGoOn({ reached, sending }: Upload, left: readonly Input[]): string[] {
+  const [input] = left;
+  if (input === undefined) return ['interrupted while waiting: all records are posted, and will reach the documents'];
+  const files = left.map(({ name }) => (name === 'stdin' ? '-' : name)).join(' ');
+  if (reached?.file !== input.name)
+    return [`interrupted before ${input.name}: to go on, run the command with ${files}`];
+  const unsure = sending === null ? '' : ', and some from there on may be stored';
+  return [
+    `interrupted at ${input.name}:${reached.line}: the records before that line are counted${unsure}`,
+    `to go on, run the command with ${files} --from-line ${reached.line}; records with ids are not stored twice`,
+  ];
 }

@@ -1,3 +1,4 @@
+import { isAscii, isUtf8 } from 'node:buffer';
 import { accessSync, constants, createReadStream, type ReadStream, statSync } from 'node:fs';
 import { pipeline } from 'node:stream';
 import { createGunzip } from 'node:zlib';
@@ -64,11 +65,37 @@ export async function* utf8Of(input: Input, encoding?: string): AsyncGenerator<B
     const wide = head[0] === 0xfe || head[0] === 0 ? 'utf-16be' : 'utf-16le';
     const decoder = new TextDecoder(isUtf16(head) ? wide : encoding, { fatal: true });
     if (decoder.encoding === 'utf-8' || kindOf(head, { efbbbf: true })) return yield* all;
-    for await (const chunk of all) yield Buffer.from(decoder.decode(chunk, { stream: true }));
+    const encoded = decoder.encoding.startsWith('utf-16') ? all : unlessUtf8(all, encoding ?? '');
+    for await (const chunk of encoded) yield Buffer.from(decoder.decode(chunk, { stream: true }));
     yield Buffer.from(decoder.decode());
   } catch (error) {
     throw new Problem(`cannot read ${input.name}: ${messageOf(error)}`);
   }
+}
+
+/** Hardly any text of another encoding is valid UTF-8, so the first lines with more than ASCII tell a file that is. */
+async function* unlessUtf8(chunks: Chunks, encoding: string): AsyncGenerator<Buffer> {
+  let held: Buffer | null = Buffer.alloc(0);
+  const check = (bytes: Buffer): void => {
+    if (!isAscii(bytes) && isUtf8(bytes)) throw new Error(`it is UTF-8, not ${encoding}: give it without --encoding`);
+  };
+  for await (const chunk of chunks) {
+    if (held === null || (held.length === 0 && isAscii(chunk))) {
+      yield chunk;
+      continue;
+    }
+    held = Buffer.concat([held, chunk]);
+    // Up to the end of a line, or in a very long one up to the end of a character.
+    const isLong: boolean = held.length >= CHUNK_BYTES;
+    const lines: Buffer = held.subarray(0, 1 + held.findLastIndex((byte) => byte < (isLong ? 0x80 : 0x0e)));
+    if (isAscii(lines) && !isLong) continue;
+    check(lines);
+    yield held;
+    held = null;
+  }
+  if (held === null) return;
+  check(held);
+  yield held;
 }
 
 /** `head` has at least the first `bytes`, if there are as many; `all` still has everything. */

@@ -1,0 +1,79 @@
+import { JsonObject, readJson, writeJson } from '@tidemark/wire';
+import { bytesOf, textOf, trimmed } from './rows.ts';
+
+export type CellType = 'text' | 'number' | 'boolean' | 'json';
+
+/** What the cells of a column become. */
+export interface ColumnType {
+  /** The first that fits a cell counts. */
+  readonly types: readonly CellType[];
+  /** What an empty cell becomes: an empty text, null, or no member. */
+  readonly empty: 'text' | 'null' | 'absent';
+}
+
+export const TEXT: ColumnType = { types: ['text'], empty: 'text' };
+export const NUMBERS: ColumnType = { types: ['number'], empty: 'null' };
+
+/** The decimal mark. `unsure`: none was given, in a file that probably comes from a country with decimal commas. */
+export type Decimal = 'point' | 'comma' | 'plain' | 'unsure';
+
+/** As JSON text; null: no member. An error continues a sentence about the cell. */
+export type CellValue = { readonly json: string | null } | { readonly error: string };
+
+/** What R, databases and spreadsheets write for a missing value. */
+const MISSING = /^(NA|N\/A|#N\/A|NULL|null|\\N)$/;
+
+export function valueOf(cell: string, { types, empty }: ColumnType, decimal: Decimal): CellValue {
+  if (types[0] === 'text' && (cell !== '' || empty === 'text')) return { json: JSON.stringify(cell) };
+  const bare = trimmed(cell);
+  if (bare === '' || MISSING.test(bare)) return { json: empty === 'null' ? 'null' : null };
+  const values = types.map((type) => (type === 'number' ? numberOf(bare, decimal) : otherOf(bare, type)));
+  return values.find((value) => 'json' in value) ?? values[0]!;
+}
+
+/** A thousand and more where commas are decimal, and about one where points are. */
+export const isAmbiguous = (cell: string): boolean => /^[+-]?[1-9]\d{0,2}\.\d{3}$/.test(cell);
+
+/** Sign, whole part, fraction, exponent. Groups of three digits may be set apart if the decimal mark is known. */
+const NUMBER: Readonly<Record<Decimal, RegExp>> = {
+  plain: /^([+-]?)(0|[1-9]\d*|(?=\.))(?:\.(\d+))?([eE][+-]?\d+)?$/,
+  unsure: /^([+-]?)(0|[1-9]\d*|(?=\.))(?:\.(\d+))?([eE][+-]?\d+)?$/,
+  point: /^([+-]?)(0|[1-9]\d*|[1-9]\d{0,2}(?:[,'’ \xa0\u202f]\d{3})+|(?=\.))(?:\.(\d+))?([eE][+-]?\d+)?$/,
+  comma: /^([+-]?)(0|[1-9]\d*|[1-9]\d{0,2}(?:[.'’ \xa0\u202f]\d{3})+|(?=,))(?:,(\d+))?([eE][+-]?\d+)?$/,
+};
+
+function numberOf(bytes: string, decimal: Decimal): CellValue {
+  const cell = textOf(bytes);
+  if (decimal === 'unsure' && isAmbiguous(cell))
+    return { error: `may mean ${cell.replace('.', '')}: give --decimal comma, or --decimal point` };
+  const match = NUMBER[decimal].exec(cell);
+  if (match === null) return { error: whyNoNumber(cell, decimal) };
+  const [, sign, whole = '', fraction, exponent = ''] = match;
+  const digits = whole.replace(/\D/g, '') || '0';
+  return { json: `${sign === '-' ? '-' : ''}${digits}${fraction === undefined ? '' : `.${fraction}`}${exponent}` };
+}
+
+function whyNoNumber(cell: string, decimal: Decimal): string {
+  const marks = (['comma', 'point'] as const).filter((mark) => NUMBER[mark].test(cell));
+  const cure = marks.length === 0 ? '' : `: give ${marks.map((mark) => `--decimal ${mark}`).join(', or ')}`;
+  return `is not a number such as ${decimal === 'comma' ? '-1234,5' : '-1234.5'}${cure}`;
+}
+
+function otherOf(cell: string, type: CellType): CellValue {
+  if (type === 'json') return jsonOf(cell);
+  if (/^(true|t|yes|y|1)$/i.test(cell)) return { json: 'true' };
+  return /^(false|f|no|n|0)$/i.test(cell) ? { json: 'false' } : { error: 'is neither true nor false' };
+}
+
+/** Bytes that are no UTF-8 stay as they are, and fail with their record. */
+function jsonOf(cell: string): CellValue {
+  try {
+    const value = readJson(textOf(cell));
+    const isSound = bytesOf(textOf(cell)) === cell;
+    if (value instanceof JsonObject || Array.isArray(value))
+      return { json: isSound ? bytesOf(writeJson(value)) : cell };
+  } catch {
+    // The message below says it.
+  }
+  return { error: 'is not a JSON object or array' };
+}

@@ -1,0 +1,66 @@
+import type { Entry } from '../input.ts';
+import { textOf, trimmed } from './rows.ts';
+
+const SUM_WORDS = [
+  '(grand |sub-?)?totals?|sums?|average|mean',
+  '(gesamt|zwischen|end)?summe|gesamt(ergebnis|betrag)?|insgesamt',
+  'somme|(sous-)?total( général)?|totale|totaal|totalt|summa|suma|soma|razem|итого|всего|合計|合计|总计',
+].join('|');
+/** `Total`, `Total:`, `Total (2 orders)`, `Total 2026`. */
+const SUM = new RegExp(`^(${SUM_WORDS})( *[:(=]| +\\d|$)`, 'i');
+/** `Total for May`, but also the name of a company. */
+const MAYBE_SUM = new RegExp(`^(${SUM_WORDS}) | (totals?|summe)$`, 'i');
+const REMARK = /^((generated|exported|printed|created|erstellt|source|page|end of|copyright)\b.* |©|\(\d+ rows?\))/i;
+/** More rows in a row are data, whatever they look like. */
+const HELD_MAX = 20;
+
+/** Holds back rows that look like sums or a footer. They are records if a usual row follows, and refused if none does. */
+export class Footer {
+  readonly #idAt: number | undefined;
+  readonly #width: number;
+  #held: { readonly entry: Entry; readonly label: string }[] = [];
+  #rows = 0;
+  #hasSpacedLabels = false;
+  #isAfterGap = false;
+
+  constructor(idAt: number | undefined, width: number) {
+    this.#idAt = idAt;
+    this.#width = width;
+  }
+
+  /** An empty row was skipped. */
+  gap(): void {
+    this.#isAfterGap = true;
+  }
+
+  /** Takes the next row, and returns the entries that are certain now. */
+  pass(entry: Entry, cells: readonly string[]): Entry[] {
+    const filled = cells.filter((cell) => trimmed(cell) !== '');
+    const label = textOf(trimmed(cells[this.#idAt ?? -1] ?? '') || trimmed(filled[0] ?? ''));
+    if (this.#rows > 0 && this.#isSuspect(label, filled.length) && this.#held.length < HELD_MAX) {
+      this.#held.push({ entry, label });
+      return [];
+    }
+    this.#rows++;
+    this.#hasSpacedLabels ||= label.includes(' ');
+    this.#isAfterGap = false;
+    return [...this.#held.splice(0).map((held) => held.entry), entry];
+  }
+
+  /** The table has ended. */
+  end(): Entry[] {
+    return this.#held.splice(0).map(({ entry: { line }, label }) => {
+      const what = `${JSON.stringify(label.slice(0, 80))} is taken for a row of sums or a footer`;
+      return { line, error: `${what}: remove the row, or move it up if it is a record` };
+    });
+  }
+
+  #isSuspect(label: string, filled: number): boolean {
+    if (SUM.test(label)) return true;
+    if (filled >= this.#width) return false;
+    if (MAYBE_SUM.test(label) || REMARK.test(label)) return true;
+    const isSparse = 2 * filled <= this.#width;
+    const isUnlikeOthers = label.includes(' ') && !this.#hasSpacedLabels;
+    return isSparse && (isUnlikeOthers || (this.#isAfterGap && this.#idAt === undefined) || this.#held.length > 0);
+  }
+}

@@ -1,0 +1,135 @@
+/** The syntax of CSV and TSV. Each character of the text is one byte of the file. */
+
+export interface Syntax {
+  readonly delimiter: string;
+  /** Spaces after a delimiter are no part of the cell. */
+  readonly isSpaced: boolean;
+  /** How many cells a whole row has, once the header is known. */
+  readonly width?: number;
+}
+
+export interface Row {
+  readonly cells: readonly string[];
+  /** Where the next row begins. */
+  readonly end: number;
+  /** `joined`: a quoted cell spans lines that look like whole rows. `parted`: such lines were read as rows. */
+  readonly doubt?: 'joined' | 'parted';
+}
+
+/** `cut`: more text is needed. `misquoted`: where the row ends cannot be known. */
+export type Reading = Row | 'cut' | 'misquoted';
+
+export const BYTE_ORDER_MARK = '\xef\xbb\xbf';
+
+/** The row that begins at `from`. `isLast`: no more text follows. A quote inside of a cell, as in `5" nail`, is text. */
+export function readRow(text: string, from: number, syntax: Syntax, isLast: boolean): Reading {
+  // Joined files have a mark before each header.
+  const start = text.startsWith(BYTE_ORDER_MARK, from) ? from + BYTE_ORDER_MARK.length : from;
+  const first = lineAt(text, start, isLast);
+  if (first === null) return 'cut';
+  if (!first.line.includes('"')) {
+    const cells = first.line.split(syntax.delimiter);
+    return { cells: syntax.isSpaced ? cells.map((cell) => cell.replace(/^[ \t]+/, '')) : cells, end: first.end };
+  }
+  const alone = syntax.delimiter === '\t' ? tabbedLine(text, first, syntax, isLast) : null;
+  if (alone !== null) return alone;
+  const row = readCells(text, start, syntax, isLast);
+  if (typeof row === 'string' || row.end === first.end) return row;
+  return joinsRows(text.slice(start, row.end), row, syntax) ? joined(row, syntax) : row;
+}
+
+interface Line {
+  readonly line: string;
+  /** After its line break. */
+  readonly end: number;
+}
+
+const LINE_BREAK = /\r\n?|\n/g;
+
+/** Null if it has not arrived in full. A CR at the end may be the first half of a line break. */
+function lineAt(text: string, start: number, isLast: boolean): Line | null {
+  LINE_BREAK.lastIndex = start;
+  const found = LINE_BREAK.exec(text);
+  if (found === null) return isLast ? { line: text.slice(start), end: text.length } : null;
+  if (!isLast && found[0] === '\r' && found.index === text.length - 1) return null;
+  return { line: text.slice(start, found.index), end: found.index + found[0].length };
+}
+
+const isWhole = (line: string, { delimiter, width = Infinity }: Syntax): boolean =>
+  line.split(delimiter).length >= width;
+
+/** Most programs write TSV without quoting, so whole rows win over quotes. Null: quotes decide. */
+function tabbedLine(text: string, { line, end }: Line, syntax: Syntax, isLast: boolean): Row | 'cut' | null {
+  if (!isWhole(line, syntax)) return null;
+  const { cells } = readCells(line, 0, syntax, true) as Row;
+  if (cells.length < (syntax.width ?? 0)) return { cells: line.split('\t'), end };
+  const isOpen = readCells(`${line}\n`, 0, syntax, false) === 'cut';
+  if (!isOpen) return { cells, end };
+  const next = lineAt(text, end, isLast);
+  if (next === null) return 'cut';
+  return isWhole(next.line, syntax) ? { cells, end, doubt: 'parted' } : null;
+}
+
+function readCells(text: string, start: number, syntax: Syntax, isLast: boolean): Reading {
+  const { delimiter, isSpaced } = syntax;
+  const cells: string[] = [];
+  for (let at = start; ; at++) {
+    while (isSpaced && (text[at] === ' ' || text[at] === '\t')) at++;
+    const quoted = text[at] === '"' ? quotedCell(text, at, delimiter, isLast) : null;
+    if (quoted === 'cut' || (quoted === 'misquoted' && delimiter !== '\t')) return quoted;
+    const { cell, end } = quoted === null || quoted === 'misquoted' ? plainCell(text, at, delimiter) : quoted;
+    cells.push(cell);
+    at = end;
+    if (text[at] === delimiter) continue;
+    const rest = lineAt(text, at, isLast);
+    return rest === null ? 'cut' : { cells, end: rest.end };
+  }
+}
+
+interface Cell {
+  readonly cell: string;
+  /** At the delimiter or line break after it. */
+  readonly end: number;
+}
+
+const endsCell = (unit: string | undefined, delimiter: string): boolean =>
+  unit === delimiter || unit === '\n' || unit === '\r' || unit === undefined;
+
+function plainCell(text: string, start: number, delimiter: string): Cell {
+  let end = start;
+  while (!endsCell(text[end], delimiter)) end++;
+  return { cell: text.slice(start, end), end };
+}
+
+function quotedCell(text: string, start: number, delimiter: string, isLast: boolean): Cell | 'cut' | 'misquoted' {
+  let closing = text.indexOf('"', start + 1);
+  while (closing >= 0 && text[closing + 1] === '"') closing = text.indexOf('"', closing + 2);
+  if (closing < 0) return isLast ? 'misquoted' : 'cut';
+  let end = closing + 1;
+  while (text[end] === ' ' || text[end] === '\x1a') end++;
+  if (end === text.length && !isLast) return 'cut';
+  if (!endsCell(text[end], delimiter)) return 'misquoted';
+  return { cell: text.slice(start + 1, closing).replaceAll('""', '"'), end };
+}
+
+/** In prose a space follows a comma, and in rows it does not. */
+function joinsRows(source: string, { cells }: Row, syntax: Syntax): boolean {
+  const lines = source.split(/[\r\n]+/).filter((line) => line !== '');
+  const isProse = !syntax.isSpaced && cells.some((cell) => /[\r\n]/.test(cell) && /[,;] /.test(cell));
+  return !isProse && isWhole(lines[0] ?? '', syntax) && isWhole(lines.at(-1) ?? '', syntax);
+}
+
+/** Two quotes that each fill a cell are marks for "the same as above", and enclose nothing. */
+function joined(row: Row, { delimiter }: Syntax): Reading {
+  const isDitto = (cell: string) =>
+    /[\r\n]/.test(cell) && endsCell(cell[0], delimiter) && endsCell(cell.at(-1), delimiter);
+  return row.cells.some(isDitto) ? 'misquoted' : { ...row, doubt: 'joined' };
+}
+
+/** Not `trim`, which also removes the byte A0 of a character. */
+export const trimmed = (cell: string): string => cell.replace(/^[ \t\x1a]+|(?<![ \t])[ \t]+$/g, '');
+
+export const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
+
+export const textOf = (bytes: string): string =>
+  /[\x80-\xff]/.test(bytes) ? Buffer.from(bytes, 'latin1').toString() : bytes;

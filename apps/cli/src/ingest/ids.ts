@@ -1,0 +1,150 @@
+import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
+import {
+  type Field,
+  findIn,
+  idText,
+  JsonObject,
+  type JsonValue,
+  parseField,
+  readJson,
+  writeJson,
+} from '@tidemark/wire';
+import type { HeaderOptions } from '../csv/header.ts';
+import type { Entry } from '../input.ts';
+import { usage } from '../terminal.ts';
+import type { Table } from './table.ts';
+
+/** A record that can be posted. `id` is the text of its id; null: it has none. */
+export interface Identified {
+  readonly line: number;
+  readonly text: string;
+  readonly id: string | null;
+}
+
+export type Checked = Identified | { readonly line: number; readonly error: string };
+
+/** Finds the id of each record, and copies that of `--id` to the id field of the table. */
+export class Ids {
+  /** By which the header of a CSV file is found. */
+  readonly columns: HeaderOptions;
+  readonly #own: readonly Field[];
+  /** Of `--id`, unless it names the table's own id: as one name, and as a list. */
+  readonly #given: { readonly whole: Field; readonly parts: readonly Field[] } | null;
+  readonly #allowMissing: boolean;
+
+  constructor(table: Table, given: string | undefined, allowMissing: boolean) {
+    const own = [table.id_field].flat();
+    const parts = given?.split(/, */) ?? own;
+    const isOwn = given === undefined || given === table.id_field || parts.join() === own.join();
+    this.#own = own.map(fieldOf);
+    this.#given = isOwn ? null : { whole: fieldOf(given), parts: parts.map(fieldOf) };
+    this.#allowMissing = allowMissing;
+    const idParts = (this.#given?.parts ?? this.#own).map(({ text, path }) => (path.length === 1 ? path[0]! : text));
+    this.columns = { idColumn: isOwn ? idParts.join() : given, idParts, allowMissingIds: allowMissing };
+    if (isOwn) return;
+    const setting = `"id_field": ${JSON.stringify(parts.length === 1 ? given : parts)}`;
+    const cure = `leave it out, or set ${setting} in the file of the table ${table.name}`;
+    if (own.length > 1) throw usage(`--id: the id of this table is made of ${own.join(', ')}; ${cure}`);
+    if (own[0]?.startsWith('/')) throw usage(`--id: cannot fill ${own[0]}, the nested id field of this table; ${cure}`);
+    if (parts.includes(own[0]!)) throw usage(`--id: would replace ${own[0]}, the id field of this table; ${cure}`);
+  }
+
+  check(entry: Entry): Checked {
+    if ('error' in entry) return entry;
+    const { line, text } = entry;
+    if (Buffer.byteLength(text) >= INGEST_BODY_BYTES_MAX) return { line, error: 'the record is longer than 16 MiB' };
+    const record = readJson(text) as JsonObject;
+    const fields = this.#fieldsFor(record);
+    const values = fields.map((field) =>
+      this.#given === null ? valueAt(record, field) : unwrapped(valueAt(record, field)),
+    );
+    const texts: string[] = [];
+    for (const [at, value] of values.entries()) {
+      const part = idText(value);
+      if (part.kind === 'id') texts.push(part.text);
+      else if (part.kind === 'refused') return { line, error: this.#noScalar(fields[at]!, value, part.reason) };
+      else if (this.#allowMissing) return { line, text, id: null };
+      else return { line, error: `no id in ${fields[at]!.text}: ${cureOfMissing(record, fields[at]!)}` };
+    }
+    const id = joined(texts);
+    if (this.#given === null) return { line, text, id };
+    const name = this.#own[0]!.text;
+    if (record.members.has(name)) return { line, error: `--id would replace its ${name}` };
+    return {
+      line,
+      id,
+      text: `{${JSON.stringify(name)}:${writeJson(values.length > 1 ? id : values[0]!)},${text.slice(1)}`,
+    };
+  }
+
+  /** Of a record as the table stores it; null: it has none. */
+  storedId(record: JsonValue): string | null {
+    const parts = this.#own.map((field) => idText(valueAt(record, field)));
+    const texts = parts.flatMap((part) => (part.kind === 'id' ? part.text : []));
+    return texts.length === parts.length ? joined(texts) : null;
+  }
+
+  /** The name of one member may contain a comma. */
+  #fieldsFor(record: JsonObject): readonly Field[] {
+    if (this.#given === null) return this.#own;
+    const { whole, parts } = this.#given;
+    return findIn(record, whole).kind === 'absent' ? parts : [whole];
+  }
+
+  #noScalar(field: Field, value: JsonValue, reason: string): string {
+    const inner = pointerOf([...field.path, ...pathToScalar(value)]);
+    const cure =
+      this.#given === null ? `"id_field": ${JSON.stringify(inner)} in the file of the table` : `--id '${inner}'`;
+    return `${field.text}: ${reason}; a JSON pointer names a member inside of it, as in ${cure}`;
+  }
+}
+
+function fieldOf(text: string): Field {
+  const field = parseField(text);
+  if (field === null)
+    throw usage(`--id: ${JSON.stringify(text)} is neither a name nor a JSON pointer such as /order/id`);
+  return field;
+}
+
+/** As the service makes one id of several fields. */
+const joined = (texts: readonly string[]): string => (texts.length === 1 ? texts[0]! : JSON.stringify(texts));
+
+/** Of a member that is given twice: the last, as in every other member. The service refuses it as an id field. */
+function valueAt(record: JsonValue, { path }: Field): JsonValue {
+  let value: JsonValue | undefined = record;
+  for (const step of path) {
+    if (value instanceof JsonObject) value = value.members.get(step);
+    else value = Array.isArray(value) ? value[Number(step)] : undefined;
+  }
+  return value ?? null;
+}
+
+/** An object with one member, such as MongoDB's `{"$oid":"…"}`, counts as its value. */
+function unwrapped(value: JsonValue): JsonValue {
+  if (!(value instanceof JsonObject) || value.members.size !== 1) return value;
+  const inner = unwrapped([...value.members.values()][0]!);
+  return inner instanceof JsonObject || Array.isArray(inner) ? value : inner;
+}
+
+function pathToScalar(value: JsonValue): string[] {
+  if (Array.isArray(value)) return ['0', ...pathToScalar(value[0] ?? null)];
+  if (!(value instanceof JsonObject)) return [];
+  const members = [...value.members];
+  const [name, inner] = members.find(([one]) => /id$/i.test(one)) ?? members[0] ?? ['id', null];
+  return [name, ...pathToScalar(inner)];
+}
+
+const pointerOf = (path: readonly string[]): string =>
+  path.map((step) => `/${step.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
+
+function cureOfMissing(record: JsonObject, { text }: Field): string {
+  const path = text
+    .replace(/^\$?\./, '')
+    .replace(/\[(\d+)\]/g, '.$1')
+    .split(/[./]/);
+  if (valueAt(record, { text, path }) !== null && path.join() !== text)
+    return `a nested member is named by a JSON pointer: give --id '${pointerOf(path)}'`;
+  const [list] = [...record.members].find(([, value]) => Array.isArray(value) && value[0] instanceof JsonObject) ?? [];
+  const unwrap = list === undefined ? '' : `; if the records are in ${JSON.stringify(list)}, post only that array`;
+  return `name another member with --id, or give --allow-missing-ids${unwrap}`;
+}

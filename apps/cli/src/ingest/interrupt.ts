@@ -1,0 +1,33 @@
+import { once } from 'node:events';
+import { setTimeout } from 'node:timers/promises';
+import { flush } from '../terminal.ts';
+import type { Upload } from './upload.ts';
+
+const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
+const ANSWER_MS_MAX = 3000;
+/** For a file to give its next record. A pipe may never give one. */
+const READ_MS_MAX = 300;
+
+/**
+ * Waits for the work. Ctrl-C or SIGTERM abort `stop`, with the signal as the reason. Then it waits only a moment for the
+ * request that is on its way, and leaves the work behind.
+ */
+export async function untilInterrupted(work: Promise<void>, upload: Upload, stop: AbortController): Promise<void> {
+  const interrupt = (signal: NodeJS.Signals): void => stop.abort(signal);
+  for (const signal of SIGNALS) process.on(signal, interrupt);
+  try {
+    await Promise.race([work, once(stop.signal, 'abort')]);
+    if (!stop.signal.aborted) return;
+    const ended = work.catch(() => {});
+    await Promise.race([upload.sending?.catch(() => {}), setTimeout(ANSWER_MS_MAX)]);
+    await Promise.race([ended, setTimeout(READ_MS_MAX)]);
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, interrupt);
+  }
+}
+
+/** Ends the process by the signal that interrupted it, so that a shell script ends too. */
+export async function endBy(signal: NodeJS.Signals): Promise<void> {
+  await flush();
+  process.kill(process.pid, signal);
+}

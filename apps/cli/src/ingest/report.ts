@@ -1,0 +1,73 @@
+import { type JsonValue, writeJson } from '@tidemark/wire';
+import type { Column } from '../csv/columns.ts';
+import { NO_OBJECT } from '../json-records.ts';
+import { complain, say, sayJson, sayTable, shortened } from '../terminal.ts';
+import { type Failure, FIRSTS_MAX, type Place, type Upload } from './upload.ts';
+
+const FAILURES_SHOWN = 20;
+const RECORDS_SHOWN = 5;
+const CHARS_SHOWN = 2000;
+
+/** What `tidemark ingest` prints. */
+export class Report {
+  readonly #json: boolean;
+  readonly #isDryRun: boolean;
+  #failures = 0;
+  #records = 0;
+
+  constructor(json: boolean, isDryRun: boolean) {
+    this.#json = json;
+    this.#isDryRun = isDryRun;
+  }
+
+  /** The JSON lines of a real run are its failures and its counts, and programs rely on that. */
+  found({ file, line }: Place, columns: readonly Column[]): void {
+    const typed = columns.map(({ name, type }) => ({ name, type: type.types.join(' or ') }));
+    const names = typed.map(({ name, type }) => (type === 'text' ? name : `${name} (${type})`));
+    const text = `${file}:${line}: columns ${shortened(names.join(', '), CHARS_SHOWN)}`;
+    if (!this.#json) say(text);
+    else if (this.#isDryRun) sayJson({ file, line, columns: typed });
+    else if (!columns.some(({ isId }) => isId)) complain(text);
+  }
+
+  valid({ file, line }: Place, record: JsonValue): void {
+    if (++this.#records > RECORDS_SHOWN) return;
+    if (this.#json) say(`{"file":${JSON.stringify(file)},"line":${line},"stored":${writeJson(record)}}`);
+    else say(`${file}:${line}: ${shortened(writeJson(record), CHARS_SHOWN)}`);
+  }
+
+  refused(failure: Failure): void {
+    const { file, line, record, error } = failure;
+    const hint = record === 1 && error === NO_OBJECT ? '; if this is CSV, give --format csv' : '';
+    this.#failures++;
+    if (this.#json) sayJson(failure);
+    else if (this.#isDryRun || this.#failures <= FAILURES_SHOWN)
+      complain(`${file}:${line}: record ${record}: ${error}${hint}`);
+    else if (this.#failures === FAILURES_SHOWN + 1) complain('more records fail: --json lists all of them');
+  }
+
+  end(stream: string, { counts, repeats }: Upload): void {
+    const { accepted, duplicates, failed } = counts;
+    const { different, unchecked } = repeats;
+    const summary = this.#isDryRun
+      ? { stream, valid: accepted, duplicates, failed }
+      : { stream, accepted, duplicates, failed, ...(unchecked > 0 && { unchecked }) };
+    if (this.#json) sayJson(summary);
+    else sayTable(Object.entries(summary));
+    if (different > 0) differentLines(different, stream).forEach(complain);
+    if (unchecked > 0) complain(`warning: ${unchecked} ${UNCHECKED}`);
+    if (!this.#isDryRun) return;
+    const among = accepted > FIRSTS_MAX ? `the first ${FIRSTS_MAX} ids of the files` : 'those of the files';
+    complain(`dry run: nothing was stored; ids were compared with ${among}, not with those in the table`);
+  }
+}
+
+const UNCHECKED =
+  'of the duplicates could not be compared with the stored records, and may differ from them: ingest kept no fingerprints when it took their ids';
+
+const differentLines = (count: number, stream: string): string[] => [
+  `${count === 1 ? '1 record has the id of a different one' : `${count} records have the ids of different ones`}, and the first with an id stays:`,
+  '  if only several columns make a record unique, name them all in --id A,B or in the id_field of the table',
+  '  if these are records of another kind, give them their own table: tidemark table add NAME --from FILE',
+  `  to replace an earlier import, empty the table first: tidemark erase ${stream}`,
+];

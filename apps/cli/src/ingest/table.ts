@@ -1,0 +1,93 @@
+import { parseField } from '@tidemark/wire';
+import type { Api } from '../api.ts';
+import type { CellType, ColumnType } from '../csv/cells.ts';
+import { EXIT, Problem, usage } from '../terminal.ts';
+
+/** An entry of `GET /v1/tables`. Older services lack the optional members. */
+export interface Table {
+  readonly name: string;
+  readonly id_field: string | readonly string[];
+  readonly schema?: Schema | null;
+  readonly revision?: number | null;
+  readonly totals?: object | null;
+}
+
+/** Fails if the service is away, or the caller cannot write to the table. */
+export async function findTable(api: Api, tenant: string, table: string): Promise<Table> {
+  if (!/^[\w-]+$/.test(tenant)) throw usage('--tenant: must consist of letters, digits, _ and -');
+  const { tables } = await api.ask<{ tables?: Table[] }>('GET', '/v1/tables', { headers: { 'x-tenant-id': tenant } });
+  if (tables === undefined) throw api.stranger();
+  const found = tables.find(({ name }) => name === table);
+  if (found !== undefined) return found;
+  const others = tables.map(({ name }) => name).join(', ') || 'none';
+  const add = `tidemark table add ${table} --from FILE${tenant === '0' ? '' : ` --tenant ${tenant}`}`;
+  const what = `--table: tenant ${tenant} has no table ${table} for you; it has: ${others}`;
+  throw new Problem(`${what}; to make it, run ${add} where the services run`, EXIT.notFound);
+}
+
+/** The keywords of JSON Schema that say something about types. */
+interface Schema {
+  readonly type?: string | readonly string[];
+  readonly enum?: readonly unknown[];
+  readonly const?: unknown;
+  readonly $ref?: string;
+  readonly allOf?: readonly Schema[];
+  readonly anyOf?: readonly Schema[];
+  readonly oneOf?: readonly Schema[];
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly format?: string;
+  readonly pattern?: string;
+  readonly minLength?: number;
+}
+
+/** What the cells of a CSV file must become to fit the schema. A column that may be text stays text. */
+export function columnTypesOf(root: Schema | null = null): ReadonlyMap<string, ColumnType> {
+  const members = new Map<string, Schema[]>();
+  if (root === null) return new Map();
+  for (const { properties = {} } of partsOf(root, root))
+    for (const [name, schema] of Object.entries(properties))
+      members.set(name, [...(members.get(name) ?? []), ...partsOf(schema, root)]);
+  return new Map([...members].map(([name, parts]) => [name, columnTypeOf(parts)]));
+}
+
+/** The schema, and all that it refers to or is combined of. */
+function partsOf(schema: Schema, root: Schema): Schema[] {
+  const parts = new Set([schema]);
+  for (const { $ref, allOf = [], anyOf = [], oneOf = [] } of parts)
+    for (const part of [referred($ref, root), ...allOf, ...anyOf, ...oneOf]) if (part) parts.add(part);
+  return [...parts];
+}
+
+function referred(ref: string | undefined, root: Schema): Schema | undefined {
+  const path = ref?.startsWith('#/') ? parseField(decodeURIComponent(ref.slice(1)))?.path : undefined;
+  return path?.reduce<unknown>((at, step) => (at as Record<string, unknown> | undefined)?.[step], root) as Schema;
+}
+
+const CELL_TYPES: readonly [CellType, ...string[]][] = [
+  ['text', 'string'],
+  ['number', 'number', 'integer'],
+  ['boolean', 'boolean'],
+  ['json', 'object', 'array'],
+];
+
+function columnTypeOf(parts: readonly Schema[]): ColumnType {
+  const allowed = new Set(parts.flatMap(typesIn));
+  const fitting = CELL_TYPES.filter(([, ...names]) => names.some((name) => allowed.has(name))).map(([type]) => type);
+  const types: CellType[] = fitting.length === 0 || fitting[0] === 'text' ? ['text'] : fitting;
+  if (allowed.has('null')) return { types, empty: 'null' };
+  return { types, empty: types[0] === 'text' && parts.every(allowsEmptyText) ? 'text' : 'absent' };
+}
+
+const valuesIn = (schema: Schema): readonly unknown[] | undefined =>
+  schema.const === undefined ? schema.enum : [schema.const];
+
+function typesIn(schema: Schema): readonly string[] {
+  if (schema.type !== undefined) return [schema.type].flat();
+  return (valuesIn(schema) ?? []).map((value) => (value === null ? 'null' : typeof value));
+}
+
+function allowsEmptyText(schema: Schema): boolean {
+  const { format, pattern = '', minLength = 0 } = schema;
+  const isListed = valuesIn(schema)?.includes('') ?? true;
+  return isListed && format === undefined && minLength === 0 && new RegExp(pattern, 'u').test('');
+}

@@ -1,0 +1,191 @@
+import { connectIngest, type DetailedOutcome, type IngestClient } from '@tidemark/libs-client';
+import { fingerprintOf, type JsonValue, readJson } from '@tidemark/wire';
+import type { Api } from '../api.ts';
+import { csvRecords } from '../csv-records.ts';
+import type { Column } from '../csv/columns.ts';
+import { type Entry, type Input, utf8Of } from '../input.ts';
+import { jsonRecords } from '../json-records.ts';
+import { type Progress, shortened } from '../terminal.ts';
+import { type Checked, type Identified, Ids } from './ids.ts';
+import { columnTypesOf, findTable, type Table } from './table.ts';
+
+export interface Place {
+  readonly file: string;
+  readonly line: number;
+}
+
+export interface Failure extends Place {
+  /** Counted from 1 over all files. */
+  readonly record: number;
+  readonly error: string;
+}
+
+export interface UploadOptions {
+  readonly tenant: string;
+  readonly table: string;
+  readonly allowMissingIds: boolean;
+  /** The members that have the id, if that is not the id field of the table. */
+  readonly id?: string | undefined;
+  /** Records are checked, and counted as accepted if they are valid. Nothing is stored. */
+  readonly isDryRun?: boolean;
+  /** When it aborts, no more requests are begun. */
+  readonly stop?: AbortSignal;
+  readonly refused: (failure: Failure) => void;
+  /** In a dry run: each new record, as it would be stored. */
+  readonly valid?: (place: Place, record: JsonValue) => void;
+  readonly found?: (header: Place, columns: readonly Column[]) => void;
+  readonly warn?: (place: Place, text: string) => void;
+}
+
+/** How an input is read. */
+export interface Reading {
+  readonly format?: string | undefined;
+  readonly encoding?: string | undefined;
+  readonly numbers?: readonly string[] | undefined;
+  readonly decimal?: 'point' | 'comma' | undefined;
+  /** Records that begin above it are skipped. */
+  readonly fromLine?: number;
+}
+
+export const isCsv = (input: Input, { format }: Reading): boolean =>
+  /\.[ct]sv(\.gz)?$/i.test(format === undefined ? input.name : `.${format}`);
+
+export type LastOps = Record<'stored' | 'duplicate', string | null>;
+
+const BATCH_RECORDS_MAX = 1024;
+/** So many ids of a run are remembered with their place, in about 80 MB. */
+export const FIRSTS_MAX = 500_000;
+
+/** Posts records to one table in their order, one request at a time. */
+export class Upload {
+  readonly counts = { accepted: 0, duplicates: 0, failed: 0 };
+  /** `different`: failed records whose id stands for another one. `unchecked`: duplicates that were not compared. */
+  readonly repeats = { different: 0, unchecked: 0 };
+  /** The ops of the last new event and of the last duplicate, if they have ids. */
+  readonly last: LastOps = { stored: null, duplicate: null };
+  readonly table: Table;
+  /** Every record before this place is counted. Null until the first record is read. */
+  reached: Place | null = null;
+  /** The request that is on its way, with the records from `reached` on. */
+  sending: Promise<void> | null = null;
+  readonly #api: Api;
+  readonly #client: IngestClient;
+  readonly #options: UploadOptions;
+  readonly #ids: Ids;
+  /** By 64 bits of a hash of the id. */
+  readonly #firsts = new Map<bigint, Place & { readonly fingerprint?: bigint }>();
+
+  /** Fails at once if the service is away, or the caller cannot write to the table. */
+  static async open(api: Api, options: UploadOptions): Promise<Upload> {
+    return new Upload(api, options, await findTable(api, options.tenant, options.table));
+  }
+
+  constructor(api: Api, options: UploadOptions, table: Table) {
+    this.table = table;
+    this.#api = api;
+    this.#client = connectIngest({ ...api.connection, tenant: options.tenant, table: options.table });
+    this.#options = options;
+    this.#ids = new Ids(table, options.id, options.allowMissingIds);
+  }
+
+  get records(): number {
+    return this.counts.accepted + this.counts.duplicates + this.counts.failed;
+  }
+
+  async post(input: Input, reading: Reading, report: Progress): Promise<void> {
+    const { fromLine = 1 } = reading;
+    for await (const all of this.#read(input, reading)) {
+      const entries = all.filter(({ line }) => line >= fromLine);
+      for (let at = 0; at < entries.length; at += BATCH_RECORDS_MAX) {
+        this.reached = { file: input.name, line: entries[at]!.line };
+        this.#options.stop?.throwIfAborted();
+        report(`${this.records} records, reading ${input.name}`, input.share());
+        const batch = entries.slice(at, at + BATCH_RECORDS_MAX).map((entry) => this.#ids.check(entry));
+        this.sending = this.#send(input.name, batch).finally(() => (this.sending = null));
+        await this.sending;
+      }
+    }
+  }
+
+  #read(input: Input, reading: Reading): AsyncIterable<readonly Entry[]> {
+    const { name: file } = input;
+    const bytes = utf8Of(input, reading.encoding);
+    if (!isCsv(input, reading)) return jsonRecords(file, bytes);
+    return csvRecords(file, bytes, {
+      ...this.#ids.columns,
+      numbers: reading.numbers ?? [],
+      decimal: reading.decimal,
+      types: columnTypesOf(this.table.schema),
+      found: (line, columns) => this.#options.found?.({ file, line }, columns),
+      warn: (line, text) => this.#options.warn?.({ file, line }, text),
+    });
+  }
+
+  async #send(file: string, entries: readonly Checked[]): Promise<void> {
+    const { isDryRun = false } = this.#options;
+    const records = entries.filter((entry) => 'text' in entry);
+    const withoutIds = !isDryRun && records.some(({ id }) => id === null);
+    const texts = records.map(({ text }) => text);
+    const { outcomes, error } = await this.#client.postDetailed(texts, { withoutIds, isDryRun });
+    let answered = 0;
+    for (const entry of entries) {
+      const place = (this.reached = { file, line: entry.line });
+      if ('error' in entry) this.#fail(place, entry.error);
+      else if (answered < outcomes.length) this.#count(place, entry, outcomes[answered++]!);
+      else if (error !== null) {
+        const state = error.outcome === 'not-done' || isDryRun ? 'none is stored' : 'some may be stored';
+        const again = 'run the command again, and records with ids are not stored twice';
+        throw this.#api.failure(error, `of the records from ${file}:${entry.line} on, ${state}: ${again}`);
+      }
+    }
+  }
+
+  #count(place: Place, entry: Identified, outcome: DetailedOutcome): void {
+    switch (outcome.kind) {
+      case 'refused':
+        return this.#fail(place, outcome.reason);
+      case 'valid':
+        return this.#countValid(place, readJson(outcome.record ?? entry.text));
+      case 'stored':
+        this.counts.accepted++;
+        this.last.stored = outcome.op;
+        if (outcome.op !== null && this.#firsts.size < FIRSTS_MAX) this.#firsts.set(hashIn(outcome.op), place);
+        return;
+      case 'duplicate':
+        this.last.duplicate = outcome.op;
+        if (outcome.content === 'different')
+          return this.#failDifferent(place, entry.id, this.#firsts.get(hashIn(outcome.op ?? '0')));
+        this.counts.duplicates++;
+        if (outcome.content === 'unknown') this.repeats.unchecked++;
+    }
+  }
+
+  /** A dry run claims no ids, so the records of the run are compared here. */
+  #countValid(place: Place, record: JsonValue): void {
+    const id = this.#ids.storedId(record);
+    if (id !== null) {
+      const [key, fingerprint] = [fingerprintOf(id), fingerprintOf(record)];
+      const first = this.#firsts.get(key);
+      if (first?.fingerprint === fingerprint) return void this.counts.duplicates++;
+      if (first !== undefined) return this.#failDifferent(place, id, first);
+      if (this.#firsts.size < FIRSTS_MAX) this.#firsts.set(key, { file: place.file, line: place.line, fingerprint });
+    }
+    this.counts.accepted++;
+    this.#options.valid?.(place, record);
+  }
+
+  #failDifferent(place: Place, id: string | null, first: Place | undefined): void {
+    this.repeats.different++;
+    const where = first === undefined ? 'in the table' : `at ${first.file}:${first.line}`;
+    const named = id === null ? 'its id' : `the id ${shortened(id, 80)}`;
+    this.#fail(place, `not stored, because a different record ${where} has ${named}`);
+  }
+
+  #fail({ file, line }: Place, error: string): void {
+    this.counts.failed++;
+    this.#options.refused({ file, line, record: this.records, error });
+  }
+}
+
+/** An op id is a hash of the id. */
+const hashIn = (op: string): bigint => BigInt(`0x${op.slice(0, 16)}`);

@@ -1,0 +1,106 @@
+import { setTimeout } from 'node:timers/promises';
+import { type Api, type Int64, streamRoute } from '../api.ts';
+import { Problem, type Progress } from '../terminal.ts';
+import type { Table } from './table.ts';
+import type { LastOps } from './upload.ts';
+
+const WAIT_SECS = 2;
+
+/**
+ * Waits until the last new event is folded, or else until the queues are empty and the stream is folded up to its head: an event that became a dead letter
+ * never arrives. Resolves to the watermark.
+ */
+export async function waitUntilFolded(
+  relay: Api,
+  fold: Api,
+  stream: string,
+  report: Progress,
+  last?: LastOps,
+): Promise<bigint> {
+  let goal = last?.stored ? `min_op=${last.stored}` : null;
+  for (;;) {
+    if (goal !== null) {
+      const answer = await fold.send('GET', `${streamRoute(stream)}/watermark?${goal}&wait=${WAIT_SECS}`);
+      if (answer.status !== 200 && answer.status !== 504) throw fold.refusal(answer);
+      const { folded_through } = fold.jsonOf<{ folded_through: Int64 }>(answer);
+      if (answer.status === 200) return BigInt(folded_through);
+      report(`waiting for the documents: ${stream} is folded through ${folded_through}`);
+      if (goal.startsWith('min_seq')) continue;
+    }
+    const answer = await relay.send('GET', `/v1/intake?wait=${goal === null ? WAIT_SECS : 0}`);
+    // To wait for an op, the right to read its stream is enough.
+    if (answer.status === 403 && last?.duplicate) goal ??= `min_op=${last.duplicate}`;
+    if (answer.status === 403 && goal !== null) continue;
+    if (answer.status !== 200) throw relay.refusal(answer);
+    const { pending } = relay.jsonOf<{ pending: Int64 }>(answer);
+    if (pending === 0) goal = `min_seq=${await relay.head(stream)}`;
+    else report(`waiting for the relay: ${pending} events are queued`);
+  }
+}
+
+/** `GET /v1/streams/{stream}/watermark`. */
+interface Mark {
+  readonly folded_through: Int64;
+  /** By domain, and `(totals)` for the file of the table. */
+  readonly revisions: Readonly<Record<string, number>>;
+  readonly build: { readonly folded_through: Int64 } | null;
+  /** Numbers of ops by domain. */
+  readonly not_folded?: Readonly<Record<string, number>>;
+  readonly warnings?: readonly string[];
+}
+
+const LOOK_EVERY_MS = 100;
+/** Twice the time in which a worker notices a changed file. */
+const BEGIN_MS_MAX = 10_000;
+
+/** Waits until the stream shows the totals of the table's file, counted up to `seq`. New totals are built beside the old view. */
+export async function waitForTotals(
+  fold: Api,
+  stream: string,
+  seq: bigint,
+  table: Table,
+  report: Progress,
+): Promise<void> {
+  if (seq === 0n || Object.keys(table.totals ?? {}).length === 0) return;
+  for (let busyMs = performance.now(); ; await setTimeout(LOOK_EVERY_MS)) {
+    const { revisions, build, folded_through } = await markOf(fold, stream);
+    const hasTotals = (revisions['(totals)'] ?? -1) >= (table.revision ?? 0);
+    if (hasTotals && BigInt(folded_through) >= seq) return;
+    if (hasTotals || build !== null) busyMs = performance.now();
+    report(`waiting for the totals: ${stream} is counted through ${build?.folded_through ?? 0} of ${seq}`);
+    if (performance.now() - busyMs < BEGIN_MS_MAX) continue;
+    const cure = 'give the fold-worker the same TIDEMARK_TABLES_DIR as ingest, and see tidemark doctor';
+    throw new Problem(
+      `the events are stored, but the totals of the table ${table.name} are not being counted: ${cure}`,
+    );
+  }
+}
+
+const markOf = (fold: Api, stream: string): Promise<Mark> => fold.ask<Mark>('GET', `${streamRoute(stream)}/watermark`);
+
+const PARKED_COUNTED_MAX = 500;
+
+/** What the documents and totals of the stream lack. `hasNew`: the run has stored events. */
+export async function warningsAbout(fold: Api, stream: string, hasNew: boolean): Promise<string[]> {
+  const { not_folded = {}, warnings = [] } = await markOf(fold, stream);
+  const notFolded = Object.entries(not_folded).map(
+    ([domain, ops]) =>
+      `${opsOf(ops, stream)} not folded, for lack of a reducer in the domain ${domain}; see tidemark fold status`,
+  );
+  return [...notFolded, ...(await parkedIn(fold, stream, hasNew)), ...warnings];
+}
+
+async function parkedIn(fold: Api, stream: string, hasNew: boolean): Promise<string[]> {
+  const answer = await fold.send('GET', `${streamRoute(stream)}/parked?limit=${PARKED_COUNTED_MAX}`);
+  if (answer.status === 403)
+    return hasNew ? [`whether ops of ${stream} were parked is only told to the right observe`] : [];
+  if (answer.status !== 200) throw fold.refusal(answer);
+  const { parked, next } = fold.jsonOf<{ parked: { seq: Int64; reason: string }[]; next: Int64 | null }>(answer);
+  const [first] = parked;
+  if (first === undefined) return [];
+  const count = `${next === null ? '' : 'at least '}${opsOf(parked.length, stream)} parked`;
+  return [`${count}, and in no document (seq ${first.seq}: ${first.reason}); see tidemark fold parked ${stream}`];
+}
+
+const opsOf = (count: number, stream: string): string =>
+  count === 1 ? `1 op of ${stream} is` : `${count} ops of ${stream} are`;
