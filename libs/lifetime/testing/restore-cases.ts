@@ -1,11 +1,11 @@
 import { anOp, idsOf as idsIn } from '@tidemark/op-store/testing';
-import { recogniseCopy } from '../copy.ts';
-import { noteErasure } from '../erasure.ts';
-import { writeMarker } from '../ownership.ts';
-import { recover, type RecoveryRequest } from '../recover.ts';
-import { appendQueued, appendRestored } from '../restored-events.ts';
-import { Timelines } from '../timelines.ts';
-import { verifyStream } from '../verify.ts';
+import { recogniseCopy } from '../restore/copy.ts';
+import { noteErasure } from '../retention/erasure.ts';
+import { writeMarker } from '../retention/ownership.ts';
+import { recover, type RecoveryRequest } from '../restore/recover.ts';
+import { appendQueued, appendRestored } from '../restore/restored-events.ts';
+import { Timelines } from '../restore/timelines.ts';
+import { verifyStream } from '../verify/verify.ts';
 import { HOUR, idsOf, type LifetimeCase, type Place, type Rig } from './rig.ts';
 
 const ARCHIVE = { ops: 1 };

@@ -3,11 +3,11 @@ import type { Clock } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import type { LifetimeStore, OpStore } from '@tidemark/op-store';
 import { readAll, someOps } from '@tidemark/op-store/testing';
-import { type CutParts, StreamCut } from '../cut.ts';
-import { Retention } from '../retention.ts';
-import { parseRules, type Rule } from '../rules.ts';
-import { verifyStream } from '../verify.ts';
-import { wholeLog } from '../whole-log.ts';
+import { type CutParts, StreamCut } from '../retention/cut.ts';
+import { Retention } from '../retention/retention.ts';
+import { parseRules, type Rule } from '../retention/rules.ts';
+import { verifyStream } from '../verify/verify.ts';
+import { wholeLog } from '../read/whole-log.ts';
 import { type Damage, sqlDamage } from './damage.ts';
 
 /** A real database. Whoever makes it closes what was opened. */

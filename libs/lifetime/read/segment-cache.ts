@@ -1,7 +1,7 @@
 import type { Archive } from '@tidemark/archive';
 import { Fault, LruMap, Semaphore } from '@tidemark/kernel';
 import type { Segment } from '@tidemark/op-store';
-import { MARKER } from './ownership.ts';
+import { MARKER } from '../retention/ownership.ts';
 import { unpackToDigest, fileOf, SegmentText } from './segment.ts';
 
 /** The file of a listed segment, checked (LIF-7). Faults: `corrupt` if it is missing or altered, `unavailable` if the whole archive is. */

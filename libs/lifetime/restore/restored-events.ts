@@ -1,6 +1,6 @@
 import type { AppendOutcome, LifetimeStore, OpStore } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
-import type { LifetimeParts } from './parts.ts';
+import type { LifetimeParts } from '../parts.ts';
 
 /** As appendRestored, for events from the queue. A copied queue may have events that the original has erased since: they are not stored (LIF-10). */
 export async function appendQueued(

@@ -5,7 +5,7 @@
 import type { Archive } from '@tidemark/archive';
 import { Fault } from '@tidemark/kernel';
 import type { LogLifetime } from '@tidemark/op-store';
-import { changeLog, enabledLog, type LifetimeParts, membersOf } from './parts.ts';
+import { changeLog, enabledLog, type LifetimeParts, membersOf } from '../parts.ts';
 
 export const MARKER = 'archive.json';
 

@@ -1,9 +1,9 @@
 import { hash } from 'node:crypto';
 import { Fault, highest, lowest } from '@tidemark/kernel';
 import { type Segment, type SequencedOp, type StreamLifetime, untilSaved } from '@tidemark/op-store';
-import { enabledLog, type LifetimeParts } from './parts.ts';
-import { readSegment } from './segment-cache.ts';
-import { lineOf, type SegmentText } from './segment.ts';
+import { enabledLog, type LifetimeParts } from '../parts.ts';
+import { readSegment } from '../read/segment-cache.ts';
+import { lineOf, type SegmentText } from '../read/segment.ts';
 
 /** Of one step, which takes about a second. */
 const STEP_OPS = 250;

@@ -1,7 +1,7 @@
 /** A timeline is the life of a log between two restores. Its ops have seqs above its base, the microsecond in which it began (LIF-11). */
 import { highest } from '@tidemark/kernel';
 import type { Gap, LifetimeStore, OpStore } from '@tidemark/op-store';
-import { changeLog, type LifetimeParts } from './parts.ts';
+import { changeLog, type LifetimeParts } from '../parts.ts';
 
 const NOTE_MS = 3_600_000;
 const POLL_MS = 10_000;

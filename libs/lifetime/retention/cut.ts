@@ -8,10 +8,10 @@ import {
 } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
 import { agedThrough, type Holder, holdersOf, isSurplus, noted, reachedBy, restMs } from './due.ts';
-import { changeStream, enabledLog, type LifetimeParts, provedPage } from './parts.ts';
+import { changeStream, enabledLog, type LifetimeParts, provedPage } from '../parts.ts';
 import type { Rule } from './rules.ts';
-import { checkSegment, readSegment } from './segment-cache.ts';
-import { chained, fileOf, lineOf, SegmentDraft } from './segment.ts';
+import { checkSegment, readSegment } from '../read/segment-cache.ts';
+import { chained, fileOf, lineOf, SegmentDraft } from '../read/segment.ts';
 import { printOf, Sweep } from './sweep.ts';
 
 export interface CutParts extends LifetimeParts {
