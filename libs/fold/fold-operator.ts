@@ -1,4 +1,4 @@
-import { type Clock, Fault, highest, type Logger } from '@tidemark/kernel';
+import { type Clock, compareUtf8, Fault, highest, type Logger } from '@tidemark/kernel';
 import type { Gap, OpStore } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
 import type { ParkedOp, Revisions, StoredMark, StreamMark, Views } from '@tidemark/views';
@@ -14,6 +14,7 @@ import { countOf } from './seq-ranges.ts';
 import { totalsOf } from './totals/epoch-totals.ts';
 import { StreamRevisions, hasReducersOf } from './totals/revisions.ts';
 import { TotalsFolder } from './totals/totals-folder.ts';
+import { type Page, type StreamStatus, type Summary, summarise } from './summary.ts';
 
 export interface FoldOperatorOptions {
   /** The worker of this process. */
@@ -27,22 +28,6 @@ export interface FoldOperatorOptions {
   readonly clock: Clock;
   readonly log?: Pick<Logger, 'info' | 'warn'>;
   readonly metrics?: FoldMetrics;
-}
-
-/** `next` is the `after` of the following page; null: this is the last. A page can be empty without being the last, because some streams are left out. */
-export interface Page<Item> {
-  readonly streams: readonly Item[];
-  readonly next: string | null;
-}
-
-export interface StreamStatus extends StreamMark {
-  readonly head: bigint;
-  /** Seqs up to the head that are neither folded nor burned. */
-  readonly lagOps: bigint;
-  /** Age of the oldest hole; null: there is none. */
-  readonly oldestHoleMs: number | null;
-  /** The mark of the epoch that is being built; null: none is. */
-  readonly build: StoredMark | null;
 }
 
 export type Retried = { readonly kind: 'folded' } | { readonly kind: 'parked'; readonly reason: string };
@@ -80,15 +65,23 @@ export class FoldOperator {
     return { ...this.#options.worker.status(), revisions: this.#revisions };
   }
 
-  /** Every stream that has a mark, in UTF-8 order. */
-  async streams(after: string | null, limit: number): Promise<Page<StreamStatus>> {
+  /** Every stream that has a mark and begins with the prefix, in UTF-8 order. */
+  async streams(after: string | null, limit: number, prefix = ''): Promise<Page<StreamStatus>> {
     const { opStore, views } = this.#options;
-    return this.#page(after, limit, async ({ stream, mark }) => {
+    const toStatus = async ({ stream, mark }: StreamMark): Promise<StreamStatus> => {
       const head = await opStore.head(stream);
       const build = await views.build(stream);
       const lagOps = await this.#lagOf(stream, mark, head);
-      return { stream, mark, head, lagOps, oldestHoleMs: this.#oldestHoleMs(mark), build };
-    });
+      const parked = await this.#parkedCount(stream, mark);
+      const notFolded = [...(mark.notes?.notFolded.values() ?? [])].reduce((sum, ops) => sum + ops, 0);
+      return { stream, mark, head, lagOps, oldestHoleMs: this.#oldestHoleMs(mark), build, parked, notFolded };
+    };
+    return this.#page(after, limit, toStatus, prefix);
+  }
+
+  /** Sums over the streams above `after`, as many as can be read quickly. */
+  summary(after: string | null): Promise<Summary> {
+    return summarise({ ...this.#options, page: (from) => this.streams(from, MARKS_MAX) }, after);
   }
 
   /** The lag of one stream, also before it has a mark, and all seqs that it has skipped at restores. */
@@ -111,8 +104,8 @@ export class FoldOperator {
   /** The streams that have parked ops, with their number up to PARKED_COUNT_MAX. */
   parkedCounts(after: string | null, limit: number): Promise<Page<{ stream: string; parked: number }>> {
     return this.#page(after, limit, async ({ stream, mark }) => {
-      const { length } = await this.#options.views.parked(stream, mark.epoch, 0n, PARKED_COUNT_MAX);
-      return length === 0 ? null : { stream, parked: length };
+      const parked = await this.#parkedCount(stream, mark);
+      return parked === 0 ? null : { stream, parked };
     });
   }
 
@@ -228,8 +221,9 @@ export class FoldOperator {
     after: string | null,
     limit: number,
     toItem: (mark: StreamMark) => Promise<Item | null>,
+    prefix = '',
   ): Promise<Page<Item>> {
-    const marks = await this.#options.views.marks(after, Math.min(limit, MARKS_MAX));
+    const marks = await this.#marks(after, Math.min(limit, MARKS_MAX), prefix);
     const items: Item[] = [];
     for (const mark of marks) {
       const item = await toItem(mark);
@@ -237,6 +231,21 @@ export class FoldOperator {
     }
     const isLast = marks.length < Math.min(limit, MARKS_MAX);
     return { streams: items, next: isLast ? null : (marks.at(-1)?.stream ?? null) };
+  }
+
+  async #marks(after: string | null, limit: number, prefix: string): Promise<readonly StreamMark[]> {
+    const { views } = this.#options;
+    const begins = ({ stream }: StreamMark) => stream.startsWith(prefix);
+    if (prefix === '' || (after !== null && compareUtf8(after, prefix) >= 0))
+      return (await views.marks(after, limit)).filter(begins);
+    // A list starts above its `after`, so the stream that is named like the prefix is read by itself.
+    const mark = await views.mark(prefix);
+    const above = (await views.marks(prefix, limit)).filter(begins);
+    return mark === null ? above : [{ stream: prefix, mark }, ...above].slice(0, limit);
+  }
+
+  async #parkedCount(stream: string, { epoch }: StoredMark): Promise<number> {
+    return (await this.#options.views.parked(stream, epoch, 0n, PARKED_COUNT_MAX)).length;
   }
 
   async #lagOf(stream: string, mark: StoredMark, head: bigint): Promise<bigint> {

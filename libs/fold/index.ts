@@ -10,7 +10,7 @@ export {
   readDocument,
   readWatermark,
 } from './documents.ts';
-export { FoldOperator, type StreamStatus } from './fold-operator.ts';
+export { FoldOperator } from './fold-operator.ts';
 export { FoldWorker, type FoldWorkerOptions } from './fold-worker.ts';
 export { type OpWaited, waitForOp } from './mark-watch.ts';
 export { rebuildStart } from './rebuild-start.ts';
@@ -23,3 +23,4 @@ export { withBuiltIn } from './reducers/undeclared.ts';
 export type { FoldMetrics, FoldStatus } from './report.ts';
 export type { TotalsNotices } from './totals/notices.ts';
 export { repairView, wrongDocuments } from './verify-view.ts';
+export type { StreamStatus, Summary } from './summary.ts';

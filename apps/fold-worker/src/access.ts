@@ -20,6 +20,7 @@ const STREAM_ROUTES: Readonly<Record<string, Action>> = {
 const WORKER_ROUTES: Readonly<Record<string, Action>> = {
   'GET /v1/fold': 'observe',
   'GET /v1/fold/streams': 'observe',
+  'GET /v1/fold/summary': 'observe',
   'GET /v1/fold/lag/:stream': 'observe',
   'GET /v1/fold/holes': 'observe',
   'GET /v1/fold/parked': 'observe',

@@ -62,6 +62,7 @@ describe('what the fold worker answers', () => {
     expect(await ofStream('/parked/2', 'DELETE')).toBe(204);
     expect(await ofStream('/parked/2', 'DELETE')).toBe(404);
     for (const place of ['/v1/fold', '/v1/fold/streams', '/v1/fold/holes']) expect(await ask('GET', place)).toBe(200);
+    expect(await ask('GET', '/v1/fold/summary')).toBe(200);
     expect(await ask('GET', `/v1/fold/lag/${STREAM}`)).toBe(200);
     expect(await ask('POST', '/v1/streams/none/rebuild')).toBe(404);
     expect(await ofStream('/rebuild', 'POST')).toBe(202);

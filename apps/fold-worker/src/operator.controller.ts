@@ -1,7 +1,7 @@
 import { Controller, Delete, Get, HttpCode, Inject, Param, Post, Query, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Feed } from '@tidemark/feed';
-import { type FoldOperator, type StreamStatus, buildText, countsText, holesText } from '@tidemark/fold';
+import { type FoldOperator, type StreamStatus, type Summary, buildText, countsText, holesText } from '@tidemark/fold';
 import { Fault } from '@tidemark/kernel';
 import { type Answer, type Logger, callerOf, json, once, send } from '@tidemark/service-kit';
 import type { ParkedOp, StreamMark } from '@tidemark/views';
@@ -38,8 +38,15 @@ export class OperatorController {
   /** `{"streams":[{"stream","epoch","folded_through","head","lag_ops",...}],"next":<last stream, null on the last page>}`. */
   @Get('fold/streams')
   async streams(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
-    const { streams, next } = await this.#operator.streams(once(query, 'after') ?? null, limitOf(query));
+    const after = once(query, 'after') ?? null;
+    const { streams, next } = await this.#operator.streams(after, limitOf(query), once(query, 'prefix'));
     return send(reply, json(`{"streams":[${streams.map(statusText).join()}],"next":${JSON.stringify(next)}}`));
+  }
+
+  /** `{"streams":<how many>,"heads","watermarks","lag_ops",...,"next":<last stream, null on the last page>}`. */
+  @Get('fold/summary')
+  async summary(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
+    return send(reply, json(summaryText(await this.#operator.summary(once(query, 'after') ?? null))));
   }
 
   /** `{"stream","lag_ops","jumps":[[from,to]]}`. One path is for readers of the stream, the other for observers of all. */
@@ -107,11 +114,24 @@ const accepted = (body: string): Answer => ({ status: 202, body });
 /** For the log. */
 const callOf = (request: FastifyRequest) => ({ request_id: request.id, caller: callerOf(request) });
 
-function statusText({ stream, mark, head, lagOps, oldestHoleMs, build }: StreamStatus): string {
+function statusText({ stream, mark, head, lagOps, oldestHoleMs, build, parked, notFolded }: StreamStatus): string {
   const { epoch, watermark } = mark;
   return (
     `{"stream":${JSON.stringify(stream)},"epoch":${epoch},"folded_through":${watermark.foldedThrough},"head":${head},` +
-    `"lag_ops":${lagOps},"oldest_hole_ms":${oldestHoleMs},"build":${build === null ? 'null' : buildText(build)}}`
+    `"lag_ops":${lagOps},"oldest_hole_ms":${oldestHoleMs},"build":${build === null ? 'null' : buildText(build)},` +
+    `"holes":${holesText(watermark.holes)},"parked":${parked},"not_folded":${notFolded}}`
+  );
+}
+
+function summaryText(summary: Summary): string {
+  const { streams, heads, watermarks, lagOps, holes, parked, parkedMost, notFolded, foremost, next } = summary;
+  const rejects = summary.rejects.map(
+    ({ stream, head, floor }) => `{"stream":${JSON.stringify(stream)},"head":${head},"floor":${floor}}`,
+  );
+  return (
+    `{"streams":${streams},"heads":${heads},"watermarks":${watermarks},"lag_ops":${lagOps},"holes":${holes},` +
+    `"parked":${parked},"parked_most":${parkedMost},"not_folded":${notFolded},` +
+    `"foremost":[${foremost.map(statusText).join()}],"rejects":[${rejects.join()}],"next":${JSON.stringify(next)}}`
   );
 }
 
