@@ -24,11 +24,15 @@ export const pageAssets = {
 
 const read = (...parts) => readFileSync(path.join(...parts), 'utf8');
 
-/** A style sheet gets the sheets that it imports from packages. */
-const plain = (file) => ({
-  source: read(file).replace(/^@import '(.+)';$/gm, (_, name) => read(root, 'node_modules', name)),
-  inputs: [file],
-});
+/** A style sheet gets the sheets that it imports, from beside it or from packages. */
+function plain(file) {
+  const inputs = [file];
+  const source = read(file).replace(/^@import '(.+)';$/gm, (_, name) => {
+    inputs.push(path.join(name.startsWith('./') ? path.dirname(file) : path.join(root, 'node_modules'), name));
+    return read(inputs.at(-1));
+  });
+  return { source, inputs };
+}
 
 async function script(file) {
   const tsconfig = path.join(path.dirname(file), 'tsconfig.json');

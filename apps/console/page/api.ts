@@ -33,18 +33,28 @@ export function withQuery(place: string, query: Query): string {
 export const get = <Body>(service: Service, place: string, query: Query = {}) =>
   call<Body>('GET', service, withQuery(place, query));
 
-/** Calls a public route of a service, once. Every integer of the answer is a bigint. */
-export async function call<Body>(method: string, service: Service, place: string): Promise<Body> {
+export const call = async <Body>(method: string, service: Service, place: string): Promise<Body> =>
+  (await exchange<Body>(method, service, place)).body;
+
+/** Calls a public route of a service, once. Every integer of the answer is a bigint. `warning`: its Tidemark-Warning. */
+export async function exchange<Body>(
+  method: string,
+  service: Service,
+  place: string,
+  sent: { readonly tenant?: string; readonly body?: string } = {},
+): Promise<{ body: Body; warning: string | null }> {
   const token = sessionStorage.getItem(TOKEN_KEY);
   const headers = { 'tidemark-console': '1', ...(token && { authorization: `Bearer ${token}` }) };
   const lost = (): never => {
     throw new Refusal('the console does not answer', 0, 'unknown');
   };
-  const url = withQuery(`api/${service}`, { path: place });
-  const response = await fetch(url, { method, headers, signal: AbortSignal.timeout(30_000) }).catch(lost);
+  const url = withQuery(`api/${service}`, { path: place, tenant: sent.tenant });
+  const signal = AbortSignal.timeout(30_000);
+  const response = await fetch(url, { method, headers, body: sent.body ?? null, signal }).catch(lost);
   const text = await response.text().catch(lost);
   const body = parseJson(text) as { error?: string; status?: string; checks?: object } | undefined;
-  if (response.ok && (body !== undefined || response.status === 204)) return body as Body;
+  if (response.ok && (body !== undefined || response.status === 204))
+    return { body: body as Body, warning: response.headers.get('tidemark-warning') };
   if (response.status === 401 && place !== '/v1/caller') dispatchEvent(new Event('unauthenticated'));
   const failed = Object.entries(body?.checks ?? {}).filter(([, result]) => result !== 'ok');
   const message =
@@ -57,6 +67,8 @@ export async function call<Body>(method: string, service: Service, place: string
 export interface Page<Item> {
   readonly items: readonly Item[];
   readonly next: string | null;
+  /** Why a filter has found nothing. */
+  readonly warning?: string | null;
 }
 
 export interface List<Item> {
@@ -76,8 +88,9 @@ export function list<Item>(
   return {
     key: (item) => String(item[key]),
     async page(after, limit) {
-      const body = await get<Record<string, unknown>>(service, place, { ...query, after, limit });
-      return { items: body[member] as Item[], next: body.next === null ? null : String(body.next) };
+      const asked = withQuery(place, { ...query, after, limit });
+      const { body, warning } = await exchange<Record<string, unknown>>('GET', service, asked);
+      return { items: body[member] as Item[], next: body.next === null ? null : String(body.next), warning };
     },
   };
 }
@@ -96,24 +109,32 @@ export async function whole<Item>(source: List<Item>, after: string | null = nul
   return { items, next };
 }
 
-const ROWS = 50;
+const PAGE_ITEMS_MAX = 1000;
 
-/** The next ROWS items that match, from at most PAGES_MAX pages. `read`: how many were looked at. */
+/** `read`: how many items were looked at. */
+export type Found<Item> = Page<Item> & { readonly read: number };
+
+/** The next `rowsMax` items that match, from at most PAGES_MAX pages. */
 export async function search<Item>(
   source: List<Item>,
   after: string | null,
   matches: ((item: Item) => boolean) | null,
-): Promise<Page<Item> & { readonly read: number }> {
+  rowsMax = 50,
+): Promise<Found<Item>> {
   const items: Item[] = [];
   let [next, read] = [after, 0];
+  let warning: string | null = null;
   for (let pages = 0; pages === 0 || (next !== null && pages < PAGES_MAX); pages++) {
-    const page = await source.page(next, matches === null ? ROWS + 1 : 1000);
+    // One more than is shown tells whether the list goes on.
+    const missing = matches === null ? rowsMax + 1 - items.length : Infinity;
+    const page = await source.page(next, Math.min(missing, PAGE_ITEMS_MAX));
     for (const item of page.items) {
-      if (items.length === ROWS) return { items, next: source.key(items.at(-1)!), read };
+      if (items.length === rowsMax) return { items, next: source.key(items.at(-1)!), read };
       read++;
       if (matches?.(item) ?? true) items.push(item);
     }
     next = page.next;
+    warning ??= page.warning ?? null;
   }
-  return { items, next, read };
+  return { items, next, read, warning };
 }

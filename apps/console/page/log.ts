@@ -11,7 +11,13 @@ export interface Op {
 /** Seqs jump at a restore, to the microseconds since 1970. No stream gets this far by counting. */
 export const isAfterRestore = (seq: bigint): boolean => seq >= 10n ** 15n;
 
-const endsOf = (stream: string) => get<{ head: bigint; floor: bigint }>('relay', path`/v1/streams/${stream}/head`);
+/** The log has the ops above `floor`, up to `head`. */
+export type Ends = { readonly head: bigint; readonly floor: bigint };
+
+export const endsOf = (stream: string): Promise<Ends> => get<Ends>('relay', path`/v1/streams/${stream}/head`);
+
+/** Changes when ops are appended or removed. */
+export const headOf = (stream: string): Promise<string> => endsOf(stream).then(({ head, floor }) => `${head} ${floor}`);
 
 /** `jumps`: the seqs that restores have skipped, ascending. */
 const lagOf = (stream: string) =>

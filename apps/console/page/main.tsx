@@ -7,11 +7,13 @@ import { Queues, Shards } from './queues.tsx';
 import { type Caller, type Change, Session, route, useLoad, useRight } from './state.ts';
 import { Stream } from './stream.tsx';
 import { Streams } from './streams.tsx';
+import { OneTable, Tables } from './tables.tsx';
 import { hasExactJson, visible } from './text.ts';
 import { Heading, Loaded, Text } from './widgets.tsx';
 
 const VIEWS = {
   '': 'Overview',
+  tables: 'Tables',
   streams: 'Streams',
   parked: 'Parked ops',
   'dead-letters': 'Dead letters',
@@ -124,13 +126,7 @@ function Console({ caller }: { caller: Caller }) {
           <img src="icon.svg" alt="" width="26" height="26" />
           Tidemark
         </span>
-        <nav class="tabs" aria-label="Views">
-          {Object.entries(VIEWS).map(([name, title]) => (
-            <a href={`#/${name}`} aria-current={name === parts[0] && 'page'}>
-              {title}
-            </a>
-          ))}
-        </nav>
+        <Menu current={parts[0]} />
         <div class="chips">
           <button title={isLive ? 'Pause the updates' : 'Resume the updates'} onClick={() => setLive(!isLive)}>
             <i class={isLive ? 'dot live' : 'dot'} />
@@ -157,11 +153,30 @@ function Console({ caller }: { caller: Caller }) {
   );
 }
 
+function Menu({ current }: { current: string | undefined }) {
+  const mayObserve = useRight('observe');
+  const feed = useLoad(async () => mayObserve && get<{ sharded: boolean }>('fold-worker', '/v1/fold/leases'), '', null);
+  const hasShards = feed.value && feed.value.sharded;
+  return (
+    <nav class="tabs" aria-label="Views">
+      {Object.entries(VIEWS)
+        .filter(([name]) => name !== 'shards' || hasShards)
+        .map(([name, title]) => (
+          <a href={`#/${name}`} aria-current={name === current && 'page'}>
+            {title}
+          </a>
+        ))}
+    </nav>
+  );
+}
+
 function View({ parts: [view, name, id] }: { parts: string[] }) {
   const mayObserve = useRight('observe');
   switch (view) {
     case '':
       return mayObserve ? <Overview /> : <Streams />;
+    case 'tables':
+      return name && id ? <OneTable key={`${name}/${id}`} tenant={name} name={id} /> : <Tables chosen={name} />;
     case 'streams':
       return name ? <Stream key={name} stream={name} /> : <Streams />;
     case 'parked':

@@ -1,12 +1,13 @@
 import type { ComponentChildren as Children } from 'preact';
-import { type Page, SERVICES, type Service, get, path, whole } from './api.ts';
+import { type Page, SERVICES, type Service, get, list, path, whole } from './api.ts';
 import { Chart, type Point } from './chart.tsx';
 import { isAfterRestore } from './log.ts';
-import { PARKED_STREAMS, parkedTotal } from './parked.tsx';
 import { QUEUES } from './queues.tsx';
+import { RejectsNotice } from './rejects.tsx';
 import { type Replica, type Stats, rateOf, totalOf, withAnswer } from './replicas.ts';
-import { type Loading, useLoad } from './state.ts';
-import { STREAMS, STREAM_COLUMNS, StripLegend } from './streams.tsx';
+import { type Loading, paced, useLoad } from './state.ts';
+import { STREAM_COLUMNS, StripLegend } from './streams.tsx';
+import { PARKED_COUNT_MAX, type Summary, summaryOfAll } from './summary.ts';
 import { bytes, count, duration, percent, rate, sum } from './text.ts';
 import { Badge, Card, Facts, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
 
@@ -52,14 +53,29 @@ function useService(name: Service) {
   };
 }
 
+/** What the log holds. `at`: when the relay was asked; missing: the numbers are live. */
+type Log = Pick<Summary, 'streams' | 'heads' | 'next'> & { readonly at?: string };
+
+/** The relay's list scans the whole table on DynamoDB. So it is read only while the fold-worker is away, and only once. */
+async function askRelay(): Promise<Log> {
+  const streams = list<{ stream: string; head: bigint }>('relay', '/v1/streams', 'streams', 'stream');
+  const { items, next } = await streams.page(null, 10_000);
+  const at = new Date().toLocaleTimeString('en-GB');
+  return { streams: BigInt(items.length), heads: sum(items, ({ head }) => head), next, at };
+}
+
 function useSystem() {
+  const summary = useLoad(summaryOfAll, '', ({ streams }) => paced(Number(streams)));
+  const isFoldAway = summary.error !== undefined;
+  const ofRelay = useLoad(async () => (isFoldAway ? askRelay().catch(() => null) : null), `${isFoldAway}`, null);
+  const log: Log | undefined = summary.value ?? ofRelay.value ?? undefined;
   return {
     ingest: useService('ingest'),
     relay: useService('relay'),
     'fold-worker': useService('fold-worker'),
     queues: useLoad(() => whole(QUEUES)),
-    streams: useLoad(() => whole(STREAMS)),
-    parked: useLoad(() => whole(PARKED_STREAMS), '', SLOW_MS),
+    summary,
+    log,
     status: useLoad(() => get<FoldStatus>('fold-worker', '/v1/fold')),
   };
 }
@@ -68,12 +84,9 @@ type System = ReturnType<typeof useSystem>;
 
 export function Overview() {
   const system = useSystem();
-  const { ingest, relay, 'fold-worker': fold, queues, streams } = system;
+  const { ingest, relay, 'fold-worker': fold, queues, summary } = system;
   const rates = [ingest.rate('stored'), relay.rate('appended'), fold.rate('folded'), ingest.rate('duplicate')];
-  const backlog = [
-    queues.value && sum(queues.value.items, (one) => one.messages),
-    streams.value && sum(streams.value.items, (one) => one.lag_ops),
-  ];
+  const backlog = [queues.value && sum(queues.value.items, (one) => one.messages), summary.value?.lag_ops];
   return (
     <>
       <div class="spread">
@@ -87,6 +100,7 @@ export function Overview() {
           ))}
         </div>
       </div>
+      <RejectsNotice streams={summary.value?.rejects ?? []} />
       <Problems {...system} />
       <EventPath {...system} />
       <div class="pair">
@@ -97,13 +111,13 @@ export function Overview() {
           <Chart names={['Queued events', 'Ops to fold']} points={record(histories.backlog, backlog)} />
         </Card>
       </div>
-      <Card title="Streams with the most lag" aside={<StripLegend />}>
-        <Loaded of={streams}>
-          {({ items }) => (
+      <Card title="Streams, those that need attention first" aside={<StripLegend />}>
+        <Loaded of={summary}>
+          {({ foremost }) => (
             <Table
-              rows={items.toSorted((a, b) => Number(b.lag_ops - a.lag_ops || b.head - a.head)).slice(0, 5)}
+              rows={foremost}
               columns={STREAM_COLUMNS}
-              keyOf={STREAMS.key}
+              keyOf={({ stream }) => stream}
               empty="No streams yet. Post an event to ingest, or push an op to the relay."
             />
           )}
@@ -145,7 +159,9 @@ function Problems(system: System) {
 
 /** A sum over a list; a lower bound if the list was not read to its end. */
 const total = <Item,>({ value }: Loading<Page<Item>>, of: (item: Item) => bigint) =>
-  `${value?.next ? '≥ ' : ''}${count(value && sum(value.items, of))}`;
+  atLeast(value && sum(value.items, of), Boolean(value?.next));
+
+const atLeast = (value: bigint | undefined, isPartial: boolean): string => `${isPartial ? '≥ ' : ''}${count(value)}`;
 
 const Alarm = ({ to, text }: { to: string; text: string }) =>
   /[1-9]/.test(text) ? (
@@ -156,17 +172,21 @@ const Alarm = ({ to, text }: { to: string; text: string }) =>
     <>{text}</>
   );
 
-function EventPath({ ingest, relay, 'fold-worker': fold, queues, streams, parked }: System) {
+function EventPath({ ingest, relay, 'fold-worker': fold, queues, summary: { value: all }, log }: System) {
   const [stored, duplicates] = [ingest.total('stored'), ingest.total('duplicate')];
   const oldestMs = queues.value?.items.reduce((most, { oldest_ms: ms }) => (ms > most ? ms : most), 0n);
-  const isRestored = streams.value?.items.some(({ head }) => isAfterRestore(head));
+  const isRestored = log !== undefined && isAfterRestore(log.heads);
+  const isPartial = Boolean(log?.next);
+  const folded = (value: bigint | undefined) => atLeast(value, isPartial && all !== undefined);
+  const parked = all && all.parked_most >= PARKED_COUNT_MAX ? atLeast(all.parked, true) : folded(all?.parked);
   return (
     <ol class="path">
       <Stage name="Ingest" value={count(stored)} unit="accepted since its start" flow={ingest.rate('stored') ?? null}>
         {{
           Duplicates: count(duplicates),
           'Dedupe hit rate': percent(duplicates ?? 0n, (stored ?? 0n) + (duplicates ?? 0n)),
-          'Rejected, refused': `${count(ingest.total('rejected'))} · ${count(ingest.total('refused'))}`,
+          Rejected: count(ingest.total('rejected')),
+          Refused: count(ingest.total('refused')),
         }}
       </Stage>
       <Stage
@@ -183,25 +203,26 @@ function EventPath({ ingest, relay, 'fold-worker': fold, queues, streams, parked
       </Stage>
       <Stage
         name="Log"
-        value={isRestored ? count(relay.total('appended')) : total(streams, (one) => one.head)}
-        unit={isRestored ? 'events appended since its start' : 'ops appended'}
+        value={isRestored ? count(relay.total('appended')) : atLeast(log?.heads, isPartial)}
+        unit={isRestored ? 'events appended since its start' : `ops appended${log?.at ? ` by ${log.at}` : ''}`}
         flow={fold.rate('folded') ?? null}
       >
         {{
-          Streams: total(streams, () => 1n),
+          Streams: atLeast(log?.streams, isPartial),
           'Pushes per second': rate(relay.rate('pushes')),
           Redeliveries: count(relay.total('repeated')),
         }}
       </Stage>
       <Stage
-        name="Documents"
-        value={isRestored ? count(fold.total('folded')) : total(streams, (one) => one.folded_through)}
+        name="Fold"
+        value={isRestored ? count(fold.total('folded')) : folded(all?.watermarks)}
         unit={isRestored ? 'ops folded since its start' : 'ops the fold has passed'}
       >
         {{
-          Lag: total(streams, (one) => one.lag_ops),
-          Holes: total(streams, (one) => BigInt(one.holes.length)),
-          'Parked ops': <Alarm to="#/parked" text={parked.value ? parkedTotal(parked.value) : '–'} />,
+          Lag: folded(all?.lag_ops),
+          Holes: folded(all?.holes),
+          'Parked ops': <Alarm to="#/parked" text={parked} />,
+          'Without a reducer': folded(all?.not_folded),
         }}
       </Stage>
     </ol>

@@ -1,10 +1,13 @@
 import type { ComponentChildren as Children } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
-import { type List, type Page, Refusal, call, get, list, path, whole, withQuery } from './api.ts';
+import { type List, Refusal, call, get, list, path, whole, withQuery } from './api.ts';
+import { Json } from './json.tsx';
+import { topicOf } from './names.ts';
 import { QUEUES } from './queues.tsx';
 import { type Change, Session, route, useLoad, useRight } from './state.ts';
-import { bytes, count, moment, sum } from './text.ts';
-import { Badge, Card, type Column, Go, Heading, Json, Link, Listing, Loaded, Text } from './widgets.tsx';
+import { parkedText } from './summary.ts';
+import { bytes, count } from './text.ts';
+import { Badge, Card, type Column, Go, Heading, Link, Listing, Loaded, Text, Time } from './widgets.tsx';
 
 interface Parked {
   readonly reason: string;
@@ -13,16 +16,7 @@ interface Parked {
 type ParkedOp = Parked & { readonly seq: bigint; readonly attempts: bigint };
 type DeadLetter = Parked & { readonly id: bigint; readonly table: string; readonly bytes: bigint };
 
-export const PARKED_STREAMS = list<{ stream: string; parked: bigint }>(
-  'fold-worker',
-  '/v1/fold/parked',
-  'streams',
-  'stream',
-);
-
-/** The fold-worker counts up to 1000 in a stream. */
-export const parkedTotal = ({ items, next }: Page<{ parked: bigint }>): string =>
-  `${next !== null || items.some(({ parked }) => parked >= 1000n) ? '≥ ' : ''}${count(sum(items, ({ parked }) => parked))}`;
+const PARKED_STREAMS = list<{ stream: string; parked: bigint }>('fold-worker', '/v1/fold/parked', 'streams', 'stream');
 
 export const ParkedView = () => (
   <>
@@ -31,7 +25,7 @@ export const ParkedView = () => (
     </Heading>
     <Choice
       source={PARKED_STREAMS}
-      countOf={(one) => parkedTotal({ items: [one], next: null })}
+      countOf={({ parked }) => parkedText(parked)}
       label="Stream id"
       empty="No op is parked."
     >
@@ -111,7 +105,7 @@ function Choice<Item>(props: {
 
 const WHY: Column<Parked>[] = [
   ['Reason', ({ reason }) => <Text of={reason} max={2000} />, 'wide'],
-  ['Parked at', (one) => <time>{moment(one.parked_at)}</time>],
+  ['Parked at', (one) => <Time of={one.parked_at} />],
 ];
 
 export function ParkedOps({ stream }: { stream: string }) {
@@ -139,7 +133,7 @@ export function ParkedOps({ stream }: { stream: string }) {
     ['Attempts', ({ attempts }) => count(attempts), 'short'],
     ...WHY,
   ];
-  const isAdmin = useRight('admin', tenantOf(stream), stream);
+  const isAdmin = useRight('admin', topicOf(stream)?.tenant ?? null, stream);
   return (
     <Changeable
       title={`Parked in ${stream}`}
@@ -148,12 +142,6 @@ export function ParkedOps({ stream }: { stream: string }) {
       {...{ columns, changes, isAdmin }}
     />
   );
-}
-
-/** The stream of a table is `<tenant>.<table>`, both percent-encoded. Other streams have no tenant. */
-function tenantOf(stream: string): string | null {
-  const encoded = /^([\w%-]+)\.[\w%-]+$/.exec(stream)?.[1];
-  return encoded === undefined ? null : new URLSearchParams(`tenant=${encoded}`).get('tenant');
 }
 
 function DeadLetters({ tenant }: { tenant: string }) {

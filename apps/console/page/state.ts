@@ -1,5 +1,5 @@
 import { createContext } from 'preact';
-import { useContext, useEffect, useState } from 'preact/hooks';
+import { useContext, useEffect, useRef, useState } from 'preact/hooks';
 import { type Query, type Refusal, withQuery } from './api.ts';
 
 export interface Caller {
@@ -61,8 +61,13 @@ export const LIVE_MS = 2000;
 /** A slow load is repeated less often, so that it keeps a service busy a quarter of the time at most. */
 const PAUSE_FACTOR = 3;
 
+/** The pause after a load that has read so many streams or documents: it reads at most 200 in a second. */
+export const paced = (items: number): number => Math.max(LIVE_MS, 5 * items);
+
+type Every<Value> = number | null | ((value: Value) => number);
+
 /** Loads when `key` changes, and then again after each `everyMs` while the page is live and visible. An error replaces the value. */
-export function useLoad<Value>(load: () => Promise<Value>, key = '', everyMs: number | null = LIVE_MS): Loading<Value> {
+export function useLoad<Value>(load: () => Promise<Value>, key = '', everyMs: Every<Value> = LIVE_MS): Loading<Value> {
   const { isLive, revision } = useContext(Session);
   const [state, setState] = useState<Loading<Value> & { key: string }>({ key });
   useEffect(() => {
@@ -77,7 +82,8 @@ export function useLoad<Value>(load: () => Promise<Value>, key = '', everyMs: nu
       if (isOver) return;
       setState({ key, ...loaded });
       const status = loaded.error?.status ?? 200;
-      const waitMs = status === 0 || status >= 500 ? LIVE_MS : status === 200 || status === 404 ? everyMs : null;
+      const usualMs = typeof everyMs !== 'function' ? everyMs : loaded.value ? everyMs(loaded.value) : LIVE_MS;
+      const waitMs = status === 0 || status >= 500 ? LIVE_MS : status === 200 || status === 404 ? usualMs : null;
       if (isLive && waitMs !== null) later(Math.max(waitMs, PAUSE_FACTOR * (performance.now() - startedMs)));
     };
     void run();
@@ -87,4 +93,23 @@ export function useLoad<Value>(load: () => Promise<Value>, key = '', everyMs: nu
     };
   }, [key, isLive, revision]);
   return state.key === key ? state : {};
+}
+
+/** Like useLoad, but only the cheap `stampOf` is repeated until its result changes. */
+export function useChanging<Value>(
+  stampOf: () => Promise<string>,
+  load: () => Promise<Value>,
+  key = '',
+  everyMs: Every<Value> = LIVE_MS,
+): Loading<Value> {
+  const { revision } = useContext(Session);
+  const last = useRef<{ stamp: string; value: Value }>(null);
+  const loadIfChanged = async () => {
+    const stamp = JSON.stringify([key, revision, await stampOf()]);
+    if (last.current?.stamp === stamp) return last.current.value;
+    const value = await load();
+    last.current = { stamp, value };
+    return value;
+  };
+  return useLoad(loadIfChanged, key, everyMs);
 }

@@ -1,36 +1,12 @@
 import { type List, list, path } from './api.ts';
-import { useRight } from './state.ts';
+import { route, useLoad, useRight } from './state.ts';
+import { type Progress, type StreamRow, parkedText } from './summary.ts';
 import { count, counted, duration } from './text.ts';
-import { Badge, Card, type Column, Go, Heading, Link, Listing, Search } from './widgets.tsx';
-
-export interface Progress {
-  readonly head: bigint;
-  readonly folded_through: bigint;
-  readonly lag_ops: bigint;
-  readonly holes: readonly { from: bigint; to: bigint }[];
-  readonly build: { folded_through: bigint } | null;
-}
-
-interface StreamRow extends Progress {
-  readonly stream: string;
-  readonly oldest_hole_ms: bigint | null;
-}
-
-const MARKS = list<Omit<StreamRow, 'holes'>>('fold-worker', '/v1/fold/streams', 'streams', 'stream');
-const HOLES = list<Pick<StreamRow, 'stream' | 'holes'>>('fold-worker', '/v1/fold/holes', 'streams', 'stream');
+import { Badge, Card, type Column, Go, Heading, Link, Listing, Loaded, Search } from './widgets.tsx';
 
 /** From the fold-worker, because the relay's list scans the whole table on DynamoDB. */
-export const STREAMS: List<StreamRow> = {
-  key: MARKS.key,
-  async page(after, limit) {
-    const { items, next } = await MARKS.page(after, limit);
-    const torn = items.some((one) => one.oldest_hole_ms !== null) ? (await HOLES.page(after, limit)).items : [];
-    return {
-      next,
-      items: items.map((one) => ({ ...one, holes: torn.find(({ stream }) => stream === one.stream)?.holes ?? [] })),
-    };
-  },
-};
+const streamsOf = (prefix: string): List<StreamRow> =>
+  list<StreamRow>('fold-worker', '/v1/fold/streams', 'streams', 'stream', { prefix });
 
 export const STREAM_COLUMNS: readonly Column<StreamRow>[] = [
   ['Stream', ({ stream }) => <Link to={path`#/streams/${stream}`} text={stream} />],
@@ -38,18 +14,22 @@ export const STREAM_COLUMNS: readonly Column<StreamRow>[] = [
   ['Watermark', (row) => count(row.folded_through), 'number'],
   ['Head', (row) => count(row.head), 'number'],
   ['Lag', (row) => count(row.lag_ops), 'number'],
-  ['State', stateOf, 'short'],
+  ['State', (row) => <State {...row} />, 'short'],
 ];
 
-function stateOf({ holes, oldest_hole_ms: holeMs, lag_ops: lag, build }: StreamRow) {
-  if (holeMs !== null)
-    return (
+function State({ holes, oldest_hole_ms: holeMs, lag_ops: lag, build, parked, not_folded: notFolded }: StreamRow) {
+  const badges = [
+    holeMs !== null && (
       <Badge tone="bad">
         {counted(holes.length, 'hole')}, {duration(holeMs)}
       </Badge>
-    );
-  if (build !== null) return <Badge tone="warn">rebuilding</Badge>;
-  return lag > 0n ? <Badge tone="warn">behind</Badge> : <Badge tone="good">caught up</Badge>;
+    ),
+    parked > 0n && <Badge tone="bad">{parkedText(parked)} parked</Badge>,
+    notFolded > 0n && <Badge tone="warn">{count(notFolded)} without a reducer</Badge>,
+    build !== null && <Badge tone="warn">rebuilding</Badge>,
+    lag > 0n && holeMs === null && <Badge tone="warn">behind</Badge>,
+  ].filter(Boolean);
+  return <div class="states">{badges.length > 0 ? badges : <Badge tone="good">caught up</Badge>}</div>;
 }
 
 export function Streams() {
@@ -61,14 +41,35 @@ export function Streams() {
         {mayList && <Search label="Search streams" />}
         <Go label="Stream id" name="stream" to={(stream) => path`#/streams/${stream}`} />
       </div>
-      <Card title="All streams" aside={mayList && <StripLegend />}>
-        {mayList ? (
-          <Listing source={STREAMS} columns={STREAM_COLUMNS} textOf={STREAMS.key} empty="No streams yet." />
-        ) : (
+      {mayList ? (
+        <Found wanted={route().query.get('q') ?? ''} />
+      ) : (
+        <Card title="All streams">
           <p class="empty">The list needs the right to observe all streams. Open a stream by its id.</p>
-        )}
-      </Card>
+        </Card>
+      )}
     </>
+  );
+}
+
+/** The fold-worker finds the streams that begin with a text at once. If there are none, the page searches within the ids. */
+function Found({ wanted }: { wanted: string }) {
+  const findPrefix = async () => (wanted && (await streamsOf(wanted).page(null, 1)).items.length > 0 ? wanted : '');
+  const prefix = useLoad(findPrefix, wanted, null);
+  const title = wanted ? `Streams that ${prefix.value === '' ? 'contain' : 'begin with'} ${wanted}` : 'All streams';
+  return (
+    <Card title={title} aside={<StripLegend />}>
+      <Loaded of={prefix}>
+        {(known) => (
+          <Listing
+            source={streamsOf(known)}
+            columns={STREAM_COLUMNS}
+            textOf={({ stream }) => stream}
+            empty="No streams yet."
+          />
+        )}
+      </Loaded>
+    </Card>
   );
 }
 

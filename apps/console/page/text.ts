@@ -1,4 +1,4 @@
-const exact = JSON as typeof JSON & { rawJSON(text: string): unknown };
+const exact = JSON as typeof JSON & { rawJSON(text: string): unknown; isRawJSON(value: unknown): boolean };
 
 /** Older browsers would round 64-bit integers. */
 export const hasExactJson = 'rawJSON' in JSON;
@@ -17,6 +17,17 @@ export function parseJson(text: string): unknown {
 
 export const jsonText = (value: unknown, indent = 0): string =>
   JSON.stringify(value, (_name, one: unknown) => (typeof one === 'bigint' ? exact.rawJSON(`${one}`) : one), indent);
+
+/** Of a value from parseJson. */
+export function typeOf(value: unknown): 'null' | 'boolean' | 'number' | 'string' | 'array' | 'object' {
+  if (value === null || value === undefined) return 'null';
+  if (typeof value === 'bigint' || exact.isRawJSON(value)) return 'number';
+  return Array.isArray(value) ? 'array' : (typeof value as 'boolean' | 'string' | 'object');
+}
+
+/** Of an object or array; other values have none. */
+export const membersOf = (value: unknown): [string, unknown][] =>
+  ['object', 'array'].includes(typeOf(value)) ? Object.entries(value as object) : [];
 
 /** Writes control characters, and those that reorder text, as escapes. Line feeds stay. */
 export const visible = (text: string): string =>
@@ -50,8 +61,8 @@ export function duration(ms: bigint): string {
   return `${ms / size} ${unit}`;
 }
 
-/** Of a time in RFC 3339 with milliseconds. */
-export const moment = (time: string): string => time.replace('T', ' ').replace(/\.\d+Z$/, ' UTC');
+/** A time in RFC 3339 and UTC loses its fraction of a second. Any other text stays as it is. */
+export const moment = (time: string): string => time.replace(/^([\d-]{10})T([\d:]{8})(\.\d+)?Z$/, '$1 $2 UTC');
 
 export const sum = <Item>(items: readonly Item[], of: (item: Item) => bigint): bigint =>
   items.reduce((total, item) => total + of(item), 0n);

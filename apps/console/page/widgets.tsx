@@ -1,7 +1,7 @@
 import type { ComponentChildren as Children } from 'preact';
 import { type List, search } from './api.ts';
-import { LIVE_MS, type Loading, here, route, useLoad } from './state.ts';
-import { count, jsonText, visible } from './text.ts';
+import { LIVE_MS, type Loading, here, route, useChanging } from './state.ts';
+import { count, jsonText, moment, visible } from './text.ts';
 
 /** Text of users: cannot reorder what is around it, and is cut at `max` characters. */
 export const Text = ({ of, max = 200 }: { of: string; max?: number }) => (
@@ -45,14 +45,20 @@ export const Facts = ({ of }: { of: Record<string, Children> }) => (
   <dl class="facts">
     {Object.entries(of).map(([name, value]) => (
       <div>
-        <dt>{name}</dt>
+        <dt>
+          <Text of={name} />
+        </dt>
         <dd data-fact={name}>{value}</dd>
       </div>
     ))}
   </dl>
 );
 
-export const Json = ({ of }: { of: unknown }) => <pre>{visible(jsonText(of, 2))}</pre>;
+export const Time = ({ of }: { of: string }) => (
+  <time>
+    <Text of={moment(of) || '–'} max={40} />
+  </time>
+);
 
 export function Loaded<Value>({ of, children }: { of: Loading<Value>; children: (value: Value) => Children }) {
   if (of.error?.status === 403)
@@ -92,7 +98,7 @@ export function Table<Row>(props: {
   const { rows, columns, empty, keyOf } = props;
   if (rows.length === 0) return <p class="empty">{empty}</p>;
   return (
-    <table>
+    <table class="rows">
       <thead>
         <tr>
           {columns.map(([name, , kind]) => (
@@ -124,11 +130,13 @@ export function Listing<Row>(props: {
   empty: string;
   textOf?: (row: Row) => string;
   isStill?: boolean;
+  /** Changes when the list does. Without it, the list is read at each update. */
+  stampOf?: () => Promise<string>;
 }) {
-  const { source, columns, empty, textOf = jsonText, isStill } = props;
+  const { source, columns, empty, textOf = jsonText, isStill, stampOf = async () => `${performance.now()}` } = props;
   const [after, wanted] = [route().query.get('after'), route().query.get('q')?.toLowerCase()];
   const matches = wanted ? (row: Row) => textOf(row).toLowerCase().includes(wanted) : null;
-  const found = useLoad(() => search(source, after, matches), location.hash, isStill ? null : LIVE_MS);
+  const found = useChanging(stampOf, () => search(source, after, matches), location.hash, isStill ? null : LIVE_MS);
   return (
     <Loaded of={found}>
       {({ items, next, read }) => (
@@ -193,10 +201,6 @@ export function Go(props: {
   );
 }
 
-export const Search = ({ label, name = 'q', verb = 'Search' }: { label: string; name?: string; verb?: string }) => (
-  <Go
-    {...{ label, name, verb }}
-    value={route().query.get(name) ?? ''}
-    to={(text) => here({ [name]: text, after: null })}
-  />
+export const Search = ({ label }: { label: string }) => (
+  <Go label={label} name="q" verb="Search" value={route().query.get('q') ?? ''} to={(q) => here({ q, after: null })} />
 );

@@ -8,6 +8,9 @@ interface Call {
   /** Percent-encoded, with its query. */
   readonly path: string;
   readonly authorization: string | undefined;
+  readonly tenant?: string | undefined;
+  /** Of an event. */
+  readonly body?: Buffer | undefined;
 }
 
 export const CALL_MS_MAX = 15_000;
@@ -20,14 +23,14 @@ function routes(...own: string[]): RegExp {
   return new RegExp(`^(${any})(\\?[\\w.*%+=&-]*)?$`);
 }
 
-/** The routes that the page uses. Nothing can be pushed, ingested, erased or rebuilt through the console. */
+/** The routes that the page uses. Nothing can be pushed, erased or rebuilt through the console. */
 const SERVICES = [
-  { name: 'ingest', setting: 'CONSOLE_INGEST_URL', routes: routes() },
+  { name: 'ingest', setting: 'CONSOLE_INGEST_URL', routes: routes('GET /v1/tables', 'POST /v1/ingest') },
   {
     name: 'relay',
     setting: 'CONSOLE_RELAY_URL',
     routes: routes(
-      'GET /v1/queues',
+      'GET /v1/(queues|streams)',
       'GET /v1/streams/*/head',
       'GET /streams/*/ops',
       'GET /v1/dead-letters/*(/\\d+)?',
@@ -39,8 +42,8 @@ const SERVICES = [
     name: 'fold-worker',
     setting: 'CONSOLE_FOLD_URL',
     routes: routes(
-      'GET /v1/fold(/(streams|holes|parked|leases))?',
-      'GET /v1/streams/*/(watermark|lag|parked|documents/*(/*)?)',
+      'GET /v1/fold(/(streams|summary|parked|leases))?',
+      'GET /v1/streams/*/(watermark|lag|parked|documents(/*){0,2})',
       'POST /v1/streams/*/parked/\\d+/retry',
       'DELETE /v1/streams/*/parked/\\d+',
     ),
@@ -55,6 +58,7 @@ export function refusal(status: number, error: string, outcome = 'not-done'): An
 export async function forward(name: string, call: Call, settings: ConsoleSettings): Promise<Answer> {
   const service = SERVICES.find((one) => one.name === name);
   if (!service?.routes.test(`${call.method} ${call.path}`)) return refusal(404, 'the console does not use this route');
+  if (!/^[\w-]*$/.test(call.tenant ?? '')) return refusal(400, 'a tenant has only letters, digits, _ and -');
   const signal = AbortSignal.timeout(CALL_MS_MAX);
   const ask = (one: Call) =>
     exchange(new URL(settings[service.setting]), one, signal).catch(({ code, message }: NodeJS.ErrnoException) => {
@@ -65,7 +69,7 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
     });
   if (settings.TIDEMARK_AUTH === 'tokens' || settings.TIDEMARK_AUTH === 'jwt') {
     // This console serves other machines because the services check tokens. One that relies on loopback must stay closed.
-    const caller = await ask({ ...call, method: 'GET', path: '/v1/caller' });
+    const caller = await ask({ method: 'GET', path: '/v1/caller', authorization: call.authorization });
     if (caller.status !== 200) return { ...caller, headers: { 'tidemark-outcome': 'not-done' } };
     if (!caller.body.startsWith('{"name":"'))
       return refusal(502, `${name} does not check tokens: give it the same TIDEMARK_AUTH as the console`);
@@ -74,11 +78,17 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
 }
 
 /** Each call has its own connection, so that a load balancer shows the page all replicas in turn. */
-async function exchange(base: URL, { method, path, authorization }: Call, signal: AbortSignal): Promise<Answer> {
-  const headers = { accept: 'application/json', ...(authorization !== undefined && { authorization }) };
+async function exchange(base: URL, call: Call, signal: AbortSignal): Promise<Answer> {
+  const { method, path, authorization, tenant, body } = call;
+  const headers = {
+    accept: 'application/json',
+    ...(authorization !== undefined && { authorization }),
+    ...(tenant !== undefined && { 'x-tenant-id': tenant }),
+    ...(body !== undefined && { 'content-type': 'application/json' }),
+  };
   const options = { method, path: base.pathname.replace(/\/$/, '') + path, headers, signal, agent: false };
   const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-    (base.protocol === 'https:' ? https : http).request(base, options, resolve).on('error', reject).end();
+    (base.protocol === 'https:' ? https : http).request(base, options, resolve).on('error', reject).end(body);
   });
   const chunks: Buffer[] = [];
   let bytes = 0;
@@ -88,10 +98,10 @@ async function exchange(base: URL, { method, path, authorization }: Call, signal
     chunks.push(chunk);
   }
   // No other header is passed on: WWW-Authenticate would open the browser's own dialog.
-  const outcome = response.headers['tidemark-outcome'];
+  const passed = ['tidemark-outcome', 'tidemark-warning'].filter((name) => name in response.headers);
   return {
     status: response.statusCode ?? 502,
     body: Buffer.concat(chunks).toString(),
-    headers: typeof outcome === 'string' ? { 'tidemark-outcome': outcome } : {},
+    headers: Object.fromEntries(passed.map((name) => [name, String(response.headers[name])])),
   };
 }

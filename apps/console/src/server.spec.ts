@@ -2,34 +2,38 @@ import http from 'node:http';
 import { text } from 'node:stream/consumers';
 import { type Answer, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { readSettings } from './config.ts';
-import { REQUESTS_MAX, serveConsole } from './server.ts';
+import { BODY_BYTES_MAX, REQUESTS_MAX, serveConsole } from './server.ts';
 
 const opened: { close(): Promise<void> }[] = [];
 afterEach(() => Promise.all(opened.splice(0).map((one) => one.close())));
 
 const PAGE = { 'tidemark-console': '1' };
-const api = (path: string) => `/api/relay?path=${encodeURIComponent(path)}`;
+const api = (path: string, service = 'relay') => `/api/${service}?path=${encodeURIComponent(path)}`;
 
-/** A console before a relay that records its requests. */
+/** A console before one server that stands for the services, and records its requests. */
 async function start(
   env: NodeJS.ProcessEnv = {},
   answer: (request: http.IncomingMessage) => Answer | Promise<Answer> = () => json('{"name":null}'),
 ) {
   const seen: http.IncomingMessage[] = [];
-  const relay = await listenPlainly({ host: '127.0.0.1', port: 0 }, async (request) => {
+  const bodies: string[] = [];
+  const record = async (request: http.IncomingMessage, body: Buffer | null) => {
     seen.push(request);
+    bodies.push(String(body));
     return answer(request);
-  });
-  const settings = readSettings({ CONSOLE_ADDR: '127.0.0.1:0', CONSOLE_RELAY_URL: relay.url, ...env });
+  };
+  const relay = await listenPlainly({ host: '127.0.0.1', port: 0 }, record, BODY_BYTES_MAX);
+  const urls = { CONSOLE_RELAY_URL: relay.url, CONSOLE_INGEST_URL: relay.url, CONSOLE_FOLD_URL: relay.url };
+  const settings = readSettings({ CONSOLE_ADDR: '127.0.0.1:0', ...urls, ...env });
   const server = await serveConsole(settings, new Map([['', { body: 'page' }]]), new AbortController().signal);
   opened.push(relay, server);
-  const ask = async (path: string, headers: Record<string, string> = PAGE, method = 'GET') => {
+  const ask = async (path: string, headers: Record<string, string> = PAGE, method = 'GET', body = '') => {
     const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-      http.request(server.url, { path, headers, method, agent: false }, resolve).on('error', reject).end();
+      http.request(server.url, { path, headers, method, agent: false }, resolve).on('error', reject).end(body);
     });
     return { status: response.statusCode, headers: response.headers, body: await text(response) };
   };
-  return { ask, seen, server };
+  return { ask, seen, bodies, server };
 }
 
 test("a call reaches the service with its exact path and the caller's token, and without cookies", async () => {
@@ -42,6 +46,26 @@ test("a call reaches the service with its exact path and the caller's token, and
   expect(seen.map(({ url, headers }) => [url, headers.authorization, headers.cookie])).toEqual([
     ['/streams/a%2F../ops?since=1', 'Bearer t', undefined],
   ]);
+});
+
+test('the warning of a list reaches the page', async () => {
+  const { ask } = await start({}, () => json('{}', { 'tidemark-warning': 'no document has "x"' }));
+  const { headers } = await ask(api('/v1/streams/a/documents/b?where=%7B%7D', 'fold-worker'));
+  expect(headers['tidemark-warning']).toBe('no document has "x"');
+});
+
+test('an event reaches ingest as it was typed and with its tenant, unless it is too large or from another site', async () => {
+  const { ask, seen, bodies } = await start();
+  const [place, event] = [api('/v1/ingest?table=rides', 'ingest'), '{"n": 9007199254740993, "é": 1.10}'];
+  expect((await ask(`${place}&tenant=acme`, PAGE, 'POST', event)).status).toBe(200);
+  expect((await ask(`${place}&tenant=a%0Ab`, PAGE, 'POST', event)).status).toBe(400);
+  expect((await ask(place, { ...PAGE, 'sec-fetch-site': 'cross-site' }, 'POST', event)).status).toBe(403);
+  const large = await ask(place, PAGE, 'POST', event.padEnd(BODY_BYTES_MAX));
+  expect([large.status, large.headers['tidemark-outcome']]).toEqual([413, 'not-done']);
+  expect(seen.map(({ headers }) => [headers['x-tenant-id'], headers['content-type']])).toEqual([
+    ['acme', 'application/json'],
+  ]);
+  expect(bodies).toEqual([event]);
 });
 
 test('SEC-1: other sites, and routes that the page does not use, do not reach the service', async () => {

@@ -21,18 +21,22 @@ const HEADERS = {
 /** Each holds the answer of a service in memory. */
 export const REQUESTS_MAX = 64;
 
+/** Of an event that is typed into the page. */
+export const BODY_BYTES_MAX = 256 * 1024;
+
 /** Serves the page, and passes its calls on to the services. It has no state and no credentials of its own. */
 export async function serveConsole(settings: ConsoleSettings, files: Files, leaving: AbortSignal) {
   const open = new Set<Promise<Answer>>();
-  const listener = await listenPlainly(settings.CONSOLE_ADDR, async (request) => {
+  const serve = async (request: IncomingMessage, body: Buffer | null): Promise<Answer> => {
     if (request.url === '/readyz' && leaving.aborted) return refusal(503, 'the console is stopping');
     if (request.url === '/livez' || request.url === '/readyz') return json('{"status":"ok"}');
     if (open.size >= REQUESTS_MAX) return refusal(503, `the console has ${REQUESTS_MAX} open requests: try again`);
-    const answering = answerTo(request, settings, files);
+    const answering = answerTo(request, body, settings, files);
     open.add(answering);
     const answer = await answering.finally(() => open.delete(answering));
     return { ...answer, headers: { ...answer.headers, ...HEADERS } };
-  });
+  };
+  const listener = await listenPlainly(settings.CONSOLE_ADDR, serve, BODY_BYTES_MAX);
   const close = async () => {
     await Promise.allSettled(open);
     // Lets their answers be written.
@@ -42,7 +46,12 @@ export async function serveConsole(settings: ConsoleSettings, files: Files, leav
   return { url: listener.url, close };
 }
 
-async function answerTo(request: IncomingMessage, settings: ConsoleSettings, files: Files): Promise<Answer> {
+async function answerTo(
+  request: IncomingMessage,
+  body: Buffer | null,
+  settings: ConsoleSettings,
+  files: Files,
+): Promise<Answer> {
   const { method = '', headers } = request;
   const prefix = settings.CONSOLE_PATH;
   if (!isOwnHost(headers.host ?? '', settings)) {
@@ -59,9 +68,13 @@ async function answerTo(request: IncomingMessage, settings: ConsoleSettings, fil
   // A page of another origin can send this header only after a preflight, which is refused here.
   if (headers['tidemark-console'] !== '1' || (headers['sec-fetch-site'] ?? 'same-origin') !== 'same-origin')
     return refusal(403, "only the console's own page may call the services through it");
+  if (body === null) return refusal(413, `the console posts at most ${BODY_BYTES_MAX / 1024} KiB: use tidemark ingest`);
   // In the query, because browsers and gateways rewrite the segments `..` and `%2F` of a path, and ids may be just that.
   const path = url.searchParams.get('path') ?? '';
-  return forward(name.slice('api/'.length), { method, path, authorization: headers.authorization }, settings);
+  const tenant = url.searchParams.get('tenant') ?? undefined;
+  const sent = method === 'POST' && body.length > 0 ? body : undefined;
+  const call = { method, path, authorization: headers.authorization, tenant, body: sent };
+  return forward(name.slice('api/'.length), call, settings);
 }
 
 /** Any site can point its own name at this address and so become the page's origin. Without tokens that would give it the services. */

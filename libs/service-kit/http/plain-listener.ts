@@ -18,18 +18,25 @@ export interface PlainListener {
 const NOT_DONE = { 'tidemark-outcome': 'not-done' };
 
 /**
- * Answers every request with `answer`, after its body has been read and dropped; a rejection is a 500. Malformed requests get the same answers as
- * from the application.
+ * Answers every request with `answer`, after its body has been read; a rejection is a 500. A body above `bodyBytesMax`
+ * is dropped, and given as null. Malformed requests get the same answers as from the application.
  */
 export async function listenPlainly(
   { host, port }: Address,
-  answer: (request: IncomingMessage) => Promise<Answer>,
+  answer: (request: IncomingMessage, body: Buffer | null) => Promise<Answer>,
+  bodyBytesMax = 0,
 ): Promise<PlainListener> {
   const traffic = new Traffic();
   const server = httpServer(
     (request, response) => {
-      request.resume().once('end', () => {
-        answer(request).then(
+      const chunks: Buffer[] = [];
+      let bytes = 0;
+      request.on('data', (chunk: Buffer) => {
+        bytes += chunk.length;
+        if (bytes <= bodyBytesMax) chunks.push(chunk);
+      });
+      request.once('end', () => {
+        answer(request, bytes > bodyBytesMax ? null : Buffer.concat(chunks)).then(
           ({ status, body, contentType = 'application/json', headers }) => {
             const type = body === '' ? {} : { 'content-type': contentType };
             response.writeHead(status, { 'x-request-id': randomUUID(), ...type, ...headers }).end(body);

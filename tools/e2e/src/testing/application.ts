@@ -59,6 +59,7 @@ export interface Page {
   goto(url: string): Promise<unknown>;
   click(selector: string): Promise<void>;
   fill(selector: string, text: string): Promise<void>;
+  selectOption(selector: string, label: string): Promise<unknown>;
   press(selector: string, key: string): Promise<void>;
   /** Resolves when an element with this selector is shown. */
   waitForSelector(selector: string, options?: { readonly state?: 'detached' }): Promise<unknown>;
@@ -82,6 +83,7 @@ export interface BrowserContext {
 
 export interface Browser {
   newContext(options?: object): Promise<BrowserContext>;
+  contexts(): BrowserContext[];
   close(): Promise<void>;
 }
 
@@ -103,11 +105,25 @@ export function browserTest(title: string, work: (browser: Browser) => Promise<v
 
 /** The same within a test that is declared otherwise. */
 export async function withBrowser(title: string, work: (browser: Browser) => Promise<void>): Promise<void> {
-  const browser = await openBrowser().catch((error: unknown) => {
+  const browser = await orSkipped(title, openBrowser());
+  if (browser === null) return;
+  await work(browser).finally(() => browser.close());
+}
+
+/** A `withBrowser` whose tests share one browser, because its start takes longer than most of them. */
+export function sharedBrowser(): typeof withBrowser {
+  let opening: Promise<Browser> | undefined;
+  afterAll(async () => (await opening?.catch(() => null))?.close());
+  return async (title, work) => {
+    const browser = await orSkipped(title, (opening ??= openBrowser()));
+    if (browser === null) return;
+    await work(browser).finally(() => Promise.all(browser.contexts().map((context) => context.close())));
+  };
+}
+
+const orSkipped = (title: string, opening: Promise<Browser>): Promise<Browser | null> =>
+  opening.catch((error: unknown) => {
     if (!(error instanceof ServerAbsent) || process.env['CI']) throw error;
     skipped(title, error.message);
     return null;
   });
-  if (browser === null) return;
-  await work(browser).finally(() => browser.close());
-}

@@ -1,0 +1,105 @@
+import { COLUMNS_MAX, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
+import { ZERO, decimalOf, decimalText, shareOf } from './decimal.ts';
+import { type TotalRule, groupOf, measuresOf, periodNamer, periodsOf, unreadableOf } from './groups.ts';
+import { streamOf, topicOf } from './names.ts';
+import { jsonText, parseJson } from './text.ts';
+
+const parsed = <Value = object[]>(text: string) => parseJson(text) as Value;
+
+describe('the grid', () => {
+  test('has a column for each member of any record, and for those of an object', () => {
+    const records = parsed('[{"a":1.5,"sum":{"x":1},"mixed":{"y":1}},{"b":[1],"sum":{"a/b":2},"mixed":3,"none":{}}]');
+    expect(columnsOf(records).members.map(pointerOf)).toEqual(['/a', '/sum/x', '/sum/a~1b', '/mixed', '/b', '/none']);
+  });
+
+  test('says how many members have no column', () => {
+    const wide = Object.fromEntries(Array.from({ length: COLUMNS_MAX + 2 }, (_, i) => [`m${i}`, { a: 1n, b: 2n }]));
+    const { members, omitted } = columnsOf([wide]);
+    expect([members.length, members[0], omitted]).toEqual([COLUMNS_MAX, ['m0'], 2]);
+  });
+
+  test('shows the record in a lone field body, and the fields of any other document', () => {
+    const documents = parsed('[{"body":{"a":1}},{"body":1.5},{"body":{"a":1},"b":2}]');
+    expect(jsonText(documents.map(recordOf))).toBe('[{"a":1},{"body":1.5},{"body":{"a":1},"b":2}]');
+    expect([valueAt({}, ['constructor']), valueAt(documents[1], ['body', 'rawJSON'])]).toEqual([undefined, undefined]);
+  });
+
+  test('sorts numbers exactly, and missing values last in both directions', () => {
+    const values = parsed('[null,"b",9007199254740993,0.30000000000000000001,"10",9007199254740992,0.3,"a",-1e2]');
+    expect(jsonText(sorted(values, (value) => value, 1))).toBe(
+      '[-1e2,0.3,0.30000000000000000001,"10",9007199254740992,9007199254740993,"a","b",null]',
+    );
+    expect(jsonText(sorted(values, (value) => value, -1))).toBe(
+      '[9007199254740993,9007199254740992,"10",0.30000000000000000001,0.3,-1e2,"b","a",null]',
+    );
+  });
+});
+
+describe('a total by the day of arrival and a member that is named like a measure', () => {
+  const rule: TotalRule = { by: ['max', { every: 'day', zone: 'Europe/Berlin' }], sum: ['fare'], min: ['fare'] };
+  const [SUNDAY, MONDAY] = ['2026-03-29T00:00:00+01:00', '2026-03-30T00:00:00+02:00'];
+  const documents = (
+    [
+      ['a', MONDAY, '{"count":1,"sum":{"fare":-9007199254740993},"min":{"fare":-9007199254740993}}'],
+      ['a', SUNDAY, '{"count":1,"sum":{"fare":0.10},"min":{"fare":0.10}}'],
+      ['b', SUNDAY, '{"count":3,"sum":{"fare":0.2},"min":{"fare":0.2},"unreadable":{"fare":2}}'],
+      ['c', SUNDAY, '{"count":1,"unreadable":{"fare":1}}'],
+      ['c', null, '{"count":7}'],
+    ] as const
+  ).map(([max, day, body], i) => ({
+    id: `${i}`,
+    fields: { body: { by_max: max, arrived_at: day, ...parsed<object>(body) } },
+  }));
+
+  test.each([
+    ['count', '5', '1'],
+    ['sum of fare', '0.30', '-9,007,199,254,740,993'],
+    ['min of fare', '0.10', '-9,007,199,254,740,993'],
+  ])('has the exact %s of all groups for each day of its zone', (name, sunday, monday) => {
+    const measure = measuresOf(rule).find((one) => one.name === name)!;
+    const groups = documents.map((one) => groupOf(one, rule, measure));
+    const { periods, undated } = periodsOf(groups, 1, measure);
+    const nameOf = periodNamer({ every: 'day', zone: 'Europe/Berlin' });
+    expect(periods.map(({ startMs, amount }) => [nameOf(startMs), decimalText(amount)])).toEqual([
+      ['2026-03-29', sunday],
+      ['2026-03-30', monday],
+    ]);
+    expect(undated.map(({ keys }) => keys)).toEqual([['c', '(missing)']]);
+  });
+
+  test('has the unreadable amounts of all groups', () => {
+    expect([...unreadableOf(documents)]).toEqual([['fare', 3n]]);
+  });
+});
+
+test('an amount beyond the range of a double is drawn in its place', () => {
+  expect(shareOf(decimalOf('2.5e400')!, ZERO, decimalOf('1e401')!)).toBe(25);
+  expect([shareOf(ZERO, ZERO, ZERO), decimalOf('1e1000'), decimalText(decimalOf('-5e-3')!)]).toEqual([
+    0,
+    null,
+    '-0.005',
+  ]);
+});
+
+test('the stream of a table leads back to it, and no other stream does', () => {
+  expect(streamOf('acme', "a.b +é'")).toBe('acme.a%2Eb%20%2B%C3%A9%27');
+  expect(topicOf('acme.a%2Eb%20%2B%C3%A9%27')).toEqual({ tenant: 'acme', table: "a.b +é'" });
+  expect(['plain', 'a.b.c', 'a.%E0', 'a.b c'].map(topicOf)).toEqual([null, null, null, null]);
+});
+
+test('the overview adds up every page of the summary', async () => {
+  Object.assign(globalThis, { location: { pathname: '/' } });
+  Object.defineProperty(globalThis, 'sessionStorage', { value: { getItem: () => null }, configurable: true });
+  const page = (streams: number, parked: number, next: string | null) => {
+    const sums = { streams, heads: streams, watermarks: streams, lag_ops: 1, holes: 0, parked, not_folded: 0 };
+    const row = { stream: `${streams}`, holes: [], parked, lag_ops: 0, not_folded: 0, head: 1 };
+    return Response.json({ ...sums, parked_most: parked, foremost: [row], rejects: [], next });
+  };
+  const fetched = jest.spyOn(globalThis, 'fetch');
+  fetched.mockResolvedValueOnce(page(1000, 2, 'a')).mockResolvedValueOnce(page(5, 3, null));
+  const all = await (await import('./summary.ts')).summaryOfAll();
+  expect(all).toMatchObject({ streams: 1005n, lag_ops: 2n, parked: 5n, parked_most: 3n, next: null });
+  expect(all.foremost.map(({ stream }) => stream)).toEqual(['5', '1000']);
+  expect(fetched.mock.calls[1]?.[0]).toContain(encodeURIComponent('?after=a'));
+  fetched.mockRestore();
+});

@@ -1,0 +1,288 @@
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { type Found, type List, type Refusal, get, path, search } from './api.ts';
+import { type Member, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
+import { type Document, documentsOf, stampOf, useDocuments } from './folded.ts';
+import { Json } from './json.tsx';
+import { topicOf } from './names.ts';
+import { here, route, useChanging, useLoad } from './state.ts';
+import { count, counted, jsonText, membersOf, typeOf, visible } from './text.ts';
+import { Card, type Column, Go, Link, Loaded, Table, Text } from './widgets.tsx';
+
+const ROWS = 50;
+/** A list up to this size is read whole, so that it can be counted and sorted. */
+const READ_AT_ONCE = 1000;
+const CELL_CHARS = 80;
+
+type Matches = ((document: Document) => boolean) | null;
+
+export function Documents({ stream, chosen }: { stream: string; chosen: string | undefined }) {
+  const listed = useChanging(
+    () => stampOf(stream),
+    () => get<{ kinds: string[] }>('fold-worker', path`/v1/streams/${stream}/documents`),
+  );
+  const kinds = listed.value?.kinds ?? [];
+  const placeOf = (kind: string) => path`#/streams/${stream}/documents/${kind}`;
+  const first = kinds.find((kind) => kind === topicOf(stream)?.table) ?? kinds[0];
+  // The address that is shared must name the kind.
+  if (chosen === undefined && first !== undefined) location.replace(placeOf(first));
+  if (chosen === undefined)
+    return (
+      <Card>
+        <Loaded of={listed}>
+          {() => (
+            <p class="empty">
+              This stream has no documents. See its <a href={path`#/streams/${stream}/ops`}>ops</a>.
+            </p>
+          )}
+        </Loaded>
+      </Card>
+    );
+  return (
+    <>
+      <nav class="chips" aria-label="Kinds">
+        {[...new Set([...kinds, chosen])].map((kind) => (
+          <a class="button" href={placeOf(kind)} aria-current={kind === chosen && 'page'}>
+            <Text of={kind} max={60} />
+          </a>
+        ))}
+      </nav>
+      <Kind key={chosen} stream={stream} kind={chosen} />
+    </>
+  );
+}
+
+/** A text that begins with a brace is a filter, which the fold-worker applies. Any other is searched for here. */
+function Kind({ stream, kind }: { stream: string; kind: string }) {
+  const { query } = route();
+  const [text, after] = [(query.get('q') ?? query.get('where') ?? '').trim(), query.get('after')];
+  const isFilter = text.startsWith('{');
+  const source = documentsOf(stream, kind, isFilter ? text : null);
+  const wanted = isFilter ? '' : text.toLowerCase();
+  const matches: Matches =
+    wanted === '' ? null : ({ id, fields }) => `${id}\n${jsonText(fields)}`.toLowerCase().includes(wanted);
+  const key = jsonText([text, after]);
+  const found = useDocuments(stream, () => search(source, after, matches, READ_AT_ONCE), key);
+  const placeOf = (id: string) => path`#/streams/${stream}/documents/${kind}/${id}`;
+  return (
+    <>
+      <Go
+        label='Search, or filter like {"size":{"gte":2}}'
+        name="q"
+        verb="Find"
+        value={text}
+        to={(q) => here({ q, where: null, after: null, row: null })}
+      />
+      <Card>
+        <Loaded of={found}>
+          {(value) => (
+            <>
+              <header>
+                <Count key={key} found={value} source={source} matches={matches} isNarrowed={text !== ''} />
+                {matches && <SameId stream={stream} kind={kind} id={text} to={placeOf(text)} />}
+              </header>
+              {value.items.length > 0 ? (
+                <Grid found={value} placeOf={placeOf} />
+              ) : (
+                <Nothing found={value} isSearch={matches !== null} />
+              )}
+              <Pages found={value} />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}
+
+/** A search reads only so far, but a document with just that id is found in a list of any length. */
+function SameId({ stream, kind, id, to }: { stream: string; kind: string; id: string; to: string }) {
+  const { value } = useLoad(() => get('fold-worker', path`/v1/streams/${stream}/documents/${kind}/${id}`), id, null);
+  return value === undefined ? null : <a href={to}>Open the document with this id</a>;
+}
+
+const isWhole = ({ next }: Found<Document>): boolean => next === null && !route().query.has('after');
+
+/** Exact only if the list was read from its start to its end. */
+function Count(props: { found: Found<Document>; source: List<Document>; matches: Matches; isNarrowed: boolean }) {
+  const { found, source, matches, isNarrowed } = props;
+  const [isCounting, setCounting] = useState(false);
+  const [counting, setProgress] = useState('');
+  const noun = isNarrowed ? 'matching document' : 'document';
+  useEffect(() => {
+    if (!isCounting) return;
+    const stop = new AbortController();
+    countAll(source, matches, stop.signal, (soFar) => setProgress(`Counting: ${count(soFar)} so far`))
+      .then(
+        (all) => setProgress(`${counted(all, noun)} at ${new Date().toLocaleTimeString('en-GB')}`),
+        ({ message }: Refusal) => setProgress(`Not counted: ${message}`),
+      )
+      .finally(() => setCounting(false));
+    return () => stop.abort();
+  }, [isCounting]);
+  const known = counted(found.items.length, noun);
+  return (
+    <div class="chips">
+      <h2 aria-live="polite" data-fact="Count">
+        <Text of={isWhole(found) ? known : counting || `At least ${known}`} />
+      </h2>
+      {!isWhole(found) && !isCounting && <button onClick={() => setCounting(true)}>Count all</button>}
+    </div>
+  );
+}
+
+async function countAll(
+  source: List<Document>,
+  matches: Matches,
+  signal: AbortSignal,
+  report: (soFar: number) => void,
+): Promise<number> {
+  let all = 0;
+  let after: string | null = null;
+  do {
+    report(all);
+    const { items, next } = await source.page(after, READ_AT_ONCE);
+    all += matches === null ? items.length : items.filter(matches).length;
+    after = next;
+  } while (after !== null && !signal.aborted);
+  return all;
+}
+
+function Nothing({ found: { warning, next, read }, isSearch }: { found: Found<Document>; isSearch: boolean }) {
+  if (warning)
+    return (
+      <p class="notice warn" role="alert">
+        <Text of={warning} max={1000} />
+      </p>
+    );
+  if (next !== null) return <p class="empty">Nothing so far. The rest of the list has not been read.</p>;
+  if (!isSearch) return <p class="empty">No such documents.</p>;
+  return (
+    <p class="empty">
+      This text is not in the {counted(read, 'document')} searched. To compare a member, write a filter such as{' '}
+      <code>{'{"customer":"Bo"}'}</code>.
+    </p>
+  );
+}
+
+function firstRow({ items }: Found<Document>): number {
+  const row = Number(route().query.get('row'));
+  return Number.isInteger(row) && row > 0 && row < items.length ? row : 0;
+}
+
+function Grid({ found, placeOf }: { found: Found<Document>; placeOf: (id: string) => string }) {
+  const { members, omitted } = useMemo(() => columnsOf(found.items.map(({ fields }) => recordOf(fields))), [found]);
+  const cellOf = ({ fields }: Document, member: Member) => valueAt(recordOf(fields), member);
+  // To sort a part of the list would show a wrong first row.
+  const sort = isWhole(found) ? (route().query.get('sort') ?? '') : null;
+  const [by, sign] = sort?.startsWith('-') ? [sort.slice(1), -1 as const] : [sort, 1 as const];
+  const sortedBy = members.find((member) => pointerOf(member) === by);
+  const all = sortedBy ? sorted(found.items, (one) => cellOf(one, sortedBy), sign) : found.items;
+  const rows = all.slice(firstRow(found), firstRow(found) + ROWS);
+  const columns = members.map((member) => {
+    const types = rows.map((row) => typeOf(cellOf(row, member) ?? null));
+    const isNumber = types.includes('number') && types.every((type) => type === 'number' || type === 'null');
+    return { member, kind: isNumber ? 'number' : undefined };
+  });
+  const heading = (member: Member) => {
+    const [pointer, name] = [pointerOf(member), <Text of={member.join('.') || '""'} max={40} />];
+    const to = here({ sort: member === sortedBy && sign === 1 ? `-${pointer}` : pointer, row: null });
+    return sort === null ? name : <a href={to}>{name}</a>;
+  };
+  return (
+    <>
+      <div class="grid" tabIndex={0} role="group" aria-label="Documents">
+        <table>
+          <thead>
+            <tr>
+              <th scope="col">Id</th>
+              {columns.map(({ member, kind }) => (
+                <th
+                  scope="col"
+                  class={kind}
+                  title={visible(pointerOf(member))}
+                  aria-sort={member !== sortedBy ? undefined : sign === 1 ? 'ascending' : 'descending'}
+                >
+                  {heading(member)}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map((row) => (
+              <tr key={row.id}>
+                <td>
+                  <Link to={placeOf(row.id)} text={row.id} />
+                </td>
+                {columns.map(({ member, kind }) => (
+                  <td class={kind}>
+                    <Cell of={cellOf(row, member)} />
+                  </td>
+                ))}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {omitted > 0 && <p class="note">No room for {counted(omitted, 'more member')}. Open a document to see all.</p>}
+    </>
+  );
+}
+
+function Cell({ of }: { of: unknown }) {
+  if (of === undefined) return null;
+  if (typeof of === 'string' && of !== '') return <Text of={of} max={CELL_CHARS} />;
+  const [text, type] = [jsonText(of), typeOf(of)];
+  const { length } = membersOf(of);
+  const size = type === 'array' ? `[ ${counted(length, 'item')} ]` : `{ ${counted(length, 'member')} }`;
+  return (
+    <span class={`json-${type}`}>
+      <Text of={length > 0 && text.length > 40 ? size : text} max={CELL_CHARS} />
+    </span>
+  );
+}
+
+function Pages({ found }: { found: Found<Document> }) {
+  const [row, { items, next }, isLater] = [firstRow(found), found, route().query.has('after')];
+  const end = Math.min(items.length, row + ROWS);
+  const following = end < items.length ? { row: end } : next !== null && { after: next, row: null };
+  if (!following && row === 0 && !isLater) return null;
+  return (
+    <footer>
+      <span>{end > 0 && (isLater ? counted(end - row, 'row') : `Rows ${count(row + 1)} to ${count(end)}`)}</span>
+      {(row > 0 || isLater) && (
+        <a class="button" href={here({ after: null, row: null })}>
+          First page
+        </a>
+      )}
+      {following && (
+        <a class="button" href={here(following)}>
+          {end === 0 ? 'Search further' : 'Next page'}
+        </a>
+      )}
+    </footer>
+  );
+}
+
+export function OneDocument({ stream, kind, id }: { stream: string; kind: string; id: string }) {
+  const place = path`/v1/streams/${stream}/documents/${kind}/${id}`;
+  const columns: Column<[string, Document['versions'][string]]>[] = [
+    ['Field', ([field]) => <Text of={field} />],
+    ['Op', ([, { seq }]) => <Link to={path`#/streams/${stream}/ops/${seq}`} text={`${seq}`} />, 'number'],
+    ['Site', ([, { site }]) => `${site}`, 'number'],
+    ['Lamport', ([, { lamport }]) => `${lamport}`, 'number'],
+  ];
+  return (
+    <Loaded of={useLoad(() => get<Document>('fold-worker', place), place)}>
+      {({ fields, versions }) => (
+        <div class="pair lopsided">
+          <Card title={`${kind}/${id}`}>
+            <Json of={recordOf(fields)} />
+          </Card>
+          <Card title="Where the values come from">
+            <Table rows={Object.entries(versions)} columns={columns} empty="No fields." />
+          </Card>
+        </div>
+      )}
+    </Loaded>
+  );
+}

@@ -1,0 +1,90 @@
+import type { ComponentChildren as Children } from 'preact';
+import { get, path } from './api.ts';
+import { progressOf } from './log.ts';
+import { topicOf } from './names.ts';
+import { useLoad, useRight } from './state.ts';
+import { Strip } from './streams.tsx';
+import type { Progress } from './summary.ts';
+import { count, counted } from './text.ts';
+import { Card, Facts, Loaded, Text } from './widgets.tsx';
+
+interface Watermark extends Omit<Progress, 'head' | 'lag_ops'> {
+  readonly epoch: bigint;
+  readonly not_folded?: Record<string, bigint>;
+}
+
+type Parked = { readonly parked: readonly unknown[]; readonly next: bigint | null };
+
+/** Puts the progress of the fold below the data of a stream, or above it while the documents lack something. */
+export function WithHealth({ stream, children }: { stream: string; children: Children }) {
+  const mayObserve = useRight('observe', topicOf(stream)?.tenant ?? null, stream);
+  const progress = useLoad(() => progressOf<Watermark>(stream), stream);
+  const parked = useLoad(
+    async () => (mayObserve ? get<Parked>('fold-worker', path`/v1/streams/${stream}/parked`, { limit: 100 }) : null),
+    stream,
+    5000,
+  );
+  const problems = problemsOf(stream, progress.value, parked.value);
+  const isWrong = problems.length > 0 || (progress.error !== undefined && progress.error.status !== 403);
+  const summary = (
+    <Card>
+      <Loaded of={progress}>{(one) => <Summary {...one} />}</Loaded>
+    </Card>
+  );
+  return (
+    <>
+      {problems.length > 0 && (
+        <ul class="notice warn" aria-label="Problems">
+          {problems.map((problem) => (
+            <li>{problem}</li>
+          ))}
+        </ul>
+      )}
+      {isWrong && summary}
+      <div class="data">{children}</div>
+      {!isWrong && summary}
+    </>
+  );
+}
+
+function problemsOf(stream: string, mark: Watermark | undefined, parked: Parked | null | undefined): Children[] {
+  const problems: Children[] = [];
+  if (parked?.parked.length)
+    problems.push(
+      <>
+        The documents lack {parked.next !== null && 'at least '}
+        <a href={path`#/streams/${stream}/parked`}>{counted(parked.parked.length, 'parked op')}</a>.
+      </>,
+    );
+  if (mark === undefined) return problems;
+  for (const [domain, ops] of Object.entries(mark.not_folded ?? {}))
+    problems.push(
+      <>
+        The documents lack {counted(ops, 'op')} of the domain <Text of={JSON.stringify(domain)} />, which no reducer
+        covers. Declare one in <code>FOLD_REDUCERS</code>.
+      </>,
+    );
+  if (mark.holes.length > 0) problems.push(`The watermark waits at ${counted(mark.holes.length, 'hole')} in the log.`);
+  if (mark.build !== null) problems.push('The stream is being folded again. Until then you see the former documents.');
+  return problems;
+}
+
+function Summary(progress: Progress & Watermark) {
+  const { folded_through: watermark, head, lag_ops: lag, holes, epoch, build } = progress;
+  const ranges = holes.map(({ from, to }) => (from === to ? from : `${from}–${to}`));
+  return (
+    <div class="summary">
+      <Facts
+        of={{
+          Watermark: count(watermark),
+          Head: count(head),
+          Lag: count(lag),
+          Holes: <Text of={ranges.join(', ') || 'none'} max={60} />,
+          Epoch: count(epoch),
+          ...(build && { 'Rebuilt through': count(build.folded_through) }),
+        }}
+      />
+      <Strip {...progress} />
+    </div>
+  );
+}

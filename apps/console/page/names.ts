@@ -1,0 +1,17 @@
+/** The stream of a table is `<tenant>.<table>`, both percent-encoded. */
+export const streamOf = (tenant: string, table: string): string => `${escaped(tenant)}.${escaped(table)}`;
+
+const escaped = (name: string): string =>
+  encodeURIComponent(name.toWellFormed()).replace(
+    /[.!~*'()]/g,
+    (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
+
+/** null: the stream belongs to no table. */
+export function topicOf(stream: string): { tenant: string; table: string } | null {
+  const [tenant, table] = stream.split('.').map((part) => new URLSearchParams(`name=${part}`).get('name')!);
+  return tenant && table && streamOf(tenant, table) === stream ? { tenant, table } : null;
+}
+
+/** The rejected records of a table are the events of the table with this ending. */
+export const REJECTED = '_rejected';

@@ -1,0 +1,115 @@
+import { path } from './api.ts';
+import { valueAt } from './columns.ts';
+import { type Ends, type Op, endsOf, headOf, isAfterRestore, opsOf } from './log.ts';
+import { REJECTED, streamOf, topicOf } from './names.ts';
+import { useChanging, useLoad } from './state.ts';
+import { counted, parseJson } from './text.ts';
+import { Badge, Card, type Column, Link, Loaded, Table, Text, Time } from './widgets.tsx';
+
+type Topic = { readonly tenant: string; readonly table: string };
+
+const NEWEST = 5;
+const EVERY_MS = 5000;
+
+/** The page of a table, also for the table of its rejects. */
+export const tablePlace = ({ tenant, table }: Topic): string => path`#/tables/${tenant}/${baseOf(table)}`;
+
+const baseOf = (table: string): string => (table.endsWith(REJECTED) ? table.slice(0, -REJECTED.length) : table);
+
+/** After a restore seqs are no counts. */
+const howMany = ({ head, floor }: Ends): string =>
+  isAfterRestore(head) && !isAfterRestore(floor) ? 'Rejected records' : counted(head - floor, 'rejected record');
+
+function memberOf({ op }: Op, name: 'error' | 'text'): string {
+  const member = valueAt(parseJson(op.value ?? ''), [name]);
+  return typeof member === 'string' ? member : '';
+}
+
+async function newestOf(stream: string, limit: number): Promise<{ ends: Ends; items: readonly Op[] }> {
+  const ends = await endsOf(stream);
+  return { ends, items: ends.head > ends.floor ? (await opsOf(stream).page(null, limit)).items : [] };
+}
+
+/** The tables whose senders were told that all is well, though records were rejected. */
+export function RejectsNotice({ streams }: { streams: readonly (Ends & { stream: string })[] }) {
+  if (streams.length === 0) return null;
+  return (
+    <ul class="notice bad" aria-label="Rejects">
+      {streams.slice(0, NEWEST).map((one) => (
+        <RejectsLine key={one.stream} {...one} />
+      ))}
+      {streams.length > NEWEST && (
+        <li>
+          <a href={`#/streams?q=${REJECTED}`}>Rejected records of {counted(streams.length - NEWEST, 'more table')}</a>
+        </li>
+      )}
+    </ul>
+  );
+}
+
+function RejectsLine({ stream, ...ends }: Ends & { stream: string }) {
+  const topic = topicOf(stream)!;
+  // Without the right to read the stream, the line has no reason.
+  const last = useLoad(() => newestOf(stream, 1), `${ends.head}`, null).value?.items[0];
+  return (
+    <li>
+      <b>{howMany(ends)}</b> in <Link to={tablePlace(topic)} text={streamOf(topic.tenant, baseOf(topic.table))} />
+      {last && (
+        <>
+          . The last, at <Time of={last.op.wall_clock} />: <Text of={memberOf(last, 'error')} max={300} />
+        </>
+      )}
+    </li>
+  );
+}
+
+export function RejectsBadge({ tenant, table }: Topic) {
+  const stream = streamOf(tenant, table + REJECTED);
+  const { value, error } = useLoad(() => endsOf(stream), stream, 6 * EVERY_MS);
+  if (value === undefined) return error ? <Badge>not known</Badge> : null;
+  return value.head > value.floor ? <Badge tone="bad">{howMany(value)}</Badge> : <>none</>;
+}
+
+export function Rejects({ tenant, table }: Topic) {
+  const stream = streamOf(tenant, table + REJECTED);
+  const newest = useChanging(
+    () => headOf(stream),
+    () => newestOf(stream, NEWEST),
+    stream,
+    EVERY_MS,
+  );
+  if (newest.error)
+    return (
+      <Card title="Rejected records">
+        <Loaded of={newest}>{() => null}</Loaded>
+      </Card>
+    );
+  if (newest.value === undefined || newest.value.items.length === 0) return null;
+  const columns: Column<Op>[] = [
+    ['Time', ({ op }) => <Time of={op.wall_clock} />, 'short'],
+    ['Reason', (one) => <Text of={memberOf(one, 'error')} max={1000} />, 'wide'],
+    [
+      'Record',
+      (one) => (
+        <code class="line">
+          <Link to={path`#/streams/${stream}/ops/${one.seq}`} text={memberOf(one, 'text')} />
+        </code>
+      ),
+      'wide',
+    ],
+  ];
+  return (
+    <div class="rejects bad">
+      <Card title={howMany(newest.value.ends)} aside={<a href={path`#/streams/${stream}`}>Show all</a>}>
+        <p class="note">
+          They are in neither the table nor its totals, though their sender got a success. When they are dealt with,{' '}
+          <code>
+            tidemark erase <Text of={stream} />
+          </code>{' '}
+          removes them.
+        </p>
+        <Table rows={newest.value.items} columns={columns} empty="" />
+      </Card>
+    </div>
+  );
+}

@@ -1,0 +1,214 @@
+import { useContext, useState } from 'preact/hooks';
+import { type Refusal, exchange, path, withQuery } from './api.ts';
+import { valueAt } from './columns.ts';
+import type { TotalRule } from './groups.ts';
+import { WithHealth } from './health.tsx';
+import { Json } from './json.tsx';
+import { streamOf } from './names.ts';
+import { Rejects, RejectsBadge } from './rejects.tsx';
+import { Session, useLoad } from './state.ts';
+import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.ts';
+import { Total } from './totals.tsx';
+import { Card, type Column, Facts, Go, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
+
+interface TableFile {
+  readonly name: string;
+  readonly id_field: string | string[];
+  readonly retention_secs: bigint | null;
+  readonly schema?: unknown;
+  readonly indexed?: readonly string[];
+  readonly revision?: bigint;
+  readonly totals?: Record<string, TotalRule> | null;
+}
+
+const DEFAULT_TENANT = '0';
+const EVERY_MS = 5000;
+
+async function tablesOf(tenant: string): Promise<readonly TableFile[]> {
+  const { body } = await exchange<{ tables: TableFile[] }>('GET', 'ingest', '/v1/tables', { tenant });
+  return body.tables;
+}
+
+const idOf = ({ id_field: field }: TableFile): string => [field].flat().join(', ');
+
+export function Tables({ chosen }: { chosen: string | undefined }) {
+  const granted = useContext(Session).caller.grants.flatMap(({ tenants }) =>
+    tenants === '*' ? DEFAULT_TENANT : tenants,
+  );
+  const tenant = chosen || (granted.includes(DEFAULT_TENANT) ? DEFAULT_TENANT : (granted[0] ?? DEFAULT_TENANT));
+  const columns: Column<TableFile>[] = [
+    ['Table', ({ name }) => <Link to={path`#/tables/${tenant}/${name}`} text={name} />],
+    ['Id', (table) => <Text of={idOf(table)} />],
+    ['Totals', ({ totals }) => <Text of={Object.keys(totals ?? {}).join(', ') || 'none'} />, 'wide'],
+    ['Rejects', ({ name }) => <RejectsBadge tenant={tenant} table={name} />],
+  ];
+  return (
+    <>
+      <div class="spread">
+        <Heading title="Tables">What ingest accepts, and what is added up.</Heading>
+        <Go label="Another tenant" name="tenant" to={(other) => path`#/tables/${other}`} />
+      </div>
+      <Card title={`Tenant ${tenant}`}>
+        <Loaded of={useLoad(() => tablesOf(tenant), tenant, EVERY_MS)}>
+          {(tables) => (
+            <Table
+              rows={tables}
+              columns={columns}
+              keyOf={({ name }) => name}
+              empty="This tenant has no table that you may write to. Add one with tidemark table add."
+            />
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}
+
+export function OneTable({ tenant, name }: { tenant: string; name: string }) {
+  const stream = streamOf(tenant, name);
+  const tables = useLoad(() => tablesOf(tenant), tenant, EVERY_MS);
+  // Here, so that it outlasts a moment in which ingest does not answer.
+  const draft = useState('');
+  return (
+    <>
+      <div class="spread">
+        <Heading title={name}>
+          A table of <Link to={path`#/tables/${tenant}`} text={`tenant ${tenant}`} />.
+        </Heading>
+        <div class="chips">
+          <a class="button" href={path`#/streams/${stream}/documents/${name}`}>
+            Records
+          </a>
+          <a class="button" href={path`#/streams/${stream}/ops`}>
+            Ops
+          </a>
+        </div>
+      </div>
+      <Rejects tenant={tenant} table={name} />
+      <WithHealth stream={stream}>
+        <Loaded of={tables}>
+          {(all) => {
+            const table = all.find((one) => one.name === name);
+            if (table === undefined) return <p class="empty">This tenant has no such table that you may write to.</p>;
+            return (
+              <>
+                <Totals stream={stream} table={table} />
+                <div class="pair">
+                  <Definition table={table} />
+                  <Post tenant={tenant} table={table} draft={draft} />
+                </div>
+              </>
+            );
+          }}
+        </Loaded>
+      </WithHealth>
+    </>
+  );
+}
+
+function Totals({ stream, table }: { stream: string; table: TableFile }) {
+  const totals = Object.entries(table.totals ?? {});
+  if (totals.length === 0)
+    return (
+      <Card>
+        <p class="empty">
+          This table has no totals. Add one with <code>tidemark table total</code>.
+        </p>
+      </Card>
+    );
+  return (
+    <div class="pair totals">
+      {totals.map(([name, rule]) => (
+        <Total key={jsonText([name, rule])} stream={stream} name={name} rule={rule} />
+      ))}
+    </div>
+  );
+}
+
+function Definition({ table }: { table: TableFile }) {
+  const { retention_secs: secs, indexed = [], revision = 0n, schema = null } = table;
+  return (
+    <Card title="Schema">
+      <Facts
+        of={{
+          Id: <Text of={idOf(table)} />,
+          'Ids are remembered':
+            typeof secs === 'bigint'
+              ? `for ${duration(1000n * secs)}`
+              : secs === null
+                ? 'for ever'
+                : `for ${jsonText(secs)} s`,
+          Indexed: <Text of={indexed.join(', ') || 'nothing'} />,
+          Revision: count(revision),
+        }}
+      />
+      {schema === null ? <p class="note">There is none: the table accepts any object.</p> : <Json of={schema} />}
+    </Card>
+  );
+}
+
+const BLANKS: Record<string, unknown> = { integer: 0n, number: 0n, boolean: false, object: {}, array: [] };
+
+/** A record with the members of the schema, to be filled in. */
+function blankOf({ schema, id_field: field }: TableFile): string {
+  const ids = [field].flat().filter((name) => !name.startsWith('/'));
+  const members = membersOf(valueAt(schema, ['properties'])).map(([name, property]) => {
+    const [type] = [valueAt(property, ['type'])].flat();
+    return [name, BLANKS[String(type)] ?? ''];
+  });
+  return jsonText(Object.fromEntries([...ids.map((name) => [name, '']), ...members]), 2);
+}
+
+type Result = { readonly tone: '' | 'good' | 'warn' | 'bad'; readonly text: string };
+
+/** Sends the text as it was typed, once. */
+async function post(tenant: string, table: string, text: string): Promise<Result> {
+  const record = parseJson(text);
+  if (record === undefined || typeOf(record) !== 'object')
+    return { tone: 'bad', text: 'Not sent: an event is one JSON object.' };
+  try {
+    const place = withQuery('/v1/ingest', { table });
+    const { body } = await exchange<{ duplicate?: true }>('POST', 'ingest', place, { tenant, body: text });
+    if (body.duplicate) return { tone: 'warn', text: 'Not stored: the table already has an event with this id.' };
+    return { tone: 'good', text: 'The event is stored.' };
+  } catch (thrown) {
+    const { outcome, message } = thrown as Refusal;
+    return { tone: 'bad', text: `${outcome === 'not-done' ? 'Not stored' : 'May have been stored'}: ${message}` };
+  }
+}
+
+function Post(props: { tenant: string; table: TableFile; draft: [string, (text: string) => void] }) {
+  const { tenant, table } = props;
+  const [text, setText] = props.draft;
+  const [result, setResult] = useState<Result | null>(null);
+  const isRunning = result?.tone === '';
+  const send = async () => {
+    if (isRunning) return;
+    setResult({ tone: '', text: 'Sending…' });
+    setResult(await post(tenant, table.name, text));
+  };
+  return (
+    <Card title="Post an event">
+      <div class="post">
+        <textarea
+          name="event"
+          aria-label="The event, as a JSON object"
+          rows={10}
+          spellcheck={false}
+          placeholder={blankOf(table)}
+          value={text}
+          onInput={(event) => setText(event.currentTarget.value)}
+        />
+        <p role="status" class={result ? `notice ${result.tone}` : 'note'}>
+          <Text of={result?.text ?? 'It is stored like any other event, and counts in the totals.'} max={2000} />
+        </p>
+        <div class="chips">
+          <button class="primary" aria-disabled={isRunning} onClick={send}>
+            Post
+          </button>
+          {text === '' && <button onClick={() => setText(blankOf(table))}>Start from the schema</button>}
+        </div>
+      </div>
+    </Card>
+  );
+}
