@@ -67,7 +67,7 @@ export async function exchange<Body>(
 export interface Page<Item> {
   readonly items: readonly Item[];
   readonly next: string | null;
-  /** Why a filter has found nothing. */
+  /** Why a filter has found nothing, or what is doubtful about a total. */
   readonly warning?: string | null;
 }
 
@@ -128,13 +128,13 @@ export async function search<Item>(
     // One more than is shown tells whether the list goes on.
     const missing = matches === null ? rowsMax + 1 - items.length : Infinity;
     const page = await source.page(next, Math.min(missing, PAGE_ITEMS_MAX));
+    warning ??= page.warning ?? null;
     for (const item of page.items) {
-      if (items.length === rowsMax) return { items, next: source.key(items.at(-1)!), read };
+      if (items.length === rowsMax) return { items, next: source.key(items.at(-1)!), read, warning };
       read++;
       if (matches?.(item) ?? true) items.push(item);
     }
     next = page.next;
-    warning ??= page.warning ?? null;
   }
   return { items, next, read, warning };
 }

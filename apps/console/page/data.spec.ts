@@ -1,6 +1,6 @@
 import { COLUMNS_MAX, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
 import { ZERO, decimalOf, decimalText, shareOf } from './decimal.ts';
-import { type TotalRule, groupOf, measuresOf, periodNamer, periodsOf, unreadableOf } from './groups.ts';
+import { type TotalRule, groupOf, measuresOf, periodNamer, periodsOf } from './groups.ts';
 import { streamOf, topicOf } from './names.ts';
 import { jsonText, parseJson } from './text.ts';
 
@@ -65,10 +65,6 @@ describe('a total by the day of arrival and a member that is named like a measur
       ['2026-03-30', monday],
     ]);
     expect(undated.map(({ keys }) => keys)).toEqual([['c', '(missing)']]);
-  });
-
-  test('has the unreadable amounts of all groups', () => {
-    expect([...unreadableOf(documents)]).toEqual([['fare', 3n]]);
   });
 });
 

@@ -1,12 +1,12 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { type Found, type List, type Refusal, get, path, search } from './api.ts';
+import { type Found, type List, type Refusal, exchange, get, path, search } from './api.ts';
 import { type Member, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
 import { type Document, documentsOf, stampOf, useDocuments } from './folded.ts';
 import { Json } from './json.tsx';
 import { topicOf } from './names.ts';
 import { here, route, useChanging, useLoad } from './state.ts';
 import { count, counted, jsonText, membersOf, typeOf, visible } from './text.ts';
-import { Card, type Column, Go, Link, Loaded, Table, Text } from './widgets.tsx';
+import { Card, type Column, Go, Link, Loaded, Table, Text, Warning } from './widgets.tsx';
 
 const ROWS = 50;
 /** A list up to this size is read whole, so that it can be counted and sorted. */
@@ -66,7 +66,7 @@ function Kind({ stream, kind }: { stream: string; kind: string }) {
   return (
     <>
       <Go
-        label='Search, or filter like {"size":{"gte":2}}'
+        label='Search, or filter: {"paid":true}'
         name="q"
         verb="Find"
         value={text}
@@ -80,6 +80,7 @@ function Kind({ stream, kind }: { stream: string; kind: string }) {
                 <Count key={key} found={value} source={source} matches={matches} isNarrowed={text !== ''} />
                 {matches && <SameId stream={stream} kind={kind} id={text} to={placeOf(text)} />}
               </header>
+              <Warning of={value.warning} />
               {value.items.length > 0 ? (
                 <Grid found={value} placeOf={placeOf} />
               ) : (
@@ -148,12 +149,7 @@ async function countAll(
 }
 
 function Nothing({ found: { warning, next, read }, isSearch }: { found: Found<Document>; isSearch: boolean }) {
-  if (warning)
-    return (
-      <p class="notice warn" role="alert">
-        <Text of={warning} max={1000} />
-      </p>
-    );
+  if (warning) return null;
   if (next !== null) return <p class="empty">Nothing so far. The rest of the list has not been read.</p>;
   if (!isSearch) return <p class="empty">No such documents.</p>;
   return (
@@ -272,10 +268,11 @@ export function OneDocument({ stream, kind, id }: { stream: string; kind: string
     ['Lamport', ([, { lamport }]) => `${lamport}`, 'number'],
   ];
   return (
-    <Loaded of={useLoad(() => get<Document>('fold-worker', place), place)}>
-      {({ fields, versions }) => (
+    <Loaded of={useLoad(() => exchange<Document>('GET', 'fold-worker', place), place)}>
+      {({ body: { fields, versions }, warning }) => (
         <div class="pair lopsided">
           <Card title={`${kind}/${id}`}>
+            <Warning of={warning} />
             <Json of={recordOf(fields)} />
           </Card>
           <Card title="Where the values come from">

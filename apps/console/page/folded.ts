@@ -10,11 +10,14 @@ export interface Document {
 export const documentsOf = (stream: string, kind: string, where: string | null = null): List<Document> =>
   list<Document>('fold-worker', path`/v1/streams/${stream}/documents/${kind}`, 'documents', 'id', { where });
 
-/** Changes when the documents of the stream do, except for the retry of a parked op. */
+const AGE_MS_MAX = 15_000;
+
+/** Changes with the watermark, and after a while anyway: a retried op or a changed table does not move the watermark. */
 export async function stampOf(stream: string): Promise<string> {
   type Mark = { epoch: bigint; folded_through: bigint; ahead: { to: bigint }[] };
   const mark = await get<Mark>('fold-worker', path`/v1/streams/${stream}/watermark`);
-  return [mark.epoch, mark.folded_through, ...mark.ahead.map(({ to }) => to)].join();
+  const age = Math.floor(performance.now() / AGE_MS_MAX);
+  return [age, mark.epoch, mark.folded_through, ...mark.ahead.map(({ to }) => to)].join();
 }
 
 /** Reads documents, and again after more of their stream has been folded. */

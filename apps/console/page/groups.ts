@@ -1,6 +1,6 @@
 import { recordOf, valueAt } from './columns.ts';
 import { type Decimal, add, decimalOf, higher, lower } from './decimal.ts';
-import { jsonText, membersOf } from './text.ts';
+import { jsonText } from './text.ts';
 
 export interface PeriodRule {
   readonly field?: string;
@@ -60,15 +60,6 @@ function keyNamesOf({ by = [] }: TotalRule): string[] {
     taken.add(name);
     return name;
   });
-}
-
-/** By member, how many of its values were no numbers. */
-export function unreadableOf(documents: readonly Stored[]): Map<string, bigint> {
-  const counts = new Map<string, bigint>();
-  for (const { fields } of documents)
-    for (const [member, times] of membersOf(valueAt(recordOf(fields), ['unreadable'])))
-      counts.set(member, (counts.get(member) ?? 0n) + (times as bigint));
-  return counts;
 }
 
 export interface Period {

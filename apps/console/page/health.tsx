@@ -1,4 +1,5 @@
 import type { ComponentChildren as Children } from 'preact';
+import { useMemo, useRef } from 'preact/hooks';
 import { get, path } from './api.ts';
 import { progressOf } from './log.ts';
 import { topicOf } from './names.ts';
@@ -25,6 +26,8 @@ export function WithHealth({ stream, children }: { stream: string; children: Chi
     5000,
   );
   const problems = problemsOf(stream, progress.value, parked.value);
+  if (useIsStalled(progress.value))
+    problems.push(`The fold is not advancing, so the documents lack ${counted(progress.value!.lag_ops, 'op')}.`);
   const isWrong = problems.length > 0 || (progress.error !== undefined && progress.error.status !== 403);
   const summary = (
     <Card>
@@ -45,6 +48,17 @@ export function WithHealth({ stream, children }: { stream: string; children: Chi
       {!isWrong && summary}
     </>
   );
+}
+
+const STALLED_MS = 10_000;
+
+/** Some lag is usual while events flow. It is a problem when the watermark stands still. */
+function useIsStalled(progress: Progress | undefined): boolean {
+  const behindAt = progress !== undefined && progress.lag_ops > 0n ? progress.folded_through : null;
+  const first = useRef({ behindAt, ms: 0 });
+  if (first.current.behindAt !== behindAt) first.current = { behindAt, ms: performance.now() };
+  // Only a new answer can tell, not the time that passes while the page is paused.
+  return useMemo(() => behindAt !== null && performance.now() - first.current.ms > STALLED_MS, [progress]);
 }
 
 function problemsOf(stream: string, mark: Watermark | undefined, parked: Parked | null | undefined): Children[] {

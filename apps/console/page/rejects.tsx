@@ -102,7 +102,8 @@ export function Rejects({ tenant, table }: Topic) {
     <div class="rejects bad">
       <Card title={howMany(newest.value.ends)} aside={<a href={path`#/streams/${stream}`}>Show all</a>}>
         <p class="note">
-          They are in neither the table nor its totals, though their sender got a success. When they are dealt with,{' '}
+          Rejected records are in neither the table nor its totals, though their sender got a success. When you have
+          dealt with them,{' '}
           <code>
             tidemark erase <Text of={stream} />
           </code>{' '}

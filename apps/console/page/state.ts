@@ -83,7 +83,7 @@ export function useLoad<Value>(load: () => Promise<Value>, key = '', everyMs: Ev
       setState({ key, ...loaded });
       const status = loaded.error?.status ?? 200;
       const usualMs = typeof everyMs !== 'function' ? everyMs : loaded.value ? everyMs(loaded.value) : LIVE_MS;
-      const waitMs = status === 0 || status >= 500 ? LIVE_MS : status === 200 || status === 404 ? usualMs : null;
+      const waitMs = status === 0 || status >= 500 ? LIVE_MS : [200, 404, 409].includes(status) ? usualMs : null;
       if (isLive && waitMs !== null) later(Math.max(waitMs, PAUSE_FACTOR * (performance.now() - startedMs)));
     };
     void run();

@@ -39,7 +39,7 @@ export function Tables({ chosen }: { chosen: string | undefined }) {
   const columns: Column<TableFile>[] = [
     ['Table', ({ name }) => <Link to={path`#/tables/${tenant}/${name}`} text={name} />],
     ['Id', (table) => <Text of={idOf(table)} />],
-    ['Totals', ({ totals }) => <Text of={Object.keys(totals ?? {}).join(', ') || 'none'} />, 'wide'],
+    ['Totals', ({ totals }) => <Text of={Object.keys(totals ?? {}).join(', ') || 'none'} />],
     ['Rejects', ({ name }) => <RejectsBadge tenant={tenant} table={name} />],
   ];
   return (

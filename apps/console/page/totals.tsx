@@ -12,10 +12,9 @@ import {
   measuresOf,
   periodNamer,
   periodsOf,
-  unreadableOf,
 } from './groups.ts';
 import { count, counted, jsonText, visible } from './text.ts';
-import { Card, Link, Loaded, Text } from './widgets.tsx';
+import { Card, Link, Loaded, Text, Warning } from './widgets.tsx';
 
 const BARS_MAX = 10;
 const PERIODS_MAX = 400;
@@ -46,22 +45,19 @@ export function Total({ stream, name, rule }: { stream: string; name: string; ru
         <Text of={described(rule)} />
       </p>
       <Loaded of={found}>
-        {({ items, next }) => {
-          if (items.length === 0 && next === null) return <p class="empty">No event has been counted yet.</p>;
+        {({ items, next, warning }) => {
+          if (items.length === 0 && next === null)
+            return warning ? <Warning of={warning} /> : <p class="empty">No event has been counted yet.</p>;
           const groups = items.map((one) => groupOf(one, rule, measure));
           return (
             <>
+              <Warning of={warning} />
               {next !== null && (
                 <p class="notice warn">
                   This is only a part of the total: its first {counted(items.length, 'group')}, in the order of their
                   ids.
                 </p>
               )}
-              {[...unreadableOf(items)].map(([member, times]) => (
-                <p class="notice warn">
-                  Left out as unreadable: {counted(times, 'value')} of <Text of={member} />.
-                </p>
-              ))}
               {at < 0 ? (
                 <Bars groups={groups} place={place} />
               ) : (

@@ -60,6 +60,14 @@ export const Time = ({ of }: { of: string }) => (
   </time>
 );
 
+/** What a service says about its answer, if anything. */
+export const Warning = ({ of }: { of: string | null | undefined }) =>
+  of ? (
+    <p class="notice warn" role="alert">
+      <Text of={of} max={2000} />
+    </p>
+  ) : null;
+
 export function Loaded<Value>({ of, children }: { of: Loading<Value>; children: (value: Value) => Children }) {
   if (of.error?.status === 403)
     return (

@@ -34,6 +34,7 @@ const TABLES = {
   events: { id_field: 'event_id' },
   rides: {
     id_field: 'no',
+    sender: { format: 'json' },
     schema: { type: 'object', required: ['fare'], properties: { no: { type: 'integer' }, fare: { type: 'number' } } },
     totals: {
       per_customer: { by: ['customer'], sum: ['fare', 'tip'] },
@@ -336,7 +337,7 @@ browserTest(
       open(browser, 'admin', '#/tables/0/rides'),
       open(browser, 'reader', '#/streams/0.rides/ops'),
     ]);
-    await shows(page, '.notice.warn', '1 value of tip');
+    await shows(page, '.notice.warn', '"tip" is no number');
     expect(await textsOf(page, '.bars b')).toEqual(['9,007,199,254,740,993', '0.30']);
     await page.waitForSelector('[title="2026-03-01: 0.10"] + [title="2026-03-02: 9,007,199,254,740,993.2"]');
     await page.selectOption('[aria-label=Groups]', 'Bo');
