@@ -35,11 +35,13 @@ function record(history: Point[], values: (number | bigint | null | undefined)[]
 }
 
 function useService(name: Service) {
-  const { value: replicas } = useLoad(async () => {
+  const { value: replicas, error } = useLoad(async () => {
     const stats = await get<Stats>(name, '/v1/stats');
     return (known[name] = withAnswer(known[name], stats));
   });
-  const ready = useLoad(() => get<{ warnings?: string[]; checks?: object }>(name, '/readyz'), '', SLOW_MS);
+  // Asked seldom, but at once when the service stops or begins to answer.
+  const isAway = `${error !== undefined}`;
+  const ready = useLoad(() => get<{ warnings?: string[]; checks?: object }>(name, '/readyz'), isAway, SLOW_MS);
   const failed = Object.entries(ready.value?.checks ?? {}).filter(([, result]) => result !== 'ok');
   return {
     name,

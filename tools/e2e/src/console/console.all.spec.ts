@@ -452,6 +452,9 @@ serverTests('dynamodb')(
       await page.waitForSelector('td code');
       for (const column of ['Seq', 'Value'])
         expect(await textsOf(page, `[data-label=${column}]`)).toEqual(['6', '5', '3', '2', '1']);
+      await shows(page, '[aria-label=Problems]', 'The watermark waits at 1 hole');
+      await page.evaluate('{ const now = performance.now.bind(performance); performance.now = () => now() + 10_000; }');
+      await shows(page, '[aria-label=Problems]', 'The fold is not advancing, so the documents lack 1 op');
       await page.click('text="Shards"');
       await shows(page, '.badge', '1 worker');
     }),
