@@ -94,9 +94,13 @@ async function bestLookup(ask: Ask, stream: string, possible: readonly Lookup[])
   return narrowest(lookups, counts);
 }
 
+/** One look-up for each id. With `id = ANY` the planner reads the whole kind as long as its statistics do not know the stream. */
 const SEVERAL = `
-  SELECT ${CELL} FROM view_cells
-  WHERE stream = $1 AND epoch = ${SHOWN} AND kind = $2 AND id = ANY ($3) AND value IS NOT NULL ORDER BY id, field, member`;
+  SELECT ${CELL} FROM unnest($3::text[]) AS found (wanted), LATERAL (
+    SELECT ${CELL} FROM view_cells
+    WHERE stream = $1 AND epoch = ${SHOWN} AND kind = $2 AND id = wanted AND value IS NOT NULL OFFSET 0
+  ) cells
+  ORDER BY id, field, member`;
 
 /** The next documents that an index finds; the reader decides which of them are meant. */
 async function readFound(
