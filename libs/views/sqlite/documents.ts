@@ -29,7 +29,7 @@ export function prepareDocuments(handle: Handle): Sync<'document' | 'documents'>
       const find = handle.prepare<[object], string>(idsOf(lookup, from !== null)).pluck();
       const ids = find.all({ stream, after: from, ...keysOf(lookup) });
       for (const id of ids)
-        for (const row of one.iterate({ stream, kind: lookup.index.kind, id }))
+        for (const row of one.all({ stream, kind: lookup.index.kind, id }))
           if (!reader.take(row)) return reader.page(false);
       if (ids.length < FOUND_MAX) return reader.page(true);
       from = ids.at(-1)!;
