@@ -54,9 +54,10 @@ async function firstPage(url: string): Promise<string[]> {
 }
 
 async function runOn(stores: NodeJS.ProcessEnv): Promise<void> {
-  const tables = path.join(folder, 'tables');
-  mkdirSync(tables);
-  const withTables = { ...stores, TIDEMARK_TABLES_DIR: tables };
+  const settings = path.join(folder, 'settings');
+  const tables = path.join(settings, '0', 'tables');
+  mkdirSync(tables, { recursive: true });
+  const withTables = { ...stores, TIDEMARK_TABLES_DIR: settings };
   const relay = await start('relay', {}, current);
   const others = Array.from({ length: OTHERS }, (_, nth): [string, string] => [`a${nth}`, 'Al']);
   await foldByRelease(relay.url, stores, [...others, ['y', 'Bo']]);
