@@ -40,14 +40,15 @@ services:
     image: tidemark-ingest
     ports: ['127.0.0.1:8780-8781:8788']
     volumes: ['./settings:/settings:ro']
-    environment: { <<: *environment, INGEST_ADDR: 0.0.0.0:8788, INGEST_SETTINGS_DIR: /settings }
+    environment: { <<: *environment, INGEST_ADDR: 0.0.0.0:8788, TIDEMARK_TABLES_DIR: /settings }
 
   fold-worker:
     <<: *app
     build: { context: .., dockerfile: docker/Dockerfile, args: { APP: fold-worker } }
     image: tidemark-fold-worker
     ports: ['127.0.0.1:8790-8791:8789']
-    environment: { <<: *environment, FOLD_ADDR: 0.0.0.0:8789 }
+    volumes: ['./settings:/settings:ro']
+    environment: { <<: *environment, FOLD_ADDR: 0.0.0.0:8789, TIDEMARK_TABLES_DIR: /settings }
 
   postgres:
     extends: { file: compose.yaml, service: postgres }

@@ -27,7 +27,7 @@ services:
     image: tidemark-test-fold-worker
     deploy: { replicas: 2 }
     restart: 'no'
-    volumes: !reset []
+    volumes: !override ['./settings:/settings:ro']
     depends_on: !reset {}
     ports: !override ['127.0.0.1::8789']
     healthcheck: *patient

@@ -51,7 +51,7 @@ services:
     environment:
       <<: *environment
       INGEST_ADDR: 0.0.0.0:8788
-      INGEST_SETTINGS_DIR: /settings
+      TIDEMARK_TABLES_DIR: /settings
       INGEST_DEDUPE: embedded
 
   fold-worker:
@@ -60,9 +60,11 @@ services:
     image: tidemark-fold-worker
     ports: ['127.0.0.1:8789:8789']
     depends_on: { relay: { condition: service_healthy } }
+    volumes: ['data:/data', './settings:/settings:ro']
     environment:
       <<: *environment
       FOLD_ADDR: 0.0.0.0:8789
+      TIDEMARK_TABLES_DIR: /settings
       FOLD_OP_STORE: sqlite
       FOLD_FEED: op-store
       FOLD_VIEWS: sqlite

@@ -29,9 +29,9 @@ settings:
 #   FOLD_REDUCERS: {configMap: reducers, key: reducers.json}
 files: {}
 
-# Tenants and tables of ingest: files by their paths (docs/operating/tables.md), such as
-#   acme/tenant.json: {}
-#   acme/tables/orders.json: {id_field: order_id}
+# Tenants and tables, for ingest and the fold-worker: files by their paths (docs/operating/tables.md), such as
+#   acme/tenant.json: {budget: 1073741824}
+#   acme/tables/orders.json: {id_field: order_id, totals: {per_day: {by: [{every: day}], sum: [total]}}}
 # Empty: tenant 0 with one open table, events.
 tenants: {}
 

@@ -234,19 +234,22 @@ helmTest('settings in Secrets and ConfigMaps are mounted as files of the service
   expect(environment(podOf(objects, 'tidemark-relay').containers[0])).not.toHaveProperty('FOLD_REDUCERS');
 });
 
-helmTest('tenants and tables become the folder of settings that ingest reads', async (helm) => {
-  const tenants = { 'acme/tenant.json': {}, 'acme/tables/t%2Es.json': { id_field: 'order_id' } };
+helmTest('tenants and tables become one folder that ingest and the fold-worker read', async (helm) => {
+  const tenants = { 'acme/tenant.json': {}, 'acme/tables/t%2Es.json': { id_field: 'order_id', revision: 1 } };
   const objects = await render(helm.file, { preset: 'postgres', tenants });
   const { data = {} } = named(objects, 'ConfigMap', 'tidemark-tenants');
-  const ingest = podOf(objects, 'tidemark-ingest');
-  const volume = ingest.volumes.find(({ name }: { name: string }) => name === 'tenants');
-  const folder = volume.configMap.items.map(({ key, path }: { key: string; path: string }) => [
-    path,
-    JSON.parse(data[key] ?? ''),
-  ]);
-  expect(Object.fromEntries(folder)).toEqual(tenants);
-  const { mountPath } = ingest.containers[0].volumeMounts.find(({ name }: { name: string }) => name === 'tenants');
-  expect(environment(ingest.containers[0])).toMatchObject({ INGEST_SETTINGS_DIR: mountPath });
+  for (const app of ['ingest', 'fold-worker']) {
+    const pod = podOf(objects, `tidemark-${app}`);
+    const volume = pod.volumes.find(({ name }: { name: string }) => name === 'tenants');
+    const folder = volume.configMap.items.map(({ key, path }: { key: string; path: string }) => [
+      path,
+      JSON.parse(data[key] ?? ''),
+    ]);
+    expect(Object.fromEntries(folder)).toEqual(tenants);
+    const { mountPath } = pod.containers[0].volumeMounts.find(({ name }: { name: string }) => name === 'tenants');
+    expect(environment(pod.containers[0])).toMatchObject({ INGEST_SETTINGS_DIR: mountPath });
+  }
+  expect(environment(podOf(objects, 'tidemark-relay').containers[0])).not.toHaveProperty('INGEST_SETTINGS_DIR');
 });
 
 helmTest('pods may call the addresses in their settings and DNS, and nothing else', async (helm) => {
@@ -484,6 +487,7 @@ const REFUSED: readonly (readonly [string, object, readonly RegExp[]])[] = [
         DATABASE_URL: 'postgres://me:word@db/tidemark',
         AWS_SECRET_ACCESS_KEY: 'word',
         INGEST_SETTINGS_DIR: '/tenants',
+        TIDEMARK_TABLES_DIR: '/tenants',
         OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4318',
       },
       tenants: { 'acme/tenant.json': {} },
@@ -500,6 +504,7 @@ const REFUSED: readonly (readonly [string, object, readonly RegExp[]])[] = [
       /^settings\.DATABASE_URL: everyone .* could read this secret: use files\.DATABASE_URL\.secret=NAME$/m,
       /^settings\.AWS_SECRET_ACCESS_KEY: everyone .*: use pod\.env with a secretKeyRef$/m,
       /^settings\.INGEST_SETTINGS_DIR: must be empty/m,
+      /^settings\.TIDEMARK_TABLES_DIR: must be empty/m,
       /^settings\.OTEL_EXPORTER_OTLP_ENDPOINT: must be a URL with its scheme.*it is "collector:4318"$/m,
       /^files\.DATABASE_URL: is in the settings too.*: remove it there, or set files\.DATABASE_URL=null$/m,
       /^hosts: has no effect without ingress\.enabled or httpRoute\.enabled$/m,

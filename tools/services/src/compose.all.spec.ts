@@ -81,7 +81,7 @@ test('SEC-3: compose.postgres.yaml runs two confined replicas of each app, which
 }, 180_000);
 
 test.each(['compose.yaml', 'compose.postgres.yaml'])(
-  'OPS-2: every setting that %s gives to an app is one that the app declares',
+  'OPS-2: every setting that %s gives to an app is one that the app declares, and two apps share the tables',
   async (file) => {
     await unlessAbsent(file, async () => {
       const { services } = await composed(file);
@@ -92,6 +92,7 @@ test.each(['compose.yaml', 'compose.postgres.yaml'])(
           'libs/service-kit/auth/settings.ts',
           'libs/service-kit/settings/broker-settings.ts',
           'libs/service-kit/settings/store-settings.ts',
+          'libs/service-kit/settings/tables-settings.ts',
           `libs/stores/settings/${app}.ts`,
           `apps/${app}/src/config.ts`,
         ]
@@ -100,6 +101,12 @@ test.each(['compose.yaml', 'compose.postgres.yaml'])(
         const given = Object.keys(services[app]?.environment ?? {}).filter((name) => ours.test(name));
         expect({ app, unknown: given.filter((name) => !declared.includes(`${name}:`)) }).toEqual({ app, unknown: [] });
       }
+      const tables = { source: docker('settings'), target: '/settings', read_only: true };
+      for (const app of ['ingest', 'fold-worker'])
+        expect(services[app]).toMatchObject({
+          environment: { TIDEMARK_TABLES_DIR: tables.target },
+          volumes: expect.arrayContaining([expect.objectContaining(tables)]),
+        });
     });
   },
   180_000,

@@ -17,7 +17,8 @@ env:
   {{- range $name, $file := .service.files }}
   - { name: {{ $name }}{{ if not (or (hasSuffix "_FILE" $name) (eq $name "FOLD_REDUCERS")) }}_FILE{{ end }}, value: /etc/tidemark/{{ $name }}{{ ext $file.key }} }
   {{- end }}
-  {{- if and .values.tenants (eq .service.key "ingest") }}
+  {{- if and .values.tenants (has .service.key (list "ingest" "foldWorker")) }}
+  {{- /* The older name of TIDEMARK_TABLES_DIR, because the image of an earlier release refuses the newer one. */}}
   - { name: INGEST_SETTINGS_DIR, value: /etc/tidemark-tenants }
   {{- end }}
 ports:
@@ -37,7 +38,7 @@ resources: {{- toYaml $options.resources | nindent 2 }}
 {{- $mounts := $options.volumeMounts }}
 {{- if .service.files }}{{ $mounts = append $mounts (dict "name" "files" "mountPath" "/etc/tidemark" "readOnly" true) }}{{ end }}
 {{- if .pod.hasVolume }}{{ $mounts = append $mounts (dict "name" "data" "mountPath" "/data") }}{{ end }}
-{{- if and .values.tenants (eq .service.key "ingest") }}{{ $mounts = append $mounts (dict "name" "tenants" "mountPath" "/etc/tidemark-tenants" "readOnly" true) }}{{ end }}
+{{- if and .values.tenants (has .service.key (list "ingest" "foldWorker")) }}{{ $mounts = append $mounts (dict "name" "tenants" "mountPath" "/etc/tidemark-tenants" "readOnly" true) }}{{ end }}
 {{- with $mounts }}
 volumeMounts: {{- toYaml . | nindent 2 }}
 {{- end }}

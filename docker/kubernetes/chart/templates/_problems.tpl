@@ -189,8 +189,10 @@ settings.{{ $setting }}: must be 0.0.0.0 or [::] with a port, such as 0.0.0.0:87
 files.{{ $name }}: is in the settings too, and a service takes only one: remove it there, or set files.{{ $name }}=null
 {{- end }}
 {{- end }}
-{{- if and $.values.tenants $set.INGEST_SETTINGS_DIR }}
-settings.INGEST_SETTINGS_DIR: must be empty, because the files of `tenants` have a folder of their own
+{{- range $name := list "INGEST_SETTINGS_DIR" "TIDEMARK_TABLES_DIR" }}
+{{- if and $.values.tenants (get $set $name) }}
+settings.{{ $name }}: must be empty, because the files of `tenants` have a folder of their own
+{{- end }}
 {{- end }}
 {{- range $name := list "name" "instance" "component" }}
 {{- if hasKey ($options.labels | default dict) (printf "app.kubernetes.io/%s" $name) }}

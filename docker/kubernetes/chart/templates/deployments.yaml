@@ -64,7 +64,7 @@ spec:
         {{- /* 288 is 0440. */}}
         {{- $volumes = append $volumes (dict "name" "files" "projected" (dict "defaultMode" 288 "sources" $sources)) }}
       {{- end }}
-      {{- if and $model.values.tenants (has .component (list "ingest" "all")) }}
+      {{- if and $model.values.tenants (has .component (list "ingest" "fold-worker" "all")) }}
         {{- $items := list }}
         {{- range $path, $_ := $model.values.tenants }}
           {{- $items = append $items (dict "key" (include "tidemark.tenantKey" $path) "path" $path) }}
