@@ -12,9 +12,6 @@ const BY_MAX = 4;
 const AMOUNTS_MAX = 16;
 const REVISION_MAX = 1_000_000_000;
 
-/** A total has these members beside those that it groups by. */
-const OWN_MEMBERS = ['count', 'sum', 'min', 'max', 'unreadable'];
-
 /** The members of a table's file that the fold-worker uses. */
 export const foldMembers = (table: string) => ({
   indexed: fields(INDEXED_MAX),
@@ -81,9 +78,6 @@ const period = z
 const grouping = z.unknown().transform((given, context): Grouping => {
   const parsed = (typeof given === 'string' ? member : period).safeParse(given);
   for (const issue of parsed.error?.issues ?? []) context.addIssue({ ...issue });
-  const name = parsed.data?.field?.text ?? '';
-  if (OWN_MEMBERS.includes(name))
-    return refuse(context, `a total has its own member "${name}"; write this one as the pointer "/${name}"`);
   return parsed.data ?? z.NEVER;
 });
 
@@ -92,7 +86,7 @@ const total = z.strictObject({
   by: z
     .array(grouping, 'must be a list of what the records are grouped by; [] makes one group of all')
     .max(BY_MAX, `can have at most ${BY_MAX} members`)
-    .refine((all) => areDistinct(all.map((one) => one.field?.text ?? '')), 'a member is given twice'),
+    .refine((all) => areDistinct(all.map((one) => JSON.stringify(one))), 'a member is given twice'),
   sum: fields(AMOUNTS_MAX),
   min: fields(AMOUNTS_MAX),
   max: fields(AMOUNTS_MAX),

@@ -14,6 +14,8 @@ export interface Listener {
   readonly port: number;
 }
 
+export const CONSOLE: Listener = { app: 'console', setting: 'CONSOLE_ADDR', port: 8790 };
+
 /** Where it answers if it runs on this machine with these settings. */
 export function localUrl({ setting, port }: Listener, env: NodeJS.ProcessEnv = process.env): string {
   return `http://${(env[setting] || `127.0.0.1:${port}`).replace(/^(0\.0\.0\.0|\[::\]):/, '127.0.0.1:')}`;

@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import type { EnvFile } from './env-file.ts';
 import { EXIT, messageOf, say, sayTable, usage } from './terminal.ts';
 
 /** The help text of each option. `'tenant ID'` is `--tenant` with a value, `'all'` is the flag `--all`. */
@@ -39,6 +40,8 @@ export interface Host {
   readonly isScript: boolean;
   /** In an image: its one app, which lies directly in `apps()`. */
   readonly image?: string;
+  /** What `./.env` has added to the environment. */
+  readonly envFile?: EnvFile | null;
   /** For the services. */
   readonly nodeFlags: readonly string[];
   /** Where the services may keep compiled code. */

@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
+import type { Decimal } from './csv/cells.ts';
 import { type Column, type ColumnOptions, Columns, type Note } from './csv/columns.ts';
 import { Footer } from './csv/footer.ts';
 import { findHeader, type Header, type HeaderOptions } from './csv/header.ts';
@@ -9,7 +10,7 @@ import { Problem } from './terminal.ts';
 
 export interface CsvOptions extends HeaderOptions, ColumnOptions {
   /** Called with the columns that have names, before the first record. */
-  readonly found?: (line: number, columns: readonly Column[]) => void;
+  readonly found?: (line: number, columns: readonly Column[], decimal: Decimal) => void;
   /** Gets what a person should know about how the file was read. */
   readonly warn?: (line: number, text: string) => void;
 }
@@ -117,7 +118,7 @@ class Table {
     const [idAt] = header.ids.keys();
     this.#footer = new Footer(idAt, named.length);
     this.#line = 1 + countLines(head.slice(0, header.end));
-    options.found?.(header.line, named);
+    options.found?.(header.line, named, this.#columns.decimal);
     if (idAt === undefined && named.some((column) => /^[-\d.,:/T ]*\d$|@/.test(column.name)))
       this.#note(
         'header',

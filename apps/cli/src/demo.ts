@@ -1,5 +1,10 @@
+import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
 import { Readable } from 'node:stream';
 import { highest } from '@tidemark/kernel';
+import { tablesFolderOf, withStoreDefaults } from '@tidemark/service-kit/store-defaults';
+import { viewsFile } from '@tidemark/stores/files';
 import type { Service } from './addresses.ts';
 import { Api, type Int64, streamRoute } from './api.ts';
 import { jumpsAt } from './fold.ts';
@@ -15,6 +20,24 @@ const TABLE = 'events';
 const STREAM = `0.${TABLE}`;
 const FAILURES_SHOWN = 5;
 const DOCUMENT_CHARS_SHOWN = 800;
+
+const TOTAL = 'demo_total';
+const GROUPS_SHOWN = 3;
+
+/**
+ * Gives the table of the demo a total, in a new folder that `env` then names, and returns that folder. Null: the settings have tables of
+ * their own, or views that were there before. A total stays with its views, and the demo must not change those of a deployment.
+ */
+export function giveTotal(env: NodeJS.ProcessEnv, isSample: boolean): string | null {
+  const stores = withStoreDefaults(env);
+  if (tablesFolderOf(env) !== null || stores.FOLD_VIEWS !== 'sqlite' || existsSync(viewsFile(stores))) return null;
+  const rule = isSample ? { by: ['customer'], sum: ['total_cents'] } : { by: [] };
+  const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-demo-'));
+  mkdirSync(path.join(folder, '0', 'tables'), { recursive: true });
+  writeFileSync(path.join(folder, '0', 'tables', `${TABLE}.json`), JSON.stringify({ totals: { [TOTAL]: rule } }));
+  env.TIDEMARK_TABLES_DIR = folder;
+  return folder;
+}
 
 /** Posts every record, waits until all of them are folded, and prints the counts. Resolves to the exit code. */
 export async function playDemo(urls: Urls, input: Input = sample(), json = false): Promise<number> {
@@ -38,14 +61,17 @@ export async function playDemo(urls: Urls, input: Input = sample(), json = false
   const { accepted, duplicates, failed } = upload.counts;
   const counts = { accepted, duplicates, failed, folded: await seqsBetween(fold, BigInt(before.folded_through), head) };
   const rate = Math.round((accepted + duplicates + failed) / seconds);
-  const document = await firstDocument(fold);
-  if (json) sayJson({ ...counts, seconds, records_per_second: rate, failures, document });
+  const [document] = await firstDocuments(fold, TABLE, 1);
+  const total = (await firstDocuments(fold, TOTAL, GROUPS_SHOWN)).map(({ fields }) => fields.body);
+  if (json) sayJson({ ...counts, seconds, records_per_second: rate, failures, document, total });
   else {
     sayTable([[], ...Object.entries(counts), ['seconds', seconds.toFixed(2)], ['records/s', rate]]);
     sayAll(failures.map(({ record, error }) => `  record ${record}: ${error}`));
     if (failed > failures.length) say(`  ... and ${failed - failures.length} more`);
     if (document !== undefined)
       sayAll(['', `one folded document of ${STREAM}:`, shortened(JSON.stringify(document), DOCUMENT_CHARS_SHOWN)]);
+    const title = `a total, which counts each event once${total.length === GROUPS_SHOWN ? '; its first groups' : ''}:`;
+    if (total.length > 0) sayAll(['', title, ...total.map((group) => JSON.stringify(group))]);
   }
   if (accepted + duplicates > 0) return EXIT.ok;
   complain(`no record of ${input.name} was accepted`);
@@ -71,7 +97,11 @@ function sample(): Input {
   return { name: 'a generated sample', bytes, share: () => undefined };
 }
 
-async function firstDocument(fold: Api): Promise<object | undefined> {
-  const route = `${streamRoute(STREAM)}/documents/${TABLE}?limit=1`;
-  return (await fold.verbatim<{ documents: object[] }>(route)).documents[0];
+interface Document {
+  readonly fields: { readonly body?: unknown };
+}
+
+async function firstDocuments(fold: Api, kind: string, limit: number): Promise<readonly Document[]> {
+  const route = `${streamRoute(STREAM)}/documents/${kind}?limit=${limit}`;
+  return (await fold.verbatim<{ documents: Document[] }>(route)).documents;
 }

@@ -228,7 +228,7 @@ function* foldProblems(worker: WorkerStatus, streams: readonly Stream[]): Genera
 const SAME_LOG = 'check that RELAY_STORE and FOLD_OP_STORE name the same log';
 
 /** A cure may be pasted into a shell, and anybody who writes chooses the name of a stream. */
-const quoted = (name: string): string => (/^[\w.-]+$/.test(name) ? name : `'${name.replaceAll("'", `'\\''`)}'`);
+export const quoted = (name: string): string => (/^[\w.-]+$/.test(name) ? name : `'${name.replaceAll("'", `'\\''`)}'`);
 
 /** `fromMs` and `untilMs` enclose the moment at which the facts were read. */
 export function* judgeDatabase(facts: DatabaseFacts, fromMs: number, untilMs: number): Generator<Finding> {

@@ -1,10 +1,13 @@
 import path from 'node:path';
 import manifest from '../../../package.json' with { type: 'json' };
 import { type Command, type Group, type Host, runCommand } from './command.ts';
+import { loadEnvFile } from './env-file.ts';
 import { complain, EXIT, flush, Problem, say, sayTable, usage } from './terminal.ts';
 
 /** In the order of `--help`. Each is loaded when it is used. */
 const COMMANDS: Readonly<Record<string, () => Promise<Command | Group>>> = {
+  init: async () => (await import('./init.ts')).init,
+  table: async () => (await import('./table.ts')).table,
   start: async () => (await import('./start.ts')).start,
   demo: async () => (await import('./start.ts')).demo,
   ingest: async () => (await import('./ingest.ts')).ingest,
@@ -56,7 +59,10 @@ async function dispatch(args: readonly string[], host: Host): Promise<number> {
   const load = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
   if (load === undefined) throw usage(`no command ${name}; there are: ${Object.keys(COMMANDS).join(', ')}`);
   const script = name === 'start' ? 'npm start --' : `npm run ${name} --`;
-  return runCommand(host.isScript ? script : `tidemark ${name}`, await load(), rest, host);
+  // A demo must not post its sample into the stores of the folder in which it happens to run.
+  const standsApart = name === 'demo' || rest.some((arg) => ['--demo', '--help', '-h'].includes(arg));
+  const envFile = standsApart ? null : loadEnvFile(process.env);
+  return runCommand(host.isScript ? script : `tidemark ${name}`, await load(), rest, { ...host, envFile });
 }
 
 async function overview(args: readonly string[]): Promise<number> {

@@ -18,6 +18,9 @@ export function startProblems(
     problems.push(
       'TIDEMARK_METRICS_ADDR: the three services cannot share one address; use port 0, and each takes a free port',
     );
+  // The folder is created before the services check their settings.
+  if (/\p{Cc}/u.test(env.TIDEMARK_DATA ?? ''))
+    return ['TIDEMARK_DATA: a path cannot have a control character; save the file that sets it with Unix line ends'];
   if (demo && auth && auth !== 'none')
     problems.push(`TIDEMARK_AUTH: the demo sends no credentials; it cannot run with ${auth}`);
   return problems.concat(otherLog(env) ?? []);

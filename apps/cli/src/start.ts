@@ -4,50 +4,56 @@ import { hostname } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
-import { type Listener, localUrl, SERVICES } from './addresses.ts';
+import { CONSOLE, type Listener, localUrl, SERVICES } from './addresses.ts';
 import { Api } from './api.ts';
 import type { Call, Command } from './command.ts';
 import { holdFolder } from './data-folder.ts';
-import { playDemo, type Urls } from './demo.ts';
+import { giveTotal, playDemo, type Urls } from './demo.ts';
+import { describeEnvFile } from './env-file.ts';
 import { openInput } from './input.ts';
 import { startProblems } from './start-rules.ts';
 import { serviceEnv, Supervisor } from './supervisor.ts';
 import { healthOf } from './survey.ts';
-import { complain, EXIT, Problem, say, sayAll, sayJson, sayTable, usage, withProgress } from './terminal.ts';
+import { complain, EXIT, Problem, say, usage, withProgress } from './terminal.ts';
+import { welcome } from './welcome.ts';
 
 export const start: Command = {
   summary: 'run relay, ingest, fold-worker and the console until Ctrl-C',
   args: '[FILE]',
-  options: { demo: 'instead: post FILE or a sample, wait for the documents, print counts and exit' },
+  options: { demo: 'instead: post FILE or a sample, wait for the documents, print counts and a total, and exit' },
   notes: [
     'Data is kept in ./data (TIDEMARK_DATA), and logs in its subfolder logs. RELAY_ADDR, INGEST_ADDR, FOLD_ADDR and CONSOLE_ADDR',
-    'set the addresses, as host:port. All settings are environment variables: docs/operating/configuration.md',
+    'set the addresses, as host:port. All settings are environment variables, also from ./.env: docs/operating/configuration.md',
   ],
   stopsItself: true,
   run: (call) => (call.flags.has('demo') ? runDemo(call) : serve(call)),
 };
 
 export const demo: Command = {
-  summary: 'start services of its own, post FILE or a sample, wait for the documents, print counts and exit',
+  summary:
+    'start services of its own, post FILE or a sample, wait for the documents, print counts and a total, and exit',
   args: '[FILE]',
-  notes: ['It uses free ports and a temporary folder, unless settings such as TIDEMARK_DATA name others.'],
+  notes: [
+    'It uses free ports and a temporary folder, unless settings such as TIDEMARK_DATA name others. It does not read ./.env.',
+  ],
   stopsItself: true,
   run: runDemo,
 };
 
-const CONSOLE: Listener = { app: 'console', setting: 'CONSOLE_ADDR', port: 8790 };
 const THREE: readonly Listener[] = Object.values(SERVICES);
 
 async function serve(call: Call): Promise<number> {
   if (call.args.length > 0) throw usage(`unknown arguments: ${call.args.join(' ')}; only --demo takes a file`);
   const env = serviceEnv();
   const services = [...THREE, CONSOLE];
+  // Before the services start, because a setting of the file may be why they do not.
+  if (call.host.envFile && !call.json) say(describeEnvFile(call.host.envFile));
   refuse(startProblems(env, services, { demo: false }));
   // Services on other ports are usually a second set, which must not compete for the console's port.
   const isSecond = THREE.some((service) => !localUrl(service, env).endsWith(`:${service.port}`));
   env.CONSOLE_ADDR ||= await freeAddress(isSecond ? 0 : CONSOLE.port).catch(() => freeAddress(0));
-  return supervise(call, env, services, () => {
-    welcome(call, env, services);
+  return supervise(call, env, services, async () => {
+    await welcome(call, env, services);
     return new Promise(() => {});
   });
 }
@@ -61,6 +67,7 @@ async function runDemo(call: Call): Promise<number> {
   refuse(startProblems(env, THREE, { demo: true }));
   const [file] = call.args;
   const input = file === undefined ? undefined : openInput(file, call.flags.has('demo') ? '--demo: ' : '');
+  const tables = giveTotal(env, input === undefined);
   try {
     const code = await supervise(call, env, THREE, () => playDemo(urlsOf(env), input, call.json));
     if (own !== null) rmSync(own, { recursive: true, force: true });
@@ -68,6 +75,8 @@ async function runDemo(call: Call): Promise<number> {
   } catch (error) {
     if (own !== null && existsSync(own)) complain(`the demo left its data and logs in ${own}`);
     throw error;
+  } finally {
+    if (tables !== null) rmSync(tables, { recursive: true });
   }
 }
 
@@ -158,35 +167,4 @@ function stopAsked({ host, json }: Call, supervisor: Supervisor): Promise<undefi
   host.orphaned.addEventListener('abort', () => asked.resolve(undefined));
   if (host.orphaned.aborted) asked.resolve(undefined);
   return asked.promise.finally(() => json || say('stopping'));
-}
-
-function welcome({ json, host }: Call, env: NodeJS.ProcessEnv, services: readonly Listener[]): void {
-  const [data, reducers] = [folderOf(env), env.FOLD_REDUCERS || null];
-  const urlOf = (one: Listener) => localUrl(one, env) + (one === CONSOLE ? (env.CONSOLE_PATH ?? '') : '');
-  const urls = services.map((one) => [one.app, urlOf(one)] as const);
-  if (json) return sayJson({ pid: process.pid, urls: Object.fromEntries(urls), data, logs: `${data}/logs`, reducers });
-  sayTable(urls);
-  sayAll([
-    `data in ${data}, logs in ${data}/logs; Ctrl-C stops`,
-    `folds events ${reducers ? `and what ${reducers} declares` : 'and every op of the type "set"'}`,
-    '',
-    'Try:',
-    ...examples(env, host.isScript ? 'npm run token --' : 'tidemark token').map((line) => `  ${line}`),
-  ]);
-}
-
-/** What ingest returns in Tidemark-Op. The second command waits for this op, so that all lines can be pasted at once. */
-const HELLO_OP = 'd74ea5078f119ad07eac64c0e60819e2';
-
-function examples(env: NodeJS.ProcessEnv, tokenCommand: string): string[] {
-  const [urls, auth] = [urlsOf(env), env.TIDEMARK_AUTH];
-  const asked = auth === 'tokens' || auth === 'jwt';
-  const make = auth === 'tokens' ? `: ${tokenCommand} --name me --tenants 0` : '';
-  const curl = asked ? 'curl -s -H "authorization: Bearer $TOKEN"' : 'curl -s';
-  return [
-    ...(asked ? [`TOKEN=...  # a token that may read and write tenant 0${make}`] : []),
-    `${curl} '${urls.ingest}/v1/ingest?table=events' -w '\\n' -H 'content-type: application/json' -d '{"event_id":"hello-1","text":"first"}'`,
-    `${curl} '${urls.fold}/v1/streams/0.events/documents/events/hello-1?min_op=${HELLO_OP}&wait=10' -w '\\n'`,
-    `${curl} '${urls.relay}/streams/0.events/ops?since=0' -w '\\n'`,
-  ];
 }

@@ -4,6 +4,7 @@ import path from 'node:path';
 import { z } from 'zod';
 import { SettingsProblem, address, describeSettings, parseSettings, secret, whole } from './settings.ts';
 import { sharedSettings } from './shared-settings.ts';
+import { tablesRule } from './tables-settings.ts';
 
 const shape = {
   ...sharedSettings,
@@ -30,6 +31,22 @@ test('OPS-2: defaults apply when nothing is set, and an empty value counts as un
   expect(settings.RELAY_STORE).toBe('sqlite');
   expect(settings.RELAY_PUSH_DEADLINE_SECS).toBe(20);
   expect(settings.TIDEMARK_DATA).toBe('./data');
+});
+
+test.each(['TIDEMARK_DATA', 'TIDEMARK_TABLES_DIR', 'TIDEMARK_TOKENS_FILE', 'DATABASE_URL_FILE'])(
+  'OPS-2: %s with the CR of a Windows line end is refused',
+  (name) => {
+    expect(problemsOf({ [name]: './a\r' })).toContainEqual(
+      expect.stringContaining(`${name}: a path cannot have a control character, as "./a\\r" has`),
+    );
+  },
+);
+
+test('OPS-2: the folder of tables may have both of its names, but not two places', () => {
+  expect(tablesRule({ TIDEMARK_TABLES_DIR: 'a', INGEST_SETTINGS_DIR: './a/' })).toEqual([]);
+  expect(tablesRule({ TIDEMARK_TABLES_DIR: 'a', INGEST_SETTINGS_DIR: 'b' })).toEqual([
+    expect.stringMatching(/remove one/),
+  ]);
 });
 
 test('OPS-2: every problem is reported at once, each naming its variable and the value', () => {

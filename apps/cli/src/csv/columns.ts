@@ -37,7 +37,7 @@ export class Columns {
   readonly #known: ReadonlySet<string>;
   /** The beginning of each member, as bytes. */
   readonly #keys: readonly string[];
-  readonly #decimal: Decimal;
+  readonly decimal: Decimal;
   readonly #note: Note;
 
   constructor(file: string, header: Header, { numbers, types, decimal }: ColumnOptions, note: Note) {
@@ -52,7 +52,7 @@ export class Columns {
     this.#header = header;
     this.#known = new Set(header.names.filter((name) => name !== ''));
     this.#keys = header.names.map((name, at) => `${JSON.stringify(header.ids.has(at) ? bytesOf(names[at]!) : name)}:`);
-    this.#decimal = decimal ?? (header.delimiter === ';' ? 'unsure' : 'plain');
+    this.decimal = decimal ?? (header.delimiter === ';' ? 'unsure' : 'plain');
     this.#note = note;
   }
 
@@ -87,11 +87,11 @@ export class Columns {
     const cell = isId ? trimmed(given) : given;
     if (isId && ROUNDED.test(cell)) return { error: 'is a rounded id: export the column as text' };
     if (isId && TOTAL.test(cell)) return { error: 'is taken for a row of sums, not for an id: remove the row' };
-    if (this.#decimal === 'unsure' && !isId && type.types[0] === 'text' && isAmbiguous(cell)) {
+    if (this.decimal === 'unsure' && !isId && type.types[0] === 'text' && isAmbiguous(cell)) {
       const cure = `if it means ${cell.replace('.', '')}, give --numbers ${name} --decimal comma`;
       this.#note(`point in ${name}`, line, `a total takes the point of ${quoted(cell)} for a decimal point; ${cure}`);
     }
-    const value = valueOf(cell, type, this.#decimal);
+    const value = valueOf(cell, type, this.decimal);
     return 'error' in value ? { error: `in the column ${name} ${value.error}` } : value;
   }
 

@@ -3,6 +3,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { onDemand } from '../testing/application.ts';
+import { runFirstJob } from '../testing/first-job.ts';
 import { dynamodbFoldEnv } from '../testing/fold-tables.ts';
 import { Launcher, newSite, servicePids, type Site } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
@@ -74,6 +75,16 @@ test.each([
   services.signal('SIGKILL');
   expect((await services.ended).stdout).toMatch(/stopped\n$/);
   expect(servicePids(machine).size).toBe(0);
+});
+
+test('the installed package runs the job of the manual in an empty folder', async () => {
+  const folder = path.join(machine.folder, 'empty');
+  mkdirSync(folder);
+  await runFirstJob(folder, (args) => {
+    const launcher = begin(folder, [path.join(packed, 'node_modules/.bin/tidemark'), ...args]);
+    if (args[0] === 'start') services = launcher;
+    return launcher;
+  });
 });
 
 test('npx tidemark in a checkout does not build the package', async () => {

@@ -1,0 +1,38 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { describeEnvFile, loadEnvFile } from './env-file.ts';
+
+const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-env-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+function load(content: string | Buffer, env: NodeJS.ProcessEnv = {}) {
+  writeFileSync(path.join(folder, '.env'), content);
+  const said = describeEnvFile(loadEnvFile(env, path.join(folder, '.env'))!);
+  return { env, said };
+}
+
+test('a file with a byte order mark and Windows line ends gives clean values, and the environment wins', () => {
+  const text =
+    '\uFEFFTIDEMARK_DATA=./d\r\n# a comment\r\nRELAY_ADDR=a:1\r\nDATABASE_URL="postgres://u:p@h/d"\r\nNODE_OPTIONS=x\r\n';
+  expect(load(text, { RELAY_ADDR: 'b:2' })).toEqual({
+    env: { TIDEMARK_DATA: './d', RELAY_ADDR: 'b:2', DATABASE_URL: 'postgres://u:p@h/d' },
+    said: 'settings from ./.env: DATABASE_URL, TIDEMARK_DATA; the environment overrides RELAY_ADDR; not for Tidemark: NODE_OPTIONS',
+  });
+});
+
+test('the environment also wins with the older name of a setting', () => {
+  expect(load('TIDEMARK_TABLES_DIR=a', { INGEST_SETTINGS_DIR: 'b' }).env).toEqual({ INGEST_SETTINGS_DIR: 'b' });
+});
+
+test('the file of another program changes nothing', () => {
+  expect(load('DATABASE_URL=mysql://h/d')).toEqual({
+    env: {},
+    said: 'settings from ./.env: none; not for Tidemark: DATABASE_URL',
+  });
+});
+
+test('a file that is not UTF-8 is refused, and a folder or a missing file is none', () => {
+  expect(() => load(Buffer.from('TIDEMARK_DATA=d', 'utf16le'))).toThrow(/\.env: not UTF-8 but UTF-16/);
+  expect([loadEnvFile({}, folder), loadEnvFile({}, path.join(folder, 'none'))]).toEqual([null, null]);
+});

@@ -1,0 +1,60 @@
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { parseEnv } from 'node:util';
+import { fileText } from '@tidemark/kernel';
+import { messageOf, usage } from './terminal.ts';
+
+export const ENV_FILE = '.env';
+
+/** What the file did to the environment, by the names of its variables. */
+export interface EnvFile {
+  readonly used: readonly string[];
+  /** The environment has them too, with another value. */
+  readonly overridden: readonly string[];
+  /** They are not for Tidemark. */
+  readonly ignored: readonly string[];
+}
+
+const OWN = /^(TIDEMARK|RELAY|INGEST|FOLD|CONSOLE)_/;
+/** Settings that other programs have too. */
+const SHARED = /^(DATABASE_URL(_FILE)?|NATS_URL|DYNAMODB_ENDPOINT|(AWS|OTEL)_\w+)$/;
+const OTHER_NAME: Readonly<Record<string, string>> = {
+  TIDEMARK_TABLES_DIR: 'INGEST_SETTINGS_DIR',
+  INGEST_SETTINGS_DIR: 'TIDEMARK_TABLES_DIR',
+};
+
+/**
+ * Adds the settings of the file to `env`, whose own ones win. Null: there is no such file. The folder may be that of an application with
+ * its own `.env`: a file without any name of Tidemark's own changes nothing, so that its DATABASE_URL is not taken for ours.
+ */
+export function loadEnvFile(env: NodeJS.ProcessEnv, file: string = ENV_FILE): EnvFile | null {
+  // A virtual environment of Python is often a folder of this name.
+  if (!existsSync(file) || statSync(file).isDirectory()) return null;
+  const given = readEnvFile(file);
+  const names = Object.keys(given);
+  const ours = names.some((name) => OWN.test(name)) ? names.filter((name) => OWN.test(name) || SHARED.test(name)) : [];
+  const inEnv = (name: string) => env[name] ?? env[OTHER_NAME[name] ?? name];
+  const overridden = ours.filter((name) => (inEnv(name) ?? given[name]) !== given[name]);
+  const used = ours.filter((name) => !overridden.includes(name));
+  for (const name of used) env[name] = given[name];
+  return { used, overridden, ignored: names.filter((name) => !ours.includes(name)) };
+}
+
+function readEnvFile(file: string): NodeJS.Dict<string> {
+  try {
+    return parseEnv(fileText(readFileSync(file)));
+  } catch (error) {
+    throw usage(
+      `cannot read the settings in ${file}: ${messageOf(error)}; mend the file, or run this in another folder`,
+    );
+  }
+}
+
+/** For the start of the services. Has names only, because values may be secret. */
+export function describeEnvFile({ used, overridden, ignored }: EnvFile): string {
+  const parts = [
+    `settings from ./${ENV_FILE}: ${used.join(', ') || 'none'}`,
+    ...(overridden.length > 0 ? [`the environment overrides ${overridden.join(', ')}`] : []),
+    ...(ignored.length > 0 ? [`not for Tidemark: ${ignored.join(', ')}`] : []),
+  ];
+  return parts.join('; ');
+}

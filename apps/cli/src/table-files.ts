@@ -1,0 +1,90 @@
+import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { fileText } from '@tidemark/kernel';
+import { LENIENT_RULES, parseTenant, tableFileName } from '@tidemark/tables/files';
+import { EXIT, messageOf, Problem, rawJSON } from './terminal.ts';
+
+/** The content of a table's file. Numbers are opaque, so that they are written again with all their digits. */
+export type Members = Readonly<Record<string, unknown>>;
+
+export interface TablePlace {
+  readonly folder: string;
+  readonly tenant: string;
+  readonly table: string;
+}
+
+export const fileOf = ({ folder, tenant, table }: TablePlace): string =>
+  path.join(folder, tenant, tableFileName(table));
+
+export function parseExactly(text: string): unknown {
+  const exact = (_: string, value: unknown, at?: { source: string }) =>
+    typeof value === 'number' && at ? rawJSON(at.source) : value;
+  return JSON.parse(text, exact);
+}
+
+/** Also reads a file with invalid rules, so that a command can remove them. One that is not a JSON object is refused. */
+export function readTable(place: TablePlace): Members {
+  const file = fileOf(place);
+  if (!existsSync(file)) {
+    const cure = 'tidemark table add creates a table, and tidemark table list shows them';
+    throw new Problem(`tenant ${place.tenant} has no table ${place.table} (no file ${file}): ${cure}`, EXIT.notFound);
+  }
+  const unchanged = (why: string) => new Problem(`${file}: ${why}; it was not changed`);
+  let text: string;
+  try {
+    text = fileText(readFileSync(file));
+  } catch (error) {
+    throw unchanged(messageOf(error));
+  }
+  const unreadable = problemsOf(place, text).find((one) => /^(invalid json|the document)|: is given twice$/.test(one));
+  if (unreadable !== undefined) throw unchanged(unreadable);
+  return parseExactly(text) as Members;
+}
+
+/** The problems that the services would find in these members. */
+export function refuseInvalid(place: TablePlace, members: Members): void {
+  const problems = problemsOf(place, laidOut(members)).map((problem) => `${fileOf(place)}: ${problem}`);
+  if (problems.length > 0) throw new Problem([...problems, 'nothing was written'], EXIT.usage);
+}
+
+/** Replaces the file in one step, so that no service reads half of it; a link to it stays a link. Returns its path. */
+export function writeTable(place: TablePlace, members: Members): string {
+  refuseInvalid(place, members);
+  const file = fileOf(place);
+  const target = existsSync(file) ? realpathSync(file) : file;
+  // The services ignore names that begin with a dot.
+  const fresh = path.join(path.dirname(target), `.${process.pid}.json`);
+  try {
+    mkdirSync(path.dirname(target), { recursive: true });
+    writeFileSync(fresh, `${laidOut(members)}\n`, { flush: true });
+    renameSync(fresh, target);
+    return file;
+  } catch (error) {
+    if (existsSync(fresh)) rmSync(fresh);
+    throw new Problem(`${file} was not written: ${messageOf(error)}`);
+  }
+}
+
+function problemsOf({ tenant, table }: TablePlace, text: string): readonly string[] {
+  const name = tableFileName(table);
+  const parsed = parseTenant(tenant, new Map([[name, { kind: 'text', text }]]), LENIENT_RULES);
+  return parsed.kind === 'good' ? [] : parsed.problems.map((problem) => problem.replace(`${name}: `, ''));
+}
+
+const { isRawJSON } = JSON as unknown as { isRawJSON(value: unknown): boolean };
+const LINE_CHARS_MAX = 80;
+
+/** JSON as a person would write it: what is short stays in one line. */
+function laidOut(value: unknown, indent = ''): string {
+  if (typeof value !== 'object' || value === null || isRawJSON(value)) return JSON.stringify(value);
+  const inner = `${indent}  `;
+  const isArray = Array.isArray(value);
+  const parts = Object.entries(value)
+    .filter(([, member]) => member !== undefined)
+    .map(([name, member]) => `${isArray ? '' : `${JSON.stringify(name)}: `}${laidOut(member, inner)}`);
+  if (parts.length === 0) return isArray ? '[]' : '{}';
+  const line = isArray ? `[${parts.join(', ')}]` : `{ ${parts.join(', ')} }`;
+  if (indent !== '' && line.length <= LINE_CHARS_MAX && !line.includes('\n')) return line;
+  const lines = parts.map((part) => inner + part).join(',\n');
+  return isArray ? `[\n${lines}\n${indent}]` : `{\n${lines}\n${indent}}`;
+}

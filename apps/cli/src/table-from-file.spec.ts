@@ -1,0 +1,104 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { csvRecords } from './csv-records.ts';
+import { columnTypesOf } from './ingest/table.ts';
+import { openInput, utf8Of } from './input.ts';
+import { proposeFromFile } from './table-from-file.ts';
+
+const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-proposal-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+type Options = Partial<Parameters<typeof proposeFromFile>[1]>;
+type Schema = { properties: Record<string, { type?: string | string[] }> };
+
+async function propose(name: string, lines: readonly string[], options: Options = {}) {
+  const file = path.join(folder, name);
+  writeFileSync(file, lines.join('\n'));
+  const { members, notes } = await proposeFromFile(file, { id: [], allowMissingIds: false, ...options });
+  return { file, notes, id: members.id_field, schema: members.schema as Schema | undefined, members };
+}
+
+/** What `tidemark ingest` makes of a column with these cells under the proposed schema. */
+async function stored(cells: readonly string[], delimiter = ',', decimal?: 'comma'): Promise<string> {
+  const rows = [`id${delimiter}v`, ...cells.map((cell, at) => `r${at}${delimiter}${cell}`)];
+  const { file, schema } = await propose('cells.csv', rows, { decimal });
+  const options = {
+    idColumn: 'id',
+    allowMissingIds: false,
+    numbers: [],
+    types: columnTypesOf(schema as object),
+    decimal,
+  };
+  const entries = await Array.fromAsync(csvRecords(file, utf8Of(openInput(file)), options));
+  return entries
+    .flat()
+    .map((entry) => ('text' in entry ? /"v":(.*)\}$/.exec(entry.text)?.[1] : entry.error))
+    .join(' ');
+}
+
+test.each<[cells: string[], values: string]>([
+  [['10', '-4.10', '0.5', ''], '10 -4.10 0.5 null'],
+  [['1', 'NA'], '1 null'],
+  [['0.12345678901234567890123'], '0.12345678901234567890123'],
+  [['TRUE', 'false', ''], 'true false null'],
+  [['10115', '01067'], '"10115" "01067"'],
+  [['1', '9007199254740993'], '"1" "9007199254740993"'],
+  [['+4930123'], '"+4930123"'],
+  [['12E4', '1'], '"12E4" "1"'],
+  [['1', 'true'], '"1" "true"'],
+  [['0', '1'], '0 1'],
+  [['NA', ''], '"NA" ""'],
+  [[...Array<string>(500).fill('1'), 'x'], `${'"1" '.repeat(500)}"x"`],
+])('a column becomes numbers or booleans only if no cell fails or loses anything: case %#', async (cells, values) => {
+  expect(await stored(cells)).toBe(values);
+});
+
+test('where commas may be decimal, numbers are proposed only if they have one meaning', async () => {
+  expect(await stored(['12,50', '980'], ';')).toBe('"12,50" "980"');
+  expect(await stored(['1.250', '980'], ';')).toBe('"1.250" "980"');
+  expect(await stored(['1.250', '12,50'], ';', 'comma')).toBe('1250 12.50');
+});
+
+test.each<[name: string, lines: string[], id: unknown, options?: Options]>([
+  ['a.csv', ['customer,ride_no', 'Bo,1', 'Ada,2'], 'ride_no'],
+  ['a.csv', ['order_id,Event ID', '1,a', '1,b'], 'event_id'],
+  ['a.csv', ['Rides in March', '', 'ride,customer', 'R-1,Bo', 'R-2,Bo', 'R-1,Bo'], 'ride'],
+  ['a.csv', ['ride,customer_id', 'R-1,7', 'R-2,7'], 'ride'],
+  ['a.csv', ['order,sku', '1,a', '1,b'], ['order', 'sku'], { id: ['order', 'sku'] }],
+  ['a.ndjson', ['{"n":1,"orderId":12345678901234567890}', '{"n":1,"orderId":12345678901234567891}'], 'orderId'],
+  ['a.json', ['[{"_id":{"$oid":"a"}},', '{"_id":{"$oid":"b"}}]'], '/_id/$oid'],
+])('the id of %s with %j is %j', async (name, lines, id, options = {}) => {
+  expect((await propose(name, lines, options)).members).toMatchObject({ id_field: id, require_id: true });
+});
+
+test.each<[lines: string[], problem: RegExp, options?: Options]>([
+  [['order_id,customer_id', 'A,1', 'A,2'], /order_id is no id: lines 2 and 3 have the same one, but differ.*--id/],
+  [['id,n', '1,1', ',2'], /id is no id: line 3 has none.*--allow-missing-ids/],
+  [['day,name,fare', '2026-01-01,Bo,1', '2026-01-02,Ada,2'], /no member looks like an id; nothing was written/],
+  [['a,b', '1,1', '1,2'], /a is no id: lines 2 and 3/, { id: ['a'] }],
+  [['a,b', '1,1'], /no header has the column c/, { id: ['c'] }],
+  [['id,n'], /has no records; nothing was written/],
+  [['id,n', '1,2'], /if it is CSV, give --format csv/, { format: 'json' }],
+])('no table is proposed for %j', async (lines, problem, options = {}) => {
+  await expect(propose('a.csv', lines, options)).rejects.toThrow(problem);
+});
+
+test('with --allow-missing-ids a file without ids gets a table, and a warning', async () => {
+  const { members, notes } = await propose('a.csv', ['name,n', 'Bo,1', 'Bo,2'], { allowMissingIds: true });
+  expect([members.require_id, notes[0]]).toEqual([false, expect.stringMatching(/^id: none, .* stored twice/)]);
+});
+
+test('members of JSON have every type that occurs, and none if that could refuse a record', async () => {
+  const lines = ['{"id":1,"a":"007","b":[],"c":null,"d":1e999,"__proto__":1}', '{"id":2,"a":7,"d":1}', '{"id":'];
+  const { schema, notes } = await propose('a.ndjson', lines);
+  expect(schema?.properties).toEqual({
+    id: { type: ['number', 'null'] },
+    a: { type: ['number', 'string', 'null'] },
+    b: { type: ['array', 'null'] },
+    c: {},
+    d: {},
+  });
+  expect(notes.at(-1)).toMatch(/^1 records cannot be read, .*a\.ndjson:3: invalid json/);
+  expect((await propose('a.ndjson', ['{"id":1,"o":[{"a":1,"a":2}]}'])).schema).toBeUndefined();
+});

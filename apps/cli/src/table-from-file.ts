@@ -1,0 +1,162 @@
+import { statSync } from 'node:fs';
+import { type JsonObject, readJson } from '@tidemark/wire';
+import { csvRecords } from './csv-records.ts';
+import type { Decimal } from './csv/cells.ts';
+import { isCsv } from './ingest/upload.ts';
+import { type Entry, openInput, utf8Of } from './input.ts';
+import { jsonRecords } from './json-records.ts';
+import type { Members } from './table-files.ts';
+import { idCandidates, IdTrial, SchemaDraft } from './table-proposal.ts';
+import { complain, Problem, type Progress, usage, withProgress } from './terminal.ts';
+
+interface Options {
+  /** The members of the id; none: it is proposed. */
+  readonly id: readonly string[];
+  readonly allowMissingIds: boolean;
+  readonly format?: string | undefined;
+  readonly encoding?: string | undefined;
+  readonly decimal?: string | undefined;
+}
+
+/** The content of a table's file, and what a person should know about it. */
+export interface Proposal {
+  readonly members: Members;
+  readonly notes: readonly string[];
+}
+
+/** Reads the whole file as `tidemark ingest` will, so that no record fails under the schema that did not fail without it. */
+export async function proposeFromFile(file: string, options: Options): Promise<Proposal> {
+  const sample = new Sample(file, options);
+  return withProgress(async (report) => {
+    const id = options.id.length > 0 ? options.id : await proposedId(sample, options.allowMissingIds, report);
+    const [trial, draft] = [new IdTrial(id, options.allowMissingIds), new SchemaDraft()];
+    for await (const { line, record } of sample.records(id, report)) {
+      if (id.length > 0) trial.add(line, record);
+      if (sample.isCsv) draft.addRow(record, id, sample.decimal);
+      else draft.addJson(record);
+    }
+    if (trial.objection !== null) throw noId(file, [trial]);
+    const types = draft.types(sample.isCsv);
+    const idField = id.length > 1 ? id : (id[0] ?? 'event_id');
+    const members = { id_field: idField, require_id: !options.allowMissingIds, schema: schemaOf(types) };
+    const idNote =
+      id.length > 0 ? `id: ${id.join(', ')}` : 'id: none, so a record that is posted twice is stored twice';
+    return { members, notes: [idNote, ...notesOnTypes(types), ...sample.notes()] };
+  });
+}
+
+/** Enough to choose among candidates. The chosen one is then tried on all records. */
+const RECORDS_FOR_ID = 20_000;
+
+async function proposedId(sample: Sample, allowMissingIds: boolean, report: Progress): Promise<readonly string[]> {
+  let trials: IdTrial[] | null = null;
+  let count = 0;
+  for await (const { line, record } of sample.records(null, report)) {
+    trials ??= idCandidates(record).map((name) => new IdTrial([name], allowMissingIds));
+    for (const trial of trials) trial.add(line, record);
+    if (++count === RECORDS_FOR_ID) break;
+  }
+  const fitting = trials?.find(({ objection }) => objection === null);
+  if (fitting !== undefined || allowMissingIds) return fitting?.members ?? [];
+  throw noId(sample.file, trials ?? []);
+}
+
+function noId(file: string, trials: readonly IdTrial[]): Problem {
+  const reasons = trials.map(({ members, objection }) => `${file}: ${members.join()} is no id: ${objection}`);
+  return new Problem([
+    ...(reasons.length > 0 ? reasons : [`${file}: no member looks like an id`]),
+    'nothing was written: name the id with --id, which also takes several members such as order,sku, or give --allow-missing-ids',
+  ]);
+}
+
+type Types = ReadonlyMap<string, readonly string[]> | null;
+
+function schemaOf(types: Types): object | undefined {
+  if (types === null) return undefined;
+  const properties = [...types].map(([name, [type, ...more]]) => [
+    name,
+    { type: more.length > 0 ? [type, ...more] : type },
+  ]);
+  return { type: 'object', properties: Object.fromEntries(properties) };
+}
+
+function notesOnTypes(types: Types): string[] {
+  if (types === null) return ['no schema: a record has a member twice, and a table with a schema refuses those'];
+  const byType = Map.groupBy(types, ([, all]) => all.filter((type) => type !== 'null').join(' or ') || 'any type');
+  return [...byType].map(([type, members]) => `${type}: ${members.map(([name]) => name).join(', ')}`);
+}
+
+/** A file that is read more than once. */
+class Sample {
+  readonly file: string;
+  readonly isCsv: boolean;
+  /** Known when the header of a CSV file is read. */
+  decimal: Decimal = 'plain';
+  readonly #options: Options;
+  readonly #givenDecimal: 'point' | 'comma' | undefined;
+  #failures: { count: number; first: string | null } = { count: 0, first: null };
+
+  constructor(file: string, options: Options) {
+    const { format, decimal } = options;
+    const input = openInput(file, '--from: ');
+    if (file === '-' || !statSync(file).isFile()) throw usage('--from: needs a file, because it is read twice');
+    if (!/^(json|jsonl|ndjson|csv|tsv)$/.test(format ?? 'json')) throw usage('--format: must be json or csv');
+    if (decimal !== undefined && decimal !== 'comma' && decimal !== 'point')
+      throw usage('--decimal: must be comma or point');
+    this.file = file;
+    this.isCsv = isCsv(input, { format });
+    this.#options = options;
+    this.#givenDecimal = decimal;
+    if (decimal !== undefined && !this.isCsv) throw usage('--decimal: is for CSV; leave it out, or give --format csv');
+  }
+
+  /** Those that can be read; a Problem if there is none. `id` null: it is not known yet. */
+  async *records(id: readonly string[] | null, report: Progress): AsyncGenerator<{ line: number; record: JsonObject }> {
+    const input = openInput(this.file);
+    const bytes = utf8Of(input, this.#options.encoding);
+    const batches = this.isCsv ? this.#rows(bytes, id) : jsonRecords(this.file, bytes);
+    let count = 0;
+    this.#failures = { count: 0, first: null };
+    for await (const entries of batches) {
+      report(`reading ${this.file}`, input.share());
+      for (const entry of entries) {
+        if ('error' in entry) this.#fail(entry.line, entry.error);
+        else yield { line: entry.line, record: readJson(entry.text) as JsonObject };
+      }
+      count += entries.length;
+    }
+    if (count > this.#failures.count) return;
+    const cure = this.isCsv ? '' : '; if it is CSV, give --format csv';
+    throw new Problem(`${this.#failures.first ?? `${this.file} has no records`}${cure}; nothing was written`);
+  }
+
+  notes(): string[] {
+    const { count, first } = this.#failures;
+    return [
+      ...(count > 0
+        ? [`${count} records cannot be read, and tidemark ingest will refuse them; the first is ${first}`]
+        : []),
+      ...(this.#givenDecimal === undefined ? [] : [`give --decimal ${this.#givenDecimal} to tidemark ingest too`]),
+    ];
+  }
+
+  #rows(bytes: AsyncIterable<Buffer>, id: readonly string[] | null): AsyncIterable<readonly Entry[]> {
+    return csvRecords(this.file, bytes, {
+      idColumn: id?.join() || 'event_id',
+      idParts: id ?? [],
+      allowMissingIds: id === null || this.#options.allowMissingIds,
+      numbers: [],
+      decimal: this.#givenDecimal,
+      found: (_line, _columns, decimal) => (this.decimal = decimal),
+      warn: (line, text) => {
+        // Here --decimal alone makes numbers of a column.
+        if (id !== null) complain(`${this.file}:${line}: warning: ${text.replace(/--numbers .* (?=--decimal)/, '')}`);
+      },
+    });
+  }
+
+  #fail(line: number, error: string): void {
+    this.#failures.count++;
+    this.#failures.first ??= `${this.file}:${line}: ${error}`;
+  }
+}

@@ -1,0 +1,150 @@
+import { createHash } from 'node:crypto';
+import { spellingOf } from '@tidemark/views';
+import {
+  findIn,
+  idText,
+  JsonNumber,
+  JsonObject,
+  type JsonValue,
+  memberField,
+  parseField,
+  writeJson,
+} from '@tidemark/wire';
+import { type Decimal, NUMBERS, valueOf } from './csv/cells.ts';
+import { bytesOf } from './csv/rows.ts';
+
+/** Beyond this many different ids, repeats are no longer looked for. */
+const IDS_MAX = 100_000;
+
+/** Finds out whether some members tell records apart. Records that are equal in everything are repeats, and do no harm. */
+export class IdTrial {
+  readonly members: readonly string[];
+  /** Why they are no id; null as long as they are one. */
+  objection: string | null = null;
+  readonly #allowMissing: boolean;
+  readonly #seen = new Map<string, { readonly line: number; readonly digest: string }>();
+
+  constructor(members: readonly string[], allowMissing: boolean) {
+    this.members = members;
+    this.#allowMissing = allowMissing;
+  }
+
+  add(line: number, record: JsonObject): void {
+    if (this.objection !== null) return;
+    const parts = this.members.map((member) => {
+      const found = findIn(record, parseField(member) ?? memberField(member));
+      return idText(found.kind === 'value' ? found.value : null);
+    });
+    const refused = parts.find((part) => part.kind === 'refused');
+    if (refused !== undefined) this.objection = `in line ${line}, ${refused.reason}`;
+    else if (parts.every((part) => part.kind === 'id')) this.#compare(JSON.stringify(parts), line, record);
+    else if (!this.#allowMissing) this.objection = `line ${line} has none`;
+  }
+
+  #compare(id: string, line: number, record: JsonObject): void {
+    const digest = createHash('sha1').update(writeJson(record)).digest('base64');
+    const first = this.#seen.get(id);
+    if (first === undefined && this.#seen.size < IDS_MAX) this.#seen.set(id, { line, digest });
+    if (first !== undefined && first.digest !== digest)
+      this.objection = `lines ${first.line} and ${line} have the same one, but differ`;
+  }
+}
+
+const OWN_ID = /^(event[ _-]?id|_?id|uuid|guid)$/i;
+const ID_LIKE = /(^|[ _.-])(id|no|nr|number|key|uuid|guid|ref)\.?$/i;
+const CAMEL_ID_LIKE = /[a-z](Id|ID|No|Nr|Number|Key)$/;
+/** Such as R-17, but no date. */
+const CODE = /^(?!\d{4}-\d\d)[\w-]*\d[\w-]*$/;
+
+/**
+ * The members of a record that may be its id, the likeliest first. They go by name and place: that no customer or amount occurs twice in one
+ * file says nothing about the next. For the same reason `customer_id` is no candidate if it follows a member such as `order_id`.
+ */
+export function idCandidates({ members }: JsonObject): string[] {
+  const names = [...members.keys()];
+  const own = names.filter((name) => OWN_ID.test(name));
+  const named = names.find((name) => ID_LIKE.test(name) || CAMEL_ID_LIKE.test(name));
+  const [firstValue] = members.values();
+  const first = typeof firstValue === 'string' && CODE.test(firstValue) ? names.slice(0, 1) : [];
+  const likely = own.length > 0 ? own : [...new Set([named ?? [], first].flat())];
+  return likely.map((name) => spelled(name, members.get(name)));
+}
+
+/** As a table's file names the member. mongoexport writes `{"_id":{"$oid":"..."}}`. */
+function spelled(name: string, value: JsonValue | undefined): string {
+  const inner = value instanceof JsonObject && value.members.size === 1 ? [...value.members.keys()] : [];
+  return spellingOf([name, ...inner]);
+}
+
+/** `any`: no type would be safe. `empty`: a cell without a value. */
+type Kind = 'string' | 'number' | 'boolean' | 'object' | 'array' | 'null' | 'any' | 'empty';
+
+const PROPERTIES_MAX = 500;
+
+/** Collects the types of the members of records. The schema requires nothing and allows further members. */
+export class SchemaDraft {
+  readonly #kinds = new Map<string, Set<Kind>>();
+  #hasRepeatedMembers = false;
+
+  addJson(record: JsonObject): void {
+    this.#hasRepeatedMembers ||= hasRepeats(record);
+    for (const [name, value] of record.members) this.#note(name, kindOfValue(value));
+  }
+
+  /** A row whose cells are all text. The cells of `ids` stay so. */
+  addRow({ members }: JsonObject, ids: readonly string[], decimal: Decimal): void {
+    for (const [name, cell] of members)
+      this.#note(name, ids.includes(name) ? 'string' : kindOfCell(String(cell), decimal));
+  }
+
+  /** The types of each member; none if it may have any. Null: a record has a member twice, and would fail under every schema. */
+  types(isCsv: boolean): ReadonlyMap<string, readonly string[]> | null {
+    if (this.#hasRepeatedMembers) return null;
+    return new Map(
+      [...this.#kinds].map(([name, kinds]) => [name, isCsv ? typesOfColumn(kinds) : typesOfMember(kinds)]),
+    );
+  }
+
+  #note(name: string, kind: Kind): void {
+    // No settings file can have a member named __proto__.
+    const fits = this.#kinds.size < PROPERTIES_MAX && name !== '__proto__' && name.length <= 256;
+    if (!this.#kinds.has(name) && fits) this.#kinds.set(name, new Set());
+    this.#kinds.get(name)?.add(kind);
+  }
+}
+
+function hasRepeats(value: JsonValue): boolean {
+  if (Array.isArray(value)) return value.some(hasRepeats);
+  return value instanceof JsonObject && (value.repeated.length > 0 || [...value.members.values()].some(hasRepeats));
+}
+
+function kindOfValue(value: JsonValue): Kind {
+  // A schema takes a number beyond the doubles for no number.
+  if (value instanceof JsonNumber) return Number.isFinite(Number(value.text)) ? 'number' : 'any';
+  if (value instanceof JsonObject) return 'object';
+  if (Array.isArray(value)) return 'array';
+  return value === null ? 'null' : (typeof value as 'string' | 'boolean');
+}
+
+/** Phone numbers, codes such as 12E4, and numbers of cards and accounts, which readers in JavaScript would round. */
+const NO_AMOUNT = /^\+|e|\d{16}/i;
+
+/** A cell is a number only if that keeps all that it says. So 007 is text. */
+function kindOfCell(text: string, decimal: Decimal): Kind {
+  const cell = text.trim();
+  const value = valueOf(bytesOf(text), NUMBERS, decimal);
+  if ('error' in value) return /^[ \t]*(true|false)[ \t]*$/i.test(text) ? 'boolean' : 'string';
+  if (value.json === 'null') return 'empty';
+  return NO_AMOUNT.test(cell.replace(/[.,]\d*/, '')) ? 'string' : 'number';
+}
+
+function typesOfColumn(kinds: ReadonlySet<Kind>): readonly string[] {
+  const [only, other] = [...kinds].filter((kind) => kind !== 'empty');
+  // A later file may have an empty cell where this one has none.
+  return other === undefined && (only === 'number' || only === 'boolean') ? [only, 'null'] : ['string'];
+}
+
+function typesOfMember(kinds: ReadonlySet<Kind>): readonly string[] {
+  const types = [...kinds].filter((kind) => kind !== 'null');
+  return kinds.has('any') || types.length === 0 ? [] : [...types.sort(), 'null'];
+}
