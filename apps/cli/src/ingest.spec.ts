@@ -21,6 +21,7 @@ const USUAL: Routes = {
   ingest: { results: [{ ok: true, op: OP }] },
   watermark: MARK,
   parked: { parked: [], next: null },
+  all: { documents: [] },
 };
 
 async function ingest(line: string, routes: Routes = {}) {
@@ -81,6 +82,14 @@ describe('--wait', () => {
     const watermark = [old, old, { ...old, build: { folded_through: 0 } }, { ...shown, folded_through: 0 }, shown];
     expect(await ingest('a.json --wait', { tables, watermark })).toMatchObject({ code: 0, stderr: '' });
     expect(watermark).toEqual([shown]);
+  });
+
+  test('fails if a total cannot be read', async () => {
+    const watermark = { ...MARK, revisions: { '(totals)': 2 } };
+    expect(await ingest('a.json --wait', { tables, watermark, all: 409 })).toMatchObject({
+      code: 1,
+      stderr: like(/^the events are stored, but the total all cannot be read: 409/),
+    });
   });
 
   test('fails if no worker begins to count the totals', async () => {

@@ -107,7 +107,8 @@ function listeners(report: Report, { decimal }: Reading): Pick<UploadOptions, 'r
 async function wait(relay: Api, fold: Api, stream: string, upload: Upload, progress: Progress): Promise<void> {
   const seq = await waitUntilFolded(relay, fold, stream, progress, upload.last);
   await waitForTotals(fold, stream, seq, upload.table, progress);
-  for (const warning of await warningsAbout(fold, stream, upload.counts.accepted > 0)) complain(`warning: ${warning}`);
+  const warnings = await warningsAbout(fold, stream, upload.table, upload.counts.accepted > 0);
+  for (const warning of warnings) complain(`warning: ${warning}`);
 }
 
 /** `left`: the inputs that are not posted in full. */

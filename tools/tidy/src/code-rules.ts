@@ -81,7 +81,6 @@ const PLACES: readonly { readonly what: RegExp; readonly where: RegExp }[] = [
   { what: /^classic-level$/, where: /^(libs\/dedupe\/embedded$|tools\/)/ },
   { what: /^(pino|prom-client|jose|@opentelemetry\/)/, where: /^libs\/service-kit$/ },
   { what: /^zod$/, where: /^(apps\/|libs\/(service-kit|stores)$)/ },
-  { what: /^csv-parse/, where: /^apps\/cli$/ },
   { what: /^(preact|uplot)/, where: /^apps\/console$/ },
   { what: /^ajv/, where: /^libs\/ingest$/ },
   { what: /./, where: /^tools\// },

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import { type Api, type Int64, streamRoute } from '../api.ts';
+import { type Api, type Int64, segment, streamRoute } from '../api.ts';
 import { Problem, type Progress } from '../terminal.ts';
 import type { Table } from './table.ts';
 import type { LastOps } from './upload.ts';
@@ -46,7 +46,6 @@ interface Mark {
   readonly build: { readonly folded_through: Int64 } | null;
   /** Numbers of ops by domain. */
   readonly not_folded?: Readonly<Record<string, number>>;
-  readonly warnings?: readonly string[];
 }
 
 const LOOK_EVERY_MS = 100;
@@ -69,6 +68,8 @@ export async function waitForTotals(
     if (hasTotals || build !== null) busyMs = performance.now();
     report(`waiting for the totals: ${stream} is counted through ${build?.folded_through ?? 0} of ${seq}`);
     if (performance.now() - busyMs < BEGIN_MS_MAX) continue;
+    // The worker may know a better reason.
+    await doubtsOfTotals(fold, stream, table);
     const cure = 'give the fold-worker the same TIDEMARK_TABLES_DIR as ingest, and see tidemark doctor';
     throw new Problem(
       `the events are stored, but the totals of the table ${table.name} are not being counted: ${cure}`,
@@ -78,20 +79,36 @@ export async function waitForTotals(
 
 const markOf = (fold: Api, stream: string): Promise<Mark> => fold.ask<Mark>('GET', `${streamRoute(stream)}/watermark`);
 
-const PARKED_COUNTED_MAX = 500;
+/** Of parked ops, and of the groups of a total, only one page is looked at. */
+const PAGE = 500;
 
 /** What the documents and totals of the stream lack. `hasNew`: the run has stored events. */
-export async function warningsAbout(fold: Api, stream: string, hasNew: boolean): Promise<string[]> {
-  const { not_folded = {}, warnings = [] } = await markOf(fold, stream);
+export async function warningsAbout(fold: Api, stream: string, table: Table, hasNew: boolean): Promise<string[]> {
+  const { not_folded = {} } = await markOf(fold, stream);
   const notFolded = Object.entries(not_folded).map(
     ([domain, ops]) =>
       `${opsOf(ops, stream)} not folded, for lack of a reducer in the domain ${domain}; see tidemark fold status`,
   );
-  return [...notFolded, ...(await parkedIn(fold, stream, hasNew)), ...warnings];
+  return [...notFolded, ...(await parkedIn(fold, stream, hasNew)), ...(await doubtsOfTotals(fold, stream, table))];
+}
+
+/** Fails if a total cannot be read. */
+async function doubtsOfTotals(fold: Api, stream: string, { totals }: Table): Promise<string[]> {
+  const doubts: string[] = [];
+  for (const name of Object.keys(totals ?? {})) {
+    const answer = await fold.send('GET', `${streamRoute(stream)}/documents/${segment(name)}?limit=${PAGE}`);
+    if (answer.status !== 200) {
+      const { message, exitCode } = fold.refusal(answer);
+      throw new Problem(`the events are stored, but the total ${name} cannot be read: ${message}`, exitCode);
+    }
+    const warning = answer.headers.get('tidemark-warning');
+    if (warning !== null) doubts.push(`the total ${name}: ${warning}`);
+  }
+  return doubts;
 }
 
 async function parkedIn(fold: Api, stream: string, hasNew: boolean): Promise<string[]> {
-  const answer = await fold.send('GET', `${streamRoute(stream)}/parked?limit=${PARKED_COUNTED_MAX}`);
+  const answer = await fold.send('GET', `${streamRoute(stream)}/parked?limit=${PAGE}`);
   if (answer.status === 403)
     return hasNew ? [`whether ops of ${stream} were parked is only told to the right observe`] : [];
   if (answer.status !== 200) throw fold.refusal(answer);

@@ -24,6 +24,7 @@ async function bodiesOf(stream: string, kind: string): Promise<unknown[]> {
 
 const TABLES = {
   events: {},
+  fees: { totals: { all: { by: [], sum: ['fee'] } } },
   lines: {
     id_field: ['order', 'sku'],
     timestamps: ['at'],
@@ -94,10 +95,11 @@ test('a dry run shows columns, records and problems and stores nothing; after --
   expect(await bodiesOf('0.lines', 'per_sku')).toMatchObject([{ sum: { qty: 1 } }, { count: 2, sum: { qty: 5 } }]);
 });
 
-test('--wait names an op that was parked', async () => {
-  save('long.json', JSON.stringify({ event_id: 'x'.repeat(2000) }));
-  const { stderr } = await tidemark('ingest long.json --wait');
-  expect(stderr).toMatch(/^warning: 1 op of 0.events is parked.*too long.*tidemark fold parked 0.events$/m);
+test('--wait names an op that was parked, and an amount that a total cannot read', async () => {
+  save('odd.csv', 'event_id,fee', `${'x'.repeat(2000)},1`, 'y,free');
+  const { stderr } = await tidemark('ingest odd.csv --table fees --wait');
+  expect(stderr).toMatch(/^warning: the total all: in 1 event "fee" is no number/m);
+  expect(stderr).toMatch(/^warning: 1 op of 0.fees is parked.*too long.*tidemark fold parked 0.fees$/m);
 });
 
 test('rows of an open pipe are posted at once, Ctrl-C says how to go on, and --from-line does so', async () => {
