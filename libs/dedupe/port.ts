@@ -8,7 +8,7 @@ export interface DedupeKey {
   readonly id: string;
   /** How often the log of the table was erased. After an erasure the same id is a new key. Absent: 0. */
   readonly erasures?: bigint;
-  /** Of the content of the event, a signed 64-bit integer. It is no part of the key, but is committed with it. */
+  /** Of the content of the event, an unsigned integer of 56 bits. It is no part of the key, but is committed with it. */
   readonly fingerprint?: bigint;
 }
 

@@ -8,7 +8,8 @@
  * | the same, followed by @ | 0x01, then the end in milliseconds since 1970, then the occurrence: the event that the id stands for |
  * | the same, followed by = | 0x01, then the end of the commit in milliseconds since 1970, then the fingerprint of its event       |
  *
- * A fingerprint has the shape of an event, so that the sweep of every release keeps it as long as its commit.
+ * Fingerprints take forms that every release keeps. That of an id with a retention has the shape of an event. That of an id
+ * without one costs no key: it is the lower 56 bits of an end after the year 2257, whose highest byte is 0x7e.
  * The values of an id have keys of their own so that none overwrites another. Claims are in memory alone.
  */
 import { Fault } from '@tidemark/kernel';
@@ -51,8 +52,10 @@ function refused(code: 'corrupt' | 'misconfigured', level: LevelFolder, why: str
 const COMMIT_MARK = 0x02;
 const COMMIT_BYTES = 9;
 const NS_PER_MS = 1_000_000n;
-/** A later time does not fit in 64 bits of nanoseconds. */
-const COUNTABLE_MS_MAX = Number(I64_MAX / NS_PER_MS);
+const PRINTED_MARK = 0x7e;
+const PRINTED_NS = BigInt(PRINTED_MARK) << 56n;
+/** A later time would be taken for a fingerprint, or not fit in 64 bits of nanoseconds. */
+const COUNTABLE_MS_MAX = Number(PRINTED_NS / NS_PER_MS);
 
 /** End of a retention that begins now, in nanoseconds since 1970; 0 means never. A retention that is too long to count ends at the last possible time. */
 export function expiresAtNs(nowMs: number, retentionMs: number): bigint {
@@ -104,6 +107,15 @@ export function readEvent(value: Uint8Array): StoredEvent | null {
   return { endsMs: Number(view.getBigInt64(1)), occurrence: Number(view.getBigInt64(9)) };
 }
 
+/** The commit of an id that is remembered for ever. */
+export function encodePrintedCommit(fingerprint: bigint): Uint8Array {
+  const value = Buffer.allocUnsafe(COMMIT_BYTES);
+  value.writeBigUInt64BE(fingerprint, 1);
+  value[0] = COMMIT_MARK;
+  value[1] = PRINTED_MARK;
+  return value;
+}
+
 export const fingerprintKey = (stored: string): string => `${stored}=`;
 
 export const isFingerprintKey = (key: string): boolean => key.endsWith('=');
@@ -111,19 +123,16 @@ export const isFingerprintKey = (key: string): boolean => key.endsWith('=');
 export function encodeFingerprint(fingerprint: bigint, expiresNs: bigint): Uint8Array {
   const value = Buffer.allocUnsafe(EVENT_BYTES);
   value[0] = EVENT_MARK;
-  value.writeBigInt64BE(endMsOf(expiresNs), 1);
+  value.writeBigInt64BE(expiresNs / NS_PER_MS, 1);
   value.writeBigInt64BE(fingerprint, 9);
   return value;
 }
 
-/** Undefined unless it was written with this commit: a later commit without a fingerprint leaves the old one behind. */
-export function readFingerprint(value: Uint8Array | undefined, commit: Uint8Array): bigint | undefined {
-  if (value?.length !== EVENT_BYTES || value[0] !== EVENT_MARK) return undefined;
-  const view = new DataView(value.buffer, value.byteOffset, EVENT_BYTES);
+/** `beside` is the value of its `fingerprintKey`, which counts only if it has the end of the commit: it may be an earlier one's. */
+export function readFingerprint(commit: Uint8Array, beside: Uint8Array | undefined): bigint | undefined {
   const expiresNs = new DataView(commit.buffer, commit.byteOffset, COMMIT_BYTES).getBigInt64(1);
-  return view.getBigInt64(1) === endMsOf(expiresNs) ? view.getBigInt64(9) : undefined;
+  if (commit[1] === PRINTED_MARK) return expiresNs - PRINTED_NS;
+  if (beside?.length !== EVENT_BYTES || beside[0] !== EVENT_MARK) return undefined;
+  const view = new DataView(beside.buffer, beside.byteOffset, EVENT_BYTES);
+  return view.getBigInt64(1) === expiresNs / NS_PER_MS ? view.getBigInt64(9) : undefined;
 }
-
-const NEVER_MS = BigInt(Number.MAX_SAFE_INTEGER);
-
-const endMsOf = (expiresNs: bigint): bigint => (expiresNs === 0n ? NEVER_MS : expiresNs / NS_PER_MS);

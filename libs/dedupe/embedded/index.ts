@@ -10,7 +10,14 @@ import {
   leaseOrDefault,
   storedKeyOf,
 } from '../index.ts';
-import { checkFormat, encodeCommit, encodeFingerprint, expiresAtNs, fingerprintKey } from './format.ts';
+import {
+  checkFormat,
+  encodeCommit,
+  encodeFingerprint,
+  encodePrintedCommit,
+  expiresAtNs,
+  fingerprintKey,
+} from './format.ts';
 import { joinedPuts, LevelFolder, type Put } from './level-folder.ts';
 import { PendingClaims, type ReserveParts, reserveDistinct } from './reserve.ts';
 import { StoredIds } from './stored-ids.ts';
@@ -67,7 +74,8 @@ class EmbeddedDeduplicator implements Deduplicator {
       const { writes, pending, clock } = this.#parts;
       const owned = claimedOf(claims).map(({ key, token }) => ({ key, stored: storedKeyOf(key), token }));
       if (owned.length === 0) return;
-      await writes.write(putsOf(owned, expiresAtNs(clock.now(), retentionMs)));
+      const expiresNs = expiresAtNs(clock.now(), retentionMs);
+      await writes.write(owned.flatMap((id) => putsOf(id, expiresNs)));
       for (const { stored, token } of owned) pending.drop(stored, token);
     });
   }
@@ -90,13 +98,9 @@ class EmbeddedDeduplicator implements Deduplicator {
   }
 }
 
-function putsOf(ids: readonly StoredId[], expiresNs: bigint): Put[] {
-  const value = encodeCommit(expiresNs);
-  const puts: Put[] = [];
-  for (const { key, stored } of ids) {
-    puts.push({ type: 'put', key: stored, value });
-    if (key.fingerprint !== undefined)
-      puts.push({ type: 'put', key: fingerprintKey(stored), value: encodeFingerprint(key.fingerprint, expiresNs) });
-  }
-  return puts;
+function putsOf({ key: { fingerprint }, stored }: StoredId, expiresNs: bigint): Put[] {
+  const put = (key: string, value: Uint8Array): Put => ({ type: 'put', key, value });
+  if (fingerprint === undefined) return [put(stored, encodeCommit(expiresNs))];
+  if (expiresNs === 0n) return [put(stored, encodePrintedCommit(fingerprint))];
+  return [put(stored, encodeCommit(expiresNs)), put(fingerprintKey(stored), encodeFingerprint(fingerprint, expiresNs))];
 }

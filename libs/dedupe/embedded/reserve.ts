@@ -135,10 +135,9 @@ interface Found {
 }
 
 async function lookUp({ level, stored, clock }: ReserveParts, taken: readonly Taken[]): Promise<Found> {
-  const asked = taken.flatMap(({ stored: id }) => [
-    ...(stored.isAbsent(id) ? [] : [id, fingerprintKey(id)]),
-    ...(stored.isAbsent(eventKey(id)) ? [] : [eventKey(id)]),
-  ]);
+  const asked = taken
+    .flatMap((id) => [id.stored, eventKey(id.stored), fingerprintKey(id.stored)])
+    .filter((key) => !stored.isAbsent(key));
   if (asked.length === 0) return { committed: NONE, events: NONE };
   const values = await level.getMany(asked);
   const found = new Map(asked.map((key, i) => [key, values[i]]));
@@ -149,7 +148,7 @@ async function lookUp({ level, stored, clock }: ReserveParts, taken: readonly Ta
     const [commit, value] = [found.get(id), found.get(eventKey(id))];
     const event = value === undefined ? null : readEvent(value);
     if (commit !== undefined && stateOf(commit, nowMs) === 'live') {
-      const fingerprint = readFingerprint(found.get(fingerprintKey(id)), commit);
+      const fingerprint = readFingerprint(commit, found.get(fingerprintKey(id)));
       committed.set(id, { occurrence: event?.occurrence ?? 0, fingerprint });
     } else if (event !== null && nowMs < event.endsMs) events.set(id, event);
   }

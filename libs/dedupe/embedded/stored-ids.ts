@@ -1,12 +1,10 @@
-import { isFingerprintKey } from './format.ts';
-
 /**
  * Knows without a read that an id is not stored. Nearly all reserved ids are new, and a read that finds nothing gets slower with every stored
  * id. A new folder is known from the start, any other one after the first complete sweep; until then no id counts as absent. Each sweep
  * builds a new filter, which leaves out the deleted ids.
  *
  * `add` is called before each write, and neither it nor `begin` runs during another write. So the filter of a sweep also gets the ids that
- * are written while it runs, at places that it has already passed. Fingerprints take no room in it: they are read with their ids.
+ * are written while it runs, at places that it has already passed.
  */
 export class StoredIds {
   #known: IdFilter | undefined;
@@ -22,7 +20,6 @@ export class StoredIds {
 
   /** Call it just before the id is written, while no other write runs. */
   add(stored: string): void {
-    if (isFingerprintKey(stored)) return;
     this.#known?.add(stored);
     this.#next?.add(stored);
   }
@@ -34,7 +31,7 @@ export class StoredIds {
 
   /** The sweep found the id in the folder. */
   found(stored: string): void {
-    if (!isFingerprintKey(stored)) this.#next?.add(stored);
+    this.#next?.add(stored);
   }
 
   /** The sweep has ended. If it was not complete, its filter is dropped. */

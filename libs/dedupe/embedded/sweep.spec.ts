@@ -5,9 +5,10 @@ import {
   encodeCommit,
   encodeEvent,
   encodeFingerprint,
+  encodePrintedCommit,
   eventKey,
   fingerprintKey,
-  readEvent,
+  expiresAtNs,
 } from './format.ts';
 import { joinedPuts, LevelFolder } from './level-folder.ts';
 import { SpecFolder, keyOf, statuses } from '../testing/embedded/store.ts';
@@ -39,18 +40,18 @@ describe('sweepOnce', () => {
     await swept.close();
   });
 
-  test('DDP-9: a fingerprint is an event to the sweep of every release, and goes after its commit', async () => {
+  test('DDP-9: fingerprints are commits and events to the sweep of every release, and go with their ids', async () => {
     const swept = await opened();
-    const [kept, ended] = [encodeFingerprint(-1n, 0n), encodeFingerprint(-1n, 1n)];
-    expect(readEvent(kept)).toMatchObject({ endsMs: Number.MAX_SAFE_INTEGER });
+    const laterNs = expiresAtNs(folder.time.now(), HOUR_MS);
     await swept.put([
-      ['t/t/a', FOREVER],
-      [fingerprintKey('t/t/a'), kept],
-      ['t/t/b', EXPIRED],
-      [fingerprintKey('t/t/b'), ended],
+      ['t/t/a', encodePrintedCommit(0n)],
+      ['t/t/b', encodeCommit(laterNs)],
+      [fingerprintKey('t/t/b'), encodeFingerprint(7n, laterNs)],
+      ['t/t/c', EXPIRED],
+      [fingerprintKey('t/t/c'), encodeFingerprint(7n, 1n)],
     ]);
     expect(await swept.pass()).toEqual({ expired: 1, unreadable: 0 });
-    expect(await swept.count()).toBe(2);
+    expect(await swept.count()).toBe(3);
     await swept.close();
   });
 

@@ -2,7 +2,7 @@ import { deepEqual } from 'node:assert/strict';
 import type { DedupeKey, Deduplicator } from '../../port.ts';
 import { type DedupeCase, LEASE_MS, RETENTION_MS, SLACK_MS, claimOf, commitKey, keyOf } from './harness.ts';
 
-const [LOWEST, HIGHEST] = [-(2n ** 63n), 2n ** 63n - 1n];
+const HIGHEST = 2n ** 56n - 1n;
 
 const printed = (id: string, fingerprint: bigint): DedupeKey => ({ ...keyOf(id), fingerprint });
 
@@ -19,16 +19,16 @@ export const fingerprintCases: readonly DedupeCase[] = [
     kills: 'forgetsFingerprints',
     async run({ open, time }) {
       const client = await open();
-      await client.commit(await client.reserve([printed('a', LOWEST), keyOf('b'), printed('c', 0n)], LEASE_MS), 0);
+      await client.commit(await client.reserve([printed('a', HIGHEST), keyOf('b'), printed('c', 0n)], LEASE_MS), 0);
       const some = await client.reserve([printed('d', HIGHEST), printed('e', 1n), printed('f', 2n)], LEASE_MS);
       await client.commit(some.slice(0, 2), RETENTION_MS);
       await client.release(some.slice(2));
       await commitKey(client, printed('f', 3n));
-      deepEqual(await fingerprintsOf(client, ...'abcdef'), [LOWEST, undefined, 0n, HIGHEST, 1n, 3n]);
+      deepEqual(await fingerprintsOf(client, ...'abcdef'), [HIGHEST, undefined, 0n, HIGHEST, 1n, 3n]);
 
       time.advance(RETENTION_MS + SLACK_MS);
       await client.commit([await claimOf(client, printed('d', 4n)), await claimOf(client, keyOf('e'))], RETENTION_MS);
-      deepEqual(await fingerprintsOf(client, ...'ade'), [LOWEST, 4n, undefined]);
+      deepEqual(await fingerprintsOf(client, ...'ade'), [HIGHEST, 4n, undefined]);
     },
   },
 ];
