@@ -21,7 +21,7 @@ export type Decimal = 'point' | 'comma' | 'plain' | 'unsure';
 export type CellValue = { readonly json: string | null } | { readonly error: string };
 
 /** What R, databases and spreadsheets write for a missing value. */
-const MISSING = /^(NA|N\/A|#N\/A|NULL|null|\\N)$/;
+const MISSING = /^(NA|N\/A|n\/a|#N\/A|NULL|null|\\N)$/;
 
 export function valueOf(cell: string, { types, empty }: ColumnType, decimal: Decimal): CellValue {
   if (types[0] === 'text' && (cell !== '' || empty === 'text')) return { json: JSON.stringify(cell) };

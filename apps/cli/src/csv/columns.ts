@@ -1,5 +1,5 @@
 import { type Entry, entryOf } from '../input.ts';
-import { Problem } from '../terminal.ts';
+import { Problem, shortened } from '../terminal.ts';
 import { type CellValue, type ColumnType, type Decimal, isAmbiguous, NUMBERS, TEXT, valueOf } from './cells.ts';
 import type { Header } from './header.ts';
 import { bytesOf, textOf, trimmed } from './rows.ts';
@@ -45,7 +45,8 @@ export class Columns {
     const twice = names.find((name, at) => name !== '' && names.indexOf(name) < at);
     if (twice !== undefined) throw new Problem(`${file}: two columns are named ${twice}: rename one`);
     const unknown = numbers.find((name) => !names.includes(name));
-    if (unknown !== undefined) throw new Problem(`--numbers: ${file} has no column ${unknown}`);
+    if (unknown !== undefined)
+      throw new Problem(`--numbers: ${file} has no column ${unknown}; it has: ${shortened(names.join(', '))}`);
     const typeOf = (name: string) => (numbers.includes(name) ? NUMBERS : (types?.get(name) ?? TEXT));
     this.all = names.map((name, at) => ({ name, type: typeOf(name), isId: header.ids.has(at) }));
     this.cellsMin = names.findLastIndex((name) => name !== '') + 1;

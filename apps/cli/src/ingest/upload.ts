@@ -72,7 +72,7 @@ export class Upload {
   readonly #client: IngestClient;
   readonly #options: UploadOptions;
   readonly #ids: Ids;
-  /** By 64 bits of a hash of the id. */
+  /** By a hash of the id. */
   readonly #firsts = new Map<bigint, Place & { readonly fingerprint?: bigint }>();
 
   /** Fails at once if the service is away, or the caller cannot write to the table. */

@@ -96,7 +96,20 @@ test('a dry run shows columns, records and problems and stores nothing; after --
 });
 
 test('--wait names an op that was parked, and an amount that a total cannot read', async () => {
-  save('odd.csv', 'event_id,fee', `${'x'.repeat(2000)},1`, 'y,free');
+  const target = { domain: 'note', target_kind: 'note', target_id: 'x'.repeat(2000), field: 't', op_type: 'set' };
+  const op = {
+    envelope_version: 1,
+    op_id: 'long',
+    lamport: 1,
+    site: 1,
+    ...target,
+    value: '1',
+    author: '',
+    wall_clock: '',
+  };
+  save('op.json', JSON.stringify(op));
+  await tidemark('push 0.fees op.json');
+  save('odd.csv', 'event_id,fee', 'x,1', 'y,free');
   const { stderr } = await tidemark('ingest odd.csv --table fees --wait');
   expect(stderr).toMatch(/^warning: the total all: in 1 event "fee" is no number/m);
   expect(stderr).toMatch(/^warning: 1 op of 0.fees is parked.*too long.*tidemark fold parked 0.fees$/m);
