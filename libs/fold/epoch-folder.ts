@@ -1,15 +1,12 @@
-import { Fault, type Tracer } from '@tidemark/kernel';
+import { Fault } from '@tidemark/kernel';
 import type { ReadPage } from '@tidemark/op-store';
 import type { StoredMark } from '@tidemark/views';
-import { traceparentsOf } from '@tidemark/wire';
-import { HoleFolder, OPS_REMOVED, PAGE_BYTES_MAX, type Step, type StepParts, passMissing } from './holes.ts';
-import { runsOf, without } from './seq-ranges.ts';
-import type { TotalsFolder } from './totals/totals-folder.ts';
-import { coverAll, raiseFloor, unknownOf, withFloor } from './watermark.ts';
+import { HoleFolder, OPS_REMOVED, PAGE_BYTES_MAX, type Step } from './holes.ts';
+import { PageRun, type PageRunParts, type PausedRuns } from './page-run.ts';
+import { raiseFloor } from './watermark.ts';
 
-export interface EpochFolderParts extends StepParts {
-  readonly totals: TotalsFolder;
-  readonly tracer: Tracer;
+export interface EpochFolderParts extends PageRunParts {
+  readonly paused: PausedRuns;
   /** Called after each page; lets other work of the process run. */
   readonly yieldNow: () => Promise<void>;
 }
@@ -41,7 +38,7 @@ export interface EpochProgress {
  *
  *     read the log ─▶ reduce ─▶ apply the changes, park what cannot be folded ─▶ save the mark
  *
- * While nothing is missing, a step is one page. A page crosses a missing seq only if it is proved burned, so its end is the new mark. Otherwise
+ * While nothing is missing, a step is one page, or with totals a PageRun of several. A page crosses a missing seq only if it is proved burned, so its end is the new mark. Otherwise
  * HoleFolder folds what is there above the missing seq, and the mark waits. A crash between two steps leaves changes above the mark; they are
  * applied again without effect.
  */
@@ -56,68 +53,78 @@ export class EpochFolder {
 
   /** Throws what the stores throw; the next turn continues at the mark that was saved last. */
   async advance(stream: string, from: StoredMark, turn: EpochTurn): Promise<EpochProgress> {
-    const { clock } = this.#parts;
+    const { clock, paused } = this.#parts;
     const endsAtMs = clock.monotonic() + TURN_MS;
+    let run = await paused.resume(stream, from);
     let mark = from;
     let ops = 0;
     let hasMoved = false;
     for (let pages = 0; ; pages++) {
       const { foldedThrough } = mark.watermark;
       if (foldedThrough >= turn.head) return { kind: 'through', mark, ops };
-      const isUsedUp = pages === turn.pagesMax || (pages > 0 && clock.monotonic() >= endsAtMs);
-      if (isUsedUp || turn.signal?.aborted) return { kind: 'more', mark, ops };
-      const step = await this.#step(stream, mark, pages === 0 || hasMoved ? turn.holes : null, hasMoved);
-      if (step.mark === null) return { kind: 'retired', mark, ops };
-      if (step.mark === mark) return { kind: (await this.#isHeld(stream, mark)) ? 'held' : 'through', mark, ops };
-      hasMoved = step.mark.watermark.foldedThrough > foldedThrough;
-      mark = step.mark;
-      ops += step.ops;
+      const isUsedUp = pages >= turn.pagesMax || (pages > 0 && clock.monotonic() >= endsAtMs);
+      if (turn.signal?.aborted || (isUsedUp && (run === null || paused.pause(stream, run))))
+        return { kind: 'more', mark, ops };
+      if (isUsedUp) run?.close();
+      const holes: EpochTurn['holes'] = pages === 0 || hasMoved ? turn.holes : null;
+      const step: Step | PageRun = run
+        ? await this.#goOn(stream, run)
+        : await this.#step(stream, mark, { ...turn, holes }, hasMoved);
+      run = step instanceof PageRun ? step : null;
+      if (!(step instanceof PageRun)) {
+        if (step.mark === null) return { kind: 'retired', mark, ops };
+        if (step.mark === mark) return { kind: (await this.#isHeld(stream, mark)) ? 'held' : 'through', mark, ops };
+        hasMoved = step.mark.watermark.foldedThrough > foldedThrough;
+        mark = step.mark;
+        ops += step.ops;
+      }
       await this.#parts.yieldNow();
     }
   }
 
   /** With ranges above holes, a page is only tried after the mark has moved: what closed one hole may have closed all. */
-  async #step(stream: string, mark: StoredMark, holes: EpochTurn['holes'], hasMoved: boolean): Promise<Step> {
+  async #step(
+    stream: string,
+    mark: StoredMark,
+    { head, holes }: EpochTurn,
+    hasMoved: boolean,
+  ): Promise<Step | PageRun> {
+    const { foldedThrough, ahead } = mark.watermark;
     try {
-      const page = mark.watermark.ahead.length === 0 || hasMoved ? await this.#readPage(stream, mark) : null;
-      if (page !== null) return await this.#foldPage(stream, mark, page);
-      return await this.#holes.step(stream, mark, holes);
+      const page = ahead.length === 0 || hasMoved ? await this.#readPage(stream, foldedThrough) : null;
+      if (page === null) return await this.#holes.step(stream, mark, holes);
+      const run = new PageRun(this.#parts, stream, mark, head);
+      await run.add(page);
+      return await endOf(run);
     } catch (thrown) {
-      if (thrown instanceof Fault && (thrown.code === 'conflict' || thrown.code === 'gone'))
-        return this.#raiseFloor(stream, mark, thrown);
+      if (isBelowFloor(thrown)) return this.#raiseFloor(stream, mark, thrown);
       throw thrown;
     }
   }
 
+  /** Whatever is in the way of the next page ends the run, and is met again by the step after it. */
+  async #goOn(stream: string, run: PageRun): Promise<Step | PageRun> {
+    if (run.wantsAfter === null) return endOf(run);
+    const page = await this.#readPage(stream, run.wantsAfter).catch((thrown: unknown) => {
+      if (isBelowFloor(thrown)) return null;
+      throw thrown;
+    });
+    if (page === null) run.close();
+    else await run.add(page);
+    return endOf(run);
+  }
+
   /** Null: the next seq is missing or unreadable, or there is none. */
-  async #readPage(stream: string, { watermark: { foldedThrough } }: StoredMark): Promise<ReadPage | null> {
+  async #readPage(stream: string, after: bigint): Promise<ReadPage | null> {
     const { opStore, pageOpsMax } = this.#parts;
     try {
-      const page = await opStore.read(stream, foldedThrough, pageOpsMax, PAGE_BYTES_MAX);
-      return page.next > foldedThrough ? page : null;
+      const page = await opStore.read(stream, after, pageOpsMax, PAGE_BYTES_MAX);
+      return page.next > after ? page : null;
     } catch (thrown) {
       // HoleFolder reads op by op: it finds the unreadable one and parks it.
       if (thrown instanceof Fault && thrown.code === 'corrupt') return null;
       throw thrown;
     }
-  }
-
-  async #foldPage(stream: string, mark: StoredMark, page: ReadPage): Promise<Step> {
-    const { clock, count, saver, totals, tracer } = this.#parts;
-    const { watermark } = mark;
-    const ops = unknownOf(watermark, page.ops);
-    const traces = traceparentsOf(ops.map(({ op }) => op));
-    const counts = await tracer.span('fold', () => this.#parts.ops.fold(stream, mark, ops), traces);
-    const range = { from: watermark.foldedThrough + 1n, to: page.next };
-    const present = runsOf(page.ops.map(({ seq }) => seq));
-    const missing = await passMissing(this.#parts, stream, mark, without(without([range], present), watermark.ahead));
-    const next = withFloor(coverAll(watermark, [range, ...missing.jumps], clock.now()), missing.floor);
-    const counting = await saver.beginCounting(stream, mark);
-    if (counting !== null) await totals.add(counting, page.ops, page.next);
-    const saved = await saver.save(stream, mark, next, counts.uncovered, [], counting);
-    count.ops(counts);
-    missing.count();
-    return { mark: saved, ops: ops.length };
   }
 
   /** The log refuses to read below its floor. Ops there were removed before they were folded and cannot come back, so the mark passes them. */
@@ -137,4 +144,13 @@ export class EpochFolder {
     if (watermark.ahead.length > 0) return true;
     return (await this.#parts.opStore.head(stream)) > watermark.foldedThrough;
   }
+}
+
+/** The saved mark, or the run if it has more to do. */
+async function endOf(run: PageRun): Promise<Step | PageRun> {
+  return run.wantsAfter === null && (await run.writeSome()) ? run.save() : run;
+}
+
+function isBelowFloor(thrown: unknown): thrown is Fault {
+  return thrown instanceof Fault && (thrown.code === 'conflict' || thrown.code === 'gone');
 }

@@ -55,7 +55,9 @@ export class MarkSaver {
     let next = watermark;
     let notes = withNotes(mark.notes, declared, uncovered, late);
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts++) {
-      const saved = await this.#saveOn(stream, stored, next, notes, conflicts === 0 ? counting : null);
+      // Totals that another worker has passed would lack the ops between.
+      const isBehind = (counting?.through ?? 0n) < stored.watermark.foldedThrough;
+      const saved = await this.#saveOn(stream, stored, next, notes, isBehind ? null : counting);
       if (saved !== null) return saved;
       metrics.conflict();
       const newer = await this.#storedSince(stream, stored);
@@ -73,9 +75,13 @@ export class MarkSaver {
    * it together with its totals, and a total that is built on those would have a gap for ever.
    */
   async beginCounting(stream: string, mark: StoredMark): Promise<Counting | null> {
-    if (totalsOf(mark.revisions) === null) return null;
-    const stored = await this.#storedSince(stream, mark);
-    return stored?.version === mark.version ? this.#options.totals.begin(stream, mark) : null;
+    if (totalsOf(mark.revisions) === null || !(await this.isStored(stream, mark))) return null;
+    return this.#options.totals.begin(stream, mark);
+  }
+
+  /** Whether nobody has saved the mark since, and nothing has undone it. */
+  async isStored(stream: string, mark: StoredMark): Promise<boolean> {
+    return (await this.#storedSince(stream, mark))?.version === mark.version;
   }
 
   /** One attempt. Null: `mark` is not the stored one. */

@@ -6,6 +6,7 @@ import { EpochFolder } from './epoch-folder.ts';
 import { HoleFolder, type StepCounts } from './holes.ts';
 import { MarkSaver, withNotes } from './mark-saver.ts';
 import { OpFolder } from './op-folder.ts';
+import { PausedRuns } from './page-run.ts';
 import { rebuildStart } from './rebuild-start.ts';
 import { ANY_DOMAIN, type Reducers, type RevisionOrder } from './reducers/reducer.ts';
 import type { FoldMetrics } from './report.ts';
@@ -92,6 +93,7 @@ export class StreamFolder {
   readonly #holes: HoleFolder;
   readonly #builds: BuildFolder;
   readonly #totals: TotalsFolder;
+  readonly #paused: PausedRuns;
   /** Streams already logged as left to other workers. */
   readonly #loggedOthers = new Set<string>();
   /** The epochs whose totals were logged as having deleted ops. */
@@ -103,11 +105,15 @@ export class StreamFolder {
     const { metrics, onSaved, onRetired } = options;
     const totals = new TotalsFolder(options);
     this.#totals = totals;
+    const shownSaver = new MarkSaver({ ...options, totals });
+    const paused = new PausedRuns({ ...options, totals, saver: shownSaver });
+    this.#paused = paused;
     const parts = {
       ...options,
       totals,
+      paused,
       ops: new OpFolder(options),
-      saver: new MarkSaver({ ...options, totals }),
+      saver: shownSaver,
       count: countsOf(metrics),
     };
     this.#shown = new EpochFolder(parts);
@@ -143,6 +149,7 @@ export class StreamFolder {
   forgetMarks(): void {
     this.#recent = new LruMap(RECENT_MAX);
     this.#totals.forget();
+    this.#paused.clear();
   }
 
   /** A bounded part of the work on a build; `none` when there is none. */

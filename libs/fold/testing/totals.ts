@@ -1,7 +1,8 @@
 import type { FoldRules, FoldTables, TotalRule } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import { type Field, type Op, parseField } from '@tidemark/wire';
-import { anEvent } from './rig.ts';
+import type { FoldWorker } from '../fold-worker.ts';
+import { type Rig, anEvent } from './rig.ts';
 
 export const field = (text: string): Field => parseField(text)!;
 
@@ -72,4 +73,33 @@ export async function shownTotals(
 ): Promise<Record<string, string>> {
   const { documents } = await views.documents(stream, kind, null, 10_000);
   return Object.fromEntries(documents.map(({ id, fields }) => [id, fields.get('body')!.members.get('')!.value]));
+}
+
+export const range = (from: number, to: number): number[] =>
+  Array.from({ length: to - from + 1 }, (_, nth) => from + nth);
+
+/** Appends these rides of Bo, and announces them. */
+export async function ride(rig: Rig, stream: string, ...rides: number[]): Promise<void> {
+  await rig.append(stream, ...rides.map((nth) => aRide(nth)));
+  await rig.announce(stream);
+}
+
+/** Ticks until no stream and no background work is left. */
+export async function rest(worker: FoldWorker): Promise<void> {
+  for (let tick = 0; tick < 500; tick++) {
+    const { changes } = await worker.tick();
+    const { pending, chores } = worker.status();
+    if (changes + pending + chores === 0) return;
+  }
+  throw new Error(`the worker has not come to rest: ${JSON.stringify(worker.status().stuck)}`);
+}
+
+/** The port with some calls replaced. */
+export function replacing<Port extends object>(port: Port, instead: Partial<Port>): Port {
+  return new Proxy(port, {
+    get(target, name) {
+      const member: unknown = Reflect.get(name in instead ? instead : target, name);
+      return typeof member === 'function' ? (member.bind(target) as unknown) : member;
+    },
+  });
 }

@@ -9,13 +9,17 @@ export interface Decimal {
 /** Digits that an amount may have on each side of the point, written without an exponent. It bounds the size of a total. */
 export const AMOUNT_DIGITS_MAX = 1000;
 
+/** Nearly every amount, and quicker to read. */
+const USUAL = /^-?\d{1,20}(?:\.\d{1,20})?$/;
 const NUMBER = /^([+-]?)(\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 
 /** A JSON number, or a text that is a plain decimal number. Null: the value is neither, or has too many digits. */
 export function amountOf(value: JsonValue): Decimal | null {
   const isText = typeof value === 'string';
   if (!isText && !(value instanceof JsonNumber)) return null;
-  const [, sign, whole = '', fraction = '', exponent] = NUMBER.exec(isText ? value : value.text) ?? [];
+  const text = isText ? value : value.text;
+  if (USUAL.test(text)) return decimalOf(text);
+  const [, sign, whole = '', fraction = '', exponent] = NUMBER.exec(text) ?? [];
   // A text such as "1e5" is more often a code than an amount.
   if (whole.length + fraction.length === 0 || (isText && exponent !== undefined)) return null;
   const shift = Number(exponent ?? 0);
@@ -28,7 +32,8 @@ export function amountOf(value: JsonValue): Decimal | null {
 /** Reads what decimalText wrote. It has no limit, because a sum may be longer than any amount. */
 export function decimalOf(text: string): Decimal {
   const point = text.indexOf('.');
-  return { units: BigInt(text.replace('.', '')), scale: point < 0 ? 0 : text.length - point - 1 };
+  if (point < 0) return { units: BigInt(text), scale: 0 };
+  return { units: BigInt(text.slice(0, point) + text.slice(point + 1)), scale: text.length - point - 1 };
 }
 
 /** A JSON number without an exponent. */

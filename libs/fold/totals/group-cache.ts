@@ -9,6 +9,8 @@ const EPOCHS_MAX = 10_000;
 
 /** Groups of one epoch, by total and id. Each holds every event of its group up to the seq that its holder has counted through. */
 export class Groups {
+  /** How many ops were counted since they began to be kept. */
+  ops = 0;
   readonly #byTotal = new Map<string, Map<string, Group>>();
   #bytes = 0;
 
@@ -21,9 +23,9 @@ export class Groups {
     return this.#of(total);
   }
 
-  add(total: string, id: string, group: Group): void {
-    this.#of(total).set(id, group);
-    this.#bytes += bytesOf(id, group);
+  add(total: string, group: Group): void {
+    this.#of(total).set(group.id, group);
+    this.#bytes += bytesOf(group);
   }
 
   /** Forgets groups, those of the totals with the most first. Only for groups that are stored as they are. */
@@ -34,7 +36,7 @@ export class Groups {
         // Some room is made, because each pass over a map begins with the gaps of the last one.
         if (this.#bytes <= 0.9 * bytesMax) return;
         groups.delete(id);
-        this.#bytes -= bytesOf(id, group);
+        this.#bytes -= bytesOf(group);
       }
     }
   }
@@ -46,7 +48,7 @@ export class Groups {
   }
 }
 
-const bytesOf = (id: string, { head, results }: Group): number =>
+const bytesOf = ({ id, head, results }: Group): number =>
   GROUP_BYTES + id.length + head.length + RESULT_BYTES * results.length;
 
 /**
@@ -74,12 +76,16 @@ export class GroupCache {
   /** `mark`: the one that this worker has just saved. */
   keep(stream: string, mark: StoredMark, groups: Groups): void {
     this.#remove(keyOf(stream, mark));
-    for (const oldest of this.#kept.keys()) {
-      if (this.#bytes + groups.bytes <= this.bytesMax && this.#kept.size < EPOCHS_MAX) break;
-      this.#remove(oldest);
-    }
+    this.makeRoom(groups.bytes);
     this.#kept.set(keyOf(stream, mark), { mark, groups });
     this.#bytes += groups.bytes;
+  }
+
+  makeRoom(bytes: number): void {
+    for (const oldest of this.#kept.keys()) {
+      if (this.#bytes + bytes <= this.bytesMax && this.#kept.size < EPOCHS_MAX) return;
+      this.#remove(oldest);
+    }
   }
 
   clear(): void {

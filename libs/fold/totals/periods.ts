@@ -6,8 +6,9 @@ const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 const REMEMBERED_MAX = 4096;
 
+/** The date, hour and minute have fixed places. The one group is the offset. */
 const WRITTEN =
-  /^(\d{4})-(\d\d)-(\d\d)(?:[Tt ](\d\d):(\d\d)(?::(\d\d)(?:[.,]\d+)?)? ?([Zz]|UTC|[+-]\d\d(?::?\d\d)?)?)?$/;
+  /^\d{4}-\d\d-\d\d(?:[Tt ](?:[01]\d|2[0-3]):[0-5]\d(?::(?:[0-5]\d|60)(?:[.,]\d+)?)? ?([Zz]|UTC|[+-]\d\d(?::?\d\d)?)?)?$/;
 /** Ten digits are seconds and thirteen are milliseconds, both from 2001 to 2286. Other numbers could mean anything. */
 const SINCE_1970 = /^([1-9]\d{9})(?:\d{3})?(?:\.\d+)?$/;
 
@@ -20,7 +21,9 @@ export class Periods {
   readonly #zone: Intl.DateTimeFormat | null;
   /** By the number of a day in UTC, the offset at its start. Asking the zone takes longer than all else that an event costs. */
   readonly #offsets = new Map<number, number>();
-  /** By wall time, the text of the day or month that starts then. */
+  /** By a date such as 20260301, the wall time at its start. */
+  readonly #midnights = new Map<number, number | null>();
+  /** By the number of a day, the start of its day or month. */
   readonly #starts = new Map<number, string | null>();
 
   constructor(every: Period, zone: string) {
@@ -39,12 +42,13 @@ export class Periods {
     // An hour that the clocks repeat is two periods, which differ in their offset.
     if (this.#every === 'minute') return timeText(floorTo(wall, MINUTE_MS), offset);
     if (this.#every === 'hour') return timeText(floorTo(wall, HOUR_MS), offset);
-    const day = floorTo(wall, DAY_MS);
-    return remembered(this.#starts, day, () => {
-      const start = this.#firstShowing(this.#every === 'day' ? day : new Date(day).setUTCDate(1));
-      return timeText(start + this.#offsetAt(start), this.#offsetAt(start));
-    });
+    return remembered(this.#starts, Math.floor(wall / DAY_MS), this.#startOnDay);
   }
+
+  readonly #startOnDay = (day: number): string | null => {
+    const start = this.#firstShowing(this.#every === 'day' ? day * DAY_MS : new Date(day * DAY_MS).setUTCDate(1));
+    return timeText(start + this.#offsetAt(start), this.#offsetAt(start));
+  };
 
   #instantOf(text: string): number | null {
     const match = WRITTEN.exec(text);
@@ -52,12 +56,11 @@ export class Periods {
       const seconds = SINCE_1970.exec(text)?.[1];
       return seconds === undefined ? null : 1000 * Number(seconds);
     }
-    const [, year, month, day, hour = '0', minute = '0', second = '0', offset] = match;
-    const date = new Date(0);
-    const midnight = date.setUTCFullYear(Number(year), Number(month) - 1, Number(day));
-    const isDate = date.getUTCMonth() === Number(month) - 1;
-    if (!isDate || Number(hour) > 23 || Number(minute) > 59 || Number(second) > 60) return null;
-    const wall = midnight + Number(hour) * HOUR_MS + Number(minute) * MINUTE_MS;
+    const date = 10_000 * numberAt(text, 0, 4) + 100 * numberAt(text, 5, 7) + numberAt(text, 8, 10);
+    const midnight = remembered(this.#midnights, date, midnightOf);
+    if (midnight === null) return null;
+    const wall = midnight + numberAt(text, 11, 13) * HOUR_MS + numberAt(text, 14, 16) * MINUTE_MS;
+    const offset = match[1];
     if (offset === undefined) return this.#firstShowing(wall);
     const offsetMs = offsetOf(offset);
     return offsetMs === null ? null : wall - offsetMs;
@@ -71,14 +74,32 @@ export class Periods {
   }
 
   #offsetAt(instant: number): number {
-    const zone = this.#zone;
-    if (zone === null) return 0;
-    const ask = (at: number) => offsetOf(/[+-]\d\d:\d\d/.exec(zone.format(at))?.[0] ?? 'Z')!;
-    const atStartOf = (day: number) => remembered(this.#offsets, day, () => ask(day * DAY_MS));
+    if (this.#zone === null) return 0;
     const day = Math.floor(instant / DAY_MS);
-    const offset = atStartOf(day);
-    return offset === atStartOf(day + 1) ? offset : ask(instant);
+    const offset = remembered(this.#offsets, day, this.#offsetOnDay);
+    return offset === remembered(this.#offsets, day + 1, this.#offsetOnDay) ? offset : this.#askOffset(instant);
   }
+
+  readonly #offsetOnDay = (day: number): number => this.#askOffset(day * DAY_MS);
+
+  #askOffset(instant: number): number {
+    return offsetOf(/[+-]\d\d:\d\d/.exec(this.#zone!.format(instant))?.[0] ?? 'Z')!;
+  }
+}
+
+/** 0 behind the end of the text. */
+function numberAt(digits: string, start: number, end: number): number {
+  let number = 0;
+  for (let at = start; at < end && at < digits.length; at++) number = 10 * number + digits.charCodeAt(at) - 0x30;
+  return number;
+}
+
+/** Null: the calendar has no such date. */
+function midnightOf(date: number): number | null {
+  const month = (Math.floor(date / 100) % 100) - 1;
+  const moment = new Date(0);
+  moment.setUTCFullYear(Math.floor(date / 10_000), month, date % 100);
+  return moment.getUTCMonth() === month ? moment.getTime() : null;
 }
 
 const floorTo = (ms: number, step: number): number => Math.floor(ms / step) * step;
@@ -98,10 +119,11 @@ function timeText(wall: number, offset: number): string | null {
   return text.slice(0, 19) + (offset === 0 ? 'Z' : `${offset < 0 ? '-' : '+'}${distance}`);
 }
 
-function remembered<Value>(known: Map<number, Value>, key: number, find: () => Value): Value {
-  if (known.has(key)) return known.get(key)!;
+function remembered<Value>(known: Map<number, Value>, key: number, find: (key: number) => Value): Value {
+  const found = known.get(key);
+  if (found !== undefined) return found;
   if (known.size >= REMEMBERED_MAX) known.clear();
-  const value = find();
+  const value = find(key);
   known.set(key, value);
   return value;
 }

@@ -3,7 +3,7 @@ import type { SeenOp } from '@tidemark/op-store';
 import type { Member, RegisterChange, Views } from '@tidemark/views';
 import type { EpochTotals } from './epoch-totals.ts';
 import type { Groups } from './group-cache.ts';
-import { type Event, type Group, type Total, ownCopy } from './total.ts';
+import { type Event, type Group, type Total } from './total.ts';
 
 export interface TallyOptions {
   readonly views: Pick<Views, 'registers' | 'apply'>;
@@ -16,7 +16,6 @@ export interface TallyOptions {
 
 /** The one field of a total's document. */
 export const BODY = 'body';
-const WRITES_MAX = 2000;
 
 /**
  * Adds the next ops of a log to the totals of an epoch. A total is one register: the result for the log up to a seq, and the highest seq stays. Any
@@ -26,35 +25,42 @@ export class Tally {
   readonly groups: Groups;
   readonly #options: TallyOptions;
   /** By total: the groups that are ahead of the store. */
-  readonly #unwritten = new Map<Total, Map<string, Group>>();
+  readonly #unwritten = new Map<Total, Group[]>();
+  #isSorted = true;
 
   constructor(options: TallyOptions) {
     this.#options = options;
     this.groups = options.groups;
   }
 
+  /** How many groups are ahead of the store. */
+  get unwritten(): number {
+    return [...this.#unwritten.values()].reduce((sum, { length }) => sum + length, 0);
+  }
+
   /** `ops`: all that follow those of the last call, ascending. An op that is left out can never be added. */
   async add(ops: readonly SeenOp[]): Promise<void> {
     const { totals } = this.#options;
+    this.groups.ops += ops.length;
     const events = ops.map((seen) => totals.eventOf(seen)).filter((event) => event !== null);
     for (const total of totals.all.values()) await this.#addTo(total, events);
   }
 
-  /** Stores the groups that have changed. Idempotent. */
-  async write(): Promise<void> {
+  /** Stores up to `max` of the groups that have changed. After a fault the tally is of no further use. */
+  async write(max = Infinity): Promise<void> {
     const { views, stream, epoch } = this.#options;
-    let changes: RegisterChange[] = [];
+    const changes: RegisterChange[] = [];
     for (const [total, groups] of this.#unwritten) {
-      // Neighbours share the pages of an index.
-      for (const id of [...groups.keys()].sort()) {
-        changes.push(changeOf(total, id, groups.get(id)!));
-        if (changes.length < WRITES_MAX) continue;
-        await views.apply(stream, epoch, changes);
-        changes = [];
+      // Neighbours share the pages of an index. The lowest id comes last, where taking it costs nothing.
+      if (!this.#isSorted) groups.sort((a, b) => (a.id < b.id ? 1 : -1));
+      while (groups.length > 0 && changes.length < max) {
+        const group = groups.pop()!;
+        group.isStored = true;
+        changes.push(changeOf(total, group));
       }
     }
+    this.#isSorted = true;
     if (changes.length > 0) await views.apply(stream, epoch, changes);
-    this.#unwritten.clear();
   }
 
   async #addTo(total: Total, events: readonly Event[]): Promise<void> {
@@ -65,27 +71,29 @@ export class Tally {
     const groups = places.map((placed) => placed && known.get(placed.id));
     const unknown = new Set(places.filter((_, nth) => groups[nth] === undefined).map((placed) => placed!.id));
     const stored = unknown.size === 0 ? null : await views.registers(stream, epoch, name, BODY, [...unknown]);
-    const unwritten = this.#unwritten.get(total) ?? new Map<string, Group>();
+    const unwritten = this.#unwritten.get(total) ?? [];
     this.#unwritten.set(total, unwritten);
+    this.#isSorted = false;
     for (const [nth, placed] of places.entries()) {
       if (placed === null) continue;
       let group = groups[nth] ?? known.get(placed.id);
       if (group === undefined) {
         const member = stored?.get(placed.id);
         group = member === undefined ? total.begin(placed) : this.#groupOf(total, placed.id, member);
-        this.groups.add(name, ownCopy(placed.id), group);
+        this.groups.add(name, group);
       }
       const event = events[nth]!;
       // Another worker, or one that died before it saved the mark, has counted this far.
       if (event.seq <= group.through) continue;
       total.add(group, event, placed);
-      unwritten.set(placed.id, group);
+      if (group.isStored) unwritten.push(group);
+      group.isStored = false;
     }
   }
 
   #groupOf(total: Total, id: string, { value, version }: Member): Group {
     try {
-      return total.groupOf(value, version.seq);
+      return total.groupOf(id, value, version.seq);
     } catch (cause) {
       const named = `${JSON.stringify(total.rule.name)} ${JSON.stringify(id)} of stream ${JSON.stringify(this.#options.stream)}`;
       throw new Fault('corrupt', `the stored total ${named} is damaged: rebuild the stream`, { cause });
@@ -93,11 +101,11 @@ export class Tally {
   }
 }
 
-function changeOf(total: Total, id: string, group: Group): RegisterChange {
+function changeOf(total: Total, group: Group): RegisterChange {
   return {
     effect: 'register',
     kind: total.rule.name,
-    id,
+    id: group.id,
     field: BODY,
     shape: 'register',
     member: '',

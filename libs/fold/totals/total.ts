@@ -33,7 +33,10 @@ export interface Placed {
 
 /** The total of one group: the result for all its events up to the seq `through`. */
 export interface Group {
+  readonly id: string;
   through: bigint;
+  /** False: it has events that the store lacks. */
+  isStored: boolean;
   /** The body up to its member `count`. */
   readonly head: string;
   count: bigint;
@@ -101,9 +104,17 @@ export class Total {
   }
 
   /** A group without events, named by the values of its first one. */
-  begin({ values }: Placed): Group {
+  begin({ id, values }: Placed): Group {
     const head = this.#headOf(values.map(shownValue));
-    return { through: 0n, head, count: 0n, results: this.#measures.map(() => null), unreadable: null };
+    return {
+      id: ownCopy(id),
+      through: 0n,
+      isStored: true,
+      head,
+      count: 0n,
+      results: this.#measures.map(() => null),
+      unreadable: null,
+    };
   }
 
   /** Events must be added in the order of their seqs. */
@@ -131,7 +142,7 @@ export class Total {
   }
 
   /** Reads what bodyOf wrote. Throws if the body is anything else. */
-  groupOf(body: string, through: bigint): Group {
+  groupOf(id: string, body: string, through: bigint): Group {
     const { members } = readJson(body) as JsonObject;
     const part = (name: string) => (members.get(name) as JsonObject).members;
     const results = this.#measures.map(({ operation, field }) => {
@@ -142,7 +153,15 @@ export class Total {
       ? new Map([...part('unreadable')].map(([member, events]) => [member, BigInt(digitsOf(events))]))
       : null;
     const head = this.#headOf(this.by.map(({ name }) => writeJson(members.get(name) ?? null)));
-    return { through, head, count: BigInt(digitsOf(members.get('count'))), results, unreadable };
+    return {
+      id: ownCopy(id),
+      through,
+      isStored: true,
+      head,
+      count: BigInt(digitsOf(members.get('count'))),
+      results,
+      unreadable,
+    };
   }
 
   #headOf(values: readonly string[]): string {
@@ -151,7 +170,8 @@ export class Total {
 
   /** Of equal amounts such as 1.5 and 1.50, the first stays the minimum or maximum. */
   #measure({ results }: Group, place: number, amount: Decimal): void {
-    const [known, { operation }] = [results[place] ?? null, this.#measures[place]!];
+    const known = results[place] ?? null;
+    const { operation } = this.#measures[place]!;
     if (known === null) results[place] = amount;
     else if (operation === 'sum') results[place] = plus(known, amount);
     else if (operation === 'min' ? isLess(amount, known) : isLess(known, amount)) results[place] = amount;
@@ -159,7 +179,7 @@ export class Total {
 }
 
 /** A part of a text keeps the whole text in memory, and groups are kept long after their records. */
-export const ownCopy = (text: string): string => Buffer.from(text).toString();
+const ownCopy = (text: string): string => Buffer.from(text).toString();
 
 /** A member whose name the body already has, such as `count`, gets `by_` before it. */
 function groupedBy({ by }: TotalRule): GroupedBy[] {

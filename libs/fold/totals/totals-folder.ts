@@ -21,6 +21,8 @@ export interface Counting {
   readonly tally: Tally;
   /** Every op up to this seq was added. */
   through: bigint;
+  /** Ops up to this seq were removed from the log before they were added; 0: none were. */
+  floor: bigint;
 }
 
 const PAGE_BYTES_MAX = 4 * 1024 * 1024;
@@ -41,20 +43,24 @@ export class TotalsFolder {
     this.#cache = new GroupCache(options.groupBytesMax);
   }
 
+  /** Memory for all groups that are kept between turns. */
+  get bytesMax(): number {
+    return this.#cache.bytesMax;
+  }
+
   /** Null: the epoch has no totals. The caller has just seen that `mark`, or a later one, is stored. */
   begin(stream: string, mark: StoredMark): Counting | null {
     const totals = totalsOf(mark.revisions);
     if (totals === null) return null;
     const groups = this.#cache.take(stream, mark);
     const tally = new Tally({ views: this.#options.views, stream, epoch: mark.epoch, totals, groups });
-    return { tally, through: mark.watermark.foldedThrough };
+    return { tally, through: mark.watermark.foldedThrough, floor: 0n };
   }
 
   /** Adds a page that holds every op above `counting.through` up to `through`. */
   async add(counting: Counting, ops: readonly SeenOp[], through: bigint): Promise<void> {
     await counting.tally.add(ops);
     counting.through = through;
-    if (counting.tally.groups.bytes > this.#cache.bytesMax) await this.#write(counting);
   }
 
   /** Stores the totals through the watermark, and returns it: with a higher floor if ops were removed before they were counted. */
@@ -66,17 +72,24 @@ export class TotalsFolder {
       const last = read.at(-1)?.seq ?? end;
       const ops = read.filter(({ seq }) => seq <= end);
       await this.add(counting, ops, last < end ? last : end);
+      if (counting.tally.groups.bytes > this.bytesMax) await this.#write(counting);
       await yieldNow();
     }
     // Read after the ops: a floor is stored before the first op is removed.
     const floor = after < end ? await opStore.floor(stream) : 0n;
+    if (floor > after) counting.floor = floor < end ? floor : end;
     await this.#write(counting);
-    return floor > after ? withFloor(watermark, floor < end ? floor : end) : watermark;
+    return withFloor(watermark, counting.floor);
   }
 
   /** To be called with the mark that this worker saved after `finish`. */
   saved(stream: string, mark: StoredMark, { tally, through }: Counting): void {
     if (through === mark.watermark.foldedThrough) this.#cache.keep(stream, mark, tally.groups);
+  }
+
+  /** Forgets groups, so that there is memory for so many bytes of others. */
+  makeRoom(bytes: number): void {
+    this.#cache.makeRoom(bytes);
   }
 
   /** Reads every total again before it is used. */
@@ -97,8 +110,12 @@ export class TotalsFolder {
   }
 
   async #write({ tally }: Counting): Promise<void> {
-    await tally.write();
-    tally.groups.shrinkTo(this.#cache.bytesMax);
+    const { pageOpsMax, yieldNow } = this.#options;
+    while (tally.unwritten > 0) {
+      await tally.write(pageOpsMax);
+      await yieldNow();
+    }
+    tally.groups.shrinkTo(this.bytesMax);
   }
 }
 

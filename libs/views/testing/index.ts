@@ -2,6 +2,7 @@ import type { ConformanceCase } from '@tidemark/kernel/testing';
 import { buildCases, epochCases, leftEpochCases } from './conformance/epochs.ts';
 import { conditionCases, deletionCases, documentCases, refusalCases } from './conformance/documents.ts';
 import { filterCases } from './conformance/filters.ts';
+import { batchCases, batchMutants } from './conformance/batches.ts';
 import { filterMutants } from './conformance/filter-mutants.ts';
 import { forgettingCases } from './conformance/forgetting.ts';
 import type { Mutants, ViewsHarness } from './conformance/harness.ts';
@@ -19,6 +20,7 @@ export { type MemoryRows, MemoryViews, MemoryViewsStore } from './memory.ts';
 /** What every place of views must do. */
 export const viewsConformance: readonly ConformanceCase<ViewsHarness>[] = [
   ...registerCases,
+  ...batchCases,
   ...memberCases,
   ...forgettingCases,
   ...documentCases,
@@ -37,6 +39,7 @@ export const viewsConformance: readonly ConformanceCase<ViewsHarness>[] = [
 /** Broken views, one fault each. A conformance case names the one that it alone must catch. */
 export const viewsMutants: Mutants = {
   ...registerMutants,
+  ...batchMutants,
   ...memberMutants,
   ...forgettingMutants,
   ...documentMutants,

@@ -1,0 +1,155 @@
+import type { ReadPage } from '@tidemark/op-store';
+import type { StoredMark, WatermarkState } from '@tidemark/views';
+import type { Tracer } from '@tidemark/kernel';
+import { traceparentsOf } from '@tidemark/wire';
+import { type Step, type StepParts, passMissing } from './holes.ts';
+import type { Uncovered } from './mark-saver.ts';
+import { runsOf, without } from './seq-ranges.ts';
+import type { Counting, TotalsFolder } from './totals/totals-folder.ts';
+import { coverAll, unknownOf, withFloor } from './watermark.ts';
+
+export interface PageRunParts extends StepParts {
+  readonly totals: TotalsFolder;
+  readonly tracer: Tracer;
+}
+
+/** A run takes no page after this long. It is the work that a crash can cost, and how long the watermark of a long backlog stands still. */
+export const RUN_MS = 10_000;
+/** A run that has this many ops for each total that it must write gains little by waiting. */
+const OPS_PER_WRITE = 10;
+/** A run has at most so many times the ops of those before it. After a fault runs begin short again, so frequent faults cannot undo them all. */
+const GROWTH = 4;
+
+/**
+ * Pages that follow each other and end in one save of the mark. Without totals that is one page. With totals, a backlog
+ * is taken in longer runs, so that a group is written once for many of its events:
+ *
+ *     fold a page, add it to the totals in memory ─▶ … ─▶ write the totals, part by part ─▶ save the mark
+ *
+ * A run ends at the head that was known when it began, so a stream that keeps up has no longer runs than pages. Nothing
+ * is lost with a run that is given up: its pages are above the mark.
+ */
+export class PageRun {
+  /** The stored mark that it began at. */
+  readonly mark: StoredMark;
+  readonly beganAtMs: number;
+  readonly #parts: PageRunParts;
+  readonly #stream: string;
+  readonly #head: bigint;
+  readonly #uncovered: Uncovered[] = [];
+  readonly #onSaved: (() => void)[] = [];
+  #watermark: WatermarkState;
+  #counting: Counting | null = null;
+  #ops = 0;
+  #isOpen = true;
+
+  constructor(parts: PageRunParts, stream: string, mark: StoredMark, head: bigint) {
+    this.#parts = parts;
+    this.#stream = stream;
+    this.mark = mark;
+    this.#head = head;
+    this.#watermark = mark.watermark;
+    this.beganAtMs = parts.clock.monotonic();
+  }
+
+  /** The seq after which its next page begins; null: it takes no more. */
+  get wantsAfter(): bigint | null {
+    return this.#isOpen ? this.#watermark.foldedThrough : null;
+  }
+
+  /** An estimate of the memory that its totals take. */
+  get bytes(): number {
+    return this.#counting?.tally.groups.bytes ?? 0;
+  }
+
+  async add(page: ReadPage): Promise<void> {
+    const { clock, count, saver, totals, tracer } = this.#parts;
+    const [stream, watermark] = [this.#stream, this.#watermark];
+    const ops = unknownOf(watermark, page.ops);
+    const traces = traceparentsOf(ops.map(({ op }) => op));
+    const counts = await tracer.span('fold', () => this.#parts.ops.fold(stream, this.mark, ops), traces);
+    const range = { from: watermark.foldedThrough + 1n, to: page.next };
+    const present = runsOf(page.ops.map(({ seq }) => seq));
+    const absent = without(without([range], present), watermark.ahead);
+    const missing = await passMissing(this.#parts, stream, { ...this.mark, watermark }, absent);
+    this.#counting ??= await saver.beginCounting(stream, this.mark);
+    if (this.#counting !== null) await totals.add(this.#counting, page.ops, page.next);
+    this.#watermark = withFloor(coverAll(watermark, [range, ...missing.jumps], clock.now()), missing.floor);
+    this.#ops += ops.length;
+    this.#uncovered.push(...counts.uncovered);
+    this.#onSaved.push(() => count.ops(counts), missing.count);
+    this.#isOpen = this.#gainsByWaiting();
+  }
+
+  /** It takes no further page. */
+  close(): void {
+    this.#isOpen = false;
+  }
+
+  /** Writes a part of the totals. True: few enough are left to save the mark. */
+  async writeSome(): Promise<boolean> {
+    const tally = this.#counting?.tally;
+    if (tally === undefined || tally.unwritten <= this.#parts.pageOpsMax) return true;
+    await tally.write(this.#parts.pageOpsMax);
+    return false;
+  }
+
+  async save(): Promise<Step> {
+    const { saver } = this.#parts;
+    const saved = await saver.save(this.#stream, this.mark, this.#watermark, this.#uncovered, [], this.#counting);
+    for (const count of this.#onSaved) count();
+    return { mark: saved, ops: this.#ops };
+  }
+
+  #gainsByWaiting(): boolean {
+    const { clock, totals } = this.#parts;
+    const [counting, { foldedThrough }] = [this.#counting, this.#watermark];
+    // Where the watermark has jumped over ranges that were folded ahead, the totals first have to catch up.
+    if (counting?.through !== foldedThrough || foldedThrough >= this.#head) return false;
+    const isLong = clock.monotonic() - this.beganAtMs >= RUN_MS || this.bytes > totals.bytesMax;
+    const { groups, unwritten } = counting.tally;
+    return !isLong && this.#ops < OPS_PER_WRITE * unwritten && this.#ops < GROWTH * (groups.ops - this.#ops);
+  }
+}
+
+/** Runs that go on in the next turn of their epoch, so that other streams need not wait for their end. */
+export class PausedRuns {
+  readonly #parts: Pick<PageRunParts, 'clock' | 'saver' | 'totals'>;
+  readonly #runs = new Map<string, PageRun>();
+
+  constructor(parts: Pick<PageRunParts, 'clock' | 'saver' | 'totals'>) {
+    this.#parts = parts;
+  }
+
+  /** False: there is no memory for it, and it has to end now. */
+  pause(stream: string, run: PageRun): boolean {
+    const { clock, totals } = this.#parts;
+    let bytes = run.bytes;
+    for (const [key, other] of this.#runs) {
+      // An epoch that was retired has no next turn.
+      if (clock.monotonic() - other.beganAtMs > FORGOTTEN_MS) this.#runs.delete(key);
+      else bytes += other.bytes;
+    }
+    const isOverdue = clock.monotonic() - run.beganAtMs > FORGOTTEN_MS / 2;
+    if (isOverdue || (this.#runs.size > 0 && bytes > totals.bytesMax) || this.#runs.size >= PAUSED_MAX) return false;
+    totals.makeRoom(bytes);
+    this.#runs.set(keyOf(stream, run.mark), run);
+    return true;
+  }
+
+  /** The run that began at this mark, if the mark is still the stored one. */
+  async resume(stream: string, mark: StoredMark): Promise<PageRun | null> {
+    const run = this.#runs.get(keyOf(stream, mark));
+    this.#runs.delete(keyOf(stream, mark));
+    return run?.mark.version === mark.version && (await this.#parts.saver.isStored(stream, mark)) ? run : null;
+  }
+
+  clear(): void {
+    this.#runs.clear();
+  }
+}
+
+const PAUSED_MAX = 64;
+const FORGOTTEN_MS = 12 * RUN_MS;
+
+const keyOf = (stream: string, { epoch }: StoredMark): string => `${epoch} ${stream}`;
