@@ -1,6 +1,7 @@
 import type { Feed } from '@tidemark/feed';
 import { FoldOperator, FoldWorker, type Reducer } from '@tidemark/fold';
 import type { OpStore } from '@tidemark/op-store';
+import type { FoldTables } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import type { SimProcess } from '../scheduler/sim-process.ts';
@@ -11,6 +12,7 @@ export interface WorkerParts {
   readonly opStore: OpStore;
   readonly views: Views;
   readonly reducers: readonly Reducer[];
+  readonly tables: FoldTables | undefined;
   readonly legacyGraceMs: number;
   readonly sweepMs: number;
   readonly log: Pick<Logger, 'info' | 'warn'>;

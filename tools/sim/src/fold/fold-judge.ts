@@ -5,6 +5,7 @@ import type { Op } from '@tidemark/wire';
 import { itemOp } from '../checkers/stored-op.ts';
 import type { SimDynamo } from '../dynamo/sim-dynamo.ts';
 import { fullFold, shownDocuments } from './full-fold.ts';
+import { admitsLateOps, problemOfTotals, totalsRevisionOf } from './sim-totals.ts';
 import { POISON_KIND } from './sim-views.ts';
 
 /** What is known to be true of one stream, from the table itself. */
@@ -19,6 +20,8 @@ interface TrueStream {
   revision: number;
   through: bigint;
   readonly verified: Set<bigint>;
+  /** Of the totals that are shown, if they have every op so far; otherwise null. */
+  exactRevision: number | null;
   /** Missing seqs that a mark passed, and whether it said that it skipped them. */
   readonly passed: Map<bigint, 'proved' | 'skipped'>;
 }
@@ -86,6 +89,10 @@ export class FoldJudge {
     return this.#of(stream).revision;
   }
 
+  hasExactTotals(stream: string, revision: number): boolean {
+    return this.#of(stream).exactRevision === revision;
+  }
+
   /** Looks at the shown mark of a stream, if it is another one than before. */
   async look(stream: string): Promise<void> {
     const truth = this.#of(stream);
@@ -94,6 +101,7 @@ export class FoldJudge {
       if (truth.through > 0n) this.wrong(`FLD-5: the mark of ${stream} is gone`);
       return;
     }
+    await this.#judgeTotals(stream, truth, mark);
     if (mark.epoch === truth.epoch && mark.version === truth.version) return;
     await this.#judge(stream, truth, mark);
   }
@@ -131,6 +139,7 @@ export class FoldJudge {
     if (how === 'skipped') this.late++;
     if (how === 'proved') this.wrong(`FLD-1: ${stream}/${seq} is stored below a mark that took it for burned`);
     truth.ops.set(seq, op);
+    truth.exactRevision = null;
     truth.missingSinceMs.delete(seq);
     this.#missThrough(truth, seq - 1n);
   }
@@ -148,6 +157,15 @@ export class FoldJudge {
     truth.through = foldedThrough;
     truth.version = mark.version;
     truth.revision = mark.revisions.get('sim') ?? -1;
+  }
+
+  /** Totals are written before their mark, so they are looked at after every write. */
+  async #judgeTotals(stream: string, truth: TrueStream, mark: StoredMark): Promise<void> {
+    const revision = totalsRevisionOf(mark);
+    const problem = revision < 0 ? null : await problemOfTotals(this.#options.views, stream, mark, truth.ops);
+    truth.exactRevision = problem === null ? revision : null;
+    if (problem !== null && !admitsLateOps(mark, truth.ops))
+      this.wrong(`TOT-1: ${stream}, epoch ${mark.epoch}: ${problem}`);
   }
 
   async #judgeSeq(stream: string, truth: TrueStream, seq: bigint, look: Look): Promise<void> {
@@ -185,6 +203,7 @@ export class FoldJudge {
       revision: -1,
       through: 0n,
       verified: new Set(),
+      exactRevision: null,
       passed: new Map(),
     };
     this.#streams.set(stream, truth);

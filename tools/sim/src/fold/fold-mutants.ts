@@ -128,3 +128,17 @@ export const FOLD_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   'empty page = end': { wrapStreams: soonOver, caughtIn: 'fold-storm', caught: /FLD-4: .* before its end/ },
   'trimmed = skip': { wrapTables: forgetful, caughtIn: 'fold-outage', caught: /wedged: .* is never folded/ },
 };
+
+/** Every total seems to have counted nothing of the next page. */
+function blindToSeqs(parts: WorkerParts): WorkerParts {
+  const { views } = parts;
+  const registers: Views['registers'] = async (...asked) => {
+    const found = [...(await views.registers(...asked))];
+    return new Map(found.map(([id, { value, version }]) => [id, { value, version: { ...version, seq: 0n } }]));
+  };
+  return { ...parts, views: proxied(views, { registers }) };
+}
+
+export const TOTALS_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
+  'seq of a total unchecked': { meddle: blindToSeqs, caughtIn: 'fold-totals', caught: /TOT-1/ },
+};

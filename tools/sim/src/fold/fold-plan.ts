@@ -18,6 +18,8 @@ export interface FoldPlan {
   readonly pauseMs: readonly [number, number];
   /** Share of ops that no views take. */
   readonly poison: number;
+  /** Share of ops that are events of a table with totals; 0: there is no such table. */
+  readonly rides: number;
   /** Seqs of each stream that are taken and never used. */
   readonly burned: number;
   /** Writers that take a seq and store an op there later, or much later. */
@@ -123,6 +125,7 @@ function stormPlan(choices: Choices): FoldPlan {
       [0, 1500],
     ] as const),
     poison: oneOf(choices, [0, 0.05]),
+    rides: 0,
     burned: choices.pick(4),
     stragglers: null,
     legacyGraceMs: 0,
@@ -167,6 +170,8 @@ function upgradePlan(choices: Choices): FoldPlan {
   return { ...stormPlan(choices), upgraded: true, rebuildMs: oneOf(choices, [3000, 10_000, Infinity]) };
 }
 
+const RIDES = 0.8;
+
 export const FOLD_CASES: readonly FoldCase[] = [
   {
     name: 'fold-storm',
@@ -176,4 +181,14 @@ export const FOLD_CASES: readonly FoldCase[] = [
   { name: 'fold-add-era', about: 'beside writers that take seqs first and use them late, or never', plan: addEraPlan },
   { name: 'fold-outage', about: 'all workers gone for 25 hours; the stream enabled anew', plan: outagePlan },
   { name: 'fold-upgrade', about: 'workers of two revisions, and rebuilds while others fold', plan: upgradePlan },
+  {
+    name: 'fold-totals',
+    about: 'totals, by workers with two revisions of their table or with none',
+    plan: (choices) => ({ ...upgradePlan(choices), rides: RIDES }),
+  },
+  {
+    name: 'fold-totals-late',
+    about: 'totals beside writers that use their seqs late, or never',
+    plan: (choices) => ({ ...addEraPlan(choices), rides: RIDES }),
+  },
 ];

@@ -15,11 +15,14 @@ import type { FoldPlan } from './fold-plan.ts';
 import { CALM, type FoldWeather } from './fold-weather.ts';
 import { judgeLeases } from './lease-judge.ts';
 import { randomOp, simReducer } from './sim-ops.ts';
+import { simTables } from './sim-totals.ts';
 import { poisoned, simViews } from './sim-views.ts';
 import { SimStreams } from './streams/sim-streams.ts';
 
 const LEASES = 'leases';
 const VIEWS = 'views';
+/** Further ones have no folder of tables. */
+const WORKERS_WITH_TABLES = 2;
 
 /** What is changed of every worker to see whether anybody notices. */
 export interface FoldMutant {
@@ -73,7 +76,7 @@ export class FoldWorld {
         new FoldHost({
           name: `w${i + 1}`,
           newProcess: (name) => this.world.process(name),
-          newParts: (process, revision) => this.#parts(process, revision),
+          newParts: (process, revision) => this.#parts(process, revision, i < WORKERS_WITH_TABLES),
         }),
     );
   }
@@ -137,7 +140,7 @@ export class FoldWorld {
     return { info: tell, warn: tell, error: tell };
   }
 
-  #parts(process: SimProcess, revision: number): WorkerParts {
+  #parts(process: SimProcess, revision: number, hasTables: boolean): WorkerParts {
     const { world, plan } = this;
     const { meddle = (parts) => parts, wrapTables = asIs, wrapStreams = asIs } = this.#mutant;
     const log = this.#log(process);
@@ -166,6 +169,7 @@ export class FoldWorld {
       opStore: world.store(process, { holes: plan.legacyGraceMs > 0 ? 'hold' : 'judge', patienceMs: 0 }, wrapTables),
       views: this.#viewsOf(process, wrapTables),
       reducers: [simReducer(revision)],
+      tables: plan.rides > 0 && hasTables ? simTables(plan.streams, revision) : undefined,
       legacyGraceMs: plan.legacyGraceMs,
       sweepMs: plan.sweepMs,
       log,

@@ -7,6 +7,7 @@ import type { FoldCase, FoldPlan } from './fold-plan.ts';
 import { type WorkerAnomalies, noWorkerAnomalies } from './fold-weather.ts';
 import { type FoldMutant, FoldWorld } from './fold-world.ts';
 import { randomOp } from './sim-ops.ts';
+import { randomRide } from './sim-totals.ts';
 import { Burner, Straggler } from './stragglers.ts';
 import type { StreamsAnomalies } from './streams/streams-weather.ts';
 
@@ -136,6 +137,7 @@ class Run {
 
   #op(opId: string) {
     const { choices } = this.#fold.world.scheduler;
+    if (this.#plan.rides > 0 && choices.fraction() < this.#plan.rides) return randomRide(choices, opId);
     const isPoison = choices.fraction() < this.#plan.poison;
     if (isPoison) this.#mishaps.anomalies.poison++;
     return randomOp(choices, opId, isPoison);
@@ -168,6 +170,10 @@ class Run {
     if (!this.#writers.every(({ done }) => done)) return 'an op was never stored';
     const behind = judge.streams.find((stream) => judge.through(stream) < judge.head(stream));
     if (behind !== undefined) return `${behind} is never folded through its head ${judge.head(behind)}`;
+    const revision = this.#isUpgraded ? NEWEST_REVISION : 0;
+    const inexact = judge.streams.find((stream) => !judge.hasExactTotals(stream, revision));
+    if (this.#plan.rides > 0 && inexact !== undefined)
+      return `${inexact} never gets exact totals of revision ${revision}`;
     if (!this.#isUpgraded) return null;
     const old = judge.streams.find((stream) => judge.revisionOf(stream) !== NEWEST_REVISION);
     return old === undefined ? null : `${old} is never folded by the newest revision`;
