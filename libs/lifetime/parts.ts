@@ -72,7 +72,7 @@ export async function provedPage(
   ...asked: Parameters<OpStore['readAhead']>
 ): Promise<readonly SeenOp[]> {
   const page = await database.readAhead(...asked);
-  if (lifetime.remove === undefined) return page;
+  if (lifetime.kind === 'transactional') return page;
   for (const [nth, { seq }] of page.entries()) {
     for (let at = page[nth - 1]?.seq ?? asked[1]; at < seq - 1n;) {
       const through = await database.burnedThrough(asked[0], at).catch((thrown: unknown) => {

@@ -43,27 +43,43 @@ export interface Hold {
 /** Inclusive. */
 export type Gap = readonly [from: bigint, to: bigint];
 
-/** What is known of one stream: `erased` <= `floor` <= `listed`, and `deleted` <= `floor`. */
+/**
+ * What is known of one stream. On the line of its seqs, each member is the last seq of the part to its left:
+ *
+ *       erased   │ deleted by a rule │  only in the archive  │ in a listed segment │ only in the database
+ *                │                   │                       │ and in the database │
+ *     ───────────┼───────────────────┼───────────────────────┼─────────────────────┼────────────────────▶ head
+ *          erasedThrough     ruleDeletedThrough            floor                listed
+ *
+ * Any part may be empty, and `ruleDeletedThrough` is 0 if no rule has deleted since the last erasure. Ops that have
+ * left the database keep their ids there, except those up to `idsForgottenThrough`, which is at most `floor`.
+ *
+ * An erasure raises three members to the head, one after the other. They are equal when it has ended:
+ *
+ *     erasedThrough ───────────▶ listStart ───────────────────────▶ cleanedUpThrough
+ *     no reader gets the ops     the segment list begins anew,      their files and ids
+ *                                and `floor` and `listed` with it   are removed
+ */
 export interface StreamLifetime {
   /** For compare-and-set; 0: nothing is stored. */
   readonly version: bigint;
-  /** The head at the last erasure, as the log has it now; only an erasure changes it. While it is above `erased`, the segments are void. */
-  readonly erasure: bigint;
-  /** The erasure at which the list of segments began. */
-  readonly erased: bigint;
+  /** The head at the last erasure, as the log has it now. Only an erasure changes it. */
+  readonly erasedThrough: bigint;
+  /** The erasure at which the list of segments began. While it is below `erasedThrough`, the segments are void. */
+  readonly listStart: bigint;
   /** When the original made the last erasure that this log has repeated. Events that were queued before then are erased too. */
   readonly erasedAtMs: number;
   /** Why that erasure may be incomplete, until `recover` has told the operator. */
   readonly erasureWarning: string | null;
-  /** The erasure of which no files and ids are left. */
-  readonly purged: bigint;
+  /** The last erasure of which retention has found no files and ids left. */
+  readonly cleanedUpThrough: bigint;
   /** Ops up to here have left the database. */
   readonly floor: bigint;
-  /** Ops up to here cannot be read any more; `snapshot` is what their readers are referred to. */
-  readonly deleted: bigint;
+  /** A retention rule has deleted the ops up to here for good. Their readers are referred to `snapshot`. */
+  readonly ruleDeletedThrough: bigint;
   readonly snapshot: string | null;
-  /** The ids of ops up to here may be forgotten. */
-  readonly forgotten: bigint;
+  /** The ids of ops up to here may be forgotten, so that a repeat is stored again. */
+  readonly idsForgottenThrough: bigint;
   /** Ops that are read from the archive. */
   readonly archivedOps: number;
   /** The end of the list of segments, and the hash chain there. */
@@ -96,7 +112,7 @@ export interface Segment {
   readonly chain: string;
   /** SHA-256 of the unpacked file; null: it has no file, and a cut deletes its ops. */
   readonly digest: string | null;
-  /** Only in a store with `remove`: the seqs without an op, and, where there is no file, a short hash of each line. */
+  /** Only in a two-phase store: the seqs without an op, and, where there is no file, a short hash of each line. */
   readonly burned?: readonly Gap[];
   readonly prints?: readonly string[];
 }
@@ -115,7 +131,41 @@ export type ArchiveReader = (stream: string, segment: Segment) => Promise<Iterab
  * Where a log keeps its floors, segments, readers and timelines. It exists from the first `enable` of any process on; before that the log is what
  * older builds wrote, and appends cost nothing more. Faults as for OpStore.
  */
-export interface LifetimeStore {
+export type LifetimeStore = TransactionalLifetimeStore | TwoPhaseLifetimeStore;
+
+/** A store that raises the floor and removes the ops below it in one transaction: SQLite and Postgres. */
+export interface TransactionalLifetimeStore extends LifetimeRecords {
+  readonly kind: 'transactional';
+  /** Streams with a stored lifetime whose `cleanedUpThrough` is below their `erasedThrough`. */
+  unpurged(): Promise<string[]>;
+  /** Streams with a stored lifetime of which the database has lost every op, so that OpStore does not list them. */
+  vanished(): Promise<string[]>;
+  /**
+   * Only where all appends wait for a cut (SQLite): how many ops its next read or transaction should have. Ask once
+   * before each.
+   */
+  pace?(step: 'read' | 'cut'): Promise<number>;
+}
+
+/**
+ * A store in which no transaction can hold a cut: DynamoDB. Its `save` only raises the floor, and `remove` removes the
+ * ops afterwards. It also has holes that may still be filled, and backups that tear transactions.
+ */
+export interface TwoPhaseLifetimeStore extends LifetimeRecords {
+  readonly kind: 'two_phase';
+  readonly due: DueList;
+  /** Removes ops below the floor, unless another op has taken the seq. Idempotent. */
+  remove(stream: string, lifetime: StreamLifetime, ops: readonly SequencedOp[]): Promise<void>;
+  /** Forgets that this seq has the id of the op. */
+  release(stream: string, op: SequencedOp): Promise<void>;
+  /** Missing seqs above `after` and shortly before `last`, the last op of a timeline. Ascending. */
+  holes(stream: string, after: bigint, last: bigint): Promise<readonly Gap[]>;
+  /** Sets how it learns the ids of archived ops that its backup lacks, so that a repeat is not stored again. */
+  readArchiveWith(read: ArchiveReader): void;
+}
+
+/** What both kinds of store provide. */
+interface LifetimeRecords {
   /** Idempotent. Older builds can go on with the log. */
   enable(): Promise<void>;
   /** null: not enabled. */
@@ -131,29 +181,11 @@ export interface LifetimeStore {
   stream(stream: string): Promise<StreamLifetime>;
   /**
    * As saveLog, in one transaction with the effect and serialised with appends. Also false if the stream was erased since it was read. Takes
-   * segments off the list that end above `listed`, or at or below `erased` or `deleted`.
+   * segments off the list that end above `listed`, or at or below `listStart` or `ruleDeletedThrough`.
    */
   save(stream: string, lifetime: StreamLifetime, effect?: LifetimeEffect): Promise<boolean>;
-  /**
-   * Of a store that cannot cut in one transaction: its `save` only raises the floor, and this removes ops below it, unless another op has
-   * taken the seq. Idempotent. Such a store also has holes that may still be filled.
-   */
-  remove?(stream: string, lifetime: StreamLifetime, ops: readonly SequencedOp[]): Promise<void>;
-  /** Of such a store: forgets that this seq has the id of the op. */
-  release?(stream: string, op: SequencedOp): Promise<void>;
-  /** Of a store whose backups tear transactions: missing seqs above `after` and shortly before `last`, the last op of a timeline. Ascending. */
-  holes?(stream: string, after: bigint, last: bigint): Promise<readonly Gap[]>;
-  /** Of such a store: how it learns the ids of archived ops that its backup lacks, so that a repeat is not stored again. */
-  readArchiveWith?(read: ArchiveReader): void;
-  readonly due?: DueList;
-  /** Of a store in which all appends wait for a cut: how many ops its next read or transaction should have. Ask once before each. */
-  pace?(step: 'read' | 'cut'): Promise<number>;
   /** The first listed segment that ends above the seq, which must be below `listed`. */
   segmentAbove(stream: string, seq: bigint): Promise<Segment | null>;
-  /** Streams with a stored lifetime whose last erasure is not purged. */
-  unpurged(): Promise<string[]>;
-  /** Streams with a stored lifetime of which the database has lost every op, so that OpStore does not list them. */
-  vanished?(): Promise<string[]>;
   /** Every seq that these op ids lead to, of stored and cut ops, in one snapshot. */
   seqsOf(stream: string, opIds: readonly string[]): Promise<ReadonlyMap<string, readonly bigint[]>>;
   /** Seq of the cut op with this id. */
@@ -179,9 +211,18 @@ export interface DueList {
 }
 
 export const NEW_LOG: LogLifetime = {
-  ...{ version: 0n, id: '', run: 0, firstRunMs: null, notedMs: 0, worker: null },
-  ...{ folds: [], bases: [], unrecovered: null, restored: [] },
-  ...{ mayHaveForked: false, hasRepeatedErasures: false },
+  version: 0n,
+  id: '',
+  run: 0,
+  firstRunMs: null,
+  notedMs: 0,
+  worker: null,
+  folds: [],
+  bases: [],
+  unrecovered: null,
+  restored: [],
+  mayHaveForked: false,
+  hasRepeatedErasures: false,
 };
 
 /** The log with a timeline that begins now. Fault `misconfigured`: the clock is behind the log's. */
@@ -205,9 +246,28 @@ export function withTimeline(log: LogLifetime, nowMs: number): LogLifetime {
 export const CHAIN_START = '0'.repeat(64);
 
 export const NO_LIFETIME: StreamLifetime = {
-  ...{ version: 0n, erasure: 0n, erased: 0n, purged: 0n, floor: 0n, deleted: 0n, snapshot: null, archivedOps: 0 },
-  ...{ listed: 0n, chain: CHAIN_START, keptOps: 0, keptBytes: 0, lookAt: 0n, forgotten: 0n, erasedAtMs: 0 },
-  ...{ heads: [], floors: [], jumps: [], folds: [], readers: [], heldSinceMs: null, erasureWarning: null },
+  version: 0n,
+  erasedThrough: 0n,
+  listStart: 0n,
+  cleanedUpThrough: 0n,
+  floor: 0n,
+  ruleDeletedThrough: 0n,
+  snapshot: null,
+  archivedOps: 0,
+  listed: 0n,
+  chain: CHAIN_START,
+  keptOps: 0,
+  keptBytes: 0,
+  lookAt: 0n,
+  idsForgottenThrough: 0n,
+  erasedAtMs: 0,
+  heads: [],
+  floors: [],
+  jumps: [],
+  folds: [],
+  readers: [],
+  heldSinceMs: null,
+  erasureWarning: null,
 };
 
 const CONFLICTS_MAX = 100;
@@ -221,9 +281,27 @@ export async function untilSaved<T>(attempt: () => Promise<T | false>): Promise<
   throw new Fault('unavailable', `other processes changed the retention state ${CONFLICTS_MAX} times in a row`);
 }
 
-/** How all stores keep a lifetime or a segment. */
-export const encodeState = (state: object): string =>
-  JSON.stringify(state, (_, value) => (typeof value === 'bigint' ? { int64: String(value) } : value));
+/** Members of StreamLifetime that are stored under another key. Older builds read these keys, so they never change. */
+const STORED_KEYS = new Map<string, string>([
+  ['erasedThrough', 'erasure'],
+  ['listStart', 'erased'],
+  ['cleanedUpThrough', 'purged'],
+  ['ruleDeletedThrough', 'deleted'],
+  ['idsForgottenThrough', 'forgotten'],
+] satisfies [keyof StreamLifetime, string][]);
+const MEMBERS = new Map([...STORED_KEYS].map(([member, key]) => [key, member]));
 
-export const decodeState = (text: string): object =>
-  JSON.parse(text, (_, value) => (value?.int64 ? BigInt(value.int64) : value));
+/** How all stores keep a lifetime or a segment. */
+export function encodeState(state: object): string {
+  const stored = renamed(state, STORED_KEYS);
+  return JSON.stringify(stored, (_, value) => (typeof value === 'bigint' ? { int64: String(value) } : value));
+}
+
+export function decodeState(text: string): object {
+  const stored: object = JSON.parse(text, (_, value) => (value?.int64 ? BigInt(value.int64) : value));
+  return renamed(stored, MEMBERS);
+}
+
+function renamed(state: object, names: ReadonlyMap<string, string>): object {
+  return Object.fromEntries(Object.entries(state).map(([name, value]) => [names.get(name) ?? name, value]));
+}

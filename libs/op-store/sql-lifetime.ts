@@ -3,12 +3,12 @@ import {
   decodeState,
   encodeState,
   type LifetimeEffect,
-  type LifetimeStore,
   type LogLifetime,
   NEW_LOG,
   NO_LIFETIME,
   type Segment,
   type StreamLifetime,
+  type TransactionalLifetimeStore,
   untilSaved,
   withTimeline,
 } from './lifetime.ts';
@@ -54,7 +54,8 @@ export interface SqlDatabase {
 const PART_ROWS = 1000;
 
 /** Postgres gets a transaction in one piece, so nothing is decided between statements: each has the condition, and the last one ends it. */
-export class SqlLifetimeStore implements LifetimeStore {
+export class SqlLifetimeStore implements TransactionalLifetimeStore {
+  readonly kind = 'transactional';
   readonly #database: SqlDatabase;
   readonly #clock: Clock;
   #isEnabled = false;
@@ -99,16 +100,16 @@ export class SqlLifetimeStore implements LifetimeStore {
     const [row] = await this.#read<[bigint, bigint | null, string | null]>(sql`
       SELECT ${erasureOf(stream)}, version, state FROM (SELECT 1) one LEFT JOIN stream_lifetimes ON stream_id = ${stream}`);
     return row
-      ? { ...NO_LIFETIME, ...decodeState(row[2] ?? '{}'), erasure: row[0], version: row[1] ?? 0n }
+      ? { ...NO_LIFETIME, ...decodeState(row[2] ?? '{}'), erasedThrough: row[0], version: row[1] ?? 0n }
       : NO_LIFETIME;
   }
 
   save(stream: string, lifetime: StreamLifetime, { list, cut }: LifetimeEffect = {}): Promise<boolean> {
-    const { version, erasure, ...state } = lifetime;
-    const { floor, listed, erased, deleted, purged } = state;
+    const { version, erasedThrough, ...state } = lifetime;
+    const { floor, listed, listStart, ruleDeletedThrough, cleanedUpThrough } = state;
     // NULL if the stream has changed.
     const number = sql`(
-      SELECT number FROM stream_lifetimes WHERE stream_id = ${stream} AND version = ${version} AND ${erasureOf(stream)} = ${erasure})`;
+      SELECT number FROM stream_lifetimes WHERE stream_id = ${stream} AND version = ${version} AND ${erasureOf(stream)} = ${erasedThrough})`;
     const statements: Sql[] = [];
     if (version === 0n)
       statements.push(sql`INSERT INTO stream_lifetimes (stream_id) VALUES (${stream}) ON CONFLICT DO NOTHING`);
@@ -127,8 +128,8 @@ export class SqlLifetimeStore implements LifetimeStore {
     return this.#database.write(stream, [
       ...statements,
       sql`DELETE FROM stream_segments WHERE stream = ${number} AND last > ${listed}`,
-      sql`DELETE FROM stream_segments WHERE stream = ${number} AND last <= ${erased > deleted ? erased : deleted}`,
-      sql`UPDATE stream_lifetimes SET version = version + 1, purged = ${purged}, state = ${encodeState(state)} WHERE number = ${number} RETURNING 1`,
+      sql`DELETE FROM stream_segments WHERE stream = ${number} AND last <= ${listStart > ruleDeletedThrough ? listStart : ruleDeletedThrough}`,
+      sql`UPDATE stream_lifetimes SET version = version + 1, purged = ${cleanedUpThrough}, state = ${encodeState(state)} WHERE number = ${number} RETURNING 1`,
     ]);
   }
 

@@ -92,7 +92,7 @@ class Verification {
     }
     this.#isLogDoubted = problem !== null;
     const { lifetime } = this.#parts;
-    for (const stream of (await lifetime.vanished?.()) ?? []) {
+    for (const stream of lifetime.kind === 'transactional' ? await lifetime.vanished() : []) {
       if (args.length > 0 && !args.includes(stream)) continue;
       this.#isLogDoubted = true;
       this.#found(
@@ -193,7 +193,7 @@ class Verification {
 
 /** On DynamoDB each page of the sorted list would cost a scan of the table. */
 async function* streamsOf({ database, lifetime }: LifetimeParts): AsyncGenerator<{ readonly stream: string }> {
-  if (lifetime.due === undefined) return yield* byStream((after, limit) => database.streams(after, limit));
+  if (lifetime.kind === 'transactional') return yield* byStream((after, limit) => database.streams(after, limit));
   for await (const stream of lifetime.due.all()) if ((await database.head(stream)) > 0n) yield { stream };
 }
 

@@ -12,9 +12,9 @@ export class Gone extends Fault {
   readonly floor: bigint;
   readonly snapshot: string | null;
 
-  constructor({ deleted, snapshot }: Pick<StreamLifetime, 'deleted' | 'snapshot'>) {
-    super('gone', `ops up to ${deleted} were deleted`);
-    this.floor = deleted;
+  constructor({ ruleDeletedThrough, snapshot }: Pick<StreamLifetime, 'ruleDeletedThrough' | 'snapshot'>) {
+    super('gone', `ops up to ${ruleDeletedThrough} were deleted`);
+    this.floor = ruleDeletedThrough;
     this.snapshot = snapshot;
   }
 }
@@ -46,14 +46,14 @@ export function wholeLog(parts: LifetimeParts): OpStore {
       if (next === undefined) return through;
       return next.seq > 1n ? next.seq - 1n : after;
     },
-    floor: async (stream) => highest(await database.floor(stream), (await lifetime.stream(stream)).deleted),
+    floor: async (stream) => highest(await database.floor(stream), (await lifetime.stream(stream)).ruleDeletedThrough),
     seqOf: async (stream, opId) => (await database.seqOf(stream, opId)) ?? lifetime.cutSeqOf(stream, opId),
     async describe(stream) {
       const { head, burned } = await database.describe(stream);
-      const { archivedOps, erased, erasure } = await lifetime.stream(stream);
+      const { archivedOps, listStart, erasedThrough } = await lifetime.stream(stream);
       const jumps = await jumpsOf(lifetime, stream, (await lifetime.log())?.bases ?? []);
       const jumped = jumps.reduce((sum, [from, to]) => (to < head ? sum + to - from + 1n : sum), 0n);
-      return { head, burned: highest(0n, burned - jumped - BigInt(erased === erasure ? archivedOps : 0)) };
+      return { head, burned: highest(0n, burned - jumped - BigInt(listStart === erasedThrough ? archivedOps : 0)) };
     },
     erase: (stream) => erase(parts, stream),
   };
@@ -109,10 +109,10 @@ class Pages {
    */
   async archived([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: Asked): Promise<SequencedOp[] | null> {
     const life = await this.#parts.lifetime.stream(stream);
-    const from = highest(after, life.erasure);
+    const from = highest(after, life.erasedThrough);
     if (from >= life.floor) return null;
     this.#floors.set(stream, life.floor);
-    if (from < life.deleted) throw new Gone(life);
+    if (from < life.ruleDeletedThrough) throw new Gone(life);
     const ops: SequencedOp[] = [];
     let bytes = 0;
     for (let sources = 0; sources < SEGMENTS_MAX; sources++) {
@@ -133,8 +133,8 @@ class Pages {
   /** The usual page of a reader below a known floor, without decoding its ops. */
   async encoded([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: Asked): Promise<EncodedPage | null> {
     if (after < 0n || after >= (this.#floors.get(stream) ?? 0n)) return null;
-    const { erasure, deleted, floor } = await this.#parts.lifetime.stream(stream);
-    if (after < highest(erasure, deleted) || after >= floor) return null;
+    const { erasedThrough, ruleDeletedThrough, floor } = await this.#parts.lifetime.stream(stream);
+    if (after < highest(erasedThrough, ruleDeletedThrough) || after >= floor) return null;
     return (await this.#segment(stream, after)).page(after, limit, bytesMax);
   }
 

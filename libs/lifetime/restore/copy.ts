@@ -18,7 +18,7 @@ const SEGMENTS_AT_ONCE = 4;
  */
 export async function recogniseCopy(parts: LifetimeParts, restored: string | undefined): Promise<void> {
   const { lifetime, archive, log } = parts;
-  lifetime.readArchiveWith?.(readerOf(parts));
+  if (lifetime.kind === 'two_phase') lifetime.readArchiveWith(readerOf(parts));
   let hasBegun = await lifetime.beginTimeline((known) =>
     restored === undefined || known.restored.includes(restored) ? null : { restored: [...known.restored, restored] },
   );
@@ -107,16 +107,16 @@ export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, eras
   const life = await lifetime.stream(stream);
   const end = highest(last, lowest(through, base));
   const isNewer = last > highest(through, erasure.base);
-  if (log.mayHaveForked && last > life.erasure && (life.erasure < through || !isNewer)) {
+  if (log.mayHaveForked && last > life.erasedThrough && (life.erasedThrough < through || !isNewer)) {
     await changeStream(lifetime, stream, () => ({ erasureWarning: 'it was left alone, because its ops may be new' }));
     return;
   }
-  const isKnown = life.erased >= end || (life.erasure >= end && life.erasedAtMs >= atMs);
+  const isKnown = life.listStart >= end || (life.erasedThrough >= end && life.erasedAtMs >= atMs);
   // On DynamoDB the registry may be from after the erasure, and the ops from before it.
   if (isNewer || (isKnown && (await lifetime.lastOp(stream, end)) === 0n)) {
-    if (lifetime.remove && !log.mayHaveForked) await finishErasure(parts, stream, life.erasure);
+    if (lifetime.kind === 'two_phase' && !log.mayHaveForked) await finishErasure(parts, stream, life.erasedThrough);
     // The queue may have been copied before the erasure, and the log after it.
-    if (life.erasure >= through && life.erasedAtMs < atMs)
+    if (life.erasedThrough >= through && life.erasedAtMs < atMs)
       await changeStream(lifetime, stream, () => ({ erasedAtMs: atMs }));
     return;
   }

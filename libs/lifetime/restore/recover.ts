@@ -132,7 +132,13 @@ class Recovery {
     const life = await lifetime.stream(stream);
     if (life.erasureWarning !== null) this.#warnings.set(stream, life.erasureWarning);
     // These ops must not come back, and their ids would not keep them out.
-    const from = highest(life.erasure, life.deleted, life.forgotten, erasure?.through ?? 0n, erasure?.base ?? 0n);
+    const from = highest(
+      life.erasedThrough,
+      life.ruleDeletedThrough,
+      life.idsForgottenThrough,
+      erasure?.through ?? 0n,
+      erasure?.base ?? 0n,
+    );
     if (base !== null && !this.#request.skipsMissing)
       assertWhole(folder, names, highest(from, await lastBefore(lifetime, stream, base)));
     const whole = await this.#wholeThrough(stream, life);
@@ -146,7 +152,7 @@ class Recovery {
       }
       if (this.#endsAt(`${folder}/${name}`)) return;
     }
-    if (life.erased < life.erasure) {
+    if (life.listStart < life.erasedThrough) {
       await purge(this.#parts, stream);
       this.#step.erased++;
     }
@@ -156,7 +162,7 @@ class Recovery {
   /** Up to where the log has all ops of its listed segments. On DynamoDB the list may be newer than the ops. */
   async #wholeThrough(stream: string, { floor, listed }: StreamLifetime): Promise<bigint> {
     const { lifetime } = this.#parts;
-    if (lifetime.holes === undefined) return listed;
+    if (lifetime.kind === 'transactional') return listed;
     const last = await lifetime.lastOp(stream, listed);
     const [hole] = await lifetime.holes(stream, floor, last);
     return hole ? hole[0] - 1n : highest(floor, last);
@@ -168,14 +174,14 @@ class Recovery {
    */
   async #forgottenSinceFork(
     stream: string,
-    { forgotten }: StreamLifetime,
+    { idsForgottenThrough }: StreamLifetime,
     names: readonly string[],
   ): Promise<Set<string>> {
-    const fork = names.find((name) => rangeOf(name)!.last > forgotten)!;
+    const fork = names.find((name) => rangeOf(name)!.last > idsForgottenThrough)!;
     const keys = new Set<string>();
-    for (let at = rangeOf(fork)!.after; at < forgotten;) {
+    for (let at = rangeOf(fork)!.after; at < idsForgottenThrough;) {
       const page = await this.#log.readAhead(stream, at, PUSH_OPS_MAX, PAGE_BYTES);
-      for (const { seq, op } of page) if (op !== null && seq <= forgotten) keys.add(keyOf(op));
+      for (const { seq, op } of page) if (op !== null && seq <= idsForgottenThrough) keys.add(keyOf(op));
       if (keys.size > FORGOTTEN_MAX) {
         const what = `is from the restore of an older copy, and may repeat more than ${FORGOTTEN_MAX} ops whose ids this log has forgotten`;
         throw new Fault(
@@ -183,7 +189,7 @@ class Recovery {
           `${folderOf(stream)}/${fork} in the archive ${what}: move it and the files that continue it away`,
         );
       }
-      at = page.at(-1)?.seq ?? forgotten;
+      at = page.at(-1)?.seq ?? idsForgottenThrough;
     }
     return keys;
   }
@@ -216,7 +222,7 @@ class Recovery {
   }
 
   async #append(stream: string, text: SegmentText, after: bigint, forgotten: ReadonlySet<string>): Promise<void> {
-    const isErased = async () => (await this.#parts.lifetime.stream(stream)).erasure > after;
+    const isErased = async () => (await this.#parts.lifetime.stream(stream)).erasedThrough > after;
     const all = Array.from(text.lines(after), opIn);
     for (let at = 0; at < all.length; at += PUSH_OPS_MAX) {
       const part = all.slice(at, at + PUSH_OPS_MAX);

@@ -13,14 +13,14 @@ export async function appendQueued(
   const { lifetime } = parts;
   const receivedMs = ({ wallClock }: Op): number => Date.parse(wallClock);
   if (!ops.some((op) => 1000 * receivedMs(op) < base)) return appendRestored(log, lifetime, stream, ops);
-  const { erasedAtMs, erasure } = await lifetime.stream(stream);
+  const { erasedAtMs, erasedThrough } = await lifetime.stream(stream);
   const isErased = (op: Op): boolean => receivedMs(op) < erasedAtMs && 1000 * receivedMs(op) < base;
   const kept = ops.filter((op) => !isErased(op));
   const outcomes = (await appendRestored(log, lifetime, stream, kept)).values();
   const events = ops.length - kept.length;
   if (events > 0)
     parts.log.warn({ stream, events }, 'queued events dropped: their stream was erased after they arrived');
-  return ops.map((op) => (isErased(op) ? { kind: 'existing', seq: erasure } : outcomes.next().value!));
+  return ops.map((op) => (isErased(op) ? { kind: 'existing', seq: erasedThrough } : outcomes.next().value!));
 }
 
 /**

@@ -72,7 +72,7 @@ export class Timelines {
   /** Seqs before the last op of a timeline whose ops a backup may have lost, because it tore a transaction. */
   async holes(stream: string, last: bigint): Promise<readonly Gap[]> {
     const { lifetime, database } = this.#parts;
-    if (lifetime.holes === undefined) return [];
+    if (lifetime.kind === 'transactional') return [];
     const after = highest(await database.floor(stream), ...this.#bases.filter((base) => base <= last));
     return after < last ? lifetime.holes(stream, after, last) : [];
   }
@@ -103,7 +103,7 @@ export async function jumpsOf(lifetime: LifetimeStore, stream: string, bases: re
 export async function lastBefore(lifetime: LifetimeStore, stream: string, base: bigint): Promise<bigint> {
   // The database first: a cut in between then shows in the lifetime.
   const stored = await lifetime.lastOp(stream, base);
-  const { jumps, floor, erasure } = await lifetime.stream(stream);
+  const { jumps, floor, erasedThrough } = await lifetime.stream(stream);
   const jump = jumps.find(([from, to]) => from <= base && base <= to);
-  return jump ? jump[0] - 1n : highest(stored, ...[floor, erasure].filter((seq) => seq <= base));
+  return jump ? jump[0] - 1n : highest(stored, ...[floor, erasedThrough].filter((seq) => seq <= base));
 }

@@ -78,12 +78,13 @@ export class StreamCut {
 
   /** Does all that is due, while `mayGoOn`. Answers how long the stream needs no further run, unless it is appended to. */
   async run(mayGoOn: () => Promise<boolean>): Promise<number> {
-    const sweep = new Sweep(this.#parts, this.#stream);
+    const { lifetime } = this.#parts;
+    const sweep = lifetime.kind === 'two_phase' ? new Sweep({ ...this.#parts, lifetime }, this.#stream) : null;
     while (await mayGoOn()) {
       const life = await this.#parts.lifetime.stream(this.#stream);
       // The next run purges it first.
-      if (life.erased !== life.erasure) break;
-      if (!((await sweep.step(life)) || (await this.#cut(life)) || (await this.#list(life))))
+      if (life.listStart !== life.erasedThrough) break;
+      if (!((await sweep?.step(life)) || (await this.#cut(life)) || (await this.#list(life))))
         return this.#finish(mayGoOn);
     }
     return 0;
@@ -93,7 +94,7 @@ export class StreamCut {
   async #cut(life: StreamLifetime): Promise<boolean> {
     const { lifetime, clock } = this.#parts;
     const segment = life.floor < life.listed ? await lifetime.segmentAbove(this.#stream, life.floor) : null;
-    if (life.floor < (segment?.after ?? life.listed) && lifetime.remove) return this.#unlistTorn(life);
+    if (life.floor < (segment?.after ?? life.listed) && lifetime.kind === 'two_phase') return this.#unlistTorn(life);
     if (segment === null) return false;
     if (segment.digest === null && !this.#rule.deletes) return this.#unlist(life, segment, 'its rule archives now');
     const isDue = segment.after < life.floor || segment.last <= this.#aged || isSurplus(life, this.#rule, segment);
@@ -137,8 +138,8 @@ export class StreamCut {
 
   /** Takes the oldest segment above the floor and all later ones off the list, so that they are written again. */
   async #unlist(life: StreamLifetime, segment: Pick<Segment, 'after' | 'prev'>, reason: string): Promise<true> {
-    const { version, erasure } = await this.#parts.lifetime.stream(this.#stream);
-    if (version !== life.version || erasure !== life.erasure) return true;
+    const { version, erasedThrough } = await this.#parts.lifetime.stream(this.#stream);
+    if (version !== life.version || erasedThrough !== life.erasedThrough) return true;
     if (segment.after < life.floor || this.#hasUnlisted) throw new Fault('corrupt', reason);
     this.#parts.log.warn({ stream: this.#stream, reason }, 'segments are written again from the database');
     const emptied = { listed: segment.after, chain: segment.prev, keptOps: 0, keptBytes: 0, lookAt: 0n };
@@ -148,16 +149,16 @@ export class StreamCut {
 
   /** A backup of DynamoDB may have the end of the list without its segment. */
   async #unlistTorn(life: StreamLifetime): Promise<true> {
-    const { floor, erased } = life;
-    const before = floor > erased ? await this.#parts.lifetime.segmentAbove(this.#stream, floor - 1n) : null;
+    const { floor, listStart } = life;
+    const before = floor > listStart ? await this.#parts.lifetime.segmentAbove(this.#stream, floor - 1n) : null;
     const reason = `no segment is listed for seq ${floor + 1n}`;
     return this.#unlist(life, { after: floor, prev: before?.chain ?? CHAIN_START }, reason);
   }
 
   async #move(life: StreamLifetime, segment: Segment, seqs: readonly bigint[]): Promise<void> {
     const first = seqs.findIndex((seq) => seq > life.floor);
-    const { lifetime, partOps = (await lifetime.pace?.('cut')) ?? PART_OPS } = this.#parts;
-    const part = seqs.slice(first, lifetime.remove ? undefined : first + partOps);
+    const partOps = this.#parts.partOps ?? (await this.#pacedOps('cut'));
+    const part = seqs.slice(first, this.#parts.lifetime.kind === 'two_phase' ? undefined : first + partOps);
     const next = { ...raised(life, segment, part.at(-1)!), archivedOps: life.archivedOps + part.length };
     if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('archived', part.length);
   }
@@ -173,7 +174,7 @@ export class StreamCut {
       if (chain !== segment.chain) return void (await this.#unlist(life, segment, 'the restored database differs'));
     }
     const snapshot = this.#rule.snapshot?.replaceAll('{stream}', encodeURIComponent(this.#stream)) ?? null;
-    const next = { ...raised(life, segment, segment.last), deleted: segment.last, snapshot, archivedOps: 0 };
+    const next = { ...raised(life, segment, segment.last), ruleDeletedThrough: segment.last, snapshot, archivedOps: 0 };
     if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('deleted', segment.ops);
   }
 
@@ -213,14 +214,17 @@ export class StreamCut {
     // If another relay has cut meanwhile, the draft takes those ops for burned seqs.
     if ((await lifetime.stream(this.#stream)).listed !== life.listed) return true;
     const { deletes } = this.#rule;
-    const content = lifetime.remove && { burned: draft.burned, ...(deletes && { prints: draft.lines().map(printOf) }) };
+    const content = lifetime.kind === 'two_phase' && {
+      burned: draft.burned,
+      ...(deletes && { prints: draft.lines().map(printOf) }),
+    };
     const segment = { ...(deletes ? draft.withoutFile() : await this.#write(draft)), ...content };
     const { bases } = await enabledLog(lifetime);
     const jumps = draft.burned.filter(([from, to]) => bases.some((base) => from <= base && base <= to));
     for (;;) {
       const now = await lifetime.stream(this.#stream);
-      if (now.erasure > segment.after) await archive?.remove(fileOf(this.#stream, segment));
-      if (now.erasure > segment.after || now.listed !== segment.after || now.chain !== segment.prev) return true;
+      if (now.erasedThrough > segment.after) await archive?.remove(fileOf(this.#stream, segment));
+      if (now.erasedThrough > segment.after || now.listed !== segment.after || now.chain !== segment.prev) return true;
       const kept = { keptOps: now.keptOps + segment.ops, keptBytes: now.keptBytes + segment.bytes };
       const end = { listed: segment.last, chain: segment.chain, jumps: [...now.jumps, ...jumps] };
       if (await this.#save({ ...now, ...kept, ...end }, { list: segment })) return true;
@@ -245,7 +249,7 @@ export class StreamCut {
     });
     const expired = reachedBy(life.floors, clock.now() - idsMs);
     if (expired > 0n) {
-      await changeStream(lifetime, this.#stream, () => ({ forgotten: expired }));
+      await changeStream(lifetime, this.#stream, () => ({ idsForgottenThrough: expired }));
       await lifetime.forgetIds(this.#stream, expired, mayGoOn);
       await changeStream(lifetime, this.#stream, (life) => ({
         floors: life.floors.filter(({ seq }) => seq > expired),
@@ -260,7 +264,7 @@ export class StreamCut {
     const { lifetime, clock, sleeper } = this.#parts;
     for (let from = after; from < through;) {
       const startedAtMs = clock.monotonic();
-      const limit = Number(lowest(BigInt((await lifetime.pace?.('read')) ?? PART_OPS), through - from));
+      const limit = Number(lowest(BigInt(await this.#pacedOps('read')), through - from));
       const page = await provedPage(this.#parts, this.#stream, from, limit, SEGMENT_BYTES);
       for (const seen of page) {
         if (seen.seq > through) return;
@@ -270,8 +274,13 @@ export class StreamCut {
         if (seen.seq % 16n === 0n) await sleeper.sleep(0);
       }
       from = page.at(-1)?.seq ?? through;
-      await (lifetime.pace ? this.#rest(startedAtMs) : sleeper.sleep(0));
+      await (lifetime.kind === 'transactional' && lifetime.pace ? this.#rest(startedAtMs) : sleeper.sleep(0));
     }
+  }
+
+  async #pacedOps(step: 'read' | 'cut'): Promise<number> {
+    const { lifetime } = this.#parts;
+    return lifetime.kind === 'transactional' && lifetime.pace ? lifetime.pace(step) : PART_OPS;
   }
 
   async #save(life: StreamLifetime, effect?: LifetimeEffect): Promise<boolean> {

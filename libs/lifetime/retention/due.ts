@@ -28,8 +28,11 @@ export function agedThrough({ heads, floor }: StreamLifetime, rule: Rule, head: 
 }
 
 /** How long a stream can be left alone after a run, if nothing is appended. */
-export function restMs({ floor, forgotten }: StreamLifetime, rule: Rule, head: bigint): number {
-  return Math.min(floor < head - 1n ? rule.ageMs : Infinity, forgotten < floor ? rule.idsMs : Infinity) / NOTES_PER_AGE;
+export function restMs({ floor, idsForgottenThrough }: StreamLifetime, rule: Rule, head: bigint): number {
+  return (
+    Math.min(floor < head - 1n ? rule.ageMs : Infinity, idsForgottenThrough < floor ? rule.idsMs : Infinity) /
+    NOTES_PER_AGE
+  );
 }
 
 /** Whether the later segments alone reach a bound of the rule. */

@@ -30,9 +30,9 @@ export async function erase(parts: LifetimeParts, stream: string): Promise<bigin
     await noteErasure(archive, { stream, through: head, base: log.bases.at(-1) ?? 0n, atMs: parts.clock.now() });
   const stored = await database.erase(stream);
   try {
-    const { archivedOps, erased, erasure } = await lifetime.stream(stream);
+    const { archivedOps, listStart, erasedThrough } = await lifetime.stream(stream);
     await purge(parts, stream);
-    return stored + BigInt(erased < erasure ? archivedOps : 0);
+    return stored + BigInt(listStart < erasedThrough ? archivedOps : 0);
   } catch (cause) {
     const { code, message } = asFault(cause);
     throw new Fault(code, `erased, but files or op ids are left: erase it again; ${message}`, {
@@ -44,19 +44,21 @@ export async function erase(parts: LifetimeParts, stream: string): Promise<bigin
 
 /** Removes what the last erasure has left: segment list, ids and files, in this order. Answers the seq of that erasure. Idempotent. */
 export async function purge({ lifetime, archive }: LifetimeParts, stream: string): Promise<bigint> {
-  const { erased } = await changeStream(lifetime, stream, (life) => {
-    const { version, erased, erasure, erasedAtMs, erasureWarning, folds, readers, jumps } = life;
-    const kept = { version, erasure, erasedAtMs, erasureWarning, folds, readers, jumps };
-    return erased === erasure ? null : { ...NO_LIFETIME, ...kept, erased: erasure, floor: erasure, listed: erasure };
+  const { listStart } = await changeStream(lifetime, stream, (life) => {
+    const { version, listStart, erasedThrough, erasedAtMs, erasureWarning, folds, readers, jumps } = life;
+    const kept = { version, erasedThrough, erasedAtMs, erasureWarning, folds, readers, jumps };
+    return listStart === erasedThrough
+      ? null
+      : { ...NO_LIFETIME, ...kept, listStart: erasedThrough, floor: erasedThrough, listed: erasedThrough };
   });
-  await lifetime.forgetIds(stream, erased);
-  if (archive === null) return erased;
+  await lifetime.forgetIds(stream, listStart);
+  if (archive === null) return listStart;
   const folder = folderOf(stream);
   const noted = (await notedErasure(archive, folder)) ?? { stream, through: 0n, base: 0n, atMs: 0 };
-  if (noted.through < erased) await noteErasure(archive, { ...noted, through: erased });
+  if (noted.through < listStart) await noteErasure(archive, { ...noted, through: listStart });
   for (const name of await archive.files(folder))
-    if ((rangeOf(name)?.after ?? erased) < erased) await archive.remove(`${folder}/${name}`);
-  return erased;
+    if ((rangeOf(name)?.after ?? listStart) < listStart) await archive.remove(`${folder}/${name}`);
+  return listStart;
 }
 
 export function noteErasure(archive: Archive, { stream, through, base, atMs }: Erasure): Promise<void> {

@@ -29,7 +29,7 @@ export class Readers {
     if ((await database.head(stream)) === 0n) throw new Fault('not_found', 'the stream has no ops yet');
     const untilMs = clock.now() + leaseMs;
     await changeStream(lifetime, stream, (life) => {
-      if (highest(through, life.erasure) < life.deleted) throw new Gone(life);
+      if (highest(through, life.erasedThrough) < life.ruleDeletedThrough) throw new Gone(life);
       const others = life.readers.filter((reader) => reader.name !== name && reader.untilMs > clock.now());
       if (others.length >= NAMES_MAX)
         throw new Fault('conflict', `the stream has ${NAMES_MAX} named readers: remove one, or let its lease end`);

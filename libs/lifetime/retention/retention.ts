@@ -1,5 +1,5 @@
 import { asFault } from '@tidemark/kernel';
-import type { DueList } from '@tidemark/op-store';
+import type { DueList, TransactionalLifetimeStore } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
 import { type CutParts, type Held, StreamCut } from './cut.ts';
 import { purge } from './erasure.ts';
@@ -88,26 +88,29 @@ export class Retention {
   async #run(status: RetentionStatus, signal: AbortSignal | undefined): Promise<void> {
     const options = this.#options;
     const { lifetime, archive, clock, everyMs } = options;
-    const { due } = lifetime;
     if (archive !== null) await claimArchive(options, archive);
     const rules = await options.rules?.();
     if (rules === undefined) return;
-    if (due) await listWritten(due, rules, signal);
+    if (lifetime.kind === 'two_phase') await listWritten(lifetime.due, rules, signal);
     if (!(await this.#lease())) return;
     const log = await enabledLog(lifetime);
     const run: Run = {
-      ...{ status, rules, mayGoOn: this.#watch(rules, signal), mayPurge: archive !== null || log.run === 0 },
+      status,
+      rules,
+      mayGoOn: this.#watch(rules, signal),
+      mayPurge: archive !== null || log.run === 0,
       mayDelete: clock.now() - log.firstRunMs! >= Math.max(everyMs, REGISTER_MS),
     };
-    await (due ? this.#visitDue(run, due) : this.#visitAll(run));
+    if (lifetime.kind === 'two_phase') await this.#visitDue(run, lifetime.due);
+    else await this.#visitAll(run, lifetime);
     if (!this.#work?.isStored || !(await run.mayGoOn())) return;
     await changeLog(lifetime, ({ worker }) =>
       worker?.name === this.#name ? { worker: { name: worker.name, untilMs: worker.untilMs } } : null,
     );
   }
 
-  async #visitAll(run: Run): Promise<void> {
-    const { database, lifetime, sleeper } = this.#options;
+  async #visitAll(run: Run, lifetime: TransactionalLifetimeStore): Promise<void> {
+    const { database, sleeper } = this.#options;
     for (const stream of run.mayPurge ? await lifetime.unpurged() : []) {
       if (!(await run.mayGoOn())) return;
       await this.#guard(run.status, stream, () => this.#purge(stream));
@@ -128,7 +131,7 @@ export class Retention {
       let restMs = 0;
       await this.#guard(run.status, stream, async () => {
         const [life, newest] = await Promise.all([lifetime.stream(stream), lifetime.lastOp(stream, I64_MAX)]);
-        if (run.mayPurge && life.erasure > life.purged) await this.#purge(stream);
+        if (run.mayPurge && life.erasedThrough > life.cleanedUpThrough) await this.#purge(stream);
         restMs = newest > 0n ? await this.#cut(run, stream, newest) : Infinity;
       });
       if (restMs < SCAN_MS) await due.put(stream, now.atMs + restMs);
@@ -138,8 +141,8 @@ export class Retention {
   }
 
   async #purge(stream: string): Promise<void> {
-    const purged = await purge(this.#options, stream);
-    await changeStream(this.#options.lifetime, stream, () => ({ purged }));
+    const cleanedUpThrough = await purge(this.#options, stream);
+    await changeStream(this.#options.lifetime, stream, () => ({ cleanedUpThrough }));
   }
 
   /** Answers as StreamCut.run. */

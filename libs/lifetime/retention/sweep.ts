@@ -1,11 +1,21 @@
 import { hash } from 'node:crypto';
 import { Fault, highest, lowest } from '@tidemark/kernel';
-import { type Segment, type SequencedOp, type StreamLifetime, untilSaved } from '@tidemark/op-store';
+import {
+  type Segment,
+  type SequencedOp,
+  type StreamLifetime,
+  type TwoPhaseLifetimeStore,
+  untilSaved,
+} from '@tidemark/op-store';
 import { enabledLog, type LifetimeParts } from '../parts.ts';
 import { readSegment } from '../read/segment-cache.ts';
 import { lineOf, type SegmentText } from '../read/segment.ts';
 
-/** Of one step, which takes about a second. */
+interface SweepParts extends LifetimeParts {
+  readonly lifetime: TwoPhaseLifetimeStore;
+}
+
+/** Maximum ops and bytes per step. A step takes about a second. */
 const STEP_OPS = 250;
 const STEP_BYTES = 400 * 1024;
 
@@ -13,15 +23,15 @@ const STEP_BYTES = 400 * 1024;
 export const printOf = (line: string): string => hash('sha256', line, 'base64url').slice(0, 11);
 
 /**
- * Removes ops below the floor from a store that raises the floor first. Only ops that a segment has are simply removed. Any other was stored
- * late, by a relay that takes its seq before it writes, and is appended again first (LIF-9).
+ * The second phase of a cut: removes ops below the floor. Only ops that a segment has are simply removed. Any other was
+ * stored late, by a relay that takes its seq before it writes, and is appended again first (LIF-9).
  */
 export class Sweep {
-  readonly #parts: LifetimeParts;
+  readonly #parts: SweepParts;
   readonly #stream: string;
   #file: { readonly digest: string; readonly text: SegmentText } | null = null;
 
-  constructor(parts: LifetimeParts, stream: string) {
+  constructor(parts: SweepParts, stream: string) {
     this.#parts = parts;
     this.#stream = stream;
   }
@@ -29,27 +39,27 @@ export class Sweep {
   /** False: nothing is left. */
   async step(life: StreamLifetime): Promise<boolean> {
     const { database, lifetime } = this.#parts;
-    const last = lifetime.remove ? await lifetime.lastOp(this.#stream, life.floor) : 0n;
+    const last = await lifetime.lastOp(this.#stream, life.floor);
     if (last === 0n) return false;
     const page = await database.readAhead(this.#stream, 0n, STEP_OPS, STEP_BYTES);
     const segment = await lifetime.segmentAbove(this.#stream, (page[0]?.seq ?? last) - 1n);
     const ops: SequencedOp[] = [];
     for (const seen of page.filter(({ seq }) => seq <= lowest(last, segment?.last ?? last))) {
       if (seen.op === null) throw new Fault('corrupt', seen.problem);
-      if (seen.seq > life.erasure && !(await this.#wasCut(life, segment, seen))) await this.#appendAgain(seen);
+      if (seen.seq > life.erasedThrough && !(await this.#wasCut(life, segment, seen))) await this.#appendAgain(seen);
       ops.push(seen);
     }
-    await lifetime.remove?.(this.#stream, life, ops);
+    await lifetime.remove(this.#stream, life, ops);
     return true;
   }
 
-  async #wasCut({ deleted }: StreamLifetime, segment: Segment | null, one: SequencedOp): Promise<boolean> {
+  async #wasCut({ ruleDeletedThrough }: StreamLifetime, segment: Segment | null, one: SequencedOp): Promise<boolean> {
     // The row of a deleted segment goes after its ops. Only a restore brings these back.
-    if (one.seq <= lowest(deleted, segment?.after ?? deleted))
+    if (one.seq <= lowest(ruleDeletedThrough, segment?.after ?? ruleDeletedThrough))
       return (await enabledLog(this.#parts.lifetime)).bases.some((base) => one.seq <= base);
     if (segment === null || one.seq <= segment.after) {
       const now = await this.#parts.lifetime.stream(this.#stream);
-      if (one.seq <= highest(now.erasure, now.deleted)) return false;
+      if (one.seq <= highest(now.erasedThrough, now.ruleDeletedThrough)) return false;
       throw new Fault('unavailable', `stream ${JSON.stringify(this.#stream)} lists no segment for seq ${one.seq}`);
     }
     if (segment.digest === null) return segment.prints?.includes(printOf(lineOf(one))) ?? false;
@@ -63,10 +73,10 @@ export class Sweep {
     const stream = this.#stream;
     // Its segment may only be missing because another relay or an erasure was faster.
     const [still] = await database.readAhead(stream, seq - 1n, 1);
-    if (still?.seq !== seq || (await lifetime.stream(stream)).erasure >= seq) return;
+    if (still?.seq !== seq || (await lifetime.stream(stream)).erasedThrough >= seq) return;
     // At the seq of a cut op, its own claim would make it a repeat. The first append after a restore writes that claim again.
     const outcome = await untilSaved(async () => {
-      await lifetime.release?.(stream, { seq, op });
+      await lifetime.release(stream, { seq, op });
       const [one] = await database.append(stream, [op]);
       return one?.seq !== seq && one;
     });

@@ -183,7 +183,7 @@ const ruleCases: readonly LifetimeCase[] = [
       };
       await new Retention({ ...rig.parts, everyMs: HOUR, rules: async () => rules, metrics: { cut } }).tick();
       await rig.retain(ARCHIVE, 0);
-      const firstStep = rig.parts.lifetime.remove ? 4n : 3n;
+      const firstStep = rig.parts.lifetime.kind === 'two_phase' ? 4n : 3n;
       expect([await rig.floor(), await rig.ids(), await rig.findings()]).toEqual([firstStep, idsOf(20), []]);
       await rig.retain(ARCHIVE);
       expect(await rig.floor()).toBe(12n);

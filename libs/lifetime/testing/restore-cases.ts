@@ -193,7 +193,7 @@ const recoverCases: readonly LifetimeCase[] = [
       const monday = await rig.place.copy();
       await rig.push(13);
       for (let runs = 0; runs < 2; runs++) await rig.retain(rule);
-      expect((await rig.parts.lifetime.stream('s')).forgotten).toBe(8n);
+      expect((await rig.parts.lifetime.stream('s')).idsForgottenThrough).toBe(8n);
       const tuesday = await rig.place.copy();
       const first = await restore(rig, monday);
       await recoverAll(first);

@@ -51,9 +51,9 @@ class StreamCheck {
     this.#bases = (await lifetime.log())?.bases ?? [];
     const { floor, listed, ...life } = await this.#life();
     // A restored table may be from before an erasure that the registry has only begun.
-    const erased = this.#bases.some((base) => life.erasure <= base) ? life.erasure : life.erased;
-    // A store with `remove` has ops below its floor during each cut.
-    const stray = await lifetime.lastOp(this.#stream, lifetime.remove ? erased : floor);
+    const erased = this.#bases.some((base) => life.erasedThrough <= base) ? life.erasedThrough : life.listStart;
+    // A two-phase store has ops below its floor during each cut.
+    const stray = await lifetime.lastOp(this.#stream, lifetime.kind === 'two_phase' ? erased : floor);
     if (stray > erased) this.#options.found(stray, 'the database has an op below its floor, which no reader gets');
     else if (stray > 0n) this.#options.found(stray, STILL_THERE);
     while (this.#at < highest(head, listed)) await this.#step(head);
@@ -67,18 +67,18 @@ class StreamCheck {
   async #step(head: bigint): Promise<void> {
     const { lifetime } = this.#options;
     const life = await this.#life();
-    const from = highest(this.#at, life.erasure, life.deleted);
+    const from = highest(this.#at, life.erasedThrough, life.ruleDeletedThrough);
     const segment = from < life.listed ? await lifetime.segmentAbove(this.#stream, from) : null;
     const page = segment?.digest ? [] : await this.#page(from);
     const now = await this.#life();
     // A cut or an erasure in between may have touched what was read.
     if (
-      now.erasure !== life.erasure ||
-      now.deleted > from ||
+      now.erasedThrough !== life.erasedThrough ||
+      now.ruleDeletedThrough > from ||
       (!segment?.digest && now.floor > highest(from, life.floor))
     )
       return;
-    if (from > this.#at) this.#chain = from === life.erasure ? CHAIN_START : (segment?.prev ?? life.chain);
+    if (from > this.#at) this.#chain = from === life.erasedThrough ? CHAIN_START : (segment?.prev ?? life.chain);
     this.#at = from;
     if (segment?.digest) return this.#segment(segment);
     const end = segment?.last ?? head;
@@ -94,7 +94,7 @@ class StreamCheck {
   /** An op that is being appended may not be visible yet. */
   async #page(after: bigint): Promise<readonly SeenOp[]> {
     const { database, lifetime, sleeper } = this.#options;
-    for (let looks = 0; lifetime.remove && looks < LOOKS_MAX; looks++) {
+    for (let looks = 0; lifetime.kind === 'two_phase' && looks < LOOKS_MAX; looks++) {
       const page = await provedPage(this.#options, this.#stream, after, PAGE_OPS);
       if (page.length > 0) return page;
       await sleeper.sleep(LOOK_MS);
@@ -109,7 +109,7 @@ class StreamCheck {
       text = await readSegment(archive, this.#stream, segment);
     } catch (thrown) {
       if (asFault(thrown).code !== 'corrupt') throw thrown;
-      if ((await this.#life()).erasure < segment.last) found(segment.after + 1n, asFault(thrown).message);
+      if ((await this.#life()).erasedThrough < segment.last) found(segment.after + 1n, asFault(thrown).message);
       [this.#at, this.#chain] = [segment.last, segment.chain];
       return;
     }
@@ -132,9 +132,9 @@ class StreamCheck {
     if ((await this.#life()).floor >= archived.at(-1)!.seq) return;
     const page = await database.readAhead(this.#stream, this.#at, archived.length, 2 ** 26);
     const stored = new Map(page.map((one) => [one.seq, lineOrFault(one)]));
-    const { floor, erasure } = await this.#life();
+    const { floor, erasedThrough } = await this.#life();
     for (const one of archived) {
-      if (one.seq <= highest(floor, erasure) || stored.get(one.seq) === lineOf(one)) continue;
+      if (one.seq <= highest(floor, erasedThrough) || stored.get(one.seq) === lineOf(one)) continue;
       found(
         one.seq,
         stored.has(one.seq) ? 'the op differs between database and archive' : 'the op is missing in the database',
@@ -158,8 +158,8 @@ class StreamCheck {
       this.#stream,
       ops.map(({ op }) => op.opId),
     );
-    const { forgotten, erasure } = await this.#life();
-    for (const { seq, op } of ops.filter((one) => one.seq > highest(forgotten, erasure))) {
+    const { idsForgottenThrough, erasedThrough } = await this.#life();
+    for (const { seq, op } of ops.filter((one) => one.seq > highest(idsForgottenThrough, erasedThrough))) {
       const seqs = places.get(op.opId) ?? [];
       if (seqs.length === 1 && seqs[0] === seq) continue;
       found(

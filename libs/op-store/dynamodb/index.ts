@@ -1,7 +1,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { connect, type DynamoClient, type DynamodbPlace } from '@tidemark/driver/dynamodb';
 import { type Clock, Fault, PULL_PAGE_BYTES_MAX, type Random, type Sleeper } from '@tidemark/kernel';
-import type { LifetimeStore } from '../lifetime.ts';
+import type { TwoPhaseLifetimeStore } from '../lifetime.ts';
 import type { OpStore, PrefixRegistry, PresenceBoard } from '../port.ts';
 import { appender } from './append.ts';
 import { ROUND_OPS_MAX } from './append-round.ts';
@@ -37,7 +37,7 @@ export type DynamodbLogOptions = StoreOptions & {
 
 export interface DynamodbLog {
   readonly opStore: OpStore;
-  readonly lifetime: LifetimeStore;
+  readonly lifetime: TwoPhaseLifetimeStore;
 }
 
 export interface DynamodbStores extends DynamodbLog {
@@ -193,6 +193,6 @@ export function dynamoOpStore(options: DynamoOpStoreOptions, lifetime?: DynamoLi
 async function floor(table: OpsTable, lifetime: DynamoLifetime | undefined, stream: string): Promise<bigint> {
   const { truncated, erased } = await table.removed(stream);
   const life = await lifetime?.stream(stream);
-  const erasure = life?.erasure || erased;
+  const erasure = life?.erasedThrough || erased;
   return truncated > erasure && truncated > (life?.floor ?? 0n) ? truncated : erasure;
 }

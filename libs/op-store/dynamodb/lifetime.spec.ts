@@ -40,7 +40,7 @@ async function setBase({ lifetime, time }: Relay): Promise<void> {
 async function cut({ lifetime, opStore }: Relay, last: bigint, burned: Gap[] = []): Promise<void> {
   const ops = (await opStore.read(S, 0n, 9)).ops.filter(({ seq }) => seq <= last);
   const list = { after: 0n, last, burned, ops: 0, bytes: 0, prev: CHAIN_START, chain: '', digest: null };
-  const life = { ...(await lifetime.stream(S)), listed: last, floor: last, deleted: last };
+  const life = { ...(await lifetime.stream(S)), listed: last, floor: last, ruleDeletedThrough: last };
   await lifetime.save(S, life, { list, cut: { after: 0n } });
   await lifetime.remove(S, life, ops);
 }

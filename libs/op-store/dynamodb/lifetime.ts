@@ -5,11 +5,11 @@ import {
   type ArchiveReader,
   type Gap,
   type LifetimeEffect,
-  type LifetimeStore,
   type LogLifetime,
   NO_LIFETIME,
   type Segment,
   type StreamLifetime,
+  type TwoPhaseLifetimeStore,
   untilSaved,
 } from '../lifetime.ts';
 import type { SequencedOp } from '../port.ts';
@@ -35,7 +35,8 @@ const segmentSk = (last: bigint): string => `segment#${String(last).padStart(19,
  * Floors, segments and timelines in the registry table. No transaction can hold a cut, so the floor is raised first, and `remove` deletes the
  * ops afterwards. Their claims stay.
  */
-export class DynamoLifetime implements LifetimeStore {
+export class DynamoLifetime implements TwoPhaseLifetimeStore {
+  readonly kind = 'two_phase';
   readonly state: LogState;
   readonly due: DynamoDueList;
   readonly torn: TornEnds;
@@ -72,7 +73,7 @@ export class DynamoLifetime implements LifetimeStore {
     if (!isStreamId(stream) || (await this.state.registry()) === null) return NO_LIFETIME;
     const [life, { erased }] = await Promise.all([this.#row(stream), this.#parts.table.removed(stream)]);
     // Older relays note an erasure on the counter alone.
-    return erased > life.erasure ? { ...life, erasure: erased } : life;
+    return erased > life.erasedThrough ? { ...life, erasedThrough: erased } : life;
   }
 
   async #row(stream: string): Promise<StreamLifetime> {
@@ -93,7 +94,7 @@ export class DynamoLifetime implements LifetimeStore {
     const segment = list && stateItem(keyOf(stream, segmentSk(list.last)), { ...list, version });
     if (!(await registry.save(lifetimeKey(stream), life, segment))) return false;
     // The ops of the segment before are gone by now. Claims still need its burned seqs.
-    if (cut && life.deleted >= cut.after)
+    if (cut && life.ruleDeletedThrough >= cut.after)
       await this.#dropSegments(stream, cut.after, cut.after, ({ burned }) => !burned?.length);
     return true;
   }
@@ -115,10 +116,10 @@ export class DynamoLifetime implements LifetimeStore {
     return item ? stateIn<Segment>(item) : null;
   }
 
-  async remove(stream: string, { floor, erasure }: StreamLifetime, ops: readonly SequencedOp[]): Promise<void> {
+  async remove(stream: string, { floor, erasedThrough }: StreamLifetime, ops: readonly SequencedOp[]): Promise<void> {
     await this.torn.claim(stream, this.state.seenBase);
     // Older relays find the floor there, and refuse to read below it.
-    if (floor > erasure && (await this.#parts.table.removed(stream)).truncated < floor)
+    if (floor > erasedThrough && (await this.#parts.table.removed(stream)).truncated < floor)
       await raise(this.#parts, stream, TRUNCATED_THROUGH, floor);
     await this.#paced(
       ops,
@@ -147,11 +148,6 @@ export class DynamoLifetime implements LifetimeStore {
       await sleeper.sleep(Math.max(0, freeAtMs - clock.monotonic()));
       await write(one);
     });
-  }
-
-  /** Retention finds them through the due list. */
-  async unpurged(): Promise<string[]> {
-    return [];
   }
 
   async seqsOf(stream: string, opIds: readonly string[]): Promise<ReadonlyMap<string, readonly bigint[]>> {
@@ -183,10 +179,10 @@ export class DynamoLifetime implements LifetimeStore {
     const life = await this.#row(stream);
     let segment: Segment | null | undefined;
     for (const seq of seqs.toSorted((a, b) => (a < b ? -1 : 1))) {
-      if (seq <= life.erasure || seq <= life.forgotten) fates.set(seq, 'void');
+      if (seq <= life.erasedThrough || seq <= life.idsForgottenThrough) fates.set(seq, 'void');
       else if (seq <= life.floor) {
         if (segment !== null && seq > (segment?.last ?? 0n)) segment = await this.segmentAbove(stream, seq - 1n);
-        if (seq > life.deleted && seq <= (segment?.after ?? seq))
+        if (seq > life.ruleDeletedThrough && seq <= (segment?.after ?? seq))
           throw new Fault('unavailable', `stream ${JSON.stringify(stream)} lists no segment for seq ${seq}`);
         fates.set(seq, segment?.burned?.some(([from, to]) => from <= seq && seq <= to) ? 'void' : 'cut');
       } else if (seq <= settled && !shown.has(seq)) fates.set(seq, 'void');
@@ -214,12 +210,12 @@ export class DynamoLifetime implements LifetimeStore {
     const noted = await registry.get(doneKey);
     // A restored ops table is older than its registry, and may have those claims again.
     const done = (noted?.['base']?.N ?? '0') === base.N ? BigInt(noted?.['through']?.N ?? 0) : 0n;
-    const { erasure, erased } = await this.stream(stream);
-    await this.#dropSegments(stream, 0n, erased, () => true);
+    const { erasedThrough, listStart } = await this.stream(stream);
+    await this.#dropSegments(stream, 0n, listStart, () => true);
     if (through <= done) return;
     const top = await table.top(stream);
     const isOld = bases.some((one) => through <= one && one < top);
-    if (through > erasure && !isOld && (through - done) * FORGOTTEN_SHARE < top - done) return;
+    if (through > erasedThrough && !isOld && (through - done) * FORGOTTEN_SHARE < top - done) return;
     for (let from = -I64_MAX - 1n; from < 0n;) {
       const { items, isLast } = await table.keysBetween(stream, from, -1n, ['op_id', 'op_seq']);
       const old = items.filter((item) => toClaim(item).opSeq <= through);
@@ -248,8 +244,8 @@ export class DynamoLifetime implements LifetimeStore {
   async erase(stream: string, through: bigint): Promise<bigint> {
     const { floor } = await untilSaved(async () => {
       const life = await this.#row(stream);
-      if (!this.state.isEnabled || life.erasure >= through) return life;
-      return (await this.save(stream, { ...life, erasure: through })) && life;
+      if (!this.state.isEnabled || life.erasedThrough >= through) return life;
+      return (await this.save(stream, { ...life, erasedThrough: through })) && life;
     });
     this.due.wrote(stream);
     return erase(this.#parts, stream, through, floor);

@@ -51,7 +51,7 @@ export class TornEnds {
    * these segments leave the list, and the floor goes back below them: `recover` appends their ops. Answers `life` itself if there are none.
    */
   async withoutLaterSegments(stream: string, life: StreamLifetime, base: bigint): Promise<StreamLifetime> {
-    const gone = highest(life.erasure, life.deleted);
+    const gone = highest(life.erasedThrough, life.ruleDeletedThrough);
     if (life.listed <= gone || life.listed > base) return life;
     const top = await this.#table.top(stream);
     if (top > base) {
@@ -73,9 +73,14 @@ export class TornEnds {
       else [keptOps, keptBytes] = [keptOps - ops, keptBytes - bytes];
     const floor = lowest(life.floor, listed);
     return {
-      ...{ ...life, floor, listed, chain, archivedOps, lookAt: 0n },
+      ...life,
+      floor,
+      listed,
+      chain,
+      archivedOps,
+      lookAt: 0n,
       ...(listed > floor ? { keptOps, keptBytes } : { keptOps: 0, keptBytes: 0 }),
-      forgotten: lowest(life.forgotten, floor),
+      idsForgottenThrough: lowest(life.idsForgottenThrough, floor),
       floors: life.floors.filter(({ seq }) => seq <= floor),
     };
   }
@@ -110,11 +115,11 @@ export class TornEnds {
   async #claimThrough(stream: string, top: bigint): Promise<void> {
     // Not the floor of the registry, which may have passed these ops after the backup.
     const { truncated } = await this.#table.removed(stream);
-    const { erasure, deleted, forgotten, floor } = await this.#lifetime.stream(stream);
-    const after = highest(truncated, erasure);
+    const { erasedThrough, ruleDeletedThrough, idsForgottenThrough, floor } = await this.#lifetime.stream(stream);
+    const after = highest(truncated, erasedThrough);
     const { items, isLast } = await this.#table.lastOps(stream, after, top, END_OPS);
     const ops = items.flatMap((item) => (item['op_id']?.S ? { opSeq: toSeq(item), opId: item['op_id'].S } : []));
-    const from = highest(isLast ? after : toSeq(items.at(-1)!), deleted, forgotten);
+    const from = highest(isLast ? after : toSeq(items.at(-1)!), ruleDeletedThrough, idsForgottenThrough);
     ops.push(...(await this.#onlyInArchive(stream, from, floor, items.map(toSeq))));
     const claimed = await this.#lifetime.seqsOf(
       stream,
@@ -137,8 +142,8 @@ export class TornEnds {
       );
     } finally {
       // An erasure may have come and gone meanwhile.
-      const { erasure } = await this.#lifetime.stream(stream);
-      const erased = claims.filter(({ opSeq }) => opSeq <= erasure);
+      const { erasedThrough } = await this.#lifetime.stream(stream);
+      const erased = claims.filter(({ opSeq }) => opSeq <= erasedThrough);
       await inParallel(erased.map(itemOf), CALLS_MAX, (item) => table.remove(item, 'op_seq'));
     }
   }
@@ -160,7 +165,7 @@ export class TornEnds {
     return found;
   }
 
-  /** See LifetimeStore.holes. */
+  /** See TwoPhaseLifetimeStore.holes. */
   async holes(stream: string, after: bigint, last: bigint): Promise<readonly Gap[]> {
     const key = `${after} ${last} ${stream}`;
     const [known, nowMs] = [this.#holes.get(key), this.#clock.monotonic()];

@@ -9,7 +9,7 @@ import {
   type PostgresUse,
 } from '@tidemark/driver/postgres';
 import { type Clock, PULL_PAGE_BYTES_MAX, type Random, type Sleeper } from '@tidemark/kernel';
-import type { LifetimeStore } from '../lifetime.ts';
+import type { TransactionalLifetimeStore } from '../lifetime.ts';
 import type { IndexedOpStore, PrefixRegistry, PresenceBoard } from '../port.ts';
 import { appendWithLifetime } from './append.ts';
 import { APPENDED, changes, position, watchAppends } from './changes.ts';
@@ -34,7 +34,7 @@ export interface PostgresOptions extends DatabaseOptions {
 
 export interface PostgresStores {
   readonly opStore: IndexedOpStore;
-  readonly lifetime: LifetimeStore;
+  readonly lifetime: TransactionalLifetimeStore;
   readonly prefixRegistry: PrefixRegistry;
   readonly presenceBoard: PresenceBoard;
   /** For another adapter of this process. */

@@ -1,6 +1,6 @@
 import { changeOnce, type PostgresConnection, type Statement } from '@tidemark/driver/postgres';
 import { type Clock, Fault } from '@tidemark/kernel';
-import type { LifetimeStore } from '../lifetime.ts';
+import type { TransactionalLifetimeStore } from '../lifetime.ts';
 import { type Sql, sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
 import { LOG_SCHEMA, SCHEMA } from './schema.ts';
 import { isStorable } from './storable.ts';
@@ -99,7 +99,7 @@ export function needsLifetime(thrown: unknown): boolean {
   return ((thrown as Fault).cause as { readonly code?: string } | undefined)?.code === NEEDS_LIFETIME;
 }
 
-export function postgresLifetime(connection: PostgresConnection, clock: Clock): LifetimeStore {
+export function postgresLifetime(connection: PostgresConnection, clock: Clock): TransactionalLifetimeStore {
   const database: SqlDatabase = {
     read: (statement) => connection.read(numbered(statement)),
     async write(stream, statements) {

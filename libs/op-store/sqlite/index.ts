@@ -1,5 +1,5 @@
 import { type Clock, PULL_PAGE_BYTES_MAX, type Sleeper } from '@tidemark/kernel';
-import type { LifetimeStore } from '../lifetime.ts';
+import type { TransactionalLifetimeStore } from '../lifetime.ts';
 import type { IndexedOpStore, PrefixRegistry, PresenceBoard } from '../port.ts';
 import { append } from './append.ts';
 import { prepareChanges } from './changes.ts';
@@ -29,7 +29,7 @@ export interface SqliteOptions {
 
 export interface SqliteStores {
   readonly opStore: IndexedOpStore;
-  readonly lifetime: LifetimeStore;
+  readonly lifetime: TransactionalLifetimeStore;
   readonly prefixRegistry: PrefixRegistry;
   readonly presenceBoard: PresenceBoard;
   /** Rejects, with a fault that says why, when nothing can be written any more: the process should end. Reads go on. */

@@ -1,7 +1,7 @@
 import type { Handle } from '@tidemark/driver/sqlite';
 import type { Clock } from '@tidemark/kernel';
 import type { Statement } from 'better-sqlite3';
-import type { LifetimeStore } from '../lifetime.ts';
+import type { TransactionalLifetimeStore } from '../lifetime.ts';
 import { sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
 import { REMEMBER_ROWID } from './changes.ts';
 import type { Statements } from './commands.ts';
@@ -47,7 +47,7 @@ const HAS_TABLES = sql`SELECT 1 FROM sqlite_schema WHERE name = 'log_lifetime'`;
 /** Stands for raiseFormat, which is no single statement. */
 const RAISE_FORMAT = sql`-- raise the format`;
 
-export function sqliteLifetime(connection: SqliteConnection, clock: Clock): LifetimeStore {
+export function sqliteLifetime(connection: SqliteConnection, clock: Clock): TransactionalLifetimeStore {
   const prepared = preparing(connection.handle);
   const database: SqlDatabase = {
     read: ({ text, values }) => connection.read(() => prepared(text).raw().all(values) as unknown[][]),

@@ -67,11 +67,12 @@ describe('a cut', () => {
           async save(stream, life, effect) {
             const isSaved = await lifetime.save(stream, life, effect);
             const ops = (await database.readAhead(stream, 0n, 99)).filter((one) => one.op !== null);
-            await lifetime.remove?.(
-              stream,
-              life,
-              ops.filter(({ seq }) => seq <= life.floor),
-            );
+            if (lifetime.kind === 'two_phase')
+              await lifetime.remove(
+                stream,
+                life,
+                ops.filter(({ seq }) => seq <= life.floor),
+              );
             return isSaved;
           },
         },

@@ -46,7 +46,8 @@ export class Judge {
     this.counts.lostOp += this.#lost.length;
     this.counts.tornHole += this.#lost.filter((seq) => log.has(seq + 1n)).length;
     for (const [seq, id] of log)
-      if (this.#isAhead && seq <= life.deleted && !stored.has(seq) && !tables.hasClaim(id)) this.#unknown.add(id);
+      if (this.#isAhead && seq <= life.ruleDeletedThrough && !stored.has(seq) && !tables.hasClaim(id))
+        this.#unknown.add(id);
     if (life.floor < tables.life.floor) this.counts.loweredFloor++;
     [this.#log, this.#tables] = [log, tables];
     const listed = this.#watchList(tables, life.listed, stored);
@@ -120,7 +121,8 @@ export class Judge {
 
   gone(after: bigint, floor: bigint): void {
     this.counts.gone++;
-    if (after >= floor || floor > this.#tables.life.deleted) this.fail(`a reader at ${after} is sent to ${floor}`);
+    if (after >= floor || floor > this.#tables.life.ruleDeletedThrough)
+      this.fail(`a reader at ${after} is sent to ${floor}`);
   }
 
   /** Cursors of readers who hold an op that the last restore lost. */
@@ -135,8 +137,9 @@ export class Judge {
 
   /** `ids`: what a new reader gets when all is over. */
   finish(ids: ReadonlySet<string>): void {
-    const { deleted } = this.#tables.life;
-    for (const [seq, id] of this.#log) if (seq > deleted && !ids.has(id)) this.fail(`${id} is lost: nobody reads it`);
+    const { ruleDeletedThrough } = this.#tables.life;
+    for (const [seq, id] of this.#log)
+      if (seq > ruleDeletedThrough && !ids.has(id)) this.fail(`${id} is lost: nobody reads it`);
   }
 
   fail(what: string): void {

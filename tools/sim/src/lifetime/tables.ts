@@ -72,7 +72,7 @@ export class Tables {
       .filter(isSegment)
       .map((item) => stateOf<Segment>(item).last);
     const reached = ends.filter((last) => last < top || (last === top && top > life.floor));
-    const listed = lowest(life.listed, highest(life.deleted, ...reached));
+    const listed = lowest(life.listed, highest(life.ruleDeletedThrough, ...reached));
     return { ...life, listed, floor: lowest(life.floor, listed) };
   }
 
@@ -120,9 +120,9 @@ function lifeIn(registry: readonly Item[]): StreamLifetime {
 
 /** Otherwise readers are refused, and the operator restores the registry to another second. */
 function listsAllCuts(registry: readonly Item[]): boolean {
-  const { floor, deleted } = lifeIn(registry);
+  const { floor, ruleDeletedThrough } = lifeIn(registry);
   const segments = registry.filter(isSegment).map(stateOf<Segment>);
   const reaches = (seq: bigint): boolean =>
-    seq === deleted || segments.some(({ after, last }) => last === seq && reaches(after));
+    seq === ruleDeletedThrough || segments.some(({ after, last }) => last === seq && reaches(after));
   return reaches(floor);
 }
