@@ -12,6 +12,7 @@ const DECIDERS = {
   'libs/fold/watermark.ts': 11,
   'libs/ingest/permission.ts': 0,
   'libs/ingest/settle.ts': 0,
+  'libs/lifetime/retention/cut-step.ts': 0,
   'libs/op-store/dynamodb/append-round.ts': 0,
   'libs/op-store/dynamodb/settle-round.ts': 1,
   'libs/relay/push-round.ts': 0,

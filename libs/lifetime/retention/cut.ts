@@ -7,11 +7,12 @@ import {
   type StreamLifetime,
 } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
-import { agedThrough, type Holder, holdersOf, isSurplus, noted, reachedBy, restMs } from './due.ts';
 import { changeStream, enabledLog, type LifetimeParts, provedPage } from '../parts.ts';
-import type { Rule } from './rules.ts';
-import { checkSegment, readSegment } from '../read/segment-cache.ts';
 import { chained, fileOf, lineOf, SegmentDraft } from '../read/segment.ts';
+import { checkSegment, readSegment } from '../read/segment-cache.ts';
+import { type Compared, type CutStep, holderOf, isFull, nextStep, type Readings, SEGMENT_BYTES } from './cut-step.ts';
+import { agedThrough, type Holder, holdersOf, noted, reachedBy, restMs } from './due.ts';
+import type { Rule } from './rules.ts';
 import { printOf, Sweep } from './sweep.ts';
 
 export interface CutParts extends LifetimeParts {
@@ -28,20 +29,21 @@ export interface Held {
 }
 
 const SEGMENT_OPS = 10_000;
-const SEGMENT_BYTES = 4 * 1024 * 1024;
-/** Keeps the row of a segment small. */
-const SEGMENT_GAPS = 1000;
 /** Appends wait for one read or transaction of this size. */
 const PART_OPS = 250;
 
 /**
- * Applies a rule to one stream, in steps. A relay may die after any of them, and several may run them at once (LIF-3):
+ * Applies a rule to one stream, in the steps that `nextStep` decides. A relay may die after any of them, and several may
+ * run them at once (LIF-3):
  *
- *     list:  read ops ─▶ store the file ─▶ read it back ─▶ list the segment
- *     cut:   compare file and database again ─▶ part by part: keep the ids, remove the ops and raise the floor in one transaction
- *            on DynamoDB: raise the floor over the whole segment ─▶ remove the ops (sweep.ts)
+ *     write_segment:  read ops ─▶ store the file ─▶ read it back ─▶ list the segment
+ *     compare:        check file and database against each other again
+ *     cut:            transactional store: part by part, keep the ids, remove the ops and raise the floor at once
+ *                     two-phase store: raise the floor over the whole segment
+ *     sweep:          two-phase store: remove the ops below the floor
  *
- * Each step decides on one version of the stream's lifetime and saves by compare-and-set. Leases and erasures fail that too, so they always hold.
+ * Each step is decided on one version of the stream's lifetime and saves by compare-and-set. A new lease or an erasure
+ * makes that fail too, so they always hold.
  */
 export class StreamCut {
   held: Held | null = null;
@@ -50,9 +52,11 @@ export class StreamCut {
   readonly #rule: Rule;
   /** The newest op when the work began. It and later ops stay, so the work ends. */
   readonly #head: bigint;
+  readonly #segmentOps: number;
+  /** null: the store cuts in one transaction. */
+  readonly #sweep: Sweep | null;
   #aged = 0n;
-  /** The segment that was compared last, with the seqs that the database had of it. */
-  #compared: { readonly segment: Segment; readonly seqs: readonly bigint[] } | null = null;
+  #compared: Compared | null = null;
   #drafted: SegmentDraft | undefined;
   #hasUnlisted = false;
   /** Why ops could not be listed. Those before them are still cut. */
@@ -63,6 +67,10 @@ export class StreamCut {
     this.#stream = stream;
     this.#head = head;
     this.#rule = rule;
+    const { lifetime, segmentOps = SEGMENT_OPS, partOps = PART_OPS } = parts;
+    // A segment without a file is deleted in one transaction.
+    this.#segmentOps = rule.deletes ? partOps : segmentOps;
+    this.#sweep = lifetime.kind === 'two_phase' ? new Sweep({ ...parts, lifetime }, stream) : null;
   }
 
   /** Notes the time of the head. Call it before `run`. */
@@ -76,48 +84,101 @@ export class StreamCut {
     this.#aged = agedThrough(life, this.#rule, this.#head, atMs);
   }
 
-  /** Does all that is due, while `mayGoOn`. Answers how long the stream needs no further run, unless it is appended to. */
+  /** Does all that is due, while `mayGoOn`. Returns how long the stream needs no further run, unless it is appended to. */
   async run(mayGoOn: () => Promise<boolean>): Promise<number> {
-    const { lifetime } = this.#parts;
-    const sweep = lifetime.kind === 'two_phase' ? new Sweep({ ...this.#parts, lifetime }, this.#stream) : null;
     while (await mayGoOn()) {
       const life = await this.#parts.lifetime.stream(this.#stream);
-      // The next run purges it first.
-      if (life.listStart !== life.erasedThrough) break;
-      if (!((await sweep?.step(life)) || (await this.#cut(life)) || (await this.#list(life))))
-        return this.#finish(mayGoOn);
+      const step = await this.#decide(life);
+      switch (step.kind) {
+        case 'erased':
+          return 0;
+        case 'sweep':
+          await this.#sweep!.step(life, step.last);
+          break;
+        case 'unlist_torn':
+          await this.#unlistTorn(life);
+          break;
+        case 'unlist_fileless':
+          await this.#unlist(life, step.segment, 'its rule archives now');
+          break;
+        case 'compare':
+          await this.#compare(life, step.segment);
+          break;
+        case 'cut':
+          await this.#cut(life, step.segment, step.seqs);
+          break;
+        case 'delete':
+          await this.#delete(life, step.segment);
+          break;
+        case 'write_segment':
+          await this.#writeSegment(life, step.draft);
+          break;
+        case 'look_later':
+          if (await this.#save({ ...life, lookAt: step.lookAt })) return this.#finish(mayGoOn);
+          break;
+        case 'done':
+          return this.#finish(mayGoOn);
+        default:
+          step satisfies never;
+      }
     }
     return 0;
   }
 
-  /** False: there is nothing to cut. */
-  async #cut(life: StreamLifetime): Promise<boolean> {
-    const { lifetime, clock } = this.#parts;
-    const segment = life.floor < life.listed ? await lifetime.segmentAbove(this.#stream, life.floor) : null;
-    if (life.floor < (segment?.after ?? life.listed) && lifetime.kind === 'two_phase') return this.#unlistTorn(life);
-    if (segment === null) return false;
-    if (segment.digest === null && !this.#rule.deletes) return this.#unlist(life, segment, 'its rule archives now');
-    const isDue = segment.after < life.floor || segment.last <= this.#aged || isSurplus(life, this.#rule, segment);
-    // After a failover the head may be lower than when the work began.
-    if (!isDue || (await lifetime.lastOp(this.#stream, I64_MAX)) <= segment.last) return false;
-    const holders = holdersOf(life, (await enabledLog(lifetime)).folds, clock.now());
-    const by = holders.find(({ through }) => through < segment.last);
-    this.held = by ? { by, sinceMs: life.heldSinceMs ?? clock.now() } : null;
-    if (by) return false;
-    if (segment.digest === null) await this.#delete(life, segment);
-    else if (this.#compared?.segment.digest === segment.digest) await this.#move(life, segment, this.#compared.seqs);
-    else await this.#compare(life, segment);
-    return true;
+  /** Reads what `nextStep` asks for, until it has decided. Writes nothing. */
+  async #decide(life: StreamLifetime): Promise<Exclude<CutStep, { kind: 'read' }>> {
+    let readings: Readings = {};
+    for (;;) {
+      const step = nextStep({
+        ...readings,
+        life,
+        rule: this.#rule,
+        store: this.#parts.lifetime.kind,
+        hasArchive: this.#parts.archive !== null,
+        segmentOps: this.#segmentOps,
+        head: this.#head,
+        aged: this.#aged,
+        compared: this.#compared,
+        isHeld: this.held !== null,
+        hasUnreadable: this.#unreadable !== null,
+      });
+      if (step.kind !== 'read') return step;
+      readings = { ...readings, ...(await this.#read(step.what, life, readings)) };
+    }
   }
 
-  /** The file may have been written months ago (LIF-2). */
+  async #read(what: keyof Readings, life: StreamLifetime, { oldest }: Readings): Promise<Readings> {
+    const { lifetime, clock } = this.#parts;
+    switch (what) {
+      case 'unswept':
+        return { unswept: await lifetime.lastOp(this.#stream, life.floor) };
+      case 'oldest':
+        return { oldest: await lifetime.segmentAbove(this.#stream, life.floor) };
+      case 'newestOp':
+        return { newestOp: await lifetime.lastOp(this.#stream, I64_MAX) };
+      case 'holders': {
+        const holders = holdersOf(life, (await enabledLog(lifetime)).folds, clock.now());
+        // They are read only when the oldest segment is due.
+        const by = holderOf(oldest!, holders);
+        this.held = by ? { by, sinceMs: life.heldSinceMs ?? clock.now() } : null;
+        return { holders };
+      }
+      case 'agedDraft':
+        return { agedDraft: await this.#draft(life, this.#aged, this.#segmentOps) };
+      case 'longestDraft':
+        return { longestDraft: await this.#draft(life, this.#head - 1n, this.#segmentOps) };
+    }
+  }
+
+  /** If file and database differ, or one of them is damaged, the segment is written again. */
   async #compare(life: StreamLifetime, segment: Segment): Promise<void> {
     try {
       let chain = await this.#chainAtFloor(life, segment);
       const seqs: bigint[] = [];
       await this.#eachOp(life.floor, segment.last, (op) => {
         chain = chained(chain, lineOf(op));
-        return seqs.push(op.seq) <= segment.ops;
+        seqs.push(op.seq);
+        return seqs.length <= segment.ops;
       });
       if (chain !== segment.chain)
         throw new Fault('corrupt', `the database differs from ${fileOf(this.#stream, segment)}`);
@@ -137,25 +198,24 @@ export class StreamCut {
   }
 
   /** Takes the oldest segment above the floor and all later ones off the list, so that they are written again. */
-  async #unlist(life: StreamLifetime, segment: Pick<Segment, 'after' | 'prev'>, reason: string): Promise<true> {
+  async #unlist(life: StreamLifetime, segment: Pick<Segment, 'after' | 'prev'>, reason: string): Promise<void> {
     const { version, erasedThrough } = await this.#parts.lifetime.stream(this.#stream);
-    if (version !== life.version || erasedThrough !== life.erasedThrough) return true;
+    if (version !== life.version || erasedThrough !== life.erasedThrough) return;
     if (segment.after < life.floor || this.#hasUnlisted) throw new Fault('corrupt', reason);
     this.#parts.log.warn({ stream: this.#stream, reason }, 'segments are written again from the database');
     const emptied = { listed: segment.after, chain: segment.prev, keptOps: 0, keptBytes: 0, lookAt: 0n };
     this.#hasUnlisted = await this.#save({ ...life, ...emptied });
-    return true;
   }
 
   /** A backup of DynamoDB may have the end of the list without its segment. */
-  async #unlistTorn(life: StreamLifetime): Promise<true> {
+  async #unlistTorn(life: StreamLifetime): Promise<void> {
     const { floor, listStart } = life;
     const before = floor > listStart ? await this.#parts.lifetime.segmentAbove(this.#stream, floor - 1n) : null;
     const reason = `no segment is listed for seq ${floor + 1n}`;
     return this.#unlist(life, { after: floor, prev: before?.chain ?? CHAIN_START }, reason);
   }
 
-  async #move(life: StreamLifetime, segment: Segment, seqs: readonly bigint[]): Promise<void> {
+  async #cut(life: StreamLifetime, segment: Segment, seqs: readonly bigint[]): Promise<void> {
     const first = seqs.findIndex((seq) => seq > life.floor);
     const partOps = this.#parts.partOps ?? (await this.#pacedOps('cut'));
     const part = seqs.slice(first, this.#parts.lifetime.kind === 'two_phase' ? undefined : first + partOps);
@@ -171,30 +231,11 @@ export class StreamCut {
         segment.last,
         Infinity,
       );
-      if (chain !== segment.chain) return void (await this.#unlist(life, segment, 'the restored database differs'));
+      if (chain !== segment.chain) return this.#unlist(life, segment, 'the restored database differs');
     }
     const snapshot = this.#rule.snapshot?.replaceAll('{stream}', encodeURIComponent(this.#stream)) ?? null;
     const next = { ...raised(life, segment, segment.last), ruleDeletedThrough: segment.last, snapshot, archivedOps: 0 };
     if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('deleted', segment.ops);
-  }
-
-  /** Lists the next segment if it is full, or due by its age. False: there is none. */
-  async #list(life: StreamLifetime): Promise<boolean> {
-    const { segmentOps = SEGMENT_OPS, partOps = PART_OPS, archive } = this.#parts;
-    const { deletes, ops, bytes } = this.#rule;
-    // A segment without a file is deleted in one transaction.
-    const opsMax = deletes ? partOps : segmentOps;
-    if (this.#aged > life.listed && this.held === null) {
-      const aged = await this.#draft(life, this.#aged, opsMax);
-      if (aged.ops > 0) return this.#store(life, aged);
-    }
-    const wantsFull = deletes ? Math.min(ops, bytes) < Infinity : archive !== null;
-    if (!wantsFull || this.#head < life.lookAt) return false;
-    const draft = await this.#draft(life, this.#head - 1n, opsMax);
-    if (isFull(draft, opsMax)) return this.#store(life, draft);
-    // Not before it may be full or has doubled: otherwise each run would read the end of every stream.
-    const more = BigInt(Math.min(draft.ops + 1, opsMax - draft.ops));
-    return this.#unreadable === null && !(await this.#save({ ...life, lookAt: this.#head + more }));
   }
 
   async #draft(life: StreamLifetime, through: bigint, opsMax: number): Promise<SegmentDraft> {
@@ -209,29 +250,29 @@ export class StreamCut {
     return draft;
   }
 
-  async #store(life: StreamLifetime, draft: SegmentDraft): Promise<true> {
+  async #writeSegment(life: StreamLifetime, draft: SegmentDraft): Promise<void> {
     const { lifetime, archive } = this.#parts;
     // If another relay has cut meanwhile, the draft takes those ops for burned seqs.
-    if ((await lifetime.stream(this.#stream)).listed !== life.listed) return true;
+    if ((await lifetime.stream(this.#stream)).listed !== life.listed) return;
     const { deletes } = this.#rule;
     const content = lifetime.kind === 'two_phase' && {
       burned: draft.burned,
       ...(deletes && { prints: draft.lines().map(printOf) }),
     };
-    const segment = { ...(deletes ? draft.withoutFile() : await this.#write(draft)), ...content };
+    const segment = { ...(deletes ? draft.withoutFile() : await this.#writeFile(draft)), ...content };
     const { bases } = await enabledLog(lifetime);
     const jumps = draft.burned.filter(([from, to]) => bases.some((base) => from <= base && base <= to));
     for (;;) {
       const now = await lifetime.stream(this.#stream);
       if (now.erasedThrough > segment.after) await archive?.remove(fileOf(this.#stream, segment));
-      if (now.erasedThrough > segment.after || now.listed !== segment.after || now.chain !== segment.prev) return true;
+      if (now.erasedThrough > segment.after || now.listed !== segment.after || now.chain !== segment.prev) return;
       const kept = { keptOps: now.keptOps + segment.ops, keptBytes: now.keptBytes + segment.bytes };
       const end = { listed: segment.last, chain: segment.chain, jumps: [...now.jumps, ...jumps] };
-      if (await this.#save({ ...now, ...kept, ...end }, { list: segment })) return true;
+      if (await this.#save({ ...now, ...kept, ...end }, { list: segment })) return;
     }
   }
 
-  async #write(draft: SegmentDraft): Promise<Segment> {
+  async #writeFile(draft: SegmentDraft): Promise<Segment> {
     const { archive } = this.#parts;
     const { segment, file } = await draft.pack(this.#stream);
     await archive?.put(fileOf(this.#stream, segment), file);
@@ -296,9 +337,6 @@ export class StreamCut {
     return sleeper.sleep(Math.min(clock.monotonic() - startedAtMs, 1000));
   }
 }
-
-const isFull = ({ ops, bytes, burned }: SegmentDraft, opsMax: number): boolean =>
-  ops >= opsMax || bytes >= SEGMENT_BYTES || burned.length >= SEGMENT_GAPS;
 
 function raised(life: StreamLifetime, { last, ops, bytes }: Segment, floor: bigint): StreamLifetime {
   const kept = floor < last ? {} : { keptOps: life.keptOps - ops, keptBytes: life.keptBytes - bytes };

@@ -1,9 +1,9 @@
 import type { Archive } from '@tidemark/archive';
 import { asFault, Fault } from '@tidemark/kernel';
 import { NO_LIFETIME } from '@tidemark/op-store';
-import { claimArchive } from './ownership.ts';
 import { changeStream, type LifetimeParts, membersOf } from '../parts.ts';
 import { folderOf, rangeOf } from '../read/segment.ts';
+import { claimArchive } from './ownership.ts';
 
 const ERASED = 'erased.json';
 

@@ -1,8 +1,8 @@
 import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
 import type { Views } from '@tidemark/views';
-import { type Holder, holdersOf } from './due.ts';
 import { byStream, changeLog, changeStream, enabledLog, type LifetimeParts } from '../parts.ts';
 import { Gone } from '../read/whole-log.ts';
+import { type Holder, holdersOf } from './due.ts';
 
 export const LEASE_SECS_MAX = 30 * 86_400;
 const NAMES_MAX = 100;

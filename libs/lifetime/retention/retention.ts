@@ -1,10 +1,10 @@
 import { asFault } from '@tidemark/kernel';
 import type { DueList, TransactionalLifetimeStore } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
+import { byStream, changeLog, changeStream, enabledLog } from '../parts.ts';
 import { type CutParts, type Held, StreamCut } from './cut.ts';
 import { purge } from './erasure.ts';
 import { assertOwner, claimArchive } from './ownership.ts';
-import { byStream, changeLog, changeStream, enabledLog } from '../parts.ts';
 import { type Rule, ruleFor } from './rules.ts';
 
 export interface RetentionOptions extends CutParts {

@@ -8,8 +8,8 @@ import {
   untilSaved,
 } from '@tidemark/op-store';
 import { enabledLog, type LifetimeParts } from '../parts.ts';
-import { readSegment } from '../read/segment-cache.ts';
 import { lineOf, type SegmentText } from '../read/segment.ts';
+import { readSegment } from '../read/segment-cache.ts';
 
 interface SweepParts extends LifetimeParts {
   readonly lifetime: TwoPhaseLifetimeStore;
@@ -36,11 +36,9 @@ export class Sweep {
     this.#stream = stream;
   }
 
-  /** False: nothing is left. */
-  async step(life: StreamLifetime): Promise<boolean> {
+  /** Removes the oldest of those ops. `last` is the highest seq at or below the floor that the database has. */
+  async step(life: StreamLifetime, last: bigint): Promise<void> {
     const { database, lifetime } = this.#parts;
-    const last = await lifetime.lastOp(this.#stream, life.floor);
-    if (last === 0n) return false;
     const page = await database.readAhead(this.#stream, 0n, STEP_OPS, STEP_BYTES);
     const segment = await lifetime.segmentAbove(this.#stream, (page[0]?.seq ?? last) - 1n);
     const ops: SequencedOp[] = [];
@@ -50,7 +48,6 @@ export class Sweep {
       ops.push(seen);
     }
     await lifetime.remove(this.#stream, life, ops);
-    return true;
   }
 
   async #wasCut({ ruleDeletedThrough }: StreamLifetime, segment: Segment | null, one: SequencedOp): Promise<boolean> {
