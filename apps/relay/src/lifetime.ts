@@ -1,8 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { asFault } from '@tidemark/kernel';
 import {
-  appendQueued,
-  appendRestored,
+  eventLogs,
   type LifetimeParts,
   parseRules,
   recogniseCopy,
@@ -11,14 +10,13 @@ import {
   Timelines,
   wholeLog,
 } from '@tidemark/lifetime';
-import type { EventLog } from '@tidemark/relay';
 import { type Metrics, SettingsProblem } from '@tidemark/service-kit';
 import type { RelaySettings } from './config.ts';
 
 /** Archive, retention and timelines of a relay. Without their settings it still recognises a copy, and serves a log that other relays have cut. */
 export async function openLifetime(settings: RelaySettings, parts: LifetimeParts, metrics: Metrics) {
   const { RELAY_RETENTION_FILE: file, RELAY_RESTORED: restored } = settings;
-  const { database, lifetime, archive } = parts;
+  const { lifetime, archive } = parts;
   const rules = file === undefined ? null : () => readRules(file, archive !== null);
   await rules?.();
   const retention = (rules ?? archive) && openRetention(parts, rules, 1000 * settings.RELAY_RETENTION_SECS, metrics);
@@ -28,21 +26,7 @@ export async function openLifetime(settings: RelaySettings, parts: LifetimeParts
   const timelines = new Timelines(parts);
   await timelines.refresh();
   const opStore = wholeLog(parts);
-  const eventLog: EventLog = {
-    ...opStore,
-    append: (stream, ops) =>
-      timelines.base > 0n ? appendQueued(opStore, parts, stream, ops, timelines.base) : opStore.append(stream, ops),
-    base: () => timelines.base,
-    // The intake only looks for the newest events, and must not wait for an archive that is away.
-    readAhead: (...asked) => opStore.readAhead(...asked).catch(() => database.readAhead(...asked)),
-    floor: async (stream) => (await database.floor(stream)) || (await lifetime.stream(stream)).floor,
-  };
-  // An operator who replays a dead letter wants it stored, however old it is.
-  const replayLog: EventLog = {
-    ...eventLog,
-    append: (stream, ops) =>
-      timelines.base > 0n ? appendRestored(opStore, lifetime, stream, ops) : opStore.append(stream, ops),
-  };
+  const { eventLog, replayLog } = eventLogs(parts, opStore, timelines);
   const background = [
     (signal: AbortSignal) => timelines.keep(signal),
     ...(retention === null ? [] : [(signal: AbortSignal) => retention.run(signal)]),

@@ -2,11 +2,11 @@
 import type { Archive } from '@tidemark/archive';
 import { asFault, highest, lowest, Semaphore } from '@tidemark/kernel';
 import type { ArchiveReader, LogLifetime } from '@tidemark/op-store';
+import { changeLog, changeStream, enabledLog, type LifetimeParts } from '../parts.ts';
+import { isStreamFolder } from '../read/segment.ts';
+import { readSegment } from '../read/segment-cache.ts';
 import { type Erasure, notedErasure } from '../retention/erasure.ts';
 import { readMarker, timelineBeside } from '../retention/ownership.ts';
-import { changeLog, changeStream, enabledLog, type LifetimeParts } from '../parts.ts';
-import { readSegment } from '../read/segment-cache.ts';
-import { isStreamFolder } from '../read/segment.ts';
 import { lastBefore } from './timelines.ts';
 
 const FOLDERS_AT_ONCE = 32;

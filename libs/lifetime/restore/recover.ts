@@ -2,14 +2,14 @@ import type { Archive } from '@tidemark/archive';
 import { asFault, Fault, highest, PUSH_OPS_MAX } from '@tidemark/kernel';
 import type { LogLifetime, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
-import { repeatErasure } from './copy.ts';
+import { changeLog, changeStream, enabledLog, type LifetimeParts, membersOf } from '../parts.ts';
+import { chained, fileOf, folderOf, isStreamFolder, opIn, rangeOf, SegmentText } from '../read/segment.ts';
+import { wholeLog } from '../read/whole-log.ts';
 import { notedErasure, purge } from '../retention/erasure.ts';
 import { readMarker, writeMarker } from '../retention/ownership.ts';
-import { changeLog, changeStream, enabledLog, type LifetimeParts, membersOf } from '../parts.ts';
+import { repeatErasure } from './copy.ts';
 import { appendRestored } from './restored-events.ts';
-import { chained, fileOf, folderOf, isStreamFolder, opIn, rangeOf, SegmentText } from '../read/segment.ts';
 import { lastBefore } from './timelines.ts';
-import { wholeLog } from '../read/whole-log.ts';
 
 export interface RecoveryRequest {
   /** `next` of the step before. */
