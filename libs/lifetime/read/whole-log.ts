@@ -1,11 +1,11 @@
 import { asFault, Fault, highest, LruMap, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
 import type { EncodedPage, OpStore, SeenOp, SequencedOp, StreamLifetime } from '@tidemark/op-store';
 import { opTextBytes } from '@tidemark/wire';
-import { erase } from '../retention/erasure.ts';
 import type { LifetimeParts } from '../parts.ts';
-import { SegmentCache } from './segment-cache.ts';
-import type { SegmentText } from './segment.ts';
 import { jumpsOf } from '../restore/timelines.ts';
+import { erase } from '../retention/erasure.ts';
+import type { SegmentText } from './segment.ts';
+import { SegmentCache } from './segment-cache.ts';
 
 /** A reader needs ops that retention has deleted (LIF-6). */
 export class Gone extends Fault {

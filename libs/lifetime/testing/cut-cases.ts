@@ -4,10 +4,10 @@ import { anOp, readAll, seqsOf } from '@tidemark/op-store/testing';
 import { NOTHING_FOLDED } from '@tidemark/views';
 import { MemoryViews, MemoryViewsStore } from '@tidemark/views/testing';
 import { encodePage } from '@tidemark/wire';
-import { FoldReporter, Readers } from '../retention/readers.ts';
-import { Retention } from '../retention/retention.ts';
 import { folderOf } from '../read/segment.ts';
 import { wholeLog } from '../read/whole-log.ts';
+import { FoldReporter, Readers } from '../retention/readers.ts';
+import { Retention } from '../retention/retention.ts';
 import { HOUR, idsOf, type LifetimeCase, type Rig, rulesOf } from './rig.ts';
 
 const ARCHIVE = { ops: 1 };

@@ -1,10 +1,10 @@
 import { anOp, idsOf as idsIn } from '@tidemark/op-store/testing';
 import { recogniseCopy } from '../restore/copy.ts';
-import { noteErasure } from '../retention/erasure.ts';
-import { writeMarker } from '../retention/ownership.ts';
 import { recover, type RecoveryRequest } from '../restore/recover.ts';
 import { appendQueued, appendRestored } from '../restore/restored-events.ts';
 import { Timelines } from '../restore/timelines.ts';
+import { noteErasure } from '../retention/erasure.ts';
+import { writeMarker } from '../retention/ownership.ts';
 import { verifyStream } from '../verify/verify.ts';
 import { HOUR, idsOf, type LifetimeCase, type Place, type Rig } from './rig.ts';
 

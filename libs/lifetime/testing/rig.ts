@@ -3,11 +3,11 @@ import type { Clock } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import type { LifetimeStore, OpStore } from '@tidemark/op-store';
 import { readAll, someOps } from '@tidemark/op-store/testing';
+import { wholeLog } from '../read/whole-log.ts';
 import { type CutParts, StreamCut } from '../retention/cut.ts';
 import { Retention } from '../retention/retention.ts';
 import { parseRules, type Rule } from '../retention/rules.ts';
 import { verifyStream } from '../verify/verify.ts';
-import { wholeLog } from '../read/whole-log.ts';
 import { type Damage, sqlDamage } from './damage.ts';
 
 /** A real database. Whoever makes it closes what was opened. */

@@ -1,6 +1,6 @@
 import { asFault } from '@tidemark/kernel';
-import { obstacle, readMarker } from '../retention/ownership.ts';
 import type { LifetimeParts } from '../parts.ts';
+import { obstacle, readMarker } from '../retention/ownership.ts';
 
 /**
  * What is wrong between a log and its archive, such as a restore without `recover` (LIF-17); null: nothing. A backup that no relay has run on is

@@ -1,8 +1,8 @@
 import { asFault, Fault, highest } from '@tidemark/kernel';
 import { CHAIN_START, type SeenOp, type Segment, type SequencedOp, type StreamLifetime } from '@tidemark/op-store';
 import { type LifetimeParts, provedPage } from '../parts.ts';
-import { readSegment } from '../read/segment-cache.ts';
 import { chained, lineOf, opIn, type SegmentText } from '../read/segment.ts';
+import { readSegment } from '../read/segment-cache.ts';
 
 export interface VerifyOptions extends LifetimeParts {
   /** Called with each thing that is wrong. */

@@ -8,16 +8,10 @@ import { serverTests } from '@tidemark/tools-services/testing';
 import { NOTHING_FOLDED, type Views } from '@tidemark/views';
 import { connectPostgresViews } from '@tidemark/views/postgres';
 import { connectSqliteViews } from '@tidemark/views/sqlite';
-import Database from 'better-sqlite3';
 import { closedAfterTest, newFolder, postgresPlace, sqlitePlace } from '../testing/lifetime-places.ts';
 
 const postgresTest = serverTests('postgres');
 const CASE_MS = 180_000;
-
-describe('on SQLite', () => {
-  for (const { title, run } of lifetimeCases)
-    test(title, async () => run(await new Rig(sqlitePlace()).open()), CASE_MS);
-});
 
 describe('on Postgres', () => {
   for (const { title, run } of lifetimeCases)
@@ -30,19 +24,6 @@ describe('on Postgres', () => {
     const base = BigInt(rig.time.now()) * 1000n;
     expect([seqs.flat(), (await copy.parts.lifetime.log())?.bases]).toEqual([Array(5).fill(base + 1n), [base]]);
   });
-});
-
-test('LIF-22: the format stays that of older builds until the first cut or restore', async () => {
-  for (const change of [(rig: Rig) => rig.retain({ ops: 1 }), (rig: Rig) => recogniseCopy(rig.parts, 'restored')]) {
-    const place = sqlitePlace();
-    const rig = await new Rig(place).open();
-    const format = () => closedAfterTest(new Database(place.file)).pragma('user_version', { simple: true });
-    await rig.push(10);
-    await rig.retain({});
-    expect(format()).toBe(3);
-    await change(rig);
-    expect(format()).toBe(4);
-  }
 });
 
 test.each(Object.keys(wrongRules))(

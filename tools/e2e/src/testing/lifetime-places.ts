@@ -1,46 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import path from 'node:path';
 import type { Place } from '@tidemark/lifetime/testing';
+import { afterTest, closedAfterTest } from '@tidemark/lifetime/testing/sqlite';
 import { connectPostgres } from '@tidemark/op-store/postgres';
-import { MARK_AS_COPY } from '@tidemark/op-store/sqlite';
-import { connectSqliteInline } from '@tidemark/op-store/sqlite/testing';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
-import Database from 'better-sqlite3';
 import pg from 'pg';
 
-const afterTest: (() => unknown)[] = [];
-afterEach(async () => {
-  for (const end of afterTest.splice(0).reverse()) await end();
-});
-
-export function closedAfterTest<T extends { close(): unknown }>(opened: T): T {
-  afterTest.push(() => opened.close());
-  return opened;
-}
-
-export function newFolder(): string {
-  const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-lifetime-'));
-  afterTest.push(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
-
-export function sqlitePlace(file = path.join(newFolder(), 'relay.sqlite')): Place & { readonly file: string } {
-  const sql = async (text: string) => void new Database(file).exec(text).close();
-  return {
-    file,
-    sql,
-    open: async (clock) => closedAfterTest(await connectSqliteInline(file, clock)),
-    empty: async () => sqlitePlace(),
-    async copy() {
-      const copy = sqlitePlace();
-      await sql(`VACUUM INTO '${copy.file}'`);
-      await copy.sql(MARK_AS_COPY);
-      return copy;
-    },
-  };
-}
+export { closedAfterTest, newFolder, sqlitePlace } from '@tidemark/lifetime/testing/sqlite';
 
 /** Answers its URL. */
 export async function newDatabase(endpoint: string): Promise<string> {
@@ -48,7 +13,7 @@ export async function newDatabase(endpoint: string): Promise<string> {
   const client = new pg.Client({ connectionString: endpoint });
   await client.connect();
   await client.query(`CREATE DATABASE ${name}`);
-  afterTest.push(() => client.query(`DROP DATABASE ${name} WITH (FORCE)`).finally(() => client.end()));
+  afterTest(() => client.query(`DROP DATABASE ${name} WITH (FORCE)`).finally(() => client.end()));
   return Object.assign(new URL(endpoint), { pathname: name }).href;
 }
 
@@ -67,7 +32,7 @@ export async function postgresPlace(
   await client.connect();
   const sql = async (text: string) => void (await client.query(text));
   await sql(`CREATE SCHEMA ${schema}`);
-  afterTest.push(() => sql(`DROP SCHEMA ${schema} CASCADE`).finally(() => client.end()));
+  afterTest(() => sql(`DROP SCHEMA ${schema} CASCADE`).finally(() => client.end()));
   return {
     ...{ url, schema, sql },
     open: async (clock) =>
