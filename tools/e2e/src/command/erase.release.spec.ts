@@ -1,7 +1,10 @@
+import { writeFileSync } from 'node:fs';
+import path from 'node:path';
 import { DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb';
 import { serverTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
 import { dynamodbFoldEnv } from '../testing/fold-tables.ts';
+import { Launcher, newSite, TIDEMARK } from '../testing/launcher.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
 import { correctsAnImport, EraseSite } from './erase-site.ts';
 
@@ -41,3 +44,29 @@ serverTests('dynamodb')(
   },
   MS_MAX,
 );
+
+test('SEC-1: the administrator of a tenant can erase its table, and a writer cannot', async () => {
+  const site = await newSite();
+  const tokenFor = async (actions: string) => {
+    const args = `token --json --name ${actions.slice(0, 4)} --tenants 0 --actions ${actions}`.split(' ');
+    return JSON.parse((await new Launcher(site, args, TIDEMARK).ended).stdout) as { token: string; entry: object };
+  };
+  const [admin, writer] = [await tokenFor('admin,read'), await tokenFor('write,read')];
+  const file = path.join(site.folder, 'tokens.json');
+  writeFileSync(file, JSON.stringify({ tokens: [admin.entry, writer.entry] }));
+  const at = await EraseSite.start({ TIDEMARK_AUTH: 'tokens', TIDEMARK_TOKENS_FILE: file });
+  try {
+    at.site.env.TIDEMARK_TOKEN = writer.token;
+    await at.load('ride_no,customer,minutes\nr1,Ana,10\n');
+    const refused = await at.tidemark('erase rides --yes');
+    expect(refused).toMatchObject({ code: 4, stdout: '', stderr: expect.stringContaining('nothing was erased') });
+    at.site.env.TIDEMARK_TOKEN = admin.token;
+    expect(await at.tidemark('erase rides --yes')).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('ids (1)'),
+    });
+  } finally {
+    await at.stop();
+    site.remove();
+  }
+});
