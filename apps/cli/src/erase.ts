@@ -1,4 +1,5 @@
 import { createInterface } from 'node:readline';
+import { rejectsTable } from '@tidemark/tables';
 import { parseStreamName, streamName } from '@tidemark/wire';
 import type { Call, Command } from './command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from './contexts.ts';
@@ -76,7 +77,7 @@ async function find(holders: Holders, candidates: readonly string[], report: Pro
 
 async function rejectsOf(holders: Holders, stream: string): Promise<Holdings[]> {
   const topic = holders.hasIngest ? parseStreamName(stream) : null;
-  return topic === null ? [] : [await holdingsOf(holders, streamName(topic.tenant, `${topic.table}_rejected`))];
+  return topic === null ? [] : [await holdingsOf(holders, streamName(topic.tenant, rejectsTable(topic.table)))];
 }
 
 async function confirm(holders: Holders, found: Found): Promise<void> {

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Ended, Launcher, newSite, type Site, TIDEMARK } from '../testing/launcher.ts';
 import { getJson, readViews } from '../testing/whole-path.ts';
 
+const RIDES = { id_field: 'ride_no', require_id: true, sender: { format: 'json' } };
 const PER_CUSTOMER = { per_customer: { by: ['customer'], sum: ['minutes'] } };
 const WRONG = 'ride_no,customer,minutes\nr1,Ana,10\nr2,Bo,2000\nr3,Bo,15\nr4,Cy,7\n';
 const RIGHT = 'ride_no,customer,minutes\nr1,Ana,10\nr2,Bo,20\nr3,Bo,15\n';
@@ -23,7 +24,7 @@ export class EraseSite {
 
   private constructor(site: Site) {
     this.site = site;
-    this.saveTable('rides', { id_field: 'ride_no', totals: PER_CUSTOMER });
+    this.saveTable('rides', { ...RIDES, totals: PER_CUSTOMER });
     this.saveTable('stock', { entity: 'ware' });
     this.#services = this.begin('start --json');
   }
@@ -116,7 +117,7 @@ export async function correctsAnImport(at: EraseSite, stored: () => Promise<stri
   await at.post(`${fold}/v1/streams/0.rides/rebuild`, {});
   const rebuilt = await at.epochAbove(erased);
   await expectRight();
-  at.saveTable('rides', { id_field: 'ride_no', revision: 2, totals: { ...PER_CUSTOMER, overall: { by: [] } } });
+  at.saveTable('rides', { ...RIDES, revision: 2, totals: { ...PER_CUSTOMER, overall: { by: [] } } });
   await at.epochAbove(rebuilt);
   await expectRight();
   expect((await readViews(at.site, '0.rides', 'overall')).get('all')?.fields.body).toMatchObject({ count: 3 });

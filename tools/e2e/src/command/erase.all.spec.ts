@@ -53,7 +53,7 @@ test('ERA-1, ERA-3: a wrong import is erased, and the corrected one has the righ
 });
 
 test('ERA-1: queued events, dead letters and rejects of the table go too, and those of other tables stay', async () => {
-  await writeNote('0.rides_rejected');
+  await at.post(`${at.site.urls.ingest}/v1/in/0/rides`, { without: 'an id' });
   const rides = Array.from({ length: 2000 }, (_, n) => ({ ride_no: `q${n}`, customer: 'Di', minutes: 1 }));
   await at.post(`${at.site.urls.ingest}/v1/ingest?table=rides`, rides);
   await queueGarbage('rides', 'stock');
@@ -63,6 +63,7 @@ test('ERA-1: queued events, dead letters and rejects of the table go too, and th
     '{"stream":"0.rides","erased":"dead letters","count":1}',
     '{"stream":"0.rides","erased":"ops and ids","count":2003}',
   ]);
+  expect(stdout).toContain('{"stream":"0.rides_rejected","erased":"ops and ids","count":1}');
   expect(await storedViews()).toBe('[]');
   expect(await getJson(`${at.site.urls.relay}/streams/0.rides_rejected/ops`)).toMatchObject({ ops: [] });
   expect(await getJson(`${at.site.urls.relay}/v1/dead-letters/0`)).toMatchObject({
