@@ -32,7 +32,7 @@ export interface Found {
   readonly warning: string | null;
 }
 
-/** Null: there is no such document. Faults: those of TotalsNotices.assertComputed. */
+/** Null: there is no such document. Faults: those of TotalsNotices.markFor. */
 export async function findDocument(
   views: Views,
   stream: string,
@@ -40,8 +40,7 @@ export async function findDocument(
   id: string,
   totals?: TotalsNotices,
 ): Promise<Found | null> {
-  const mark = await views.mark(stream);
-  await totals?.assertComputed(stream, kind, mark);
+  const mark = await (totals?.markFor(stream, kind) ?? views.mark(stream));
   const document = await views.document(stream, kind, id);
   if (document === null) return null;
   return {
@@ -71,8 +70,7 @@ export async function findDocuments(
   where: Where,
   totals?: TotalsNotices,
 ): Promise<Found> {
-  const mark = await views.mark(stream);
-  await totals?.assertComputed(stream, kind, mark);
+  const mark = await (totals?.markFor(stream, kind) ?? views.mark(stream));
   const through = foldedThrough(mark);
   const { documents, next, deletedLamport } = await views.documents(stream, kind, after, limit, undefined, where);
   const texts = documents.map((document) => `{${membersOf(stream, document)}}`);

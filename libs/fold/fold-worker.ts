@@ -44,6 +44,8 @@ export interface FoldWorkerOptions {
   readonly pageOpsMax?: number;
   /** Memory for the groups of totals that are kept between pages. Default 100 MB. */
   readonly groupBytesMax?: number;
+  /** How long a reader waits for a new total that is being computed. Default 10 seconds. */
+  readonly totalWaitMs?: number;
   /** Ranges above holes that a mark keeps. At this bound nothing more is folded above holes until some are closed. Default RANGES_MAX. */
   readonly rangesMax?: number;
   /**

@@ -7,6 +7,6 @@ export { Timelines } from './restore/timelines.ts';
 export type { Holder } from './retention/due.ts';
 export { FoldReporter, LEASE_SECS_MAX, Readers } from './retention/readers.ts';
 export { Retention } from './retention/retention.ts';
-export { parseRules, type Rule } from './retention/rules.ts';
+export { parseRules, type Rule, ruleFor } from './retention/rules.ts';
 export { verifyStream } from './verify/verify.ts';
 export { archiveProblem } from './verify/verify-archive.ts';

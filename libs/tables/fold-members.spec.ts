@@ -79,3 +79,8 @@ test.each<[file: object, problem: string]>([
   expect(parse(file)).toEqual({ kind: 'bad', problems: [expect.stringMatching(/^tables\/rides\.json: /)] });
   expect(parse(file)).toEqual({ kind: 'bad', problems: [expect.stringContaining(problem)] });
 });
+
+test('totals that are too long to be stored with a watermark are refused', () => {
+  const problems = [expect.stringContaining('totals: together they can have at most 16384 bytes')];
+  expect(parse(total({ sum: ['a'.repeat(16_384)] }))).toEqual({ kind: 'bad', problems });
+});

@@ -8,6 +8,8 @@ import { field, refuse } from './members.ts';
 
 const INDEXED_MAX = 8;
 const TOTALS_MAX = 16;
+/** The definition of the totals is stored with every watermark of their stream. */
+const TOTALS_BYTES_MAX = 16_384;
 const BY_MAX = 4;
 const AMOUNTS_MAX = 16;
 const REVISION_MAX = 1_000_000_000;
@@ -99,6 +101,10 @@ export function foldRulesOf(
   source: JsonValue,
   context: z.core.$RefinementCtx,
 ): FoldRules {
+  if (Buffer.byteLength(textAt(source, ['totals']) ?? '') > TOTALS_BYTES_MAX) {
+    const message = `together they can have at most ${TOTALS_BYTES_MAX} bytes; shorten their members and conditions`;
+    context.addIssue({ code: 'custom', path: ['totals'], message });
+  }
   const rules = Object.entries(totals).map(([name, { by, sum, min, max }]) => {
     const where = textAt(source, ['totals', name, 'where']);
     try {

@@ -8,6 +8,7 @@ import { ALL_SERVICES, type Service, SERVICES } from './addresses.ts';
 import type { Api } from './api.ts';
 import type { Call, Command, Host } from './command.ts';
 import { apisOf, targetOptions } from './contexts.ts';
+import { deletedTotals, KEEP_THE_OPS } from './deleted-totals.ts';
 import { AREAS, error, type Finding, judge, judgeDatabase, MEND_FILE, ok, skipped, warning } from './findings.ts';
 import { otherLog } from './start-rules.ts';
 import { serviceEnv } from './supervisor.ts';
@@ -125,11 +126,13 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
     names.map((app) => checkSettings(app, host.image ? apps : path.join(apps, app), env)),
   );
   const mismatch = host.image ? null : otherLog(env);
+  const deleted = await deletedTotals(env);
   const chosen = withStoreDefaults(env);
   const stores = services.flatMap((one) => STORE_CHOICES[one]).map((name) => chosen[name]);
   return [
     ...settings.flat(),
     ...(mismatch === null ? [] : [error('settings', mismatch, CORRECT)]),
+    ...(deleted === null ? [] : [warning('tables', deleted, KEEP_THE_OPS)]),
     ...(stores.includes('embedded') || stores.includes('sqlite') ? [checkFolder(chosen.TIDEMARK_DATA)] : []),
     ...(stores.includes('postgres') && (env.DATABASE_URL || env.DATABASE_URL_FILE)
       ? await checkDatabase(services, env)

@@ -8,6 +8,7 @@ import { CONSOLE, type Listener, localUrl, SERVICES } from './addresses.ts';
 import { Api } from './api.ts';
 import type { Call, Command } from './command.ts';
 import { holdFolder } from './data-folder.ts';
+import { deletedTotals, KEEP_THE_OPS } from './deleted-totals.ts';
 import { giveTotal, playDemo, type Urls } from './demo.ts';
 import { describeEnvFile } from './env-file.ts';
 import { openInput } from './input.ts';
@@ -49,6 +50,8 @@ async function serve(call: Call): Promise<number> {
   // Before the services start, because a setting of the file may be why they do not.
   if (call.host.envFile && !call.json) say(describeEnvFile(call.host.envFile));
   refuse(startProblems(env, services, { demo: false }));
+  const deleted = await deletedTotals(env);
+  if (deleted !== null) complain(`${deleted}; ${KEEP_THE_OPS}`);
   // Services on other ports are usually a second set, which must not compete for the console's port.
   const isSecond = THREE.some((service) => !localUrl(service, env).endsWith(`:${service.port}`));
   env.CONSOLE_ADDR ||= await freeAddress(isSecond ? 0 : CONSOLE.port).catch(() => freeAddress(0));

@@ -69,6 +69,14 @@ describe('a higher revision', () => {
     await expectRides([1, 2, 3]);
   });
 
+  it('TOT-1: a reader of a new total waits until it is computed', async () => {
+    await fold(1, 2);
+    const folding = worker;
+    tables.set(S, 1, PER_CUSTOMER);
+    worker = rig.worker({ tables, sleeper: { sleep: () => rest(folding) } });
+    expect((await list(KIND)).text).toContain(bodyOfRides([1, 2]));
+  });
+
   it('TOT-4: without totals ends them', async () => {
     tables.set(S, 1, PER_CUSTOMER);
     await fold(1);
@@ -90,7 +98,7 @@ describe('a higher revision', () => {
     await expectRides(range(1, 61));
     expect((await list(KIND)).warning).toBe('this is still the total of revision 1, until revision 2 is computed');
     const computing = {
-      code: 'unavailable',
+      code: 'deadline',
       message: 'the total "all_rides" of stream "0.events" is still being computed from the log: ask again',
     };
     await expect(list(ALL.name)).rejects.toMatchObject(computing);

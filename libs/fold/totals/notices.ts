@@ -1,7 +1,7 @@
-import { Fault, LruMap } from '@tidemark/kernel';
+import { Fault, LruMap, type Sleeper } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import type { FoldRules, FoldTables } from '@tidemark/tables';
-import type { Document, StoredMark } from '@tidemark/views';
+import type { Document, StoredMark, Views } from '@tidemark/views';
 import { rebuildStart } from '../rebuild-start.ts';
 import { doubtsAbout } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
@@ -10,9 +10,15 @@ import { definitionOf, definitionText, entryIn, replaces } from './revisions.ts'
 export interface TotalsNoticesOptions {
   readonly tables?: Pick<FoldTables, 'rulesOf'> | undefined;
   readonly opStore: Pick<OpStore, 'floor'>;
+  readonly views: Pick<Views, 'mark' | 'parked'>;
+  readonly sleeper: Sleeper;
+  readonly totalWaitMs?: number;
 }
 
+const WAIT_MS = 10_000;
+const POLL_MS = 200;
 const STREAMS_MAX = 10_000;
+const PARKED_MAX = 100;
 const WARNINGS_MAX = 10;
 
 /** Tells readers and operators where the totals that a stream shows are not those of its table's file, or lack events (TOT-4). */
@@ -57,11 +63,17 @@ export class TotalsNotices {
     throw new Fault('conflict', `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(kind)}: ${problem}`);
   }
 
-  /** Faults: those of isAwaited, and `unavailable` while it is true. */
-  async assertComputed(stream: string, kind: string, mark: StoredMark | null): Promise<void> {
-    if (!(await this.isAwaited(stream, kind, mark))) return;
+  /** The shown mark, once the kind is not awaited. Faults: those of isAwaited, and `deadline` if it still is after a while. */
+  async markFor(stream: string, kind: string): Promise<StoredMark | null> {
+    const { views, sleeper, totalWaitMs = WAIT_MS } = this.#options;
+    for (let waitedMs = 0; ; waitedMs += POLL_MS) {
+      const mark = await views.mark(stream);
+      if (!(await this.isAwaited(stream, kind, mark))) return mark;
+      if (waitedMs >= totalWaitMs) break;
+      await sleeper.sleep(POLL_MS);
+    }
     const named = `the total ${JSON.stringify(kind)} of stream ${JSON.stringify(stream)}`;
-    throw new Fault('unavailable', `${named} is still being computed from the log: ask again`, { retryAfterMs: 1000 });
+    throw new Fault('deadline', `${named} is still being computed from the log: ask again`, { retryAfterMs: 1000 });
   }
 
   /** What a reader of these documents of the kind should know; null: nothing. `isAll`: the kind has no others. */
@@ -82,10 +94,17 @@ export class TotalsNotices {
     const hasEvents = mark.watermark.foldedThrough > (mark.notes?.erasedThrough ?? 0n);
     const warnings = [
       lackOf(mark),
+      await this.#unreadOp(stream, mark),
       await this.#outdated(stream, kind, mark),
       ...(hasEvents ? doubtsAbout(total, documents, isAll) : []),
     ];
     return warnings.filter((one) => one !== null).join('; ') || null;
+  }
+
+  /** An event counts even if it is parked, but not one that the log cannot read. */
+  async #unreadOp(stream: string, { epoch }: StoredMark): Promise<string | null> {
+    const unread = (await this.#options.views.parked(stream, epoch, 0n, PARKED_MAX)).find(({ opId }) => opId === null);
+    return unread ? `the op with seq ${unread.seq} cannot be read, and is not counted: see tidemark fold parked` : null;
   }
 
   /** Null: the file defines the total as the epoch does, or there is no file to compare with. */

@@ -117,6 +117,14 @@ describe('a total', () => {
     await expectRides(range(1, 6));
   });
 
+  it('TOT-4: is not passed by a worker whose Node does not know its zone', async () => {
+    const by = [{ kind: 'period', field: null, every: 'day', zone: 'Mars/Olympus' } as const];
+    const worker = workerWith({ tables: new MemoryTables().set(S, 1, { ...PER_CUSTOMER, by }) });
+    await ride(rig, S, 1).then(() => worker.tick());
+    expect(worker.status().stuck[0]?.message).toMatch(/Mars\/Olympus.*run the same version of Tidemark and Node/);
+    expect([await rig.foldedThrough(S), rig.counted.parked]).toEqual([0n, 0]);
+  });
+
   it('TOT-1: stops the stream with the cure if it is damaged, instead of starting from 0', async () => {
     await ride(rig, S, 1).then(() => rest(workerWith()));
     const version = { rank: 0n, lamport: 2n, site: 0n, seq: 1n };
@@ -250,6 +258,9 @@ describe('ops that take effect below the watermark', () => {
     const worker = workerWith();
     await ride(rig, S, 3).then(() => rest(worker));
     await expectRides([1, 3]);
+    expect(await worker.totals.warningOf(S, KIND, await rig.views.mark(S), [], true)).toMatch(
+      /^the op with seq 2 cannot be read/,
+    );
     Object.assign(rig.opLog.streams.get(S)!.ops[1]!.op, { extra: '{}' });
     await operatorOf(worker).retry(S, 2n);
     await rest(worker);

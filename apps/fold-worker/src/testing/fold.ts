@@ -35,7 +35,7 @@ export async function startFold(
   const real = { clock: systemClock, sleeper: systemSleeper, random: new SeededRandom(1) };
   const feed = new MemoryFeed(changes, systemSleeper);
   const options = { feed, opStore, views, reducers, tables, ...real };
-  const worker = new FoldWorker(options);
+  const worker = new FoldWorker({ ...options, totalWaitMs: 0 });
   const operator = new FoldOperator({ ...options, worker, timelines });
   const stop = new AbortController();
   const stopping = stop.signal;

@@ -1,0 +1,34 @@
+import { readFile } from 'node:fs/promises';
+import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
+
+export const KEEP_THE_OPS = 'let the rule archive instead, unless these totals will never change (docs/totals.md)';
+
+const NAMED_MAX = 5;
+
+/**
+ * Says which streams with totals a rule of the retention file deletes from; null: none. Only the relay reads that file and only the fold-worker
+ * counts, so neither can tell beforehand. A file that cannot be read is reported by its service.
+ */
+export async function deletedTotals(env: NodeJS.ProcessEnv): Promise<string | null> {
+  const [file, place] = [env.RELAY_RETENTION_FILE, tablesFolderOf(env)];
+  if (!file || place === null) return null;
+  const streams = await streamsOf(file, place.folder).catch(() => []);
+  if (streams.length === 0) return null;
+  const named = streams.slice(0, NAMED_MAX).join(', ') + (streams.length > NAMED_MAX ? ' and others' : '');
+  return `${file} deletes ops of ${named}: their totals keep them, but can then not be changed or rebuilt`;
+}
+
+async function streamsOf(file: string, folder: string): Promise<string[]> {
+  const { parseRules, ruleFor } = await import('@tidemark/lifetime');
+  const { FolderTables, settingsFolder } = await import('@tidemark/tables/files');
+  const rules = parseRules(await readFile(file), true);
+  const tables = new FolderTables(settingsFolder(folder), { info() {}, error() {} });
+  await tables.read();
+  const deletesFrom = (stream: string) => {
+    const rule = ruleFor(rules, stream);
+    return rule?.deletes === true && Math.min(rule.ageMs, rule.ops, rule.bytes) < Infinity;
+  };
+  return [...tables.all()].flatMap(([stream, { totals }]) =>
+    totals.length > 0 && deletesFrom(stream) ? [stream] : [],
+  );
+}
