@@ -1,30 +1,38 @@
-// What totals cost while events are folded, whether a total slows down as its group grows, and whether a filter on an
-// indexed member slows down as its table grows.
+// What totals cost: folding with and without them, a group that grows, and a filter on an indexed member.
 //   node tools/bench/src/totals.ts [--quick]
-import { printJson, printTable } from './measure/report.ts';
+import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { WITHOUT_TOTALS, measureFoldCost } from './totals/fold-cost.ts';
 import { FEW, measureGroupGrowth } from './totals/group-growth.ts';
 import { measureIndexedFilter } from './totals/indexed-filter.ts';
 
 const quick = process.argv.includes('--quick');
+const [events, inOneGroup] = quick ? [30_000, 100_000] : [1_000_000, 10_000_000];
+const count = (n: number) => n.toLocaleString('en');
+console.log(machineLine());
 
-const events = quick ? 10_000 : 1_000_000;
-const folds = await measureFoldCost(events, quick ? 1 : 3);
-printTable(`${events} events folded (goal: at most 1.5 x the time without totals)`, folds, WITHOUT_TOTALS);
-printJson('totals-fold', folds, Math.max(...folds.values()) / folds.get(WITHOUT_TOTALS)!);
+const folds = await measureFoldCost(events);
+const ratios = [...folds].map(([name, ms]) => ({ name, ms, ratio: ms / folds.get(WITHOUT_TOTALS)! }));
+printMarkdown(
+  [`Folding ${count(events)} events`, 'Seconds', 'Ratio (goal: at most 1.5)'],
+  ratios.map(({ name, ms, ratio }) => [name, figure(ms / 1000), figure(ratio)]),
+);
 
-const many = quick ? 30_000 : 10_000_000;
-const [small, large] = await measureGroupGrowth(many);
-const growth = new Map([
-  [`group of ${FEW}`, 1000 * small.eventMs],
-  [`group of ${many}`, 1000 * large.eventMs],
-]);
-printTable('1000 more events of one group (goal: time and size within 1.3 x)', growth, `group of ${FEW}`);
-console.log(`The total has ${small.bytes} and ${large.bytes} bytes.\n`);
-printJson('totals-growth', growth, Math.max(large.eventMs / small.eventMs, large.bytes / small.bytes));
+const [few, many] = await measureGroupGrowth(inOneGroup);
+printMarkdown(
+  ['Events in one group', count(FEW), count(inOneGroup), 'Ratio (goal: at most 1.3)'],
+  [
+    ['µs for an event', ...[1000 * few.eventMs, 1000 * many.eventMs, many.eventMs / few.eventMs].map(figure)],
+    ['bytes of the total', ...[few.bytes, many.bytes, many.bytes / few.bytes].map(figure)],
+  ],
+);
 
 const filters = await measureIndexedFilter(quick);
-console.log('\nA filter on an indexed member (goal: among many records within 2 x of the time among few)');
-for (const [name, ms] of filters.medians) console.log(`${name}: ${ms.toFixed(3)} ms`);
-printJson('totals-filter', filters.medians, filters.ratio);
-process.exit();
+printMarkdown(
+  ['Filter on an indexed member', 'Milliseconds'],
+  [
+    ...[...filters.medians].map(([name, ms]) => [name, figure(ms)]),
+    ['highest ratio (goal: at most 2)', figure(filters.ratio)],
+  ],
+);
+
+printJson('totals', new Map([...folds, ...filters.medians]), Math.max(...ratios.map(({ ratio }) => ratio)));

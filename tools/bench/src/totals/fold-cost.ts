@@ -7,7 +7,6 @@ import type { OpStore } from '@tidemark/op-store';
 import { connectSqlite } from '@tidemark/op-store/sqlite';
 import { ViewsFile } from '../fold/views-file.ts';
 import { clock, sleeper } from '../fold/world.ts';
-import { median } from '../measure/median.ts';
 import { STREAM, bodiesOf, rideFolder, rideOf, rideOp, totalsBy } from './rides.ts';
 
 export const WITHOUT_TOTALS = 'without totals';
@@ -19,16 +18,20 @@ const FOLDS = [
 ] as const;
 
 /** Milliseconds for all events, by the name of the fold. */
-export async function measureFoldCost(events: number, rounds: number): Promise<Map<string, number>> {
+export async function measureFoldCost(events: number): Promise<Map<string, number>> {
   const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-bench-totals-'));
   const { opStore } = await connectSqlite({ file: path.join(folder, 'relay.sqlite'), clock, sleeper });
   try {
     for (let from = 1; from <= events; from += BATCH)
-      await opStore.append(STREAM, Array.from({ length: BATCH }, (_, nth) => rideOp(from + nth)));
-    const times = new Map<string, number[]>(FOLDS.map(({ name }) => [name, []]));
-    for (let round = 0; round < rounds; round++)
-      for (const { name, member } of FOLDS) times.get(name)!.push(await fold(opStore, events, member));
-    return new Map([...times].map(([name, all]) => [name, median(all)]));
+      await opStore.append(
+        STREAM,
+        Array.from({ length: BATCH }, (_, nth) => rideOp(from + nth)),
+      );
+    // Warms up.
+    await fold(opStore, BATCH * 10, null);
+    const times = new Map<string, number>();
+    for (const { name, member } of FOLDS) times.set(name, await fold(opStore, events, member));
+    return times;
   } finally {
     await opStore.close();
     rmSync(folder, { recursive: true });
@@ -53,5 +56,6 @@ function assertMinutes(bodies: ReadonlyMap<string, string>, events: number, memb
     expected.set(ride[member], (expected.get(ride[member]) ?? 0) + ride.minutes);
   }
   assert.equal(bodies.size, expected.size);
-  for (const [id, body] of bodies) assert.equal((JSON.parse(body) as { sum: { minutes: number } }).sum.minutes, expected.get(id));
+  for (const [id, body] of bodies)
+    assert.equal((JSON.parse(body) as { sum: { minutes: number } }).sum.minutes, expected.get(id));
 }

@@ -4,6 +4,7 @@ import { writeJson } from '@tidemark/wire';
 /** A subscriber of events that changes its worker all the time. It does what docs/protocol/fold.md says with each page. */
 export class Follower {
   readonly #stream: string;
+  readonly #kind: string;
   readonly #workers: () => readonly string[];
   #since: string | undefined;
   #documents = new Map<string, string>();
@@ -11,7 +12,8 @@ export class Follower {
   #through = 0n;
   resets = 0;
 
-  constructor(stream: string, workers: () => readonly string[]) {
+  constructor(stream: string, workers: () => readonly string[], kind = 'events') {
+    this.#kind = kind;
     this.#stream = stream;
     this.#workers = workers;
   }
@@ -23,7 +25,7 @@ export class Follower {
       const fold = connectFold({ url: workers[turn % workers.length] ?? '', retry: { attemptsMax: 1 } });
       const since = this.#since === undefined ? {} : { since: this.#since };
       try {
-        for await (const page of fold.changes(this.#stream, 'events', { ...since, limit: 3, waitSecs: 1 })) {
+        for await (const page of fold.changes(this.#stream, this.#kind, { ...since, limit: 3, waitSecs: 1 })) {
           this.#take(page);
           break;
         }

@@ -1,0 +1,148 @@
+/** Two workers in this process keep totals in a real store. They die at seeded calls, ops arrive out of order, and so does their feed. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { setImmediate as breathe } from 'node:timers/promises';
+import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
+import { FoldWorker, eventReducer, findDocuments } from '@tidemark/fold';
+import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
+import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
+import { FolderTables, settingsFolder } from '@tidemark/tables/files';
+import { serverTests } from '@tidemark/tools-services/testing';
+import type { Views } from '@tidemark/views';
+import { connectDynamodbViews } from '@tidemark/views/dynamodb';
+import { connectPostgresViews } from '@tidemark/views/postgres';
+import { connectSqliteViews } from '@tidemark/views/sqlite';
+import pg from 'pg';
+import { dynamodbFoldEnv } from '../testing/fold-tables.ts';
+import { root } from '../testing/root.ts';
+import { RIDES, type TotalName, checkedList, expectedTotal, rideOp, writeRidesTable } from './rides.ts';
+
+const MS_MAX = 180_000;
+const COUNT = 80;
+const TOTALS: readonly TotalName[] = ['per_customer', 'paid_per_day'];
+const DEATHS_PER_CALL = 0.04;
+
+let folder: string;
+beforeEach(() => void (folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-totals-'))));
+afterEach(() => rmSync(folder, { recursive: true }));
+
+/** Nothing waits: a sleep passes its time at once. */
+class LeapingTime extends ManualTime {
+  override async sleep(ms: number): Promise<void> {
+    this.advance(ms);
+    await breathe();
+  }
+}
+
+/** A missing seq may always be filled later. */
+class LogWithHoles extends MemoryOpStore {
+  override async read(stream: string, after: bigint, limit: number) {
+    const ops = (await super.read(stream, after, limit)).ops.filter(({ seq }, nth) => seq === after + BigInt(nth + 1));
+    return { ops, next: after + BigInt(ops.length) };
+  }
+
+  override async burnedThrough(_stream: string, after: bigint): Promise<bigint> {
+    return after;
+  }
+}
+
+/** The views as a process sees them that dies before or after some call, and makes none from then on. */
+function mortal(views: Views, random: SeededRandom, life: { isOver: boolean }): Views {
+  const mayDie = () => {
+    life.isOver ||= random.fraction() < DEATHS_PER_CALL / 2;
+    if (life.isOver) throw new Error('the process ended');
+  };
+  return new Proxy(views, {
+    get:
+      (target, name) =>
+      async (...given: unknown[]) => {
+        mayDie();
+        const answer: unknown = await Reflect.apply(Reflect.get(target, name) as () => unknown, target, given);
+        mayDie();
+        return answer;
+      },
+  });
+}
+
+async function runOn(connect: () => Promise<Views>): Promise<void> {
+  writeRidesTable(path.join(folder, 'tables'), 1, TOTALS);
+  const tables = new FolderTables(settingsFolder(path.join(folder, 'tables')), { info() {}, error() {} });
+  await tables.read();
+  const [opStore, changes, random] = [new LogWithHoles(), new MemoryChangeLog(), new SeededRandom(1)];
+  const shuffled = (spread: number) => {
+    const places = Array.from({ length: COUNT }, (_, nth) => ({ n: nth + 1, at: nth + spread * random.fraction() }));
+    return places.sort((a, b) => a.at - b.at).map(({ n }) => n);
+  };
+  const [arrivals, announcements] = [shuffled(10), shuffled(25)];
+  const [reader, ...connections] = [await connect(), await connect(), await connect()];
+  const isDone = async () => (await reader.mark(RIDES))?.watermark.foldedThrough === BigInt(COUNT);
+  const look = async (name: TotalName) =>
+    checkedList(name, (await findDocuments(reader, RIDES, name, null, 100, [])).text);
+  let [deaths, mostAhead] = [0, 0];
+
+  const host = async (views: Views, pageOpsMax: number) => {
+    while (!(await isDone())) {
+      const [life, time] = [{ isOver: false }, new LeapingTime()];
+      const parts = { opStore, tables, random, pageOpsMax, clock: time, sleeper: time, reducers: [eventReducer] };
+      const worker = new FoldWorker({
+        ...parts,
+        views: mortal(views, random, life),
+        feed: new MemoryFeed(changes, time),
+      });
+      while (!life.isOver && !(await isDone())) {
+        for (const n of arrivals.splice(0, 3)) opStore.plant(RIDES, BigInt(n), anOp(rideOp(n)));
+        for (const n of announcements.splice(0, 3))
+          changes.announce(RIDES, BigInt(Math.min(n, Number(await opStore.head(RIDES)))));
+        if (announcements.length === 0) changes.announce(RIDES, BigInt(COUNT));
+        await worker.tick();
+        mostAhead = Math.max(mostAhead, (await reader.mark(RIDES))?.watermark.ahead.length ?? 0);
+        for (const name of TOTALS) await look(name);
+      }
+      if (life.isOver) deaths++;
+    }
+  };
+  try {
+    await Promise.all(connections.map((views, nth) => host(views, 3 + 2 * nth)));
+    for (const name of TOTALS) expect((await look(name)).bodies).toEqual(expectedTotal(name, COUNT));
+    expect([deaths > 2, mostAhead > 0]).toEqual([true, true]);
+  } finally {
+    for (const views of [reader, ...connections]) await views.close();
+  }
+}
+
+const TITLE = 'TOT-1, TOT-2: totals are exact at every look, with two workers that die, holes and a reordered feed, on';
+
+test(`${TITLE} SQLite`, () => runOn(() => connectSqliteViews({ file: path.join(folder, 'views.sqlite') })), MS_MAX);
+
+serverTests('postgres')(
+  `${TITLE} Postgres, where the SQL of the manual reads them`,
+  async ({ endpoint }) => {
+    await runOn(() => connectPostgresViews({ url: endpoint, warn() {} }));
+    const client = new pg.Client({ connectionString: endpoint });
+    await client.connect();
+    try {
+      await client.query(/```sql\n([^`]+)```/.exec(readFileSync(path.join(root, 'docs/totals.md'), 'utf8'))![1]!);
+      const { rows } = await client.query(`SELECT * FROM rides_per_customer WHERE customer = 'Bo'`);
+      const [, rides, fare] = /"count":(\d+),"sum":\{"fare":([\d.]+)/.exec(
+        expectedTotal('per_customer', COUNT)['Bo']!,
+      )!;
+      expect(rows).toEqual([{ customer: 'Bo', rides, fare, folded_through: String(COUNT) }]);
+    } finally {
+      await client.end();
+    }
+  },
+  MS_MAX,
+);
+
+serverTests('dynamodb')(
+  `${TITLE} DynamoDB`,
+  async ({ endpoint }) => {
+    const table = (await dynamodbFoldEnv(endpoint))['FOLD_VIEWS_TABLE']!;
+    const place = { endpoint, region: 'us-east-1', credentials: { accessKeyId: 'e2e', secretAccessKey: 'e2e' } };
+    await runOn(() =>
+      connectDynamodbViews({ ...place, table, sleeper: new LeapingTime(), random: new SeededRandom(2) }),
+    );
+  },
+  MS_MAX,
+);
