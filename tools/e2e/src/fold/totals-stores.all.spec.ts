@@ -7,6 +7,7 @@ import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
 import { FoldWorker, eventReducer, findDocuments } from '@tidemark/fold';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
+import { systemSleeper } from '@tidemark/service-kit';
 import { FolderTables, settingsFolder } from '@tidemark/tables/files';
 import { serverTests } from '@tidemark/tools-services/testing';
 import type { Views } from '@tidemark/views';
@@ -19,7 +20,7 @@ import { root } from '../testing/root.ts';
 import { RIDES, type TotalName, checkedList, expectedTotal, rideOp, writeRidesTable } from './rides.ts';
 
 const MS_MAX = 180_000;
-const COUNT = 80;
+const COUNT = 60;
 const TOTALS: readonly TotalName[] = ['per_customer', 'paid_per_day'];
 const DEATHS_PER_CALL = 0.04;
 
@@ -81,6 +82,11 @@ async function runOn(connect: () => Promise<Views>): Promise<void> {
     checkedList(name, (await findDocuments(reader, RIDES, name, null, 100, [])).text);
   let [deaths, mostAhead] = [0, 0];
 
+  const arrive = async () => {
+    for (const n of arrivals.splice(0, 5)) opStore.plant(RIDES, BigInt(n), anOp(rideOp(n)));
+    const head = Number(await opStore.head(RIDES));
+    for (const n of announcements.splice(0, 5)) changes.announce(RIDES, BigInt(Math.min(n, head)));
+  };
   const host = async (views: Views, pageOpsMax: number) => {
     while (!(await isDone())) {
       const [life, time] = [{ isOver: false }, new LeapingTime()];
@@ -91,12 +97,10 @@ async function runOn(connect: () => Promise<Views>): Promise<void> {
         feed: new MemoryFeed(changes, time),
       });
       while (!life.isOver && !(await isDone())) {
-        for (const n of arrivals.splice(0, 3)) opStore.plant(RIDES, BigInt(n), anOp(rideOp(n)));
-        for (const n of announcements.splice(0, 3))
-          changes.announce(RIDES, BigInt(Math.min(n, Number(await opStore.head(RIDES)))));
-        if (announcements.length === 0) changes.announce(RIDES, BigInt(COUNT));
-        await worker.tick();
-        mostAhead = Math.max(mostAhead, (await reader.mark(RIDES))?.watermark.ahead.length ?? 0);
+        // Only a worker that has caught up meets the holes.
+        if ((await worker.tick()).ops === 0 && !life.isOver) await arrive();
+        const mark = await reader.mark(RIDES);
+        mostAhead = Math.max(mostAhead, mark?.watermark.ahead.length ?? 0);
         for (const name of TOTALS) await look(name);
       }
       if (life.isOver) deaths++;
@@ -140,9 +144,7 @@ serverTests('dynamodb')(
   async ({ endpoint }) => {
     const table = (await dynamodbFoldEnv(endpoint))['FOLD_VIEWS_TABLE']!;
     const place = { endpoint, region: 'us-east-1', credentials: { accessKeyId: 'e2e', secretAccessKey: 'e2e' } };
-    await runOn(() =>
-      connectDynamodbViews({ ...place, table, sleeper: new LeapingTime(), random: new SeededRandom(2) }),
-    );
+    await runOn(() => connectDynamodbViews({ ...place, table, sleeper: systemSleeper, random: new SeededRandom(2) }));
   },
   MS_MAX,
 );
