@@ -64,6 +64,11 @@ test('FLD-8: a list that finds nothing up to the end has the warning of its firs
   expect(await fold.documents('s', 'k', { where: { n: 1 } })).toMatchObject({ next: null, warning: 'why' });
 });
 
+test('FLD-8: a list that never advances is an error, and is not read for ever', async () => {
+  const { fold } = foldOf(() => answer(200, '{"documents":[],"next":"1","folded_through":7}'));
+  await expect(fold.documents('s', 'k')).rejects.toThrow('the list does not advance');
+});
+
 test('FLD-8: conditions keep all digits, and an undefined one is not left out', async () => {
   const { fold, service } = foldOf(() => answer(200, '{"documents":[],"next":null,"folded_through":7}'));
   const where = { id: 2n ** 63n, fare: { gt: new JsonNumber('0.10') }, at: new Date(0), who: undefined };

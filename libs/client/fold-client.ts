@@ -97,6 +97,11 @@ export class FoldClient {
     // The fold-worker ends a page after it has passed many documents, even if it found none.
     while (page.kind === 'page' && page.documents.length === 0 && page.next !== null) {
       const following = await this.#page(stream, kind, { ...options, after: page.next });
+      if (following.kind === 'page' && following.next === page.next)
+        throw new ServiceError('the list does not advance: a proxy may drop the parameter `after`', {
+          status: 200,
+          outcome: 'not-done',
+        });
       page = following.kind === 'page' ? joined(page, following) : following;
     }
     return page;

@@ -131,7 +131,7 @@ test('an unknown option is refused by its name, and nothing is sent', async () =
 test('a null cursor is the start, and an undefined condition is not dropped', async () => {
   const page =
     '{"reset":true,"documents":[],"removed":[],"complete":true,"next":"n","folded_through":9,"deleted_lamport":4}';
-  const service = serviceOf(() => answer(200, page));
+  const service = serviceOf((_, nth) => answer(200, nth === 1 ? page.replace('"n"', 'null') : page));
   const fold = connectFold(service.options);
   const list = await fold.documents('s', 'k', { after: null, minOp: null, where: { owner: undefined } });
   const { value: changes } = await fold.changes('s', 'k', { since: null }).next();
