@@ -2,7 +2,7 @@ import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, write
 import path from 'node:path';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
 import type { Command } from './command.ts';
-import { ENV_FILE } from './env-file.ts';
+import { ENV_FILE } from './config.ts';
 import { messageOf, Problem, sayAll, sayJson } from './terminal.ts';
 
 export const init: Command = {

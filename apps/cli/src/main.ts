@@ -1,7 +1,7 @@
 import path from 'node:path';
 import manifest from '../../../package.json' with { type: 'json' };
 import { type Command, type Group, type Host, runCommand } from './command.ts';
-import { loadEnvFile } from './env-file.ts';
+import { loadEnvFile } from './config.ts';
 import { complain, EXIT, flush, Problem, say, sayTable, usage } from './terminal.ts';
 
 /** In the order of `--help`. Each is loaded when it is used. */

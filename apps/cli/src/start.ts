@@ -10,7 +10,7 @@ import type { Call, Command } from './command.ts';
 import { holdFolder } from './data-folder.ts';
 import { deletedTotals, KEEP_THE_OPS } from './deleted-totals.ts';
 import { giveTotal, playDemo, type Urls } from './demo.ts';
-import { describeEnvFile } from './env-file.ts';
+import { describeEnvFile } from './config.ts';
 import { openInput } from './input.ts';
 import { startProblems } from './start-rules.ts';
 import { serviceEnv, Supervisor } from './supervisor.ts';

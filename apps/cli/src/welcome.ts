@@ -2,7 +2,7 @@ import { tablesFolderOf, withStoreDefaults } from '@tidemark/service-kit/store-d
 import { streamName } from '@tidemark/wire';
 import { CONSOLE, type Listener, localUrl, SERVICES } from './addresses.ts';
 import type { Call } from './command.ts';
-import { ENV_FILE } from './env-file.ts';
+import { ENV_FILE } from './config.ts';
 import { quoted } from './findings.ts';
 import { sayAll, sayJson, sayTable } from './terminal.ts';
 

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { describeEnvFile, loadEnvFile } from './env-file.ts';
+import { describeEnvFile, loadEnvFile } from './config.ts';
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-env-'));
 afterAll(() => rmSync(folder, { recursive: true }));
