@@ -130,7 +130,8 @@ export class EpochFolder {
   /** The log refuses to read below its floor. Ops there were removed before they were folded and cannot come back, so the mark passes them. */
   async #raiseFloor(stream: string, mark: StoredMark, thrown: Fault): Promise<Step> {
     const { opStore, saver, count, log } = this.#parts;
-    const floor = await opStore.floor(stream);
+    // The log may have given up several ranges. The fault names the end of the first, and the ops between them are folded.
+    const floor = 'floor' in thrown && typeof thrown.floor === 'bigint' ? thrown.floor : await opStore.floor(stream);
     const { foldedThrough } = mark.watermark;
     if (floor <= foldedThrough) throw thrown;
     const fields = { stream, epoch: mark.epoch, foldedThrough: String(foldedThrough), floor: String(floor) };

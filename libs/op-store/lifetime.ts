@@ -9,6 +9,8 @@ export interface LogLifetime {
   readonly id: string;
   /** Raised before the archive is changed, first here and then in the archive. 0: it never had one. */
   readonly run: number;
+  /** The highest `run` that the archive is known to have stored. Older builds do not raise it. */
+  readonly markedRun?: number;
   /** When retention first ran, and the latest time that a relay has noted. */
   readonly firstRunMs: number | null;
   readonly notedMs: number;
@@ -78,6 +80,8 @@ export interface StreamLifetime {
   /** A retention rule has deleted the ops up to here for good. Their readers are referred to `snapshot`. */
   readonly ruleDeletedThrough: bigint;
   readonly snapshot: string | null;
+  /** Seqs below the floor whose files are missing, and which an operator has given up. Ascending. */
+  readonly givenUp?: readonly Gap[];
   /** The ids of ops up to here may be forgotten, so that a repeat is stored again. */
   readonly idsForgottenThrough: bigint;
   /** Ops that are read from the archive. */
@@ -138,6 +142,8 @@ export interface TransactionalLifetimeStore extends LifetimeRecords {
   readonly kind: 'transactional';
   /** Streams with a stored lifetime whose `cleanedUpThrough` is below their `erasedThrough`. */
   unpurged(): Promise<string[]>;
+  /** Streams that were ever erased. OpStore lists only those of them that have later ops. */
+  erased(): Promise<string[]>;
   /** Streams with a stored lifetime of which the database has lost every op, so that OpStore does not list them. */
   vanished(): Promise<string[]>;
   /**

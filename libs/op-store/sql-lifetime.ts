@@ -145,6 +145,10 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
     return rows.flat();
   }
 
+  async erased(): Promise<string[]> {
+    return (await this.#read<[string]>(sql`SELECT stream_id FROM stream_erasures`)).flat();
+  }
+
   async vanished(): Promise<string[]> {
     const rows = await this.#read<[string]>(sql`
       SELECT stream_id FROM stream_lifetimes life

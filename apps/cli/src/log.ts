@@ -2,6 +2,7 @@ import { type Int64, sayEach, segment, streamRoute } from './api.ts';
 import { backup } from './backup.ts';
 import type { Call, Group } from './command.ts';
 import { targetOf, targetOptions } from './contexts.ts';
+import { giveUp } from './log-give-up.ts';
 import { complain, EXIT, Problem, say, sayJson, usage, withProgress } from './terminal.ts';
 
 export const log: Group = {
@@ -26,10 +27,12 @@ export const log: Group = {
       },
       notes: [
         'The original log must be gone: it cannot use the archive afterwards. If this is interrupted, run it again.',
-        'Exit code 1 also if it has ended, but names an erased stream that you have to look at.',
+        'It also looks for every segment that the log lists, by its name; tidemark log verify reads them.',
+        'Exit code 1 also if it has ended, but names a missing segment, or an erased stream that you have to look at.',
       ],
       run: recover,
     },
+    'give-up': giveUp,
     verify: {
       summary: 'check the ops of these or all streams, in archive and database; the services can keep running',
       args: '[STREAM...]',
@@ -110,6 +113,9 @@ async function recover(call: Call): Promise<number> {
     }
   });
   if (call.json) sayJson(sum);
-  else say(`this log owns the archive; ops appended from it: ${sum.appended}, erasures repeated: ${sum.erased}`);
+  else {
+    const state = exitCode === EXIT.ok ? 'this log owns the archive' : 'see the warnings about the archive';
+    say(`${state}; ops appended from it: ${sum.appended}, erasures repeated: ${sum.erased}`);
+  }
   return exitCode;
 }

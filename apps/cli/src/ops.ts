@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { highest } from '@tidemark/kernel';
 import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
 import { decodePush, encodeOp, encodePage, JsonObject, type Op, readJson, writeJson } from '@tidemark/wire';
-import { type Api, type Int64, segment } from './api.ts';
+import { type Api, type Int64, segment, streamRoute } from './api.ts';
 import { type Call, type Command, type Options, wholeOption } from './command.ts';
 import { targetOf, targetOptions } from './contexts.ts';
 import { type Entry, type Input, openInput, utf8Of } from './input.ts';
@@ -126,7 +126,7 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
   if (cursor > 0n) {
     // The relay would answer as if nothing were new, and the ops up to the cursor would never be printed.
     const head = await api.head(stream);
-    if (cursor > head)
+    if (cursor > head && (head === 0n || !(await isBase(api, stream, cursor))))
       throw new Problem(
         `--since: ${stream} ends at seq ${head}: check its name; if it was erased or restored, begin at 0`,
       );
@@ -161,6 +161,14 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
     complain(`${count} ops; continue with --since ${cursor}`);
   });
   if (!follow && cursor === 0n) await sayIfUnknown(call, api, stream);
+}
+
+/** After a restore the watermark of an idle stream is the base of the new timeline, far above its head. */
+async function isBase(api: Api, stream: string, cursor: bigint): Promise<boolean> {
+  const answer = await api.send('GET', `${streamRoute(stream)}/head`);
+  if (answer.status !== 200) return false;
+  const { bases = [] } = api.jsonOf<{ bases?: Int64[] }>(answer);
+  return bases.map(BigInt).includes(cursor);
 }
 
 /** The relay answers for a mistyped name as for a stream without ops. Programs that poll are spared the listing of streams. */

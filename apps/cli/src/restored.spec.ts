@@ -83,6 +83,32 @@ test.each([1, 2, 3, 4, 5, 6, 9])('tail --last %i counts back across restores', a
   expect(rows()).toMatchObject([{ op_id: `${seqs.slice(-last)[0]}` }]);
 });
 
+test.each([
+  ['its watermark', BASE, 0],
+  ['a seq that the restore has lost', 15, 1],
+  ['a seq above the base', BASE + 1, 1],
+])('pull --since on an idle restored stream with %s', async (_, since, exitCode) => {
+  const { relay } = await serve(({ pathname }) =>
+    pathname.endsWith('/head') ? body({ head: 10, bases: [BASE] }) : body({ ops: [], next: since }),
+  );
+  expect(await main(['pull', 's', '--since', `${since}`, '--relay', relay])).toBe(exitCode);
+});
+
+test.each<[string, Answer, string[], number]>([
+  ['a problem', body({ archive: false, rules: false, problems: ['TIDEMARK_ARCHIVE is not set'] }), ['error'], 1],
+  ['no problem', body({ archive: true, rules: true, problems: [] }), ['ok'], 0],
+  ['nothing', NOT_FOUND, ['skipped'], 0],
+])('doctor judges a relay that reports %s of its archive', async (_, answer, levels, exitCode) => {
+  const routes: Record<string, Answer> = {
+    '/relay/readyz': body({ status: 'ok', checks: { op_store: 'ok' } }),
+    '/relay/v1/log/retention': answer,
+  };
+  const { relay } = await serve(({ pathname }) => routes[pathname]);
+  expect(await main(['doctor', '--json', '--relay', relay])).toBe(exitCode);
+  const findings: { level: string; what: string }[] = rows()[0].findings;
+  expect(findings.filter(({ what }) => /archive/i.test(what)).map(({ level }) => level)).toEqual(levels);
+});
+
 test.each([0, BASE])('demo counts the folded ops of a restored log from the watermark %i', async (before) => {
   const urls = await serve(({ pathname, search }) => {
     if (pathname.endsWith('/watermark')) return body({ folded_through: search === '' ? before : BASE + 1000 });

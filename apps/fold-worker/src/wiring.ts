@@ -80,7 +80,13 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts
       }),
       checks: { op_store: () => opStore.ping(), feed: () => feed.ping(), views: () => views.ping() },
       uses: usesOf(settings, reducers, log),
-      warnings: () => [...warnings, ...warningsOf(worker.status()), ...worker.totals.warnings(), ...keeper.warnings()],
+      warnings: () => [
+        ...warnings,
+        ...warningsOf(worker.status()),
+        ...worker.totals.warnings(),
+        ...keeper.warnings(),
+        ...timelines.warnings(),
+      ],
       background: [
         (signal) => worker.run(signal),
         (signal) => tables.run(sleeper, signal),

@@ -13,6 +13,8 @@ const OF_A_STREAM: Readonly<Record<string, Action>> = {
   'PUT /v1/streams/:stream/readers/:name': 'read',
   'DELETE /v1/streams/:stream/readers/:name': 'read',
   'DELETE /v1/streams/:stream': 'admin',
+  'GET /v1/streams/:stream/lost': 'admin',
+  'DELETE /v1/streams/:stream/lost': 'admin',
   'DELETE /v1/streams/:stream/machines': 'admin',
 };
 
@@ -33,6 +35,7 @@ const OF_ALL = new Set([
   'GET /v1/scale',
   'GET /v1/stats',
   'GET /v1/log/readers',
+  'GET /v1/log/retention',
 ]);
 const OF_THE_LOG = new Set(['DELETE /v1/log/folds/:name', 'POST /v1/log/recover']);
 

@@ -1,5 +1,5 @@
 import { type DynamicModule, Module } from '@nestjs/common';
-import type { LifetimeParts } from '@tidemark/lifetime';
+import type { LifetimeParts, Retention } from '@tidemark/lifetime';
 import type { OpStore, PrefixRegistry } from '@tidemark/op-store';
 import type { DeadLetters, EventIntake, PresenceService, PullService, PushService } from '@tidemark/relay';
 import {
@@ -11,7 +11,7 @@ import {
   statsController,
 } from '@tidemark/service-kit';
 import openApi from '../../../docs/protocol/relay.openapi.json' with { type: 'json' };
-import { LIFETIME, LifetimeController } from './lifetime.controller.ts';
+import { LifetimeController, RETENTION } from './lifetime.controller.ts';
 import {
   ANNOUNCE_ERASURE,
   type AnnounceErasure,
@@ -19,6 +19,7 @@ import {
   DeadLettersController,
   INTAKE,
   IntakeController,
+  LIFETIME,
   LOG,
   OP_STORE,
   STOPPING,
@@ -32,6 +33,7 @@ export interface RelayServices {
   readonly opStore: OpStore;
   /** null: the store has no retention. */
   readonly lifetime: LifetimeParts | null;
+  readonly retention?: Retention | null;
   readonly push: PushService;
   readonly pull: PullService;
   readonly registry: PrefixRegistry;
@@ -73,6 +75,7 @@ export class AppModule {
         openApiController(openApi),
       ],
       providers: [
+        { provide: RETENTION, useValue: services.retention ?? null },
         { provide: OP_STORE, useValue: services.opStore },
         { provide: LIFETIME, useValue: services.lifetime },
         { provide: PUSH, useValue: services.push },

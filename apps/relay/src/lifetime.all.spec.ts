@@ -4,7 +4,7 @@ import path from 'node:path';
 import { MemoryArchive } from '@tidemark/archive/testing';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { connectRelay } from '@tidemark/libs-client';
-import { FoldReporter, parseRules, recogniseCopy, Retention } from '@tidemark/lifetime';
+import { checkRetention, FoldReporter, parseRules, recogniseCopy, Retention } from '@tidemark/lifetime';
 import { connectSqlite } from '@tidemark/op-store/sqlite';
 import { someOps } from '@tidemark/op-store/testing';
 import { archivePlace, Metrics, parseSettings } from '@tidemark/service-kit';
@@ -105,6 +105,27 @@ test('LIF-4, LIF-6: readers hold ops, and below deleted ones they get a 410', as
   expect([await ask('GET', '/streams/s/ops?since=4'), await ask('POST', '/v1/log/recover')]).toEqual([200, 200]);
 });
 
+test('LIF-7: a lost range is a 410 once it is given up, and a relay without the archive says so', async () => {
+  const archive = new MemoryArchive();
+  const { parts, url, ask } = await start(archive);
+  await parts.database.append('s', someOps(2, 'more'));
+  const rules = async () => parseRules(Buffer.from('{"rules":[{"streams":["*"],"ops":1}]}'), true);
+  const sleeper = { sleep: async () => {} };
+  await new Retention({ ...parts, sleeper, rules, segmentOps: 2, everyMs: 1, metrics: { cut() {} } }).tick();
+  archive.stored.delete([...archive.stored.keys()].find((name) => name.includes('3-000'))!);
+  const [lost, pull] = ['/v1/streams/s/lost', '/streams/s/ops?since=2'];
+  expect([await ask('GET', lost), await ask('GET', pull), await ask('GET', '/v1/log/retention')]).toEqual([
+    200, 500, 200,
+  ]);
+  expect(await (await fetch(url + lost)).json()).toEqual({ stream: 's', ranges: [[3, 4]], ops: 2 });
+  expect([await ask('DELETE', lost), await ask('GET', pull)]).toEqual([200, 410]);
+  expect(await (await fetch(url + pull)).json()).toMatchObject({ error: expect.stringContaining('3 to 4'), floor: 4 });
+
+  const without = await openLifetime(settingsOf({}), { ...parts, archive: null }, new Metrics('relay'));
+  const unset = [expect.stringContaining('TIDEMARK_ARCHIVE is not set')];
+  expect([without.timelines.warnings(), (await checkRetention(without.parts, null)).problems]).toEqual([unset, unset]);
+});
+
 test('the length of a retention run includes the runs that were broken off before it, also in another relay', async () => {
   const { parts, time } = await start(new MemoryArchive());
   await parts.database.append('s', someOps(20, 'more'));
@@ -157,6 +178,10 @@ test('a retention run that loses its lease to another relay leaves its length to
 test('LIF-13, RLY-17: every way to read tells of lost ops, and goes on', async () => {
   const { parts, url, appends } = await start(new MemoryArchive());
   await recogniseCopy(parts, 'restored');
+  expect(await (await fetch(`${url}/v1/streams/s/head`)).json()).toMatchObject({
+    head: 5,
+    bases: [expect.any(Number)],
+  });
   const client = connectRelay({ url });
   const readers = [client.pages('s', 7n), client.tail('s', 7n, { waitSecs: 0 }), client.events('s', 7n)];
   for (const reader of readers) expect((await reader.next()).value).toEqual({ ops: [], next: 7n, lostAfter: 5n });

@@ -1,19 +1,32 @@
 import { Controller, Delete, Get, Inject, Param, Post, Put, Query, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Fault } from '@tidemark/kernel';
-import { type Gone, type Holder, LEASE_SECS_MAX, type LifetimeParts, Readers, recover } from '@tidemark/lifetime';
+import {
+  checkRetention,
+  type GivenUp,
+  giveUp,
+  type Gone,
+  type Holder,
+  LEASE_SECS_MAX,
+  type LifetimeParts,
+  Readers,
+  recover,
+  type Retention,
+} from '@tidemark/lifetime';
 import { type Answer, bodyOf, json, once, send } from '@tidemark/service-kit';
 import { decodeUtf8, I64_MAX, JsonNumber, JsonObject, parseInt64, parseListLimit, readJson } from '@tidemark/wire';
-import { callOf } from './operator.controller.ts';
+import { callOf, LIFETIME } from './operator.controller.ts';
 
-export const LIFETIME = Symbol('LifetimeParts');
+export const RETENTION = Symbol('Retention');
 
 /** Who keeps ops in the database, and what follows a restore. What an operator changes is logged with its caller. */
 @Controller('v1')
 export class LifetimeController {
   readonly #lifetime: LifetimeParts | null;
+  readonly #retention: Retention | null;
 
-  constructor(@Inject(LIFETIME) lifetime: LifetimeParts | null) {
+  constructor(@Inject(LIFETIME) lifetime: LifetimeParts | null, @Inject(RETENTION) retention: Retention | null) {
+    this.#retention = retention;
     this.#lifetime = lifetime;
   }
 
@@ -72,6 +85,29 @@ export class LifetimeController {
     });
     return send(reply, json(JSON.stringify(step)));
   }
+
+  @Get('log/retention')
+  async retention(@Res() reply: FastifyReply) {
+    const check = this.#lifetime && (await checkRetention(this.#lifetime, this.#retention));
+    return send(reply, json(JSON.stringify(check ?? { archive: false, rules: false, problems: [] })));
+  }
+
+  @Get('streams/:stream/lost')
+  async lost(@Param('stream') stream: string, @Res() reply: FastifyReply) {
+    return send(reply, lostAnswer(stream, await giveUp(this.#parts, stream, { isDryRun: true })));
+  }
+
+  @Delete('streams/:stream/lost')
+  async giveUp(@Param('stream') stream: string, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+    const given = await giveUp(this.#parts, stream);
+    const fields = { ...callOf(request), stream, seqs: given.ranges.map((range) => range.join('-')).join() };
+    if (given.ops > 0) this.#parts.log.warn(fields, 'lost ops given up');
+    return send(reply, lostAnswer(stream, given));
+  }
+}
+
+function lostAnswer(stream: string, { ranges, ops }: GivenUp): Answer {
+  return json(`{"stream":${JSON.stringify(stream)},"ranges":[${ranges.map((range) => `[${range}]`)}],"ops":${ops}}`);
 }
 
 function wholeIn(body: unknown, name: string, min: bigint, max: bigint): bigint {

@@ -31,7 +31,7 @@ export async function openLifetime(settings: RelaySettings, parts: LifetimeParts
     (signal: AbortSignal) => timelines.keep(signal),
     ...(retention === null ? [] : [(signal: AbortSignal) => retention.run(signal)]),
   ];
-  return { parts, opStore, eventLog, replayLog, timelines, background };
+  return { parts, retention, opStore, eventLog, replayLog, timelines, background };
 }
 
 /** Postgres recognises a copy only by these tables (LIF-12). A role that was enough for 0.1.0 may not create them, and must still start. */

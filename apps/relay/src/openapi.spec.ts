@@ -112,6 +112,15 @@ describe('what the relay answers', () => {
 
   test('every operation was asked, and answered well', () => {
     // lifetime.all.spec.ts asks the others, on a store that has retention.
-    expect(check.unanswered()).toEqual(['holdOps', 'listReaders', 'recoverLog', 'releaseOps', 'removeFold']);
+    expect(check.unanswered()).toEqual([
+      'checkRetention',
+      'giveUpLost',
+      'holdOps',
+      'listLost',
+      'listReaders',
+      'recoverLog',
+      'releaseOps',
+      'removeFold',
+    ]);
   });
 });

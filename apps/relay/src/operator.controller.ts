@@ -2,6 +2,7 @@ import { Controller, Delete, Get, HttpCode, Inject, Param, Post, Query, Req, Res
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { DeadLetter, Topic } from '@tidemark/broker';
 import { Fault, asFault } from '@tidemark/kernel';
+import type { LifetimeParts } from '@tidemark/lifetime';
 import type { OpStore } from '@tidemark/op-store';
 import type { DeadLetters, EventIntake } from '@tidemark/relay';
 import { type Logger, callerOf, json, once, send, waitMs } from '@tidemark/service-kit';
@@ -12,6 +13,7 @@ export const ANNOUNCE_ERASURE = Symbol('announceErasure');
 export const INTAKE = Symbol('EventIntake');
 export const DEAD_LETTERS = Symbol('DeadLetters');
 export const STOPPING = Symbol('stopping');
+export const LIFETIME = Symbol('LifetimeParts');
 export const LOG = Symbol('Logger');
 
 /** Tells ingest that the log of a table was erased, so that it accepts the same records again. null: this relay has no broker to do so. */
@@ -23,12 +25,15 @@ export class StreamsController {
   readonly #opStore: OpStore;
   readonly #log: Pick<Logger, 'warn'>;
   readonly #announceErasure: AnnounceErasure;
+  readonly #parts: LifetimeParts | null;
 
   constructor(
     @Inject(OP_STORE) opStore: OpStore,
     @Inject(LOG) log: Pick<Logger, 'warn'>,
     @Inject(ANNOUNCE_ERASURE) announceErasure: AnnounceErasure,
+    @Inject(LIFETIME) parts: LifetimeParts | null,
   ) {
+    this.#parts = parts;
     this.#opStore = opStore;
     this.#log = log;
     this.#announceErasure = announceErasure;
@@ -51,12 +56,14 @@ export class StreamsController {
     return send(reply, json(`{"stream":${JSON.stringify(stream)},"head":${head},"burned":${burned}}`));
   }
 
-  /** `{"stream","head","floor"}`, without reading the ops. */
+  /** `{"stream","head","floor"}`, and `bases` if the log was restored, without reading the ops. */
   @Get(':stream/head')
   async head(@Param('stream') stream: string, @Res() reply: FastifyReply) {
     const floor = await this.#opStore.floor(stream);
     const head = await this.#opStore.head(stream);
-    return send(reply, json(`{"stream":${JSON.stringify(stream)},"head":${head},"floor":${floor}}`));
+    const bases = (await this.#parts?.lifetime.log())?.bases ?? [];
+    const restored = bases.length > 0 ? `,"bases":[${bases}]` : '';
+    return send(reply, json(`{"stream":${JSON.stringify(stream)},"head":${head},"floor":${floor}${restored}}`));
   }
 
   /** `{"stream","erased":<ops removed>,"head"}`. The head stays, and later ops follow it. Ingest accepts the records of an erased table again. */

@@ -60,6 +60,7 @@ export async function openRelay(settings: RelaySettings, parts: ServiceParts): P
   const module = AppModule.create({
     opStore: events === null || broker === null ? opStore : guardingErasures(opStore, broker, parts.sleeper),
     lifetime: life.parts,
+    retention: life.retention,
     push: new PushService(opStore, openWriter(wakingAppends(opStore, wakeups), store, settings, parts)),
     pull: openPulls(opStore, life.timelines, wakeups, settings, parts),
     registry: store.prefixRegistry,
@@ -79,6 +80,7 @@ export async function openRelay(settings: RelaySettings, parts: ServiceParts): P
       ...(events === null || broker === null ? {} : { broker: () => broker.ping() }),
     },
     uses: usesOf(settings, parts.log),
+    warnings: () => life.timelines.warnings(),
     cors: settings.RELAY_CORS_ORIGINS,
     background: [
       (signal) => Promise.race([store.failed ?? aborted(signal), aborted(signal)]),

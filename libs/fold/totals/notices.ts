@@ -86,6 +86,8 @@ export class TotalsNotices {
   ): Promise<string | null> {
     const total = mark !== null && namesIn(mark).includes(kind) ? totalsOf(mark.revisions)!.all.get(kind)! : null;
     if (mark === null || total === null) {
+      if (mark !== null && mark.watermark.floor > 0n)
+        return `the documents may lack ops up to seq ${mark.watermark.floor}, which were deleted or lost before they were folded`;
       const isInvalid = this.#options.tables?.rulesOf(stream) === 'invalid' && isAll && documents.length === 0;
       return isInvalid
         ? 'this fold-worker cannot read the file of the table, so new totals are not computed: run tidemark doctor'

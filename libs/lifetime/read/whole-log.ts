@@ -1,27 +1,33 @@
 import { asFault, Fault, highest, LruMap, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
-import type { EncodedPage, OpStore, SeenOp, SequencedOp, StreamLifetime } from '@tidemark/op-store';
+import type { EncodedPage, Gap, OpStore, SeenOp, SequencedOp, StreamLifetime } from '@tidemark/op-store';
 import { opTextBytes } from '@tidemark/wire';
 import type { LifetimeParts } from '../parts.ts';
 import { jumpsOf } from '../restore/timelines.ts';
-import { erase } from '../retention/erasure.ts';
+import { erase } from '../retention/erase.ts';
+import { givenUpAt } from '../retention/listed-files.ts';
 import type { SegmentText } from './segment.ts';
 import { SegmentCache } from './segment-cache.ts';
 
-/** A reader needs ops that retention has deleted (LIF-6). */
+/** A reader needs ops that retention has deleted (LIF-6), or that an operator has given up (LIF-7). It can go on after `floor`. */
 export class Gone extends Fault {
   readonly floor: bigint;
   readonly snapshot: string | null;
 
-  constructor({ ruleDeletedThrough, snapshot }: Pick<StreamLifetime, 'ruleDeletedThrough' | 'snapshot'>) {
-    super('gone', `ops up to ${ruleDeletedThrough} were deleted`);
-    this.floor = ruleDeletedThrough;
+  constructor(
+    { ruleDeletedThrough, snapshot }: Pick<StreamLifetime, 'ruleDeletedThrough' | 'snapshot'>,
+    givenUp?: Gap,
+  ) {
+    const lost = givenUp && `ops ${givenUp[0]} to ${givenUp[1]} were lost from the archive, and given up`;
+    super('gone', lost ?? `ops up to ${ruleDeletedThrough} were deleted`);
+    this.floor = givenUp?.[1] ?? ruleDeletedThrough;
     this.snapshot = snapshot;
   }
 }
 
 /**
  * Archive and database as one log (LIF-1). Its `floor` counts only ops that are gone for good. Below deleted ops `read` and `burnedThrough` throw
- * {@link Gone}, and `readAhead` begins above them. A page without gaps costs what it costs in the database.
+ * {@link Gone}, and `readAhead` begins above them. The same holds for a range that was given up, but the ops before it can still be read.
+ * A page without gaps costs what it costs in the database.
  */
 export function wholeLog(parts: LifetimeParts): OpStore {
   const { database, lifetime } = parts;
@@ -46,7 +52,11 @@ export function wholeLog(parts: LifetimeParts): OpStore {
       if (next === undefined) return through;
       return next.seq > 1n ? next.seq - 1n : after;
     },
-    floor: async (stream) => highest(await database.floor(stream), (await lifetime.stream(stream)).ruleDeletedThrough),
+    async floor(stream) {
+      const erased = await database.floor(stream);
+      const { ruleDeletedThrough, givenUp } = await lifetime.stream(stream);
+      return highest(erased, ruleDeletedThrough, givenUp?.at(-1)?.[1] ?? 0n);
+    },
     seqOf: async (stream, opId) => (await database.seqOf(stream, opId)) ?? lifetime.cutSeqOf(stream, opId),
     async describe(stream) {
       const { head, burned } = await database.describe(stream);
@@ -117,6 +127,9 @@ class Pages {
     let bytes = 0;
     for (let sources = 0; sources < SEGMENTS_MAX; sources++) {
       const at = ops.at(-1)?.seq ?? from;
+      const givenUp = givenUpAt(life, at + 1n);
+      if (givenUp !== undefined && sources === 0) throw new Gone(life, givenUp);
+      if (givenUp !== undefined) break;
       const reading =
         at < life.floor
           ? this.#segment(stream, at).then((text) => text.ops(at))
@@ -133,8 +146,9 @@ class Pages {
   /** The usual page of a reader below a known floor, without decoding its ops. */
   async encoded([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: Asked): Promise<EncodedPage | null> {
     if (after < 0n || after >= (this.#floors.get(stream) ?? 0n)) return null;
-    const { erasedThrough, ruleDeletedThrough, floor } = await this.#parts.lifetime.stream(stream);
-    if (after < highest(erasedThrough, ruleDeletedThrough) || after >= floor) return null;
+    const life = await this.#parts.lifetime.stream(stream);
+    if (after < highest(life.erasedThrough, life.ruleDeletedThrough) || after >= life.floor) return null;
+    if (givenUpAt(life, after + 1n) !== undefined) return null;
     return (await this.#segment(stream, after)).page(after, limit, bytesMax);
   }
 

@@ -6,8 +6,10 @@ import { changeLog, changeStream, enabledLog, type LifetimeParts, membersOf } fr
 import { chained, fileOf, folderOf, isStreamFolder, opIn, rangeOf, SegmentText } from '../read/segment.ts';
 import { wholeLog } from '../read/whole-log.ts';
 import { notedErasure, purge } from '../retention/erasure.ts';
-import { readMarker, writeMarker } from '../retention/ownership.ts';
+import { listedFiles, lostOf, lostText, purgeAgain, purgeAllAgain, streamsWithOps } from '../retention/listed-files.ts';
+import { claimArchive, isOlder, readMarker, writeMarker } from '../retention/ownership.ts';
 import { repeatErasure } from './copy.ts';
+import { mendList } from './missing-files.ts';
 import { appendRestored } from './restored-events.ts';
 import { lastBefore } from './timelines.ts';
 
@@ -18,6 +20,8 @@ export interface RecoveryRequest {
   readonly adopt?: string | undefined;
   /** Goes on where a file is missing between two others. */
   readonly skipsMissing?: boolean;
+  /** For tests, in place of FORGOTTEN_MAX. */
+  readonly forgottenMax?: number;
 }
 
 export interface RecoveryStep {
@@ -39,10 +43,13 @@ const STEP_MS = 5000;
 const PAGE_BYTES = 2 ** 26;
 /** Of ops whose ids are held in memory, because the log has forgotten them. */
 const FORGOTTEN_MAX = 500_000;
+/** Begins the `after` of a step that has finished all folders. A stream follows. No folder has it in its name. */
+const STREAMS = '*';
 
 /**
  * One step of what follows a restore: takes the archive from the original, repeats the erasures that the copy has missed (LIF-10), and appends the
- * ops that only the archive has. They get new seqs, because readers may have passed the old ones. Idempotent.
+ * ops that only the archive has. They get new seqs, because readers may have passed the old ones. Then it
+ * compares the files of each stream with the log's list, and warns of those that are missing (LIF-7). Idempotent.
  *
  * Every fault is a `conflict`, whose message reaches the operator.
  */
@@ -55,6 +62,7 @@ export async function recover(parts: LifetimeParts, request: RecoveryRequest = {
     const step = await new Recovery(parts, archive, log, request).step();
     if (step.next === null && log.unrecovered !== null)
       await changeLog(lifetime, () => ({ unrecovered: null, mayHaveForked: false }));
+    if (step.next === null && isOlder(log, await readMarker(archive))) await claimOlder(parts, archive, step);
     return step;
   } catch (cause) {
     const { message, outcome } = asFault(cause);
@@ -62,7 +70,16 @@ export async function recover(parts: LifetimeParts, request: RecoveryRequest = {
   }
 }
 
-async function takeArchive({ lifetime }: LifetimeParts, archive: Archive, adopt?: string): Promise<LogLifetime> {
+/** The marker of an older archive stays as it is while files are missing. */
+async function claimOlder(parts: LifetimeParts, archive: Archive, { warnings }: RecoveryStep): Promise<void> {
+  await claimArchive(parts, archive).catch((thrown: unknown) => {
+    if (asFault(thrown).code !== 'conflict') throw thrown;
+    warnings.push(asFault(thrown).message);
+  });
+}
+
+async function takeArchive(parts: LifetimeParts, archive: Archive, adopt?: string): Promise<LogLifetime> {
+  const { lifetime } = parts;
   const marker = await readMarker(archive);
   const log = await enabledLog(lifetime);
   const { id, run } = marker ?? log;
@@ -74,11 +91,24 @@ async function takeArchive({ lifetime }: LifetimeParts, archive: Archive, adopt?
         : 'belongs to another log: if this log replaces that one';
     throw new Fault('conflict', `the archive ${what}, recover with --adopt ${id}`);
   }
+  if (isOlder(log, marker)) {
+    await assertNoneLost(parts, archive);
+    await purgeAllAgain(parts, archive);
+  }
   await lifetime.beginTimeline(({ unrecovered }) => (unrecovered === null ? { mayHaveForked: true } : null));
   // The original may be one run ahead of the archive.
   const taken = await changeLog(lifetime, (now) => ({ id, run: Math.max(run, now.run) + 2 }));
   await writeMarker(archive, taken);
   return taken;
+}
+
+/** Before a restored log overwrites the marker of an archive that is older than itself. */
+async function assertNoneLost(parts: LifetimeParts, archive: Archive): Promise<void> {
+  for await (const stream of streamsWithOps(parts, null)) {
+    const lost = lostOf(await listedFiles(parts, archive, stream));
+    if (lost.length > 0)
+      throw new Fault('conflict', `the archive is older than the log, and ${lostText(stream, lost)}`);
+  }
 }
 
 class Recovery {
@@ -101,23 +131,44 @@ class Recovery {
     this.#endsAtMs = parts.clock.monotonic() + STEP_MS;
   }
 
-  /** `after` is a folder that is finished, or `folder/file`. */
   async step(): Promise<RecoveryStep> {
-    const [afterFolder = '', afterFile] = this.#request.after?.split('/') ?? [];
+    const { after = '' } = this.#request;
     const step = this.#step;
     const folders = (await this.#archive.folders()).filter(isStreamFolder);
     step.total = folders.length;
-    for (const folder of folders) {
-      if (folder > afterFolder) await this.#folder(folder, '');
-      else if (folder === afterFolder && afterFile !== undefined) await this.#folder(folder, afterFile);
-      if (step.next !== null) break;
-      step.done++;
+    if (after.startsWith(STREAMS)) {
+      step.done = step.total;
+      await this.#streams(after.slice(STREAMS.length));
+    } else {
+      await this.#folders(folders, after);
+      if (step.next === null) await this.#streams(null);
     }
     for (const [stream, what] of this.#warnings) {
       step.warnings.push(`stream ${JSON.stringify(stream)} was erased, but ${what}: look at it, or erase it again`);
       await changeStream(this.#parts.lifetime, stream, () => ({ erasureWarning: null }));
     }
     return step;
+  }
+
+  /** `after` is a folder that is finished, or `folder/file`. */
+  async #folders(folders: readonly string[], after: string): Promise<void> {
+    const [afterFolder = '', afterFile] = after.split('/');
+    for (const folder of folders) {
+      if (folder > afterFolder) await this.#folder(folder, '');
+      else if (folder === afterFolder && afterFile !== undefined) await this.#folder(folder, afterFile);
+      if (this.#step.next !== null) return;
+      this.#step.done++;
+    }
+  }
+
+  /** Goes by the streams of the log, because the archive may lack whole folders. */
+  async #streams(after: string | null): Promise<void> {
+    const parts = this.#parts;
+    for await (const stream of streamsWithOps(parts, after)) {
+      const lost = await mendList(parts, this.#archive, stream);
+      if (lost.length > 0) this.#step.warnings.push(lostText(stream, lost));
+      if (this.#endsAt(`${STREAMS}${stream}`)) return;
+    }
   }
 
   /** Seqs prove nothing, because the log may have given them to other ops: every file that it does not list is compared by op ids. */
@@ -155,7 +206,7 @@ class Recovery {
     if (life.listStart < life.erasedThrough) {
       await purge(this.#parts, stream);
       this.#step.erased++;
-    }
+    } else if (await purgeAgain(this.#parts, this.#archive, stream)) this.#step.erased++;
     this.#endsAt(folder);
   }
 
@@ -178,12 +229,13 @@ class Recovery {
     names: readonly string[],
   ): Promise<Set<string>> {
     const fork = names.find((name) => rangeOf(name)!.last > idsForgottenThrough)!;
+    const { forgottenMax = FORGOTTEN_MAX } = this.#request;
     const keys = new Set<string>();
     for (let at = rangeOf(fork)!.after; at < idsForgottenThrough;) {
       const page = await this.#log.readAhead(stream, at, PUSH_OPS_MAX, PAGE_BYTES);
       for (const { seq, op } of page) if (op !== null && seq <= idsForgottenThrough) keys.add(keyOf(op));
-      if (keys.size > FORGOTTEN_MAX) {
-        const what = `is from the restore of an older copy, and may repeat more than ${FORGOTTEN_MAX} ops whose ids this log has forgotten`;
+      if (keys.size > forgottenMax) {
+        const what = `is from the restore of an older copy, and may repeat more than ${forgottenMax} ops whose ids this log has forgotten`;
         throw new Fault(
           'conflict',
           `${folderOf(stream)}/${fork} in the archive ${what}: move it and the files that continue it away`,

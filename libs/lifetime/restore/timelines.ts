@@ -2,6 +2,7 @@
 import { highest } from '@tidemark/kernel';
 import type { Gap, LifetimeStore, OpStore } from '@tidemark/op-store';
 import { changeLog, type LifetimeParts } from '../parts.ts';
+import { NO_ARCHIVE } from '../retention/ownership.ts';
 
 const NOTE_MS = 3_600_000;
 const POLL_MS = 10_000;
@@ -10,6 +11,7 @@ const POLL_MS = 10_000;
 export class Timelines {
   readonly #parts: LifetimeParts;
   #bases: readonly bigint[] = [];
+  #hasArchive = false;
 
   constructor(parts: LifetimeParts) {
     this.#parts = parts;
@@ -21,7 +23,14 @@ export class Timelines {
   }
 
   async refresh(): Promise<void> {
-    this.#bases = (await this.#parts.lifetime.log())?.bases ?? [];
+    const log = await this.#parts.lifetime.log();
+    this.#bases = log?.bases ?? [];
+    this.#hasArchive = (log?.run ?? 0) > 0;
+  }
+
+  /** For `/readyz`. The log may get its archive from another process, while this one runs. */
+  warnings(): string[] {
+    return this.#hasArchive && this.#parts.archive === null ? [NO_ARCHIVE] : [];
   }
 
   /** For a relay: notices a failover also while nothing is appended, and notes the time before which no timeline may begin. */

@@ -47,6 +47,7 @@ const PART_OPS = 250;
  */
 export class StreamCut {
   held: Held | null = null;
+  hasWrittenFiles = false;
   readonly #parts: CutParts;
   readonly #stream: string;
   readonly #rule: Rule;
@@ -276,6 +277,7 @@ export class StreamCut {
     const { archive } = this.#parts;
     const { segment, file } = await draft.pack(this.#stream);
     await archive?.put(fileOf(this.#stream, segment), file);
+    this.hasWrittenFiles = true;
     await checkSegment(archive, this.#stream, segment);
     return segment;
   }

@@ -1,11 +1,12 @@
 /**
  * One log writes an archive (LIF-15). Both hold the id of the log and a number, `run`, which is raised first in the log and then in the archive. So
- * a log that finds a higher number in the archive is a copy, or has one.
+ * a log that finds a higher number in the archive is a copy, or has one, and a log that finds a lower one has an older copy of its archive.
  */
 import type { Archive } from '@tidemark/archive';
 import { Fault } from '@tidemark/kernel';
 import type { LogLifetime } from '@tidemark/op-store';
 import { changeLog, enabledLog, type LifetimeParts, membersOf } from '../parts.ts';
+import { listedFiles, missingOf, purgeAllAgain, streamsWithOps } from './listed-files.ts';
 
 export const MARKER = 'archive.json';
 
@@ -30,6 +31,17 @@ export function writeMarker(archive: Archive, { id, run, bases }: LogLifetime): 
 }
 
 const isBehind = (log: LogLifetime, marker: Marker | null): boolean => marker?.id === log.id && marker.run > log.run;
+
+/** Whether the archive has missed a claim of this log. The log must be read before the marker. It is one ahead during a claim. */
+export function isOlder(log: LogLifetime, marker: Marker | null): boolean {
+  return marker?.id === log.id && marker.run < Math.max(log.markedRun ?? 0, log.run - 1);
+}
+
+export const NO_ARCHIVE =
+  'this log has an archive, but TIDEMARK_ARCHIVE is not set, so its archived ops cannot be read: set it; to turn retention off, remove only RELAY_RETENTION_FILE';
+
+export const OLDER =
+  'the archive is an older copy, or the relays have different ones: give all the newest in TIDEMARK_ARCHIVE, and run `tidemark log recover`';
 
 /** For beginTimeline. The archive cannot tell which of the two is the copy, nor since when both have run. */
 export function timelineBeside(log: LogLifetime, marker: Marker | null): Partial<LogLifetime> | null {
@@ -58,20 +70,45 @@ export async function assertOwner({ lifetime }: LifetimeParts, archive: Archive)
   return marker;
 }
 
-/** Call it before the archive is changed: all copies that were made before then know that they are copies. Faults as for assertOwner. */
+/**
+ * Call it before the archive is changed: all copies of log and archive that were made before then are known as copies.
+ * Faults as for assertOwner, and `conflict` if the archive is an older copy that lacks files.
+ */
 export async function claimArchive(parts: LifetimeParts, archive: Archive): Promise<void> {
   const { lifetime, random } = parts;
-  let claimed: Pick<Marker, 'run'> | null = await assertOwner(parts, archive);
-  if (claimed === null) {
+  const before = await enabledLog(lifetime);
+  const marker = await assertOwner(parts, archive);
+  let run = marker?.run ?? 0;
+  if (marker === null) {
     const id = Buffer.from(random.bytes(16)).toString('hex');
     const named = await changeLog(lifetime, (log) => ({ id: log.id || id, unrecovered: null }));
     await writeMarker(archive, named);
-    claimed = named;
+    run = named.run;
+  } else if (isOlder(before, marker)) {
+    await checkOlder(parts, archive, marker, before);
+    // The check may have taken long.
+    await assertOwner(parts, archive);
+    await writeMarker(archive, before);
+    run = before.run;
   }
   // While the archive refuses writes, the log stays one ahead and no more.
-  const { run } = claimed;
-  await writeMarker(
-    archive,
-    await changeLog(lifetime, (log) => (log.run === run ? { run: run + 1, mayHaveForked: false } : null)),
+  const raised = await changeLog(lifetime, (log) => (log.run === run ? { run: run + 1, mayHaveForked: false } : null));
+  await writeMarker(archive, raised);
+  await changeLog(lifetime, ({ markedRun = 0 }) => (markedRun < raised.run ? { markedRun: raised.run } : null));
+}
+
+/**
+ * Repeats the erasures that an older archive has missed, and refuses it if it lacks a listed file. Its marker is the only
+ * sign of its age, and stays until both are done. Relays that overtake each other with their claims also get here.
+ */
+async function checkOlder(parts: LifetimeParts, archive: Archive, marker: Marker, log: LogLifetime): Promise<void> {
+  parts.log.warn(
+    { archive_run: marker.run, log_run: log.run },
+    'the archive is older than the log, so its files are checked: all relays need the same, newest TIDEMARK_ARCHIVE',
   );
+  await purgeAllAgain(parts, archive);
+  let missing = 0;
+  for await (const stream of streamsWithOps(parts, null))
+    missing += missingOf(await listedFiles(parts, archive, stream)).length;
+  if (missing > 0) throw new Fault('conflict', `${OLDER}; it lacks ${missing} of the listed segments`);
 }

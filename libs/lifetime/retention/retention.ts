@@ -30,6 +30,7 @@ interface Run {
   /** False: the log has an archive that this relay cannot reach. */
   readonly mayPurge: boolean;
   mayGoOn(): Promise<boolean>;
+  hasWrittenFiles: boolean;
 }
 
 /** How often all streams of a store with a due list are visited. */
@@ -67,6 +68,10 @@ export class Retention {
     return Math.max(this.#lastRunMs, this.#workedMs());
   }
 
+  get hasRules(): boolean {
+    return this.#options.rules !== null;
+  }
+
   async run(signal: AbortSignal): Promise<void> {
     const { sleeper, everyMs } = this.#options;
     for (; !signal.aborted; await sleeper.sleep(everyMs, signal)) await this.tick(signal);
@@ -98,11 +103,14 @@ export class Retention {
       status,
       rules,
       mayGoOn: this.#watch(rules, signal),
+      hasWrittenFiles: false,
       mayPurge: archive !== null || log.run === 0,
       mayDelete: clock.now() - log.firstRunMs! >= Math.max(everyMs, REGISTER_MS),
     };
     if (lifetime.kind === 'two_phase') await this.#visitDue(run, lifetime.due);
     else await this.#visitAll(run, lifetime);
+    // A copy of the archive from within this run lacks files, and must not have the newest marker.
+    if (archive !== null && run.hasWrittenFiles) await claimArchive(options, archive);
     if (!this.#work?.isStored || !(await run.mayGoOn())) return;
     await changeLog(lifetime, ({ worker }) =>
       worker?.name === this.#name ? { worker: { name: worker.name, untilMs: worker.untilMs } } : null,
@@ -146,7 +154,8 @@ export class Retention {
   }
 
   /** Answers as StreamCut.run. */
-  async #cut({ status, rules, mayDelete, mayGoOn }: Run, stream: string, head: bigint): Promise<number> {
+  async #cut(run: Run, stream: string, head: bigint): Promise<number> {
+    const { status, rules, mayDelete, mayGoOn } = run;
     const rule = ruleFor(rules, stream);
     if (rule === undefined) return Infinity;
     const cut = new StreamCut(this.#options, stream, head, rule);
@@ -154,6 +163,7 @@ export class Retention {
       await cut.note();
       return mayDelete || !rule.deletes ? await cut.run(mayGoOn) : 0;
     } finally {
+      run.hasWrittenFiles ||= cut.hasWrittenFiles;
       const { held } = cut;
       const { heldMs } = status;
       if (held) heldMs[held.by.kind] = Math.max(heldMs[held.by.kind], this.#options.clock.now() - held.sinceMs);

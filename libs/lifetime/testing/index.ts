@@ -1,3 +1,4 @@
+import { archiveCases } from './archive-cases.ts';
 import { cutCases } from './cut-cases.ts';
 import { restoreCases } from './restore-cases.ts';
 
@@ -6,4 +7,4 @@ export { HOUR, idsOf, type Place, Rig, rulesOf, type WrongRule } from './rig.ts'
 export { wrongRules } from './wrong-rules.ts';
 
 /** What holds on every store that has a lifetime. */
-export const lifetimeCases = [...cutCases, ...restoreCases];
+export const lifetimeCases = [...cutCases, ...restoreCases, ...archiveCases];

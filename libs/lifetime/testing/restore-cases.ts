@@ -200,6 +200,8 @@ const recoverCases: readonly LifetimeCase[] = [
       await first.push(5, 'new');
       await first.retain({});
       const second = await restore(rig, tuesday);
+      await expect(recoverAll(second, { forgottenMax: 1 })).rejects.toThrow(/more than 1 ops .* move it/);
+      expect([await second.ids(), (await second.retain({})).isOwner]).toEqual([idsOf(13), false]);
       await recoverAll(second);
       expect(await second.ids()).toEqual([...idsOf(13), ...idsOf(4, 'new')]);
     },

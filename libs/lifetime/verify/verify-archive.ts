@@ -1,17 +1,18 @@
 import { asFault } from '@tidemark/kernel';
 import type { LifetimeParts } from '../parts.ts';
-import { obstacle, readMarker } from '../retention/ownership.ts';
+import { isOlder, obstacle, OLDER, readMarker } from '../retention/ownership.ts';
 
 /**
  * What is wrong between a log and its archive, such as a restore without `recover` (LIF-17); null: nothing. A backup that no relay has run on is
  * only behind. Writes nothing. Throws if it cannot check.
  */
 export async function archiveProblem({ archive, lifetime }: LifetimeParts): Promise<string | null> {
-  if (archive === null || (await lifetime.log()) === null) return null;
+  const before = await lifetime.log();
+  if (archive === null || before === null) return null;
   try {
     const [marker, log] = [await readMarker(archive), (await lifetime.log())!];
     if (marker === null && log.run === 0) return null;
-    return obstacle({ ...log, run: Infinity }, marker);
+    return obstacle({ ...log, run: Infinity }, marker) ?? (isOlder(before, marker) ? OLDER : null);
   } catch (thrown) {
     if (asFault(thrown).code !== 'corrupt') throw thrown;
     return asFault(thrown).message;

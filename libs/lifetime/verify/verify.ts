@@ -3,6 +3,7 @@ import { CHAIN_START, type SeenOp, type Segment, type SequencedOp, type StreamLi
 import { type LifetimeParts, provedPage } from '../parts.ts';
 import { chained, lineOf, opIn, type SegmentText } from '../read/segment.ts';
 import { readSegment } from '../read/segment-cache.ts';
+import { givenUpAt } from '../retention/listed-files.ts';
 
 export interface VerifyOptions extends LifetimeParts {
   /** Called with each thing that is wrong. */
@@ -109,7 +110,9 @@ class StreamCheck {
       text = await readSegment(archive, this.#stream, segment);
     } catch (thrown) {
       if (asFault(thrown).code !== 'corrupt') throw thrown;
-      if ((await this.#life()).erasedThrough < segment.last) found(segment.after + 1n, asFault(thrown).message);
+      const life = await this.#life();
+      if (life.erasedThrough < segment.last && !givenUpAt(life, segment.after + 1n))
+        found(segment.after + 1n, asFault(thrown).message);
       [this.#at, this.#chain] = [segment.last, segment.chain];
       return;
     }

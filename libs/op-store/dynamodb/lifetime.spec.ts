@@ -59,6 +59,43 @@ for (const isCut of [false, true])
     expect(seqsOf(await relay.opStore.append(S, someOps(5)))).toEqual([1n, BASE + 1n, 3n, BASE + 2n, 5n]);
   });
 
+logTest('LIF-10: claims that are written again during an erasure go, also if one write fails', async (relay, spec) => {
+  for (const id of ['op-2', 'op-3']) await spec.remove(S, claimSeq(id));
+  await setBase(relay);
+  let erasure: Promise<unknown> | undefined;
+  let writes = 0;
+  relay.client.between = async ({ name }, pass) => {
+    if (name !== 'PutItem') return pass();
+    await (erasure ??= relayOn(spec).opStore.erase(S));
+    await pass();
+    writes++;
+    throw Object.assign(new Error('expired'), { name: 'ExpiredTokenException' });
+  };
+  await expect(relay.lifetime.torn.claim(S, BASE)).rejects.toThrow('credentials');
+  expect([writes, await relay.lifetime.seqsOf(S, ['op-2', 'op-3'])]).toEqual([2, new Map()]);
+});
+
+logTest(
+  'LIF-13: after a restore only the segments close below a stored op are read for claims',
+  async (relay, spec) => {
+    const { lifetime } = relay;
+    const newest = { ...(await spec.item(S, 5n))!, ...itemKey(S, 4001n) };
+    for (const seq of [0n, 1n, 2n, 3n, 4n, 5n]) await spec.remove(S, seq);
+    await spec.put(newest);
+    for (let last = 500n; last <= 4000n; last += 500n) {
+      const list = { after: last - 500n, last, ops: 500, bytes: 0, prev: CHAIN_START, chain: '', digest: '' };
+      await lifetime.save(S, { ...(await lifetime.stream(S)), listed: last, floor: last }, { list });
+    }
+    const read: bigint[] = [];
+    lifetime.readArchiveWith(async (_, { last }) => {
+      read.push(last);
+      return [];
+    });
+    await lifetime.torn.claim(S, 10_000n);
+    expect(read).toEqual([3500n, 4000n]);
+  },
+);
+
 const LOOKS: Record<string, (relay: Relay) => Promise<readonly { readonly seq: bigint }[]>> = {
   reader: async ({ opStore }) => (await opStore.read(S, 0n, 9)).ops,
   repeat: ({ opStore }) => opStore.append(S, someOps(5)),

@@ -1,6 +1,7 @@
-import { globSync, truncateSync, writeFileSync } from 'node:fs';
+import { globSync, mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { Rig } from '@tidemark/lifetime/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { S3_BUCKET, S3_CREDENTIALS, s3Tests, skipped } from '@tidemark/tools-services/testing';
@@ -88,6 +89,33 @@ test(
       code: 1,
       stdout: expect.stringMatching(/^archive.json .* damaged.*\ns {2}seq \d+: all ops from here on are missing/),
     });
+  },
+  TEST_MS,
+);
+
+test(
+  'LIF-7: after give-up a new fold passes two lost segments, folds the ops between them, and warns its readers',
+  async () => {
+    const env: NodeJS.ProcessEnv = { ...eagerRetention(), RELAY_RETENTION_FILE: undefined };
+    const rig = await new Rig(sqlitePlace(path.join(env.TIDEMARK_DATA!, 'relay.sqlite'))).open();
+    const ops = someOps(18).map((op) => ({ ...op, domain: 'event', targetId: op.opId, field: 'body', value: '{}' }));
+    await rig.log.append('s', ops);
+    await rig.retain({ ops: 1 });
+    for (const [name, bytes] of rig.archive.stored) {
+      const file = path.join(fileURLToPath(env.TIDEMARK_ARCHIVE!), name);
+      mkdirSync(path.dirname(file), { recursive: true });
+      if (!/\/0+(5|13)-/.test(name)) writeFileSync(file, bytes);
+    }
+    const [relay, fold] = await Promise.all([start('relay', env), start('fold-worker', env)]);
+    const log = (...args: string[]) => tidemarkLog(env, ...args, '--relay', relay.url);
+    expect(await log('recover', '--skip-missing')).toMatchObject({ code: 1, stderr: saying('tidemark log give-up') });
+    expect(await log('give-up', 's')).toMatchObject({ code: 1, stdout: saying('5 to 8, 13 to 16') });
+    expect(await log('give-up', 's', '--yes')).toMatchObject({ code: 0, stdout: saying('8 ops were given up') });
+    expect(await log('recover')).toMatchObject({ code: 0 });
+    const answer = await fetch(`${fold.url}/v1/streams/s/documents/item?min_seq=18&wait=50`);
+    const { documents } = (await answer.json()) as { documents: { id: string }[] };
+    expect(documents.map(({ id }) => id)).toEqual([1, 2, 3, 4, 9, 10, 11, 12, 17, 18].map((n) => `op-${n}`).sort());
+    expect(answer.headers.get('tidemark-warning')).toContain('may lack ops up to seq 16');
   },
   TEST_MS,
 );

@@ -1,0 +1,38 @@
+import { type Int64, streamRoute } from './api.ts';
+import type { Call, Command } from './command.ts';
+import { targetOf, targetOptions } from './contexts.ts';
+import { Problem, say, sayJson, usage } from './terminal.ts';
+
+export const giveUp: Command = {
+  summary: 'give up archived ops whose files are lost, so that readers get a 410 and folds go on',
+  args: 'STREAM...',
+  options: { yes: 'give them up; without it they are only listed', ...targetOptions('relay') },
+  notes: [
+    'tidemark log recover names the streams. Move a damaged file out of the archive first. Nothing is removed: if a file',
+    'turns up, put it back and run tidemark log recover. Documents and totals that lack the ops come with a warning.',
+    'Example: tidemark log give-up 0.rides --yes',
+  ],
+  run,
+};
+
+interface Lost {
+  readonly ranges: readonly (readonly [Int64, Int64])[];
+  readonly ops: number;
+}
+
+async function run(call: Call): Promise<void> {
+  if (call.args.length === 0) throw usage('give a stream; tidemark log recover names those that lack files');
+  const api = targetOf(call).api('relay');
+  const isSure = call.flags.has('yes');
+  let lostOps = 0;
+  for (const stream of call.args) {
+    const { ranges, ops } = await api.ask<Lost>(isSure ? 'DELETE' : 'GET', `${streamRoute(stream)}/lost`);
+    lostOps += ops;
+    const seqs = ranges.map(([from, to]) => `${from} to ${to}`).join(', ');
+    if (call.json) sayJson({ stream, ranges: ranges.map((range) => range.map(BigInt)), ops, given_up: isSure });
+    else if (ops === 0) say(`${stream}: nothing to give up; if a file is damaged, move it out of the archive first`);
+    else say(`${stream}: ${ops} ops ${isSure ? 'were given up' : 'are missing in the archive'}, seqs ${seqs}`);
+  }
+  if (!isSure && lostOps > 0)
+    throw new Problem('nothing was changed: if no copy of the archive has their files, run this again with --yes');
+}

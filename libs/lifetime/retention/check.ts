@@ -1,0 +1,33 @@
+import { asFault } from '@tidemark/kernel';
+import type { LifetimeParts } from '../parts.ts';
+import { isOlder, NO_ARCHIVE, obstacle, OLDER, readMarker } from './ownership.ts';
+import type { Retention } from './retention.ts';
+
+export interface RetentionCheck {
+  /** Whether this relay has each of the two settings. */
+  readonly archive: boolean;
+  readonly rules: boolean;
+  /** Each names its cure. */
+  readonly problems: readonly string[];
+}
+
+/** What keeps this relay from using the archive now, or else what failed in its last retention run. Reads no segment, and writes nothing. */
+export async function checkRetention(parts: LifetimeParts, retention: Retention | null): Promise<RetentionCheck> {
+  const problem = await problemOf(parts).catch((thrown: unknown) => asFault(thrown).message);
+  // A run that did not own the archive has failed for a reason that is gone now.
+  const failures = retention?.status.isOwner ? retention.status.problems : [];
+  return {
+    archive: parts.archive !== null,
+    rules: retention?.hasRules ?? false,
+    problems: problem === null ? failures : [problem],
+  };
+}
+
+async function problemOf({ archive, lifetime }: LifetimeParts): Promise<string | null> {
+  const before = await lifetime.log();
+  if (before === null) return null;
+  if (archive === null) return before.run > 0 ? NO_ARCHIVE : null;
+  const marker = await readMarker(archive);
+  if (marker === null && before.run === 0) return null;
+  return obstacle((await lifetime.log())!, marker) ?? (isOlder(before, marker) ? OLDER : null);
+}

@@ -1,0 +1,29 @@
+import { asFault, Fault } from '@tidemark/kernel';
+import type { LifetimeParts } from '../parts.ts';
+import { noteErasure, purge } from './erasure.ts';
+import { claimArchive } from './ownership.ts';
+
+/** As OpStore.erase, with segments and remembered ids (LIF-10). Fault `conflict`: this relay may not change the archive, and nothing was erased. */
+export async function erase(parts: LifetimeParts, stream: string): Promise<bigint> {
+  const { database, lifetime, archive } = parts;
+  const log = await lifetime.log();
+  if (log === null) return database.erase(stream);
+  if (archive !== null) await claimArchive(parts, archive);
+  else if (log.run > 0) throw new Fault('conflict', 'this log has an archive: set TIDEMARK_ARCHIVE to erase a stream');
+  const head = await database.head(stream);
+  if (head === 0n) return 0n;
+  if (archive !== null)
+    await noteErasure(archive, { stream, through: head, base: log.bases.at(-1) ?? 0n, atMs: parts.clock.now() });
+  const stored = await database.erase(stream);
+  try {
+    const { archivedOps, listStart, erasedThrough } = await lifetime.stream(stream);
+    await purge(parts, stream);
+    return stored + BigInt(listStart < erasedThrough ? archivedOps : 0);
+  } catch (cause) {
+    const { code, message } = asFault(cause);
+    throw new Fault(code, `erased, but files or op ids are left: erase it again; ${message}`, {
+      outcome: 'partly',
+      cause,
+    });
+  }
+}

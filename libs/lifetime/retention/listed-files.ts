@@ -1,0 +1,79 @@
+/** Compares the files of a stream in the archive with what the log lists, by their names. `verify` reads them. */
+import type { Archive } from '@tidemark/archive';
+import { highest } from '@tidemark/kernel';
+import type { Gap, Segment, StreamLifetime } from '@tidemark/op-store';
+import { byStream, type LifetimeParts } from '../parts.ts';
+import { fileOf, folderOf, rangeOf } from '../read/segment.ts';
+import { notedErasure, purge } from './erasure.ts';
+
+export interface ListedFiles {
+  /** The lifetime from before the files were listed. */
+  readonly life: StreamLifetime;
+  /** All that readers need, or will need after the next cuts. Ascending. */
+  readonly segments: readonly Segment[];
+  /** Those of them without their file, also if they are given up. */
+  readonly absent: readonly Segment[];
+}
+
+/** The streams that have ops, in their order. On DynamoDB each page is a scan, so the pages are large. */
+export async function* streamsWithOps({ database }: LifetimeParts, after: string | null): AsyncGenerator<string> {
+  for await (const { stream } of byStream((last) => database.streams(last ?? after, 1000))) yield stream;
+}
+
+export async function listedFiles({ lifetime }: LifetimeParts, archive: Archive, stream: string): Promise<ListedFiles> {
+  const life = await lifetime.stream(stream);
+  const listed: Segment[] = [];
+  for (let at = highest(life.erasedThrough, life.ruleDeletedThrough); at < life.listed;) {
+    const segment = await lifetime.segmentAbove(stream, at);
+    if (segment === null || segment.last > life.listed) break;
+    listed.push(segment);
+    at = segment.last;
+  }
+  if (listed.length === 0) return { life, segments: [], absent: [] };
+  // A file is stored before it is listed, so only an erasure can have removed one in between.
+  const folder = folderOf(stream);
+  const files = new Set((await archive.files(folder)).map((name) => `${folder}/${name}`));
+  const { erasedThrough } = await lifetime.stream(stream);
+  const segments = listed.filter(({ last }) => last > erasedThrough);
+  return { life, segments, absent: segments.filter((one) => one.digest !== null && !files.has(fileOf(stream, one))) };
+}
+
+/** The range that was given up and has this seq. */
+export function givenUpAt({ givenUp }: Pick<StreamLifetime, 'givenUp'>, seq: bigint): Gap | undefined {
+  return givenUp?.find(([from, to]) => from <= seq && seq <= to);
+}
+
+/** The absent segments that nobody has given up. */
+export function missingOf({ life, absent }: ListedFiles): Segment[] {
+  return absent.filter(({ after }) => givenUpAt(life, after + 1n) === undefined);
+}
+
+/** Those of them whose ops have left the database, so that readers fail. */
+export function lostOf(files: ListedFiles): Segment[] {
+  return missingOf(files).filter(({ after }) => after < files.life.floor);
+}
+
+/** Names the files and both cures. */
+export function lostText(stream: string, lost: readonly Segment[]): string {
+  const more = lost.length > 1 ? ` and ${lost.length - 1} more files` : '';
+  const what = `the archive lacks ${fileOf(stream, lost[0]!)}${more} of stream ${JSON.stringify(stream)}`;
+  return `${what}: copy what is missing from the newest copy of the archive, or if there is none, run \`tidemark log give-up\` for that stream`;
+}
+
+/** Repeats the stream's last erasure in an archive that has missed it (LIF-10). Answers whether it had. Only for its owner. */
+export async function purgeAgain(parts: LifetimeParts, archive: Archive, stream: string): Promise<boolean> {
+  const { listStart } = await parts.lifetime.stream(stream);
+  if (listStart === 0n) return false;
+  const folder = folderOf(stream);
+  const hasFiles = (await archive.files(folder)).some((name) => (rangeOf(name)?.after ?? listStart) < listStart);
+  if (!hasFiles && ((await notedErasure(archive, folder))?.through ?? 0n) >= listStart) return false;
+  await purge(parts, stream);
+  return true;
+}
+
+/** The same for all streams, also those of which the archive has no folder: older backups of the log need its notes. */
+export async function purgeAllAgain(parts: LifetimeParts, archive: Archive): Promise<void> {
+  const { lifetime, log } = parts;
+  for await (const stream of lifetime.kind === 'two_phase' ? lifetime.due.all() : await lifetime.erased())
+    if (await purgeAgain(parts, archive, stream)) log.warn({ stream }, 'erasure repeated in an older archive');
+}
