@@ -1,1 +1,2 @@
 export * from './port.ts';
+export { announceRestore, type Restore, restoresOf } from './restores.ts';

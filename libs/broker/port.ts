@@ -41,8 +41,8 @@ export interface Broker {
   acquireLease(name: string, owner: string, ttlMs: number): Promise<Lease | null>;
   /** Changes with every acquisition of the lease, whether or not it is still held; 0 before the first. */
   leaseTerm(name: string): Promise<bigint>;
-  /** Who acquired the lease last, whether or not it is still held; null: nobody did. Of the brokers that version 0.1.0 can share. */
-  leaseOwner?(name: string): Promise<string | null>;
+  /** Who acquired the lease last, whether or not it is still held; null: nobody did. */
+  leaseOwner(name: string): Promise<string | null>;
 
   /**
    * Notifies every other process that listens to the topic, but not the listeners of this broker. Best effort: each listener gets it at

@@ -6,7 +6,7 @@ export interface DedupeKey {
   readonly tenant: string;
   readonly table: string;
   readonly id: string;
-  /** How often the log of the table was erased. After an erasure the same id is a new key. Absent: 0. */
+  /** Changes when the log of the table is erased or restored, so that the same id is a new key. Absent: 0. */
   readonly erasures?: bigint;
   /** Of the content of the event, an unsigned integer of 56 bits. It is no part of the key, but is committed with it. */
   readonly fingerprint?: bigint;
@@ -24,6 +24,8 @@ export interface ClaimedKey extends Occurrence {
   readonly key: DedupeKey;
   /** Proves to release that the claim is still the caller's. */
   readonly token: string;
+  /** The caller has replaced `occurrence` by that of an earlier key of the same event. A commit stores the new one. */
+  readonly isCarriedOver?: true;
 }
 
 export interface DuplicateKey extends Occurrence {

@@ -1,11 +1,15 @@
-import { type Broker, type Topic, erasuresOf } from '@tidemark/broker';
+import { type Broker, type Restore, type Topic, erasuresOf, restoresOf } from '@tidemark/broker';
 import type { Clock } from '@tidemark/kernel';
 
 /** How long a known number of erasures is used before the broker is asked again. */
 const FRESH_MS = 1000;
+/** For requests that began before a restore was announced, and for clocks that differ. */
+const MARGIN_MS = 60_000;
 
 interface Known {
+  /** The term of the table's erasures, plus the base of the newest restore. */
   readonly erasures: bigint;
+  readonly restores: readonly Restore[];
   /** On the monotonic clock. */
   freshUntilMs: number;
 }
@@ -13,13 +17,14 @@ interface Known {
 /**
  * How often the log of each table was erased, as far as this process knows. Ids that were committed before an erasure count as unknown after
  * it, so that an erased record can be posted again. It is harmless to learn of an erasure late: the log recognises the op ids that it holds.
+ * A restore counts as an erasure of every table, because the log may have lost any record (LIF-16).
  */
 export class Erasures {
-  readonly #broker: Pick<Broker, 'leaseTerm'>;
+  readonly #broker: Pick<Broker, 'leaseTerm' | 'leaseOwner'>;
   readonly #clock: Clock;
   readonly #known = new Map<string, Known>();
 
-  constructor(broker: Pick<Broker, 'leaseTerm'>, clock: Clock) {
+  constructor(broker: Pick<Broker, 'leaseTerm' | 'leaseOwner'>, clock: Clock) {
     this.#broker = broker;
     this.#clock = clock;
   }
@@ -37,9 +42,22 @@ export class Erasures {
     const freshUntilMs = this.#clock.monotonic() + FRESH_MS;
     // Other callers use the known number meanwhile, so that the broker is asked only once.
     if (known) known.freshUntilMs = freshUntilMs;
-    const erasures = await erasuresOf(this.#broker, topic).catch(() => null);
-    if (erasures !== null) this.#known.set(name, { erasures, freshUntilMs });
-    return erasures ?? known?.erasures ?? 0n;
+    const news = await Promise.all([erasuresOf(this.#broker, topic), restoresOf(this.#broker)]).catch(() => null);
+    if (news === null) return known?.erasures ?? 0n;
+    const [term, restores] = news;
+    const erasures = term + (restores[0]?.base ?? 0n);
+    this.#known.set(name, { erasures, restores, freshUntilMs });
+    return erasures;
+  }
+
+  /** The numbers that were in use before the last restores, the newest first, for as long as ids from then are retained. */
+  beforeRestores(topic: Topic, retentionMs: number): bigint[] {
+    const known = this.#known.get(nameOf(topic));
+    if (known === undefined || retentionMs <= 0) return [];
+    const { erasures, restores } = known;
+    const term = erasures - (restores[0]?.base ?? 0n);
+    const sinceMs = this.#clock.now() - retentionMs - MARGIN_MS;
+    return restores.flatMap(({ atMs }, nth) => (atMs > sinceMs ? [term + (restores[nth + 1]?.base ?? 0n)] : []));
   }
 }
 

@@ -26,7 +26,7 @@ import { type OpenedWindow, RequestWindows, mayStore } from './window.ts';
 
 export interface IngestParts {
   readonly deduplicator: Pick<Deduplicator, 'reserve' | 'commit' | 'release'>;
-  readonly broker: Pick<Broker, 'publish' | 'bodyBytesMax' | 'leaseTerm'>;
+  readonly broker: Pick<Broker, 'publish' | 'bodyBytesMax' | 'leaseTerm' | 'leaseOwner'>;
   readonly tables: Tables;
   readonly clock: Clock;
   /** How long a claim is held. The duplicate window of the broker must be at least twice this time and a second (ING-6). */

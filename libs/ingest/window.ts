@@ -3,6 +3,7 @@ import type { Claim, ClaimedKey, Deduplicator } from '@tidemark/dedupe';
 import { type Clock, type Fault, type Tracer, asFault, assert } from '@tidemark/kernel';
 import { occurrenceKey, queueKey } from '@tidemark/wire';
 import type { Content, EndedRecord } from './answer.ts';
+import { carryOver } from './carry-over.ts';
 import type { RawRecord } from './decode.ts';
 import type { Erasures } from './erasures.ts';
 import type { Publication, WindowNotes } from './observe.ts';
@@ -148,7 +149,10 @@ export class RequestWindows {
   async #claim(ids: readonly RecordId[], erasures: bigint): Promise<ReadonlyMap<string, SharedId>> {
     if (ids.length === 0) return new Map();
     const keys = ids.map(({ key, fingerprint }) => ({ ...key, fingerprint, ...(erasures !== 0n && { erasures }) }));
-    const claims = await this.#parts.deduplicator.reserve(keys, this.#parts.leaseMs, this.#context.table.retentionMs);
+    const { retentionMs } = this.#context.table;
+    const earlier = this.#parts.erasures.beforeRestores(this.#topic, retentionMs);
+    const reserved = await this.#parts.deduplicator.reserve(keys, this.#parts.leaseMs, retentionMs);
+    const claims = earlier.length === 0 ? reserved : await carryOver(this.#parts, reserved, earlier, retentionMs);
     assert(claims.length === keys.length, `${claims.length} claims for ${keys.length} keys`);
     return new Map(ids.map((id, at) => [id.key.id, sharedId(id, claims[at]!)]));
   }

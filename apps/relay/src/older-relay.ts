@@ -22,7 +22,7 @@ export function guardingErasures(
   sleeper: Sleeper,
 ): OpStore {
   const isDrainedByOlder = async (tenant: string): Promise<boolean> =>
-    OLDER_OWNER.test((await broker.leaseOwner?.(`intake/${tenant}`)) ?? '') && (await broker.queues()).includes(tenant);
+    OLDER_OWNER.test((await broker.leaseOwner(`intake/${tenant}`)) ?? '') && (await broker.queues()).includes(tenant);
   return {
     ...log,
     async erase(stream) {

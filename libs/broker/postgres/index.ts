@@ -29,7 +29,7 @@ import {
   tooLarge,
 } from '../port.ts';
 import { PostgresConsumer } from './consume.ts';
-import { acquireLease, leaseTerm } from './leases.ts';
+import { acquireLease, leaseOwner, leaseTerm } from './leases.ts';
 import { Notifications } from './notify.ts';
 import { Publisher } from './publish.ts';
 import {
@@ -174,6 +174,10 @@ class PostgresBroker implements PostgresQueues {
   async acquireLease(name: string, owner: string, ttlMs: number): Promise<Lease | null> {
     checkWellFormed(name, 'lease name');
     return acquireLease(this.#connection, name, owner, ttlMs);
+  }
+
+  leaseOwner(name: string): Promise<string | null> {
+    return leaseOwner(this.#connection, name);
   }
 
   leaseTerm(name: string): Promise<bigint> {

@@ -29,3 +29,9 @@ export async function leaseTerm(connection: PostgresConnection, name: string): P
   const [row] = await connection.read<[bigint]>({ text, values: [Buffer.from(name)] });
   return row?.[0] ?? 0n;
 }
+
+export async function leaseOwner(connection: PostgresConnection, name: string): Promise<string | null> {
+  const text = `SELECT convert_from(owner, 'UTF8') FROM queue_leases WHERE name = $1`;
+  const [row] = await connection.read<[string]>({ text, values: [Buffer.from(name)] });
+  return row?.[0] ?? null;
+}

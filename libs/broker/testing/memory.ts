@@ -101,6 +101,11 @@ export class MemoryBroker implements Broker {
     return this.shared.leases.acquire(name, owner, ttlMs);
   }
 
+  async leaseOwner(name: string): Promise<string | null> {
+    this.#checkOpen();
+    return this.shared.leases.owner(name);
+  }
+
   async leaseTerm(name: string): Promise<bigint> {
     this.#checkOpen();
     return this.shared.leases.term(name);
@@ -231,6 +236,7 @@ export interface Holding {
 export class MemoryLeases {
   protected readonly held = new Map<string, Holding>();
   protected readonly terms = new Map<string, bigint>();
+  readonly #owners = new Map<string, string>();
   readonly #nowMs: () => number;
 
   constructor(nowMs: () => number) {
@@ -241,11 +247,16 @@ export class MemoryLeases {
     if (!this.isFree(name, owner)) return null;
     const holding: Holding = { owner, ttlMs, endsAtMs: this.#nowMs() + ttlMs };
     this.held.set(name, holding);
+    this.#owners.set(name, owner);
     this.terms.set(name, this.term(name) + 1n);
     return {
       renew: async () => this.renew(name, holding),
       release: async () => this.release(name, holding),
     };
+  }
+
+  owner(name: string): string | null {
+    return this.#owners.get(name) ?? null;
   }
 
   term(name: string): bigint {

@@ -98,6 +98,10 @@ export class ScriptedBroker implements Broker {
     return this.#inner.acquireLease(name, owner, ttlMs);
   }
 
+  leaseOwner(name: string): Promise<string | null> {
+    return this.#inner.leaseOwner(name);
+  }
+
   leaseTerm(name: string): Promise<bigint> {
     return this.#inner.leaseTerm(name);
   }

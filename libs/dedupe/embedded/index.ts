@@ -1,6 +1,7 @@
 import type { Clock, Random, Sleeper } from '@tidemark/kernel';
 import {
   type Claim,
+  type ClaimedKey,
   type DedupeKey,
   type Deduplicator,
   RunningCalls,
@@ -15,6 +16,8 @@ import {
   encodeCommit,
   encodeFingerprint,
   encodePrintedCommit,
+  encodeEvent,
+  eventKey,
   expiresAtNs,
   fingerprintKey,
 } from './format.ts';
@@ -75,7 +78,9 @@ class EmbeddedDeduplicator implements Deduplicator {
       const owned = claimedOf(claims).map(({ key, token }) => ({ key, stored: storedKeyOf(key), token }));
       if (owned.length === 0) return;
       const expiresNs = expiresAtNs(clock.now(), retentionMs);
-      await writes.write(owned.flatMap((id) => putsOf(id, expiresNs)));
+      const carried = claimedOf(claims).filter(({ isCarriedOver }) => isCarriedOver);
+      const events = carried.map((claim) => eventPut(claim, clock.now() + retentionMs));
+      await writes.write([...owned.flatMap((id) => putsOf(id, expiresNs)), ...events]);
       for (const { stored, token } of owned) pending.drop(stored, token);
     });
   }
@@ -96,6 +101,10 @@ class EmbeddedDeduplicator implements Deduplicator {
       () => this.#parts.level.close(),
     );
   }
+}
+
+function eventPut({ key, occurrence = 0 }: ClaimedKey, endsMs: number): Put {
+  return { type: 'put', key: eventKey(storedKeyOf(key)), value: encodeEvent({ occurrence, endsMs }) };
 }
 
 function putsOf({ key: { fingerprint }, stored }: StoredId, expiresNs: bigint): Put[] {

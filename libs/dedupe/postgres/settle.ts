@@ -8,7 +8,7 @@ import { CLAIMING, type StoreParts, giveBack, isTaken, newClaim, retentionOrZero
 /** The ids of one claim that a caller names. */
 interface Group {
   readonly claim: bigint;
-  /** Whether they are all that the claim took. */
+  /** Whether they are all that the claim took, with its occurrence. */
   readonly isWhole: boolean;
   readonly occurrence: number;
   readonly ids: readonly StoredId[];
@@ -101,14 +101,15 @@ const keysOf = (ids: readonly StoredId[]): Buffer => uuidArray(inOrder(ids).map(
 function groupsOf(claims: readonly ClaimedKey[]): Group[] {
   const byToken = new Map<string, Map<string, ClaimedKey>>();
   for (const one of claims) {
-    const ids = byToken.get(one.token) ?? new Map<string, ClaimedKey>();
-    byToken.set(one.token, ids.set(storedKeyOf(one.key), one));
+    const group = `${one.token}.${one.occurrence}`;
+    const ids = byToken.get(group) ?? new Map<string, ClaimedKey>();
+    byToken.set(group, ids.set(storedKeyOf(one.key), one));
   }
   const groups = [...byToken].map(([token, ids]): Group => {
     const [claim = '0', taken] = token.split('.');
-    const [{ occurrence = 0 } = {}] = ids.values();
+    const [{ occurrence = 0, isCarriedOver = false } = {}] = ids.values();
     const all = [...ids].map(([stored, { key }]) => ({ stored, key }));
-    return { claim: BigInt(claim), isWhole: ids.size === Number(taken), occurrence, ids: all };
+    return { claim: BigInt(claim), isWhole: ids.size === Number(taken) && !isCarriedOver, occurrence, ids: all };
   });
   return groups.sort((a, b) => (a.claim < b.claim ? -1 : 1));
 }

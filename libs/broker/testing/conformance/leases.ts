@@ -122,6 +122,17 @@ export const leaseCases: readonly BrokerCase[] = [
       equal(await a.leaseTerm('intake/acme'), 0n);
     },
   },
+  {
+    title: 'LIF-16: the last owner of a lease is known after it has released it, so that it can announce a restore',
+    kills: 'ownerOfTheHolder',
+    alsoFails: ['oneLeaseForAllNames'],
+    async run(harness) {
+      const [a, b] = await twoBrokers(harness);
+      equal(await b.leaseOwner('intake'), null);
+      await (await held(a, 'a')).release();
+      equal(await b.leaseOwner('intake'), 'a');
+    },
+  },
 ];
 
 async function twoBrokers(harness: BrokerHarness): Promise<[Broker, Broker]> {

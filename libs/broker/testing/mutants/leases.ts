@@ -69,6 +69,13 @@ export const leaseMutants: Readonly<Record<string, MemoryParts>> = {
       }
     },
   ),
+  ownerOfTheHolder: withLeases(
+    class extends MemoryLeases {
+      override owner(name: string): string | null {
+        return this.held.get(name)?.owner ?? null;
+      }
+    },
+  ),
   releaseFreesOthers: withLeases(
     class extends MemoryLeases {
       override release(name: string): void {

@@ -1,5 +1,5 @@
 import { deepEqual } from 'node:assert/strict';
-import type { DedupeKey, Deduplicator } from '../../port.ts';
+import { type Claim, claimedOf, type DedupeKey, type Deduplicator } from '../../port.ts';
 import { type DedupeCase, LEASE_MS, RETENTION_MS, SLACK_MS, claimOf, commitKey, keyOf } from './harness.ts';
 
 const HIGHEST = 2n ** 56n - 1n;
@@ -29,6 +29,26 @@ export const fingerprintCases: readonly DedupeCase[] = [
       time.advance(RETENTION_MS + SLACK_MS);
       await client.commit([await claimOf(client, printed('d', 4n)), await claimOf(client, keyOf('e'))], RETENTION_MS);
       deepEqual(await fingerprintsOf(client, ...'ade'), [HIGHEST, 4n, undefined]);
+    },
+  },
+  {
+    title: 'LIF-16: a duplicate carries the occurrence that was carried over to its claim',
+    kills: 'keepsBegunOccurrence',
+    async run({ open }) {
+      const client = await open();
+      const reserve = (...ids: string[]) =>
+        client.reserve(
+          ids.map((id) => keyOf(id)),
+          LEASE_MS,
+          RETENTION_MS,
+        );
+      const [alone, first, second] = claimedOf([...(await reserve('a')), ...(await reserve('b', 'c'))]);
+      const carried = [alone!, second!].map((claim): Claim => ({ ...claim, occurrence: 7, isCarriedOver: true }));
+      await client.commit([first!, ...carried], RETENTION_MS);
+      const occurrences = (await reserve('a', 'b', 'c')).map(
+        (claim) => claim.status === 'duplicate' && claim.occurrence,
+      );
+      deepEqual(occurrences, [7, first!.occurrence, 7]);
     },
   },
 ];

@@ -78,6 +78,13 @@ const storeMutants: Readonly<Record<string, MemoryParts>> = {
       override fingerprintOf(): undefined {}
     },
   ),
+  keepsBegunOccurrence: withStore(
+    class extends MemoryDedupeStore {
+      override commit(...[stored, token, retentionMs, occurrence, fingerprint]: Commit): void {
+        super.commit(stored, token, retentionMs, this.begun.get(stored)?.occurrence ?? occurrence, fingerprint);
+      }
+    },
+  ),
   forgetsByCount: withStore(
     class extends MemoryDedupeStore {
       override commit(...commit: Commit): void {

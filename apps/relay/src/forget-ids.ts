@@ -1,0 +1,36 @@
+import type { Broker } from '@tidemark/broker';
+import { asFault } from '@tidemark/kernel';
+import type { LifetimeParts, Timelines } from '@tidemark/lifetime';
+
+const EVERY_MS = 5000;
+
+/**
+ * Makes ingest forget the ids from before the newest timeline, which would call a lost record a duplicate (LIF-16). It
+ * does so at once, and answers the work that repeats it: the log may fail over, and the broker may lose the news.
+ */
+export async function forgetIdsOfRestores(
+  broker: Pick<Broker, 'acquireLease' | 'leaseOwner'>,
+  timelines: Pick<Timelines, 'base'>,
+  { clock, sleeper, log }: Pick<LifetimeParts, 'clock' | 'sleeper' | 'log'>,
+): Promise<(signal: AbortSignal) => Promise<void>> {
+  let announcedBase = 0n;
+  const announce = async (): Promise<void> => {
+    const { base } = timelines;
+    if (base === 0n) return;
+    try {
+      const { announceRestore } = await import('@tidemark/broker');
+      if (await announceRestore(broker, { base, atMs: clock.now() }))
+        log.info({}, 'ingest forgets the ids from before the restore: lost records can be posted again');
+      announcedBase = base;
+    } catch (thrown) {
+      if (base === announcedBase) return;
+      const reason = asFault(thrown).message;
+      log.warn({ reason }, 'ingest may not know of the restore yet, and call lost records duplicates: trying again');
+    }
+  };
+  await announce();
+  return async (signal) => {
+    await sleeper.sleep(EVERY_MS, signal);
+    for (; !signal.aborted; await sleeper.sleep(EVERY_MS, signal)) await announce();
+  };
+}
