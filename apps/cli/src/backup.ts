@@ -1,7 +1,19 @@
-import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
 import type Database from 'better-sqlite3';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
+import { BACKUP_NOTE, type BackupNote } from '@tidemark/stores/backup-note';
 import { opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
 import { markAsCopy } from '@tidemark/stores/maintenance';
 import type { Call, Command } from './command.ts';
@@ -12,8 +24,10 @@ export const backup: Command = {
   args: 'FOLDER',
   notes: [
     'Set TIDEMARK_DATA, RELAY_SQLITE_FILE, RELAY_STORE and TIDEMARK_STORE as for the services.',
-    'A log in Postgres or DynamoDB is not copied: back it up there. To restore, start with TIDEMARK_DATA=FOLDER.',
-    'The copy is marked: a relay that starts on it gives much higher seqs, so the cursors of clients stay valid.',
+    'A log in Postgres or DynamoDB is not copied: back it up there.',
+    'The archive is not copied either, and has the only copy of cut ops: copy it too, after everything else.',
+    'To restore, run tidemark restore FOLDER. Do not start the services in FOLDER: they would change it.',
+    'Example: tidemark backup /backups/today && cp -a /var/lib/tidemark-archive /backups/today-archive',
   ],
   run,
 };
@@ -27,6 +41,28 @@ async function run({ args: [given], json }: Call): Promise<void> {
     await withProgress((report) => backUp(stores, folder, json, report), json ? process.stderr : process.stdout);
   } catch (error) {
     throw new Problem(`the backup failed and left an unusable ${folder}.unfinished: ${messageOf(error)}`);
+  }
+  await remindOfArchive(folder, json);
+}
+
+/** The log knows that it has an archive also where this command was not given the setting. */
+async function remindOfArchive(folder: string, json: boolean): Promise<void> {
+  const archive =
+    process.env.TIDEMARK_ARCHIVE ||
+    ((await hasArchive(opLogFile({ TIDEMARK_DATA: folder }))) ? 'TIDEMARK_ARCHIVE' : null);
+  if (archive === null) return;
+  if (json) sayJson({ not_copied: 'archive', store: archive });
+  else say(`the archive in ${archive} is not copied, and has the only copy of cut ops: copy it too, after the log`);
+}
+
+async function hasArchive(log: string): Promise<boolean> {
+  if (!existsSync(log)) return false;
+  const { default: Sqlite } = await import('better-sqlite3');
+  const db = new Sqlite(log);
+  try {
+    return db.prepare(`SELECT 1 FROM log_lifetime WHERE state ->> 'run' > 0`).get() !== undefined;
+  } finally {
+    db.close();
   }
 }
 
@@ -86,7 +122,7 @@ function freeze(Sqlite: typeof Database, stores: readonly Store[]) {
 }
 
 /** SQLite does not sync a copy to disk. */
-function sync(file: string): void {
+export function sync(file: string): void {
   const handle = openSync(file, 'r');
   fsyncSync(handle);
   closeSync(handle);
@@ -114,7 +150,19 @@ async function backUp(stores: readonly Store[], folder: string, json: boolean, r
     if (json) sayJson({ file, bytes });
     else say(`${file}  ${(bytes / 1e6).toFixed(1)} MB`);
   }
+  writeNote(stores, unfinished, folder);
   sync(unfinished);
   renameSync(unfinished, folder);
   sync(path.dirname(folder));
+}
+
+function writeNote(stores: readonly Store[], unfinished: string, folder: string): void {
+  const log = stores.find(({ mark }) => mark !== undefined);
+  const note: BackupNote = {
+    folder: path.join(realpathSync(path.dirname(folder)), path.basename(folder)),
+    files: stores.map(({ place }) => place),
+    log: log === undefined ? null : path.resolve(log.file),
+    archive: process.env.TIDEMARK_ARCHIVE || null,
+  };
+  writeFileSync(path.join(unfinished, BACKUP_NOTE), `${JSON.stringify(note)}\n`, { flush: true });
 }

@@ -84,7 +84,10 @@ class Verification {
   /** What no look at a listed stream shows. */
   async #log(): Promise<void> {
     const { args, json } = this.#call;
-    const problem = await archiveProblem(this.#parts).catch((error: unknown) => this.#notChecked('the archive', error));
+    const mayBeCopy = this.#call.flags.has('leave-archive');
+    const problem = await archiveProblem(this.#parts, mayBeCopy).catch((error: unknown) =>
+      this.#notChecked('the archive', error),
+    );
     if (problem) {
       this.#sum.findings++;
       if (json) sayJson({ problem });

@@ -22,6 +22,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command | Group>>> = {
   fold: async () => (await import('./fold.ts')).fold,
   log: async () => (await import('./log.ts')).log,
   backup: async () => (await import('./backup.ts')).backup,
+  restore: async () => (await import('./restore.ts')).restore,
   token: async () => (await import('./token.ts')).token,
   tables: async () => (await import('./tables.ts')).tables,
   context: async () => (await import('./contexts.ts')).context,

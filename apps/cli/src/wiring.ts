@@ -5,7 +5,7 @@ import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/
 import { openArchive } from '@tidemark/stores/archive';
 import { viewsFile } from '@tidemark/stores/files';
 import { createDynamodbTables, type CreatedTable, type DynamoDBClient } from '@tidemark/stores/maintenance';
-import { openOpLog, readerConfig } from '@tidemark/stores/op-log';
+import { openOpLog, readerConfig, writerConfig } from '@tidemark/stores/op-log';
 import { type StoreParts, withoutWaiting } from '@tidemark/stores/parts';
 import { type CommandSettings, commandSettings, OP_LOGS, VIEW_STORES } from '@tidemark/stores/settings';
 import { openViews } from '@tidemark/stores/views';
@@ -38,6 +38,18 @@ export async function openLog(env: NodeJS.ProcessEnv): Promise<LifetimeParts> {
     throw new Error('TIDEMARK_ARCHIVE: must be file:///absolute/path or s3://bucket/prefix');
   const { opStore, lifetime } = await openOpLog(config, PARTS, () => NO_METRICS);
   return { ...WORLD, database: opStore, lifetime, archive };
+}
+
+/** Opens the log and the archive as a relay does. */
+export async function openLogToWrite(env: NodeJS.ProcessEnv, log: LifetimeParts['log']): Promise<LifetimeParts> {
+  const file = env.DATABASE_URL_FILE;
+  const settings = commandSettings(file ? { ...env, DATABASE_URL: readFileSync(file, 'utf8').trim() } : env);
+  if (!OP_LOGS.includes(settings.RELAY_STORE)) throw new Error(`RELAY_STORE: must be one of ${OP_LOGS.join(', ')}`);
+  const archive = await openArchive(settings, PARTS);
+  if (archive === null && settings.TIDEMARK_ARCHIVE !== undefined)
+    throw new Error('TIDEMARK_ARCHIVE: must be file:///absolute/path or s3://bucket/prefix');
+  const { opStore, lifetime } = await openOpLog(writerConfig(settings, archive !== null), PARTS, () => NO_METRICS);
+  return { ...WORLD, log, database: opStore, lifetime, archive };
 }
 
 /** Opens the views of the fold-worker. Returns null if there are none. */

@@ -23,6 +23,8 @@ import { relayPostgres } from '@tidemark/stores/settings';
 import { parseStreamName } from '@tidemark/wire';
 import { AppModule } from './app.module.ts';
 import { type RelaySettings, usesOf } from './config.ts';
+import { refuseBackup } from './backup-folder.ts';
+import { forgetIdsOfRestores } from './forget-ids.ts';
 import { openFormerBroker } from './former-broker.ts';
 import { openLifetime } from './lifetime.ts';
 import { guardingErasures, newOwner } from './older-relay.ts';
@@ -38,6 +40,7 @@ import { relayScale } from './scale.ts';
 
 /** Opens the stores of the relay and builds its flows on them. */
 export async function openRelay(settings: RelaySettings, parts: ServiceParts): Promise<OpenService> {
+  refuseBackup(settings, parts.log);
   const cuts = (settings.RELAY_RETENTION_FILE ?? settings.TIDEMARK_ARCHIVE) !== undefined;
   const store = await openOpLog(writerConfig(settings, cuts), parts, () => dynamodbMetrics(parts.metrics));
   const archive = await openArchive(settings, parts);
@@ -57,6 +60,7 @@ export async function openRelay(settings: RelaySettings, parts: ServiceParts): P
   const wakeups = openWakeups(store, broker, settings, parts);
   const logs = { queued: wakingAppends(life.eventLog, wakeups), replayed: wakingAppends(life.replayLog, wakeups) };
   const events = settings.RELAY_INTAKE && broker !== null ? await openEvents(broker, logs, settings, parts) : null;
+  const forgetting = events && broker && (await forgetIdsOfRestores(broker, life.timelines, parts));
   const module = AppModule.create({
     opStore: events === null || broker === null ? opStore : guardingErasures(opStore, broker, parts.sleeper),
     lifetime: life.parts,
@@ -86,6 +90,7 @@ export async function openRelay(settings: RelaySettings, parts: ServiceParts): P
       (signal) => Promise.race([store.failed ?? aborted(signal), aborted(signal)]),
       (signal) => wakeups.run(signal),
       ...life.background,
+      ...(forgetting === null ? [] : [forgetting]),
       ...(events === null ? [] : [(signal: AbortSignal) => events.intake.run(signal)]),
     ],
     close: async () => {

@@ -4,14 +4,15 @@ import { isOlder, obstacle, OLDER, readMarker } from '../retention/ownership.ts'
 
 /**
  * What is wrong between a log and its archive, such as a restore without `recover` (LIF-17); null: nothing. A backup that no relay has run on is
- * only behind. Writes nothing. Throws if it cannot check.
+ * only behind. Writes nothing. Throws if it cannot check. `mayBeCopy`: the log is meant to leave the archive to its original.
  */
-export async function archiveProblem({ archive, lifetime }: LifetimeParts): Promise<string | null> {
+export async function archiveProblem({ archive, lifetime }: LifetimeParts, mayBeCopy = false): Promise<string | null> {
   const before = await lifetime.log();
   if (archive === null || before === null) return null;
   try {
     const [marker, log] = [await readMarker(archive), (await lifetime.log())!];
     if (marker === null && log.run === 0) return null;
+    if (mayBeCopy && marker?.id === log.id) return null;
     return obstacle({ ...log, run: Infinity }, marker) ?? (isOlder(before, marker) ? OLDER : null);
   } catch (thrown) {
     if (asFault(thrown).code !== 'corrupt') throw thrown;

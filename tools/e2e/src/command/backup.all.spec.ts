@@ -88,7 +88,7 @@ test('a backup leaves out a file that is not the log in force, and says where th
     const said = await operatorCommand('backup', { ...process.env, TIDEMARK_DATA: data, [setting]: 'postgres' })(copy);
     const where = 'the log is in postgres and is not copied';
     expect(said).toMatchObject({ code: 0, stdout: expect.stringContaining(where) });
-    expect(readdirSync(copy)).toEqual(['queue']);
+    expect(readdirSync(copy)).toEqual(['backup.json', 'queue']);
   }
 }, 120_000);
 

@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs';
+import { renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { dumpAndRestore } from '@tidemark/tools-services';
@@ -52,8 +52,9 @@ export interface Installation {
 }
 
 export async function backedUp(env: NodeJS.ProcessEnv): Promise<NodeJS.ProcessEnv> {
-  const TIDEMARK_DATA = path.join(newFolder(), 'copy');
-  expect(await tidemarkLog(env, 'backup', TIDEMARK_DATA)).toMatchObject({ code: 0 });
+  const [backup, TIDEMARK_DATA] = [path.join(newFolder(), 'backup'), path.join(newFolder(), 'copy')];
+  expect(await tidemarkLog(env, 'backup', backup)).toMatchObject({ code: 0 });
+  renameSync(backup, TIDEMARK_DATA);
   return { ...env, TIDEMARK_DATA };
 }
 

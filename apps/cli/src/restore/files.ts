@@ -1,0 +1,148 @@
+// Copies a backup into the data folder. No file of the backup is opened as a database, because that may change it.
+import { chmodSync, existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
+import { copyFile } from 'node:fs/promises';
+import path from 'node:path';
+import Sqlite from 'better-sqlite3';
+import { type BackupNote, readBackupNote } from '@tidemark/stores/backup-note';
+import { opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
+import { markAsCopy } from '@tidemark/stores/maintenance';
+import type { CommandSettings } from '@tidemark/stores/settings';
+import { sync } from '../backup.ts';
+import type { Call } from '../command.ts';
+import { holdFolder } from '../data-folder.ts';
+import { messageOf, say, sayJson, withProgress } from '../terminal.ts';
+
+interface Copy {
+  readonly from: string;
+  readonly to: string;
+  readonly isLog: boolean;
+}
+
+/** The files of one database. Those that another database has left would be applied to the copy, and undo the restore. */
+const ENDINGS = ['', '-wal', '-shm', '-journal'];
+
+/** If it rejects, no store is in place. */
+export async function copyBackup(folder: string, settings: CommandSettings, { flags, json }: Call): Promise<void> {
+  const backup = { TIDEMARK_DATA: folder };
+  const log = { from: opLogFile(backup), to: opLogFile(settings, settings.RELAY_SQLITE_FILE), isLog: true };
+  const all = [
+    { from: queueFile(backup), to: queueFile(settings), isLog: false },
+    { from: viewsFile(backup), to: viewsFile(settings), isLog: false },
+    log,
+  ];
+  const copies = all.filter(({ from }) => existsSync(from));
+  const note = readBackupNote(folder);
+  refuseIncomplete(folder, note, copies, settings.RELAY_STORE);
+  refuseUsed(folder, all, settings.TIDEMARK_DATA);
+  if (!flags.has('leave-archive')) refuseBesideOriginal(note, settings.TIDEMARK_ARCHIVE);
+  await holdFolder(settings.TIDEMARK_DATA);
+  try {
+    await withProgress(async (report) => {
+      for (const copy of copies) {
+        report(`copying ${copy.from}`);
+        await stage(copy);
+      }
+    });
+  } catch (error) {
+    for (const { to } of copies) removeStaged(to);
+    throw error;
+  }
+  for (const { to } of copies) renameSync(staged(to), to);
+  for (const { to: file } of copies) {
+    sync(path.dirname(file));
+    const bytes = statSync(file).size;
+    if (json) sayJson({ file, bytes });
+    else say(`${file}  ${(bytes / 1e6).toFixed(1)} MB`);
+  }
+}
+
+function refuseIncomplete(folder: string, note: BackupNote | null, copies: readonly Copy[], store: string): void {
+  if (folder.endsWith('.unfinished')) throw new Error(`${folder} is a backup that has failed: give another one`);
+  const missing = note?.files.filter((name) => !existsSync(path.join(folder, name))) ?? [];
+  if (missing.length > 0)
+    throw new Error(`the backup in ${folder} has lost ${missing.join(' and ')}: fetch all of its files`);
+  if (copies.length === 0) throw new Error(`found no backup in ${folder}: give a folder that tidemark backup has made`);
+  const hasLog = copies.some(({ isLog }) => isLog);
+  if (hasLog && store !== 'sqlite')
+    throw new Error(`the backup has a log in SQLite, but RELAY_STORE or TIDEMARK_STORE says ${store}: correct that`);
+  if (!hasLog && store === 'sqlite')
+    throw new Error(`${folder} has no relay.sqlite: fetch it, or set RELAY_STORE if the log is in another database`);
+}
+
+/** The embedded ids may stay: they do not count after a restore, but tell which op id a record had. */
+function refuseUsed(folder: string, all: readonly Copy[], data: string): void {
+  const backup = realpathSync(folder) + path.sep;
+  if (all.some(({ to }) => realPathOf(to).startsWith(backup)))
+    throw new Error(`the stores would be put into the backup ${folder}: set TIDEMARK_DATA to another folder`);
+  const used = all.flatMap(({ to }) => ENDINGS.map((ending) => to + ending)).filter((file) => existsSync(file));
+  if (used.length > 0)
+    throw new Error(
+      `${path.resolve(data)} has been used (${used.join(', ')}): stop the services and move it away, or set TIDEMARK_DATA to a new folder`,
+    );
+}
+
+/** Also of a file that does not exist yet. */
+function realPathOf(file: string): string {
+  return existsSync(file) ? realpathSync(file) : path.join(realPathOf(path.dirname(file)), path.basename(file));
+}
+
+/** Only an original on this host can be seen. */
+function refuseBesideOriginal(note: BackupNote | null, archive: string | undefined): void {
+  if (archive === undefined || !note?.log || (note.archive ?? archive) !== archive) return;
+  if (isOpenElsewhere(note.log))
+    throw new Error(
+      `the original log ${note.log} is in use, and would lose its archive: stop its services, or add --leave-archive`,
+    );
+}
+
+/** Whether another process has the database open. Each one holds a shared lock for as long as it has. */
+export function isOpenElsewhere(file: string): boolean {
+  if (!existsSync(file) || !existsSync(`${file}-shm`)) return false;
+  const db = new Sqlite(file, { timeout: 0 });
+  try {
+    db.exec('PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; ROLLBACK');
+    return false;
+  } catch (error) {
+    // A damaged original is the usual reason for a restore.
+    return String((error as { code?: unknown }).code).startsWith('SQLITE_BUSY');
+  } finally {
+    db.close();
+  }
+}
+
+const staged = (file: string): string => `${file}.restoring`;
+
+function removeStaged(file: string): void {
+  for (const ending of ENDINGS) rmSync(staged(file) + ending, { force: true });
+}
+
+/** Makes a checked copy beside its place. The copy of a stopped data folder may have its newest commits in a `-wal` file. */
+async function stage({ from, to, isLog }: Copy): Promise<void> {
+  mkdirSync(path.dirname(to), { recursive: true });
+  removeStaged(to);
+  const endings = ['', '-wal'].filter((ending) => existsSync(from + ending));
+  const versions = () => endings.map((ending) => statSync(from + ending).mtimeMs).join();
+  const before = versions();
+  for (const ending of endings) {
+    await copyFile(from + ending, staged(to) + ending);
+    // A backup is often read-only.
+    chmodSync(staged(to) + ending, statSync(from + ending).mode | 0o600);
+  }
+  if (versions() !== before) throw new Error(`${from} is in use: give a folder that tidemark backup has made`);
+  const db = new Sqlite(staged(to));
+  try {
+    const verdict = db.pragma('quick_check(1)', { simple: true });
+    if (verdict !== 'ok') throw new Error(String(verdict));
+    if (db.prepare('SELECT 1 FROM sqlite_schema').get() === undefined) throw new Error('it is empty');
+    // So that a relay recognises the copy even if this command is killed before it has begun a timeline.
+    if (isLog && hasLifetime(db)) db.exec(await markAsCopy());
+  } catch (error) {
+    throw new Error(`${from} cannot be used (${messageOf(error)}): give another backup`, { cause: error });
+  } finally {
+    db.close();
+  }
+  sync(staged(to));
+}
+
+const hasLifetime = (db: Sqlite.Database): boolean =>
+  db.prepare(`SELECT 1 FROM sqlite_schema WHERE name = 'log_lifetime'`).get() !== undefined;

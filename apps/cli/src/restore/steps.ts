@@ -1,0 +1,102 @@
+// The steps of `tidemark restore`: copy the files, begin a timeline, recover from the archive, verify.
+import { randomUUID } from 'node:crypto';
+import { existsSync, realpathSync } from 'node:fs';
+import path from 'node:path';
+import { type LifetimeParts, recogniseCopy, recover } from '@tidemark/lifetime';
+import { readBackupNote } from '@tidemark/stores/backup-note';
+import { opLogFile } from '@tidemark/stores/files';
+import { type CommandSettings, commandSettings } from '@tidemark/stores/settings';
+import type { Call } from '../command.ts';
+import { verify } from '../log-verify.ts';
+import { complain, EXIT, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../terminal.ts';
+import { openLogToWrite } from '../wiring.ts';
+import { copyBackup, isOpenElsewhere } from './files.ts';
+
+/** No service runs yet, so `verify` need not spare the stores. */
+const VERIFY_MIB_PER_SEC = '100000';
+
+export async function restoreAll(call: Call): Promise<number> {
+  const { args, flags, json } = call;
+  const [folder] = args;
+  if ((folder === undefined) !== flags.has('in-place'))
+    throw usage('give the folder of a backup, or --in-place if the stores are back already; see --help');
+  const settings = commandSettings(process.env);
+  try {
+    if (folder === undefined) refuseInPlace(settings);
+    else await copyBackup(path.resolve(folder), settings, call);
+  } catch (error) {
+    throw new Problem(`nothing was restored: ${messageOf(error)}`);
+  }
+  let isClean: boolean;
+  try {
+    isClean = await withProgress((report) => takeOver(call, report));
+  } catch (error) {
+    throw new Problem([
+      `the restore is not finished: ${messageOf(error)}`,
+      'when that is mended, go on with: tidemark restore --in-place',
+    ]);
+  }
+  const verifying = { ...call, args: [], values: { rate: VERIFY_MIB_PER_SEC } };
+  const code = (await verify(verifying)) || (isClean ? EXIT.ok : EXIT.failed);
+  if (code !== EXIT.ok) complain('restored, but look at the lines above before you start the services');
+  else if (!json) say('restored and verified: start the services, then post again what was sent after the backup');
+  return code;
+}
+
+function refuseInPlace(settings: CommandSettings): void {
+  if (settings.RELAY_STORE !== 'sqlite') return;
+  const file = opLogFile(settings, settings.RELAY_SQLITE_FILE);
+  if (!existsSync(file)) throw new Error(`found no ${file}: set TIDEMARK_DATA or TIDEMARK_STORE as for the relay`);
+  const folder = path.dirname(realpathSync(file));
+  if (readBackupNote(folder)?.folder === folder)
+    throw new Error(`${folder} is a backup: run tidemark restore ${folder} with another TIDEMARK_DATA`);
+  if (isOpenElsewhere(file)) throw new Error(`${file} is in use: stop the services`);
+}
+
+/** What a relay does at its first start on a copy, and `tidemark log recover`. False: it has printed a warning. */
+async function takeOver(call: Call, report: Progress): Promise<boolean> {
+  const parts = await openLogToWrite(process.env, { info() {}, warn: printWarning });
+  const { database, lifetime, archive } = parts;
+  try {
+    await lifetime.enable();
+    const log = await lifetime.log();
+    const leavesArchive = call.flags.has('leave-archive');
+    if (archive === null && !leavesArchive && log !== null && log.run > 0)
+      throw new Error('this log has an archive: set TIDEMARK_ARCHIVE, or add --leave-archive to do without it');
+    // Most likely the settings name another database than the one that was restored.
+    if (call.flags.has('in-place') && archive === null && (await database.streams(null, 1)).length === 0)
+      throw new Error('the log has no ops: restore the database first, and set the stores as for the relay');
+    report('beginning a timeline');
+    // As a new RELAY_RESTORED, because a snapshot or base backup does not look like a copy.
+    await recogniseCopy(parts, `tidemark restore ${randomUUID()}`);
+    if (archive === null || leavesArchive) return true;
+    return await recoverAll(call, parts, report);
+  } finally {
+    await archive?.close();
+    await database.close();
+  }
+}
+
+function printWarning(fields: object, message: string): void {
+  const details = Object.entries(fields).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`);
+  complain(message + details.join(''));
+}
+
+async function recoverAll({ values, flags, json }: Call, parts: LifetimeParts, report: Progress): Promise<boolean> {
+  const request = { adopt: values.adopt, skipsMissing: flags.has('skip-missing') };
+  const sum = { appended: 0, erased: 0 };
+  let isClean = true;
+  let after: string | undefined;
+  do {
+    const step = await recover(parts, { ...request, after });
+    sum.appended += step.appended;
+    sum.erased += step.erased;
+    for (const warning of step.warnings) complain(warning);
+    isClean &&= step.warnings.length === 0;
+    report(`${step.done} of ${step.total} streams, ${sum.appended} ops appended`, step.done / (step.total || 1));
+    after = step.next ?? undefined;
+  } while (after !== undefined);
+  if (json) sayJson(sum);
+  else say(`this log owns the archive; ops appended from it: ${sum.appended}, erasures repeated: ${sum.erased}`);
+  return isClean;
+}
