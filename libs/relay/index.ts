@@ -1,3 +1,4 @@
+export { CursorWatch } from './cursor-watch.ts';
 export { DeadLetters } from './dead-letters.ts';
 export { eventOp } from './event-op.ts';
 export { type EventIntake, Intake, type IntakeOptions, MigratingIntake } from './intake.ts';

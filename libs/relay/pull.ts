@@ -2,6 +2,7 @@ import { type Clock, Fault, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
 import { type Events, LiveTail, type LiveTailOptions, type TailPage, type WaitingReader } from '@tidemark/kernel/tail';
 import type { OpStore } from '@tidemark/op-store';
 import { encodePage } from '@tidemark/wire';
+import type { CursorWatch } from './cursor-watch.ts';
 import type { Wakeups } from './wakeups.ts';
 
 export interface PullServiceOptions extends LiveTailOptions {
@@ -10,6 +11,8 @@ export interface PullServiceOptions extends LiveTailOptions {
   readonly clock: Clock;
   /** Whether pulls too answer `above_head`, as event streams always do. */
   readonly strictCursor: boolean;
+  /** Is told of cursors above the head, whatever their readers get. */
+  readonly cursors?: CursorWatch | undefined;
   /** Where the log was restored, if its store can tell. No op is appended at or below `base`. */
   readonly timelines?:
     | {
@@ -63,10 +66,17 @@ export class PullService {
     if (limit === 0) return { kind: 'page', page: { bytes: encodePage([], since), next: since } };
     const startedAtMs = this.#options.clock.monotonic();
     const page = await this.#pages.read(stream, since, limit);
-    if (page.next !== since) return { kind: 'page', page };
-    if (this.#options.strictCursor) {
+    const { strictCursor, cursors } = this.#options;
+    if (page.next !== since) {
+      cursors?.right(stream, page.next);
+      return { kind: 'page', page };
+    }
+    if (strictCursor) {
       const above = await this.#aboveHead(stream, since);
       if (above !== null) return above;
+    } else if (cursors?.isKnown(stream, since) === false) {
+      // Only for the report: the page is right without it.
+      await this.#aboveHead(stream, since).catch(() => null);
     }
     if (waitMs === 0) return { kind: 'page', page };
     const reader = await this.#options.wakeups.wait(stream, gone);
@@ -88,7 +98,10 @@ export class PullService {
     for (;;) {
       const seen = reader.wakeups;
       const page = await this.#pages.shared(stream, since, limit);
-      if (page.next !== since) reader.delivered();
+      if (page.next !== since) {
+        reader.delivered();
+        this.#options.cursors?.right(stream, page.next);
+      }
       const leftMs = endsAtMs - this.#options.clock.monotonic();
       if (page.next !== since || leftMs <= 0 || reader.hasEnded) return page;
       await reader.next(seen, leftMs);
@@ -136,11 +149,18 @@ export class PullService {
     return lostAfter === null ? {} : { lostAfter };
   }
 
+  async #aboveHead(stream: string, cursor: bigint): Promise<AboveHead | null> {
+    const above = await this.#compareWithHead(stream, cursor);
+    if (above !== null) this.#options.cursors?.aboveHead(stream, cursor, above.head);
+    else if (cursor > 0n) this.#options.cursors?.right(stream, cursor);
+    return above;
+  }
+
   /**
    * Checks a cursor after which a read found nothing. On some stores the head lags behind ops that readers were given already; then the op
    * at the cursor is still readable, and the cursor is right.
    */
-  async #aboveHead(stream: string, cursor: bigint): Promise<AboveHead | null> {
+  async #compareWithHead(stream: string, cursor: bigint): Promise<AboveHead | null> {
     const { opStore, timelines } = this.#options;
     if (cursor <= 0n) return null;
     const head = await opStore.head(stream);

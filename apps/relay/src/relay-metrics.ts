@@ -29,6 +29,14 @@ export function liveTailMetrics(metrics: Metrics) {
   return { dropped: () => dropped.inc() };
 }
 
+export function cursorMetrics(metrics: Metrics) {
+  const above = metrics.counter(
+    'tidemark_cursors_above_head_total',
+    'Pulls and event streams whose cursor was above the head of their stream.',
+  );
+  return { aboveHead: () => above.inc() };
+}
+
 export function pushMetrics(metrics: Metrics): StreamWriterOptions['metrics'] {
   const rounds = metrics.histogram(
     'tidemark_push_round_pushes',

@@ -2,6 +2,7 @@ import type { Broker, Topic } from '@tidemark/broker';
 import type { Timelines } from '@tidemark/lifetime';
 import type { OpStore } from '@tidemark/op-store';
 import {
+  CursorWatch,
   DeadLetters,
   type EventIntake,
   type EventLog,
@@ -29,6 +30,7 @@ import { openFormerBroker } from './former-broker.ts';
 import { openLifetime } from './lifetime.ts';
 import { guardingErasures, newOwner } from './older-relay.ts';
 import {
+  cursorMetrics,
   dynamodbMetrics,
   intakeMetrics,
   liveTailMetrics,
@@ -149,6 +151,7 @@ function openPulls(
     opStore,
     wakeups,
     timelines,
+    cursors: new CursorWatch({ ...parts, metrics: cursorMetrics(parts.metrics) }),
     strictCursor: settings.RELAY_STRICT_CURSOR,
     heartbeatMs: settings.RELAY_TAIL_HEARTBEAT_MS,
     slowMs: 1000 * settings.RELAY_TAIL_SLOW_SECS,

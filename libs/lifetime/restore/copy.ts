@@ -32,6 +32,11 @@ export async function recogniseCopy(parts: LifetimeParts, restored: string | und
     await mayFork(parts);
   }
   if (hasBegun) log.warn({}, 'the log was restored: a new timeline begins, and new ops get much higher seqs');
+  else if (restored !== undefined)
+    log.warn(
+      { restored },
+      'the log knows this value of RELAY_RESTORED, so it has no effect: remove it, or set a new one if the log was restored again',
+    );
 }
 
 /** A damaged file must not stop the appends to its stream. An archive that is away does, until it is back. */

@@ -4,6 +4,7 @@ import { MemoryBroker, MemoryQueues } from '@tidemark/broker/testing';
 import type { EventSink } from '@tidemark/kernel/tail';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpLog, MemoryOpStore, anOp } from '@tidemark/op-store/testing';
+import { CursorWatch } from '../cursor-watch.ts';
 import { type Page, PullService } from '../pull.ts';
 import { Wakeups, wakingAppends } from '../wakeups.ts';
 
@@ -57,7 +58,14 @@ export class World {
       readersMax = 100,
       indexed = true,
     } = options;
-    const counts = { waiting: 0, dropped: 0, delivered: [] as number[], woken: [] as string[], warnings: 0 };
+    const counts = {
+      waiting: 0,
+      dropped: 0,
+      delivered: [] as number[],
+      woken: [] as string[],
+      warnings: 0,
+      aboveHead: 0,
+    };
     const { time } = this;
     const random = new SeededRandom(this.#seed++);
     const log = { warn: () => void counts.warnings++ };
@@ -67,11 +75,13 @@ export class World {
       woken: (source: string) => void counts.woken.push(source),
       delivered: (ms: number) => void counts.delivered.push(ms),
       dropped: () => void counts.dropped++,
+      aboveHead: () => void counts.aboveHead++,
     };
     const bounds = { readersMax, pollMs: POLL_MS, notifiedPollMs: NOTIFIED_POLL_MS };
     const wakeups = new Wakeups({ ...parts, ...bounds, changes: indexed ? store : null, broker, metrics });
     const live = { heartbeatMs: HEARTBEAT_MS, slowMs: SLOW_MS };
-    const pulls = new PullService({ ...parts, ...live, wakeups, metrics, strictCursor });
+    const cursors = new CursorWatch({ ...parts, metrics });
+    const pulls = new PullService({ ...parts, ...live, wakeups, metrics, cursors, strictCursor });
     const appends = wakingAppends(store, wakeups);
     const append = (stream: string, ...ids: string[]) =>
       appends.append(

@@ -34,6 +34,7 @@ export const fingerprintCases: readonly DedupeCase[] = [
   {
     title: 'LIF-16: a duplicate carries the occurrence that was carried over to its claim',
     kills: 'keepsBegunOccurrence',
+    alsoFails: ['commitForgetsItsEvent'],
     async run({ open }) {
       const client = await open();
       const reserve = (...ids: string[]) =>

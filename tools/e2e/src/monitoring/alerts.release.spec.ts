@@ -181,6 +181,11 @@ fault('the fold-worker is killed again and again', ['TidemarkRestarting'], {
   });
 }
 
+fault('a reader has a cursor that the log has lost', ['TidemarkCursorsAboveHead'], {
+  at: 'embedded',
+  meanwhile: () => post(`${services.embedded.site.urls.relay}/streams/lost/ops?since=7`, {}),
+});
+
 fault('the retention file is invalid', ['TidemarkRetentionFailing'], {
   at: 'embedded',
   begin: async () => writeRetention(services.embedded.site, 'a while'),

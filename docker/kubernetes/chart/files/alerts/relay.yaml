@@ -13,6 +13,18 @@ groups:
           summary: 'DynamoDB throttles {{ $value | humanizePercentage }} of the transactions that append ops.'
           runbook_url: docs/operating/alerts.md#tidemarkthrottled
 
+      - alert: TidemarkCursorsAboveHead
+        expr: |
+          sum by (namespace) (
+            increase(tidemark_cursors_above_head_total[15m]) > 0
+            or tidemark_cursors_above_head_total > 0 and on (job, instance) time() - process_start_time_seconds < 15 * 60
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Readers ask above the head. If the log was restored and the relays were not told, readers miss ops.'
+          runbook_url: docs/operating/alerts.md#tidemarkcursorsabovehead
+
       - alert: TidemarkArchiveNotOwned
         expr: min by (namespace) (tidemark_archive_owner) == 0
         for: 5m
