@@ -1,5 +1,6 @@
 export { byStream, type LifetimeParts } from './parts.ts';
 export { Gone, wholeLog } from './read/whole-log.ts';
+export { AutoRecover, leaveArchive } from './restore/auto-recover.ts';
 export { recogniseCopy } from './restore/copy.ts';
 export { eventLogs } from './restore/event-logs.ts';
 export { type GivenUp, giveUp } from './restore/missing-files.ts';

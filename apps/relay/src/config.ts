@@ -57,6 +57,9 @@ export const relaySettings = {
     .string()
     .optional()
     .describe('any text; a new one tells the relay that its log was restored from a copy'),
+  RELAY_AUTO_RECOVER: onOff('off').describe(
+    'on: take the archive over after a failover, without `tidemark log recover`; never for a copy beside its original',
+  ),
   RELAY_INTAKE: onOff('on').describe('on: queued events become ops of the log; off: the relay accepts pushes only'),
 };
 

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { asFault } from '@tidemark/kernel';
 import {
+  AutoRecover,
   eventLogs,
   type LifetimeParts,
   parseRules,
@@ -31,7 +32,14 @@ export async function openLifetime(settings: RelaySettings, parts: LifetimeParts
     (signal: AbortSignal) => timelines.keep(signal),
     ...(retention === null ? [] : [(signal: AbortSignal) => retention.run(signal)]),
   ];
+  if (settings.RELAY_AUTO_RECOVER && archive !== null && retention !== null)
+    background.push((signal) => recoverByItself(parts, retention, signal));
   return { parts, retention, opStore, eventLog, replayLog, timelines, background };
+}
+
+/** A retention run that was refused meanwhile is repeated at once, or its alert would fire before the next one. */
+function recoverByItself(parts: LifetimeParts, retention: Retention, signal: AbortSignal): Promise<void> {
+  return new AutoRecover(parts).run(signal, async () => retention.status.isOwner || retention.tick(signal));
 }
 
 /** Postgres recognises a copy only by these tables (LIF-12). A role that was enough for 0.1.0 may not create them, and must still start. */

@@ -16,6 +16,9 @@ image:
 # TIDEMARK_METRICS_ADDR is set.
 settings:
   RELAY_ADDR: 0.0.0.0:8787
+  # With an archive on Postgres, in production only: the relays go on with retention and erasures after a switchover.
+  # A copy for a drill must not have it. See docs/operating/lifetime.md#after-a-failover.
+  # RELAY_AUTO_RECOVER: 'on'
   INGEST_ADDR: 0.0.0.0:8788
   FOLD_ADDR: 0.0.0.0:8789
   TIDEMARK_PRESTOP_SECS: 5

@@ -1,0 +1,94 @@
+/** RELAY_AUTO_RECOVER: a relay runs `recover` itself after a failover (LIF-26). */
+import { asFault } from '@tidemark/kernel';
+import { changeLog, enabledLog, type LifetimeParts } from '../parts.ts';
+import { isOlder, readMarker } from '../retention/ownership.ts';
+import { recover } from './recover.ts';
+
+/** `waiting`: another relay is at it. `refused`: a person has to decide. */
+export type AutoRecovery = 'needless' | 'recovered' | 'waiting' | 'refused';
+
+const POLL_MS = 5000;
+const RETRY_MS = 60_000;
+/** Far longer than a step. */
+const LEASE_MS = 60_000;
+
+/** For a copy that runs beside its original: it does not recover by itself, even with the settings of production. */
+export async function leaveArchive({ lifetime }: LifetimeParts): Promise<void> {
+  await changeLog(lifetime, () => ({ mayHaveForked: true }));
+}
+
+export class AutoRecover {
+  readonly #parts: LifetimeParts;
+  readonly #name: string;
+
+  constructor(parts: LifetimeParts) {
+    this.#parts = parts;
+    this.#name = `recover-${Buffer.from(parts.random.bytes(8)).toString('hex')}`;
+  }
+
+  /** Calls `onRecovered` when the log has its archive again, whichever relay or person has brought that about. */
+  async run(signal: AbortSignal, onRecovered: () => Promise<unknown>): Promise<void> {
+    let isAwaited = false;
+    while (!signal.aborted) {
+      const outcome = await this.attempt(signal);
+      if (outcome === 'recovered' || (outcome === 'needless' && isAwaited)) await onRecovered();
+      isAwaited = outcome === 'waiting' || outcome === 'refused';
+      await this.#parts.sleeper.sleep(outcome === 'refused' ? RETRY_MS : POLL_MS, signal);
+    }
+  }
+
+  /** Faults are logged, not thrown. */
+  async attempt(signal?: AbortSignal): Promise<AutoRecovery> {
+    const { lifetime, log } = this.#parts;
+    // Readiness reports a log that is away, as it is during a failover.
+    const state = await lifetime.log().catch(() => null);
+    if (state === null || state.unrecovered === null) return 'needless';
+    try {
+      return await this.#recover(signal);
+    } catch (thrown) {
+      const reason = asFault(thrown).message;
+      log.warn({ reason }, 'the relay did not recover by itself: if the original is gone, run `tidemark log recover`');
+      return 'refused';
+    }
+  }
+
+  async #recover(signal: AbortSignal | undefined): Promise<AutoRecovery> {
+    const { lifetime, log } = this.#parts;
+    let after: string | undefined;
+    let appended = 0;
+    do {
+      if (signal?.aborted || !(await this.#lease())) return 'waiting';
+      await this.#assertSuccessor();
+      const step = await recover(this.#parts, { after });
+      for (const warning of step.warnings) log.warn({ warning }, 'the recovery found something to look at');
+      appended += step.appended;
+      after = step.next ?? undefined;
+    } while (after !== undefined);
+    await changeLog(lifetime, ({ worker }) => (worker?.name === this.#name ? { worker: null } : null));
+    log.warn({ appended }, 'the log has taken its archive over, as RELAY_AUTO_RECOVER allows');
+    return 'recovered';
+  }
+
+  /** That of retention, which pauses meanwhile. Two relays that recover at once would overtake each other's claims. */
+  async #lease(): Promise<boolean> {
+    const { lifetime, clock } = this.#parts;
+    const [name, nowMs] = [this.#name, clock.now()];
+    const { worker } = await changeLog(lifetime, ({ worker, unrecovered }) => {
+      const isTaken = worker !== null && worker.name !== name && worker.untilMs > nowMs;
+      return isTaken || unrecovered === null ? null : { worker: { name, untilMs: nowMs + LEASE_MS } };
+    });
+    return worker?.name === name;
+  }
+
+  /** Only a log that has all that the archive has seen may take it. Otherwise two live logs would take it in turns. */
+  async #assertSuccessor(): Promise<void> {
+    const { lifetime, archive } = this.#parts;
+    const before = await enabledLog(lifetime);
+    const marker = archive && (await readMarker(archive));
+    const log = await enabledLog(lifetime);
+    if (marker?.id !== log.id) throw new Error('the archive is missing, or belongs to another log');
+    if (marker.run > log.run || log.mayHaveForked)
+      throw new Error('another log may have used the archive since this one was copied');
+    if (isOlder(before, marker)) throw new Error('the archive is an older copy');
+  }
+}
