@@ -1,10 +1,10 @@
 // Copies a backup into the data folder. No file of the backup is opened as a database, because that may change it.
-import { chmodSync, existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readdirSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import path from 'node:path';
 import Sqlite from 'better-sqlite3';
 import { type BackupNote, readBackupNote } from '@tidemark/stores/backup-note';
-import { opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
+import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
 import { markAsCopy } from '@tidemark/stores/maintenance';
 import type { CommandSettings } from '@tidemark/stores/settings';
 import { sync } from '../backup.ts';
@@ -47,6 +47,7 @@ export async function copyBackup(folder: string, settings: CommandSettings, { fl
     for (const { to } of copies) removeStaged(to);
     throw error;
   }
+  await copyIds(folder, settings);
   for (const { to } of copies) renameSync(staged(to), to);
   for (const { to: file } of copies) {
     sync(path.dirname(file));
@@ -54,6 +55,26 @@ export async function copyBackup(folder: string, settings: CommandSettings, { fl
     if (json) sayJson({ file, bytes });
     else say(`${file}  ${(bytes / 1e6).toFixed(1)} MB`);
   }
+}
+
+/** The copy of a stopped data folder has them. Those that are in place are newer. */
+async function copyIds(folder: string, settings: CommandSettings): Promise<void> {
+  const [from, to] = [dedupeFolder({ TIDEMARK_DATA: folder }), dedupeFolder(settings)];
+  if (!existsSync(from) || existsSync(to)) return;
+  rmSync(staged(to), { recursive: true, force: true });
+  mkdirSync(staged(to));
+  for (const name of readdirSync(from)) {
+    await copyWritable(path.join(from, name), path.join(staged(to), name));
+    sync(path.join(staged(to), name));
+  }
+  sync(staged(to));
+  renameSync(staged(to), to);
+}
+
+/** A backup is often read-only. */
+async function copyWritable(from: string, to: string): Promise<void> {
+  await copyFile(from, to);
+  chmodSync(to, statSync(from).mode | 0o600);
 }
 
 function refuseIncomplete(folder: string, note: BackupNote | null, copies: readonly Copy[], store: string): void {
@@ -123,11 +144,7 @@ async function stage({ from, to, isLog }: Copy): Promise<void> {
   const endings = ['', '-wal'].filter((ending) => existsSync(from + ending));
   const versions = () => endings.map((ending) => statSync(from + ending).mtimeMs).join();
   const before = versions();
-  for (const ending of endings) {
-    await copyFile(from + ending, staged(to) + ending);
-    // A backup is often read-only.
-    chmodSync(staged(to) + ending, statSync(from + ending).mode | 0o600);
-  }
+  for (const ending of endings) await copyWritable(from + ending, staged(to) + ending);
   if (versions() !== before) throw new Error(`${from} is in use: give a folder that tidemark backup has made`);
   const db = new Sqlite(staged(to));
   try {

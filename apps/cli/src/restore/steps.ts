@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
-import { type LifetimeParts, recogniseCopy, recover } from '@tidemark/lifetime';
+import { leaveArchive, type LifetimeParts, recogniseCopy, recover } from '@tidemark/lifetime';
 import { readBackupNote } from '@tidemark/stores/backup-note';
 import { opLogFile } from '@tidemark/stores/files';
 import { type CommandSettings, commandSettings } from '@tidemark/stores/settings';
@@ -69,6 +69,7 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
     report('beginning a timeline');
     // As a new RELAY_RESTORED, because a snapshot or base backup does not look like a copy.
     await recogniseCopy(parts, `tidemark restore ${randomUUID()}`);
+    if (leavesArchive) await leaveArchive(parts);
     if (archive === null || leavesArchive) return true;
     return await recoverAll(call, parts, report);
   } finally {

@@ -44,7 +44,7 @@ test(
 );
 
 test(
-  'LIF-16: copies fit together in the order queue, views, log and without ids, and each wrong order is caught',
+  'LIF-16: copies fit together in the order queue, views, log, also with newer ids, and each wrong order is caught',
   async () => {
     const env = { ...eagerRetention(), ...NO_LIFETIME } as NodeJS.ProcessEnv;
     const post = (url: string, id: string) =>
@@ -81,7 +81,7 @@ test(
     expect(await problemsOf(early, late, late)).toEqual([]);
     expect(await problemsOf(late, early, early)).toEqual(['stored 0 times']);
     expect(await problemsOf(early, late, early)).toEqual(['view ahead']);
-    expect(await problemsOf(early, early, late, env)).toEqual(['duplicate']);
+    expect(await problemsOf(early, early, late, env)).toEqual([]);
   },
   TEST_MS,
 );

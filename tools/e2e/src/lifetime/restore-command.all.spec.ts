@@ -74,25 +74,42 @@ test(
 test(
   'LIF-24: a wrong erasure is undone from a backup and the copy of its archive, as the manual says',
   async () => {
-    const env = { ...eagerRetention(), RELAY_INTAKE: 'off' };
+    const env = eagerRetention();
     const [backup, archiveCopy] = [path.join(newFolder(), 'backup'), path.join(newFolder(), 'archive')];
-    const first = await start('relay', env);
-    await push(first.url, 'a');
-    await untilFloor(first.url, 9);
-    await first.close();
+    const [relay, ingest, fold] = await Promise.all([
+      start('relay', env),
+      start('ingest', env),
+      start('fold-worker', { ...env, FOLD_SWEEP_SECS: '1' }),
+    ]);
+    const events = Array.from({ length: 10 }, (_, nth) => ({ event_id: `e${nth}` }));
+    await ask(`${ingest.url}/v1/ingest?table=events`, JSON.stringify(events));
+    await untilFloor(relay.url, 9);
+    const documents = async (seq: number) => {
+      const list = `${fold.url}/v1/streams/0.events/documents/events?min_seq=${seq}&wait=30`;
+      return (await ask<{ documents: { id: string; fields: unknown }[] }>(list)).documents.map(({ id, fields }) => [
+        id,
+        fields,
+      ]);
+    };
+    const before = await documents(10);
     expect(await tidemark(env, 'backup', backup)).toMatchObject({ code: 0 });
-    cpSync(fileURLToPath((env as NodeJS.ProcessEnv).TIDEMARK_ARCHIVE!), archiveCopy, { recursive: true });
+    // A temporary file of the relay would vanish during the copy.
+    cpSync(fileURLToPath(env.TIDEMARK_ARCHIVE!), archiveCopy, {
+      recursive: true,
+      filter: (file) => !file.endsWith('.unfinished'),
+    });
     const content = [contentOf(backup), contentOf(archiveCopy)];
-    const relay = await start('relay', env);
-    expect((await fetch(`${relay.url}/v1/streams/s`, { method: 'DELETE' })).status).toBe(200);
+    const urls = ['--relay', relay.url, '--ingest', ingest.url, '--fold', fold.url];
+    expect(await tidemark({}, 'erase', '0.events', '--yes', ...urls)).toMatchObject({ code: 0 });
+    expect(await documents(10)).toEqual([]);
 
     const undo = { ...env, TIDEMARK_DATA: path.join(newFolder(), 'undo'), TIDEMARK_ARCHIVE: `file://${archiveCopy}` };
     expect(await tidemark(undo, 'restore', backup, '--leave-archive')).toMatchObject({ code: 0 });
     const copy = await start('relay', undo);
-    const file = path.join(newFolder(), 's.ndjson');
-    writeFileSync(file, (await tidemark({}, 'pull', 's', '--json', '--relay', copy.url)).stdout);
-    expect(await tidemark({}, 'push', 's', file, '--relay', relay.url)).toMatchObject({ code: 0 });
-    expect(await idsIn(relay.url)).toEqual(idsOf('a'));
+    const file = path.join(newFolder(), 'events.ndjson');
+    writeFileSync(file, (await tidemark({}, 'pull', '0.events', '--json', '--relay', copy.url)).stdout);
+    expect(await tidemark({}, 'push', '0.events', file, '--relay', relay.url)).toMatchObject({ code: 0 });
+    expect([before.length, await documents(20)]).toEqual([10, before]);
     expect([contentOf(backup), contentOf(archiveCopy)]).toEqual(content);
   },
   CASE_MS,

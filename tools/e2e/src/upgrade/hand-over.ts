@@ -4,6 +4,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ask, eagerRetention, start } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
+import { root } from '../testing/root.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import {
   type Document,
@@ -85,7 +86,9 @@ export async function handOverBackup({ from, to }: HandOver): Promise<void> {
   await stop(relay, old.ingest, old.fold);
 
   const restored = { ...env, TIDEMARK_DATA: path.join(newFolder(), 'data') };
-  cpSync(backup, restored.TIDEMARK_DATA, { recursive: true });
+  // The last release has no such command.
+  if (to === root) await tidemark(to, restored, 'restore', backup);
+  else cpSync(backup, restored.TIDEMARK_DATA, { recursive: true });
   const next = await startAll(to, restored);
   const found = await expectRounds(next, ['a'], ['a', 'waiting']);
   expect(found.notes).toEqual(written.notes);
