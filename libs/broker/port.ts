@@ -57,6 +57,12 @@ export interface Broker {
    */
   onNotify(topic: string, listener: (detail: string) => void): Promise<NotificationWatch>;
 
+  /**
+   * Overwrites what this store's files still have of removed messages and dead letters (ERA-4). One attempt; resolves to null, or to why it has to be
+   * tried again. Missing where a server has the files.
+   */
+  overwriteRemoved?(): Promise<string | null>;
+
   ping(): Promise<void>;
   /** Finishes waiting writes, ends waiting fetches, then closes. Idempotent. */
   close(): Promise<void>;

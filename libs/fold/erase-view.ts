@@ -20,6 +20,8 @@ export interface ViewErasure {
   readonly rows: number;
   /** False: the workers go on with it. Call again to learn when it is done. */
   readonly isDone: boolean;
+  /** Why the files of the views still have bytes of the deleted rows (ERA-4). Call again to overwrite them. */
+  readonly notOverwritten?: string;
 }
 
 const DROPPED_ROWS_MAX = 500;
@@ -49,7 +51,10 @@ export async function eraseView(parts: EraseViewParts, stream: string, asked: bi
   let rows = 0;
   do {
     const dropped = await views.dropEpochs(stream, DROPPED_ROWS_MAX);
-    if (dropped === 0) return { through, rows, isDone: true };
+    if (dropped === 0) {
+      const notOverwritten = await views.overwriteRemoved?.();
+      return { through, rows, isDone: true, ...(notOverwritten ? { notOverwritten } : {}) };
+    }
     rows += dropped;
   } while (clock.monotonic() < endsAtMs);
   return { through, rows, isDone: false };

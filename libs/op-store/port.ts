@@ -130,6 +130,12 @@ export interface OpStore {
    */
   erase(stream: string): Promise<bigint>;
 
+  /**
+   * Overwrites what this store's files still have of removed ops (ERA-4). One attempt; resolves to null, or to why it has to be
+   * tried again. Missing where a server has the files.
+   */
+  overwriteRemoved?(): Promise<string | null>;
+
   /** Streams that hold an op, with their heads, in UTF-8 order of their ids, from the first id above `after` (null: from the start). */
   streams(after: string | null, limit: number): Promise<readonly StreamHead[]>;
 

@@ -126,6 +126,12 @@ export interface Views {
    */
   setIndexes(indexes: readonly FieldIndex[], signal: AbortSignal): Promise<'done' | 'busy'>;
 
+  /**
+   * Overwrites what this store's files still have of removed rows (ERA-4). One attempt; resolves to null, or to why it has to be
+   * tried again. Missing where a server has the files.
+   */
+  overwriteRemoved?(): Promise<string | null>;
+
   /** Resolves if the store answers; for readiness. */
   ping(): Promise<void>;
 

@@ -32,7 +32,16 @@ export interface Part {
   erase(report: Progress): Promise<bigint | void>;
 }
 
+/** Called with the reason if a part is gone, but a file still has its bytes. */
+export type OnOldBytes = (reason: string) => void;
+
+interface Overwritten {
+  readonly not_overwritten?: string;
+}
+
 const POLL_MS = 100;
+/** Readers of the views may be in the way for a moment. */
+const OVERWRITES_MAX = 20;
 /** A wait ends when nothing has moved for this long. */
 const STALLED_MS = 60_000;
 /** The age of a queued event is only as exact as the clocks of the servers. */
@@ -59,14 +68,17 @@ function noFold(error: unknown): never {
 }
 
 /** In the order in which they must go: nothing that is left can bring back what is gone. */
-export function partsOf(holders: Holders, stream: string): Part[] {
+export function partsOf(holders: Holders, stream: string, onOldBytes: OnOldBytes = () => {}): Part[] {
   const { relay, fold } = holders;
   const parts: Part[] = [];
   const isOfTable = topicOf(holders, stream) !== null;
   if (isOfTable) parts.push({ name: 'dead letters', erase: () => dropDeadLetters(holders, stream) });
-  parts.push({ name: isOfTable ? 'ops and ids' : 'ops', erase: () => eraseLog(relay, stream) });
+  parts.push({ name: isOfTable ? 'ops and ids' : 'ops', erase: () => eraseLog(relay, stream, onOldBytes) });
   if (fold !== null)
-    parts.push({ name: 'documents, totals and parked ops', erase: (report) => eraseView(relay, fold, stream, report) });
+    parts.push({
+      name: 'documents, totals and parked ops',
+      erase: (report) => eraseView(relay, fold, stream, report, onOldBytes),
+    });
   parts.push({ name: 'presence', erase: () => clearMachines(relay, stream) });
   return parts;
 }
@@ -137,18 +149,30 @@ async function dropDeadLetters(holders: Holders, stream: string): Promise<bigint
   return dropped;
 }
 
-async function eraseLog(relay: Api, stream: string): Promise<bigint> {
-  return BigInt((await relay.ask<{ erased: Int64 }>('DELETE', streamRoute(stream))).erased);
+async function eraseLog(relay: Api, stream: string, onOldBytes: OnOldBytes): Promise<bigint> {
+  const answer = await relay.ask<{ erased: Int64 } & Overwritten>('DELETE', streamRoute(stream));
+  if (answer.not_overwritten !== undefined) onOldBytes(answer.not_overwritten);
+  return BigInt(answer.erased);
 }
 
-async function eraseView(relay: Api, fold: Api, stream: string, report: Progress): Promise<void> {
+async function eraseView(
+  relay: Api,
+  fold: Api,
+  stream: string,
+  report: Progress,
+  onOldBytes: OnOldBytes,
+): Promise<void> {
   const route = `${streamRoute(stream)}?through=${(await endsOf(relay, stream)).floor}`;
   const stall = new Stall(
     'the fold-worker has not folded the ops that came after the erasure: see tidemark fold status',
   );
-  for (let deleted = 0; ;) {
-    const { rows, done } = await fold.ask<{ rows: number; done: boolean }>('DELETE', route);
-    if (done) return;
+  for (let deleted = 0, overwrites = 0; ;) {
+    const { rows, done, not_overwritten } = await fold.ask<{ rows: number; done: boolean } & Overwritten>(
+      'DELETE',
+      route,
+    );
+    if (done && not_overwritten === undefined) return;
+    if (not_overwritten !== undefined && ++overwrites === OVERWRITES_MAX) return onOldBytes(not_overwritten);
     deleted += rows;
     report(`${stream}: ${deleted} rows of documents deleted`);
     if (rows > 0) stall.moved();

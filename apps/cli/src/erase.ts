@@ -107,10 +107,12 @@ const counted = (count: number | bigint, noun: string): string => `${count} ${no
 /** Names each part when it is gone. A failure names all that are left. */
 async function eraseAll({ json }: Call, holders: Holders, found: Found, report: Progress): Promise<void> {
   const steps: { readonly stream: string; readonly part: Part }[] = [];
+  const oldBytes = new Set<string>();
+  const onOldBytes = (reason: string) => oldBytes.add(`erased, but a file still has the old bytes: ${reason}`);
   for (const { stream, isKnown } of found) {
     // The first rejects may have come during the confirmation.
     if (isKnown || (await holdingsOf(holders, stream).catch(adding('nothing was erased'))).isKnown)
-      steps.push(...partsOf(holders, stream).map((part) => ({ stream, part })));
+      steps.push(...partsOf(holders, stream, onOldBytes).map((part) => ({ stream, part })));
   }
   for (const [at, { stream, part }] of steps.entries()) {
     const left = steps.slice(at).map((step) => `not finished: ${step.part.name} of ${step.stream}`);
@@ -121,6 +123,7 @@ async function eraseAll({ json }: Call, holders: Holders, found: Found, report: 
   if (holders.fold === null) complain('documents were not looked for, because of --no-fold');
   if (!holders.hasIngest)
     complain('queued events, dead letters and rejects were not looked for, because of --no-ingest');
+  if (oldBytes.size > 0) throw new Problem([...oldBytes, 'run the command again when that has ended']);
 }
 
 /** Rejects with the same problem and more lines. */

@@ -101,10 +101,11 @@ export class OperatorController {
   ) {
     const given = once(query, 'through');
     const erasure = await this.#operator.erase(stream, given === undefined ? null : seqOf('through', given));
-    const { through, rows, isDone } = erasure;
+    const { through, rows, isDone, notOverwritten } = erasure;
+    const left = notOverwritten ? `,"not_overwritten":${JSON.stringify(notOverwritten)}` : '';
     const fields = { ...callOf(request), stream, through: String(through), rows };
     this.#log.warn(fields, isDone ? 'documents of a stream erased' : 'erasing the documents of a stream');
-    const body = `{"stream":${JSON.stringify(stream)},"erased_through":${through},"rows":${rows},"done":${isDone}}`;
+    const body = `{"stream":${JSON.stringify(stream)},"erased_through":${through},"rows":${rows},"done":${isDone}${left}}`;
     return send(reply, isDone ? json(body) : accepted(body));
   }
 }

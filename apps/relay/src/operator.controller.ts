@@ -74,11 +74,14 @@ export class StreamsController {
     const erased = await this.#opStore.erase(stream);
     this.#log.warn({ ...call, erased: String(erased) }, 'stream erased');
     await this.#acceptRecordsAgain(stream, call);
+    const obstacle = await this.#opStore.overwriteRemoved?.();
+    if (obstacle) this.#log.warn(call, `files still have bytes of the erased stream: ${obstacle}`);
+    const left = obstacle ? `,"not_overwritten":${JSON.stringify(obstacle)}` : '';
     const head = await this.#opStore.head(stream).catch((thrown: unknown) => {
       const { code, message } = asFault(thrown);
       throw new Fault(code, `erased; ${message}`, { outcome: 'done', cause: thrown });
     });
-    return send(reply, json(`{"stream":${JSON.stringify(stream)},"erased":${erased},"head":${head}}`));
+    return send(reply, json(`{"stream":${JSON.stringify(stream)},"erased":${erased},"head":${head}${left}}`));
   }
 
   async #acceptRecordsAgain(stream: string, call: object): Promise<void> {

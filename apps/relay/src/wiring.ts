@@ -29,6 +29,7 @@ import { forgetIdsOfRestores } from './forget-ids.ts';
 import { openFormerBroker } from './former-broker.ts';
 import { openLifetime } from './lifetime.ts';
 import { guardingErasures, newOwner } from './older-relay.ts';
+import { overwritingAll } from './overwrite.ts';
 import {
   cursorMetrics,
   dynamodbMetrics,
@@ -63,8 +64,9 @@ export async function openRelay(settings: RelaySettings, parts: ServiceParts): P
   const logs = { queued: wakingAppends(life.eventLog, wakeups), replayed: wakingAppends(life.replayLog, wakeups) };
   const events = settings.RELAY_INTAKE && broker !== null ? await openEvents(broker, logs, settings, parts) : null;
   const forgetting = events && broker && (await forgetIdsOfRestores(broker, life.timelines, parts));
+  const guarded = events === null || broker === null ? opStore : guardingErasures(opStore, broker, parts.sleeper);
   const module = AppModule.create({
-    opStore: events === null || broker === null ? opStore : guardingErasures(opStore, broker, parts.sleeper),
+    opStore: overwritingAll(guarded, [database, broker], parts.sleeper),
     lifetime: life.parts,
     retention: life.retention,
     push: new PushService(opStore, openWriter(wakingAppends(opStore, wakeups), store, settings, parts)),

@@ -1,3 +1,4 @@
+import { emptyWriteAheadLog } from '@tidemark/driver/sqlite';
 import { type Clock, DUPLICATE_WINDOW_MS, Fault, type Random, type Sleeper } from '@tidemark/kernel';
 import {
   BODY_BYTES_MAX_DEFAULT,
@@ -169,6 +170,11 @@ class EmbeddedBroker implements Broker {
 
   onNotify(topic: string, listener: (detail: string) => void): Promise<NotificationWatch> {
     return this.#notifications.onNotify(topic, listener);
+  }
+
+  async overwriteRemoved(): Promise<string | null> {
+    const { file } = this.#parts;
+    return file.read(() => emptyWriteAheadLog(file.db));
   }
 
   async ping(): Promise<void> {

@@ -251,6 +251,29 @@ brokerTest(
   },
 );
 
+brokerTest(
+  'ERA-4: the newest row loses its messages when all are settled, and the queue goes on',
+  async ({ open }, schema) => {
+    const sleep: Sleeper['sleep'] = (ms, signal) => realTime.sleep(ms === 5000 ? 10 : ms, signal);
+    const broker = await open({ duplicateWindowMs: 1, sleeper: { sleep } });
+    await broker.openQueue('acme', ROOM);
+    const consumer = await broker.consume('acme', { name: 'relay', ackWaitMs: LONG_MS });
+    const rows = async () => (await schema.query(`SELECT encode(messages, 'escape') AS text FROM queue_batches`)).rows;
+    await publishAll(broker, ['older']);
+    await publishAll(broker, ['secret']);
+    const [older, newest] = await consumer.fetch(2, 0);
+    await consumer.ack([older!]);
+    await until(async () => (await rows()).length === 1);
+    expect(await rows()).toEqual([{ text: expect.stringContaining('secret') }]);
+    await consumer.ack([newest!]);
+    await until(async () => (await rows())[0].text === '');
+    const second = await broker.consume('acme', { name: 'second', ackWaitMs: LONG_MS });
+    await publishAll(broker, ['next']);
+    expect([await drain(consumer), await drain(second)]).toEqual([['next'], ['next']]);
+    expect(await broker.stats('acme')).toMatchObject({ messages: 0n, bytes: 0n });
+  },
+);
+
 brokerTest('BRK-5: removal keeps what is open, and is quick beside 10,000 open messages', async ({ open }, schema) => {
   // The broker sleeps before each removal. The first sleep ends when the rows are there.
   const filled = Promise.withResolvers<void>();

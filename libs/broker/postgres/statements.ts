@@ -130,7 +130,8 @@ export const JOIN = `
 
 /**
  * Queue, from and to places, duplicate window in microseconds. Removes rows that every consumer has settled and whose keys are out of the
- * window. The newest row stays: the next takes its place after it. `open` is taken apart once, since each subscript would unpack all of it.
+ * window. The newest row only loses its messages (ERA-4): the next takes its place after it. `open` is taken apart once, since each subscript
+ * would unpack all of it.
  */
 export const REMOVE = `
   WITH place AS MATERIALIZED (
@@ -143,11 +144,17 @@ export const REMOVE = `
     WHERE nth % 4 = 1),
   settled AS (
     SELECT nth FROM queue_batches WHERE queue_id = $1 AND nth >= $2 AND nth < $3 AND nth + count <= (SELECT min(through) + 1 FROM place)
-      AND seq + count < ${NOW_US} - $4 AND nth < (SELECT max(nth) FROM queue_batches WHERE queue_id = $1)
+      AND seq + count < ${NOW_US} - $4
     EXCEPT
     SELECT held.nth FROM run CROSS JOIN LATERAL (SELECT nth FROM queue_batches WHERE ${rowsOf('low', 'high')}) held
     WHERE high >= $2 AND low < $3 + 1000),
-  gone AS (DELETE FROM queue_batches WHERE queue_id = $1 AND nth = ANY(ARRAY(SELECT nth FROM settled)) RETURNING nth)
+  last AS MATERIALIZED (SELECT max(nth) AS nth FROM queue_batches WHERE queue_id = $1),
+  emptied AS (
+    UPDATE queue_batches SET messages = ''
+    WHERE queue_id = $1 AND nth = (SELECT nth FROM settled WHERE nth = (SELECT nth FROM last)) AND octet_length(messages) > 0),
+  gone AS (
+    DELETE FROM queue_batches
+    WHERE queue_id = $1 AND nth = ANY(ARRAY(SELECT nth FROM settled WHERE nth < (SELECT nth FROM last))) RETURNING nth)
   SELECT count(*)::integer, max(nth) FROM gone`;
 
 /** Queue, place. The first row from there on. */

@@ -9,3 +9,4 @@ export {
   type SqliteSchema,
   type Transaction,
 } from './open.ts';
+export { emptyWriteAheadLog, overwriteFreedSpace } from './overwrite.ts';

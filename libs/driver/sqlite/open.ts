@@ -5,6 +5,7 @@ import { assertWritable, sqliteFiles } from '@tidemark/kernel/files';
 import Database from 'better-sqlite3';
 import type { MigrationInterface, QueryRunner } from 'typeorm';
 import { mapError, MaybeStored, primaryCode } from './errors.ts';
+import { overwriteFreedSpace } from './overwrite.ts';
 
 /** An open file. All its calls are synchronous. */
 export type Handle = Database.Database;
@@ -51,6 +52,7 @@ export async function openSqlite(options: SqliteOptions, schema: SqliteSchema): 
       // In one transaction: another process may be creating the file.
       handle.transaction(assertReadable)(handle, schema);
       setDurability(handle, options.synchronous);
+      overwriteFreedSpace(handle);
       if (formatOf(handle) < schema.format) await schema.upgrade(handle, schema.applicationId);
       return handle;
     } catch (thrown) {

@@ -1,3 +1,4 @@
+import { emptyWriteAheadLog } from '@tidemark/driver/sqlite';
 import { type Clock, PULL_PAGE_BYTES_MAX, type Sleeper } from '@tidemark/kernel';
 import type { TransactionalLifetimeStore } from '../lifetime.ts';
 import type { IndexedOpStore, PrefixRegistry, PresenceBoard } from '../port.ts';
@@ -82,6 +83,7 @@ export function sqliteOpStore(connection: SqliteConnection, clock: Clock): Index
     head: (stream) => connection.read(() => head(stream)),
     describe: prepareDescribe(connection, head),
     erase: (stream) => erase(connection, stream, nowSecs()),
+    overwriteRemoved: () => connection.read(() => emptyWriteAheadLog(connection.handle)),
     streams: (after, limit) => connection.read(() => list(after, limit)),
     position: () => connection.read(() => changes.position()),
     changes: (position, limit) => connection.read(() => changes.after(position, limit)),

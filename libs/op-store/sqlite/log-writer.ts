@@ -4,6 +4,7 @@ import {
   isDiskError,
   mapError,
   MaybeStored,
+  overwriteFreedSpace,
   prepareTransaction,
   type Transaction,
 } from '@tidemark/driver/sqlite';
@@ -44,6 +45,7 @@ export function openToWrite(file: string): Handle {
   handle.pragma('fullfsync = ON');
   handle.pragma(`wal_autocheckpoint = ${LOG_PAGES}`);
   handle.pragma(`journal_size_limit = ${LOG_BYTES_KEPT}`);
+  overwriteFreedSpace(handle);
   return handle;
 }
 

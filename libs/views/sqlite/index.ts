@@ -1,4 +1,4 @@
-import { type Handle, isDiskError, mapError, openSqlite } from '@tidemark/driver/sqlite';
+import { emptyWriteAheadLog, type Handle, isDiskError, mapError, openSqlite } from '@tidemark/driver/sqlite';
 import { Fault } from '@tidemark/kernel';
 import type { Views } from '../port.ts';
 import { prepareApply } from './apply.ts';
@@ -77,6 +77,7 @@ function sqliteViews(file: string, handle: Handle): Views {
     document: (...given) => run(() => documents.document(...given)),
     documents: (...given) => run(() => documents.documents(...given)),
     setIndexes: (indexes) => run(() => setIndexes(handle, indexes)).then(() => 'done'),
+    overwriteRemoved: () => run(() => emptyWriteAheadLog(handle)),
     ping: () => run(() => void probe.get()),
     close: async () => void handle.close(),
   };

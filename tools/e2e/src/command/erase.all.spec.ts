@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { globSync, readFileSync, statSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
@@ -69,6 +70,42 @@ test('ERA-1: queued events, dead letters and rejects of the table go too, and th
   expect(await getJson(`${at.site.urls.relay}/v1/dead-letters/0`)).toMatchObject({
     dead_letters: [{ table: 'stock' }],
   });
+});
+
+/** The files of the data folder that have these bytes, named without `-wal`. */
+function filesWith(text: string): string[] {
+  const has = (file: string) =>
+    statSync(file, { throwIfNoEntry: false })?.isFile() && readFileSync(file).includes(text);
+  const names = globSync('**/*', { cwd: dataFile('') }).filter((name) => has(dataFile(name)));
+  return [...new Set(names.map((name) => name.replace(/-wal$/, '')))].sort();
+}
+
+test('ERA-4: no file has an erased value, and the command fails while a reader keeps one in a file', async () => {
+  const post = async (round: number) => {
+    // Values in a page, and values that have pages of their own.
+    const rides = [1, 2000].map((n) => ({ ride_no: `${round}/${n}`, customer: 'Ed', note: 'a secret'.repeat(n) }));
+    await at.post(`${at.site.urls.ingest}/v1/ingest?table=rides`, rides);
+    await getJson(`${at.site.urls.relay}/v1/intake?wait=55`);
+    const { head } = await getJson<{ head: number }>(`${at.site.urls.relay}/v1/streams/0.rides/head`);
+    await getJson(`${at.site.urls.fold}/v1/streams/0.rides/watermark?min_seq=${head}&wait=55`);
+  };
+  const FILES = ['queue/queue.sqlite', 'relay.sqlite', 'views.sqlite'];
+  await post(1);
+  expect(filesWith('a secret')).toEqual(FILES);
+  expect(await at.tidemark('erase 0.rides --yes')).toMatchObject({ code: 0 });
+  expect(filesWith('a secret')).toEqual([]);
+
+  await post(2);
+  const readers = ['relay.sqlite', 'views.sqlite'].map((name) => new Database(dataFile(name)));
+  for (const reader of readers) reader.exec('BEGIN; SELECT count(*) FROM sqlite_schema');
+  expect(await at.tidemark('erase 0.rides --yes')).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/old bytes: .*relay\.sqlite\n.*old bytes: .*views\.sqlite\nrun the command again/),
+  });
+  for (const reader of readers) reader.close();
+  expect(await at.ids('0.rides', 'rides')).toEqual([]);
+  expect(await at.tidemark('erase 0.rides --yes')).toMatchObject({ code: 0 });
+  expect(filesWith('a secret')).toEqual([]);
 });
 
 test('nothing is erased without a confirmation, or if the name is unknown or has two meanings', async () => {

@@ -1,0 +1,29 @@
+import { asFault, type Sleeper } from '@tidemark/kernel';
+import type { OpStore } from '@tidemark/op-store';
+
+type Store = Pick<OpStore, 'overwriteRemoved'>;
+
+/** Other services have the files in use for moments. A backup has them for longer than a request should wait. */
+const ATTEMPTS_MAX = 40;
+const PAUSE_MS = 50;
+
+/**
+ * The log whose `overwriteRemoved` covers all these stores, and waits two seconds for each (ERA-4). It never rejects: the erasure before it is
+ * done.
+ */
+export function overwritingAll(log: OpStore, stores: readonly (Store | null)[], sleeper: Sleeper): OpStore {
+  const overwrite = async (store: Store | null): Promise<string | null> => {
+    for (let attempts = 1; ; attempts++) {
+      const obstacle = await store?.overwriteRemoved?.().catch((thrown: unknown) => asFault(thrown).message);
+      if (!obstacle || attempts === ATTEMPTS_MAX) return obstacle ?? null;
+      await sleeper.sleep(PAUSE_MS);
+    }
+  };
+  return {
+    ...log,
+    async overwriteRemoved() {
+      const obstacles = await Promise.all(stores.map(overwrite));
+      return obstacles.filter((one) => one !== null).join('; ') || null;
+    },
+  };
+}
