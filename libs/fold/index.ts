@@ -23,4 +23,5 @@ export { withBuiltIn } from './reducers/undeclared.ts';
 export type { FoldMetrics, FoldStatus } from './report.ts';
 export type { TotalsNotices } from './totals/notices.ts';
 export { repairView, wrongDocuments } from './verify-view.ts';
+export type { ViewDifference } from './view-difference.ts';
 export type { StreamStatus, Summary } from './summary.ts';

@@ -125,7 +125,10 @@ test('LIF-17: wrong documents are found, and repaired without a worker unless th
   const wrong = () => wrongDocuments({ ...options, scratch: new MemoryViews() }, S);
   await expect(repairView(options, S)).rejects.toThrow('RELAY_RESTORED');
   await rig.append(S, anEvent('c', 1));
-  expect(await wrong()).toEqual(['["events","b"]', '["events","z"]']);
+  expect(await wrong()).toEqual([
+    { name: '["events","b"]', kind: 'disputed', seqs: [2n] },
+    { name: '["events","z"]', kind: 'lost', seqs: [2n] },
+  ]);
   await views.startBuild(S, new Map([['event', 99]]));
   await expect(repairView(options, S)).rejects.toThrow('other reducers');
   await views.abandonBuild(S, 2);

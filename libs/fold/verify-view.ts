@@ -12,6 +12,7 @@ import { totalsOf } from './totals/epoch-totals.ts';
 import { Groups } from './totals/group-cache.ts';
 import { StreamRevisions, hasReducersOf } from './totals/revisions.ts';
 import { Tally } from './totals/tally.ts';
+import { haveSameSources, unmatched, type ViewDifference } from './view-difference.ts';
 import { RANGES_MAX } from './watermark.ts';
 
 export interface VerifyViewOptions {
@@ -29,10 +30,10 @@ export interface VerifyViewOptions {
 const PAGE = 500;
 
 /**
- * The documents of the stream that are not the fold of its log (LIF-17), each as `["kind","id"]`. Only reads the views, so workers may go on:
- * documents that parked ops or ops above the watermark write are left out. Fault `conflict`: the view cannot be compared.
+ * The documents of the stream that are not the fold of its log (LIF-17). Only reads the views, so workers may go on: what ops above the
+ * watermark may explain is left out. Fault `conflict`: the view cannot be compared.
  */
-export async function wrongDocuments(options: VerifyViewOptions, stream: string): Promise<string[]> {
+export async function wrongDocuments(options: VerifyViewOptions, stream: string): Promise<ViewDifference[]> {
   const { opStore, views, scratch, clock } = options;
   const mark = await views.mark(stream);
   if (mark === null) return [];
@@ -53,7 +54,7 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
       .map((one) => one.op && reducers.reduce(one))
       .flatMap((one) => (one?.kind === 'folded' ? one.changes : []))
       .filter(({ kind }) => !totals?.all.has(kind));
-  const [unsure, wrong] = [new Set<string>(), new Set<string>()];
+  const unsure = new Set<string>();
   await scratch.saveMark(stream, FIRST_EPOCH, NOTHING_FOLDED, 0, mark.revisions);
   for await (const ops of pagesOf(options, stream, await opStore.floor(stream), foldedThrough)) {
     await folder.fold(stream, { epoch: FIRST_EPOCH, revisions: mark.revisions }, ops);
@@ -64,12 +65,49 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
     for (const write of writesOf(ops.filter(({ seq }) => parked.has(seq)))) unsure.add(nameOf(write));
   }
   const kinds = new Set([...(await views.kinds(stream, mark.epoch)), ...(await scratch.kinds(stream, FIRST_EPOCH))]);
-  for (const kind of kinds) for await (const name of differences(views, scratch, stream, kind)) wrong.add(name);
+  const wrong = new Map<string, ViewDifference>();
+  // These show something of an op below the watermark that the log does not give. No later op explains that.
+  const certain = new Set<string>();
+  for (const kind of kinds) {
+    const isTotal = totals?.all.has(kind) === true;
+    for await (const pair of differences(views, scratch, stream, kind)) {
+      const difference = await judge(views, stream, mark.epoch, pair, isTotal);
+      const { name } = difference;
+      wrong.set(name, unsure.has(name) ? { ...difference, kind: 'parked' } : difference);
+      if (!isTotal && unmatched(pair.shown, pair.expected).some(({ seq }) => seq <= foldedThrough)) certain.add(name);
+    }
+  }
   for await (const ops of pagesOf(options, stream, foldedThrough, await opStore.head(stream)))
     for (const write of [...writesOf(ops), ...ops.flatMap((one) => totals?.documentsOf(one) ?? [])])
-      wrong.delete(nameOf(write));
+      if (!certain.has(nameOf(write))) wrong.delete(nameOf(write));
   await assertComparable();
-  return [...wrong].filter((name) => !unsure.has(name));
+  return [...wrong.values()];
+}
+
+/** A document of the view, and the same one as the log gives it. One of them may be missing. */
+interface Pair {
+  readonly shown: Document | undefined;
+  readonly expected: Document | undefined;
+}
+
+async function judge(
+  views: Views,
+  stream: string,
+  epoch: number,
+  { shown, expected }: Pair,
+  isTotal: boolean,
+): Promise<ViewDifference> {
+  const { kind, id } = (shown ?? expected)!;
+  const [surplus, missing] = [unmatched(shown, expected), unmatched(expected, shown)];
+  let isLost = surplus.length === 0 && missing.length > 0;
+  // A register that is stored and not shown was deleted, and other members are forgotten after their removal. That op may be the damaged one.
+  for (const { field, shape } of missing)
+    isLost &&= shape === 'register' && (await views.registers(stream, epoch, kind, field, [id])).size === 0;
+  const seqs = [...new Set([...surplus, ...missing].map(({ seq }) => seq))].sort((a, b) => (a < b ? -1 : 1));
+  const name = nameOf({ kind, id });
+  if (isLost) return { name, kind: 'lost', seqs };
+  // A total has more ops than the one that it names.
+  return { name, kind: !isTotal && haveSameSources(surplus, missing) ? 'altered' : 'disputed', seqs };
 }
 
 /**
@@ -114,11 +152,12 @@ async function* pagesOf({ opStore, folded }: VerifyViewOptions, stream: string, 
 }
 
 /** Walks both lists, which are in the same order. */
-async function* differences(shown: Views, expected: Views, stream: string, kind: string): AsyncGenerator<string> {
+async function* differences(shown: Views, expected: Views, stream: string, kind: string): AsyncGenerator<Pair> {
   const [left, right] = [documentsOf(shown, stream, kind), documentsOf(expected, stream, kind)];
   for (let [a, b] = [(await left.next()).value, (await right.next()).value]; a || b;) {
     const order = a && b ? compareUtf8(a.id, b.id) : a ? -1 : 1;
-    if (order !== 0 || documentMembers(a!) !== documentMembers(b!)) yield nameOf(order < 0 ? a! : b!);
+    if (order !== 0 || documentMembers(a!) !== documentMembers(b!))
+      yield { shown: order <= 0 ? a : undefined, expected: order >= 0 ? b : undefined };
     if (order <= 0) a = (await left.next()).value;
     if (order >= 0) b = (await right.next()).value;
   }

@@ -12,9 +12,11 @@ import { deletedTotals, KEEP_THE_OPS } from './deleted-totals.ts';
 import { checkRetention } from './doctor-retention.ts';
 import { AREAS, error, type Finding, judge, judgeDatabase, MEND_FILE, ok, skipped, warning } from './findings.ts';
 import { otherLog } from './start-rules.ts';
+import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from './store-files.ts';
 import { serviceEnv } from './supervisor.ts';
 import { survey } from './survey.ts';
 import { EXIT, messageOf, sayAll, sayJson, sayTable, withProgress } from './terminal.ts';
+import { NOT_CHECKED } from './verify-summary.ts';
 
 export const doctor: Command = {
   summary: 'check stores, rights, clocks, settings, tables and queues of a deployment, and say what to do',
@@ -22,6 +24,7 @@ export const doctor: Command = {
   notes: [
     'It changes nothing. Without a context or addresses it also checks the settings in its own environment, the data folder',
     'and Postgres, even if no service runs. In an image it checks the service of that image.',
+    'Exit codes: 0 no errors, 1 errors, 2 a service or file that it asked did not let it check everything.',
   ],
   run,
 };
@@ -29,6 +32,7 @@ export const doctor: Command = {
 async function run(call: Call): Promise<number> {
   const { apis, isLocal } = apisOf(call);
   const services = apis.map(({ service }) => service);
+  const notAsked = [...(isLocal ? [] : [ELSEWHERE]), ...leftOut(services)];
   const findings = await withProgress(async (report) => {
     const found = await survey(apis, report);
     const ready = apis.filter((_, at) => found.services[at]?.status === 'ok');
@@ -36,8 +40,8 @@ async function run(call: Call): Promise<number> {
     const relay = ready.find(({ service }) => service === 'relay');
     const retention = relay === undefined ? [] : await checkRetention(relay);
     report('checking the settings');
-    const local = isLocal ? await checkEnvironment(services, call.host) : [ELSEWHERE];
-    return withoutRepeats([...judge(found), ...rights, ...retention, ...local, ...leftOut(services)]);
+    const local = isLocal ? await checkEnvironment(services, call.host) : [];
+    return withoutRepeats([...judge(found), ...rights, ...retention, ...local, ...notAsked]);
   });
   findings.sort((a, b) => AREAS.indexOf(a.area) - AREAS.indexOf(b.area));
   const count = (level: Finding['level']) => findings.filter((one) => one.level === level).length;
@@ -47,7 +51,8 @@ async function run(call: Call): Promise<number> {
     sayTable(findings.flatMap(rowsOf));
     sayAll(['', `${counts.errors} errors, ${counts.warnings} warnings, ${counts.skipped} skipped`]);
   }
-  return counts.errors > 0 || (call.flags.has('strict') && counts.warnings > 0) ? EXIT.failed : EXIT.ok;
+  if (counts.errors > 0 || (call.flags.has('strict') && counts.warnings > 0)) return EXIT.failed;
+  return counts.skipped > notAsked.length ? NOT_CHECKED : EXIT.ok;
 }
 
 /** The problem of a table's file is found by two running services and by the checks of both. */
@@ -129,6 +134,7 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
     names.map((app) => checkSettings(app, host.image ? apps : path.join(apps, app), env)),
   );
   const mismatch = host.image ? null : otherLog(env);
+  const files = await Promise.all(storeFiles(env).map(checkFile));
   const deleted = await deletedTotals(env);
   const chosen = withStoreDefaults(env);
   const stores = services.flatMap((one) => STORE_CHOICES[one]).map((name) => chosen[name]);
@@ -137,6 +143,7 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
     ...(mismatch === null ? [] : [error('settings', mismatch, CORRECT)]),
     ...(deleted === null ? [] : [warning('tables', deleted, KEEP_THE_OPS)]),
     ...(stores.includes('embedded') || stores.includes('sqlite') ? [checkFolder(chosen.TIDEMARK_DATA)] : []),
+    ...files,
     ...(stores.includes('postgres') && (env.DATABASE_URL || env.DATABASE_URL_FILE)
       ? await checkDatabase(services, env)
       : []),
@@ -179,6 +186,16 @@ function checkFolder(given: string): Finding {
   } catch (thrown) {
     const cure = 'give this user the right, or set TIDEMARK_DATA to another folder';
     return error('rights', `cannot write to ${folder}: ${messageOf(thrown)}`, cure);
+  }
+}
+
+async function checkFile({ store, file }: StoreFile): Promise<Finding> {
+  try {
+    const damage = await damageOf(file, 'schema');
+    if (damage !== null) return error('stores', damage.problem, DAMAGE_CURES[store]);
+    return ok('stores', `${file} opens; tidemark log verify reads all of it`);
+  } catch (thrown) {
+    return skipped('stores', `${file} was not checked: ${messageOf(thrown)}`, 'run this as the user of the services');
   }
 }
 

@@ -9,31 +9,42 @@ import {
   rebuildStart,
   type Reducer,
   repairView,
+  type ViewDifference,
   withBuiltIn,
   wrongDocuments,
 } from '@tidemark/fold';
 import { fileText } from '@tidemark/kernel';
 import { archiveProblem, byStream, type LifetimeParts, Timelines, verifyStream, wholeLog } from '@tidemark/lifetime';
 import type { SeenOp } from '@tidemark/op-store';
-import type { Views } from '@tidemark/views';
+import type { StoredMark, Views } from '@tidemark/views';
 import { opTextBytes } from '@tidemark/wire';
 import { type Call, wholeOption } from './command.ts';
-import { complain, EXIT, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from './terminal.ts';
+import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from './store-files.ts';
+import { complain, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from './terminal.ts';
+import { NOT_CHECKED, Summary } from './verify-summary.ts';
 import { openLog, openScratchViews, openServiceViews } from './wiring.ts';
 
-const NOT_CHECKED = 2;
+const SEQS_NAMED_MAX = 5;
 
 export async function verify(call: Call): Promise<number> {
   const bytesPerMs = (Number(wholeOption(call, 'rate', 1n) ?? 16n) * 2 ** 20) / 1000;
   if (call.flags.has('repair') && !call.flags.has('views')) throw usage('--repair: needs --views');
+  const sum = new Summary(call.json);
   let parts: LifetimeParts | undefined;
   let views: Views | null = null;
   try {
+    const files = await withProgress((report) => checkFiles(call, sum, report));
+    if (files.get('log') === 'unusable') return sum.end();
     const opened = (parts = await openLog(process.env));
-    views = await openServiceViews(process.env);
-    if (views === null && call.flags.has('views'))
-      throw new Error('found no views: set TIDEMARK_DATA and FOLD_VIEWS as for the fold-worker');
-    return await withProgress((report) => new Verification(call, opened, bytesPerMs, report).run(views));
+    if (files.get('views') !== 'unusable') {
+      views = await openServiceViews(process.env);
+      if (views === null && call.flags.has('views'))
+        throw new Error('found no views: set TIDEMARK_DATA and FOLD_VIEWS as for the fold-worker');
+    }
+    await withProgress((report) =>
+      new Verification(call, opened, bytesPerMs, report, sum).run(views, files.has('log')),
+    );
+    return sum.end();
   } catch (error) {
     throw new Problem(`could not check: ${messageOf(error)}`, NOT_CHECKED);
   } finally {
@@ -41,59 +52,79 @@ export async function verify(call: Call): Promise<number> {
   }
 }
 
+type FailedStores = Map<StoreFile['store'], 'doubted' | 'unusable'>;
+
+/** The embedded stores that did not pass. With named streams, it reads only the first pages of each file. */
+async function checkFiles({ args }: Call, sum: Summary, report: Progress): Promise<FailedStores> {
+  const failed: FailedStores = new Map();
+  for (const { store, file } of storeFiles(process.env)) {
+    report(`checking ${file}`);
+    try {
+      const damage = await damageOf(file, args.length === 0 ? 'pages' : 'schema');
+      if (damage === null) continue;
+      sum.found(`${damage.problem}: ${DAMAGE_CURES[store]}`);
+      failed.set(store, damage.canBeOpened ? 'doubted' : 'unusable');
+    } catch (error) {
+      sum.notChecked(file, error);
+      failed.set(store, 'doubted');
+    }
+  }
+  return failed;
+}
+
 class Verification {
   readonly #call: Call;
   readonly #parts: LifetimeParts;
   readonly #bytesPerMs: number;
   readonly #report: Progress;
-  readonly #sum = { streams: 0, ops: 0, watermarks: 0, findings: 0, not_checked: 0, skipped: 0, repaired: 0 };
+  readonly #sum: Summary;
   /** Streams whose ops have findings or were not checked. Their view may be the better copy. */
   readonly #doubted = new Set<string>();
+  /** By stream whose ops were checked, the seq through which a stored hash chain proves them. */
+  readonly #proved = new Map<string, bigint>();
   #isLogDoubted = false;
   #readOps = 0;
   #pacedAtMs = performance.now();
 
-  constructor(call: Call, parts: LifetimeParts, bytesPerMs: number, report: Progress) {
+  constructor(call: Call, parts: LifetimeParts, bytesPerMs: number, report: Progress, sum: Summary) {
+    this.#sum = sum;
     this.#call = call;
     this.#parts = parts;
     this.#bytesPerMs = bytesPerMs;
     this.#report = report;
   }
 
-  async run(views: Views | null): Promise<number> {
+  async run(views: Views | null, isLogFileDoubted: boolean): Promise<void> {
+    const { args, flags } = this.#call;
+    this.#isLogDoubted = isLogFileDoubted;
     await this.#log();
     await this.#each(streamsOf(this.#parts), (stream) => this.#ops(stream));
-    if (views !== null) {
-      const reducers = this.#call.flags.has('views') ? await reducersOf(process.env) : null;
-      await this.#each(
-        byStream((after, limit) => views.marks(after, limit)),
-        (stream) => this.#view(views, reducers, stream),
-      );
+    if (args.length === 0 && this.#proved.size + this.#doubted.size === 0)
+      this.#sum.notChecked('the log', 'it has no streams; if it should, check the settings or restore a backup');
+    if (views === null) return;
+    const reducers = flags.has('views') ? await reducersOf(process.env) : null;
+    await this.#each(this.#viewedStreams(views), (stream) => this.#view(views, reducers, stream));
+  }
+
+  /** Those that have a view, and then those of the log that have none. */
+  async *#viewedStreams(views: Views): AsyncGenerator<{ readonly stream: string }> {
+    const others = new Set(this.#proved.keys());
+    for await (const one of byStream((after, limit) => views.marks(after, limit))) {
+      others.delete(one.stream);
+      yield one;
     }
-    const sum = this.#sum;
-    if (this.#call.json) sayJson(sum);
-    else
-      say(
-        Object.entries(sum)
-          .map(([name, count]) => `${name.replace('_', ' ')}: ${count}`)
-          .join(', '),
-      );
-    return sum.findings > sum.repaired ? EXIT.failed : sum.not_checked > 0 ? NOT_CHECKED : EXIT.ok;
+    for (const stream of others) yield { stream };
   }
 
   /** What no look at a listed stream shows. */
   async #log(): Promise<void> {
-    const { args, json } = this.#call;
+    const { args } = this.#call;
     const mayBeCopy = this.#call.flags.has('leave-archive');
     const problem = await archiveProblem(this.#parts, mayBeCopy).catch((error: unknown) =>
-      this.#notChecked('the archive', error),
+      this.#sum.notChecked('the archive', error),
     );
-    if (problem) {
-      this.#sum.findings++;
-      if (json) sayJson({ problem });
-      else say(problem);
-    }
-    this.#isLogDoubted = problem !== null;
+    if (problem) this.#sum.found(problem);
+    this.#isLogDoubted ||= problem !== null;
     const { lifetime } = this.#parts;
     for (const stream of lifetime.kind === 'transactional' ? await lifetime.vanished() : []) {
       if (args.length > 0 && !args.includes(stream)) continue;
@@ -106,11 +137,6 @@ class Verification {
     }
   }
 
-  #notChecked(what: string, error: unknown): undefined {
-    this.#sum.not_checked++;
-    complain(`${what}  not checked: ${messageOf(error)}`);
-  }
-
   /** The streams of the arguments, or else all of the list. */
   async #each(
     list: AsyncIterable<{ readonly stream: string }>,
@@ -118,38 +144,45 @@ class Verification {
   ): Promise<void> {
     const { args } = this.#call;
     for await (const { stream } of args.length > 0 ? args.map((stream) => ({ stream })) : list) {
-      await check(stream).catch((error: unknown) => this.#notChecked(stream, error));
+      await check(stream).catch((error: unknown) => this.#sum.notChecked(stream, error));
     }
   }
 
   async #ops(stream: string): Promise<void> {
     const found = (seq: bigint, problem: string) => this.#found(stream, seq, problem);
     const checked = (ops: number, bytes: number) => this.#pace(stream, ops, bytes);
-    const { findings } = this.#sum;
+    const { findings } = this.#sum.counts;
     this.#doubted.add(stream);
-    const { ops, through, chain } = await verifyStream({ ...this.#parts, found, checked }, stream);
-    if (this.#sum.findings === findings) this.#doubted.delete(stream);
+    const { ops, through, chain, provedThrough } = await verifyStream({ ...this.#parts, found, checked }, stream);
+    if (this.#sum.counts.findings === findings) this.#doubted.delete(stream);
     if (through === 0n) throw new Error('the log has no such stream');
-    this.#sum.streams++;
-    this.#sum.ops += ops;
+    this.#proved.set(stream, provedThrough);
+    this.#sum.counts.streams++;
+    this.#sum.counts.ops += ops;
     if (this.#call.json) sayJson({ stream, ops, through, chain });
     else say(`${stream}  ${ops} ops through seq ${through}  chain ${chain}`);
   }
 
   async #view(views: Views, reducers: readonly Reducer[] | null, stream: string): Promise<void> {
-    const through = (await views.mark(stream))?.watermark.foldedThrough;
-    if (through === undefined) return;
-    const { findings } = this.#sum;
+    const mark = await views.mark(stream);
+    if (mark === null) {
+      const hasOps =
+        reducers !== null && (await wholeLog(this.#parts).floor(stream)) < (await this.#parts.database.head(stream));
+      if (hasOps) throw new Error('it has no view: start a fold-worker, and verify again when it has caught up');
+      return;
+    }
+    const through = mark.watermark.foldedThrough;
+    const { findings } = this.#sum.counts;
     const timelines = new Timelines(this.#parts);
     await timelines.refresh();
     const opStore = timelines.reachingBase(wholeLog(this.#parts));
     if (through > (await opStore.head(stream)) || (await timelines.lostAfter(stream, through)) !== null)
       this.#found(stream, through, 'the watermark is at an op that the log lacks');
-    this.#sum.watermarks++;
+    this.#sum.counts.watermarks++;
     if (reducers === null) return;
-    if (this.#call.args.length === 0 && (await rebuildStart(opStore, stream, await views.mark(stream))) === null) {
-      this.#sum.skipped++;
-      return complain(`${stream}  documents skipped: ops were erased or deleted from its log`);
+    if ((await rebuildStart(opStore, stream, mark)) === null) {
+      this.#sum.counts.skipped++;
+      throw new Error(whyNotCompared(mark));
     }
     const folded = (ops: readonly SeenOp[]) =>
       this.#pace(
@@ -158,39 +191,70 @@ class Verification {
         ops.reduce((sum, { op }) => sum + (op ? opTextBytes(op) : 0), 0),
       );
     const options = { ...this.#parts, opStore, timelines, views, reducers, folded };
-    const folder = await mkdtemp(path.join(tmpdir(), 'tidemark-verify-'));
-    const scratch = await openScratchViews(folder);
-    try {
-      for (const name of await wrongDocuments({ ...options, scratch }, stream))
-        this.#found(stream, through, `document ${name} is not the fold of its log: --repair rebuilds the view`);
-    } finally {
-      await scratch.close();
-      await rm(folder, { recursive: true });
+    const differences = await inScratchViews((scratch) => wrongDocuments({ ...options, scratch }, stream));
+    const provedThrough = this.#proved.get(stream) ?? 0n;
+    const isViewToBlame = differences.every(
+      ({ kind, seqs }) => kind === 'lost' || (kind === 'altered' && seqs.every((seq) => seq <= provedThrough)),
+    );
+    for (const difference of differences) {
+      if (difference.kind === 'parked')
+        this.#sum.notChecked(
+          `${stream}  document ${difference.name}`,
+          'a parked op writes it: see tidemark fold parked',
+        );
+      else this.#found(stream, through, problemOf(difference, isViewToBlame));
     }
-    if (this.#sum.findings === findings || !this.#call.flags.has('repair')) return;
+    if (this.#sum.counts.findings === findings || !this.#call.flags.has('repair')) return;
     try {
       if (this.#isLogDoubted || this.#doubted.has(stream)) throw new Error('its log must pass the check first');
+      if (!isViewToBlame) throw new Error(MAY_BE_THE_LOG);
       const read: typeof opStore.read = (...asked) =>
         opStore.read(...asked).then((page) => folded(page.ops).then(() => page));
       await repairView({ ...options, opStore: { ...opStore, read } }, stream);
     } catch (error) {
       return complain(`${stream}  the view is not repaired: ${messageOf(error)}`);
     }
-    this.#sum.repaired += this.#sum.findings - findings;
+    this.#sum.counts.repaired += this.#sum.counts.findings - findings;
     if (this.#call.json) sayJson({ stream, rebuilt: true });
     else say(`${stream}  repaired: readers see the rebuilt view`);
   }
 
   #found(stream: string, seq: bigint, problem: string): void {
-    this.#sum.findings++;
-    if (this.#call.json) sayJson({ stream, seq, problem });
-    else say(`${stream}  seq ${seq}: ${problem}`);
+    this.#sum.found(problem, { stream, seq });
   }
 
   async #pace(stream: string, ops: number, bytes: number): Promise<void> {
     this.#report(`${(this.#readOps += ops)} ops read, now of ${stream}`);
     await setTimeout(Math.max(0, this.#pacedAtMs + bytes / this.#bytesPerMs - performance.now()));
     this.#pacedAtMs = performance.now();
+  }
+}
+
+const MAY_BE_THE_LOG =
+  'it may be right, and an op damaged. Compare the named ops with a backup or their sender. If they are right, run ' +
+  'tidemark fold rebuild for the stream; if not, restore the log';
+
+function problemOf({ name, seqs }: ViewDifference, isViewToBlame: boolean): string {
+  const what = `document ${name} is not the fold of its log`;
+  if (isViewToBlame) return `${what}: --repair rebuilds the view`;
+  const ops = seqs.slice(0, SEQS_NAMED_MAX).join(', ') + (seqs.length > SEQS_NAMED_MAX ? ' and more' : '');
+  return `${what}, and it is unknown whether the view or an op has changed: look at seq ${ops}`;
+}
+
+function whyNotCompared({ watermark: { floor }, notes }: StoredMark): string {
+  if (floor > (notes?.erasedThrough ?? 0n))
+    return `its view lacks ops up to seq ${floor}, which were removed before they were folded: only a backup of the views has them`;
+  return 'its documents have outlived ops that were erased or deleted; tidemark erase removes those of an erased stream';
+}
+
+async function inScratchViews<Result>(work: (scratch: Views) => Promise<Result>): Promise<Result> {
+  const folder = await mkdtemp(path.join(tmpdir(), 'tidemark-verify-'));
+  const scratch = await openScratchViews(folder);
+  try {
+    return await work(scratch);
+  } finally {
+    await scratch.close();
+    await rm(folder, { recursive: true });
   }
 }
 

@@ -38,7 +38,7 @@ export const log: Group = {
       args: '[STREAM...]',
       options: {
         views: 'also fold each stream into a temporary file, and compare its documents',
-        repair: 'with --views: rebuild each wrong view whose log has no finding, and show the new one',
+        repair: 'with --views: rebuild each wrong view, unless an op may be what is damaged',
         'rate MIB': 'read at most so many MiB a second; default 16',
       },
       notes: [

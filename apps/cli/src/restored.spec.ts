@@ -97,10 +97,11 @@ test.each([
 test.each<[string, Answer, string[], number]>([
   ['a problem', body({ archive: false, rules: false, problems: ['TIDEMARK_ARCHIVE is not set'] }), ['error'], 1],
   ['no problem', body({ archive: true, rules: true, problems: [] }), ['ok'], 0],
-  ['nothing', NOT_FOUND, ['skipped'], 0],
+  ['nothing', NOT_FOUND, ['skipped'], 2],
 ])('doctor judges a relay that reports %s of its archive', async (_, answer, levels, exitCode) => {
   const routes: Record<string, Answer> = {
     '/relay/readyz': body({ status: 'ok', checks: { op_store: 'ok' } }),
+    '/relay/v1/caller': body({ name: null, grants: [] }),
     '/relay/v1/log/retention': answer,
   };
   const { relay } = await serve(({ pathname }) => routes[pathname]);

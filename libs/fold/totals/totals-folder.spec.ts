@@ -365,7 +365,7 @@ describe('verify', () => {
       .get('Bo')!
       .get('body')!;
     members.set('', { ...members.get('')!, value: bodyOfRides([1, 3]) });
-    expect(await wrong()).toEqual(['["per_customer","Bo"]']);
+    expect(await wrong()).toMatchObject([{ name: '["per_customer","Bo"]', kind: 'disputed' }]);
     await repairView(optionsOf(), S);
     await expectRides([1, 2, 3]);
   });

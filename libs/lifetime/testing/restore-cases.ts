@@ -380,7 +380,7 @@ export const restoreCases: readonly LifetimeCase[] = [
       for (const nth of harms.keys()) await rig.push(11, 'op', `s${nth}`);
       const before = await verified();
       await rig.retain(ARCHIVE);
-      expect(await verified()).toEqual({ ...before, ops: 11 });
+      expect(await verified()).toEqual({ ...before, ops: 11, provedThrough: 8n });
       for (const [nth, [harm, finding]] of harms.entries()) {
         await harm(`s${nth}`);
         expect((await rig.findings(`s${nth}`))[0]).toMatch(finding);

@@ -17,6 +17,8 @@ export interface Verified {
   /** The last op that was checked, and the hash chain there. Two logs with the same value have the same ops. */
   readonly through: bigint;
   readonly chain: string;
+  /** Ops up to here were held against a stored chain. A change of a later one goes unnoticed. */
+  readonly provedThrough: bigint;
 }
 
 const PAGE_OPS = 500;
@@ -37,9 +39,11 @@ class StreamCheck {
   readonly #options: VerifyOptions;
   readonly #stream: string;
   #bases: readonly bigint[] = [];
+  #hasLifetime = false;
   #at = 0n;
   #chain = CHAIN_START;
   #ops = 0;
+  #provedThrough = 0n;
 
   constructor(options: VerifyOptions, stream: string) {
     this.#options = options;
@@ -49,7 +53,9 @@ class StreamCheck {
   async run(): Promise<Verified> {
     const { database, lifetime } = this.#options;
     const head = await database.head(this.#stream);
-    this.#bases = (await lifetime.log())?.bases ?? [];
+    const log = await lifetime.log();
+    this.#hasLifetime = log !== null;
+    this.#bases = log?.bases ?? [];
     const { floor, listed, ...life } = await this.#life();
     // A restored table may be from before an erasure that the registry has only begun.
     const erased = this.#bases.some((base) => life.erasedThrough <= base) ? life.erasedThrough : life.listStart;
@@ -58,11 +64,14 @@ class StreamCheck {
     if (stray > erased) this.#options.found(stray, 'the database has an op below its floor, which no reader gets');
     else if (stray > 0n) this.#options.found(stray, STILL_THERE);
     while (this.#at < highest(head, listed)) await this.#step(head);
-    return { ops: this.#ops, through: this.#at, chain: this.#chain };
+    return { ops: this.#ops, through: this.#at, chain: this.#chain, provedThrough: this.#provedThrough };
   }
 
-  #life(): Promise<StreamLifetime> {
-    return this.#options.lifetime.stream(this.#stream);
+  async #life(): Promise<StreamLifetime> {
+    const { database, lifetime } = this.#options;
+    const life = await lifetime.stream(this.#stream);
+    // Without retention and archive, only the database knows of an erasure.
+    return this.#hasLifetime ? life : { ...life, erasedThrough: await database.floor(this.#stream) };
   }
 
   async #step(head: bigint): Promise<void> {
@@ -126,6 +135,7 @@ class StreamCheck {
 
   #endOf({ last, chain }: Segment): void {
     if (this.#chain !== chain) this.#options.found(last, 'the ops up to here do not give the stored hash chain');
+    else this.#provedThrough = last;
     [this.#at, this.#chain] = [last, chain];
   }
 

@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { serverTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
@@ -135,6 +135,17 @@ test('a parked op shows in status, in doctor with its cure, and in the terminal 
   expect(await tidemark('doctor')).toMatchObject({ code: 0, stdout: like(/grants ana[^]*tidemark fold parked odd\n/) });
   expect((await tidemark(`doctor --strict --fold ${site.urls.fold}`)).code).toBe(1);
   await services.complains(/^fold-worker: .*park.*odd/m);
+});
+
+test('doctor finds a file of a store that is empty or no database', async () => {
+  const data = path.join(site.folder, 'damaged');
+  mkdirSync(path.join(data, 'queue'), { recursive: true });
+  writeFileSync(path.join(data, 'relay.sqlite'), '');
+  writeFileSync(path.join(data, 'queue/queue.sqlite'), 'x'.repeat(8192));
+  expect(await tidemark('doctor', { TIDEMARK_DATA: data })).toMatchObject({
+    code: 1,
+    stdout: like(/^error +stores .*relay\.sqlite is empty\n.*\nerror +stores .*queue\.sqlite is damaged/m),
+  });
 });
 
 test('a context has its own addresses and token, and borrows neither from the environment', async () => {

@@ -120,7 +120,9 @@ describe('a fold', () => {
     await post(rig, 's', 'abcd');
     const options = await fold(rig, views, 's');
     const wrong = async (reducers = [eventReducer]) =>
-      wrongDocuments({ ...options, reducers, scratch: await sqliteViews(), folded: async () => {} }, 's');
+      (await wrongDocuments({ ...options, reducers, scratch: await sqliteViews(), folded: async () => {} }, 's')).map(
+        ({ name }) => name,
+      );
     await post(rig, 's', 'e');
     expect(await wrong()).toEqual([]);
     await rig.place.sql(

@@ -6,7 +6,7 @@ import { someOps } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { S3_BUCKET, S3_CREDENTIALS, s3Tests, skipped } from '@tidemark/tools-services/testing';
 import { startServices } from '@tidemark/tools-services';
-import { ask, backedUp, eagerRetention, killLoop, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { ask, backedUp, eagerRetention, killLoop, start, untilFloor, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { closedAfterTest, postgresPlace, sqlitePlace } from '../testing/lifetime-places.ts';
 import { buildServices } from '../testing/service-process.ts';
 
@@ -19,7 +19,7 @@ const change = (env: NodeJS.ProcessEnv, file: string, sql: string) =>
   sqlitePlace(path.join(env.TIDEMARK_DATA!, file)).sql(sql);
 
 test(
-  'LIF-17: verify repairs a view beside a running fold, but not from a damaged log, and skips an erased stream',
+  'LIF-17: verify repairs a view beside a running fold, but not from a damaged log, and cannot check an erased stream',
   async () => {
     const env = { ...eagerRetention(), RELAY_RETENTION_FILE: undefined };
     const [relay, fold] = await Promise.all([start('relay', env), start('fold-worker', env)]);
@@ -50,8 +50,8 @@ test(
     expect(await tidemarkLog(env, 'verify', '--views')).toMatchObject({ code: 1 });
     expect(await folded('s', 3)).toBe(2);
     expect(await tidemarkLog(env, 'verify', '--views', '--repair')).toMatchObject({
-      code: 0,
-      stdout: saying('skipped: 1, repaired: 1'),
+      code: 2,
+      stdout: saying('not checked: 1, skipped: 1, repaired: 1'),
     });
     expect(await folded('s', 4)).toBe(4);
 
@@ -116,6 +116,32 @@ test(
     const { documents } = (await answer.json()) as { documents: { id: string }[] };
     expect(documents.map(({ id }) => id)).toEqual([1, 2, 3, 4, 9, 10, 11, 12, 17, 18].map((n) => `op-${n}`).sort());
     expect(answer.headers.get('tidemark-warning')).toContain('may lack ops up to seq 16');
+  },
+  TEST_MS,
+);
+
+test(
+  'LIF-17: verify replaces a wrong value of a view if a segment proves its op',
+  async () => {
+    const env = eagerRetention();
+    const relay = await start('relay', env);
+    const ops = someOps(3).map((op) => ({ ...op, domain: 'event', targetId: op.opId, field: 'body', value: '{}' }));
+    await ask(`${relay.url}/streams/s/ops`, encodePush(ops));
+    await untilFloor(relay.url, 2);
+    // A fold that ran earlier would hold the ops until its next report.
+    const fold = await start('fold-worker', env);
+    const documents = async () =>
+      (await ask<{ documents: object[] }>(`${fold.url}/v1/streams/s/documents/item?min_seq=3&wait=50`)).documents;
+    const right = await documents();
+    await change(env, 'views.sqlite', `UPDATE cells SET value = '[]' WHERE seq = 2`);
+    expect(await tidemarkLog(env, 'verify', '--views', '--repair')).toMatchObject({
+      code: 0,
+      stdout: saying('repaired: 1'),
+    });
+    expect(await documents()).toEqual(right);
+    await change(env, 'relay.sqlite', `UPDATE stream_ops SET value = '[]' WHERE seq = 3`);
+    expect(await tidemarkLog(env, 'verify', '--views', '--repair')).toMatchObject({ code: 1 });
+    expect(await documents()).toEqual(right);
   },
   TEST_MS,
 );
