@@ -71,9 +71,10 @@ export class DocumentsController {
     const late = await this.#wait({ stream, query, request, reply });
     if (late !== undefined) return send(reply, late);
     const document = await findDocument(this.#views, stream, kind, id, this.#totals);
-    if (document === null)
-      throw new Fault('not_found', `no document ${JSON.stringify(id)} of kind ${JSON.stringify(kind)}`);
-    return send(reply, answerOf(document));
+    if (document !== null) return send(reply, answerOf(document));
+    const floor = (await this.#views.mark(stream))?.watermark.floor ?? 0n;
+    const doubt = floor > 0n ? `, but ops up to seq ${floor} were deleted or lost before they were folded` : '';
+    throw new Fault('not_found', `no document ${JSON.stringify(id)} of kind ${JSON.stringify(kind)}${doubt}`);
   }
 }
 

@@ -98,7 +98,7 @@ test(
   async () => {
     const env: NodeJS.ProcessEnv = { ...eagerRetention(), RELAY_RETENTION_FILE: undefined };
     const rig = await new Rig(sqlitePlace(path.join(env.TIDEMARK_DATA!, 'relay.sqlite'))).open();
-    const ops = someOps(18).map((op) => ({ ...op, domain: 'event', targetId: op.opId, field: 'body', value: '{}' }));
+    const ops = someOps(22).map((op) => ({ ...op, domain: 'event', targetId: op.opId, field: 'body', value: '{}' }));
     await rig.log.append('s', ops);
     await rig.retain({ ops: 1 });
     for (const [name, bytes] of rig.archive.stored) {
@@ -112,9 +112,12 @@ test(
     expect(await log('give-up', 's')).toMatchObject({ code: 1, stdout: saying('5 to 8, 13 to 16') });
     expect(await log('give-up', 's', '--yes')).toMatchObject({ code: 0, stdout: saying('8 ops were given up') });
     expect(await log('recover')).toMatchObject({ code: 0 });
-    const answer = await fetch(`${fold.url}/v1/streams/s/documents/item?min_seq=18&wait=50`);
+    const answer = await fetch(`${fold.url}/v1/streams/s/documents/item?min_seq=22&wait=50`);
     const { documents } = (await answer.json()) as { documents: { id: string }[] };
-    expect(documents.map(({ id }) => id)).toEqual([1, 2, 3, 4, 9, 10, 11, 12, 17, 18].map((n) => `op-${n}`).sort());
+    const intact = [ops.slice(0, 4), ops.slice(8, 12), ops.slice(16)].flat();
+    expect(documents.map(({ id }) => id)).toEqual(intact.map(({ opId }) => opId).sort());
+    const absent = await fetch(`${fold.url}/v1/streams/s/documents/item/op-5`);
+    expect([absent.status, await absent.text()]).toEqual([404, saying('deleted or lost')]);
     expect(answer.headers.get('tidemark-warning')).toContain('may lack ops up to seq 16');
   },
   TEST_MS,
