@@ -4,7 +4,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ask, eagerRetention, start } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
-import { root } from '../testing/root.ts';
+import { current } from '../testing/release.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import {
   type Document,
@@ -87,7 +87,7 @@ export async function handOverBackup({ from, to }: HandOver): Promise<void> {
 
   const restored = { ...env, TIDEMARK_DATA: path.join(newFolder(), 'data') };
   // The last release has no such command.
-  if (to === root) await tidemark(to, restored, 'restore', backup);
+  if (to === current) await tidemark(to, restored, 'restore', backup);
   else cpSync(backup, restored.TIDEMARK_DATA, { recursive: true });
   const next = await startAll(to, restored);
   const found = await expectRounds(next, ['a'], ['a', 'waiting']);
