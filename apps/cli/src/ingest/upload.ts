@@ -53,8 +53,10 @@ export const isCsv = (input: Input, { format }: Reading): boolean =>
 export type LastOps = Record<'stored' | 'duplicate', string | null>;
 
 const BATCH_RECORDS_MAX = 1024;
-/** So many ids of a run are remembered with their place, in about 80 MB. */
+/** A dry run compares with so many ids of its files, which take about 80 MB. */
 export const FIRSTS_MAX = 500_000;
+/** A real run remembers ids only to name the line of the first record, so fewer will do. */
+const PLACES_MAX = 100_000;
 
 /** Posts records to one table in their order, one request at a time. */
 export class Upload {
@@ -149,7 +151,7 @@ export class Upload {
       case 'stored':
         this.counts.accepted++;
         this.last.stored = outcome.op;
-        if (outcome.op !== null && this.#firsts.size < FIRSTS_MAX) this.#firsts.set(hashIn(outcome.op), place);
+        if (outcome.op !== null && this.#firsts.size < PLACES_MAX) this.#firsts.set(hashIn(outcome.op), place);
         return;
       case 'duplicate':
         this.last.duplicate = outcome.op;
