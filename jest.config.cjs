@@ -31,7 +31,11 @@ module.exports = {
       },
     ],
   },
-  moduleNameMapper: { '^fast-check$': '<rootDir>/tools/launcher/seeded-fast-check.cjs' },
+  moduleNameMapper: {
+    '^fast-check$': '<rootDir>/tools/launcher/seeded-fast-check.cjs',
+    // It has exports only for `import`.
+    '^@octokit/webhooks-methods$': '<rootDir>/node_modules/@octokit/webhooks-methods/dist-node/index.js',
+  },
   testSequencer: '<rootDir>/tools/launcher/longest-first.cjs',
   coverageProvider: 'v8',
   coverageDirectory: '<rootDir>/coverage',
