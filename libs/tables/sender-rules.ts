@@ -49,5 +49,11 @@ export const SENDER_ID_FIELDS: Readonly<Record<SenderFormat, IdField>> = {
   stripe: memberField('id'),
 };
 
+const REJECTED = '_rejected';
+
 /** The table that keeps what the sender of a table has sent and the table has refused. */
-export const rejectsTable = (table: string): string => `${table}_rejected`;
+export const rejectsTable = (table: string): string => table + REJECTED;
+
+/** The inverse; null for a name that is not that of rejects. */
+export const tableOfRejects = (table: string): string | null =>
+  table.endsWith(REJECTED) ? table.slice(0, -REJECTED.length) : null;

@@ -13,7 +13,15 @@ const tables = (ingest: Partial<TablesReport>, fold: Partial<TablesReport>) => (
 });
 const COMMA = { problems: ['acme/tables/t.json: invalid json'] };
 const NO_FOLDER = { problems: ['the folder: cannot be read (ENOENT)'], rules: {} };
-const fine: Survey = { services: [health], queues: [queue], streams: [stream], worker, gaps: [], ...tables({}, {}) };
+const fine: Survey = {
+  services: [health],
+  queues: [queue],
+  streams: [stream],
+  worker,
+  rejects: [],
+  gaps: [],
+  ...tables({}, {}),
+};
 const service = (change: Partial<Health>) => ({ services: [{ ...health, ...change }] });
 
 const problems = (findings: Iterable<Finding>) =>
@@ -27,6 +35,10 @@ test.each<[RegExp, Partial<Survey>]>([
   [/^error clocks: ingest is 60 s behind .*NTP/, service({ skew_ms: -60_000 })],
   [/^warning queues: .* 90 % full .*INGEST_QUEUE_BYTES/, { queues: [{ ...queue, bytes: 90 }] }],
   [/^warning queues: .* for 120 s/, { queues: [{ ...queue, oldest_ms: 120_000 }] }],
+  [
+    /^warning tables: .* 2 rejected .*: why -> .*documents 0\.t_rejected/,
+    { rejects: [{ stream: '0.t_rejected', count: 2n, error: 'why' }] },
+  ],
   [/tidemark dlq list --tenant t$/, { queues: [{ ...queue, dead_letters: 2 }] }],
   [/tidemark fold parked 'it'\\''s'$/, { streams: [{ ...stream, parked: 1 }] }],
   [/^error fold: .* beyond its head/, { streams: [{ ...stream, lag: -1n }] }],

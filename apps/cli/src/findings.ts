@@ -2,8 +2,9 @@ import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 import type { TablesReport } from '@tidemark/tables';
 import { SERVICES } from './addresses.ts';
 import type { WorkerStatus } from './fold.ts';
+import type { Rejects } from './rejects.ts';
 import { type Health, type Queue, skewOf, type Stream, type Survey } from './survey.ts';
-import { EXIT } from './terminal.ts';
+import { EXIT, shortened } from './terminal.ts';
 
 export const AREAS = ['services', 'settings', 'tables', 'stores', 'rights', 'clocks', 'queues', 'fold'] as const;
 type Area = (typeof AREAS)[number];
@@ -28,7 +29,7 @@ const FULL_SHARE = 0.8;
 const SAME_KIND_MAX = 10;
 
 /** What the responses of the services mean for an operator. Pure. */
-export function judge({ services, queues, streams, worker, table_files, gaps }: Survey): Finding[] {
+export function judge({ services, queues, streams, worker, rejects, table_files, gaps }: Survey): Finding[] {
   return [
     ...services.flatMap(judgeHealth),
     ...gaps.map(({ service, problem }) => {
@@ -38,6 +39,7 @@ export function judge({ services, queues, streams, worker, table_files, gaps }: 
         : error(area, `${app}: ${problem.message}`, `the log of ${app} has the reason`);
     }),
     ...judgeTables(table_files),
+    ...(rejects?.length ? orElse(rejects.map(judgeRejects), ok('tables', 'no rejects')) : []),
     ...(queues === null ? [] : orElse(queues.flatMap(judgeQueue), ok('queues', 'no old events and no dead letters'))),
     ...(worker === null ? [] : judgeFold(worker, streams ?? [])),
   ];
@@ -150,6 +152,12 @@ function differences(ingest: TablesReport, fold: TablesReport): Finding[] {
         : `ingest (${ingest.folder ?? 'no folder'}) and the fold-worker (${fold.folder}) have different totals or indexes for ${stream}`;
     return error('tables', what, cure);
   });
+}
+
+function judgeRejects({ stream, count, error: reason }: Rejects): Finding {
+  const last = reason === null ? '' : `; the last: ${shortened(reason)}`;
+  const cure = `read them with tidemark documents ${quoted(stream)}, and erase that stream when they are dealt with`;
+  return warning('tables', `${stream} has ${count ?? 'some'} rejected records of a sender${last}`, cure);
 }
 
 /** Ops that became no document, as far as this worker has seen them since it started. */

@@ -54,6 +54,7 @@ files, or let \`tidemark table\` do it. Running services take changes by themsel
 | Member     | Meaning                                                              |
 | ---------- | -------------------------------------------------------------------- |
 | \`id_field\` | the member with the id of a record; a known id is a duplicate        |
+| \`sender\`   | the format of a sender such as CloudEvents, Segment or Stripe        |
 | \`schema\`   | a JSON Schema for every record; CSV cells get their types from it    |
 | \`indexed\`  | members that records are found by quickly                            |
 | \`totals\`   | counts, sums, minima and maxima by members and periods               |

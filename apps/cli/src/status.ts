@@ -3,10 +3,10 @@ import { type Command, wholeOption } from './command.ts';
 import { apisOf, targetOptions } from './contexts.ts';
 import { judgeTables, notFolded } from './findings.ts';
 import { type Health, sum, type Survey, survey } from './survey.ts';
-import { complain, EXIT, say, sayJson, sayTable, withProgress } from './terminal.ts';
+import { complain, EXIT, say, sayJson, sayTable, shortened, withProgress } from './terminal.ts';
 
 export const status: Command = {
-  summary: 'show services, queues and streams with head, lag and parked ops on one screen',
+  summary: 'show services, rejects, queues and streams with head, lag and parked ops on one screen',
   options: { 'rows N': 'rows of each table; default 10, and --json has all', ...targetOptions(...ALL_SERVICES) },
   notes: ['What needs attention comes first. With tokens it needs the right observe on all tenants and streams.'],
   async run(call) {
@@ -53,6 +53,10 @@ function show(found: Survey, rowsMax: number): void {
   sayTable(found.services.map((one) => [SERVICES[one.service].app, one.url, stateOf(one)]));
   const totals = Object.entries(totalsOf(found)).map(([name, count]) => `${name.replace('_', ' ')} ${count ?? '?'}`);
   ['', totals.join(', ')].forEach(say);
+  table(
+    ['REJECTED RECORDS', 'COUNT', 'LAST REASON'],
+    found.rejects?.map((one) => [one.stream, one.count ?? '?', shortened(one.error ?? '? (needs the right read)')]),
+  );
   table(
     ['TENANT', 'QUEUED', 'OLDEST', 'DEAD LETTERS'],
     found.queues

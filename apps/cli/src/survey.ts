@@ -3,6 +3,7 @@ import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import type { Service } from './addresses.ts';
 import type { Api, Int64 } from './api.ts';
 import { type FoldedStream, jumpsAt, type WorkerStatus } from './fold.ts';
+import { type Rejects, rejectsIn } from './rejects.ts';
 import { EXIT, Problem, type Progress } from './terminal.ts';
 
 /** What the public routes of a deployment tell. `status` shows it, and `doctor` judges it. null: that part could not be read. */
@@ -11,6 +12,7 @@ export interface Survey {
   readonly queues: readonly Queue[] | null;
   readonly streams: readonly Stream[] | null;
   readonly worker: WorkerStatus | null;
+  readonly rejects: readonly Rejects[] | null;
   /** What each service makes of the folder of tables. A fold-worker of a release without totals has no folder. */
   readonly table_files: Readonly<Record<'ingest' | 'fold', TablesReport | null>>;
   /** Why parts are missing although their service responds. */
@@ -96,10 +98,11 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
       parked: parkedOf && (parkedOf.get(stream)?.parked ?? 0),
     };
   });
+  const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads)));
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
   const isOlder = worker !== null && !gaps.has('fold');
   const table_files = { ingest: ofIngest, fold: ofFold ?? (isOlder ? WITHOUT_FOLDER : null) };
-  return { services, queues, worker, streams: streams?.sort(byUrgency) ?? null, table_files, gaps: missing };
+  return { services, queues, worker, streams: streams?.sort(byUrgency) ?? null, rejects, table_files, gaps: missing };
 }
 
 const needsBases = (head: bigint, mark: FoldedStream | undefined): boolean =>

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
-import { isTenantId, PERIODS } from '@tidemark/tables';
+import { isTenantId, PERIODS, SENDER_FORMATS, writtenIdField } from '@tidemark/tables';
 import { LENIENT_RULES, parseTenant, problemsIn, settingsFolder } from '@tidemark/tables/files';
 import { parseWhere } from '@tidemark/views';
 import { parseField, streamName } from '@tidemark/wire';
@@ -17,6 +17,14 @@ import {
   type TablePlace,
   writeTable,
 } from './table-files.ts';
+import {
+  ensureSecret,
+  type NewSender,
+  newSender,
+  nextSteps,
+  refuseNameOfRejects,
+  senderMembers,
+} from './table-sender.ts';
 import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usage } from './terminal.ts';
 
 export const table: Group = {
@@ -31,6 +39,7 @@ export const table: Group = {
     '  tidemark table total rides per_customer --by customer --sum minutes,fare --max minutes',
     `  tidemark table total rides paid_per_day --every day --time started_at --where '{"paid":true}' --sum fare`,
     '  tidemark table index rides customer',
+    '  tidemark table add payments --sender stripe',
   ],
   commands: {
     add: {
@@ -38,6 +47,7 @@ export const table: Group = {
       args: 'TABLE',
       options: {
         'from FILE': 'propose the id and a schema from this CSV, NDJSON or JSON file; nothing is imported',
+        'sender FORMAT': `take the requests of a sender on /v1/in: ${SENDER_FORMATS.join(', ')}`,
         'id LIST': 'the member with the id of a record, or those that make it together; default: proposed, or event_id',
         'allow-missing-ids': 'accept records without an id, which are never duplicates',
         'format json|csv': 'as for tidemark ingest',
@@ -94,24 +104,38 @@ async function add(call: Call): Promise<void> {
   const place = { folder: named ?? './tables', tenant: tenantOf(call), table: name };
   if (existsSync(fileOf(place)))
     throw new Problem(`the table ${name} exists, and was not changed: edit or remove ${fileOf(place)}`);
-  const { members, notes } = await membersOfNew(call);
+  const sender = call.values.sender === undefined ? null : newSender(place, call.values.sender);
+  refuseNameOfRejects(place, sender !== null);
+  const { members, notes } = await membersOfNew(call, sender);
   refuseInvalid(place, members);
   const { written } = prepareFolder();
-  const files = new Set([...written, writeTable(place, members)]);
+  const files = new Set([...written, ...(sender === null ? [] : ensureSecret(sender)), writeTable(place, members)]);
   const restart =
     named === undefined ? ['if tidemark start is running, restart it once: it has no folder of tables yet'] : [];
-  if (call.json) return sayJson({ stream: streamName(place.tenant, name), written: [...files], notes, ...members });
-  sayAll([...notes, ...[...files].map((file) => `wrote ${file}`), ...restart]);
+  const ofSender = sender && { address: sender.address, secret_file: sender.secretFile };
+  if (call.json)
+    return sayJson({ stream: streamName(place.tenant, name), written: [...files], notes, ...ofSender, ...members });
+  sayAll([
+    ...notes,
+    ...[...files].map((file) => `wrote ${file}`),
+    ...(sender === null ? [] : nextSteps(sender, place)),
+    ...restart,
+  ]);
 }
 
-async function membersOfNew({ values, flags }: Call): Promise<{ members: Members; notes: readonly string[] }> {
+async function membersOfNew(
+  { values, flags }: Call,
+  sender: NewSender | null,
+): Promise<{ members: Members; notes: readonly string[] }> {
   const [id, allowMissingIds] = [listOf(values.id), flags.has('allow-missing-ids')];
   const { from, format, encoding, decimal } = values;
+  if (from !== undefined && sender !== null)
+    throw usage('--from cannot be used with --sender, whose format decides what a record is');
   if (from !== undefined) return proposeFromFile(from, { id, allowMissingIds, format, encoding, decimal });
   if ((format ?? encoding ?? decimal) !== undefined)
     throw usage('--format, --encoding and --decimal have no effect without --from');
-  const members = { id_field: id.length > 1 ? id : (id[0] ?? 'event_id'), require_id: !allowMissingIds };
-  return { members, notes: [`id: ${id.join(', ') || 'event_id'}`] };
+  const own = sender === null ? { id_field: id.length > 1 ? id : (id[0] ?? 'event_id') } : senderMembers(sender, id);
+  return { members: { ...own, require_id: !allowMissingIds }, notes: [`id: ${[own.id_field].flat().join(', ')}`] };
 }
 
 async function total(call: Call): Promise<void> {
@@ -222,7 +246,7 @@ async function list(call: Call): Promise<number> {
       const parsed = parseTenant(tenant, new Map([file]), LENIENT_RULES);
       return [...(parsed.kind === 'good' ? parsed.settings.tables.values() : [])].map(({ name, idField, fold }) => ({
         stream: streamName(tenant, name),
-        id_field: idField.text,
+        id_field: writtenIdField(idField),
         indexed: fold.indexed.map(({ text }) => text),
         totals: fold.totals.map((one) => one.name),
         file: fileOf({ folder, tenant, table: name }),

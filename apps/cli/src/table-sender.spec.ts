@@ -1,0 +1,37 @@
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { writeTable } from './table-files.ts';
+import { ensureSecret, newSender, refuseNameOfRejects, senderMembers } from './table-sender.ts';
+
+let root: string;
+beforeEach(() => void (root = mkdtempSync(path.join(os.tmpdir(), 'tidemark-sender-'))));
+afterEach(() => rmSync(root, { recursive: true }));
+
+const placeOf = (table: string) => ({ folder: path.join(root, 'tables'), tenant: 'acme', table });
+
+test('a signed table gets a secret that only its owner reads and git ignores, under a name that is valid', () => {
+  const sender = newSender(placeOf('a b'), 'github');
+  expect(sender.address).toMatch(/\/v1\/in\/acme\/a%20b$/);
+  writeTable(placeOf('a b'), senderMembers(sender, []));
+  expect(ensureSecret(sender)).toHaveLength(1);
+  expect(readdirSync(path.join(root, 'secrets'))).toEqual(['.gitignore', 'acme.a.20b']);
+  expect(statSync(sender.secretFile!).mode & 0o777).toBe(0o600);
+});
+
+test('a secret that is there already stays', () => {
+  mkdirSync(path.join(root, 'secrets'));
+  writeFileSync(path.join(root, 'secrets/acme.t'), 'mine');
+  expect(ensureSecret(newSender(placeOf('t'), 'stripe'))).toEqual([]);
+  expect(readFileSync(path.join(root, 'secrets/acme.t'), 'utf8')).toBe('mine');
+});
+
+test('an unknown format, and a name that rejects need, are refused', () => {
+  expect(() => newSender(placeOf('t'), 'rudderstack')).toThrow('RudderStack is segment');
+  writeTable(placeOf('a_rejected'), {});
+  writeTable(placeOf('b'), { sender: { format: 'json' } });
+  writeTable(placeOf('c'), {});
+  expect(() => refuseNameOfRejects(placeOf('a'), true)).toThrow('its rejects need the name');
+  expect(() => refuseNameOfRejects(placeOf('b_rejected'), false)).toThrow('keeps the rejects of b');
+  for (const table of ['a', 'c_rejected']) refuseNameOfRejects(placeOf(table), false);
+});

@@ -1,0 +1,101 @@
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import {
+  isSigned,
+  rejectsTable,
+  SENDER_FORMATS,
+  SENDER_ID_FIELDS,
+  type SenderFormat,
+  tableOfRejects,
+  writtenIdField,
+} from '@tidemark/tables';
+import { secretsFolderOf } from '@tidemark/tables/files';
+import { escapeToken, streamName } from '@tidemark/wire';
+import { localUrl, SERVICES } from './addresses.ts';
+import { fileOf, type Members, readTable, type TablePlace } from './table-files.ts';
+import { messageOf, Problem, usage } from './terminal.ts';
+
+/** What `table add --sender` sets up. */
+export interface NewSender {
+  readonly format: SenderFormat;
+  /** As ingest on this machine has it. */
+  readonly address: string;
+  /** Null for a format that takes a token. */
+  readonly secretFile: string | null;
+}
+
+export function newSender(place: TablePlace, given: string): NewSender {
+  const format = SENDER_FORMATS.find((one) => one === given);
+  if (format === undefined)
+    throw usage(
+      `--sender: must be one of ${SENDER_FORMATS.join(', ')}; RudderStack is segment, and a log shipper json`,
+    );
+  const address = `${localUrl(SERVICES.ingest)}/v1/in/${place.tenant}/${escapeToken(place.table)}`;
+  const folder = secretsFolderOf(place.folder, process.env['INGEST_SECRETS_DIR'] || undefined);
+  // The name of a secret has no percent sign.
+  const name = streamName(place.tenant, place.table).replaceAll('%', '.').replace(/^-/, '_-');
+  return { format, address, secretFile: isSigned(format) ? path.join(folder, name) : null };
+}
+
+export function senderMembers({ format, secretFile }: NewSender, id: readonly string[]): Members {
+  const secret = secretFile === null ? undefined : path.basename(secretFile);
+  return {
+    sender: { format, secret },
+    id_field: id.length > 1 ? id : (id[0] ?? writtenIdField(SENDER_ID_FIELDS[format])),
+  };
+}
+
+/** A table with the name of the rejects of another would make the settings of the whole tenant invalid. */
+export function refuseNameOfRejects(place: TablePlace, hasSender: boolean): void {
+  const rejects = { ...place, table: rejectsTable(place.table) };
+  if (hasSender && existsSync(fileOf(rejects)))
+    throw new Problem(`its rejects need the name of ${fileOf(rejects)}, and nothing was written: choose another name`);
+  const owner = { ...place, table: tableOfRejects(place.table) ?? '' };
+  if (existsSync(fileOf(owner)) && readTable(owner).sender !== undefined)
+    throw new Problem(
+      `${place.table} keeps the rejects of ${owner.table}, and nothing was written: choose another name`,
+    );
+}
+
+/**
+ * Writes a random secret unless there is one, because without it the settings of the whole tenant would be invalid.
+ * Returns the files that it wrote.
+ */
+export function ensureSecret({ secretFile: file }: NewSender): string[] {
+  try {
+    if (file === null || (existsSync(file) && readFileSync(file, 'utf8').trim() !== '')) return [];
+    const isNewFolder = mkdirSync(path.dirname(file), { recursive: true }) !== undefined;
+    if (isNewFolder) writeFileSync(path.join(path.dirname(file), '.gitignore'), '*\n');
+    writeFileSync(file, `whsec_${randomBytes(24).toString('base64')}\n`, { mode: 0o600, flush: true });
+    return [shown(file)];
+  } catch (error) {
+    throw new Problem(`the table was not added, because its secret cannot be written: ${messageOf(error)}`);
+  }
+}
+
+/** What is left to do at the sender. */
+export function nextSteps(sender: NewSender, { tenant, table }: TablePlace): string[] {
+  return [
+    `address for the sender: ${sender.address}`,
+    '  from outside, use your public host with the same path',
+    PROOFS[sender.format](sender.secretFile === null ? '' : shown(sender.secretFile)),
+    `records that the table refuses are kept in ${streamName(tenant, rejectsTable(table))}`,
+  ];
+}
+
+const TOKEN = 'with authentication on, the sender needs a token with the right write (tidemark token)';
+
+const PROOFS: Readonly<Record<SenderFormat, (file: string) => string>> = {
+  json: () => TOKEN,
+  cloudevents: () => TOKEN,
+  segment: () => `${TOKEN} as its write key`,
+  'standard-webhooks': (file) => `secret: give the sender the line in ${file}, or replace it with the sender's own`,
+  github: (file) => `secret: give GitHub the line in ${file}, and choose the content type application/json`,
+  stripe: (file) => `secret: replace the line in ${file} with the signing secret of the endpoint (whsec_...)`,
+};
+
+function shown(file: string): string {
+  const relative = path.relative('.', file);
+  return relative.startsWith('..') ? file : relative;
+}
