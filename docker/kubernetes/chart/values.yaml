@@ -35,6 +35,10 @@ files: {}
 # Empty: tenant 0 with one open table, events.
 tenants: {}
 
+# The name of a Secret that exists already, with the signing secrets of senders (docs/senders.md). The `secret` of a table is
+# one of its keys. Only ingest gets it, and takes its changes without a restart.
+senderSecrets: ''
+
 # Options of all pods. `relay`, `ingest` and `foldWorker` below accept the same ones, which take precedence there. A list
 # there replaces the one here.
 pod:
@@ -112,6 +116,7 @@ networkPolicy:
   egress: {}
 
 # Host names under which an Ingress or HTTPRoute publishes the services: relay, ingest, foldWorker, console.
+# `senders` publishes only /v1/in of ingest, for webhooks from the internet.
 hosts: {}
 ingress:
   enabled: false

@@ -252,6 +252,35 @@ helmTest('tenants and tables become one folder that ingest and the fold-worker r
   expect(environment(podOf(objects, 'tidemark-relay').containers[0])).not.toHaveProperty('INGEST_SETTINGS_DIR');
 });
 
+helmTest('only ingest gets the secrets of senders, and their route can be published alone', async (helm) => {
+  const values = {
+    preset: 'postgres',
+    tenants: { '0/tables/payments.json': { sender: { format: 'stripe', secret: 'live' } }, '0/tenant.json': '{}' },
+    hosts: { senders: 'hooks.example.com' },
+    ingress: { enabled: true },
+    httpRoute: { enabled: true, parentRefs: [{ name: 'gateway' }] },
+    networkPolicy: { clients: [{ namespaceSelector: {} }] },
+  };
+  await expect(render(helm.file, values)).rejects.toThrow(/senderSecrets: must name the Secret with the key live/);
+  const objects = await render(helm.file, { ...values, senderSecrets: 'webhooks' });
+  const { volumes, containers } = podOf(objects, 'tidemark-ingest');
+  expect(volumes).toContainEqual({ name: 'sender-secrets', secret: { secretName: 'webhooks', defaultMode: 0o440 } });
+  const mountPath = environment(containers[0])['INGEST_SECRETS_DIR'];
+  expect(containers[0].volumeMounts).toContainEqual({ name: 'sender-secrets', mountPath, readOnly: true });
+  expect(objects.filter((object) => JSON.stringify(object).includes('sender-secrets'))).toHaveLength(1);
+  const routes = objects.filter(({ kind }) => kind === 'Ingress' || kind === 'HTTPRoute');
+  expect(routes.map(({ metadata }) => metadata.name)).toEqual(['tidemark-senders', 'tidemark-senders']);
+  expect(named(objects, 'Ingress', 'tidemark-senders').spec.rules).toMatchObject([
+    {
+      host: 'hooks.example.com',
+      http: { paths: [{ path: '/v1/in/', backend: { service: { name: 'tidemark-ingest' } } }] },
+    },
+  ]);
+  expect(named(objects, 'HTTPRoute', 'tidemark-senders').spec.rules).toMatchObject([
+    { backendRefs: [{ name: 'tidemark-ingest', port: 8788 }], matches: [{ path: { value: '/v1/in/' } }] },
+  ]);
+});
+
 helmTest('pods may call the addresses in their settings and DNS, and nothing else', async (helm) => {
   const egressOf = async (values: object, pod: string) => {
     const { egress } = named(await render(helm.file, values), 'NetworkPolicy', pod).spec;

@@ -21,6 +21,10 @@ env:
   {{- /* The older name of TIDEMARK_TABLES_DIR, because the image of an earlier release refuses the newer one. */}}
   - { name: INGEST_SETTINGS_DIR, value: /etc/tidemark-tenants }
   {{- end }}
+  {{- $hasSecrets := and .values.senderSecrets (eq .service.key "ingest") }}
+  {{- if $hasSecrets }}
+  - { name: INGEST_SECRETS_DIR, value: /etc/tidemark-senders }
+  {{- end }}
 ports:
   - { name: {{ .service.name }}, containerPort: {{ include "tidemark.port" .service.address }} }
   {{- with .service.metricsAddress }}
@@ -39,6 +43,7 @@ resources: {{- toYaml $options.resources | nindent 2 }}
 {{- if .service.files }}{{ $mounts = append $mounts (dict "name" "files" "mountPath" "/etc/tidemark" "readOnly" true) }}{{ end }}
 {{- if .pod.hasVolume }}{{ $mounts = append $mounts (dict "name" "data" "mountPath" "/data") }}{{ end }}
 {{- if and .values.tenants (has .service.key (list "ingest" "foldWorker")) }}{{ $mounts = append $mounts (dict "name" "tenants" "mountPath" "/etc/tidemark-tenants" "readOnly" true) }}{{ end }}
+{{- if $hasSecrets }}{{ $mounts = append $mounts (dict "name" "sender-secrets" "mountPath" "/etc/tidemark-senders" "readOnly" true) }}{{ end }}
 {{- with $mounts }}
 volumeMounts: {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -194,6 +194,19 @@ files.{{ $name }}: is in the settings too, and a service takes only one: remove 
 settings.{{ $name }}: must be empty, because the files of `tenants` have a folder of their own
 {{- end }}
 {{- end }}
+{{- if eq .service.key "ingest" }}
+{{- if and $.values.senderSecrets $set.INGEST_SECRETS_DIR }}
+settings.INGEST_SECRETS_DIR: must be empty, because senderSecrets has a folder of its own
+{{- end }}
+{{- range $path, $table := $.values.tenants }}
+{{- $file := ternary ($table | toString | fromJson) $table (kindIs "string" $table) }}
+{{- if and (kindIs "map" $file.sender) (not $.values.senderSecrets) (not $set.INGEST_SECRETS_DIR) }}
+{{- if $file.sender.secret }}
+senderSecrets: must name the Secret with the key {{ $file.sender.secret }}, without which ingest would not serve the tenant of {{ $path }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- range $name := list "name" "instance" "component" }}
 {{- if hasKey ($options.labels | default dict) (printf "app.kubernetes.io/%s" $name) }}
 {{ $.pod.at }}.labels: the chart finds its pods by app.kubernetes.io/{{ $name }}: use another label

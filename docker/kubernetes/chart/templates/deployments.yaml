@@ -71,6 +71,9 @@ spec:
         {{- end }}
         {{- $volumes = append $volumes (dict "name" "tenants" "configMap" (dict "name" (printf "%s-tenants" $model.name) "items" $items)) }}
       {{- end }}
+      {{- if and $model.values.senderSecrets (has .component (list "ingest" "all")) }}
+        {{- $volumes = append $volumes (dict "name" "sender-secrets" "secret" (dict "secretName" $model.values.senderSecrets "defaultMode" 288)) }}
+      {{- end }}
       {{- if .hasVolume }}
         {{- $volumes = append $volumes (dict "name" "data" "persistentVolumeClaim" (dict "claimName" .name)) }}
       {{- end }}

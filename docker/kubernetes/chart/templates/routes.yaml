@@ -1,9 +1,16 @@
 {{- $model := include "tidemark.model" . | fromJson }}
 {{- $values := $model.values }}
 {{- range $pod := $model.podsWithConsole }}
+{{- $published := list }}
 {{- range .services }}
+{{- $published = append $published . }}
+{{- /* With the last slash, because some controllers would take /v1/ingest for a part of /v1/in. */}}
+{{- if eq .key "ingest" }}{{ $published = append $published (dict "key" "senders" "route" "senders" "name" .name "address" .address "path" "/v1/in/") }}{{ end }}
+{{- end }}
+{{- range $published }}
 {{- $host := index $values.hosts .key }}
-{{- $name := printf "%s-%s" $model.name .name }}
+{{- $service := printf "%s-%s" $model.name .name }}
+{{- $name := printf "%s-%s" $model.name (.route | default .name) }}
 {{- $labels := include "tidemark.labels" (dict "root" $ "component" .name) }}
 {{- if and $host $values.ingress.enabled }}
 ---
@@ -25,7 +32,7 @@ spec:
   rules:
     - host: {{ quote $host }}
       http:
-        paths: [{ path: {{ .path | default "/" }}, pathType: Prefix, backend: { service: { name: {{ $name }}, port: { name: http } } } }]
+        paths: [{ path: {{ .path | default "/" }}, pathType: Prefix, backend: { service: { name: {{ $service }}, port: { name: http } } } }]
 {{- end }}
 {{- if and $host $values.httpRoute.enabled }}
 ---
@@ -41,7 +48,7 @@ spec:
   parentRefs: {{- toYaml $values.httpRoute.parentRefs | nindent 4 }}
   hostnames: [{{ quote $host }}]
   rules:
-    - backendRefs: [{ name: {{ $name }}, port: {{ include "tidemark.port" .address }} }]
+    - backendRefs: [{ name: {{ $service }}, port: {{ include "tidemark.port" .address }} }]
       {{- with .path }}
       matches: [{ path: { type: PathPrefix, value: {{ . }} } }]
       {{- end }}

@@ -108,6 +108,9 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 5,
     firing: 7,
   })),
+  // The first reject of a table, and a later one.
+  { alert: 'TidemarkRejectsKept', series: { tidemark_ingest_rejects_kept_total: '_x8 1x99' }, quiet: 69, firing: 8 },
+  { alert: 'TidemarkRejectsKept', series: { tidemark_ingest_rejects_kept_total: '1x99 2x9' }, quiet: 99, firing: 100 },
   { alert: 'TidemarkRetentionFailing', series: { tidemark_retention_problems: '1x20' }, quiet: 14, firing: 15 },
   {
     alert: 'TidemarkRetentionHeld',

@@ -141,6 +141,16 @@ fault('a producer sends records that are no objects', ['TidemarkRecordsRejected'
 });
 
 {
+  let n = 0;
+  fault('a sender sends a record that its table refuses', ['TidemarkRejectsKept'], {
+    at: 'embedded',
+    begin: async () => writeTable(services.embedded.site, '{"sender":{"format":"json"}}'),
+    meanwhile: () => post(`${services.embedded.site.urls.ingest}/v1/in/0/events`, jsonOf(`[${++n}]`)),
+    end: async () => writeTable(services.embedded.site, '{}'),
+  });
+}
+
+{
   let slow: ClientRequest | undefined;
   const declare = (): void => {
     const headers = { 'content-type': 'application/json', 'content-length': BODY_BYTES };

@@ -47,3 +47,17 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the records for table {{ $labels.table }} of tenant {{ $labels.tenant }} are rejected.'
           runbook_url: docs/operating/alerts.md#tidemarkrecordsrejected
+
+      - alert: TidemarkRejectsKept
+        # A counter begins at its first reject, also after a restart, where `increase` does not see it.
+        expr: |
+          sum by (namespace, tenant, table, reason) (
+            increase(tidemark_ingest_rejects_kept_total[60m]) > 0
+            or tidemark_ingest_rejects_kept_total unless last_over_time(tidemark_ingest_rejects_kept_total[10m] offset 60m)
+            or tidemark_ingest_rejects_kept_total and on (job, instance) time() - process_start_time_seconds < 60 * 60
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Table {{ $labels.table }} of tenant {{ $labels.tenant }} has rejected records of its sender in the last hour (reason: {{ $labels.reason }}). The sender does not know.'
+          runbook_url: docs/operating/alerts.md#tidemarkrejectskept
