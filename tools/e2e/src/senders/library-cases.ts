@@ -47,9 +47,12 @@ const TRACKERS: Readonly<Record<string, Tracker>> = {
     await analytics.closeAndFlush();
   },
   async rudderstack(address, events) {
-    const analytics = new RudderAnalytics(TOKEN, { dataPlaneUrl: address, logLevel: 'off' });
+    const analytics = new RudderAnalytics(TOKEN, { dataPlaneUrl: address });
     for (const event of events) analytics.track({ userId: 'u', event });
+    // The SDK prints each failed attempt.
+    const printing = jest.spyOn(console, 'error').mockImplementation(() => {});
     await analytics.flush();
+    printing.mockRestore();
   },
 };
 

@@ -7,13 +7,13 @@ import { ServiceProcess } from '../testing/service-process.ts';
 import { getJson, pullAll } from '../testing/whole-path.ts';
 import { LosingProxy } from './losing-proxy.ts';
 
-/** May write to every table. */
+/** May write to every table, and see the state of ingest. */
 export const TOKEN = 'tdm_the-write-key-of-the-test';
 
 const WRITER = {
   name: 'sender',
   hash: `sha256:${hash('sha256', TOKEN)}`,
-  grants: [{ actions: ['write'], tenants: '*' }],
+  grants: [{ actions: ['write', 'observe'], tenants: '*' }],
 };
 
 /** Built services for senders: ingest requires tokens, and a proxy stands before it. */
