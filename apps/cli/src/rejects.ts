@@ -6,38 +6,63 @@ import { EXIT, Problem } from './terminal.ts';
 /** A stream with records that a table has refused, although their sender got a success. */
 export interface Rejects {
   readonly stream: string;
-  /** null: not known, because seqs jump at a restore. */
+  /** null: not known, as after a restore, where seqs jump. */
   readonly count: bigint | null;
   /** Why the last one was refused. null: the caller may not read the stream. */
   readonly error: string | null;
 }
 
+/** The stream has its ops above `floor`. */
+export interface Ends {
+  readonly stream: string;
+  readonly head: Int64;
+  readonly floor: Int64;
+}
+
 /** A restore raises seqs to the microseconds since 1970. No stream gets this far by counting. */
 const JUMP_MIN = 10n ** 15n;
 
-/** Those of the streams that hold rejects. */
-export async function rejectsIn(relay: Api, streams: readonly { readonly stream: string }[]): Promise<Rejects[]> {
+/**
+ * Those of the streams that hold rejects. The relay tells whether they were erased only to a caller who may read them.
+ * For others `observed` is asked once: what the fold-worker lists as rejects, or null if it cannot be asked.
+ */
+export async function rejectsIn(
+  relay: Api,
+  streams: readonly { readonly stream: string }[],
+  observed: () => Promise<readonly Ends[] | null>,
+): Promise<Rejects[]> {
   const found: Rejects[] = [];
+  const unread: string[] = [];
   for (const { stream } of streams) {
     if (tableOfRejects(parseStreamName(stream)?.table ?? '') === null) continue;
-    const ends = await relay.ask<{ head: Int64; floor?: Int64 }>('GET', `${streamRoute(stream)}/head`);
-    const count = BigInt(ends.head) - BigInt(ends.floor ?? 0);
-    const error = count > 0n ? await errorAt(relay, stream, BigInt(ends.head)) : undefined;
-    if (error !== undefined) found.push({ stream, count: count < JUMP_MIN ? count : null, error });
+    try {
+      found.push(...(await read(relay, stream)));
+    } catch (problem) {
+      if (!(problem instanceof Problem) || problem.exitCode !== EXIT.denied) throw problem;
+      unread.push(stream);
+    }
+  }
+  const listed = unread.length === 0 ? [] : await observed();
+  for (const stream of unread) {
+    const ends = listed?.find((one) => one.stream === stream);
+    if (listed === null || ends !== undefined) found.push({ stream, count: ends ? countOf(ends) : null, error: null });
   }
   return found;
 }
 
-/** Undefined if the op is no reject: a table without a sender may have such a name. */
-async function errorAt(relay: Api, stream: string, seq: bigint): Promise<string | null | undefined> {
-  try {
-    const route = `/streams/${segment(stream)}/ops?since=${seq - 1n}&limit=1`;
-    const [op] = (await relay.ask<{ ops: { value?: string | null }[] }>('GET', route)).ops;
-    if (op === undefined) return null;
-    const error = /^\{"id":"[0-9a-f]{64}","error":("(?:[^"\\]|\\.)*"),"text":/.exec(op.value ?? '')?.[1];
-    return error === undefined ? undefined : (JSON.parse(error) as string);
-  } catch (problem) {
-    if (problem instanceof Problem && problem.exitCode === EXIT.denied) return null;
-    throw problem;
-  }
+/** Nothing if the stream is empty, or its last op is no reject: a table without a sender may have such a name. */
+async function read(relay: Api, stream: string): Promise<Rejects[]> {
+  const ends = await relay.ask<Ends>('GET', `${streamRoute(stream)}/head`);
+  const count = countOf(ends);
+  if (count === 0n) return [];
+  const route = `/streams/${segment(stream)}/ops?since=${BigInt(ends.head) - 1n}&limit=1`;
+  const [op] = (await relay.ask<{ ops: { value?: string | null }[] }>('GET', route)).ops;
+  if (op === undefined) return [{ stream, count, error: null }];
+  const error = /^\{"id":"[0-9a-f]{64}","error":("(?:[^"\\]|\\.)*"),"text":/.exec(op.value ?? '')?.[1];
+  return error === undefined ? [] : [{ stream, count, error: JSON.parse(error) as string }];
+}
+
+function countOf({ head, floor }: Ends): bigint | null {
+  const count = BigInt(head) - BigInt(floor);
+  return count < JUMP_MIN ? count : null;
 }

@@ -3,7 +3,7 @@ import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import type { Service } from './addresses.ts';
 import type { Api, Int64 } from './api.ts';
 import { type FoldedStream, jumpsAt, type WorkerStatus } from './fold.ts';
-import { type Rejects, rejectsIn } from './rejects.ts';
+import { type Ends, type Rejects, rejectsIn } from './rejects.ts';
 import { EXIT, Problem, type Progress } from './terminal.ts';
 
 /** What the public routes of a deployment tell. `status` shows it, and `doctor` judges it. null: that part could not be read. */
@@ -98,7 +98,8 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
       parked: parkedOf && (parkedOf.get(stream)?.parked ?? 0),
     };
   });
-  const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads)));
+  const observed = () => all<Ends>('fold', '/v1/fold/summary', 'rejects');
+  const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads, observed)));
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
   const isOlder = worker !== null && !gaps.has('fold');
   const table_files = { ingest: ofIngest, fold: ofFold ?? (isOlder ? WITHOUT_FOLDER : null) };
