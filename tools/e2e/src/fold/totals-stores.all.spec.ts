@@ -86,6 +86,7 @@ async function runOn(connect: () => Promise<Views>): Promise<void> {
     for (const n of arrivals.splice(0, 5)) opStore.plant(RIDES, BigInt(n), anOp(rideOp(n)));
     const head = Number(await opStore.head(RIDES));
     for (const n of announcements.splice(0, 5)) changes.announce(RIDES, BigInt(Math.min(n, head)));
+    if (announcements.length === 0) changes.announce(RIDES, BigInt(head));
   };
   const host = async (views: Views, pageOpsMax: number) => {
     while (!(await isDone())) {
