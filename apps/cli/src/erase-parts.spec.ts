@@ -1,5 +1,5 @@
 import { Api } from './api.ts';
-import { drainQueue, partsOf } from './erase-parts.ts';
+import { drainQueue, hasOwnRecords, partsOf } from './erase-parts.ts';
 
 /** A service that gives these answers in turn; a number is a status without a body. */
 function scripted(...answers: (object | number)[]): { readonly api: Api; readonly asked: string[] } {
@@ -49,4 +49,22 @@ test('ERA-2: documents count as erased only when the fold-worker says that it is
   const [, documents] = partsOf({ relay, fold: fold.api, hasIngest: true }, 'notes');
   await documents?.erase(() => {});
   expect(fold.asked).toEqual(Array(3).fill('DELETE /v1/streams/notes?through=7'));
+});
+
+const REJECT = { id: 'a'.repeat(64), error: 'missing id', text: '{}', bytes: 2 };
+const LOAN = { id: '7', error: 'no income', text: 'declined' };
+
+test.each<[what: string, inLog: object[], inDocuments: object[], isOwn: boolean]>([
+  ['a reject in the log', [REJECT], [], false],
+  ['another record in the log', [LOAN], [], true],
+  ['only the document of a reject', [], [REJECT], false],
+  ['only another document', [], [LOAN], true],
+  ['nothing', [], [], false],
+])('ERA-2: what has the name of rejects is told from a table of that name: %s', async (_, inLog, shown, isOwn) => {
+  const relay = scripted({ head: 9, floor: 7 }, { ops: inLog.map((record) => ({ value: JSON.stringify(record) })) });
+  const fold = scripted({ documents: shown.map((body) => ({ fields: { body } })) }).api;
+  const stream = '0.loans_rejected';
+  const holdings = { stream, ops: 2n, deadLetters: 0, machines: 0, kinds: ['loans_rejected'], isKnown: true };
+  expect(await hasOwnRecords({ relay: relay.api, fold, hasIngest: true }, holdings)).toBe(isOwn);
+  expect(relay.asked[1]).toBe(`GET /streams/${stream}/ops?since=7&limit=1`);
 });

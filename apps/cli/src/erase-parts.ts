@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseStreamName } from '@tidemark/wire';
 import { type Api, type Int64, segment, streamRoute } from './api.ts';
+import { errorOfReject } from './rejects.ts';
 import { EXIT, Problem, type Progress } from './terminal.ts';
 
 /** The services that hold parts of a stream. */
@@ -49,6 +50,21 @@ export async function holdingsOf(holders: Holders, stream: string): Promise<Hold
   };
   const isKnown = head > 0n || deadLetters + machines.length + kinds.length > 0;
   return { stream, ops: head - floor, deadLetters, machines: machines.length, kinds, isKnown };
+}
+
+/**
+ * Whether a stream with the name of rejects has something else, as a table `loans_rejected` beside a table `loans` does.
+ * Its oldest op tells, or a document if the log has none.
+ */
+export async function hasOwnRecords({ relay, fold }: Holders, { stream, kinds }: Holdings): Promise<boolean> {
+  const route = `/streams/${segment(stream)}/ops?since=${(await endsOf(relay, stream)).floor}&limit=1`;
+  const [op] = (await relay.ask<{ ops: { value?: string | null }[] }>('GET', route)).ops;
+  if (op !== undefined) return errorOfReject(op.value ?? '') === null;
+  const kind = kinds.find((one) => one === parseStreamName(stream)?.table) ?? kinds[0];
+  if (fold === null || kind === undefined) return false;
+  const list = `${streamRoute(stream)}/documents/${segment(kind)}?limit=1`;
+  const { documents } = await fold.ask<{ documents: { fields: { body?: unknown } }[] }>('GET', list);
+  return documents.some(({ fields }) => errorOfReject(JSON.stringify(fields.body ?? null)) === null);
 }
 
 function noFold(error: unknown): never {

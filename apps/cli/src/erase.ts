@@ -3,7 +3,15 @@ import { rejectsTable } from '@tidemark/tables';
 import { parseStreamName, streamName } from '@tidemark/wire';
 import type { Call, Command } from './command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from './contexts.ts';
-import { drainQueue, type Holders, type Holdings, holdingsOf, type Part, partsOf } from './erase-parts.ts';
+import {
+  drainQueue,
+  hasOwnRecords,
+  type Holders,
+  type Holdings,
+  holdingsOf,
+  type Part,
+  partsOf,
+} from './erase-parts.ts';
 import { complain, EXIT, Problem, type Progress, say, sayJson, usage, withProgress } from './terminal.ts';
 
 export const erase: Command = {
@@ -77,7 +85,11 @@ async function find(holders: Holders, candidates: readonly string[], report: Pro
 
 async function rejectsOf(holders: Holders, stream: string): Promise<Holdings[]> {
   const topic = holders.hasIngest ? parseStreamName(stream) : null;
-  return topic === null ? [] : [await holdingsOf(holders, streamName(topic.tenant, rejectsTable(topic.table)))];
+  if (topic === null) return [];
+  const rejects = await holdingsOf(holders, streamName(topic.tenant, rejectsTable(topic.table)));
+  if (!rejects.isKnown || !(await hasOwnRecords(holders, rejects))) return [rejects];
+  complain(`${rejects.stream} stays, because it has records of its own and not the rejects of ${stream}`);
+  return [];
 }
 
 async function confirm(holders: Holders, found: Found): Promise<void> {

@@ -58,8 +58,14 @@ async function read(relay: Api, stream: string): Promise<Rejects[]> {
   const route = `/streams/${segment(stream)}/ops?since=${BigInt(ends.head) - 1n}&limit=1`;
   const [op] = (await relay.ask<{ ops: { value?: string | null }[] }>('GET', route)).ops;
   if (op === undefined) return [{ stream, count, error: null }];
-  const error = /^\{"id":"[0-9a-f]{64}","error":("(?:[^"\\]|\\.)*"),"text":/.exec(op.value ?? '')?.[1];
-  return error === undefined ? [] : [{ stream, count, error: JSON.parse(error) as string }];
+  const error = errorOfReject(op.value ?? '');
+  return error === null ? [] : [{ stream, count, error }];
+}
+
+/** Why the record that this one keeps was refused. Null: the text is no reject. */
+export function errorOfReject(record: string): string | null {
+  const error = /^\{"id":"[0-9a-f]{64}","error":("(?:[^"\\]|\\.)*"),"text":/.exec(record)?.[1];
+  return error === undefined ? null : (JSON.parse(error) as string);
 }
 
 function countOf({ head, floor }: Ends): bigint | null {

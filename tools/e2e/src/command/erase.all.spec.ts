@@ -71,6 +71,16 @@ test('ERA-1: queued events, dead letters and rejects of the table go too, and th
   });
 });
 
+test('ERA-2: a stream that only has the name of the rejects of the table stays', async () => {
+  await writeNote('0.loans');
+  await writeNote('0.loans_rejected');
+  expect(await at.tidemark('erase loans --yes')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('0.loans_rejected stays'),
+  });
+  expect([await at.ids('0.loans', 'note'), await at.ids('0.loans_rejected', 'note')]).toEqual([[], ['a']]);
+});
+
 test('nothing is erased without a confirmation, or if the name is unknown or has two meanings', async () => {
   await writeNote('diary');
   await writeNote('rides');
