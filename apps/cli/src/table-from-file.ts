@@ -6,7 +6,7 @@ import { isCsv } from './ingest/upload.ts';
 import { type Entry, openInput, utf8Of } from './input.ts';
 import { jsonRecords } from './json-records.ts';
 import type { Members } from './table-files.ts';
-import { idCandidates, IdTrial, SchemaDraft } from './table-proposal.ts';
+import { idCandidates, IdTrial, memberNames, SchemaDraft } from './table-proposal.ts';
 import { complain, Problem, type Progress, usage, withProgress } from './terminal.ts';
 
 interface Options {
@@ -35,7 +35,7 @@ export async function proposeFromFile(file: string, options: Options): Promise<P
       if (sample.isCsv) draft.addRow(record, id, sample.decimal);
       else draft.addJson(record);
     }
-    if (trial.objection !== null) throw noId(file, [trial]);
+    if (trial.objection !== null) throw await noId(sample, [trial], report);
     const types = draft.types(sample.isCsv);
     const idField = id.length > 1 ? id : (id[0] ?? 'event_id');
     const members = { id_field: idField, require_id: !options.allowMissingIds, schema: schemaOf(types) };
@@ -49,22 +49,46 @@ export async function proposeFromFile(file: string, options: Options): Promise<P
 const RECORDS_FOR_ID = 20_000;
 
 async function proposedId(sample: Sample, allowMissingIds: boolean, report: Progress): Promise<readonly string[]> {
+  const trials = await tried(sample, idCandidates, allowMissingIds, report);
+  const fitting = trials.find(({ objection }) => objection === null);
+  if (fitting !== undefined || allowMissingIds) return fitting?.members ?? [];
+  throw await noId(sample, trials, report);
+}
+
+/** Tries each member that `choose` finds in the first record as the id of the first records. */
+async function tried(
+  sample: Sample,
+  choose: (first: JsonObject) => readonly string[],
+  allowMissingIds: boolean,
+  report: Progress,
+): Promise<readonly IdTrial[]> {
   let trials: IdTrial[] | null = null;
   let count = 0;
   for await (const { line, record } of sample.records(null, report)) {
-    trials ??= idCandidates(record).map((name) => new IdTrial([name], allowMissingIds));
+    trials ??= choose(record).map((name) => new IdTrial([name], allowMissingIds));
     for (const trial of trials) trial.add(line, record);
     if (++count === RECORDS_FOR_ID) break;
   }
-  const fitting = trials?.find(({ objection }) => objection === null);
-  if (fitting !== undefined || allowMissingIds) return fitting?.members ?? [];
-  throw noId(sample.file, trials ?? []);
+  return trials ?? [];
 }
 
-function noId(file: string, trials: readonly IdTrial[]): Problem {
+/** Each member that is tried keeps its values in memory. */
+const MEMBERS_TRIED_MAX = 30;
+
+/** Also names the members that are unique. None is chosen, because only a person knows whether it will stay so. */
+async function noId(sample: Sample, trials: readonly IdTrial[], report: Progress): Promise<Problem> {
+  const { file } = sample;
+  const failed = new Set(trials.map(({ members }) => members.join()));
+  const others = (first: JsonObject) =>
+    memberNames(first)
+      .filter((name) => !failed.has(name))
+      .slice(0, MEMBERS_TRIED_MAX);
+  const unique = (await tried(sample, others, false, report)).filter(({ objection }) => objection === null);
+  const names = unique.flatMap(({ members }) => members).join(', ');
   const reasons = trials.map(({ members, objection }) => `${file}: ${members.join()} is no id: ${objection}`);
   return new Problem([
     ...(reasons.length > 0 ? reasons : [`${file}: no member looks like an id`]),
+    ...(unique.length > 0 ? [`${file}: unique in the records that were tried: ${names}`] : []),
     'nothing was written: name the id with --id, which also takes several members such as order,sku, or give --allow-missing-ids',
   ]);
 }

@@ -70,6 +70,9 @@ export function idCandidates({ members }: JsonObject): string[] {
   return likely.map((name) => spelled(name, members.get(name)));
 }
 
+export const memberNames = ({ members }: JsonObject): string[] =>
+  [...members].map(([name, value]) => spelled(name, value));
+
 /** As a table's file names the member. mongoexport writes `{"_id":{"$oid":"..."}}`. */
 function spelled(name: string, value: JsonValue | undefined): string {
   const inner = value instanceof JsonObject && value.members.size === 1 ? [...value.members.keys()] : [];
