@@ -176,8 +176,15 @@ test('a state that is full does not stop a push', async () => {
   expect([(await me.push(relay, 's')).stored, me.unpushed]).toEqual([2, []]);
 });
 
+/** The answer to a pull of a stream that begins with an op of this domain and site. */
+function beginningWith(domain: string, site: number): Response {
+  const op = { envelope_version: 1, op_id: 'first', lamport: 1, site, domain, author: '', wall_clock: '' };
+  const write = { target_kind: 'my stock', target_id: 'a', field: 'body', op_type: 'set', value: '{}' };
+  return answer(200, JSON.stringify({ ops: [{ ...op, ...write }], next: 1 }));
+}
+
 test('RLY-20: a deletion or correction of a record of a table is pushed with microseconds, and later ops stay later', async () => {
-  const pushedLamports = async (stream: string): Promise<number[]> => {
+  const pushedLamports = async (stream: string, pulled = beginningWith('event', 0)): Promise<number[]> => {
     const log = new PushLog();
     const me = writerWith();
     me.set('my stock', 'a', 'note', 'first');
@@ -185,7 +192,8 @@ test('RLY-20: a deletion or correction of a record of a table is pushed with mic
     me.set('my stock', 'a', 'body', {});
     me.set('my stock', 'a', 'note', 'last');
     me.pending(0);
-    await me.push(connectRelay(new ScriptedService(({ body }) => log.store(body)).options), stream);
+    const service = new ScriptedService(({ method, body }) => (method === 'GET' ? pulled : log.store(body)));
+    await me.push(connectRelay(service.options), stream);
     me.set('my stock', 'a', 'note', 'after the push');
     return me.pending(0).map(({ lamport }) => Number(lamport));
   };
@@ -193,4 +201,15 @@ test('RLY-20: a deletion or correction of a record of a table is pushed with mic
   expect(await pushedLamports('0.my%20stock')).toEqual([ms + 1, us, us + 1, us + 2, us + 3]);
   for (const stream of ['my%20stock', '0.other'])
     expect(await pushedLamports(stream)).toEqual([ms + 1, ms + 2, ms + 3, ms + 4, ms + 5]);
+  expect(await pushedLamports('ann.my%20stock', beginningWith('task', 7))).toEqual([1, 2, 3, 4, 5].map((n) => ms + n));
+  for (const status of [403, 410])
+    expect(await pushedLamports('0.my%20stock', answer(status))).toEqual([ms + 1, us, us + 1, us + 2, us + 3]);
+});
+
+test('RLY-20: a deletion waits unchanged while the relay does not tell whether its stream has events', async () => {
+  const me = writerWith();
+  const op = me.delete('stock', 'a');
+  const service = new ScriptedService(() => answer(503), { retry: { attemptsMax: 1 } });
+  expect(await me.push(connectRelay(service.options), '0.stock')).toMatchObject({ stored: 0, error: { status: 503 } });
+  expect([me.unpushed, service.seen.map(({ method }) => method)]).toEqual([[op], ['GET']]);
 });

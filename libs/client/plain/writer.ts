@@ -1,5 +1,5 @@
 import { DOCUMENT_NAME_BYTES_MAX } from '@tidemark/kernel';
-import { type CallOptions, checkText, type ServiceError, utf8Length } from '../service.ts';
+import { type CallOptions, checkText, ServiceError, utf8Length } from '../service.ts';
 import { type World, worldWith } from '../world.ts';
 import { isLater, type Op } from './op.ts';
 import type { PushOutcome } from './relay.ts';
@@ -44,6 +44,7 @@ export interface Pushed {
 /** The relay that a writer pushes to. */
 interface Target {
   push(stream: string, ops: readonly Op[], options?: CallOptions): Promise<PushOutcome>;
+  pull?(stream: string, since: number, options: CallOptions & { limit: number }): Promise<{ ops: readonly Op[] }>;
 }
 
 type PushedOp = readonly [op: Op, seq: number];
@@ -172,7 +173,11 @@ export class Writer {
 
   /** Pushes them all. Never rejects for a relay that fails: see {@link Pushed.error}. */
   async push(relay: Target, stream: string, options: CallOptions = {}): Promise<Pushed> {
-    this.#numberAsEvents(stream);
+    const competes = this.unpushed.some((op) => competesWithEvents(op, stream));
+    const isTable = competes && (await hasEvents(relay, stream, options));
+    if (isTable instanceof ServiceError)
+      return { stored: 0, repeated: 0, highestSeq: null, refused: [], error: isTable };
+    if (isTable) this.#numberAsEvents(stream);
     let waiting = this.unpushed;
     let [stored, repeated] = [0, 0];
     let highestSeq: number | null = null;
@@ -259,6 +264,22 @@ function competesWithEvents({ targetKind, field, opType }: Op, stream: string): 
   const escaped = (mark: string) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`;
   const table = encodeURIComponent(targetKind).replace(/[.!~*'()]/g, escaped);
   return (opType === 'delete' || field === 'body') && /^[\w%-]+\.(.+)$/.exec(stream)?.[1] === table;
+}
+
+const FIRST_OPS = 10;
+
+/**
+ * A stream such as `ann.notes` may only be named like that of a table, and there microseconds would beat the later
+ * writes of all other writers. So its first ops decide. If they cannot be read or are gone, the name does.
+ */
+async function hasEvents(relay: Target, stream: string, options: CallOptions): Promise<boolean | ServiceError> {
+  try {
+    const page = await relay.pull?.(stream, 0, { ...options, limit: FIRST_OPS });
+    return page?.ops.some(({ domain, site }) => domain === 'event' && BigInt(site) === 0n) ?? true;
+  } catch (error) {
+    if (!(error instanceof ServiceError)) throw error;
+    return error.status === 403 || error.status === 410 || error;
+  }
 }
 
 const byTime = (a: Op, b: Op) => Number(isLater(a, b)) - Number(isLater(b, a));
