@@ -87,7 +87,7 @@ test.each([0, BASE])('demo counts the folded ops of a restored log from the wate
   const urls = await serve(({ pathname, search }) => {
     if (pathname.endsWith('/watermark')) return body({ folded_through: search === '' ? before : BASE + 1000 });
     if (pathname.endsWith('/tables')) return body({ tables: [{ name: 'events', id_field: 'event_id' }] });
-    if (pathname.endsWith('/ingest')) return body({ results: Array(1000).fill({ op: 'o' }) });
+    if (pathname.endsWith('/ingest')) return body({ results: Array(1000).fill({ op: '0'.repeat(32) }) });
     if (pathname.endsWith('/lag')) return RESTORED;
     return body({ pending: 0, head: BASE + 1000, documents: [] });
   });

@@ -1,31 +1,8 @@
-import { existsSync } from 'node:fs';
-import path from 'node:path';
-import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
-import { isTenantId, PERIODS, SENDER_FORMATS, writtenIdField } from '@tidemark/tables';
-import { LENIENT_RULES, parseTenant, problemsIn, settingsFolder } from '@tidemark/tables/files';
-import { parseWhere } from '@tidemark/views';
-import { parseField, streamName } from '@tidemark/wire';
-import type { Call, Group } from './command.ts';
-import { prepareFolder } from './init.ts';
-import { proposeFromFile } from './table-from-file.ts';
-import {
-  fileOf,
-  type Members,
-  parseExactly,
-  readTable,
-  refuseInvalid,
-  type TablePlace,
-  writeTable,
-} from './table-files.ts';
-import {
-  ensureSecret,
-  type NewSender,
-  newSender,
-  nextSteps,
-  refuseNameOfRejects,
-  senderMembers,
-} from './table-sender.ts';
-import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usage } from './terminal.ts';
+import { PERIODS, SENDER_FORMATS } from '@tidemark/tables';
+import type { Group } from './command.ts';
+
+/** Loaded only when a subcommand runs, because the schemas of the files would slow down every other command. */
+const work = () => import('./table-commands.ts');
 
 export const table: Group = {
   summary: 'add tables, and give them totals and indexes',
@@ -54,7 +31,7 @@ export const table: Group = {
         'encoding NAME': 'as for tidemark ingest',
         'decimal point|comma': 'as for tidemark ingest, which then needs it too',
       },
-      run: add,
+      run: async (call) => (await work()).add(call),
     },
     total: {
       summary: 'count and sum the records of a table, also those that it has already',
@@ -71,193 +48,17 @@ export const table: Group = {
         force: 'accept members that the schema does not list',
         remove: 'remove it instead',
       },
-      run: total,
+      run: async (call) => (await work()).total(call),
     },
     index: {
       summary: 'make filters on these members fast',
       args: 'TABLE LIST',
       options: { force: 'accept members that the schema does not list', remove: 'remove it instead' },
-      run: index,
+      run: async (call) => (await work()).index(call),
     },
-    list: { summary: 'show the tables with their ids, indexes and totals', run: list },
+    list: {
+      summary: 'show the tables with their ids, indexes and totals',
+      run: async (call) => (await work()).list(call),
+    },
   },
 };
-
-const listOf = (text: string | undefined): string[] => text?.split(',').map((one) => one.trim()) ?? [];
-
-function tenantOf({ values: { tenant = '0' } }: Call): string {
-  if (!isTenantId(tenant)) throw usage('--tenant: must consist of letters, digits, _ and -');
-  return tenant;
-}
-
-function folderOfTables(): string {
-  const place = tablesFolderOf(process.env);
-  if (place !== null) return place.folder;
-  const cure = 'run this in the folder with your .env, or begin with tidemark init';
-  throw new Problem(`there is no folder of tables, because TIDEMARK_TABLES_DIR is not set: ${cure}`, EXIT.notFound);
-}
-
-async function add(call: Call): Promise<void> {
-  const [name] = call.args;
-  if (!name) throw usage('add: give the name of the table');
-  const named = tablesFolderOf(process.env)?.folder;
-  const place = { folder: named ?? './tables', tenant: tenantOf(call), table: name };
-  if (existsSync(fileOf(place)))
-    throw new Problem(`the table ${name} exists, and was not changed: edit or remove ${fileOf(place)}`);
-  const sender = call.values.sender === undefined ? null : newSender(place, call.values.sender);
-  refuseNameOfRejects(place, sender !== null);
-  const { members, notes } = await membersOfNew(call, sender);
-  refuseInvalid(place, members);
-  const { written } = prepareFolder();
-  const files = new Set([...written, ...(sender === null ? [] : ensureSecret(sender)), writeTable(place, members)]);
-  const restart =
-    named === undefined ? ['if tidemark start is running, restart it once: it has no folder of tables yet'] : [];
-  const ofSender = sender && { address: sender.address, secret_file: sender.secretFile };
-  if (call.json)
-    return sayJson({ stream: streamName(place.tenant, name), written: [...files], notes, ...ofSender, ...members });
-  sayAll([
-    ...notes,
-    ...[...files].map((file) => `wrote ${file}`),
-    ...(sender === null ? [] : nextSteps(sender, place)),
-    ...restart,
-  ]);
-}
-
-async function membersOfNew(
-  { values, flags }: Call,
-  sender: NewSender | null,
-): Promise<{ members: Members; notes: readonly string[] }> {
-  const [id, allowMissingIds] = [listOf(values.id), flags.has('allow-missing-ids')];
-  const { from, format, encoding, decimal } = values;
-  if (from !== undefined && sender !== null)
-    throw usage('--from cannot be used with --sender, whose format decides what a record is');
-  if (from !== undefined) return proposeFromFile(from, { id, allowMissingIds, format, encoding, decimal });
-  if ((format ?? encoding ?? decimal) !== undefined)
-    throw usage('--format, --encoding and --decimal have no effect without --from');
-  const own = sender === null ? { id_field: id.length > 1 ? id : (id[0] ?? 'event_id') } : senderMembers(sender, id);
-  return { members: { ...own, require_id: !allowMissingIds }, notes: [`id: ${[own.id_field].flat().join(', ')}`] };
-}
-
-async function total(call: Call): Promise<void> {
-  const [tableName, name] = call.args;
-  if (!tableName || !name) throw usage('total: give the table and a name for the total, such as: rides per_customer');
-  const place = { folder: folderOfTables(), tenant: tenantOf(call), table: tableName };
-  const members = readTable(place);
-  const before = (members.totals ?? {}) as Members;
-  const isKnown = Object.hasOwn(before, name);
-  const removes = call.flags.has('remove');
-  if (removes && !isKnown) {
-    const others = Object.keys(before).join(', ') || 'none';
-    throw new Problem(`${fileOf(place)} has no total ${name}; it has: ${others}`, EXIT.notFound);
-  }
-  const rule = removes ? undefined : ruleOf(call, place, members);
-  const isSame = isKnown && JSON.stringify(before[name]) === JSON.stringify(rule);
-  const revision = Number(JSON.stringify(members.revision ?? 0)) + (isSame ? 0 : 1);
-  const { totals: _before, ...others } = members;
-  const file = isSame ? fileOf(place) : writeTable(place, { ...others, revision, totals: { ...before, [name]: rule } });
-  const stream = streamName(place.tenant, tableName);
-  if (call.json) return sayJson({ stream, total: name, revision, written: isSame ? [] : [file] });
-  const what = removes ? 'removed' : isKnown ? 'replaced' : 'added';
-  say(isSame ? `${file} has this total already` : `wrote ${file}: ${what} the total ${name}, revision ${revision}`);
-  if (!removes) say(`read it with: tidemark documents ${stream} ${name}`);
-}
-
-function ruleOf(call: Call, place: TablePlace, members: Members): Members {
-  const { by, every, time, zone, sum, min, max, where } = call.values;
-  if (every === undefined && (time ?? zone) !== undefined)
-    throw usage(`--time and --zone have no effect without --every, which is one of ${PERIODS.join(', ')}`);
-  const conditions = where === undefined ? undefined : conditionsOf(where);
-  const amounts = [sum, min, max].flatMap(listOf);
-  refuseUnlisted(call, place, members, [...listOf(by), ...listOf(time), ...amounts, ...Object.keys(conditions ?? {})]);
-  for (const amount of new Set(amounts)) warnOfType(members, amount);
-  return {
-    where: conditions,
-    by: [...(every === undefined ? [] : [{ field: time, every, zone }]), ...listOf(by)],
-    sum: sum && listOf(sum),
-    min: min && listOf(min),
-    max: max && listOf(max),
-  };
-}
-
-function conditionsOf(text: string): Members {
-  try {
-    parseWhere(text);
-    return parseExactly(text) as Members;
-  } catch (error) {
-    throw usage(`--${messageOf(error)}`);
-  }
-}
-
-/** The members that the schema of the table lists, each with its own schema. Null: it lists none. */
-function propertiesOf({ schema }: Members): Readonly<Record<string, { readonly type?: unknown }>> | null {
-  return (schema as { properties?: Record<string, object> } | null | undefined)?.properties ?? null;
-}
-
-/** A mistyped member would give one group `null`, or a sum of nothing. */
-function refuseUnlisted({ flags }: Call, place: TablePlace, members: Members, named: readonly string[]): void {
-  const properties = propertiesOf(members);
-  if (properties === null || flags.has('force')) return;
-  const unlisted = named.find((text) => !Object.hasOwn(properties, parseField(text)?.path[0] ?? ''));
-  if (unlisted === undefined) return;
-  const listed = Object.keys(properties).join(', ');
-  throw usage(
-    `the schema in ${fileOf(place)} has no member ${JSON.stringify(unlisted)}, and nothing was written: ` +
-      `use one of ${listed}, or give --force if records have it`,
-  );
-}
-
-function warnOfType(members: Members, amount: string): void {
-  const types = [propertiesOf(members)?.[amount]?.type ?? 'number'].flat();
-  if (types.includes('number') || types.includes('integer')) return;
-  const effect = 'a value that is not a plain decimal such as 1234.5 is not added, but counted as unreadable';
-  complain(`the schema says that ${amount} is no number: ${effect}`);
-}
-
-async function index(call: Call): Promise<void> {
-  const [tableName, names] = call.args;
-  if (!tableName || !names) throw usage('index: give the table and its members, such as: rides customer,station');
-  const place = { folder: folderOfTables(), tenant: tenantOf(call), table: tableName };
-  const members = readTable(place);
-  const [before, named] = [[members.indexed ?? []].flat() as string[], listOf(names)];
-  const removes = call.flags.has('remove');
-  const absent = named.find((name) => !before.includes(name));
-  if (removes && absent !== undefined)
-    throw new Problem(
-      `${fileOf(place)} has no index on ${absent}; it has: ${before.join(', ') || 'none'}`,
-      EXIT.notFound,
-    );
-  if (!removes) refuseUnlisted(call, place, members, named);
-  const indexed = removes ? before.filter((name) => !named.includes(name)) : [...new Set([...before, ...named])];
-  const file = writeTable(place, { ...members, indexed });
-  if (call.json) sayJson({ stream: streamName(place.tenant, tableName), indexed, written: [file] });
-  else say(`wrote ${file}: indexed are ${indexed.join(', ') || 'none'}`);
-}
-
-async function list(call: Call): Promise<number> {
-  const folder = folderOfTables();
-  const all = await settingsFolder(folder)
-    .read()
-    .catch((error: unknown) => {
-      throw new Problem(`cannot read the folder of tables: ${messageOf(error)}; tidemark init creates it`);
-    });
-  const tenants = new Map([...all].filter(([tenant]) => tenant === (call.values.tenant ?? tenant)));
-  const tables = [...tenants].flatMap(([tenant, files]) =>
-    [...files].flatMap((file) => {
-      const parsed = parseTenant(tenant, new Map([file]), LENIENT_RULES);
-      return [...(parsed.kind === 'good' ? parsed.settings.tables.values() : [])].map(({ name, idField, fold }) => ({
-        stream: streamName(tenant, name),
-        id_field: writtenIdField(idField),
-        indexed: fold.indexed.map(({ text }) => text),
-        totals: fold.totals.map((one) => one.name),
-        file: fileOf({ folder, tenant, table: name }),
-      }));
-    }),
-  );
-  const rows = tables.map((one) => Object.values(one).map((cell) => [cell].flat().join(', ') || '-'));
-  if (call.json) tables.forEach((one) => sayJson(one));
-  else if (rows.length > 0) sayTable([['STREAM', 'ID', 'INDEXED', 'TOTALS', 'FILE'], ...rows]);
-  else say(`no tables in ${folder}: tidemark table add creates one`);
-  const problems = problemsIn(tenants, LENIENT_RULES);
-  for (const problem of problems) complain(`${path.normalize(folder)}/${problem}`);
-  return problems.length === 0 ? EXIT.ok : EXIT.failed;
-}
