@@ -158,6 +158,8 @@ test.each([
   ['a\t"say ""hi"""\t"x\ty"', 'say "hi"', 'x\ty'],
   ['a\t"two\nlines"\tx', 'two\nlines', 'x'],
   ['a\tx\t"two\nlines"', 'x', 'two\nlines'],
+  ['a\t"x\ty"\t"two\nlines"', 'x\ty', 'two\nlines'],
+  ['a\t"x\ty\nz"\tx', 'x\ty\nz', 'x'],
   ['a\tx\t"never closed', 'x', '"never closed'],
 ])('in TSV a quote that does not enclose its cell is text: %j', async (row, t, u) => {
   expect(await csv(['event_id\tt\tu', row])).toEqual([`2 ${JSON.stringify({ event_id: 'a', t, u })}`]);

@@ -61,12 +61,13 @@ const isWhole = (line: string, { delimiter, width = Infinity }: Syntax): boolean
 /** Most programs write TSV without quoting, so whole rows win over quotes. Null: quotes decide. */
 function tabbedLine(text: string, { line, end }: Line, syntax: Syntax, isLast: boolean): Row | 'cut' | null {
   if (!isWhole(line, syntax)) return null;
-  const { cells } = readCells(line, 0, syntax, true) as Row;
-  if (cells.length < (syntax.width ?? 0)) return { cells: line.split('\t'), end };
+  const unquoted = (readCells(line, 0, syntax, true) as Row).cells;
+  const cells = unquoted.length < (syntax.width ?? 0) ? line.split('\t') : unquoted;
   const isOpen = readCells(`${line}\n`, 0, syntax, false) === 'cut';
   if (!isOpen) return { cells, end };
   const next = lineAt(text, end, isLast);
   if (next === null) return 'cut';
+  if (next.end === end) return { cells, end };
   return isWhole(next.line, syntax) ? { cells, end, doubt: 'parted' } : null;
 }
 
