@@ -25,6 +25,10 @@ test('the environment also wins with the older name of a setting', () => {
   expect(load('TIDEMARK_TABLES_DIR=a', { INGEST_SETTINGS_DIR: 'b' }).env).toEqual({ INGEST_SETTINGS_DIR: 'b' });
 });
 
+test('an empty variable keeps a setting of the file away', () => {
+  expect(load('TIDEMARK_STORE=postgres', { TIDEMARK_STORE: '' }).env).toEqual({ TIDEMARK_STORE: '' });
+});
+
 test('the file of another program changes nothing', () => {
   expect(load('DATABASE_URL=mysql://h/d')).toEqual({
     env: {},

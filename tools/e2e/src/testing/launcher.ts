@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
+import { overridingEnvFile } from './env-file.ts';
 import { root } from './root.ts';
 
 const OURS = /^(TIDEMARK|RELAY|INGEST|FOLD)_/;
@@ -84,7 +85,8 @@ export class Launcher {
   #waiting: (() => void)[] = [];
 
   constructor(site: Site, args: readonly string[] = [], { command, cwd = root, stdin }: Program = NPM_START) {
-    this.#child = spawn(command[0], [...command.slice(1), ...args], { cwd, env: site.env });
+    const env = cwd === root ? overridingEnvFile(site.env, root) : site.env;
+    this.#child = spawn(command[0], [...command.slice(1), ...args], { cwd, env });
     this.#child.stdin?.on('error', () => {}).end(stdin);
     this.#child.stdout?.on('data', (chunk) => this.#heard((this.#stdout += chunk)));
     this.#child.stderr?.on('data', (chunk) => this.#heard((this.#stderr += chunk)));

@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process';
 import path from 'node:path';
+import { overridingEnvFile } from './env-file.ts';
 import { root } from './root.ts';
 
 export interface Said {
@@ -19,7 +20,10 @@ export const operatorCommand =
   (name: 'backup' | 'dlq' | 'fold' | 'tidemark', env: NodeJS.ProcessEnv = process.env, from = root) =>
   (...args: string[]) =>
     new Promise<Said>((resolve) =>
-      execFile(process.execPath, [...entryOf(name, from), ...args], { env }, (error, stdout, stderr) =>
-        resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr }),
+      execFile(
+        process.execPath,
+        [...entryOf(name, from), ...args],
+        { env: overridingEnvFile(env, root) },
+        (error, stdout, stderr) => resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr }),
       ),
     );
