@@ -1,7 +1,7 @@
 import { COLUMNS_MAX, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
 import { ZERO, decimalOf, decimalText, shareOf } from './decimal.ts';
 import { type TotalRule, groupOf, measuresOf, periodNamer, periodsOf } from './groups.ts';
-import { streamOf, topicOf } from './names.ts';
+import { isRejectText, streamOf, topicOf } from './names.ts';
 import { jsonText, parseJson } from './text.ts';
 
 const parsed = <Value = object[]>(text: string) => parseJson(text) as Value;
@@ -98,4 +98,9 @@ test('the overview adds up every page of the summary', async () => {
   expect(all.foremost.map(({ stream }) => stream)).toEqual(['5', '1000']);
   expect(fetched.mock.calls[1]?.[0]).toContain(encodeURIComponent('?after=a'));
   fetched.mockRestore();
+});
+
+test('only the record of a reject counts as one, so that no other table is offered for erasure', () => {
+  const reject = `{"id":"${'a'.repeat(64)}","error":"why","text":"1","bytes":1}`;
+  expect([reject, '{"id":"7","error":"no income"}', ''].map(isRejectText)).toEqual([true, false, false]);
 });

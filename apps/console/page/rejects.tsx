@@ -1,7 +1,7 @@
 import { path } from './api.ts';
 import { valueAt } from './columns.ts';
 import { type Ends, type Op, endsOf, headOf, isAfterRestore, opsOf } from './log.ts';
-import { REJECTED, streamOf, topicOf } from './names.ts';
+import { REJECTED, isRejectText, streamOf, topicOf } from './names.ts';
 import { useChanging, useLoad } from './state.ts';
 import { counted, parseJson } from './text.ts';
 import { Badge, Card, type Column, Link, Loaded, Table, Text, Time } from './widgets.tsx';
@@ -24,6 +24,8 @@ function memberOf({ op }: Op, name: 'error' | 'text'): string {
   const member = valueAt(parseJson(op.value ?? ''), [name]);
   return typeof member === 'string' ? member : '';
 }
+
+const isReject = ({ op }: Op): boolean => isRejectText(op.value ?? '');
 
 async function newestOf(stream: string, limit: number): Promise<{ ends: Ends; items: readonly Op[] }> {
   const ends = await endsOf(stream);
@@ -51,6 +53,7 @@ function RejectsLine({ stream, ...ends }: Ends & { stream: string }) {
   const topic = topicOf(stream)!;
   // Without the right to read the stream, the line has no reason.
   const last = useLoad(() => newestOf(stream, 1), `${ends.head}`, null).value?.items[0];
+  if (last !== undefined && !isReject(last)) return null;
   return (
     <li>
       <b>{howMany(ends)}</b> in <Link to={tablePlace(topic)} text={streamOf(topic.tenant, baseOf(topic.table))} />
@@ -65,9 +68,9 @@ function RejectsLine({ stream, ...ends }: Ends & { stream: string }) {
 
 export function RejectsBadge({ tenant, table }: Topic) {
   const stream = streamOf(tenant, table + REJECTED);
-  const { value, error } = useLoad(() => endsOf(stream), stream, 6 * EVERY_MS);
+  const { value, error } = useLoad(() => newestOf(stream, 1), stream, 6 * EVERY_MS);
   if (value === undefined) return error ? <Badge>not known</Badge> : null;
-  return value.head > value.floor ? <Badge tone="bad">{howMany(value)}</Badge> : <>none</>;
+  return value.items.some(isReject) ? <Badge tone="bad">{howMany(value.ends)}</Badge> : <>none</>;
 }
 
 export function Rejects({ tenant, table }: Topic) {
@@ -84,7 +87,7 @@ export function Rejects({ tenant, table }: Topic) {
         <Loaded of={newest}>{() => null}</Loaded>
       </Card>
     );
-  if (newest.value === undefined || newest.value.items.length === 0) return null;
+  if (newest.value === undefined || !newest.value.items.some(isReject)) return null;
   const columns: Column<Op>[] = [
     ['Time', ({ op }) => <Time of={op.wall_clock} />, 'short'],
     ['Reason', (one) => <Text of={memberOf(one, 'error')} max={1000} />, 'wide'],
