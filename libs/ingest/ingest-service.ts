@@ -202,8 +202,10 @@ export class IngestService {
   }
 
   #rejectsOf({ tenant, table }: Target, request: Arrival): Rejects {
-    const windows = this.#windowsOf({ tenant, table: rejectsOf(table), permit: EVERYTHING }, request);
     const { broker, metrics } = this.#parts;
+    // Each record has been counted in its own table. As `stored` it would look accepted.
+    const uncounted = { ...metrics, count: noMetrics.count };
+    const windows = this.#windowsOf({ tenant, table: rejectsOf(table), permit: EVERYTHING }, request, uncounted);
     return new Rejects(windows, broker.bodyBytesMax, (reason) => metrics.kept(reason, tenant, table.name));
   }
 
@@ -215,9 +217,8 @@ export class IngestService {
     return error === null ? decoded : { kind: 'refused', status: 400, error };
   }
 
-  #windowsOf(admitted: Target, request: Arrival): RequestWindows {
-    const { metrics, clock } = this.#parts;
-    const notes = new WindowNotes(this.#log, metrics, clock, admitted);
+  #windowsOf(admitted: Target, request: Arrival, metrics = this.#parts.metrics): RequestWindows {
+    const notes = new WindowNotes(this.#log, metrics, this.#parts.clock, admitted);
     const parts = { ...this.#parts, notes, erasures: this.#erasures };
     return new RequestWindows(parts, this.#contextOf(admitted, request));
   }

@@ -26,6 +26,7 @@ test('SND-1: a bad record is kept once with its reason, the good ones are stored
     { id: hash('sha256', '{"é":1.0}'), error: 'missing dedupe id field "event_id"', text: '{"é":1.0}', bytes: 10 },
   ]);
   expect(world.details.filter((line) => line.includes('kept'))).toEqual(['0/t kept: missing_id']);
+  expect(world.counts).toEqual({ stored: 2, duplicate: 2, rejected: 2, missing_id: 2 });
 });
 
 test('SND-1: a single record gets the answer of a batch, also when it is bad', async () => {
