@@ -9,6 +9,8 @@ export interface TablesReport {
   readonly problems: readonly string[];
   /** For each table with totals or indexes: a fingerprint of the rules in use, by stream. */
   readonly rules: Readonly<Record<string, string>>;
+  /** Only of ingest: the tables of Stripe whose secret is still the one that `table add` wrote. */
+  readonly placeholders?: readonly { readonly stream: string; readonly secret: string }[];
 }
 
 export const WITHOUT_FOLDER: TablesReport = { folder: null, problems: [], rules: {} };

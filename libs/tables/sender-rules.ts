@@ -57,3 +57,9 @@ export const rejectsTable = (table: string): string => table + REJECTED;
 /** The inverse; null for a name that is not that of rejects. */
 export const tableOfRejects = (table: string): string | null =>
   table.endsWith(REJECTED) ? table.slice(0, -REJECTED.length) : null;
+
+/** Only Stripe chooses its secrets. Until the user has one, the file holds a random secret that begins like this. */
+export const STRIPE_PLACEHOLDER = 'whsec_REPLACE_THIS_LINE_WITH_THE_SECRET_FROM_STRIPE_';
+
+export const hasOnlyPlaceholder = ({ keys }: SenderSettings): boolean =>
+  keys.length > 0 && keys.every((key) => key.export().toString().startsWith(STRIPE_PLACEHOLDER));

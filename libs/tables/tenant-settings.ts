@@ -67,11 +67,14 @@ export function problemsIn<Compiled>(
   });
 }
 
-/** Gives the sender of a table its keys. A reader of the folder that was given no folder of secrets leaves it without. */
-function withKeys<Compiled>(
+/**
+ * Gives the sender of a table the keys of its secret, and none if that has a problem. The table stays as it is if the
+ * secret is not among the files, as for a reader that was given no folder of secrets.
+ */
+export function withKeys<Compiled>(
   table: TableFile<Compiled>,
   files: TenantFiles,
-  report: (problem: string) => void,
+  report: (problem: string) => void = () => {},
 ): TableFile<Compiled> {
   const { sender } = table;
   const content = sender?.secret == null ? undefined : files.get(secretEntry(sender.secret));
@@ -80,7 +83,7 @@ function withKeys<Compiled>(
   if (read.kind === 'keys') return { ...table, sender: { ...sender, keys: read.keys } };
   const file = `the file ${sender.secret} in INGEST_SECRETS_DIR`;
   report(`sender.secret: ${file} ${read.problem}; write the signing secret of the sender into it`);
-  return table;
+  return { ...table, sender: { ...sender, keys: [] } };
 }
 
 /** The path of a table's file in the folder of its tenant. */

@@ -46,6 +46,10 @@ test.each<[RegExp, Partial<Survey>]>([
   [/^error fold: the change feed fails: x/, { worker: { ...worker, feed_fault: 'x' } }],
   [/^error tables: ingest and fold-worker: acme\/tables\/t\.json: .*tenant acme.* -> mend/, tables(COMMA, COMMA)],
   [/^error tables: fold-worker: acme\/tables\/t\.json: /, tables({}, { ...COMMA, rules: {} })],
+  [
+    /^warning tables: 0\.pay refuses every delivery of Stripe.* -> replace the line in the file live /,
+    tables({ placeholders: [{ stream: '0.pay', secret: 'live' }] }, {}),
+  ],
   [/^error tables: fold-worker: the folder: .*TIDEMARK_TABLES_DIR/, tables({}, NO_FOLDER)],
   [/^error tables: 0\.rides has totals .* reads no folder .* -> .*TIDEMARK_TABLES_DIR/, tables({}, WITHOUT_FOLDER)],
   [

@@ -137,7 +137,14 @@ export function judgeTables({ ingest, fold }: Survey['table_files']): Finding[] 
   // Invalid files explain why the rules differ.
   const differing =
     ingest !== null && fold !== null && (found.length === 0 || fold.folder === null) ? differences(ingest, fold) : [];
-  return orElse([...found, ...differing], ok('tables', 'all files of tables are in use'));
+  const placeholders = (ingest?.placeholders ?? []).map(({ stream, secret }) =>
+    warning(
+      'tables',
+      `${stream} refuses every delivery of Stripe, because its secret is still a placeholder`,
+      `replace the line in the file ${secret} in INGEST_SECRETS_DIR (default: secrets) with the signing secret of the endpoint`,
+    ),
+  );
+  return orElse([...found, ...differing, ...placeholders], ok('tables', 'all files of tables are in use'));
 }
 
 function differences(ingest: TablesReport, fold: TablesReport): Finding[] {

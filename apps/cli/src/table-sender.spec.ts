@@ -19,6 +19,17 @@ test('a signed table gets a secret that only its owner reads and git ignores, un
   expect(statSync(sender.secretFile!).mode & 0o777).toBe(0o600);
 });
 
+test('in a folder that was there, git ignores the new secret too, and an empty file gets the mode of a secret', () => {
+  const secrets = path.join(root, 'secrets');
+  mkdirSync(secrets);
+  writeFileSync(path.join(secrets, '.gitignore'), 'other');
+  writeFileSync(path.join(secrets, 'acme.t'), '', { mode: 0o644 });
+  ensureSecret(newSender(placeOf('t'), 'stripe'));
+  expect(readFileSync(path.join(secrets, '.gitignore'), 'utf8')).toBe('other\n/acme.t\n');
+  expect(statSync(path.join(secrets, 'acme.t')).mode & 0o777).toBe(0o600);
+  expect(readFileSync(path.join(secrets, 'acme.t'), 'utf8')).toMatch(/^whsec_REPLACE_\w+_[\w+/]{32}\n$/);
+});
+
 test('a secret that is there already stays', () => {
   mkdirSync(path.join(root, 'secrets'));
   writeFileSync(path.join(root, 'secrets/acme.t'), 'mine');

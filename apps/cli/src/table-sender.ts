@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import {
   isSigned,
@@ -7,6 +7,7 @@ import {
   SENDER_FORMATS,
   SENDER_ID_FIELDS,
   type SenderFormat,
+  STRIPE_PLACEHOLDER,
   tableOfRejects,
   writtenIdField,
 } from '@tidemark/tables';
@@ -62,16 +63,28 @@ export function refuseNameOfRejects(place: TablePlace, hasSender: boolean): void
  * Writes a random secret unless there is one, because without it the settings of the whole tenant would be invalid.
  * Returns the files that it wrote.
  */
-export function ensureSecret({ secretFile: file }: NewSender): string[] {
+export function ensureSecret({ format, secretFile: file }: NewSender): string[] {
   try {
     if (file === null || (existsSync(file) && readFileSync(file, 'utf8').trim() !== '')) return [];
     const isNewFolder = mkdirSync(path.dirname(file), { recursive: true }) !== undefined;
-    if (isNewFolder) writeFileSync(path.join(path.dirname(file), '.gitignore'), '*\n');
-    writeFileSync(file, `whsec_${randomBytes(24).toString('base64')}\n`, { mode: 0o600, flush: true });
+    keepOutOfGit(file, isNewFolder);
+    // The mode below holds only for a new file.
+    if (existsSync(file)) chmodSync(file, 0o600);
+    const prefix = format === 'stripe' ? STRIPE_PLACEHOLDER : 'whsec_';
+    writeFileSync(file, `${prefix}${randomBytes(24).toString('base64')}\n`, { mode: 0o600, flush: true });
     return [shown(file)];
   } catch (error) {
     throw new Problem(`the table was not added, because its secret cannot be written: ${messageOf(error)}`);
   }
+}
+
+/** A folder that was there before may have files that belong into git, so only the secret is ignored there. */
+function keepOutOfGit(file: string, isNewFolder: boolean): void {
+  const list = path.join(path.dirname(file), '.gitignore');
+  const before = existsSync(list) ? readFileSync(list, 'utf8') : '';
+  const pattern = isNewFolder ? '*' : `/${path.basename(file)}`;
+  if (before.split(/\r?\n/).some((line) => line === '*' || line === pattern)) return;
+  appendFileSync(list, `${before === '' || before.endsWith('\n') ? '' : '\n'}${pattern}\n`);
 }
 
 /** What is left to do at the sender. */
@@ -92,7 +105,8 @@ const PROOFS: Readonly<Record<SenderFormat, (file: string) => string>> = {
   segment: () => `${TOKEN} as its write key`,
   'standard-webhooks': (file) => `secret: give the sender the line in ${file}, or replace it with the sender's own`,
   github: (file) => `secret: give GitHub the line in ${file}, and choose the content type application/json`,
-  stripe: (file) => `secret: replace the line in ${file} with the signing secret of the endpoint (whsec_...)`,
+  stripe: (file) =>
+    `secret: replace the line in ${file} with the signing secret of the endpoint (whsec_...); until then Stripe is refused`,
 };
 
 function shown(file: string): string {

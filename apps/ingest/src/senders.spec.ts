@@ -18,6 +18,7 @@ const SERVED = fixedTables({
     senderTable('seg', 'segment'),
     { ...senderTable('shop', 'json'), grants: ONLY_SHOP },
     { ...senderTable('hook', 'github'), grants: ONLY_SHOP },
+    { ...senderTable('revoked', 'github'), sender: { format: 'github', secret: 'emptied', keys: [] } },
   ],
 });
 const TABLES: Tables = { ...SERVED, tenant: (id) => (id === 'broken' ? { kind: 'invalid' } : SERVED.tenant(id)) };
@@ -113,6 +114,10 @@ test('a token with the right to write is enough for the other formats, within th
 
 test('a tenant with invalid settings is a 503, which senders repeat', async () => {
   expect(await post(closed, 'broken/hook', '{}', FORGED)).toBe('503 tenant settings are invalid');
+});
+
+test('SND-4: a table whose secret was removed is a 503 too', async () => {
+  expect(await post(closed, '0/revoked', '{}', githubHeaders('d', '{}'))).toMatch(/^503 the file with the secret/);
 });
 
 test('the headers of a signature are checked before the body is read', async () => {

@@ -57,6 +57,8 @@ export function admitSender(head: SenderHead, tables: Tables): AdmittedSender | 
   if (table !== undefined && sender !== null && isSigned(sender.format)) {
     const signature = readSignature(sender.format, headers, head.receivedMs);
     if (signature.kind === 'bad') return refuseSignature(head, signature);
+    // No 401, so that the sender repeats the request until the file is mended.
+    if (sender.keys.length === 0) return refusal(503, 'the file with the secret of the table is missing or invalid');
     return unfitBody(headers) ?? { kind: 'admitted', tenant, table, sender, permit: EVERYTHING, signature };
   }
   if (refuseStranger !== undefined) return { kind: 'refused', answer: refuseStranger() };

@@ -9,7 +9,7 @@ import {
   type TablesFolder,
   tablesFolderOf,
 } from '@tidemark/service-kit';
-import { type TablesReport, WITHOUT_FOLDER, folderProblem, tablesReport } from '@tidemark/tables';
+import { type TablesReport, WITHOUT_FOLDER, folderProblem, hasOnlyPlaceholder, tablesReport } from '@tidemark/tables';
 import {
   type ParsedTenant,
   type TableFile,
@@ -20,6 +20,7 @@ import {
   parseTenant,
   secretsFolderOf,
   settingsFolder,
+  withKeys,
 } from '@tidemark/tables/files';
 import { streamName } from '@tidemark/wire';
 import { type IngestSettings, queueBytes } from '../config.ts';
@@ -156,7 +157,15 @@ export class SettingsDirectory implements Tables {
     const rules = tenants.flatMap(([id, { tables }]) =>
       [...(tables?.values() ?? [])].map(({ name, fold }) => [streamName(id, name), fold] as const),
     );
-    return tablesReport(folder, [...this.#unreadable, ...problems], rules);
+    const placeholders = tenants.flatMap(([id, { tables }]) =>
+      [...(tables?.values() ?? [])].flatMap(({ name, sender }) =>
+        sender?.secret != null && hasOnlyPlaceholder(sender)
+          ? { stream: streamName(id, name), secret: sender.secret }
+          : [],
+      ),
+    );
+    const report = tablesReport(folder, [...this.#unreadable, ...problems], rules);
+    return placeholders.length === 0 ? report : { ...report, placeholders };
   }
 
   /** Reads the folder and applies its changes. Never rejects. */
@@ -191,9 +200,9 @@ export class SettingsDirectory implements Tables {
     const { parse, openQueue, report } = this.#parts;
     const parsed = parse(tenant, files);
     if (parsed.kind === 'bad') {
-      const lookup = before?.lookup ?? { kind: 'invalid' };
-      this.#tenants.set(tenant, { ...before, lookup, files, problems: parsed.problems });
-      return report.refused(tenant, parsed.problems, lookup.kind === 'served');
+      const kept: Tenant = before ? withSecretsOf(files, before) : { lookup: { kind: 'invalid' }, files };
+      this.#tenants.set(tenant, { ...kept, files, problems: parsed.problems });
+      return report.refused(tenant, parsed.problems, kept.lookup.kind === 'served');
     }
     const { budget, tables } = parsed.settings;
     if (before === undefined) this.#tenants.set(tenant, { lookup: { kind: 'invalid' }, files: null });
@@ -201,6 +210,14 @@ export class SettingsDirectory implements Tables {
     this.#tenants.set(tenant, { lookup: { kind: 'served', tables }, files, budget, tables });
     report.loaded(tenant, tables.size);
   }
+}
+
+/** The last valid settings stay in use beside invalid files, but a secret that was removed must not (SND-4). */
+function withSecretsOf(files: TenantFiles, tenant: Tenant): Tenant {
+  const before = [...(tenant.tables?.values() ?? [])];
+  if (!before.some(({ sender }) => sender?.secret != null)) return tenant;
+  const tables = new Map(before.map((table) => [table.name, withKeys(table, files)]));
+  return { ...tenant, lookup: { kind: 'served', tables }, tables };
 }
 
 function areSame(one: TenantFiles, other: TenantFiles): boolean {

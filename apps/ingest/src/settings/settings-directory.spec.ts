@@ -5,6 +5,7 @@ import { type SchemaCompiler, loadSchemaCompiler } from '@tidemark/ingest';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { systemSleeper } from '@tidemark/service-kit';
+import { STRIPE_PLACEHOLDER } from '@tidemark/tables';
 import { type SettingsFolder, parseTenant, settingsFolder } from '@tidemark/tables/files';
 import { SettingsDirectory, type SettingsDirectoryParts } from './open-tables.ts';
 
@@ -299,5 +300,46 @@ describe('watching', () => {
     await reported('loaded a 1');
     stop.abort();
     await watching;
+  });
+});
+
+describe('secrets', () => {
+  async function openWithSecret(secret: string): Promise<SettingsDirectory> {
+    write('acme/tables/pay.json', { sender: { format: 'stripe', secret: 'live' } });
+    write('.secrets/live', secret);
+    return open({ folder: settingsFolder(root, path.join(root, '.secrets')) });
+  }
+
+  async function secretsInUse(directory: SettingsDirectory): Promise<string[] | undefined> {
+    await directory.look();
+    const lookup = directory.tenant('acme');
+    const sender = lookup.kind === 'served' ? lookup.tables.get('pay')?.sender : null;
+    return sender?.keys.map((key) => key.export().toString());
+  }
+
+  test('SND-4: a secret whose file is emptied or removed is no longer used, and the report says why', async () => {
+    const directory = await openWithSecret('old');
+    write('.secrets/live', '\n');
+    expect(await secretsInUse(directory)).toEqual([]);
+    expect(directory.report('').problems).toEqual([expect.stringMatching(/^acme\/tables\/pay\.json: .* is empty/)]);
+    write('.secrets/live', 'new');
+    expect(await secretsInUse(directory)).toEqual(['new']);
+    rmSync(path.join(root, '.secrets/live'));
+    expect(await secretsInUse(directory)).toEqual([]);
+  });
+
+  test('SND-4: a secret is replaced also while the file of another table is invalid', async () => {
+    const directory = await openWithSecret('old');
+    write('acme/tables/other.json', '{');
+    write('.secrets/live', 'new');
+    expect(await secretsInUse(directory)).toEqual(['new']);
+  });
+
+  test('the report names a table of Stripe until it has a real secret', async () => {
+    const directory = await openWithSecret(`${STRIPE_PLACEHOLDER}abc`);
+    expect(directory.report('').placeholders).toEqual([{ stream: 'acme.pay', secret: 'live' }]);
+    write('.secrets/live', `${STRIPE_PLACEHOLDER}abc\nwhsec_real`);
+    await directory.look();
+    expect(directory.report('').placeholders).toBeUndefined();
   });
 });

@@ -203,13 +203,13 @@ const OTHERS: readonly SenderCase[] = [
     },
   ],
   [
-    'SND-4: an emptied secret file is reported, and lets no request in that was refused before',
+    'SND-4: an emptied secret file is reported, and lets no request in until it is mended',
     async (site) => {
       expect(await site.change('secrets/stripe', '\n', 'tenant settings are invalid')).toMatch(
         /stripe\.json: sender\.secret: the file stripe in INGEST_SECRETS_DIR is empty/,
       );
-      const headers = await SIGNERS['stripe']!('d', bodyOf('d'), WRONG, new Date());
-      expect(await post(site.address('stripe'), headers, bodyOf('d'))).toBe(401);
+      const headers = await SIGNERS['stripe']!('d', bodyOf('d'), NEW, new Date());
+      expect(await post(site.address('stripe'), headers, bodyOf('d'))).toBe(503);
       await site.change('secrets/stripe', NEW);
     },
   ],

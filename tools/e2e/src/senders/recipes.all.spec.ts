@@ -52,6 +52,11 @@ test('SND-3: the command loads history with an id of several fields, and knows w
   expect((await site.ops('0.usage')).map(({ targetId }) => targetId).slice(4)).toEqual(['["archive","1"]']);
 });
 
+test('status says that the secret of Stripe is a placeholder', async () => {
+  const status = await shell(site, 'TIDEMARK_TOKEN=$TOKEN tidemark status');
+  expect(status).toContain('0.payments refuses every delivery of Stripe');
+});
+
 test('status shows rejects with their reason, until they are erased', async () => {
   const type = { 'content-type': 'application/cloudevents-batch+json' };
   expect(await postWithToken(site.address('usage'), [1, { source: 'api-eu' }], type)).toBe(200);
