@@ -12,6 +12,12 @@ export const inspectDatabase: typeof inspectPostgres = async (...args) =>
 /** Returns the SQL that makes a copy of an SQLite log begin a timeline. */
 export const markAsCopy = async (): Promise<string> => (await import('@tidemark/op-store/sqlite')).MARK_AS_COPY;
 
+/** The stamps by which the log and the queue of a backup know each other. */
+export async function backupStamps() {
+  const { removeStamps, stampProblem, writeStamp } = await import('@tidemark/op-store/sqlite');
+  return { removeStamps, stampProblem, writeStamp };
+}
+
 /** A client for DynamoDB Local or another stand-in, on any host. */
 export async function standInClient(
   endpoint: string,

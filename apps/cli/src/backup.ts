@@ -15,7 +15,7 @@ import type Database from 'better-sqlite3';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { BACKUP_NOTE, type BackupNote } from '@tidemark/stores/backup-note';
 import { opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
-import { markAsCopy } from '@tidemark/stores/maintenance';
+import { backupStamps, markAsCopy } from '@tidemark/stores/maintenance';
 import type { Call, Command } from './command.ts';
 import { messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from './terminal.ts';
 
@@ -77,12 +77,13 @@ interface Store {
 /** Pages copied between two checks for signals: 8 MiB. */
 const PAGES = 2048;
 const BUSY_MS_MAX = 10_000;
+const QUEUE = queueFile({ TIDEMARK_DATA: '.' });
 
 /** The embedded stores in the order of their copies: whatever queue and views refer to is in the log (LIF-16). */
 function storesOf(env: NodeJS.ProcessEnv, json: boolean, mark: string): Store[] {
   const settings = withStoreDefaults(env);
   const copy = { TIDEMARK_DATA: '.' };
-  const queue = { file: queueFile(settings), place: queueFile(copy) };
+  const queue = { file: queueFile(settings), place: QUEUE };
   const log = { file: opLogFile(settings, settings.RELAY_SQLITE_FILE), place: opLogFile(copy), mark };
   const views = { file: viewsFile(settings), place: viewsFile(copy) };
   const store = settings.RELAY_STORE;
@@ -133,7 +134,12 @@ async function backUp(stores: readonly Store[], folder: string, json: boolean, r
   const unfinished = `${folder}.unfinished`;
   rmSync(unfinished, { recursive: true, force: true });
   mkdirSync(unfinished, { recursive: true });
-  for (const { db, place, mark } of freeze(Sqlite, stores)) {
+  const { writeStamp } = await backupStamps();
+  const frozen = freeze(Sqlite, stores);
+  const queue = frozen.find(({ place }) => place === QUEUE);
+  const stamp = { backup: `${folder} of ${new Date().toISOString()}`, queued: queue ? eventsIn(queue.db) : 0 };
+  const hasLog = stores.some(({ mark }) => mark !== undefined);
+  for (const { db, place, mark } of frozen) {
     const copy = path.join(unfinished, place);
     mkdirSync(path.dirname(copy), { recursive: true });
     await db.backup(copy, {
@@ -143,7 +149,9 @@ async function backUp(stores: readonly Store[], folder: string, json: boolean, r
       },
     });
     db.close();
-    if (mark) new Sqlite(copy).exec(mark).close();
+    // In this mode its header shows that a `-wal` file beside it belongs to another database.
+    new Sqlite(copy).exec(`PRAGMA journal_mode = DELETE; ${mark ?? ''}`).close();
+    if (mark !== undefined || (hasLog && place === QUEUE)) writeStamp(copy, stamp);
     sync(copy);
     sync(path.dirname(copy));
     const [file, bytes] = [path.join(folder, place), statSync(copy).size];
@@ -154,6 +162,10 @@ async function backUp(stores: readonly Store[], folder: string, json: boolean, r
   sync(unfinished);
   renameSync(unfinished, folder);
   sync(path.dirname(folder));
+}
+
+function eventsIn(queue: Database.Database): number {
+  return queue.prepare('SELECT count(*) FROM messages').pluck().get() as number;
 }
 
 function writeNote(stores: readonly Store[], unfinished: string, folder: string): void {

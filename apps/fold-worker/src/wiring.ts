@@ -8,6 +8,8 @@ import { type OpenService, type ServiceParts, SettingsProblem, tablesFolderOf } 
 import { openArchive } from '@tidemark/stores/archive';
 import { openBroker } from '@tidemark/stores/broker';
 import { openFeed } from '@tidemark/stores/feed';
+import { opLogFile, viewsFile } from '@tidemark/stores/files';
+import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { openOpLog, type OpLog, readerConfig } from '@tidemark/stores/op-log';
 import { foldPostgres } from '@tidemark/stores/settings';
 import { openViews } from '@tidemark/stores/views';
@@ -27,6 +29,7 @@ const SLOW_MS = 30_000;
 
 /** Opens the stores of the fold-worker and builds its flow on them. */
 export async function openFoldWorker(settings: FoldSettings, parts: ServiceParts): Promise<OpenService> {
+  refuseForeignWal(opLogFile(settings, settings.FOLD_SQLITE_FILE), viewsFile(settings));
   const { clock, sleeper, random, log, stopping, tracer } = parts;
   const { FOLD_REDUCERS: file, FOLD_UNDECLARED: undeclared } = settings;
   const {

@@ -13,7 +13,8 @@ import {
 } from '@tidemark/service-kit';
 import { openBroker } from '@tidemark/stores/broker';
 import { openDeduplicator } from '@tidemark/stores/dedupe';
-import { dedupeFolder, queueFolder } from '@tidemark/stores/files';
+import { dedupeFolder, queueFile, queueFolder } from '@tidemark/stores/files';
+import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { ingestPostgres, storePlace } from '@tidemark/stores/settings';
 import { AppModule } from './app.module.ts';
 import { type IngestSettings, refuseLongLease } from './config.ts';
@@ -25,6 +26,7 @@ import { openTables } from './settings/open-tables.ts';
 
 /** Opens the stores of ingest and builds its flow on them. */
 export async function openIngest(settings: IngestSettings, parts: ServiceParts): Promise<OpenService> {
+  refuseForeignWal(queueFile(settings));
   const leaseMs = 1000 * settings.INGEST_DEDUPE_LEASE_SECS;
   // The queues of a settings folder are verified when they are opened.
   const expected = { tenants: tablesFolderOf(settings) === null ? defaultTables.tenants() : [] };

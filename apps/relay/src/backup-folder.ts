@@ -3,7 +3,9 @@ import path from 'node:path';
 import { asFault } from '@tidemark/kernel';
 import { type Logger, SettingsProblem } from '@tidemark/service-kit';
 import { BACKUP_NOTE, readBackupNote } from '@tidemark/stores/backup-note';
-import { opLogFile } from '@tidemark/stores/files';
+import { opLogFile, queueFile } from '@tidemark/stores/files';
+import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
+import { backupStamps } from '@tidemark/stores/maintenance';
 import type { RelaySettings } from './config.ts';
 
 /**
@@ -23,6 +25,27 @@ export function refuseBackup(settings: RelaySettings, log: Pick<Logger, 'warn'>)
     ]);
   rmSync(note, { force: true });
   log.warn({ folder }, 'the relay runs in a backup, which is none any more: `tidemark restore` would have copied it');
+}
+
+/** Refuses a data folder into which only a part of a backup was copied (LIF-27). Call it before any store is opened. */
+export async function refusePartOfBackup(settings: RelaySettings): Promise<void> {
+  const files = { log: opLogFile(settings, settings.RELAY_SQLITE_FILE), queue: queueFile(settings) };
+  refuseForeignWal(files.log, files.queue);
+  if (settings.RELAY_STORE !== 'sqlite' || settings.TIDEMARK_BROKER !== 'embedded' || !settings.RELAY_INTAKE) return;
+  const { stampProblem, removeStamps } = await backupStamps();
+  let problem: string | null;
+  try {
+    problem = stampProblem(files);
+  } catch (thrown) {
+    if (asFault(thrown).code === 'unavailable') throw thrown;
+    // Opening the store refuses a file that cannot be read, and says why.
+    return;
+  }
+  if (problem === null) return removeStamps(files);
+  const cure = 'move the data folder away, and run `tidemark restore FOLDER` with that backup';
+  throw new SettingsProblem([
+    `TIDEMARK_DATA: ${problem}: ${cure}; or to go on with these files, run \`tidemark restore --in-place\``,
+  ]);
 }
 
 function isBackup(folder: string): boolean {

@@ -24,7 +24,7 @@ import { relayPostgres } from '@tidemark/stores/settings';
 import { parseStreamName } from '@tidemark/wire';
 import { AppModule } from './app.module.ts';
 import { type RelaySettings, usesOf } from './config.ts';
-import { refuseBackup } from './backup-folder.ts';
+import { refuseBackup, refusePartOfBackup } from './backup-folder.ts';
 import { forgetIdsOfRestores } from './forget-ids.ts';
 import { openFormerBroker } from './former-broker.ts';
 import { openLifetime } from './lifetime.ts';
@@ -44,6 +44,7 @@ import { relayScale } from './scale.ts';
 /** Opens the stores of the relay and builds its flows on them. */
 export async function openRelay(settings: RelaySettings, parts: ServiceParts): Promise<OpenService> {
   refuseBackup(settings, parts.log);
+  await refusePartOfBackup(settings);
   const cuts = (settings.RELAY_RETENTION_FILE ?? settings.TIDEMARK_ARCHIVE) !== undefined;
   const store = await openOpLog(writerConfig(settings, cuts), parts, () => dynamodbMetrics(parts.metrics));
   const archive = await openArchive(settings, parts);

@@ -12,6 +12,7 @@ import { prepareReadEncoded } from './read-encoded.ts';
 import { sqlitePrefixRegistry, sqlitePresenceBoard } from './replicas.ts';
 import { erase, prepareDescribe, prepareHead, prepareList } from './streams.ts';
 
+export { type LogAndQueue, removeStamps, stampProblem, writeStamp } from './backup-stamp.ts';
 export { MARK_AS_COPY } from './lifetime.ts';
 
 export interface SqliteOptions {

@@ -4,7 +4,9 @@ import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
 import { leaveArchive, type LifetimeParts, recogniseCopy, recover } from '@tidemark/lifetime';
 import { readBackupNote } from '@tidemark/stores/backup-note';
-import { opLogFile } from '@tidemark/stores/files';
+import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
+import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
+import { backupStamps } from '@tidemark/stores/maintenance';
 import { type CommandSettings, commandSettings } from '@tidemark/stores/settings';
 import type { Call } from '../command.ts';
 import { verify } from '../log-verify.ts';
@@ -30,6 +32,7 @@ export async function restoreAll(call: Call): Promise<number> {
   let isClean: boolean;
   try {
     isClean = await withProgress((report) => takeOver(call, report));
+    isClean = (await acceptFiles(settings)) && isClean;
   } catch (error) {
     throw new Problem([
       `the restore is not finished: ${messageOf(error)}`,
@@ -38,14 +41,16 @@ export async function restoreAll(call: Call): Promise<number> {
   }
   const verifying = { ...call, args: [], values: { rate: VERIFY_MIB_PER_SEC } };
   const code = (await verify(verifying)) || (isClean ? EXIT.ok : EXIT.failed);
+  if (!flags.has('leave-archive')) remindOfIds(settings);
   if (code !== EXIT.ok) complain('restored, but look at the lines above before you start the services');
   else if (!json) say('restored and verified: start the services, then post again what was sent after the backup');
   return code;
 }
 
 function refuseInPlace(settings: CommandSettings): void {
-  if (settings.RELAY_STORE !== 'sqlite') return;
   const file = opLogFile(settings, settings.RELAY_SQLITE_FILE);
+  refuseForeignWal(file, queueFile(settings), viewsFile(settings));
+  if (settings.RELAY_STORE !== 'sqlite') return;
   if (!existsSync(file)) throw new Error(`found no ${file}: set TIDEMARK_DATA or TIDEMARK_STORE as for the relay`);
   const folder = path.dirname(realpathSync(file));
   if (readBackupNote(folder)?.folder === folder)
@@ -76,6 +81,27 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
     await archive?.close();
     await database.close();
   }
+}
+
+/** Lets a relay start on this log and this queue. False: they are not of one backup, and it has printed a warning. */
+async function acceptFiles(settings: CommandSettings): Promise<boolean> {
+  if (settings.RELAY_STORE !== 'sqlite') return true;
+  const files = { log: opLogFile(settings, settings.RELAY_SQLITE_FILE), queue: queueFile(settings) };
+  const { stampProblem, removeStamps } = await backupStamps();
+  const problem = stampProblem(files);
+  if (problem !== null)
+    complain(`${problem}: post them again, or move the data folder away and run \`tidemark restore FOLDER\``);
+  removeStamps(files);
+  return problem === null;
+}
+
+/** This command does not know the tables, so it cannot tell whether the ids matter. */
+function remindOfIds(settings: CommandSettings): void {
+  const folder = dedupeFolder(settings);
+  if (settings.INGEST_DEDUPE !== 'embedded' || existsSync(folder)) return;
+  complain(
+    `if the old data folder still has dedupe/, move it to ${folder} before you start: without it a table with a retention may store a repeated record twice`,
+  );
 }
 
 function printWarning(fields: object, message: string): void {

@@ -79,7 +79,7 @@ test(
       ].filter(Boolean);
     };
     expect(await problemsOf(early, late, late)).toEqual([]);
-    expect(await problemsOf(late, early, early)).toEqual(['stored 0 times']);
+    await expect(problemsOf(late, early, early)).rejects.toThrow('that were queued then would be lost');
     expect(await problemsOf(early, late, early)).toEqual(['view ahead']);
     expect(await problemsOf(early, early, late, env)).toEqual([]);
   },
