@@ -16,7 +16,8 @@ export interface FileDamage {
 
 export const DAMAGE_CURES: Readonly<Record<StoreFile['store'], string>> = {
   log: 'stop the services and restore a backup',
-  queue: 'stop the services and restore a backup, or remove the file and send its events again',
+  queue:
+    'stop the services and restore a backup, or remove the file, run tidemark restore --in-place so that ingest forgets its ids, and send its events again',
   views: 'stop the fold-worker and restore a backup, or remove the file if the log still has all ops',
 };
 

@@ -87,12 +87,16 @@ async function takeArchive(parts: LifetimeParts, archive: Archive, adopt?: strin
   if (marker?.id !== log.id && adopt !== id) {
     const what =
       marker === null
-        ? 'has no archive.json: if it is lost for good'
+        ? 'has no archive.json: mount it, or correct TIDEMARK_ARCHIVE; only if it is lost for good'
         : 'belongs to another log: if this log replaces that one';
     throw new Fault('conflict', `the archive ${what}, recover with --adopt ${id}`);
   }
   if (isOlder(log, marker)) {
     await assertNoneLost(parts, archive);
+    parts.log.warn(
+      { archive_run: run, log_run: log.run },
+      'the archive is older than the restored log, and lacks later ops and erasures: if there is a newer copy, restore again with that',
+    );
     await purgeAllAgain(parts, archive);
   }
   await lifetime.beginTimeline(({ unrecovered }) => (unrecovered === null ? { mayHaveForked: true } : null));

@@ -92,7 +92,9 @@ export const archiveCases: readonly LifetimeCase[] = [
       await expect(recover(restored.parts)).rejects.toThrow(/older than the log.*give-up/);
       expect(copyOf(rig)).toEqual(older);
       await giveUp(restored.parts, 's');
-      expect((await recover(restored.parts)).warnings).toEqual([]);
+      const warn = jest.fn();
+      expect((await recover({ ...restored.parts, log: { info() {}, warn } })).warnings).toEqual([]);
+      expect(warn).toHaveBeenCalledWith(expect.anything(), saying('if there is a newer copy'));
       expect([(await restored.retain({})).problems, await restored.findings()]).toEqual([[], []]);
     },
   },
