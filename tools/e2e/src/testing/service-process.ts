@@ -63,6 +63,11 @@ export class ServiceProcess {
     }
   }
 
+  /** The warnings and errors that it has logged so far. */
+  warnings(): string[] {
+    return this.#stdout.split('\n').filter((line) => /"level":"(warn|error)"/.test(line));
+  }
+
   /** Where it listens, and where its metrics are when they have an address of their own. */
   async listening(): Promise<{ readonly url: string; readonly metrics: string | undefined }> {
     const { address, metrics } = await this.logs(({ message }) => message === 'listening');
