@@ -16,6 +16,7 @@ import {
 import { fileText } from '@tidemark/kernel';
 import { archiveProblem, byStream, type LifetimeParts, Timelines, verifyStream, wholeLog } from '@tidemark/lifetime';
 import type { SeenOp } from '@tidemark/op-store';
+import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import type { StoredMark, Views } from '@tidemark/views';
 import { opTextBytes } from '@tidemark/wire';
 import { type Call, wholeOption } from './command.ts';
@@ -33,6 +34,7 @@ export async function verify(call: Call): Promise<number> {
   let parts: LifetimeParts | undefined;
   let views: Views | null = null;
   try {
+    refuseForeignWal(...storeFiles(process.env).map(({ file }) => file));
     const files = await withProgress((report) => checkFiles(call, sum, report));
     if (files.get('log') === 'unusable') return sum.end();
     const opened = (parts = await openLog(process.env));

@@ -5,6 +5,7 @@ import path from 'node:path';
 import Sqlite from 'better-sqlite3';
 import { type BackupNote, readBackupNote } from '@tidemark/stores/backup-note';
 import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
+import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { markAsCopy } from '@tidemark/stores/maintenance';
 import type { CommandSettings } from '@tidemark/stores/settings';
 import { sync } from '../backup.ts';
@@ -33,6 +34,7 @@ export async function copyBackup(folder: string, settings: CommandSettings, { fl
   const copies = all.filter(({ from }) => existsSync(from));
   const note = readBackupNote(folder);
   refuseIncomplete(folder, note, copies, settings.RELAY_STORE);
+  refuseForeignWal(...copies.map(({ from }) => from));
   refuseUsed(folder, all, settings.TIDEMARK_DATA);
   if (!flags.has('leave-archive')) refuseBesideOriginal(note, settings.TIDEMARK_ARCHIVE);
   await holdFolder(settings.TIDEMARK_DATA);

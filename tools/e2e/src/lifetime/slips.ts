@@ -95,8 +95,10 @@ export const slips = {
   },
   copiedOver: {
     title: 'the backup is copied over the used data folder',
-    restore(site) {
+    async restore(site) {
       cpSync(site.backup, site.data, { recursive: true });
+      // It must not mix the files either, after which nothing would show the slip.
+      await site.tidemark('log', 'verify');
       return site.tryToStart();
     },
     cures: handCures,
