@@ -76,14 +76,12 @@ test(
   async () => {
     const env = eagerRetention();
     const [backup, archiveCopy] = [path.join(newFolder(), 'backup'), path.join(newFolder(), 'archive')];
-    const [relay, ingest, fold] = await Promise.all([
-      start('relay', env),
-      start('ingest', env),
-      start('fold-worker', { ...env, FOLD_SWEEP_SECS: '1' }),
-    ]);
+    const [relay, ingest] = await Promise.all([start('relay', env), start('ingest', env)]);
     const events = Array.from({ length: 10 }, (_, nth) => ({ event_id: `e${nth}` }));
     await ask(`${ingest.url}/v1/ingest?table=events`, JSON.stringify(events));
     await untilFloor(relay.url, 9);
+    // Only now, because a fold holds the ops until it reports.
+    const fold = await start('fold-worker', env);
     const documents = async (seq: number) => {
       const list = `${fold.url}/v1/streams/0.events/documents/events?min_seq=${seq}&wait=30`;
       return (await ask<{ documents: { id: string; fields: unknown }[] }>(list)).documents.map(({ id, fields }) => [
