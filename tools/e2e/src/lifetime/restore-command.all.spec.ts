@@ -97,7 +97,7 @@ test(
       filter: (file) => !file.endsWith('.unfinished'),
     });
     const content = [contentOf(backup), contentOf(archiveCopy)];
-    const urls = ['--relay', relay.url, '--ingest', ingest.url, '--fold', fold.url];
+    const urls = ['--relay', relay.url, '--fold', fold.url];
     expect(await tidemark({}, 'erase', '0.events', '--yes', ...urls)).toMatchObject({ code: 0 });
     expect(await documents(10)).toEqual([]);
 

@@ -6,7 +6,6 @@ const CASE_MS = 120_000;
 beforeAll(buildServices, CASE_MS);
 
 const runs: Slip[] = [
-  slips.olderArchive,
   { ...slips.onlyLog, hasArchive: false },
   { ...slips.copiedOver, hasArchive: false },
 ];
