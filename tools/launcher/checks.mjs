@@ -1,30 +1,30 @@
 // What npm test checks besides the tests: build, lint, types and format.
 import { spawn } from 'node:child_process';
-import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { GC_FLAGS, toolEnvironment } from './node24.mjs';
-import { root, sourceFiles } from './paths.mjs';
+import { root } from './paths.mjs';
 import { duration, say } from './terminal.mjs';
 
 const BUILD = ['build', '.bin/nx', 'run-many', '-t', 'build', '--output-style=static'];
+/** Needs the project graph that the build creates. */
+const LINT = ['lint', '.bin/oxlint', '--deny-warnings', '.'];
 const ON_SOURCES = [
   ['format', '.bin/oxfmt', '--check', '.'],
   ['types', 'typescript-native/bin/tsc', '-p', '.'],
   ['page types', 'typescript-native/bin/tsc', '-p', 'apps/console/page'],
 ];
 
-/** Runs every check but lint, also after one has failed. Resolves to the names of those that failed. */
+/** Runs every check, also after one has failed. Resolves to the names of those that failed. */
 export async function runChecks() {
-  const built = runCheck(BUILD);
-  const failed = [];
-  for (const check of ON_SOURCES) failed.push(...(await runCheck(check)));
-  return [...(await built), ...failed];
+  const failed = await Promise.all([runInTurn([BUILD, LINT]), runInTurn(ON_SOURCES)]);
+  return failed.flat();
 }
 
-/** The same for lint, which needs the project graph that the build creates. */
-export const runLint = () =>
-  runCheck(['lint', '.bin/eslint', '--max-warnings=0', '--cache', '--cache-strategy=content', lintCache(), '.']);
+async function runInTurn(checks) {
+  const failed = [];
+  for (const check of checks) failed.push(...(await runCheck(check)));
+  return failed;
+}
 
 async function runCheck([name, command, ...args]) {
   const startedMs = Date.now();
@@ -36,15 +36,6 @@ async function runCheck([name, command, ...args]) {
   if (passed) return [];
   say(output);
   return [skipped ? 'lint: the module boundaries were not checked' : name];
-}
-
-/** What a file may import depends on the rules and the tags of all packages, so a change of these needs a new cache. */
-function lintCache() {
-  const hash = createHash('sha256');
-  const manifests = sourceFiles('package.json').sort();
-  for (const file of ['eslint.config.mjs', 'package-lock.json', ...manifests])
-    hash.update(`${file}\n${readFileSync(path.join(root, file), 'utf8')}`);
-  return `--cache-location=node_modules/.cache/eslint/${hash.digest('hex').slice(0, 16)}`;
 }
 
 function runTool(command, args) {

@@ -1,6 +1,6 @@
 // npm test, npm run test:all and npm run test:long. CONTRIBUTING.md says which test belongs where.
 import { fileURLToPath } from 'node:url';
-import { runChecks, runLint } from './checks.mjs';
+import { runChecks } from './checks.mjs';
 import { compareCoverage } from './coverage.mjs';
 import { onDemandFolder } from './install.mjs';
 import { runJest } from './jest.mjs';
@@ -26,15 +26,11 @@ const NO_TESTS = { passed: 0, failed: 0, skipped: 0 };
 async function runGate(suite, coverage) {
   const [failedChecks, failedDownloads] = await Promise.all([suite === 'rest' ? [] : runChecks(), download(suite)]);
   if (failedDownloads.length > 0) return close(NO_TESTS, [...failedChecks, ...failedDownloads]);
-  // Lint uses only one core, so the tests begin beside it.
-  const [failedLint, tests] = await Promise.all([
-    suite === 'rest' ? [] : runLint(),
-    runJest({ suite, args: [], coverage }),
-  ]);
+  const tests = await runJest({ suite, args: [], coverage });
   sayWhatIsLeft(suite);
   const isCompared = coverage && suite !== 'quick' && tests.failed === 0;
   const lowered = isCompared ? compareCoverage(suite === 'rest' ? ['quick', 'rest'] : ['all']) : [];
-  return close(tests, [...failedChecks, ...failedLint, ...lowered]);
+  return close(tests, [...failedChecks, ...lowered]);
 }
 
 /** Fetches the servers and tools of a suite. One that cannot be had is a problem where CI is set. */

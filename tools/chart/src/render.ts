@@ -18,7 +18,7 @@ export interface KubernetesObject {
     readonly annotations?: Readonly<Record<string, string>>;
   };
   // Each kind has its own, which tests look into.
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  // oxlint-disable-next-line typescript/no-explicit-any
   readonly spec?: any;
   readonly data?: Readonly<Record<string, string>>;
 }

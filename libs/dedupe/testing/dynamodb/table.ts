@@ -91,7 +91,7 @@ export function skewed(time: ManualTime, byMs: number): Clock {
 export interface SentCall {
   readonly name: string;
   // Inputs of all commands, looked at by tests that know which one it is.
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  // oxlint-disable-next-line typescript/no-explicit-any
   readonly input: any;
 }
 

@@ -11,7 +11,7 @@ export type SpecItem = Record<string, AttributeValue>;
 export interface SpecCall {
   readonly name: string;
   // The input of any command.
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  // oxlint-disable-next-line typescript/no-explicit-any
   readonly input: any;
 }
 /** Stands before a client: passes the call on, or does not, or does something first. */
@@ -24,7 +24,7 @@ export abstract class SpecSdk {
   readonly sent: SpecCall[] = [];
   between: Between = (_, pass) => pass();
 
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  // oxlint-disable-next-line typescript/no-explicit-any
   async send(command: any): Promise<any> {
     const call = { name: command.constructor.name.replace(/Command$/, ''), input: command.input };
     this.sent.push(call);

@@ -80,7 +80,7 @@ export const QUICK_TIME: Clock & Sleeper = {
 };
 
 // The input of any command, whose name is in its class alone.
-// eslint-disable-next-line @typescript-eslint/no-explicit-any
+// oxlint-disable-next-line typescript/no-explicit-any
 type AnyCommand = DynamoCommand<any, any>;
 export type Sent = { readonly name: string; readonly input: Readonly<Record<string, unknown>> };
 /** Stands between a store and its table: passes the call on, or does not, or does something first. */
@@ -96,7 +96,7 @@ export class SpecClient implements DynamoClient {
     this.#client = client;
   }
 
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  // oxlint-disable-next-line typescript/no-explicit-any
   async send(command: AnyCommand, options?: SendOptions): Promise<any> {
     const sent = { name: command.constructor.name.replace(/Command$/, ''), input: command.input };
     this.sent.push(sent);
