@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { describeEnvFile, loadEnvFile } from './config.ts';
+import { describeEnvFile, loadEnvFile, otherTarget } from './config.ts';
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-env-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -39,4 +39,11 @@ test('the file of another program changes nothing', () => {
 test('a file that is not UTF-8 is refused, and a folder or a missing file is none', () => {
   expect(() => load(Buffer.from('TIDEMARK_DATA=d', 'utf16le'))).toThrow(/\.env: not UTF-8 but UTF-16/);
   expect([loadEnvFile({}, folder), loadEnvFile({}, path.join(folder, 'none'))]).toEqual([null, null]);
+});
+
+test('a file that sends commands to another machine or context is named', () => {
+  const env = { RELAY_ADDR: 'relay.example:8787', FOLD_ADDR: '0.0.0.0:1', INGEST_ADDR: '', TIDEMARK_CONTEXT: 'live' };
+  const noticeOf = (...used: string[]) => otherTarget({ used, overridden: [], ignored: [] }, env);
+  expect(noticeOf('FOLD_ADDR', 'INGEST_ADDR')).toBeNull();
+  expect(noticeOf(...Object.keys(env))).toBe('./.env sets RELAY_ADDR=relay.example:8787, TIDEMARK_CONTEXT=live');
 });

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { parseEnv } from 'node:util';
 import { fileText } from '@tidemark/kernel';
+import { SERVICES } from './addresses.ts';
 import { messageOf, usage } from './terminal.ts';
 
 export const ENV_FILE = '.env';
@@ -57,4 +58,15 @@ export function describeEnvFile({ used, overridden, ignored }: EnvFile): string 
     ...(ignored.length > 0 ? [`not for Tidemark: ${ignored.join(', ')}`] : []),
   ];
   return parts.join('; ');
+}
+
+const THIS_MACHINE = /^(127(\.\d+){3}|0\.0\.0\.0|localhost|\[::1?\]):\d+$/;
+
+/** Says so if the file sends a command, and with it the token, to another machine or context. Null: it does not. */
+export function otherTarget({ used }: EnvFile, env: NodeJS.ProcessEnv): string | null {
+  const isAddress = (name: string) => Object.values(SERVICES).some(({ setting }) => setting === name);
+  const leadsAway = (name: string) =>
+    name === 'TIDEMARK_CONTEXT' || (isAddress(name) && !THIS_MACHINE.test(env[name]!));
+  const away = used.filter((name) => env[name] && leadsAway(name));
+  return away.length === 0 ? null : `./${ENV_FILE} sets ${away.map((name) => `${name}=${env[name]}`).join(', ')}`;
 }

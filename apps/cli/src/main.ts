@@ -1,7 +1,7 @@
 import path from 'node:path';
 import manifest from '../../../package.json' with { type: 'json' };
 import { type Command, type Group, type Host, runCommand } from './command.ts';
-import { loadEnvFile } from './config.ts';
+import { loadEnvFile, otherTarget } from './config.ts';
 import { complain, EXIT, flush, Problem, say, sayTable, usage } from './terminal.ts';
 
 /** In the order of `--help`. Each is loaded when it is used. */
@@ -63,6 +63,8 @@ async function dispatch(args: readonly string[], host: Host): Promise<number> {
   // A demo must not post its sample into the stores of the folder in which it happens to run.
   const standsApart = name === 'demo' || rest.some((arg) => ['--demo', '--help', '-h'].includes(arg));
   const envFile = standsApart ? null : loadEnvFile(process.env);
+  const target = envFile && name !== 'start' ? otherTarget(envFile, process.env) : null;
+  if (target !== null) complain(target);
   return runCommand(host.isScript ? script : `tidemark ${name}`, await load(), rest, { ...host, envFile });
 }
 
