@@ -108,9 +108,11 @@ describe('an append wakes who waits', () => {
     await writer.append('s', 'a');
     const all = [1n, 1n, 0n].map((since, n) => poll(relay, since, 55_000, never, n === 2 ? 'other' : 's'));
     await settle();
+    // A cursor that the relay has not seen yet is first compared with the head.
+    expect(asked.splice(0)).toEqual(['s', 's']);
     world.time.advance(POLL_MS);
     await settle();
-    expect([all.some(({ ended }) => ended), asked, store.polls]).toEqual([false, ['s', 'other'], 0]);
+    expect([all.some(({ ended }) => ended), asked.toSorted(), store.polls]).toEqual([false, ['other', 's'], 0]);
     await writer.append('s', 'b');
     world.time.advance(POLL_MS);
     await settle();

@@ -17,6 +17,7 @@ export const fingerprintCases: readonly DedupeCase[] = [
   {
     title: 'DDP-9: a duplicate carries the fingerprint that was committed with its id, and never an earlier one',
     kills: 'forgetsFingerprints',
+    alsoFails: ['retentionZeroEnds', 'lastRetentionForAll', 'releaseDoesNothing', 'keyPartsRunTogether'],
     async run({ open, time }) {
       const client = await open();
       await client.commit(await client.reserve([printed('a', HIGHEST), keyOf('b'), printed('c', 0n)], LEASE_MS), 0);
