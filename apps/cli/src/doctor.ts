@@ -16,7 +16,7 @@ import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from './store-file
 import { serviceEnv } from './supervisor.ts';
 import { survey } from './survey.ts';
 import { EXIT, messageOf, sayAll, sayJson, sayTable, withProgress } from './terminal.ts';
-import { NOT_CHECKED } from './verify-summary.ts';
+import { NOT_CHECKED } from './log/verify-summary.ts';
 
 export const doctor: Command = {
   summary: 'check stores, rights, clocks, settings, tables and queues of a deployment, and say what to do',

@@ -2,7 +2,7 @@ import { type Int64, sayEach, segment, streamRoute } from './api.ts';
 import { backup } from './backup.ts';
 import type { Call, Group } from './command.ts';
 import { targetOf, targetOptions } from './contexts.ts';
-import { giveUp } from './log-give-up.ts';
+import { giveUp } from './log/give-up.ts';
 import { complain, EXIT, Problem, say, sayJson, usage, withProgress } from './terminal.ts';
 
 export const log: Group = {
@@ -45,7 +45,7 @@ export const log: Group = {
         'Opens the stores itself: run it with the settings of the relay and the fold-worker.',
         'Exit codes: 0 all is well or repaired, 1 something is wrong, 2 it could not check everything.',
       ],
-      run: async (call) => (await import('./log-verify.ts')).verify(call),
+      run: async (call) => (await import('./log/verify.ts')).verify(call),
     },
   },
 };

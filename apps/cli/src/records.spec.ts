@@ -1,7 +1,7 @@
 import { PassThrough, Readable } from 'node:stream';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import fc from 'fast-check';
-import { type CsvOptions, csvRecords } from './csv-records.ts';
+import { type CsvOptions, csvRecords } from './csv/records.ts';
 import { columnTypesOf } from './ingest/table.ts';
 import { utf8Of } from './input.ts';
 import { jsonRecords } from './json-records.ts';

@@ -2,7 +2,7 @@ import { PERIODS, SENDER_FORMATS } from '@tidemark/tables';
 import type { Group } from './command.ts';
 
 /** Loaded only when a subcommand runs, because the schemas of the files would slow down every other command. */
-const work = () => import('./table-commands.ts');
+const work = () => import('./table/commands.ts');
 
 export const table: Group = {
   summary: 'add tables, and give them totals and indexes',

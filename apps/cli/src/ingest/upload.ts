@@ -1,7 +1,7 @@
 import { connectIngest, type DetailedOutcome, type IngestClient } from '@tidemark/libs-client';
 import { fingerprintOf, type JsonValue, readJson } from '@tidemark/wire';
 import type { Api } from '../api.ts';
-import { csvRecords } from '../csv-records.ts';
+import { csvRecords } from '../csv/records.ts';
 import type { Column } from '../csv/columns.ts';
 import { type Entry, type Input, utf8Of } from '../input.ts';
 import { jsonRecords } from '../json-records.ts';

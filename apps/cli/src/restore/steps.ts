@@ -9,7 +9,7 @@ import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { backupStamps } from '@tidemark/stores/maintenance';
 import { type CommandSettings, commandSettings } from '@tidemark/stores/settings';
 import type { Call } from '../command.ts';
-import { verify } from '../log-verify.ts';
+import { verify } from '../log/verify.ts';
 import { complain, EXIT, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../terminal.ts';
 import { openLogToWrite } from '../wiring.ts';
 import { copyBackup, isOpenElsewhere } from './files.ts';

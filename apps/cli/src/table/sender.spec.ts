@@ -1,8 +1,8 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { writeTable } from './table-files.ts';
-import { ensureSecret, newSender, refuseNameOfRejects, senderMembers } from './table-sender.ts';
+import { writeTable } from './files.ts';
+import { ensureSecret, newSender, refuseNameOfRejects, senderMembers } from './sender.ts';
 
 let root: string;
 beforeEach(() => void (root = mkdtempSync(path.join(os.tmpdir(), 'tidemark-sender-'))));

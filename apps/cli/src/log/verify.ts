@@ -19,11 +19,11 @@ import type { SeenOp } from '@tidemark/op-store';
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import type { StoredMark, Views } from '@tidemark/views';
 import { opTextBytes } from '@tidemark/wire';
-import { type Call, wholeOption } from './command.ts';
-import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from './store-files.ts';
-import { complain, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from './terminal.ts';
+import { type Call, wholeOption } from '../command.ts';
+import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../store-files.ts';
+import { complain, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../terminal.ts';
 import { NOT_CHECKED, Summary } from './verify-summary.ts';
-import { openLog, openScratchViews, openServiceViews } from './wiring.ts';
+import { openLog, openScratchViews, openServiceViews } from '../wiring.ts';
 
 const SEQS_NAMED_MAX = 5;
 

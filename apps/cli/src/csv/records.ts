@@ -1,12 +1,12 @@
 import { setTimeout } from 'node:timers/promises';
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
-import type { Decimal } from './csv/cells.ts';
-import { type Column, type ColumnOptions, Columns, type Note } from './csv/columns.ts';
-import { Footer } from './csv/footer.ts';
-import { findHeader, type Header, type HeaderOptions } from './csv/header.ts';
-import { BYTE_ORDER_MARK, readRow, type Row, type Syntax, trimmed } from './csv/rows.ts';
-import { type Chunks, countLines, type Entry } from './input.ts';
-import { Problem } from './terminal.ts';
+import type { Decimal } from './cells.ts';
+import { type Column, type ColumnOptions, Columns, type Note } from './columns.ts';
+import { Footer } from './footer.ts';
+import { findHeader, type Header, type HeaderOptions } from './header.ts';
+import { BYTE_ORDER_MARK, readRow, type Row, type Syntax, trimmed } from './rows.ts';
+import { type Chunks, countLines, type Entry } from '../input.ts';
+import { Problem } from '../terminal.ts';
 
 export interface CsvOptions extends HeaderOptions, ColumnOptions {
   /** Called with the columns that have names, before the first record. */
