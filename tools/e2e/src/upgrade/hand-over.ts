@@ -8,6 +8,7 @@ import { current } from '../testing/release.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import {
   type Document,
+  EVENTS,
   NOTES,
   type Service,
   contentOf,
@@ -66,7 +67,9 @@ export async function handOverCutLog({ from, to }: HandOver, env: NodeJS.Process
   await fetch(`${next.relay.url}/v1/log/folds/fold`, { method: 'DELETE' });
   await untilCut(next.relay);
   expect(archived('*.ndjson.gz')).toEqual(expect.arrayContaining(segments));
-  expect(await tidemark(to, env, 'log', 'verify', '--views')).toContain('ops: 26,');
+  expect(await tidemark(to, env, 'log', 'verify')).toContain('ops: 26,');
+  // The documents of the erased stream have outlived their ops, so they cannot be compared.
+  expect(await tidemark(to, env, 'log', 'verify', '--views', EVENTS, NOTES)).toContain('ops: 21,');
 }
 
 /** A folder of `tidemark backup` with events in its queue, restored as docs/operating/lifetime.md says. */
