@@ -51,7 +51,7 @@ export async function damageOf(file: string, depth: 'schema' | 'pages'): Promise
     const verdict = depth === 'pages' ? String(db.pragma('quick_check(1)', { simple: true })) : 'ok';
     return verdict === 'ok' ? null : { problem: `${file} is damaged (${verdict.split('\n').at(-1)})`, canBeOpened };
   } catch (error) {
-    if (!(error instanceof Sqlite.SqliteError) || !/^SQLITE_(NOTADB|CORRUPT)/.test(error.code)) throw error;
+    if (!/^SQLITE_(NOTADB|CORRUPT)/.test((error as NodeJS.ErrnoException).code ?? '')) throw error;
     return { problem: `${file} is damaged (${messageOf(error)})`, canBeOpened };
   } finally {
     db.close();
