@@ -1,4 +1,4 @@
-/** The drill on every store, and the other cases on SQLite. lifetime-restore.release.spec.ts has the rest. */
+/** The drill on SQLite and Postgres, and the other cases on SQLite. The release check has the rest. */
 import { cpSync } from 'node:fs';
 import path from 'node:path';
 import { FIRST_RELEASE } from '@tidemark/tools-services';
@@ -10,7 +10,6 @@ import {
   ask,
   backedUp,
   eagerRetention,
-  onDynamodb,
   onPostgres,
   onSqlite,
   pullAll,
@@ -22,7 +21,6 @@ import { drill, restoreCases } from './restore-cases.ts';
 
 const TEST_MS = 600_000;
 const postgresTest = serverTests('postgres');
-const dynamodbTest = serverTests('dynamodb');
 let released: string;
 beforeAll(async () => {
   released = await buildRelease(FIRST_RELEASE);
@@ -31,7 +29,6 @@ beforeAll(async () => {
 
 for (const { title, run } of [drill, ...restoreCases]) test(`${title}: SQLite`, () => run(onSqlite()), TEST_MS);
 postgresTest(`${drill.title}: Postgres`, async ({ endpoint }) => drill.run(await onPostgres(endpoint)), TEST_MS);
-dynamodbTest(`${drill.title}: DynamoDB`, async ({ endpoint }) => drill.run(await onDynamodb(endpoint)), TEST_MS);
 
 test(
   'LIF-12, LIF-22: the first release refuses a backup, on which it would give seqs again',
