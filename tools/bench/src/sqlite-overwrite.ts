@@ -17,7 +17,8 @@ import { freshOps } from './postgres/writers.ts';
 const GOAL = 'appends reach at least 0.95 x of the speed without overwriting';
 const STREAMS = 64;
 const BATCH = 500;
-const rounds = process.argv.includes('--quick') ? 60 : 600;
+const QUICK_ROUNDS = 60;
+const usualRounds = process.argv.includes('--quick') ? QUICK_ROUNDS : 600;
 const random = { bytes: (n: number) => randomBytes(n), fraction: () => Math.random() };
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-overwrite-'));
 
@@ -42,7 +43,7 @@ const ratios = {
   'single appends': await compare('single appends', (place) => log(place, 1)),
   'large appends': await compare('large appends', (place) => log(place, BATCH)),
   'queued events of 300 bytes': await compare('queued events of 300 bytes', (place) => queue(place, 300)),
-  'queued events of 8 KB': await compare('queued events of 8 KB', (place) => queue(place, 8000)),
+  'queued events of 8 KB': await compare('queued events of 8 KB', (place) => queue(place, 8000), QUICK_ROUNDS),
 };
 rmSync(folder, { recursive: true });
 console.log(`\ngoal: ${GOAL}`);
@@ -50,7 +51,7 @@ const worst = Math.min(ratios['single appends'], ratios['large appends']);
 printJson('sqlite-overwrite', new Map([...figures, ...Object.entries(ratios)]), worst);
 
 /** The share of the speed that is left with overwriting. A sample has ten steps, so that it includes checkpoints. */
-async function compare(name: string, open: (place: string) => Promise<Work>): Promise<number> {
+async function compare(name: string, open: (place: string) => Promise<Work>, rounds = usualRounds): Promise<number> {
   const sides: { name: string; work: Work; ms: number[] }[] = [];
   for (const side of ['overwriting', 'not overwriting']) {
     [overwrites, ignored] = [side === 'overwriting', 0];
