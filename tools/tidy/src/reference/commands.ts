@@ -13,17 +13,22 @@ const COMMON_OPTION = /^ {2}--(json|help|context|relay|ingest|fold|token-file) /
 
 const squeezed = (line: string): string => line.replace(/ +/g, ' ');
 
+/** Every command has options, so its usage need not say so. */
+const withoutOptions = (usage: string): string => usage.replace(/ \[options\]$/, '');
+
 /** The help of every command. Common options stand once, and a subcommand has only what its command does not say. */
 export function commandBlocks(commands: readonly CommandHelp[]): Blocks {
   const common = commonOptions(commands.flatMap(({ lines }) => lines));
   const isCommon = (line: string) => common.some((option) => squeezed(option) === squeezed(line));
   const sections = commands.map(({ name, lines, subcommands }) => {
-    const said = new Set(lines.filter((line) => line.startsWith('  --')).map(squeezed));
+    // Options and notes. A list of examples stays whole, with its heading.
+    const said = new Set(lines.filter((line) => /^( {2}--|(?!Examples?:$)\S)/.test(line)).map(squeezed));
     const additions = subcommands.flatMap(([usage = '', , , ...rest]) => {
       const own = rest.filter((line) => !said.has(squeezed(line)) && !isCommon(line));
-      return own.some((line) => line !== '') ? [fenced([usage, '', ...own])] : [];
+      return own.some((line) => line !== '') ? [fenced([withoutOptions(usage), '', ...own])] : [];
     });
-    return [`## tidemark ${name}`, fenced(lines.filter((line) => !isCommon(line))), ...additions].join('\n\n');
+    const [usage = '', ...rest] = lines.filter((line) => !isCommon(line));
+    return [`## tidemark ${name}`, fenced([withoutOptions(usage), ...rest]), ...additions].join('\n\n');
   });
   const width = Math.max(...common.map((line) => partsOf(line)[0].length));
   return {

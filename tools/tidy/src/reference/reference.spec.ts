@@ -79,3 +79,16 @@ test('common options stand once, unless a command describes one differently', ()
     '  --all   all',
   ]);
 });
+
+test('a subcommand keeps its own notes and examples, and loses the notes of its command', () => {
+  const notes = ['Said by both.', 'Examples:', '  a b'];
+  const { commands = '' } = commandBlocks([
+    {
+      name: 'a',
+      lines: ['Usage: a [options]', '', 'summary', '', ...notes],
+      subcommands: [['Usage: a b [options]', '', 'summary', '', 'Its own.', ...notes]],
+    },
+  ]);
+  expect(commands).toContain('```text\nUsage: a\n\nsummary\n\nSaid by both.\n');
+  expect(commands).toContain('```text\nUsage: a b\n\nIts own.\nExamples:\n  a b\n```');
+});
