@@ -1,7 +1,9 @@
 import { IN_THE_GATE, pagesWithSteps } from './pages.ts';
+import { PREPARATIONS } from './preparations.ts';
 import { firstStepsTests, runSteps } from './run-steps.ts';
 
-firstStepsTests(pagesWithSteps().filter((page) => !IN_THE_GATE.includes(page)));
+const pages = pagesWithSteps().filter((page) => !IN_THE_GATE.includes(page));
+firstStepsTests(pages, PREPARATIONS);
 
 test.each<[what: string, commands: string, output: string[], problem: RegExp]>([
   ['a command that fails before one that succeeds', 'tidemark tabel list\ntrue', [], /exit code 2[^]*tabel/],
@@ -17,6 +19,11 @@ test.each<[what: string, commands: string, output: string[], problem: RegExp]>([
     expect(runSteps('page.md', [{ line: 7, commands: `${commands}\n`, output }])).rejects.toThrow(problem),
   180_000,
 );
+
+test('no step runs if the page lacks a word that its preparation replaces', () => {
+  const steps = [{ line: 1, commands: 'true\n', output: [] }];
+  return expect(runSteps('page.md', steps, async () => ({ words: { 8333: '1' } }))).rejects.toThrow('do not use 8333');
+});
 
 test('a second start replaces the services, with its own settings', () => {
   const status = "curl -s -o /dev/null -w '%{http_code}' http://127.0.0.1:8787/v1/streams\n";

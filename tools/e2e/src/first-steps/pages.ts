@@ -9,14 +9,7 @@ export const IN_THE_GATE: readonly string[] = ['README.md', 'docs/senders.md'];
 /** Guides whose first steps cannot run in a plain shell, each with the reason and the test that covers its subject. */
 export const TESTED_ELSEWHERE: Readonly<Record<string, { readonly needs: string; readonly test: string }>> = {
   'docker/README.md': { needs: 'a Docker engine', test: 'tools/launcher/test-compose.mjs' },
-  'docs/operating/buckets.md': { needs: 'a bucket', test: 'tools/e2e/src/lifetime/lifetime.release.spec.ts' },
   'docs/operating/kubernetes.md': { needs: 'a cluster', test: 'tools/launcher/test-kubernetes.mjs' },
-  'docs/operating/migrating.md': {
-    needs: 'the log of another relay',
-    test: 'tools/e2e/src/relay/relay-dynamodb.all.spec.ts',
-  },
-  'docs/operating/sign-in.md': { needs: 'an issuer', test: 'tools/e2e/src/client/sign-in.release.spec.ts' },
-  'docs/tutorial.md': { needs: 'a browser', test: 'tools/e2e/src/client/todo.all.spec.ts' },
 };
 
 /** Pages beside the guides that are for reading or for looking up, and have no steps to follow. */

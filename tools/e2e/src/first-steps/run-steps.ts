@@ -20,18 +20,32 @@ const SERVERS: Readonly<Record<ServiceName, RegExp>> = {
 };
 const DEFAULT_PORTS = { RELAY_ADDR: '8787', INGEST_ADDR: '8788', FOLD_ADDR: '8789', CONSOLE_ADDR: '8790' };
 
+/** Provides what a page expects its reader to have. The steps will begin in the folder. */
+export type Preparation = (folder: string) => Promise<Prepared>;
+
+export interface Prepared {
+  /** Why this machine cannot run the page. */
+  readonly absent?: string;
+  /** Ports and placeholders of the page, with what replaces them. The steps must use each one. */
+  readonly words?: Readonly<Record<string, string>>;
+  /** Bash that is read after shell.sh, and the variables that it needs. */
+  readonly shell?: string;
+  readonly env?: NodeJS.ProcessEnv;
+  stop?(): Promise<void>;
+}
+
 /** Declares a test for each page, given by its path in the repository. */
-export function firstStepsTests(pages: readonly string[]): void {
+export function firstStepsTests(pages: readonly string[], preparations: Record<string, Preparation> = {}): void {
   beforeAll(buildServices, 300_000);
   test.each(pages)(
     'the first steps of %s run as written',
-    (page) => runSteps(page, stepsOfPage(page)),
+    (page) => runSteps(page, stepsOfPage(page), preparations[page]),
     STEPS_MS_MAX + 180_000,
   );
 }
 
 /** Runs the steps in one shell. Rejects, with all that was printed, if one fails or does not print its output. */
-export async function runSteps(page: string, steps: readonly Step[]): Promise<void> {
+export async function runSteps(page: string, steps: readonly Step[], prepare?: Preparation): Promise<void> {
   if (steps.length === 0) throw new Error(`${page} has no block "sh first-steps"`);
   const commands = steps.map((step) => step.commands).join('');
   const needed = (Object.keys(SERVERS) as ServiceName[]).filter((name) => commands.search(SERVERS[name]) >= 0);
@@ -39,20 +53,30 @@ export async function runSteps(page: string, steps: readonly Step[]): Promise<vo
   const env = { ...process.env, DATABASE_URL: '', NATS_URL: '', DYNAMODB_ENDPOINT: '' };
   const servers = await startServices({ ...Object.fromEntries(needed.map((name) => [name, true])), env });
   const site = await newSite();
+  let prepared: Prepared = {};
   try {
     const absent = needed.map((name) => servers[name]).find((server) => server.kind === 'absent');
     if (absent !== undefined) return skipped(`the first steps of ${page}`, absent.reason);
-    await runInSite(page, steps, site, await addressMap(commands, servers));
+    mkdirSync(readerFolder(site));
+    prepared = (await prepare?.(readerFolder(site))) ?? {};
+    if (prepared.absent !== undefined) return skipped(`the first steps of ${page}`, prepared.absent);
+    // Without the port of its bucket, for example, a page would send requests to AWS.
+    const unused = Object.keys(prepared.words ?? {}).find((word) => !commands.includes(word));
+    if (unused !== undefined) throw new Error(`${page}: the steps do not use ${unused}, which the test replaces`);
+    await runInSite(page, steps, site, await addressMap(commands, servers, prepared), prepared);
   } finally {
-    await servers.stop();
+    await Promise.all([servers.stop(), prepared.stop?.()]);
     site.remove();
   }
 }
 
+/** It has the name that a clone gets. */
+const readerFolder = (site: Site): string => path.join(site.folder, 'tidemark');
+
 type AddressMap = (text: string) => string;
 
-/** Replaces the manual's servers by those of the test, and each other port of localhost by a free one. */
-async function addressMap(commands: string, servers: Services): Promise<AddressMap> {
+/** Replaces the manual's servers and the prepared words, and each other port of localhost by a free one. */
+async function addressMap(commands: string, servers: Services, { words }: Prepared): Promise<AddressMap> {
   const ofServers = new RegExp(
     Object.entries(SERVERS)
       .map(([name, { source }]) => `(?<${name}>${source})`)
@@ -62,17 +86,24 @@ async function addressMap(commands: string, servers: Services): Promise<AddressM
   const named = commands.replace(ofServers, '').match(/(?<=(?:localhost|127\.0\.0\.1):)\d+/g) ?? [];
   const ports = [...new Set([...Object.values(DEFAULT_PORTS), ...named])];
   const free = await freePorts(ports.length);
-  const anyPort = new RegExp(`\\b(?:${ports.join('|')})\\b`, 'g');
+  const replacements = { ...Object.fromEntries(ports.map((port, at) => [port, String(free[at])])), ...words };
+  const anyWord = new RegExp(`\\b(?:${Object.keys(replacements).join('|')})\\b`, 'g');
   const endpointOf = (url: string): string => {
     const name = (Object.keys(SERVERS) as ServiceName[]).find((one) => url.search(SERVERS[one]) === 0)!;
     return servers[name].kind === 'absent' ? url : servers[name].endpoint;
   };
-  return (text) => text.replace(anyPort, (port) => String(free[ports.indexOf(port)])).replace(ofServers, endpointOf);
+  return (text) => text.replace(anyWord, (word) => replacements[word]!).replace(ofServers, endpointOf);
 }
 
-async function runInSite(page: string, steps: readonly Step[], site: Site, mapped: AddressMap): Promise<void> {
+async function runInSite(
+  page: string,
+  steps: readonly Step[],
+  site: Site,
+  mapped: AddressMap,
+  prepared: Prepared,
+): Promise<void> {
   const notes = site.folder;
-  const folder = path.join(notes, 'reader');
+  const folder = readerFolder(site);
   copyExamples(folder, mapped);
   const script = steps.map(
     ({ line, commands, output }) =>
@@ -80,9 +111,10 @@ async function runInSite(page: string, steps: readonly Step[], site: Site, mappe
   );
   // A page that starts no services is about an installation that runs already.
   if (!steps.some(({ commands }) => /\b(npm|tidemark) start\b/.test(commands))) script.unshift('tidemark start');
-  const shell = readFileSync(path.join(import.meta.dirname, 'shell.sh'), 'utf8');
+  const shell = readFileSync(path.join(import.meta.dirname, 'shell.sh'), 'utf8') + mapped(prepared.shell ?? '');
   writeFileSync(path.join(notes, 'steps.sh'), [shell, ...script, 'stop_services', ': >"$STEPS_NOTES/end"'].join('\n'));
-  const ended = await runShell(path.join(notes, 'steps.sh'), folder, environmentOf(notes, mapped));
+  const env = { ...environmentOf(notes, mapped), ...prepared.env };
+  const ended = await runShell(path.join(notes, 'steps.sh'), folder, env);
 
   const has = (name: string | number): boolean => existsSync(path.join(notes, String(name)));
   const printed = (name: string | number): string =>

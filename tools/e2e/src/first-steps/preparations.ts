@@ -1,0 +1,58 @@
+// What some guides expect their reader to have already.
+import { readFileSync, symlinkSync } from 'node:fs';
+import path from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { startS3 } from '@tidemark/tools-services';
+import { S3_BUCKET, S3_CREDENTIALS } from '@tidemark/tools-services/testing';
+import { onDemand } from '../testing/application.ts';
+import { root } from '../testing/root.ts';
+import type { Preparation, Prepared } from './run-steps.ts';
+
+export const PREPARATIONS: Readonly<Record<string, Preparation>> = {
+  'docs/operating/buckets.md': bucket,
+  'docs/operating/migrating.md': logOfAnotherRelay,
+  'docs/tutorial.md': checkoutAndVite,
+};
+
+/** The tables of the first relays of the protocol, which have no column `extra` and no presence. */
+const OTHER_LOG = `
+  CREATE TABLE stream_ops (
+    stream_id TEXT NOT NULL, seq INTEGER NOT NULL, envelope_version INTEGER NOT NULL, op_id TEXT NOT NULL,
+    lamport INTEGER NOT NULL, site INTEGER NOT NULL, domain TEXT NOT NULL DEFAULT 'task', target_kind TEXT NOT NULL,
+    target_id TEXT NOT NULL, field TEXT NOT NULL, op_type TEXT NOT NULL, value TEXT, author TEXT NOT NULL,
+    wall_clock TEXT NOT NULL, PRIMARY KEY (stream_id, seq), UNIQUE (stream_id, op_id));
+  CREATE TABLE prefix_claims (
+    stream_id TEXT NOT NULL, prefix TEXT NOT NULL, replica_uuid TEXT NOT NULL,
+    PRIMARY KEY (stream_id, prefix), UNIQUE (stream_id, replica_uuid));
+  INSERT INTO stream_ops VALUES
+    ('notes', 1, 1, 'a', 1, 42, 'task', 'item', 'flour', 'title', 'set', '"Order 1 kg"', 'mira', ''),
+    ('notes', 2, 1, 'b', 2, 42, 'task', 'item', 'flour', 'title', 'set', '"Order 2 kg"', 'mira', '');`;
+
+async function bucket(): Promise<Prepared> {
+  const s3 = await startS3();
+  if (s3.kind === 'absent') return { absent: s3.reason };
+  return {
+    words: {
+      8333: new URL(s3.endpoint).port,
+      'my-bucket': S3_BUCKET,
+      'my-key': S3_CREDENTIALS.accessKeyId,
+      'my-secret': S3_CREDENTIALS.secretAccessKey,
+    },
+    stop: async () => void (s3.kind === 'started' && (await s3.server.stop())),
+  };
+}
+
+async function logOfAnotherRelay(folder: string): Promise<Prepared> {
+  const log = new DatabaseSync(path.join(folder, 'ops.sqlite'));
+  log.exec(OTHER_LOG);
+  log.close();
+  return {};
+}
+
+async function checkoutAndVite(folder: string): Promise<Prepared> {
+  symlinkSync(path.join(root, 'dist'), path.join(folder, 'dist'));
+  return {
+    shell: readFileSync(path.join(import.meta.dirname, 'tutorial.sh'), 'utf8'),
+    env: { STEPS_CHECKOUT: root, STEPS_VITE: path.join(await onDemand('vite'), 'vite') },
+  };
+}
