@@ -9,6 +9,7 @@ const OPTIONS = {
   release: { type: 'string' },
   events: { type: 'string' },
   minutes: { type: 'string' },
+  guide: { type: 'boolean' },
   help: { type: 'boolean' },
 };
 

@@ -63,7 +63,9 @@ async function postgres() {
 async function compose() {
   // Imported here, because an older Node starts this file.
   const { LAST_RELEASE } = await import('../services/src/releases.ts');
-  return [[], ['--postgres'], ['--postgres', '--release', LAST_RELEASE]].map((args) => npm('test:compose', ...args));
+  return [['--guide'], [], ['--postgres'], ['--postgres', '--release', LAST_RELEASE]].map((args) =>
+    npm('test:compose', ...args),
+  );
 }
 
 function kubernetes(options) {

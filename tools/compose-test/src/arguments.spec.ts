@@ -2,7 +2,14 @@ import { FIRST_RELEASE, LAST_RELEASE } from '@tidemark/tools-services';
 import { readArguments } from './arguments.ts';
 
 test('without arguments there are defaults', () => {
-  expect(readArguments({})).toEqual({ help: false, stores: 'mixed', release: null, events: 3000, minutes: 15 });
+  expect(readArguments({})).toEqual({
+    help: false,
+    guide: false,
+    stores: 'mixed',
+    release: null,
+    events: 3000,
+    minutes: 15,
+  });
 });
 
 test.each([
@@ -10,6 +17,7 @@ test.each([
   [{ events: '1000001' }, '--events'],
   [{ events: '1e3' }, '--events'],
   [{ events: '' }, '--events'],
+  [{ guide: true, postgres: true }, '--guide'],
   [{ minutes: '0' }, '--minutes'],
   [{ minutes: '601' }, '--minutes'],
   [{ release: '0.1.0' }, '--release: expected'],

@@ -12,6 +12,7 @@ export const usage = `npm run test:compose [-- options]     the three images on 
   --release COMMIT  one replica of each app runs this release (${MIXABLE.join(', ')}); default: both run this build
   --events N        events and ops that must be accepted; default 3000
   --minutes N       time for all of it after the images are built; default 15
+  --guide           instead of all this, run the first steps of docker/README.md
   --help            this text
 
 Needs a Docker engine. Where none answers, TIDEMARK_COMPOSE_TEST=1 starts one here (Debian, as root), with stand-ins for
@@ -22,6 +23,7 @@ Everything that was started is removed in every case.`;
 
 export interface Arguments {
   readonly help: boolean;
+  readonly guide: boolean;
   readonly stores: Stores;
   /** What one replica of each app runs. Null means this build, like the other. */
   readonly release: Release | null;
@@ -31,6 +33,7 @@ export interface Arguments {
 
 /** The arguments, or what is wrong with them. */
 export function readArguments(values: Readonly<Record<string, string | boolean | undefined>>): Arguments | string {
+  if (values['guide'] === true && Object.keys(values).length > 1) return '--guide: takes no other option';
   const events = integer(values['events'], 3000, { min: 100, max: 1_000_000 });
   if (events === null) return '--events: expected a whole number from 100 to 1000000';
   const minutes = integer(values['minutes'], 15, { min: 1, max: 600 });
@@ -40,7 +43,7 @@ export function readArguments(values: Readonly<Record<string, string | boolean |
   const release = values['release'] === undefined ? null : MIXABLE.find((one) => one === values['release']);
   if (release === undefined) return `--release: expected one of ${MIXABLE.join(', ')}`;
   const stores = values['postgres'] === true ? 'postgres' : 'mixed';
-  return { help: values['help'] === true, stores, release, events, minutes };
+  return { help: values['help'] === true, guide: values['guide'] === true, stores, release, events, minutes };
 }
 
 function integer(

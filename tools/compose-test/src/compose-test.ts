@@ -2,6 +2,7 @@ import { ServerAbsent, requireRelease } from '@tidemark/tools-services';
 import type { Arguments } from './arguments.ts';
 import { makeBaseImages } from './base-images.ts';
 import { type Engine, findEngine } from './engine.ts';
+import { followComposeGuide } from './guide.ts';
 import type { ComposeHands, Hands, Step } from './hands.ts';
 import { Guardian } from './held.ts';
 import { apps, buildImage, buildReleasedImages, imageOf, releasedImageOf } from './images.ts';
@@ -23,7 +24,7 @@ export interface Bench {
 
 /** Resolves to the exit code, when nothing is left of what was started. */
 export const runComposeTest = (args: Arguments, hands: ComposeHands): Promise<number> =>
-  withEngine(hands, (bench) => test(args, hands, bench));
+  withEngine(hands, (bench) => (args.guide ? followComposeGuide(bench, hands.stop) : test(args, hands, bench)));
 
 /** Runs a test that needs a Docker engine with base images, and removes what it leaves. Resolves to the exit code. */
 export async function withEngine(hands: Hands, work: (bench: Bench) => Promise<void>): Promise<number> {

@@ -13,8 +13,9 @@ test('all presets with 20 updates, unless less is asked for', () => {
 });
 
 test.each([
-  [{}, { faults: true, releases: RELEASES }],
-  [{ only: 'faults' }, { faults: true, releases: [] }],
+  [{}, { guide: true, faults: true, releases: RELEASES }],
+  [{ only: 'guide' }, { guide: true, faults: false, releases: [] }],
+  [{ only: 'faults' }, { guide: false, faults: true, releases: [] }],
   [{ release: LAST_RELEASE }, { faults: true, releases: [LAST_RELEASE] }],
   [{ release: RELEASES.toReversed().join() }, { releases: RELEASES }],
   [{ only: 'release' }, { faults: false, releases: RELEASES }],
@@ -24,7 +25,7 @@ test.each([
 
 test.each([
   [{ preset: 'dev,gcp' }, '--preset: expected one of dev, postgres, aws'],
-  [{ only: 'updates' }, '--only: expected faults or release'],
+  [{ only: 'updates' }, '--only: expected one of guide, faults, release'],
   [{ release: '0.1.0' }, `--release: expected one of ${RELEASES.join(', ')}`],
   [{ only: 'faults', release: LAST_RELEASE }, '--release: has no effect with --only faults'],
   [{ updates: 'many' }, '--updates: expected a whole number from 0 to 1000'],

@@ -4,7 +4,7 @@ import type { Preset } from './installation.ts';
 export const usage = `npm run test:kubernetes [-- options]     the chart on the cluster that KUBECONFIG names, with faults under load
 
   --preset NAME         dev, postgres or aws, or several with commas; default: all, one after the other
-  --only PART           faults, or release (updates from a release to this version and back); default: both
+  --only PART           guide (its first steps), faults, or release (updates from a release and back); default: all
   --release COMMIT      the release for these updates: ${RELEASES.join(' or ')}, or several with commas; default: all
   --updates N           rolling updates of all services among the faults; default 20
   --measure             with postgres, also the CPU and memory for 1,000 events/s
@@ -23,6 +23,7 @@ export interface Arguments {
   readonly presets: readonly Preset[];
   readonly updates: number;
   readonly measure: boolean;
+  readonly guide: boolean;
   readonly faults: boolean;
   /** The releases from which to update, and to which to go back. */
   readonly releases: readonly Release[];
@@ -30,16 +31,19 @@ export interface Arguments {
 }
 
 const PRESETS: readonly Preset[] = ['dev', 'postgres', 'aws'];
+const PARTS = ['guide', 'faults', 'release'] as const;
 
 /** The arguments, or what is wrong with them. */
 export function readArguments(values: Readonly<Record<string, string | boolean | undefined>>): Arguments | string {
   const { preset, only, release, updates = 20, measure, 'load-image': loadImage = null, help } = values;
   const presets = chosen(PRESETS, preset);
   if (presets === null) return `--preset: expected one of ${PRESETS.join(', ')}`;
-  if (only !== undefined && only !== 'faults' && only !== 'release') return '--only: expected faults or release';
+  const parts = chosen(PARTS, only);
+  if (parts === null) return `--only: expected one of ${PARTS.join(', ')}`;
   const releases = chosen(RELEASES, release);
   if (releases === null) return `--release: expected one of ${RELEASES.join(', ')}`;
-  if (only === 'faults' && release !== undefined) return '--release: has no effect with --only faults';
+  if (!parts.includes('release') && release !== undefined)
+    return `--release: has no effect with --only ${parts.join()}`;
   const count = Number(updates);
   if (!Number.isInteger(count) || count < 0 || count > 1000) return '--updates: expected a whole number from 0 to 1000';
   return {
@@ -47,8 +51,9 @@ export function readArguments(values: Readonly<Record<string, string | boolean |
     presets,
     updates: count,
     measure: measure === true,
-    faults: only !== 'release',
-    releases: only === 'faults' ? [] : releases,
+    guide: parts.includes('guide'),
+    faults: parts.includes('faults'),
+    releases: parts.includes('release') ? releases : [],
     loadImage: loadImage as string | null,
   };
 }

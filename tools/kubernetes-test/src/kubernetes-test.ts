@@ -28,6 +28,7 @@ import {
   postgresOutage,
   update,
 } from './faults.ts';
+import { followKubernetesGuide } from './guide.ts';
 import { Installation, type Preset, missing, serverImages } from './installation.ts';
 import { consoleProblems, doctorProblems } from './operator.ts';
 import { openDoors } from './policies.ts';
@@ -155,6 +156,11 @@ interface Tally {
 
 async function test(args: Arguments, hands: KubernetesHands, bench: Bench, tally: Tally): Promise<void> {
   const { engine, step } = bench;
+  if (args.guide) {
+    await followKubernetesGuide(args.loadImage, bench, hands.stop);
+    tally.passed += 1;
+  }
+  if (trialsOf(args).length === 0) return;
   for (const release of args.releases) await requireRelease(release);
   await mkdir(PARTS, { recursive: true });
   // A cluster beside an engine that reaches no registry reaches none itself.

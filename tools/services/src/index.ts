@@ -7,6 +7,7 @@ export { type Call, type Cost } from './dynamodb-call.ts';
 export * from './fault-proxy.ts';
 export * from './fault-rules.ts';
 export { fetchPrograms } from './fetch.ts';
+export * from './first-steps.ts';
 export { freePort } from './free-port.ts';
 export { type KubernetesApi } from './kubernetes.ts';
 export { NatsCluster, type NatsMember, takesThreeCopies } from './nats-cluster.ts';

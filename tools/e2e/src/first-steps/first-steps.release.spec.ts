@@ -1,8 +1,8 @@
-import { IN_THE_GATE, pagesWithSteps } from './pages.ts';
+import { IN_CONTAINERS, IN_THE_GATE, pagesWithSteps } from './pages.ts';
 import { PREPARATIONS } from './preparations.ts';
 import { firstStepsTests, runSteps } from './run-steps.ts';
 
-const pages = pagesWithSteps().filter((page) => !IN_THE_GATE.includes(page));
+const pages = pagesWithSteps().filter((page) => ![...IN_THE_GATE, ...IN_CONTAINERS].includes(page));
 firstStepsTests(pages, PREPARATIONS);
 
 test.each<[what: string, commands: string, output: string[], problem: RegExp]>([

@@ -2,13 +2,19 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { killTree, type ServiceName, type Services, startServices } from '@tidemark/tools-services';
+import {
+  killTree,
+  missingLine,
+  type ServiceName,
+  type Services,
+  startServices,
+  type Step,
+} from '@tidemark/tools-services';
 import { skipped } from '@tidemark/tools-services/testing';
 import { freePorts, hardKill, newSite, type Site } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { stepsOfPage } from './pages.ts';
-import { missingLine, type Step } from './steps.ts';
 
 const STEPS_MS_MAX = 120_000;
 

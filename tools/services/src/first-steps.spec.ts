@@ -1,4 +1,4 @@
-import { missingLine, stepsOf } from './steps.ts';
+import { missingLine, stepsOf } from './first-steps.ts';
 
 const block = (kind: string, text: string, indent = ''): string =>
   [`\`\`\`${kind}`, ...text.split('\n'), '```', ''].map((line) => indent + line).join('\n') + '\n';
