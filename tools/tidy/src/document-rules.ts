@@ -131,32 +131,20 @@ function textOf(files: readonly SourceFile[], path: string): string {
 const LEDGER = 'docs/internals/guarantees.md';
 const ID = /\b(?:RLY|ING|SND|DDP|BRK|FLD|LIF|ERA|TOT|CON|CPY|MOV|OPS|SEC)-\d+b?\b/g;
 
-/**
- * Every guarantee marked built in docs/internals/guarantees.md has a test with its id in the title, and every id in a
- * title is in that list.
- */
+/** Every guarantee in the list has a test with its id in the title, and every id in a title is in the list. */
 export function guaranteeRules(files: readonly SourceFile[]): Violation[] {
-  const ledger = states(files);
+  const ledger = files.find(({ path }) => path === LEDGER)?.text ?? '';
+  const listed = new Set(ledger.match(/(?<=^\| )[A-Z]+-\d+b?(?= \|)/gm));
   const titles = testTitles(files);
   const idsOf = (title: string): readonly string[] => title.match(ID) ?? [];
   const strangers = titles.flatMap((title) =>
     idsOf(title)
-      .filter((id) => !ledger.has(id))
+      .filter((id) => !listed.has(id))
       .map((id) => `test "${title}": ${id} is not in ${LEDGER}`),
   );
-  const built = [...ledger].filter(([, state]) => state === 'built').map(([id]) => id);
   const tested = new Set(titles.flatMap(idsOf));
-  const untested = built
-    .filter((id) => !tested.has(id))
-    .map((id) => `${LEDGER}: ${id} is marked built, but no test has it in its title`);
+  const untested = [...listed].filter((id) => !tested.has(id)).map((id) => `${LEDGER}: no test has ${id} in its title`);
   return [...strangers, ...untested];
-}
-
-function states(files: readonly SourceFile[]): Map<string, string> {
-  const rows = [
-    ...(files.find(({ path }) => path === LEDGER)?.text ?? '').matchAll(/^\| *([A-Z]+-\d+b?) *\|.*\| *(\w+) *\|$/gm),
-  ];
-  return new Map(rows.map(([, id = '', state = '']) => [id, state]));
 }
 
 /** Titles of tests and conformance cases, as written in the source. */

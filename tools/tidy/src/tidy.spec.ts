@@ -196,9 +196,8 @@ test('a dependency without a row, a row without a dependency and a loose version
   ]);
 });
 
-test('a built guarantee without a test and an unknown id are found', () => {
-  const ledger =
-    '| RLY-1 | x | built |\n| RLY-2 | x | built |\n| RLY-3 | x | built |\n| RLY-4 | x | built |\n| RLY-5 | x | planned |\n';
+test('a guarantee without a test and an unknown id are found', () => {
+  const ledger = '| RLY-1 | x |\n| RLY-2 | x |\n| RLY-3 | x |\n| RLY-4 | x |\n';
   const found = guaranteeRules(
     tree({
       'docs/internals/guarantees.md': ledger,
@@ -208,7 +207,7 @@ test('a built guarantee without a test and an unknown id are found', () => {
   );
   expect(found).toEqual([
     `test "'RLY-99: z'": RLY-99 is not in docs/internals/guarantees.md`,
-    'docs/internals/guarantees.md: RLY-1 is marked built, but no test has it in its title',
+    'docs/internals/guarantees.md: no test has RLY-1 in its title',
   ]);
 });
 
