@@ -85,6 +85,8 @@ export class MonitoredServices {
   readonly #monitor: Service;
   readonly #startedS = Date.now() / 1000;
   readonly #over = new AbortController();
+  /** The reader's cursor on each relay. */
+  readonly #cursors = new Map<string, string>();
   readonly #traffic: Promise<void>;
 
   private constructor(
@@ -218,7 +220,7 @@ export class MonitoredServices {
       const all = [this.embedded, this.aws].flatMap(({ site: { urls } }) => [
         ...Object.values(urls).map((url) => this.#try(`${url}/readyz`)),
         this.#try(`${urls.relay}/streams/used/ops`, pushOf(`op-${n}`)),
-        this.#try(`${urls.relay}/streams/used/ops?since=${n}&wait=1`),
+        this.#follow(urls.relay),
         this.#try(`${urls.ingest}/v1/ingest?table=events`, jsonOf(`{"event_id":"e${n}"}`)),
         this.#try(`${urls.fold}/v1/streams/0.events/documents/events/e${n}`),
       ]);
@@ -226,12 +228,19 @@ export class MonitoredServices {
     }
   }
 
-  async #try(url: string, request: RequestInit = {}): Promise<void> {
+  /** Counting the pushes would lead above the head, and fire an alert, because some of them fail. */
+  async #follow(relay: string): Promise<void> {
+    const page = await this.#try(`${relay}/streams/used/ops?since=${this.#cursors.get(relay) ?? 0}&wait=1`);
+    const [, next] = /"next":(\d+)/.exec(page) ?? [];
+    if (next !== undefined) this.#cursors.set(relay, next);
+  }
+
+  /** Resolves to the body of the response, or to an empty text if there is none. */
+  #try(url: string, request: RequestInit = {}): Promise<string> {
     const signal = AbortSignal.any([this.#over.signal, AbortSignal.timeout(5000)]);
-    await fetch(url, { ...request, signal }).then(
-      (answer) => answer.arrayBuffer(),
-      () => {},
-    );
+    return fetch(url, { ...request, signal })
+      .then((answer) => answer.text())
+      .catch(() => '');
   }
 }
 
