@@ -46,7 +46,8 @@ export class Recorder {
         const waits = url.searchParams.has('wait');
         if (!waits) this.#times.push(Date.now() - sentAt);
         if (waits && answer.status === LATE) this.#late += 1;
-        else if (answer.status >= 400) note(`${answer.status} ${await answer.clone().text()}`);
+        else if (answer.status >= 400 && !isProbe(url, init, answer))
+          note(`${answer.status} ${await answer.clone().text()}`);
         if (answer.body === null) return answer;
         const { status, headers } = answer;
         return new Response(ReadableStream.from(watched(answer.body, failed)), { status, headers });
@@ -69,6 +70,11 @@ export class Recorder {
     [this.#requests, this.#late, this.#failures, this.#times] = [0, 0, [], []];
     return traffic;
   }
+}
+
+/** The client asks with an empty body whether a relay takes joined pushes. The releases say no, with a 404. */
+function isProbe({ pathname }: URL, init: RequestInit | undefined, { status }: Response): boolean {
+  return pathname === '/v1/pushes' && init?.body === '' && status === 404;
 }
 
 async function* watched(body: ReadableStream<Uint8Array>, failed: (error: unknown) => void) {
