@@ -46,7 +46,8 @@ async function interrupted(file: string, service: ServiceName, afterMs: number):
   const pid = servicePids(site).get(service);
   if (pid !== undefined) hardKill(pid);
   const { code, stderr } = await demo.ended;
-  if (code === 0) return false;
+  // In the second case the kill came after the demo, while the services were stopping.
+  if (code === 0 || ownLines(stderr).trim() === `${service} did not drain (signal SIGKILL)`) return false;
   expect(ownLines(stderr).trim()).toBe(`${service} died (signal SIGKILL)`);
   return true;
 }
