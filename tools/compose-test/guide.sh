@@ -19,8 +19,7 @@ docker() {
   fi
 }
 
-# kind load docker-image NAME
-kind() { sh -c "${GUIDE_LOAD_IMAGE:-true} \"\$1\"" sh "$3"; }
+kind() { [[ "$1 $2" == 'load docker-image' ]] && sh -c "${GUIDE_LOAD_IMAGE:-true} \"\$1\"" sh "$3"; }
 
 kubectl() { command kubectl --namespace "$HELM_NAMESPACE" "$@"; }
 

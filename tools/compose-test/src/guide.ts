@@ -32,7 +32,7 @@ export async function followGuide(
   }
 }
 
-/** Follows docker/README.md in a Compose project of its own, which leaves a developer's containers and volumes alone. */
+/** Follows docker/README.md in a Compose project of its own, to leave a developer's containers and volumes alone. */
 export async function followComposeGuide(bench: Bench, signal: AbortSignal): Promise<void> {
   const project = `tidemark-guide-${process.pid}`;
   const compose = ['docker', 'compose', '--project-name', project, '--file', path.join(root, 'docker/compose.yaml')];

@@ -155,12 +155,14 @@ interface Tally {
 }
 
 async function test(args: Arguments, hands: KubernetesHands, bench: Bench, tally: Tally): Promise<void> {
+  if (trialsOf(args).length > 0) await runTrials(args, hands, bench, tally);
+  if (!args.guide) return;
+  await followKubernetesGuide(args.loadImage, bench, hands.stop);
+  tally.passed += 1;
+}
+
+async function runTrials(args: Arguments, hands: KubernetesHands, bench: Bench, tally: Tally): Promise<void> {
   const { engine, step } = bench;
-  if (args.guide) {
-    await followKubernetesGuide(args.loadImage, bench, hands.stop);
-    tally.passed += 1;
-  }
-  if (trialsOf(args).length === 0) return;
   for (const release of args.releases) await requireRelease(release);
   await mkdir(PARTS, { recursive: true });
   // A cluster beside an engine that reaches no registry reaches none itself.

@@ -38,6 +38,8 @@ async function bucket(): Promise<Prepared> {
       'my-key': S3_CREDENTIALS.accessKeyId,
       'my-secret': S3_CREDENTIALS.secretAccessKey,
     },
+    // The AWS SDK stays on this machine even if the page names no endpoint.
+    env: { AWS_ENDPOINT_URL: s3.endpoint },
     stop: async () => void (s3.kind === 'started' && (await s3.server.stop())),
   };
 }
