@@ -27,6 +27,8 @@ describe('the stores in SQLite, each handle with its own writer thread', () => {
 function turning(store: IndexedOpStore): IndexedOpStore {
   return {
     ...store,
+    // A message from a thread is an object of Node's realm, which is not strictly equal to one of Jest's.
+    appendIf: async (...args) => ({ ...(await store.appendIf(...args)) }),
     read: (...args) => turn().then(() => store.read(...args)),
     changes: (...args) => turn().then(() => store.changes(...args)),
   };
