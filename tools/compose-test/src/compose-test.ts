@@ -1,9 +1,9 @@
 import { ServerAbsent, requireRelease } from '@tidemark/tools-services';
 import type { Arguments } from './arguments.ts';
 import { makeBaseImages } from './base-images.ts';
-import { type Engine, findEngine } from './engine.ts';
+import { findEngine } from './engine.ts';
 import { followComposeGuide } from './guide.ts';
-import type { ComposeHands, Hands, Step } from './hands.ts';
+import type { Bench, ComposeHands, Hands, Step } from './hands.ts';
 import { Guardian } from './held.ts';
 import { apps, buildImage, buildReleasedImages, imageOf, releasedImageOf } from './images.ts';
 import { System } from './system.ts';
@@ -11,16 +11,6 @@ import { bringUp, underLoad } from './trial.ts';
 
 const VIOLATIONS_SHOWN = 20;
 const LOG_LINES_SHOWN = 15;
-
-/** What a test of images has, beside its hands. */
-export interface Bench {
-  readonly engine: Engine;
-  /** Takes down what the test starts. */
-  readonly guardian: Guardian;
-  readonly step: Step;
-  /** Resolves when the engine has the images of databases and brokers, if it cannot pull them. */
-  readonly servers: Promise<unknown>;
-}
 
 /** Resolves to the exit code, when nothing is left of what was started. */
 export const runComposeTest = (args: Arguments, hands: ComposeHands): Promise<number> =>

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import path from 'node:path';
 import { missingLine, run, stepsOf } from '@tidemark/tools-services';
-import type { Bench } from './compose-test.ts';
+import type { Bench } from './hands.ts';
 import { root } from './images.ts';
 
 const SHELL = path.join(import.meta.dirname, '../guide.sh');

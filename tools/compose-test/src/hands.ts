@@ -1,3 +1,6 @@
+import type { Engine } from './engine.ts';
+import type { Guardian } from './held.ts';
+
 /** Says what begins now. */
 export type Step = (line: string) => void;
 
@@ -14,4 +17,14 @@ export interface Hands {
 export interface ComposeHands extends Hands {
   /** Plays the demo of `npm start -- --demo` against services that run. */
   playDemo(urls: Readonly<Record<'relay' | 'ingest' | 'fold', string>>): Promise<number>;
+}
+
+/** What a test of images has, beside its hands. */
+export interface Bench {
+  readonly engine: Engine;
+  /** Takes down what the test starts. */
+  readonly guardian: Guardian;
+  readonly step: Step;
+  /** Resolves when the engine has the images of databases and brokers, if it cannot pull them. */
+  readonly servers: Promise<unknown>;
 }
