@@ -7,7 +7,7 @@ import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing'
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { Metrics, type ServiceContext, createLog, parseSettings } from '@tidemark/service-kit';
 import { ingestSettings } from '../config.ts';
-import { openTables } from './open-tables.ts';
+import { checkTables, openTables } from './open-tables.ts';
 
 let folder: string;
 let time: ManualTime;
@@ -61,6 +61,16 @@ test('ING-9: with a folder its tenants have queues of their budgets, and the fol
   const stop = new AbortController();
   stop.abort();
   await background[0]!(stop.signal);
+});
+
+test('the check of the tables passes valid files, and names an invalid one or a missing folder', async () => {
+  const check = (TIDEMARK_TABLES_DIR: string) =>
+    checkTables(parseSettings(ingestSettings, 'INGEST_', { TIDEMARK_TABLES_DIR }));
+  write('acme/tables/orders.json', {});
+  await expect(check(folder)).resolves.toBeUndefined();
+  write('acme/tables/orders.json', { id_feld: 'order' });
+  await expect(check(folder)).rejects.toThrow(/TIDEMARK_TABLES_DIR: .*orders\.json.*id_feld/);
+  await expect(check(path.join(folder, 'missing'))).rejects.toThrow(/TIDEMARK_TABLES_DIR: cannot read .*ENOENT/);
 });
 
 /** Sends an event to table `t` of a tenant, and returns the answer. */
