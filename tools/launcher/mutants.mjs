@@ -55,7 +55,11 @@ async function runStryker(name) {
     testRunnerNodeArgs: ['--experimental-vm-modules', '--disable-warning=ExperimentalWarning'],
     jest: {
       configFile: 'jest.config.cjs',
-      config: { testMatch: [`**/${specOf(name)}`] },
+      config: {
+        testMatch: [`**/${specOf(name)}`],
+        // Stryker loads the environment itself, and does not know `<rootDir>`.
+        testEnvironment: path.join(import.meta.dirname, 'jest-environment.cjs'),
+      },
       enableFindRelatedTests: false,
     },
     concurrency: 2,
