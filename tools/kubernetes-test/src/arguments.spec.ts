@@ -28,6 +28,10 @@ test.each([
   [{ only: 'updates' }, '--only: expected one of guide, faults, release'],
   [{ release: '0.1.0' }, `--release: expected one of ${RELEASES.join(', ')}`],
   [{ only: 'faults', release: LAST_RELEASE }, '--release: has no effect with --only faults'],
+  [{ only: 'guide', preset: 'aws' }, '--preset: has no effect with --only guide'],
+  [{ only: 'guide,release', updates: '2' }, '--updates: has no effect with --only guide,release'],
+  [{ only: 'guide', measure: true }, '--measure: has no effect with --only guide'],
+  [{ preset: 'aws', measure: true }, '--measure: has no effect without the preset postgres'],
   [{ updates: 'many' }, '--updates: expected a whole number from 0 to 1000'],
 ])('%j is refused', (values, reason) => {
   expect(readArguments(values)).toBe(reason);

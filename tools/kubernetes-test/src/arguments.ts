@@ -32,6 +32,8 @@ export interface Arguments {
 
 const PRESETS: readonly Preset[] = ['dev', 'postgres', 'aws'];
 const PARTS = ['guide', 'faults', 'release'] as const;
+/** The parts on which an option has an effect. */
+const READ_BY = { preset: ['faults', 'release'], release: ['release'], updates: ['faults'], measure: ['faults'] };
 
 /** The arguments, or what is wrong with them. */
 export function readArguments(values: Readonly<Record<string, string | boolean | undefined>>): Arguments | string {
@@ -42,8 +44,11 @@ export function readArguments(values: Readonly<Record<string, string | boolean |
   if (parts === null) return `--only: expected one of ${PARTS.join(', ')}`;
   const releases = chosen(RELEASES, release);
   if (releases === null) return `--release: expected one of ${RELEASES.join(', ')}`;
-  if (!parts.includes('release') && release !== undefined)
-    return `--release: has no effect with --only ${parts.join()}`;
+  for (const [option, readers] of Object.entries(READ_BY)) {
+    if (values[option] !== undefined && !parts.some((part) => readers.includes(part)))
+      return `--${option}: has no effect with --only ${parts.join()}`;
+  }
+  if (measure === true && !presets.includes('postgres')) return '--measure: has no effect without the preset postgres';
   const count = Number(updates);
   if (!Number.isInteger(count) || count < 0 || count > 1000) return '--updates: expected a whole number from 0 to 1000';
   return {

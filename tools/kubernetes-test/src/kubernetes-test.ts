@@ -103,6 +103,7 @@ function thereAndBack(release: Release, preset: Preset): Trial {
     name,
     // One pod on embedded stores is away until its successor runs.
     mayFail: preset === 'dev' ? 'cuts' : 'none',
+    withRelease: true,
     run: (_, system) => system.install(tag, ...more),
   });
   const trial: Trial = {
@@ -294,7 +295,7 @@ async function injectFault(
   });
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   const { stuck } = await client.ask('moves');
-  const { requests, late, p99Ms, maxMs, ...first } = await client.ask('report');
+  const { requests, late, refusedProbes, p99Ms, maxMs, ...first } = await client.ask('report');
   const failures = [...first.failures];
   for (let more = first.failures; more.length > 0; failures.push(...more)) {
     await sleep(QUIET_MS);
@@ -304,6 +305,7 @@ async function injectFault(
     `${fault.name}: ${seconds} s, ${failures.length} of ${requests} requests failed, ${late} asked again; p99 ${p99Ms} ms, at most ${maxMs} ms`,
   );
   const problems = inexcusable(fault, failures).map((line) => `${fault.name}: ${line}`);
+  if (refusedProbes > 0 && fault.withRelease !== true) problems.push(`${fault.name}: a relay refused joined pushes`);
   if (stuck.length > 0) problems.push(`${fault.name}: nothing goes on for ${stuck.join(', ')}`);
   const causes = (await warnings()).slice(0, problems.length > 0 ? WARNINGS_SHOWN : 0);
   for (const line of causes) step(`  ${line}`);

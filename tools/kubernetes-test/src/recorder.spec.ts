@@ -48,7 +48,8 @@ test.each([
   const recorder = new Recorder();
   const send = recorder.around(() => Promise.resolve(new Response('{}', { status: 404 })));
   await send('http://relay:8787/v1/pushes', { method: 'POST', body });
-  expect(recorder.report().failures).toHaveLength(count);
+  const { failures, refusedProbes } = recorder.report();
+  expect([failures.length, refusedProbes]).toEqual([count, 1 - count]);
 });
 
 test('a request that hangs until its caller gives up is a failure', async () => {

@@ -13,6 +13,8 @@ export interface Traffic {
   readonly failures: readonly Failure[];
   /** Waiting reads that were answered "not yet", and had to ask again. */
   readonly late: number;
+  /** How often a relay said that it takes no joined pushes. Only a release may. */
+  readonly refusedProbes: number;
   /** The 99th percentile and the maximum of the time until a response's headers arrived, without long polls. */
   readonly p99Ms: number;
   readonly maxMs: number;
@@ -25,6 +27,7 @@ const LATE = 504;
 export class Recorder {
   #requests = 0;
   #late = 0;
+  #refusedProbes = 0;
   #failures: Failure[] = [];
   #times: number[] = [];
 
@@ -46,8 +49,8 @@ export class Recorder {
         const waits = url.searchParams.has('wait');
         if (!waits) this.#times.push(Date.now() - sentAt);
         if (waits && answer.status === LATE) this.#late += 1;
-        else if (answer.status >= 400 && !isProbe(url, init, answer))
-          note(`${answer.status} ${await answer.clone().text()}`);
+        else if (isRefusedProbe(url, init, answer)) this.#refusedProbes += 1;
+        else if (answer.status >= 400) note(`${answer.status} ${await answer.clone().text()}`);
         if (answer.body === null) return answer;
         const { status, headers } = answer;
         return new Response(ReadableStream.from(watched(answer.body, failed)), { status, headers });
@@ -64,16 +67,17 @@ export class Recorder {
       requests: this.#requests,
       failures: this.#failures,
       late: this.#late,
+      refusedProbes: this.#refusedProbes,
       p99Ms: times[Math.floor(times.length * 0.99)] ?? 0,
       maxMs: times.at(-1) ?? 0,
     };
-    [this.#requests, this.#late, this.#failures, this.#times] = [0, 0, [], []];
+    [this.#requests, this.#late, this.#refusedProbes, this.#failures, this.#times] = [0, 0, 0, [], []];
     return traffic;
   }
 }
 
 /** The client asks with an empty body whether a relay takes joined pushes. The releases say no, with a 404. */
-function isProbe({ pathname }: URL, init: RequestInit | undefined, { status }: Response): boolean {
+function isRefusedProbe({ pathname }: URL, init: RequestInit | undefined, { status }: Response): boolean {
   return pathname === '/v1/pushes' && init?.body === '' && status === 404;
 }
 
