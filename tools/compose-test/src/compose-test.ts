@@ -34,7 +34,7 @@ export async function withEngine(hands: Hands, work: (bench: Bench) => Promise<v
     else hands.complain(`\nFAILED: ${(error as Error).message}`);
   }
   if (!(await guardian.takeDown()) && code === 0) code = 1;
-  if (code === 0) step('passed, and nothing is left');
+  if (code === 0) step('passed, and nothing is left running');
   return code;
 }
 

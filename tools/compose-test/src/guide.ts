@@ -1,9 +1,8 @@
 // Runs the first steps of a guide that needs a Docker engine. docs/internals/testing.md has the convention.
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import path from 'node:path';
-import { missingLine, run, stepsOf } from '@tidemark/tools-services';
+import { CONTAINER_GUIDES, missingLine, run, stepsOfPage } from '@tidemark/tools-services';
 import type { Bench } from './hands.ts';
 import { root } from './images.ts';
 
@@ -19,7 +18,7 @@ export async function followGuide(
   { engine, step }: Bench,
   signal: AbortSignal,
 ): Promise<void> {
-  const steps = stepsOf(await readFile(path.join(root, page), 'utf8'));
+  const steps = stepsOfPage(root, page);
   if (steps.length === 0) throw new Error(`${page} has no block "sh first-steps"`);
   for (const port of PORTS) await requireFree(port, page);
   const env = { ...engine.env, ...variables, GUIDE_HOST_NETWORK: String(engine.own) };
@@ -38,7 +37,7 @@ export async function followComposeGuide(bench: Bench, signal: AbortSignal): Pro
   const compose = ['docker', 'compose', '--project-name', project, '--file', path.join(root, 'docker/compose.yaml')];
   bench.guardian.hold({ env: bench.engine.env, compose });
   await bench.servers;
-  await followGuide('docker/README.md', { COMPOSE_PROJECT_NAME: project }, bench, signal);
+  await followGuide(CONTAINER_GUIDES.compose, { COMPOSE_PROJECT_NAME: project }, bench, signal);
 }
 
 /** Otherwise the guide's event would go to the program that has the port. */

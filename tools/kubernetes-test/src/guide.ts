@@ -1,5 +1,5 @@
 import { type Bench, followGuide } from '@tidemark/tools-compose-test';
-import { findProgram } from '@tidemark/tools-services';
+import { CONTAINER_GUIDES, findProgram } from '@tidemark/tools-services';
 import { Cluster } from './cluster.ts';
 
 /** Runs the first steps of the Kubernetes guide in a namespace of its own. Throws if one of them fails. */
@@ -17,6 +17,6 @@ export async function followKubernetesGuide(
   bench.guardian.hold({ env, undo: [['kubectl', ...remove]] });
   await cluster.kubectl('create', 'namespace', namespace);
   const variables = { HELM_NAMESPACE: namespace, GUIDE_HELM: helm.file, GUIDE_LOAD_IMAGE: loadImage ?? '' };
-  await followGuide('docs/operating/kubernetes.md', variables, bench, signal);
+  await followGuide(CONTAINER_GUIDES.kubernetes, variables, bench, signal);
   await cluster.kubectl(...remove);
 }

@@ -1,4 +1,9 @@
 // What a page of the manual asks its reader to run. docs/internals/testing.md has the convention.
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+
+/** The guides whose first steps need an engine or a cluster, by the test that follows them. */
+export const CONTAINER_GUIDES = { compose: 'docker/README.md', kubernetes: 'docs/operating/kubernetes.md' } as const;
 
 /** A block `sh first-steps`, and the lines of the blocks `text output` after it. */
 export interface Step {
@@ -9,6 +14,15 @@ export interface Step {
 }
 
 const BLOCK = /^( *)```(.*)\n([^]*?)^\1```$/gm;
+
+/** Reads the steps of a page below `root`. An error names the page. */
+export function stepsOfPage(root: string, page: string): Step[] {
+  try {
+    return stepsOf(readFileSync(path.join(root, page), 'utf8'));
+  } catch (cause) {
+    throw new Error(`${page}: ${(cause as Error).message}`, { cause });
+  }
+}
 
 /** Throws if a block is marked as a step or as output, but would not be run or compared. */
 export function stepsOf(page: string): Step[] {

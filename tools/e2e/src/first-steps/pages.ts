@@ -1,13 +1,12 @@
-import { globSync, readFileSync } from 'node:fs';
-import path from 'node:path';
-import { type Step, stepsOf } from '@tidemark/tools-services';
+import { globSync } from 'node:fs';
+import { CONTAINER_GUIDES, stepsOfPage } from '@tidemark/tools-services';
 import { root } from '../testing/root.ts';
 
 /** The pages whose first steps run in the gate, which has little time. All others run in the release check. */
 export const IN_THE_GATE: readonly string[] = ['README.md', 'docs/senders.md'];
 
 /** Their first steps need an engine or a cluster, so `npm run test:compose` and `npm run test:kubernetes` run them. */
-export const IN_CONTAINERS: readonly string[] = ['docker/README.md', 'docs/operating/kubernetes.md'];
+export const IN_CONTAINERS: readonly string[] = Object.values(CONTAINER_GUIDES);
 
 /** Pages beside the guides that are for reading or for looking up, and have no steps to follow. */
 export const NOT_GUIDES: readonly string[] = [
@@ -26,12 +25,4 @@ export const guidesAndOthers = (): string[] =>
   pagesLike('README.md', 'docker/README.md', 'docs/*.md', 'docs/operating/*.md');
 
 export const pagesWithSteps = (): string[] =>
-  pagesLike('*.md', 'docker/**/*.md', 'docs/**/*.md').filter((page) => stepsOfPage(page).length > 0);
-
-export function stepsOfPage(page: string): Step[] {
-  try {
-    return stepsOf(readFileSync(path.join(root, page), 'utf8'));
-  } catch (cause) {
-    throw new Error(`${page}: ${(cause as Error).message}`, { cause });
-  }
-}
+  pagesLike('*.md', 'docker/**/*.md', 'docs/**/*.md').filter((page) => stepsOfPage(root, page).length > 0);

@@ -9,12 +9,12 @@ import {
   type Services,
   startServices,
   type Step,
+  stepsOfPage,
 } from '@tidemark/tools-services';
 import { skipped } from '@tidemark/tools-services/testing';
 import { freePorts, hardKill, newSite, type Site } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { stepsOfPage } from './pages.ts';
 
 const STEPS_MS_MAX = 120_000;
 
@@ -45,7 +45,7 @@ export function firstStepsTests(pages: readonly string[], preparations: Record<s
   beforeAll(buildServices, 300_000);
   test.each(pages)(
     'the first steps of %s run as written',
-    (page) => runSteps(page, stepsOfPage(page), preparations[page]),
+    (page) => runSteps(page, stepsOfPage(root, page), preparations[page]),
     STEPS_MS_MAX + 180_000,
   );
 }
