@@ -2,6 +2,7 @@ import type { SeqRange, WatermarkState } from '@tidemark/views';
 import * as fc from 'fast-check';
 import {
   cover,
+  coverAll,
   emptyWatermark,
   heldSeqs,
   isCovered,
@@ -130,6 +131,21 @@ describe('cover', () => {
     const later = covered(held, { from: 4n, to: 4n }, Number.MAX_SAFE_INTEGER);
     expect(later.foldedThrough).toBe(0n);
     expect(later.holes[0]).toEqual({ from: 1n, to: 1n, firstSeenMs: 0 });
+  });
+
+  it('FLD-2: a gap that a stored mark does not list becomes a hole, in order with the others', () => {
+    const listed = { from: 3n, to: 3n, firstSeenMs: 7 };
+    const stored = { ...emptyWatermark(), ahead: [2n, 4n].map((seq) => ({ from: seq, to: seq })), holes: [listed] };
+    expect(covered(stored, { from: 6n, to: 6n }, 9).holes).toEqual([
+      { from: 1n, to: 1n, firstSeenMs: 9 },
+      listed,
+      { from: 5n, to: 5n, firstSeenMs: 9 },
+    ]);
+  });
+
+  it('returns the same mark if there is nothing to cover', () => {
+    const held = covered(emptyWatermark(), { from: 2n, to: 2n });
+    expect(coverAll(held, [], 9)).toBe(held);
   });
 
   it('works for the lowest and the highest seq: 1 and 2^63 - 1', () => {

@@ -49,3 +49,16 @@ test.each(rows)('RLY-8: a round takes %s', (_what, waiting, bounds, taken) => {
   const pushes = waiting.map(([ops = 0, before = 0, bytes = 0]) => ({ ops: { length: ops }, taken: before, bytes }));
   expect(planRound(pushes, bounds)).toEqual(taken);
 });
+
+describe.each([whole, split])('a conditional push, with $transactionOps ops in a transaction', (bounds) => {
+  const plain = { ops: { length: 1 }, taken: 0, bytes: 0 };
+  const conditional = { ...plain, ops: { length: 5 }, condition: {} };
+
+  test('CON-7: has a round of its own, with all its ops', () => {
+    expect(planRound([conditional, plain], bounds)).toEqual([5]);
+  });
+
+  test('CON-7: ends the round before it, so that no later push overtakes it', () => {
+    expect(planRound([plain, conditional, plain], bounds)).toEqual([1]);
+  });
+});

@@ -184,6 +184,15 @@ describe('the transaction of a round', () => {
     expect(checkOf(9n)?.ConditionExpression).toBe('attribute_not_exists(stream_id)');
   });
 
+  it('RLY-5: replaces a void claim only while it still names the void seq', () => {
+    const round = planRound([aWaitingOp('o1', { voidSeq: 4n })], AT_NINE, 1);
+    expect(transactItems('ops', 's', round)[1]?.Put).toMatchObject({
+      Item: { op_id: { S: 'o1' }, op_seq: { N: '10' } },
+      ConditionExpression: 'attribute_not_exists(stream_id) OR op_seq = :void',
+      ExpressionAttributeValues: { ':void': { N: '4' } },
+    });
+  });
+
   it('RLY-7b: a round above the counter expects it where it stands, and checks the op right below', () => {
     const round = planRound(waiting(3), { counter: 4n, base: 40n, flip: null }, 49);
     const items = transactItems('ops', 's', round);
