@@ -25,7 +25,7 @@ export type OpRow = [seq: bigint, ...cells: Cell[]];
 
 /**
  * The cells of the ops in the order of OP_COLUMNS, one op after the other. Written out, as {@link toSequencedOp} is: a
- * loop over the fields takes four times as long.
+ * loop over the fields is much slower.
  */
 export function cellsOf(ops: readonly Op[]): Cell[] {
   const cells: Cell[] = [];

@@ -62,7 +62,7 @@ export const U64_MAX = 2n ** 64n - 1n;
 export function parseInt64(text: string): bigint | null {
   // At most 19 digits, so that huge tokens are refused at no cost.
   if (!/^(?:0|-?[1-9][0-9]{0,18})$/.test(text)) return null;
-  // Up to 15 digits a Number is exact, and ten times as fast.
+  // Up to 15 digits a Number is exact, and much faster.
   if (text.length < 16) return BigInt(Number(text));
   const value = BigInt(text);
   return value < I64_MIN || value > I64_MAX ? null : value;

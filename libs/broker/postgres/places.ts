@@ -18,7 +18,7 @@ export function runsIn(open: readonly bigint[]): Run[] {
   });
 }
 
-/** Encodes the runs as the text of an array, because the driver takes five times as long for an array of bigints. */
+/** Encodes the runs as the text of an array, because the driver is much slower with an array of bigints. */
 export function openOf(runs: readonly Run[]): string {
   return `{${runs.map(({ first, last, attempt, dueUs }) => [first, last, attempt, dueUs].join()).join()}}`;
 }

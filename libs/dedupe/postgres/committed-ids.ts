@@ -8,7 +8,7 @@ import { insertIds } from './statements.ts';
 export function committedIds(parts: StoreParts, hasFingerprints: boolean): KeyedRows<DedupeKey> {
   return {
     keyOf: (key) => idKey({ key, stored: storedKeyOf(key) }),
-    // The values are sent as the text of an array, because the driver takes five times as long for an array of bigints.
+    // The values are sent as the text of an array, because the driver is much slower with an array of bigints.
     valuesOf: (keys) => [claimWithoutRow(parts), `{${keys.map(({ fingerprint }) => fingerprint ?? 'NULL').join()}}`],
     valuesCount: 2,
     selectKnown: (keys) => `SELECT key FROM dedupe_ids WHERE key = ANY($${keys}::uuid[])`,

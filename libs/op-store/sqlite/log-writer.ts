@@ -33,9 +33,9 @@ import { prepareErase } from './streams.ts';
  */
 const BUSY_SLICE_MS = 20;
 /**
- * Pages of the write-ahead log, 16 MiB, after which they are moved to the main file. SQLite's default of 1000 made a
- * push 5 % slower: a page that is written again and again is moved once. More than 4000 pays only for a backlog, and
- * blocks writes for longer.
+ * Pages of the write-ahead log, 16 MiB, after which they are moved to the main file. This is more than SQLite's
+ * default of 1000, because a page that is written again and again is moved only once. More than 4000 pays only for a
+ * backlog, and blocks writes for longer.
  */
 const LOG_PAGES = 4000;
 /**

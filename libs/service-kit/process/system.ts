@@ -7,10 +7,7 @@ export const systemClock: Clock = {
   monotonic: () => performance.now(),
 };
 
-/**
- * Random bytes are read in blocks, because a call for the few bytes of each trace id would cost 5 % of a small push's
- * time.
- */
+/** Random bytes are read in blocks, because a call for the few bytes of each trace id would slow a small push. */
 const POOL_BYTES = 4096;
 let pool = new Uint8Array(0);
 let taken = 0;

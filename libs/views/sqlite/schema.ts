@@ -35,9 +35,8 @@ class CreateViews implements MigrationInterface {
 
 /**
  * A row of `cells` is one member; without a value it is removed for good. The table has a rowid on purpose: values of a
- * kilobyte and more are then stored outside of the key's index (with 2 KB values, WITHOUT ROWID takes 1.3 times as long
- * to write and 5 times as long to read). The value is the last column, so comparing versions never reads its overflow
- * pages.
+ * kilobyte and more are then stored outside of the key's index, which makes them faster to write and to read. The
+ * value is the last column, so comparing versions never reads its overflow pages.
  *
  * A row of `marks` is one epoch. The row with the highest number stays after its epoch is retired (role `left`), so
  * that the number is not used again. Views of format 1 were all folded with revision 0 of the domain `event`.
