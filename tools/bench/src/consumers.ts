@@ -31,7 +31,7 @@ try {
   await stopPostgres();
 }
 
-/** 1 or more: the goal is met. */
+/** Returns 1 or more if the figure is within its bound. */
 const marginOf = ({ value, goal }: Finding): number => ('atLeast' in goal ? value / goal.atLeast : goal.atMost / value);
 const goalOf = ({ goal }: Finding): string =>
   'atLeast' in goal ? `at least ${goal.atLeast}` : `at most ${goal.atMost}`;

@@ -219,12 +219,12 @@ function ambient(node: ts.Identifier): string | null {
 
 const COMMENT_COLUMNS_MAX = 120;
 /** A line that holds only a comment. A comment behind code is left to the formatter. */
-const COMMENT_LINE = /^\s*(\/\/|\{?\/\*|\*( |$))/;
+const COMMENT_LINE = /^\s*(\/\/|# |(\{|\{\{(- )?)?\/\*|\*( |$))/;
 
 /** Comments are as wide as code at most. The formatter does not wrap them. */
 export function commentWidthRules(files: readonly SourceFile[]): Violation[] {
   return files
-    .filter((file) => /\.(tsx?|mjs|cjs)$/.test(file.path))
+    .filter((file) => !file.path.endsWith('.md'))
     .flatMap((file) =>
       file.text
         .split('\n')

@@ -54,6 +54,15 @@ test.each(['// ', '  /** ', '   * ', '{/* '])('a comment that begins with "%s" m
   expect(found(121)).toEqual(['libs/fold/x.tsx:2: wrap this comment at 120 columns']);
 });
 
+test.each([
+  ['.ci/run', '# '],
+  ['.oxlintrc.json', '  // '],
+  ['docker/_model.tpl', '{{/* '],
+  ['docker/_model.tpl', '  {{- /* '],
+])('a long comment in %s that opens with %j is found', (name, opening) => {
+  expect(commentWidthRules(tree({ [name]: opening.padEnd(121, 'x') }))).toHaveLength(1);
+});
+
 test('long lines of code and of Markdown are not taken for comments', () => {
   const long = 'x'.repeat(130);
   expect(commentWidthRules(tree({ 'libs/fold/x.ts': `get('http://${long}');`, 'docs/x.md': `* ${long}` }))).toEqual([]);

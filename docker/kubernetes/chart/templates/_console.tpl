@@ -1,4 +1,5 @@
-{{/* The pod of the console, in the form of the model's pods. It is placed like the others, and gets none of their files, variables or rights. */}}
+{{/* The pod of the console, in the form of the model's pods. It is placed like the others, and gets none of their
+     files, variables or rights. */}}
 {{- define "tidemark.consolePod" }}
   {{- $own := .values.console }}
   {{- $name := printf "%s-console" .name }}

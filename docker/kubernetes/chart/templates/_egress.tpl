@@ -1,4 +1,5 @@
-{{/* The egress rules of a pod, as JSON, by the settings that name whom its services call. Takes `pod` and `policy`. */}}
+{{/* The egress rules of a pod, as JSON, by the settings that name whom its services call. Takes `pod` and
+     `policy`. */}}
 {{- define "tidemark.egress" }}
   {{- $rules := deepCopy .policy.egress }}
   {{- range .pod.services }}
@@ -26,7 +27,8 @@
   {{- toJson $rule }}
 {{- end }}
 
-{{/* Whom a service calls, as JSON: comma-separated URLs by their settings. An address that only the service knows is `anywhere`. */}}
+{{/* Whom a service calls, as JSON: comma-separated URLs by their settings. An address that only the service knows is
+     `anywhere`. */}}
 {{- define "tidemark.destinations" }}
   {{- $settings := .service.settings }}
   {{- $stores := values .service.stores }}

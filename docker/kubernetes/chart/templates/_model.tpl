@@ -47,7 +47,8 @@ Fails with all problems that it finds.
   {{- toJson $model }}
 {{- end }}
 
-{{/* One service: its settings as texts, those that are files, ports, the store of each part, and how long it takes to stop. */}}
+{{/* One service: its settings as texts, those that are files, ports, the store of each part, and how long it takes to
+     stop. */}}
 {{- define "tidemark.service" }}
   {{- $own := merge (dict) (index .values .key) (dict "settings" dict) }}
   {{- $settings := dict }}
@@ -59,7 +60,8 @@ Fails with all problems that it finds.
   {{- end }}
   {{- $files := dict }}
   {{- range $name, $file := .values.files }}
-    {{- /* The presets name a tokens file. With JWTs it is used only on request, because its tokens are then accepted too. */}}
+    {{- /* The presets name a tokens file. With JWTs it is used only on request, because its tokens are then accepted
+           too. */}}
     {{- $withJwt := and $file $file.withJwt (eq $settings.TIDEMARK_AUTH "jwt") }}
     {{- $isUnused := and (eq $name "TIDEMARK_TOKENS_FILE") (ne $settings.TIDEMARK_AUTH "tokens") (not $withJwt) }}
     {{- if and $file (not $isUnused) (eq (include "tidemark.isFor" (dict "name" $name "prefix" $.prefix)) "true") }}
@@ -77,7 +79,8 @@ Fails with all problems that it finds.
     {{- $_ := set $stores $choice (index $settings $choice | default (ternary "postgres" $store (eq $settings.TIDEMARK_STORE "postgres"))) }}
   {{- end }}
   {{- $addressSetting := printf "%sADDR" .prefix }}
-  {{- /* Metrics have a port of their own, so that their collector needs no token. In one pod all ports must differ. */}}
+  {{- /* Metrics have a port of their own, so that their collector needs no token. In one pod all ports must
+         differ. */}}
   {{- if not (or (hasKey .values.settings "TIDEMARK_METRICS_ADDR") (hasKey $own.settings "TIDEMARK_METRICS_ADDR")) }}
     {{- $address := index $settings $addressSetting | default "" }}
     {{- $port := add (include "tidemark.port" $address) 1000 }}
@@ -101,7 +104,8 @@ Fails with all problems that it finds.
 {{/* Is a setting for the service with this prefix? One without a service's prefix is for all. */}}
 {{- define "tidemark.isFor" }}{{ or (hasPrefix .prefix .name) (not (regexMatch "^(RELAY|INGEST|FOLD)_" .name)) }}{{ end }}
 
-{{/* A value as it was written, or nothing for null. A number arrives as a float, which would become 2.68435456e+08. */}}
+{{/* A value as it was written, or nothing for null. A number arrives as a float, which would become
+     2.68435456e+08. */}}
 {{- define "tidemark.text" }}
   {{- if and (kindIs "float64" .) (eq (floor .) .) }}{{ printf "%.0f" . }}{{ else if not (kindIs "invalid" .) }}{{ toString . }}{{ end }}
 {{- end }}
