@@ -2,10 +2,11 @@ import type { OpStore } from '@tidemark/op-store';
 import type { StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import type { EpochProjector } from './epoch-projector.ts';
-import { rebuildStart } from './rebuild-start.ts';
+import { erasedThrough, rebuildStart } from './rebuild-start.ts';
+import { compareRevisions } from './reducers/reducer.ts';
 import type { FoldMetrics } from './report.ts';
 import { totalsOf } from './totals/epoch-totals.ts';
-import type { StreamRevisions } from './totals/revisions.ts';
+import { type StreamRevisions, shownRevisions } from './totals/revisions.ts';
 import { knowsSeqs } from './watermark.ts';
 
 export interface BuildProjectorOptions {
@@ -64,16 +65,21 @@ export class BuildProjector {
 
   /** Abandons a build whose reducers are older than ours. */
   async #current(stream: string): Promise<StoredMark | 'others' | null> {
-    const { views, wanted, metrics } = this.#options;
+    const { views, wanted } = this.#options;
     const build = await views.build(stream);
     if (build === null) return null;
     const ours = wanted.order(stream, build.revisions);
     if (ours === 'same') return build;
     if (ours !== 'newer') return 'others';
+    await this.#abandonOutdated(stream, build);
+    return null;
+  }
+
+  async #abandonOutdated(stream: string, build: StoredMark): Promise<void> {
+    const { views, metrics } = this.#options;
     await views.abandonBuild(stream, build.epoch);
     metrics.epoch('abandoned');
     this.#log(stream, build, 'rebuild abandoned: its reducers are outdated');
-    return null;
   }
 
   async #start(stream: string): Promise<StoredMark | 'conflict' | 'refused'> {
@@ -106,6 +112,10 @@ export class BuildProjector {
       return { kind: this.#refuse(stream, mark.watermark.floor), ops };
     }
     const shown = await views.mark(stream);
+    if (shown && isDowngrade(mark, shown)) {
+      await this.#abandonOutdated(stream, mark);
+      return { kind: 'more', ops };
+    }
     if (shown && !knowsSeqs(mark.watermark, shown.watermark)) return { kind: kind === 'more' ? 'more' : 'held', ops };
     if ((await views.switchTo(stream, mark.epoch)) === 'conflict') return { kind: 'more', ops };
     metrics.epoch('switched');
@@ -124,4 +134,15 @@ export class BuildProjector {
   #log(stream: string, { epoch, watermark }: StoredMark, message: string): void {
     this.#options.log.info({ stream, epoch, foldedThrough: String(watermark.foldedThrough) }, message);
   }
+}
+
+/**
+ * Whether the build would take readers back to a lower revision. Whoever starts a build reads the shown epoch first,
+ * and a newer one may be shown in between. While the build exists no other epoch can be shown, so this check has no
+ * such race. An erasure must succeed on any worker, so its build is exempt.
+ */
+function isDowngrade(build: StoredMark, shown: StoredMark): boolean {
+  if (erasedThrough(build) > erasedThrough(shown)) return false;
+  const order = compareRevisions(shownRevisions(build.revisions), shownRevisions(shown.revisions));
+  return order === 'older' || order === 'mixed';
 }

@@ -239,6 +239,32 @@ describe('a worker with newer reducers', () => {
 });
 
 describe('a worker whose reducers are outdated', () => {
+  it('FLD-7: abandons a build that it started just after an epoch of newer reducers was shown', async () => {
+    const rig = await folded(3, 2);
+    await rig.views.startBuild(A, new Map([['event', 1]]));
+    const old = rig.worker({ reducers: [revised(1)] });
+    await old.look(A);
+    await ticks(old, 10);
+    expect(await seen(rig)).toEqual({ epoch: 1, through: 3n, values: Array(3).fill('"r2"') });
+    expect([await rig.views.build(A), rig.epochs]).toEqual([null, ['abandoned']]);
+  });
+
+  it('FLD-7, ERA-1: still erases a view, which the next sweep of a newer worker folds again', async () => {
+    const rig = await folded(3, 2);
+    await rig.opStore.erase(A);
+    await rig.append(A, ...events(1, 4));
+    await rig.announce(A);
+    const newer = rig.worker({ reducers: [revised(2)] });
+    await settle(newer);
+    const old = rig.worker({ reducers: [revised(1)] });
+    await operatorOf(rig, old, [revised(1)]).erase(A, 3n);
+    await ticks(old, 10);
+    expect(await values(rig)).toEqual(['"r1"']);
+    newer.sweepNow();
+    await ticks(newer, 10);
+    expect(await values(rig)).toEqual(['"r2"']);
+  });
+
   it('FLD-7: leaves streams of newer reducers alone, logs it once, and checkpoints nothing that others have to fold', async () => {
     const rig = await folded(3, 2);
     await rig.append(A, ...events(2, 4));

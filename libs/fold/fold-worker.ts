@@ -385,6 +385,7 @@ export class FoldWorker {
   }
 
   #saw(stream: string, mark: StoredMark): void {
+    this.#projector.forgetRetired(stream, mark);
     this.#findings.read(stream, mark);
     this.totals.saw(stream, mark);
   }

@@ -172,6 +172,12 @@ export class StreamProjector {
     this.#paused.clear();
   }
 
+  /** Forgets the mark of an epoch that `shown` has replaced. Without new ops, no conflict would reveal that. */
+  forgetRetired(stream: string, shown: StoredMark): void {
+    const recent = this.#recent.get(stream);
+    if (recent !== undefined && recent.mark.epoch < shown.epoch) this.#recent.delete(stream);
+  }
+
   /** A bounded part of the work on a build; `none` when there is none. */
   foldBuild(stream: string, signal?: AbortSignal): Promise<BuildProgress> {
     return this.#builds.fold(stream, false, signal);
