@@ -13,11 +13,14 @@ interface TrueStream {
   readonly ops: Map<bigint, Op>;
   /** When each seq was first missing below an op or the counter. */
   readonly missingSinceMs: Map<bigint, number>;
+  /** The seqs whose op came after the grace period. */
+  readonly overdue: Set<bigint>;
   counter: bigint;
   /** The shown epoch, the seqs that were found in its rows, and the mark at that check. */
   epoch: number;
   version: number;
   revision: number;
+  totalsRevision: number;
   through: bigint;
   readonly verified: Set<bigint>;
   /** The revision of the shown totals if they have every op, and otherwise null. */
@@ -37,7 +40,7 @@ export interface JudgeOptions {
 /**
  * Compares what is shown with the truth at every step (FLD-1, FLD-2, FLD-5, FLD-6, FLD-7): an op at or below a mark, or
  * in a range ahead of it, has its effect in the rows of the shown epoch, or is parked; a missing seq that a mark passed
- * stays missing, unless it was skipped after its grace; no mark goes back.
+ * stays missing, unless it was skipped after its grace; no mark and no revision goes back.
  */
 export class FoldJudge {
   readonly violations: string[] = [];
@@ -138,6 +141,7 @@ export class FoldJudge {
     const how = truth.passed.get(seq);
     if (how === 'skipped') this.late++;
     if (how === 'proved') this.wrong(`FLD-1: ${stream}/${seq} is stored below a mark that took it for burned`);
+    if (this.#isGraceOver(truth, seq)) truth.overdue.add(seq);
     truth.ops.set(seq, op);
     truth.exactRevision = null;
     truth.missingSinceMs.delete(seq);
@@ -156,7 +160,10 @@ export class FoldJudge {
         if (!truth.verified.has(seq)) await this.#judgeSeq(stream, truth, seq, look);
     truth.through = foldedThrough;
     truth.version = mark.version;
-    truth.revision = mark.revisions.get('sim') ?? -1;
+    const [revision, totalsRevision] = [mark.revisions.get('sim') ?? -1, totalsRevisionOf(mark)];
+    if (revision < truth.revision || totalsRevision < truth.totalsRevision)
+      this.wrong(`FLD-7: epoch ${mark.epoch} of ${stream} has a lower revision than the one before it`);
+    Object.assign(truth, { revision, totalsRevision });
   }
 
   /** Totals are written before their mark, so they are looked at after every write. */
@@ -174,21 +181,26 @@ export class FoldJudge {
     if (op === undefined) return this.#judgeMissing(where, truth, seq, look.mark);
     const problem = await look.problemOf({ seq, op }, truth.ops);
     if (problem === null) truth.verified.add(seq);
-    else this.wrong(`FLD-1: ${where}: ${problem}`);
+    // An overdue op can arrive between a worker's last read and its save of the skip. `finish` demands it all the same.
+    else if (!(truth.overdue.has(seq) && isSkipped(look.mark, seq))) this.wrong(`FLD-1: ${where}: ${problem}`);
   }
 
-  #judgeMissing(where: string, truth: TrueStream, seq: bigint, { watermark }: StoredMark): void {
-    const isSkipped = watermark.skipped.some(({ from, to }) => from <= seq && seq <= to);
-    if (isSkipped) {
-      const { legacyGraceMs } = this.#options;
-      const sinceMs = truth.missingSinceMs.get(seq) ?? Infinity;
-      const ageMs = this.#dynamo.scheduler.nowMs - sinceMs;
-      if (legacyGraceMs === 0 || ageMs < legacyGraceMs)
-        this.wrong(`FLD-2: ${where}: skipped ${Math.round(ageMs)} ms after it was missing`);
-    }
-    if (truth.passed.get(seq) !== 'proved') truth.passed.set(seq, isSkipped ? 'skipped' : 'proved');
+  #judgeMissing(where: string, truth: TrueStream, seq: bigint, mark: StoredMark): void {
+    const how = isSkipped(mark, seq) ? 'skipped' : 'proved';
+    if (how === 'skipped' && !this.#isGraceOver(truth, seq))
+      this.wrong(`FLD-2: ${where}: skipped ${Math.round(this.#missingMs(truth, seq))} ms after it was missing`);
+    if (truth.passed.get(seq) !== 'proved') truth.passed.set(seq, how);
     if (seq > truth.counter && ![...truth.ops.keys()].some((other) => other > seq))
       this.wrong(`FLD-1: ${where}: no such seq was ever given`);
+  }
+
+  #isGraceOver(truth: TrueStream, seq: bigint): boolean {
+    const { legacyGraceMs } = this.#options;
+    return legacyGraceMs > 0 && this.#missingMs(truth, seq) >= legacyGraceMs;
+  }
+
+  #missingMs({ missingSinceMs }: TrueStream, seq: bigint): number {
+    return this.#dynamo.scheduler.nowMs - (missingSinceMs.get(seq) ?? Infinity);
   }
 
   #of(stream: string): TrueStream {
@@ -197,10 +209,12 @@ export class FoldJudge {
     const truth: TrueStream = {
       ops: new Map(),
       missingSinceMs: new Map(),
+      overdue: new Set(),
       counter: 0n,
       epoch: 0,
       version: 0,
       revision: -1,
+      totalsRevision: -1,
       through: 0n,
       verified: new Set(),
       exactRevision: null,
@@ -274,6 +288,9 @@ function beats(change: ViewChange & { effect: 'register' }, stored: { lamport: b
   if (site !== stored.site) return site > stored.site === isHigher;
   return seq < stored.seq;
 }
+
+const isSkipped = ({ watermark }: StoredMark, seq: bigint): boolean =>
+  watermark.skipped.some(({ from, to }) => from <= seq && seq <= to);
 
 const sequenced = (ops: ReadonlyMap<bigint, Op>): SequencedOp[] =>
   [...ops].map(([seq, op]) => ({ seq, op })).sort((a, b) => (a.seq < b.seq ? -1 : 1));
