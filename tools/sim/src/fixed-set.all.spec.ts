@@ -36,6 +36,15 @@ test(
 );
 
 test(
+  'RLY-6, RLY-7b: if the counter is lost after the last append, the next one makes every op readable again',
+  async () => {
+    const legacy = randomCases.filter(({ name }) => name === 'legacy');
+    expect((await runSeeds(legacy, [1056])).failures).toEqual([]);
+  },
+  HANG_MS,
+);
+
+test(
   'RLY-8: a plain reader beside rounds of 49 misses ops; beside rounds of one it does not',
   async () => {
     const seeds = [1, 2];

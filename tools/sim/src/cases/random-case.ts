@@ -139,10 +139,20 @@ class Run {
     const lateMs = scheduler.nowMs + 30_000;
     scheduler.happen(30_000, 'nothing is late any more', () => {});
     await this.#until(() => scheduler.nowMs >= lateMs);
+    const hasCounter = dynamo.database.latest({ stream: STREAM, seq: 0n }) !== null;
+    if (counterLostAtMs !== null && !hasCounter) await this.#appendOneMore();
     for (const reader of this.#readers) reader.end = this.#top();
     await this.#until(() => this.#readers.every(({ done }) => done), 'a reader never came to the end');
     const all = await this.#everything();
     if (this.#world.history.violations.length === 0) this.#world.history.finish(STREAM, all);
+  }
+
+  /** Without a counter, reads end at the first hole until an append writes the counter again. */
+  async #appendOneMore(): Promise<void> {
+    const { joined, pauseMs } = this.#plan;
+    const traffic = { stream: STREAM, relays: this.#relays, pauseMs, joined, repeats: true };
+    const pusher = new Pusher('last pusher', this.#world, traffic, [someOps('last.', 1)]);
+    await this.#until(() => pusher.done, 'the last op was never answered');
   }
 
   #written(): boolean {
