@@ -60,10 +60,12 @@ function cureOfAbsence(place: Place, documents: readonly Document[]): string {
   if (records.some((record) => findIn(record, place).kind === 'repeated'))
     return ' once, and a member that is given twice never matches';
   const steps = place.text.startsWith('/') ? place.path : place.text.replaceAll(/\[(\d+)\]/g, '.$1').split(/[./]/);
+  // In a total, the pointer of a nested member is a name: at the top, or below `sum`, `min` or `max`.
+  const inTotal = [[place.text], [steps[0]!, `/${steps.slice(1).filter(Boolean).join('/')}`]];
   const guesses = [steps, ...([BODY, '$'].includes(steps[0]!) ? [steps.slice(1)] : [])];
   const exists = (path: readonly string[]) =>
     path.length > 0 && records.some((record) => findIn(record, { text: '', path }).kind === 'value');
-  const meant = guesses.find(exists);
+  const meant = [...guesses, ...inTotal].find(exists);
   if (meant !== undefined) return `, so write ${shown(spellingOf(meant))}`;
   const names = namesOf(documents[0]!);
   const listed = names.slice(0, NAMES_MAX).map(shown).join(', ') + (names.length > NAMES_MAX ? ' and more' : '');

@@ -62,6 +62,17 @@ test.each([
   expect(await list('rides', where)).toEqual({ status: 200, ids: [], warning: why && `where: ${why}` });
 });
 
+test.each([
+  ['/data/customer', '/~1data~1customer'],
+  ['/sum/data/amount', '/sum/~1data~1amount'],
+  ['sum./data/amount', '/sum/~1data~1amount'],
+])('FLD-8: a filter on %s of a total is told the spelling that finds it', async (typed, right) => {
+  await store('nested', ['{"/data/customer":7,"count":1,"sum":{"/data/amount":7}}']);
+  const { warning } = await list('nested', `{"${typed}":7}`);
+  expect(warning).toBe(`where: no document has "${typed}", so write "${right}"`);
+  expect((await list('nested', `{"${right}":7}`)).ids).toEqual(['0000']);
+});
+
 test('FLD-8: a warning says how many documents it is about, and a later page has none', async () => {
   await store(
     'many',
