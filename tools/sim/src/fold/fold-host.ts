@@ -32,6 +32,7 @@ export class FoldHost {
   revision = 0;
   operator: FoldOperator | null = null;
   readonly #options: HostOptions;
+  #worker: FoldWorker | null = null;
   #lives = 0;
   #stop = new AbortController();
   #parts: WorkerParts | null = null;
@@ -55,8 +56,13 @@ export class FoldHost {
     this.#stop = new AbortController();
     const around = { ...parts, clock: process, sleeper: process, random: process.random };
     const worker = new FoldWorker({ ...around, pageOpsMax: 5 });
+    this.#worker = worker;
     this.operator = new FoldOperator({ ...around, worker });
     this.#run = worker.run(this.#stop.signal);
+  }
+
+  sweep(): void {
+    if (this.isUp) this.#worker?.sweepNow();
   }
 
   /** Whatever was in memory is gone; what was sent still arrives. */

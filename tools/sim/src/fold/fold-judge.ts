@@ -96,6 +96,12 @@ export class FoldJudge {
     return this.#of(stream).exactRevision === revision;
   }
 
+  /** Whether the stream is folded into an epoch that has no totals at all. */
+  lacksTotals(stream: string): boolean {
+    const { through, totalsRevision } = this.#of(stream);
+    return through > 0n && totalsRevision < 0;
+  }
+
   /** Looks at the shown mark of a stream, if it is another one than before. */
   async look(stream: string): Promise<void> {
     const truth = this.#of(stream);

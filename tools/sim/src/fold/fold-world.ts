@@ -22,7 +22,7 @@ import { SimStreams } from './streams/sim-streams.ts';
 const LEASES = 'leases';
 const VIEWS = 'views';
 /** Further ones have no folder of tables. */
-const WORKERS_WITH_TABLES = 2;
+export const WORKERS_WITH_TABLES = 2;
 
 /** What is changed of every worker to see whether anybody notices. */
 export interface FoldMutant {

@@ -5,7 +5,7 @@ import { quiet } from '../scheduler/scheduler.ts';
 import { FoldMishaps } from './fold-mishaps.ts';
 import type { FoldCase, FoldPlan } from './fold-plan.ts';
 import { type WorkerAnomalies, noWorkerAnomalies } from './fold-weather.ts';
-import { type FoldMutant, FoldWorld } from './fold-world.ts';
+import { type FoldMutant, FoldWorld, WORKERS_WITH_TABLES } from './fold-world.ts';
 import { randomOp } from './sim-ops.ts';
 import { randomRide } from './sim-totals.ts';
 import { Burner, Straggler } from './stragglers.ts';
@@ -105,6 +105,10 @@ class Run {
     // What is still on its way may arrive until late.
     for (let stayed = false; !stayed && this.#fold.violations.length === 0;) {
       await this.#until(() => this.#isDone(), CALM_MS);
+      if (this.#needsSweep()) {
+        for (const host of this.#fold.hosts) host.sweep();
+        await this.#until(() => this.#isDone(), CALM_MS);
+      }
       if (this.#fold.violations.length === 0 && !this.#isDone()) this.#fold.judge.wrong(`wedged: ${this.#why()}`);
       const endMs = scheduler.nowMs + STAY_MS;
       await this.#until(() => scheduler.nowMs >= endMs);
@@ -161,6 +165,14 @@ class Run {
       this.#mishaps.comeBack();
       for (const host of this.#fold.hosts) host.start();
     });
+  }
+
+  /** A worker without tables begins a view without totals. If it gets all changes, only a sweep tells the others. */
+  #needsSweep(): boolean {
+    const { judge, hosts } = this.#fold;
+    const { rides, sweepMs } = this.#plan;
+    if (rides === 0 || sweepMs > 0 || hosts.length <= WORKERS_WITH_TABLES) return false;
+    return judge.streams.some((stream) => judge.lacksTotals(stream));
   }
 
   #isDone(): boolean {

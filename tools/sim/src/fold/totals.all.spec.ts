@@ -7,7 +7,7 @@ const HANG_MS = 600_000;
 
 /** Seeds that once failed belong here. */
 const SEEDS: Readonly<Record<string, readonly number[]>> = {
-  'fold-totals': [1, 2, 3, 413],
+  'fold-totals': [1, 2, 3, 413, 976],
   'fold-totals-late': [1, 15, 26],
 };
 const MUTANT_SEEDS_MAX = 40;
