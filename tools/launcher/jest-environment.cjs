@@ -24,6 +24,16 @@ module.exports = class PlainGlobals extends TestEnvironment {
 
   async teardown() {
     this.#stopSharing?.();
+    resetSqliteAddon();
     await super.teardown();
   }
 };
+
+/**
+ * A worker loads a native addon only once. That of SQLite would go on making rows and errors with the classes of the
+ * first test file, and those are not strictly equal to the values of a later one.
+ */
+function resetSqliteAddon() {
+  for (const [file, { exports }] of Object.entries(require.cache))
+    if (file.endsWith('.node') && file.includes('better-sqlite3')) exports.isInitialized = false;
+}
