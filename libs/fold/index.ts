@@ -1,5 +1,5 @@
 export { Subscriptions, type SubscriptionsOptions } from './changes/subscriptions.ts';
-export { readDocumentPart } from './document-parts.ts';
+export { readDocumentPart } from './read/document-parts.ts';
 export {
   buildText,
   countsText,
@@ -12,22 +12,22 @@ export {
   listKinds,
   readDocument,
   readWatermark,
-} from './documents.ts';
-export { FoldOperator } from './fold-operator.ts';
-export { FoldWorker, type FoldWorkerOptions } from './fold-worker.ts';
-export { type OpWaited, waitForOp } from './mark-watch.ts';
+} from './read/documents.ts';
+export { FoldOperator } from './operator/fold-operator.ts';
+export { FoldWorker, type FoldWorkerOptions } from './worker/fold-worker.ts';
+export { type OpWaited, waitForOp } from './read/mark-watch.ts';
 export { ReducedRules } from './move/cell-rules.ts';
 export { moveViews } from './move/move-views.ts';
-export { rebuildStart } from './rebuild-start.ts';
+export { rebuildStart } from './epochs/rebuild-start.ts';
 export type { IndexedField, LoadedReducers } from './reducers/compile.ts';
 export type { Declaration } from './reducers/declaration.ts';
 export { eventReducer } from './reducers/event-reducer.ts';
 export { loadReducers } from './reducers/load.ts';
 export { ANY_DOMAIN, type Reduced, type Reducer, Reducers } from './reducers/reducer.ts';
 export { withBuiltIn } from './reducers/undeclared.ts';
-export type { FoldMetrics, FoldStatus } from './report.ts';
-export type { Membership } from './team.ts';
+export type { FoldMetrics, FoldStatus } from './worker/report.ts';
+export type { Membership } from './worker/team.ts';
 export type { TotalsNotices } from './totals/notices.ts';
-export { repairView, wrongDocuments } from './verify-view.ts';
-export type { ViewDifference } from './view-difference.ts';
-export type { StreamStatus, Summary } from './summary.ts';
+export { repairView, wrongDocuments } from './operator/verify-view.ts';
+export type { ViewDifference } from './operator/view-difference.ts';
+export type { StreamStatus, Summary } from './operator/summary.ts';

@@ -10,7 +10,7 @@ import { say } from './terminal.mjs';
  * `npm run test:mutants -- FILE`.
  */
 const DECIDERS = {
-  'libs/fold/watermark.ts': 11,
+  'libs/fold/project/watermark.ts': 11,
   'libs/ingest/permission.ts': 0,
   'libs/ingest/settle.ts': 0,
   'libs/lifetime/retention/cut-step.ts': 0,

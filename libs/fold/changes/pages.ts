@@ -10,9 +10,9 @@ import {
   type Views,
 } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
-import { deletedLamportOf, deletedMember, documentMembers } from '../documents.ts';
+import { deletedLamportOf, deletedMember, documentMembers } from '../read/documents.ts';
 import { type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
-import { awaitsRebuild, type FoldTimelines } from '../restores.ts';
+import { awaitsRebuild, type FoldTimelines } from '../epochs/restores.ts';
 import type { TotalsNotices } from '../totals/notices.ts';
 import { hasReducersOf } from '../totals/revisions.ts';
 import { OpDigests } from './op-digests.ts';

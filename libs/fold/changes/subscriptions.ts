@@ -9,7 +9,7 @@ import {
   type WaitingReader,
 } from '@tidemark/kernel/tail';
 import type { StoredMark } from '@tidemark/views';
-import type { OnMark } from '../mark-watch.ts';
+import type { OnMark } from '../read/mark-watch.ts';
 import {
   ChangePages,
   type ChangePagesOptions,

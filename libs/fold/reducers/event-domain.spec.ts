@@ -1,7 +1,7 @@
 import type { Op } from '@tidemark/wire';
 import { OpDigests } from '../changes/op-digests.ts';
 import { Writes } from '../changes/writes.ts';
-import { listDocuments } from '../documents.ts';
+import { listDocuments } from '../read/documents.ts';
 import { Rig, anEvent, settle } from '../testing/rig.ts';
 import { compileDeclaration } from './compile.ts';
 import { type DomainDeclaration, digestOf } from './declaration.ts';

@@ -4,10 +4,10 @@ import { anOp } from '@tidemark/op-store/testing';
 import { MemoryViews } from '@tidemark/views/testing';
 import type { Op } from '@tidemark/wire';
 import * as fc from 'fast-check';
-import { readDocument } from '../documents.ts';
+import { readDocument } from '../read/documents.ts';
 import { eventReducer } from './event-reducer.ts';
 import { Reducers } from './reducer.ts';
-import { emptyWatermark } from '../watermark.ts';
+import { emptyWatermark } from '../project/watermark.ts';
 import type { LoadedReducers } from './compile.ts';
 import { loadReducers } from './load.ts';
 

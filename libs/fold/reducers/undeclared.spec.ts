@@ -1,6 +1,6 @@
 import { anOp } from '@tidemark/op-store/testing';
 import type { Op } from '@tidemark/wire';
-import { readDocument } from '../documents.ts';
+import { readDocument } from '../read/documents.ts';
 import { Rig, anEvent, settle } from '../testing/rig.ts';
 import { compileDeclaration } from './compile.ts';
 import { eventReducer } from './event-reducer.ts';

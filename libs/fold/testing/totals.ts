@@ -1,7 +1,7 @@
 import type { FoldRules, FoldTables, TotalRule } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import { type Field, type Op, parseField } from '@tidemark/wire';
-import type { FoldWorker } from '../fold-worker.ts';
+import type { FoldWorker } from '../worker/fold-worker.ts';
 import { type Rig, anEvent } from './rig.ts';
 
 export const field = (text: string): Field => parseField(text)!;

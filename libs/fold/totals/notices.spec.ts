@@ -1,7 +1,7 @@
 import type { TotalRule } from '@tidemark/tables';
-import { findDocument, findDocuments, readWatermark } from '../documents.ts';
-import { FoldOperator } from '../fold-operator.ts';
-import type { FoldWorker } from '../fold-worker.ts';
+import { findDocument, findDocuments, readWatermark } from '../read/documents.ts';
+import { FoldOperator } from '../operator/fold-operator.ts';
+import type { FoldWorker } from '../worker/fold-worker.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { compareRevisions } from '../reducers/reducer.ts';
 import { REVISIONS, Rig, anEvent } from '../testing/rig.ts';

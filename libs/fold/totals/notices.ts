@@ -2,7 +2,7 @@ import { Fault, LruMap, type Sleeper } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import type { FoldRules, FoldTables } from '@tidemark/tables';
 import type { Document, StoredMark, Views } from '@tidemark/views';
-import { rebuildStart } from '../rebuild-start.ts';
+import { rebuildStart } from '../epochs/rebuild-start.ts';
 import { doubtsAbout } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { definitionOf, definitionText, entryIn, replaces } from './revisions.ts';

@@ -2,8 +2,8 @@ import { Fault } from '@tidemark/kernel';
 import { anOp } from '@tidemark/op-store/testing';
 import { DELETION, type Views } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
-import { FoldOperator } from '../fold-operator.ts';
-import type { FoldWorker, FoldWorkerOptions } from '../fold-worker.ts';
+import { FoldOperator } from '../operator/fold-operator.ts';
+import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import type { Reducer } from '../reducers/reducer.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
@@ -21,7 +21,7 @@ import {
   ride,
   shownTotals,
 } from '../testing/totals.ts';
-import { repairView, wrongDocuments } from '../verify-view.ts';
+import { repairView, wrongDocuments } from '../operator/verify-view.ts';
 
 const S = '0.events';
 const KIND = PER_CUSTOMER.name;

@@ -2,11 +2,11 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { SequencedOp } from '@tidemark/op-store';
 import { MemoryViews } from '@tidemark/views/testing';
-import { listDocuments } from '../../documents.ts';
+import { listDocuments } from '../../read/documents.ts';
 import { Reducers } from '../../reducers/reducer.ts';
 import { compileDeclaration } from '../../reducers/compile.ts';
 import { parseDeclaration } from '../../reducers/declaration.ts';
-import { emptyWatermark } from '../../watermark.ts';
+import { emptyWatermark } from '../../project/watermark.ts';
 import type { Folded } from './canonical.ts';
 
 const file = resolve(import.meta.dirname, '../../../../docs/examples/tasks.json');

@@ -1,6 +1,6 @@
 import { I64_MAX } from '@tidemark/wire';
-import { HoldingOpStore, Rig, anEvent, settle } from './testing/rig.ts';
-import type { FoldWorker } from './fold-worker.ts';
+import { HoldingOpStore, Rig, anEvent, settle } from '../testing/rig.ts';
+import type { FoldWorker } from '../worker/fold-worker.ts';
 
 const A = '0.a';
 const GRACE_MS = 60_000;

@@ -5,7 +5,7 @@ import { traceparentsOf } from '@tidemark/wire';
 import { type Step, type StepParts, passMissing } from './holes.ts';
 import type { Uncovered } from './mark-saver.ts';
 import { runsOf, without } from './seq-ranges.ts';
-import type { Counting, TotalsProjector } from './totals/totals-projector.ts';
+import type { Counting, TotalsProjector } from '../totals/totals-projector.ts';
 import { coverAll, unknownOf, withFloor } from './watermark.ts';
 
 export interface PageRunParts extends StepParts {

@@ -1,11 +1,11 @@
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryViews } from '@tidemark/views/testing';
-import { eventReducer } from './reducers/event-reducer.ts';
-import { FoldOperator } from './fold-operator.ts';
-import type { FoldWorker } from './fold-worker.ts';
-import { type Reducer, compareRevisions } from './reducers/reducer.ts';
-import { Crash, crashing } from './testing/crash.ts';
-import { Rig, anEvent, settle } from './testing/rig.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
+import { FoldOperator } from '../operator/fold-operator.ts';
+import type { FoldWorker } from '../worker/fold-worker.ts';
+import { type Reducer, compareRevisions } from '../reducers/reducer.ts';
+import { Crash, crashing } from '../testing/crash.ts';
+import { Rig, anEvent, settle } from '../testing/rig.ts';
 
 const A = '0.a';
 

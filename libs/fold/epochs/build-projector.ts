@@ -1,13 +1,13 @@
 import type { OpStore } from '@tidemark/op-store';
 import type { StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
-import type { EpochProjector } from './epoch-projector.ts';
+import type { EpochProjector } from '../project/epoch-projector.ts';
 import { erasedThrough, rebuildStart } from './rebuild-start.ts';
-import { compareRevisions } from './reducers/reducer.ts';
-import type { FoldMetrics } from './report.ts';
-import { totalsOf } from './totals/epoch-totals.ts';
-import { type StreamRevisions, shownRevisions } from './totals/revisions.ts';
-import { knowsSeqs } from './watermark.ts';
+import { compareRevisions } from '../reducers/reducer.ts';
+import type { FoldMetrics } from '../worker/report.ts';
+import { totalsOf } from '../totals/epoch-totals.ts';
+import { type StreamRevisions, shownRevisions } from '../totals/revisions.ts';
+import { knowsSeqs } from '../project/watermark.ts';
 
 export interface BuildProjectorOptions {
   readonly opStore: OpStore;

@@ -15,9 +15,9 @@ import {
   whyNothing,
 } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
-import type { TotalsNotices } from './totals/notices.ts';
-import { shownRevisions } from './totals/revisions.ts';
-import { emptyWatermark } from './watermark.ts';
+import type { TotalsNotices } from '../totals/notices.ts';
+import { shownRevisions } from '../totals/revisions.ts';
+import { emptyWatermark } from '../project/watermark.ts';
 
 // What readers get over HTTP, as JSON text. Values are inserted as they were written, and 64-bit integers as integers.
 // The mark is read before the documents, so `folded_through` never promises more than the documents next to it hold

@@ -1,5 +1,5 @@
 import type { ReadPage, SeenOp } from '@tidemark/op-store';
-import { HoldingOpStore, Rig, anEvent, settle } from './testing/rig.ts';
+import { HoldingOpStore, Rig, anEvent, settle } from '../testing/rig.ts';
 
 const A = '0.a';
 const OPS = 1_000_000n;

@@ -9,19 +9,19 @@ import {
   type Views,
   readInParts,
 } from '@tidemark/views';
-import { documentMembers } from './documents.ts';
-import { OpProjector } from './op-projector.ts';
-import { rebuildStart } from './rebuild-start.ts';
-import { digestsOf, type Reducer, Reducers, revisionsOf } from './reducers/reducer.ts';
-import { NO_METRICS, SILENT_LOG } from './report.ts';
-import type { FoldTimelines } from './restores.ts';
-import { StreamProjector } from './stream-projector.ts';
-import { totalsOf } from './totals/epoch-totals.ts';
-import { Groups } from './totals/group-cache.ts';
-import { StreamRevisions, hasReducersOf } from './totals/revisions.ts';
-import { Tally } from './totals/tally.ts';
+import { documentMembers } from '../read/documents.ts';
+import { OpProjector } from '../project/op-projector.ts';
+import { rebuildStart } from '../epochs/rebuild-start.ts';
+import { digestsOf, type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
+import { NO_METRICS, SILENT_LOG } from '../worker/report.ts';
+import type { FoldTimelines } from '../epochs/restores.ts';
+import { StreamProjector } from '../project/stream-projector.ts';
+import { totalsOf } from '../totals/epoch-totals.ts';
+import { Groups } from '../totals/group-cache.ts';
+import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
+import { Tally } from '../totals/tally.ts';
 import { haveSameSources, unmatched, type ViewDifference } from './view-difference.ts';
-import { RANGES_MAX } from './watermark.ts';
+import { RANGES_MAX } from '../project/watermark.ts';
 
 export interface VerifyViewOptions {
   readonly opStore: OpStore;

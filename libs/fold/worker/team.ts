@@ -3,7 +3,7 @@ import { type Logger, asFault, compareUtf8 } from '@tidemark/kernel';
 import type { FoldTables } from '@tidemark/tables';
 import type { Revisions, Roster, RosterEntry } from '@tidemark/views';
 import { fnv1a32 } from '@tidemark/wire';
-import { definitionText } from './totals/revisions.ts';
+import { definitionText } from '../totals/revisions.ts';
 
 export interface Membership {
   readonly roster: Roster;

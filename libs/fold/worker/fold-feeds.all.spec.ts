@@ -1,7 +1,7 @@
 import { SeededRandom } from '@tidemark/kernel/testing';
 import type { FoldWorker } from './fold-worker.ts';
-import { Crash, crashing } from './testing/crash.ts';
-import { Rig, anEvent, settle } from './testing/rig.ts';
+import { Crash, crashing } from '../testing/crash.ts';
+import { Rig, anEvent, settle } from '../testing/rig.ts';
 
 const STREAMS = ['0.a', '0.b'];
 const SEQS = 14;

@@ -1,8 +1,8 @@
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryViews } from '@tidemark/views/testing';
 import type { FoldWorker } from './fold-worker.ts';
-import { Crash, crashing } from './testing/crash.ts';
-import { Rig, anEvent, settle } from './testing/rig.ts';
+import { Crash, crashing } from '../testing/crash.ts';
+import { Rig, anEvent, settle } from '../testing/rig.ts';
 
 const STREAMS = ['0.a', '0.b', '0.c'];
 const OPS = 7;

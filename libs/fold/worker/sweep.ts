@@ -12,8 +12,8 @@ import {
 import { type OpStore, type StreamHead, headsOf } from '@tidemark/op-store';
 import type { Standing, StoredMark, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
-import type { FoldTimelines } from './restores.ts';
-import type { StreamRevisions } from './totals/revisions.ts';
+import type { FoldTimelines } from '../epochs/restores.ts';
+import type { StreamRevisions } from '../totals/revisions.ts';
 
 export interface SweepOptions {
   readonly opStore: OpStore;

@@ -1,7 +1,7 @@
 import type { Gap, OpStore } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
-import type { MarkSaver } from './mark-saver.ts';
+import type { MarkSaver } from '../project/mark-saver.ts';
 import { rebuildStart } from './rebuild-start.ts';
 
 /** Where the seqs of a log jump because it was restored. Ops that the restore lost had seqs within a jump. */

@@ -3,9 +3,9 @@ import type { SeenOp } from '@tidemark/op-store';
 import { RefusedChanges, type StoredMark, type ViewChange, type Views } from '@tidemark/views';
 import { opTraceparent } from '@tidemark/wire';
 import type { Uncovered } from './mark-saver.ts';
-import type { Reduced, Reducers } from './reducers/reducer.ts';
-import type { FoldMetrics, OpEnd } from './report.ts';
-import { totalsOf } from './totals/epoch-totals.ts';
+import type { Reduced, Reducers } from '../reducers/reducer.ts';
+import type { FoldMetrics, OpEnd } from '../worker/report.ts';
+import { totalsOf } from '../totals/epoch-totals.ts';
 
 export type OpCounts = Readonly<Record<OpEnd, number>>;
 

@@ -17,17 +17,17 @@ import type { RosterEntry, StoredMark, Views } from '@tidemark/views';
 import { Backlog, type Task, type Trouble } from './backlog.ts';
 import { Chores } from './chores.ts';
 import { Division } from './division.ts';
-import { MarkWatch, type OnMark, type Waited } from './mark-watch.ts';
-import { type Reducer, Reducers, digestsOf, revisionsOf } from './reducers/reducer.ts';
+import { MarkWatch, type OnMark, type Waited } from '../read/mark-watch.ts';
+import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
 import { type FoldMetrics, type FoldStatus, MarkFindings, NO_METRICS, SILENT_LOG, type StuckStream } from './report.ts';
-import { type FoldTimelines, jumpedAbove } from './restores.ts';
-import { countOf } from './seq-ranges.ts';
-import { StreamProjector } from './stream-projector.ts';
+import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
+import { countOf } from '../project/seq-ranges.ts';
+import { StreamProjector } from '../project/stream-projector.ts';
 import { Sweep } from './sweep.ts';
 import type { Membership } from './team.ts';
-import { TotalsNotices } from './totals/notices.ts';
-import { StreamRevisions } from './totals/revisions.ts';
-import { RANGES_MAX } from './watermark.ts';
+import { TotalsNotices } from '../totals/notices.ts';
+import { StreamRevisions } from '../totals/revisions.ts';
+import { RANGES_MAX } from '../project/watermark.ts';
 
 export interface FoldWorkerOptions {
   readonly feed: Feed;

@@ -3,17 +3,17 @@ import { type Gap, type OpStore, headsOf } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
 import type { ParkedOp, Revisions, Standing, StoredMark, StreamMark, Views } from '@tidemark/views';
 import { type ViewErasure, eraseView } from './erase-view.ts';
-import type { FoldWorker } from './fold-worker.ts';
-import { MarkSaver } from './mark-saver.ts';
-import { OpProjector } from './op-projector.ts';
-import { rebuildStart } from './rebuild-start.ts';
-import { type Reducer, Reducers, digestsOf, revisionsOf } from './reducers/reducer.ts';
-import { type FoldMetrics, type FoldStatus, NO_METRICS, SILENT_LOG } from './report.ts';
-import { type FoldTimelines, jumpedAbove } from './restores.ts';
-import { countOf } from './seq-ranges.ts';
-import { totalsOf } from './totals/epoch-totals.ts';
-import { StreamRevisions, hasReducersOf } from './totals/revisions.ts';
-import { TotalsProjector } from './totals/totals-projector.ts';
+import type { FoldWorker } from '../worker/fold-worker.ts';
+import { MarkSaver } from '../project/mark-saver.ts';
+import { OpProjector } from '../project/op-projector.ts';
+import { rebuildStart } from '../epochs/rebuild-start.ts';
+import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
+import { type FoldMetrics, type FoldStatus, NO_METRICS, SILENT_LOG } from '../worker/report.ts';
+import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
+import { countOf } from '../project/seq-ranges.ts';
+import { totalsOf } from '../totals/epoch-totals.ts';
+import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
+import { TotalsProjector } from '../totals/totals-projector.ts';
 import { type Page, type StreamStatus, type Summary, summarise } from './summary.ts';
 
 export interface FoldOperatorOptions {

@@ -1,8 +1,8 @@
 import { type Clock, Fault } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import type { Revisions, StoredMark, Views } from '@tidemark/views';
-import { erasedThrough } from './rebuild-start.ts';
-import { knowsSeqs } from './watermark.ts';
+import { erasedThrough } from '../epochs/rebuild-start.ts';
+import { knowsSeqs } from '../project/watermark.ts';
 
 export interface EraseViewParts {
   readonly opStore: Pick<OpStore, 'floor' | 'head' | 'readAhead'>;

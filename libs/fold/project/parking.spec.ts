@@ -1,10 +1,10 @@
 import { Fault } from '@tidemark/kernel';
 import { type ParkedOp, RefusedChanges, type ViewChange } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
-import { eventReducer } from './reducers/event-reducer.ts';
-import { FoldOperator } from './fold-operator.ts';
-import type { Reducer } from './reducers/reducer.ts';
-import { Rig, SmallBatchFeed, anEvent, settle } from './testing/rig.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
+import { FoldOperator } from '../operator/fold-operator.ts';
+import type { Reducer } from '../reducers/reducer.ts';
+import { Rig, SmallBatchFeed, anEvent, settle } from '../testing/rig.ts';
 
 const A = '0.a';
 const B = '0.b';

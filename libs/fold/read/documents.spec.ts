@@ -2,10 +2,10 @@ import type { Field, FieldShape, Member } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
 import * as fc from 'fast-check';
 import { listDocuments, readDocument, readWatermark, renderField } from './documents.ts';
-import { eventReducer } from './reducers/event-reducer.ts';
-import { Reducers } from './reducers/reducer.ts';
-import { anEvent } from './testing/rig.ts';
-import { emptyWatermark } from './watermark.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
+import { Reducers } from '../reducers/reducer.ts';
+import { anEvent } from '../testing/rig.ts';
+import { emptyWatermark } from '../project/watermark.ts';
 
 const STREAM = '0.events';
 

@@ -3,7 +3,7 @@ import type { RosterEntry, Standing, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
 import { isOutdated, needsTurn, standingsOf } from './sweep.ts';
 import { Team, type TeamOptions } from './team.ts';
-import type { StreamRevisions } from './totals/revisions.ts';
+import type { StreamRevisions } from '../totals/revisions.ts';
 
 export interface DivisionOptions extends TeamOptions {
   readonly views: Pick<Views, 'marksOf'>;

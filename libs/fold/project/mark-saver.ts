@@ -1,10 +1,10 @@
 import { Fault } from '@tidemark/kernel';
 import type { MarkNotes, SeqRange, StoredMark, Views, WatermarkState } from '@tidemark/views';
-import { compareRevisions } from './reducers/reducer.ts';
-import type { FoldMetrics } from './report.ts';
+import { compareRevisions } from '../reducers/reducer.ts';
+import type { FoldMetrics } from '../worker/report.ts';
 import { joined, without } from './seq-ranges.ts';
-import { totalsOf } from './totals/epoch-totals.ts';
-import { type Counting, type TotalsProjector, passedWithoutProof, unproved } from './totals/totals-projector.ts';
+import { totalsOf } from '../totals/epoch-totals.ts';
+import { type Counting, type TotalsProjector, passedWithoutProof, unproved } from '../totals/totals-projector.ts';
 import { isCovered, knows, union } from './watermark.ts';
 
 export interface MarkSaverOptions {

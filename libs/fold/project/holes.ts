@@ -4,8 +4,8 @@ import type { Hole, SeqRange, StoredMark, WatermarkState } from '@tidemark/views
 import { I64_MAX } from '@tidemark/wire';
 import type { Uncovered } from './mark-saver.ts';
 import type { OpCounts, OpProjector } from './op-projector.ts';
-import type { SeqEnd } from './report.ts';
-import { crossJumps, type RestoreParts } from './restores.ts';
+import type { SeqEnd } from '../worker/report.ts';
+import { crossJumps, type RestoreParts } from '../epochs/restores.ts';
 import { countOf, holds, joined, runsOf, without } from './seq-ranges.ts';
 import { cover, coverAll, extendToHead, skip, topOf, withFloor } from './watermark.ts';
 

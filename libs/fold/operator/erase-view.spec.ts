@@ -2,12 +2,12 @@ import type { Views } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
 import type { Op } from '@tidemark/wire';
 import { FoldOperator } from './fold-operator.ts';
-import type { FoldWorker } from './fold-worker.ts';
-import { eventReducer } from './reducers/event-reducer.ts';
-import { Crash, crashing } from './testing/crash.ts';
-import { Rig, anEvent, settle } from './testing/rig.ts';
-import { Subscriber, subscriptionsOf } from './testing/subscriber.ts';
-import { MemoryTables, PER_CUSTOMER, aRide, bodyOfRides, shownTotals } from './testing/totals.ts';
+import type { FoldWorker } from '../worker/fold-worker.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
+import { Crash, crashing } from '../testing/crash.ts';
+import { Rig, anEvent, settle } from '../testing/rig.ts';
+import { Subscriber, subscriptionsOf } from '../testing/subscriber.ts';
+import { MemoryTables, PER_CUSTOMER, aRide, bodyOfRides, shownTotals } from '../testing/totals.ts';
 import { wrongDocuments } from './verify-view.ts';
 
 const A = '0.a';

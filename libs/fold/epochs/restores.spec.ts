@@ -1,11 +1,11 @@
 import type { Gap } from '@tidemark/op-store';
 import { MemoryViews } from '@tidemark/views/testing';
-import type { FoldWorker } from './fold-worker.ts';
-import { eventReducer } from './reducers/event-reducer.ts';
-import { anEvent, REVISIONS, Rig } from './testing/rig.ts';
-import { Subscriber, subscriptionsOf } from './testing/subscriber.ts';
-import { repairView, wrongDocuments } from './verify-view.ts';
-import { emptyWatermark } from './watermark.ts';
+import type { FoldWorker } from '../worker/fold-worker.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
+import { anEvent, REVISIONS, Rig } from '../testing/rig.ts';
+import { Subscriber, subscriptionsOf } from '../testing/subscriber.ts';
+import { repairView, wrongDocuments } from '../operator/verify-view.ts';
+import { emptyWatermark } from '../project/watermark.ts';
 
 const S = 's';
 const BASE = 1000n;

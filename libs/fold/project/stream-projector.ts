@@ -1,19 +1,19 @@
 import { BatchSize, type Clock, Fault, type Logger, LruMap, type Tracer } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import { FIRST_EPOCH, type Revisions, type StoredMark, type Views } from '@tidemark/views';
-import { BuildProjector, type BuildProgress } from './build-projector.ts';
+import { BuildProjector, type BuildProgress } from '../epochs/build-projector.ts';
 import { EpochProjector, type EpochTurn } from './epoch-projector.ts';
 import { HoleProjector, type StepCounts } from './holes.ts';
 import { MarkSaver, withNotes } from './mark-saver.ts';
 import { OpProjector } from './op-projector.ts';
 import { PausedRuns } from './page-run.ts';
-import { rebuildStart } from './rebuild-start.ts';
-import { ANY_DOMAIN, type Reducers, type RevisionOrder } from './reducers/reducer.ts';
-import type { FoldMetrics } from './report.ts';
-import { awaitsRebuild, type FoldTimelines } from './restores.ts';
+import { rebuildStart } from '../epochs/rebuild-start.ts';
+import { ANY_DOMAIN, type Reducers, type RevisionOrder } from '../reducers/reducer.ts';
+import type { FoldMetrics } from '../worker/report.ts';
+import { awaitsRebuild, type FoldTimelines } from '../epochs/restores.ts';
 import { without } from './seq-ranges.ts';
-import { type StreamRevisions, entryIn, hasReducersOf, withTotals } from './totals/revisions.ts';
-import { TotalsProjector } from './totals/totals-projector.ts';
+import { type StreamRevisions, entryIn, hasReducersOf, withTotals } from '../totals/revisions.ts';
+import { TotalsProjector } from '../totals/totals-projector.ts';
 import { emptyWatermark } from './watermark.ts';
 
 export interface StreamProjectorOptions {

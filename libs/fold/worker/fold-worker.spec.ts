@@ -5,8 +5,8 @@ import type { ViewChange } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
 import type { Op } from '@tidemark/wire';
 import type { FoldWorker } from './fold-worker.ts';
-import { HoldingOpStore, REVISIONS, Rig, SmallBatchFeed, anEvent, settle } from './testing/rig.ts';
-import { emptyWatermark } from './watermark.ts';
+import { HoldingOpStore, REVISIONS, Rig, SmallBatchFeed, anEvent, settle } from '../testing/rig.ts';
+import { emptyWatermark } from '../project/watermark.ts';
 
 const A = '0.a';
 const B = '0.b';
