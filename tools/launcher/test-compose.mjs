@@ -21,6 +21,6 @@ await underNode24(fileURLToPath(import.meta.url), async (args) => {
     say(usage);
     return 0;
   }
-  const { playDemo } = await import('../../apps/cli/src/demo.ts');
+  const { playDemo } = await import('../../apps/cli/src/start/demo.ts');
   return runComposeTest(parsed, { ...hands(), playDemo });
 });

@@ -1,32 +1,32 @@
 import path from 'node:path';
 import manifest from '../../../package.json' with { type: 'json' };
-import { type Command, type Group, helpLines, type Host, runCommand } from './command.ts';
-import { loadEnvFile, otherTarget } from './config.ts';
-import { complain, EXIT, flush, Problem, say, sayTable, usage } from './terminal.ts';
+import { type Command, type Group, helpLines, type Host, runCommand } from './shared/command.ts';
+import { loadEnvFile, otherTarget } from './shared/config.ts';
+import { complain, EXIT, flush, Problem, say, sayTable, usage } from './shared/terminal.ts';
 
 /** The commands, in the order of `--help`. Each is loaded when it is used. */
 const COMMANDS: Readonly<Record<string, () => Promise<Command | Group>>> = {
-  init: async () => (await import('./init.ts')).init,
-  table: async () => (await import('./table.ts')).table,
-  start: async () => (await import('./start.ts')).start,
-  demo: async () => (await import('./start.ts')).demo,
-  ingest: async () => (await import('./ingest.ts')).ingest,
-  push: async () => (await import('./ops.ts')).push,
-  pull: async () => (await import('./ops.ts')).pull,
-  tail: async () => (await import('./ops.ts')).tail,
-  documents: async () => (await import('./documents.ts')).documents,
-  erase: async () => (await import('./erase.ts')).erase,
-  status: async () => (await import('./status.ts')).status,
-  doctor: async () => (await import('./doctor.ts')).doctor,
-  dlq: async () => (await import('./dlq.ts')).dlq,
-  consumers: async () => (await import('./consumers.ts')).consumers,
-  fold: async () => (await import('./fold.ts')).fold,
-  log: async () => (await import('./log.ts')).log,
-  backup: async () => (await import('./backup.ts')).backup,
-  restore: async () => (await import('./restore.ts')).restore,
-  token: async () => (await import('./token.ts')).token,
-  tables: async () => (await import('./tables.ts')).tables,
-  context: async () => (await import('./contexts.ts')).context,
+  init: async () => (await import('./init/init.ts')).init,
+  table: async () => (await import('./table/table.ts')).table,
+  start: async () => (await import('./start/start.ts')).start,
+  demo: async () => (await import('./start/start.ts')).demo,
+  ingest: async () => (await import('./ingest/ingest.ts')).ingest,
+  push: async () => (await import('./ops/ops.ts')).push,
+  pull: async () => (await import('./ops/ops.ts')).pull,
+  tail: async () => (await import('./ops/ops.ts')).tail,
+  documents: async () => (await import('./documents/documents.ts')).documents,
+  erase: async () => (await import('./erase/erase.ts')).erase,
+  status: async () => (await import('./status/status.ts')).status,
+  doctor: async () => (await import('./doctor/doctor.ts')).doctor,
+  dlq: async () => (await import('./dlq/dlq.ts')).dlq,
+  consumers: async () => (await import('./consumers/consumers.ts')).consumers,
+  fold: async () => (await import('./fold/fold.ts')).fold,
+  log: async () => (await import('./log/log.ts')).log,
+  backup: async () => (await import('./backup/backup.ts')).backup,
+  restore: async () => (await import('./restore/restore.ts')).restore,
+  token: async () => (await import('./token/token.ts')).token,
+  tables: async () => (await import('./tables/tables.ts')).tables,
+  context: async () => (await import('./context/contexts.ts')).context,
 };
 
 /** A built command lies beside the built services. */

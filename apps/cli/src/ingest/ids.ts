@@ -9,9 +9,9 @@ import {
   readJson,
   writeJson,
 } from '@tidemark/wire';
-import type { HeaderOptions } from '../csv/header.ts';
-import type { Entry } from '../input.ts';
-import { usage } from '../terminal.ts';
+import type { HeaderOptions } from '../input/csv/header.ts';
+import type { Entry } from '../input/input.ts';
+import { usage } from '../shared/terminal.ts';
 import type { Table } from './table.ts';
 
 /** A record that can be posted. `id` is the text of its id, or null if it has none. */

@@ -1,7 +1,7 @@
-import { type Int64, streamRoute } from '../api.ts';
-import type { Call, Command } from '../command.ts';
-import { targetOf, targetOptions } from '../contexts.ts';
-import { Problem, say, sayJson, usage } from '../terminal.ts';
+import { type Int64, streamRoute } from '../shared/api.ts';
+import type { Call, Command } from '../shared/command.ts';
+import { targetOf, targetOptions } from '../context/contexts.ts';
+import { Problem, say, sayJson, usage } from '../shared/terminal.ts';
 
 export const giveUp: Command = {
   summary: 'give up archived ops whose files are lost, so that readers get a 410 and folds go on',

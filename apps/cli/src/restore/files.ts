@@ -8,10 +8,10 @@ import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { markAsCopy } from '@tidemark/stores/maintenance';
 import type { CommandSettings } from '@tidemark/stores/settings';
-import { sync } from '../backup.ts';
-import type { Call } from '../command.ts';
-import { holdFolder } from '../data-folder.ts';
-import { messageOf, say, sayJson, withProgress } from '../terminal.ts';
+import { sync } from '../backup/backup.ts';
+import type { Call } from '../shared/command.ts';
+import { holdFolder } from '../shared/data-folder.ts';
+import { messageOf, say, sayJson, withProgress } from '../shared/terminal.ts';
 
 interface Copy {
   readonly from: string;

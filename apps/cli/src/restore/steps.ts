@@ -9,9 +9,19 @@ import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { backupStamps } from '@tidemark/stores/maintenance';
 import { type CommandSettings, commandSettings } from '@tidemark/stores/settings';
-import type { Call } from '../command.ts';
+import type { Call } from '../shared/command.ts';
 import { verify } from '../log/verify.ts';
-import { complain, EXIT, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../terminal.ts';
+import {
+  complain,
+  EXIT,
+  messageOf,
+  Problem,
+  type Progress,
+  say,
+  sayJson,
+  usage,
+  withProgress,
+} from '../shared/terminal.ts';
 import { openLogToWrite } from '../wiring.ts';
 import { copyBackup, isOpenElsewhere } from './files.ts';
 

@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { csvRecords } from '../csv/records.ts';
+import { csvRecords } from '../input/csv/records.ts';
 import { columnTypesOf } from '../ingest/table.ts';
-import { openInput, utf8Of } from '../input.ts';
+import { openInput, utf8Of } from '../input/input.ts';
 import { proposeFromFile } from './from-file.ts';
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-proposal-'));

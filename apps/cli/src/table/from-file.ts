@@ -1,13 +1,13 @@
 import { statSync } from 'node:fs';
 import { type JsonObject, readJson } from '@tidemark/wire';
-import { csvRecords } from '../csv/records.ts';
-import type { Decimal } from '../csv/cells.ts';
+import { csvRecords } from '../input/csv/records.ts';
+import type { Decimal } from '../input/csv/cells.ts';
 import { isCsv } from '../ingest/upload.ts';
-import { type Entry, openInput, utf8Of } from '../input.ts';
-import { jsonRecords } from '../json-records.ts';
+import { type Entry, openInput, utf8Of } from '../input/input.ts';
+import { jsonRecords } from '../input/json-records.ts';
 import type { Members } from './files.ts';
 import { idCandidates, IdTrial, memberNames, SchemaDraft } from './proposal.ts';
-import { complain, Problem, type Progress, usage, withProgress } from '../terminal.ts';
+import { complain, Problem, type Progress, usage, withProgress } from '../shared/terminal.ts';
 
 interface Options {
   /** The members that form the id. If there are none, an id is proposed. */

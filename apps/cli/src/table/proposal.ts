@@ -10,8 +10,8 @@ import {
   parseField,
   writeJson,
 } from '@tidemark/wire';
-import { type Decimal, NUMBERS, valueOf } from '../csv/cells.ts';
-import { bytesOf } from '../csv/rows.ts';
+import { type Decimal, NUMBERS, valueOf } from '../input/csv/cells.ts';
+import { bytesOf } from '../input/csv/rows.ts';
 
 /** Beyond this many different ids, repeats are no longer looked for. */
 const IDS_MAX = 100_000;

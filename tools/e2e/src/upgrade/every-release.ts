@@ -44,7 +44,7 @@ export async function commandWorksWith(released: string): Promise<void> {
     return JSON.parse(stdout.split('\n')[0]!);
   };
   // `tidemark demo` would start services of its own.
-  const demo = `import('./apps/cli/src/demo.ts').then(({ playDemo }) => playDemo(${JSON.stringify({ relay, ingest, fold })}, undefined, true))`;
+  const demo = `import('./apps/cli/src/start/demo.ts').then(({ playDemo }) => playDemo(${JSON.stringify({ relay, ingest, fold })}, undefined, true))`;
   const played = await run(process.execPath, ['--eval', demo], { cwd: current });
   expect(JSON.parse(played)).toMatchObject({ accepted: 1000, folded: 1000 });
   expect(await firstRow('status')).toMatchObject({ streams: [{ stream: '0.events', head: 1000, lag: 0 }] });

@@ -1,0 +1,71 @@
+import { type Answer, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { printedBy } from '../testing/printed.ts';
+
+const LARGE = '9007199254740993';
+const CRM =
+  `{"stream":"a/b","name":"crm","kind":"webhook","owner":null,"cursor":${LARGE},"head":${LARGE},"lag":0,"moved_at":"T",` +
+  '"holder":null,"failure":{"at":"F","reason":"status 500\\u001b[2J","attempts":2},' +
+  `"parked":[{"after":1,"last":${LARGE},"id":"msg_1","status":422,"at":"P","retry":true}]}`;
+const MISSING: Answer = { status: 404, body: '{"error":"none"}' };
+
+/** Runs the command against a relay that gives these answers in turn. */
+async function consumers(line: string, ...answers: Answer[]) {
+  const asked: string[] = [];
+  const server = await listenPlainly(
+    { host: '127.0.0.1', port: 0 },
+    async ({ method, url }, body) => {
+      asked.push(`${method} ${url} ${body}`.trim());
+      return answers.shift() ?? MISSING;
+    },
+    1024,
+  );
+  const printed = await printedBy(['consumers', ...line.split(' ').filter(Boolean), '--relay', server.url]);
+  await server.close();
+  return { ...printed, asked };
+}
+
+test('the list goes on after an empty page, keeps every digit, and escapes a reason', async () => {
+  const { stdout } = await consumers(
+    '',
+    json('{"consumers":[],"next":"x"}'),
+    json(`{"consumers":[${CRM}],"next":null}`),
+  );
+  expect(stdout).toBe(
+    `a/b  crm  webhook  cursor ${LARGE} since T  lag 0  no holder  1 parked  attempt 2 failed at F: status 500\\u001b[2J\n` +
+      '1 consumers and webhooks\n',
+  );
+  expect((await consumers('show a/b crm', json(CRM))).stdout).toContain(
+    `parked   ${LARGE}: the ops after 1 got status 422 at P, as msg_1; a retry is waiting\n`,
+  );
+});
+
+test('seqs reach the relay with every digit', async () => {
+  const route = '/v1/streams/a%2Fb/consumers/crm';
+  expect((await consumers(`move a/b crm 0${LARGE}`, json(CRM))).asked).toEqual([
+    `POST ${route}/move {"cursor":${LARGE}}`,
+  ]);
+  expect((await consumers('retry a/b crm all', json(CRM), json(CRM))).asked[1]).toBe(
+    `POST ${route}/parked/${LARGE}/retry`,
+  );
+});
+
+test('what was not done does not look like success', async () => {
+  expect(await consumers('')).toMatchObject({
+    code: 5,
+    stdout: '',
+    stderr: expect.stringContaining('earlier release'),
+  });
+  expect(await consumers('remove s typo')).toMatchObject({ code: 5, asked: ['GET /v1/streams/s/consumers/typo'] });
+  expect(await consumers('drop s crm 7')).toMatchObject({ code: 5, stdout: '0 dropped, 1 not\n' });
+  expect(await consumers('create s crm --from head --owner me', json(CRM))).toMatchObject({
+    stdout: `crm exists already, and was left as it is: cursor ${LARGE}, lag 0\n`,
+    asked: ['PUT /v1/streams/s/consumers/crm {"from":"head","owner":"me"}'],
+  });
+  const onEmptyStream = { status: 201, body: CRM.replaceAll(LARGE, '0') };
+  expect((await consumers('create a/b crm --from 0', onEmptyStream)).stdout).toContain('a/b has no ops yet');
+});
+
+test.each(['show s', 'create s n', 'create s n --from x', 'move s n', 'move s n 1.5', 'retry s n', 'drop s n all'])(
+  '%s is refused before anything is sent',
+  async (line) => expect(await consumers(line)).toMatchObject({ code: 2, asked: [] }),
+);

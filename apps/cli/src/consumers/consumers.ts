@@ -1,0 +1,193 @@
+import { type Api, forEach, type Int64, sayEach, segment, streamRoute } from '../shared/api.ts';
+import type { Call, Group } from '../shared/command.ts';
+import { targetOf, targetOptions } from '../context/contexts.ts';
+import { seqsIn } from '../fold/fold.ts';
+import { EXIT, Problem, say, sayJson, sayTable, usage } from '../shared/terminal.ts';
+
+const LIST = { summary: 'list consumers and webhooks with cursor, lag, holder, failure and parked batches', run: list };
+
+export const consumers: Group = {
+  summary: 'list, create, move and remove consumers and webhooks; retry and drop parked batches',
+  options: targetOptions('relay'),
+  bare: { ...LIST, options: targetOptions('relay') },
+  notes: [
+    'A cursor is the seq of the last op that is done. A parked batch is named by its last seq.',
+    'Examples:',
+    '  tidemark consumers create acme.orders billing --from 0',
+    '  tidemark consumers move acme.orders billing head',
+    '  tidemark consumers retry acme.orders crm all',
+  ],
+  commands: {
+    list: LIST,
+    show: { summary: 'show one, with each parked batch', args: 'STREAM NAME', run: show },
+    create: {
+      summary: 'create a consumer; an existing one is left as it is',
+      args: 'STREAM NAME',
+      options: {
+        'from SEQ|head': 'its cursor: 0 for all ops, head for new ones only; required',
+        'owner CALLER': 'the caller whose token may claim it; default: you',
+      },
+      run: create,
+    },
+    move: {
+      summary: 'set the cursor and end the lease: back repeats ops, forward skips them',
+      args: 'STREAM NAME SEQ|head',
+      run: move,
+    },
+    retry: {
+      summary: 'send parked batches once more; fix the reason first',
+      args: 'STREAM NAME SEQ...|all',
+      run: retry,
+    },
+    drop: { summary: 'give up parked batches for good', args: 'STREAM NAME SEQ...', run: drop },
+    remove: { summary: 'forget its cursor and parked batches', args: 'STREAM NAME', run: remove },
+  },
+};
+
+interface Consumer {
+  readonly stream: string;
+  readonly name: string;
+  readonly kind: 'consumer' | 'webhook';
+  readonly owner: string | null;
+  readonly cursor: Int64;
+  readonly head: Int64;
+  readonly lag: Int64;
+  readonly moved_at: string;
+  readonly holder: { readonly worker: string; readonly until: string } | null;
+  readonly failure: { readonly at: string; readonly reason: string; readonly attempts: number } | null;
+  readonly parked: readonly ParkedBatch[];
+}
+
+interface ParkedBatch {
+  readonly after: Int64;
+  readonly last: Int64;
+  readonly id: string;
+  readonly status: number;
+  readonly at: string;
+  readonly retry: boolean;
+}
+
+interface Named {
+  readonly api: Api;
+  readonly stream: string;
+  readonly name: string;
+  readonly route: string;
+  /** The arguments after the name. */
+  readonly rest: readonly string[];
+}
+
+function named(call: Call): Named {
+  const [stream, name, ...rest] = call.args;
+  if (stream === undefined || name === undefined)
+    throw usage('give a stream and a name; tidemark consumers lists them');
+  const route = `${streamRoute(stream)}/consumers/${segment(name)}`;
+  return { api: targetOf(call).api('relay'), stream, name, route, rest };
+}
+
+const withJson = (body: string) => ({ body, headers: { 'content-type': 'application/json' } });
+
+async function list(call: Call): Promise<void> {
+  const all = targetOf(call).api('relay').list<Consumer>('/v1/consumers', 'consumers');
+  await sayEach(all, { json: call.json, plural: 'consumers and webhooks' }, lineOf).catch((thrown: unknown) => {
+    if (!(thrown instanceof Problem) || thrown.exitCode !== EXIT.notFound) throw thrown;
+    throw new Problem(`${thrown.message}; a relay of an earlier release has no consumers: upgrade it`, EXIT.notFound);
+  });
+}
+
+function lineOf(consumer: Consumer): string {
+  const { stream, name, kind, cursor, lag, moved_at, holder, failure, parked } = consumer;
+  const parts = [stream, name, kind, `cursor ${cursor} since ${moved_at}`, `lag ${lag}`];
+  parts.push(holder === null ? 'no holder' : `held by ${holder.worker}`);
+  if (parked.length > 0) parts.push(`${parked.length} parked`);
+  if (failure !== null) parts.push(failureText(failure));
+  return parts.join('  ');
+}
+
+const failureText = ({ at, reason, attempts }: NonNullable<Consumer['failure']>): string =>
+  `attempt ${attempts} failed at ${at}: ${reason}`;
+
+async function show(call: Call): Promise<void> {
+  const { api, route } = named(call);
+  const consumer = await api.ask<Consumer>('GET', route);
+  if (call.json) return sayJson(consumer);
+  const { kind, owner, cursor, head, lag, moved_at, holder, failure, parked } = consumer;
+  sayTable([
+    ['kind', kind],
+    ['owner', owner ?? 'none'],
+    ['cursor', `${cursor} since ${moved_at}`],
+    ['head', head],
+    ['lag', lag],
+    ['holder', holder === null ? 'none' : `${holder.worker} until ${holder.until}`],
+    ['failure', failure === null ? 'none' : failureText(failure)],
+    ...(parked.length === 0 ? [['parked', 'none']] : parked.map((batch) => ['parked', batchText(batch)])),
+  ]);
+}
+
+const batchText = ({ after, last, id, status, at, retry: isAsked }: ParkedBatch): string =>
+  `${last}: the ops after ${after} got status ${status} at ${at}, as ${id}${isAsked ? '; a retry is waiting' : ''}`;
+
+/** Parses a cursor. The bigint has no leading zeros, which JSON would not allow. */
+function cursorIn(text: string | undefined, what: string): bigint | 'head' {
+  if (text === 'head') return text;
+  if (text !== undefined && /^\d{1,19}$/.test(text)) return BigInt(text);
+  throw usage(`${what}: give the seq of the last op that is done, 0 for all ops, or head for new ones only`);
+}
+
+async function create(call: Call): Promise<void> {
+  const { api, name, route } = named(call);
+  const { owner } = call.values;
+  const from = cursorIn(call.values.from, '--from');
+  const members = [`"from":${from === 'head' ? '"head"' : from}`];
+  if (owner !== undefined) members.push(`"owner":${JSON.stringify(owner)}`);
+  const answer = await api.send('PUT', route, withJson(`{${members.join()}}`));
+  if (answer.status >= 300) throw api.refusal(answer);
+  const consumer = api.jsonOf<Consumer>(answer);
+  const created = answer.status === 201;
+  if (call.json) return sayJson({ created, ...consumer });
+  say(`${name} ${created ? 'was created' : 'exists already, and was left as it is'}: ${positionOf(consumer)}`);
+  if (String(consumer.head) === '0')
+    say(
+      `the stream ${consumer.stream} has no ops yet: check its name; that of a table is TENANT.TABLE, such as 0.orders`,
+    );
+}
+
+const positionOf = ({ cursor, lag }: Consumer): string => `cursor ${cursor}, lag ${lag}`;
+
+async function move(call: Call): Promise<void> {
+  const { api, stream, name, route, rest } = named(call);
+  const to = cursorIn(rest[0], 'move');
+  const cursor = to === 'head' ? await api.head(stream) : to;
+  const consumer = await api.ask<Consumer>('POST', `${route}/move`, withJson(`{"cursor":${cursor}}`));
+  if (call.json) sayJson(consumer);
+  else say(`${name} was moved: ${positionOf(consumer)}`);
+}
+
+async function retry(call: Call): Promise<number> {
+  const { api, route, rest } = named(call);
+  if (rest.length === 0) throw usage('retry: give the last seqs of parked batches, or all');
+  const all = async () => (await api.ask<Consumer>('GET', route)).parked.map(({ last }) => String(last));
+  const seqs = rest.join() === 'all' ? await all() : seqsIn(rest);
+  return forEach(seqs, { done: 'queued', key: 'of', json: call.json }, async (seq) => {
+    await api.ask('POST', `${route}/parked/${seq}/retry`);
+    return { line: 'will be sent once more, and stays parked until the receiver accepts it' };
+  });
+}
+
+function drop(call: Call): Promise<number> {
+  const { api, route, rest } = named(call);
+  if (rest.length === 0) throw usage('drop: give the last seqs of parked batches');
+  return forEach(seqsIn(rest), { done: 'dropped', key: 'of', json: call.json }, async (seq) => {
+    await api.ask('DELETE', `${route}/parked/${seq}`);
+    return { line: 'dropped' };
+  });
+}
+
+async function remove(call: Call): Promise<void> {
+  const { api, name, route } = named(call);
+  // The route is idempotent, and would hide a mistyped name.
+  const { kind, cursor } = await api.ask<Consumer>('GET', route);
+  await api.ask('DELETE', route);
+  if (call.json) return sayJson({ removed: name, kind, cursor });
+  say(`${name} was removed at cursor ${cursor}`);
+  if (kind === 'webhook') say('while the webhooks file lists it, a relay creates it again at its "from"');
+}

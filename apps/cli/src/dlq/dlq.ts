@@ -1,0 +1,71 @@
+import { forEach, type Int64, sayEach, segment } from '../shared/api.ts';
+import type { Call, Group } from '../shared/command.ts';
+import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
+import { sayJson, usage } from '../shared/terminal.ts';
+
+export const dlq: Group = {
+  summary: 'list, replay and drop dead letters: events that could not become ops',
+  options: { ...TENANT_OPTION, ...targetOptions('relay') },
+  notes: ['A replay keeps the op id, so you can repeat it safely. What cannot be replayed stays a dead letter.'],
+  commands: {
+    list: { summary: 'list dead letters, oldest first', run: list },
+    show: { summary: 'show a dead letter with its event', args: 'ID', run: show },
+    replay: { summary: 'append the events to their streams; fix the reason first', args: 'ID...|all', run: replay },
+    drop: { summary: 'delete dead letters for good', args: 'ID...', run: drop },
+  },
+};
+
+interface Letter {
+  readonly id: Int64;
+  readonly parked_at: string;
+  readonly table: string;
+  readonly bytes: number;
+  readonly reason: string;
+}
+
+function lettersOf(call: Call) {
+  const target = targetOf(call);
+  const [api, route] = [target.api('relay'), `/v1/dead-letters/${segment(target.tenant)}`];
+  return { api, route, all: () => api.list<Letter>(route, 'dead_letters') };
+}
+
+function list(call: Call): Promise<void> {
+  return sayEach(
+    lettersOf(call).all(),
+    { json: call.json, plural: 'dead letters' },
+    ({ id, parked_at, table, bytes, reason }) => `${id}  ${parked_at}  ${table}  ${bytes} bytes  ${reason}`,
+  );
+}
+
+async function show(call: Call): Promise<void> {
+  const [id] = idsOf(call, 'show: give one ID');
+  const { api, route } = lettersOf(call);
+  sayJson(await api.ask<Letter>('GET', `${route}/${id}`), call.json ? 0 : 2);
+}
+
+async function replay(call: Call): Promise<number> {
+  const { api, route, all } = lettersOf(call);
+  const ids =
+    call.args.join() === 'all'
+      ? await Array.fromAsync(all(), ({ id }) => String(id))
+      : idsOf(call, 'replay: give at least one ID');
+  return forEach(ids, { done: 'replayed', key: 'id', json: call.json }, async (id) => {
+    const now = await api.ask<{ stream: string; seq: Int64; stored: boolean }>('POST', `${route}/${id}/replay`);
+    return { ...now, line: `seq ${now.seq} of ${now.stream}${now.stored ? '' : ', stored before'}` };
+  });
+}
+
+function drop(call: Call): Promise<number> {
+  const ids = idsOf(call, 'drop: give at least one ID');
+  const { api, route } = lettersOf(call);
+  return forEach(ids, { done: 'dropped', key: 'id', json: call.json }, async (id) => {
+    await api.ask('DELETE', `${route}/${id}`);
+    return { line: 'dropped' };
+  });
+}
+
+function idsOf({ args }: Call, missing: string): readonly string[] {
+  if (args.length === 0) throw usage(missing);
+  for (const id of args) if (!/^\d+$/.test(id)) throw usage(`${id}: expected an ID, a whole number`);
+  return args;
+}

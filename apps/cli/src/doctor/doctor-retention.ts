@@ -1,0 +1,57 @@
+import type { Api } from '../shared/api.ts';
+import { error, type Finding, ok, skipped } from '../health/findings.ts';
+import type { Progress } from '../shared/terminal.ts';
+
+interface RetentionCheck {
+  readonly archive: boolean;
+  readonly rules: boolean;
+  readonly problems: readonly string[];
+}
+
+interface LostFiles {
+  readonly problems: readonly string[];
+  readonly next: string | null;
+}
+
+/**
+ * Checks the retention of the relay that responds. It finds nothing for a log that has neither an archive nor
+ * retention.
+ */
+export async function checkRetention(relay: Api, report: Progress): Promise<Finding[]> {
+  const answer = await relay.send('GET', '/v1/log/retention');
+  if (answer.status === 401 || answer.status === 403)
+    return [skipped('stores', 'relay does not show you its archive', 'use a token with the right observe')];
+  if (answer.status === 404)
+    return [skipped('stores', 'relay does not report on its archive', 'upgrade it, or run tidemark log verify')];
+  if (answer.status !== 200)
+    return [error('stores', `relay: ${relay.refusal(answer).message}`, 'the log of relay has the reason')];
+  const { archive, rules, problems } = relay.jsonOf<RetentionCheck>(answer);
+  if (problems.length > 0) return problems.map((problem) => error('stores', `relay: ${problem}`, CURES));
+  return [
+    ...(archive ? await checkSegments(relay, report) : []),
+    ...(archive || rules ? [ok('stores', rules ? 'relay reports no failure of retention' : 'retention is off')] : []),
+  ];
+}
+
+async function checkSegments(relay: Api, report: Progress): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  let after: string | null = null;
+  do {
+    report('looking for the segments in the archive');
+    const answer = await relay.send(
+      'GET',
+      `/v1/log/lost${after === null ? '' : `?after=${encodeURIComponent(after)}`}`,
+    );
+    if (answer.status !== 200) {
+      const what = `the segments in the archive were not checked: ${relay.refusal(answer).message}`;
+      return [...findings, skipped('stores', what, 'run tidemark log verify')];
+    }
+    const step: LostFiles = relay.jsonOf(answer);
+    findings.push(...step.problems.map((problem) => error('stores', `relay: ${problem}`, CURES)));
+    after = step.next;
+  } while (after !== null);
+  if (findings.length > 0) return findings;
+  return [ok('stores', 'relay owns its archive, and no reader lacks a file there; tidemark log verify reads them')];
+}
+
+const CURES = 'do as it says; docs/operating/retention.md lists the cures under "The archive"';

@@ -1,0 +1,236 @@
+import { execFile } from 'node:child_process';
+import { accessSync, constants, existsSync, readFileSync, statfsSync } from 'node:fs';
+import path from 'node:path';
+import { fileText } from '@tidemark/kernel';
+import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
+import { inspectDatabase } from '@tidemark/stores/maintenance';
+import { ALL_SERVICES, type Service, SERVICES } from '../shared/addresses.ts';
+import type { Api } from '../shared/api.ts';
+import type { Call, Command, Host } from '../shared/command.ts';
+import { apisOf, targetOptions } from '../context/contexts.ts';
+import { deletedTotals, KEEP_THE_OPS } from '../health/deleted-totals.ts';
+import { checkRetention } from './doctor-retention.ts';
+import {
+  AREAS,
+  error,
+  type Finding,
+  judge,
+  judgeDatabase,
+  MEND_FILE,
+  ok,
+  skipped,
+  warning,
+} from '../health/findings.ts';
+import { otherLog } from '../start/start-rules.ts';
+import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../shared/store-files.ts';
+import { serviceEnv } from '../start/supervisor.ts';
+import { survey } from '../health/survey.ts';
+import { EXIT, messageOf, sayAll, sayJson, sayTable, withProgress } from '../shared/terminal.ts';
+import { NOT_CHECKED } from '../log/verify-summary.ts';
+
+export const doctor: Command = {
+  summary: 'check stores, rights, clocks, settings, tables and queues of a deployment, and say what to do',
+  options: { strict: 'exit with 1 after warnings too, not only after errors', ...targetOptions(...ALL_SERVICES) },
+  notes: [
+    'It changes nothing. Without a context or addresses it also checks the settings in its own environment, the data folder',
+    'and Postgres, even if no service runs. In an image it checks the service of that image.',
+    'Exit codes: 0 no errors, 1 errors, 2 a service or file that it asked did not let it check everything.',
+  ],
+  run,
+};
+
+async function run(call: Call): Promise<number> {
+  const { apis, isLocal } = apisOf(call);
+  const services = apis.map(({ service }) => service);
+  const notAsked = [...(isLocal ? [] : [ELSEWHERE]), ...leftOut(services)];
+  const findings = await withProgress(async (report) => {
+    const found = await survey(apis, report);
+    const ready = apis.filter((_, at) => found.services[at]?.status === 'ok');
+    const rights = await Promise.all(ready.map((api) => checkRights(api, isLocal)));
+    const relay = ready.find(({ service }) => service === 'relay');
+    const retention = relay === undefined ? [] : await checkRetention(relay, report);
+    report('checking the settings');
+    const local = isLocal ? await checkEnvironment(services, call.host) : [];
+    return withoutRepeats([...judge(found), ...rights, ...retention, ...local, ...notAsked]);
+  });
+  findings.sort((a, b) => AREAS.indexOf(a.area) - AREAS.indexOf(b.area));
+  const count = (level: Finding['level']) => findings.filter((one) => one.level === level).length;
+  const counts = { errors: count('error'), warnings: count('warning'), skipped: count('skipped') };
+  if (call.json) sayJson({ ...counts, findings });
+  else {
+    sayTable(findings.flatMap(rowsOf));
+    sayAll(['', `${counts.errors} errors, ${counts.warnings} warnings, ${counts.skipped} skipped`]);
+  }
+  if (counts.errors > 0 || (call.flags.has('strict') && counts.warnings > 0)) return EXIT.failed;
+  return counts.skipped > notAsked.length ? NOT_CHECKED : EXIT.ok;
+}
+
+/** The problem of a table's file is found by two running services and by the checks of both. */
+function withoutRepeats(findings: readonly Finding[]): Finding[] {
+  const ofFiles = findings.filter((one) => one.level === 'error' && one.cure === MEND_FILE);
+  const firstWith = ({ what }: Finding) => ofFiles.find((one) => one.what.includes(what.replace(/^[^:]*: /, '')));
+  return findings.filter((one) => !ofFiles.includes(one) || firstWith(one) === one);
+}
+
+function rowsOf(finding: Finding): string[][] {
+  const row = [finding.level, finding.area, finding.what];
+  return finding.level === 'ok' ? [row] : [row, ['', '', `-> ${finding.cure}`]];
+}
+
+const ELSEWHERE = skipped(
+  'settings',
+  'the environment of the services is not visible from here',
+  'run tidemark doctor without addresses where they run, for example with kubectl exec',
+);
+
+function leftOut(services: readonly Service[]): Finding[] {
+  const others = ALL_SERVICES.filter((one) => !services.includes(one)).map((one) => SERVICES[one].app);
+  const cure = 'run tidemark doctor there too, or give all of --relay, --ingest and --fold';
+  return others.length === 0 ? [] : [skipped('services', `not asked: ${others.join(', ')}`, cure)];
+}
+
+type Names = '*' | readonly string[];
+
+interface Caller {
+  /** Null if the service asks for no token. */
+  readonly name: string | null;
+  readonly grants: readonly { readonly actions: Names; readonly tenants: Names; readonly streams: Names }[];
+}
+
+async function checkRights(api: Api, isLocal: boolean): Promise<Finding> {
+  const { app, setting } = SERVICES[api.service];
+  const answer = await api.send('GET', '/v1/caller');
+  if (answer.status === 401 && api.connection.token === undefined) return ok('rights', `${app} requires a token`);
+  if (answer.status === 401) {
+    const cure =
+      'check that it has not expired, and that TIDEMARK_TOKENS_FILE or the JWT settings of the service accept it';
+    return error('rights', `${app} refuses your token`, cure);
+  }
+  if (answer.status !== 200)
+    return skipped(
+      'rights',
+      `${app} answers ${answer.status} to /v1/caller`,
+      'upgrade it, or let the gateway pass this route',
+    );
+  const { name, grants } = api.jsonOf<Caller>(answer);
+  if (name !== null) {
+    const rights = grants.map(
+      ({ actions, tenants, streams }) => `${actions} on tenants ${tenants}, streams ${streams}`,
+    );
+    return ok('rights', `${app} grants ${name}: ${rights.join('; ') || 'nothing'}`);
+  }
+  const address = (isLocal && process.env[setting]) || new URL(api.url).host;
+  return /^(127\.[\d.]+|localhost|\[::1\])(:|$)/.test(address)
+    ? ok('rights', `${app} needs no token on its loopback address`)
+    : warning(
+        'rights',
+        `${app} lets everybody who reaches ${address} do everything`,
+        'set TIDEMARK_AUTH to tokens or jwt',
+      );
+}
+
+/** The settings with which each service chooses its stores. */
+const STORE_CHOICES: Readonly<Record<Service, readonly string[]>> = {
+  relay: ['RELAY_STORE', 'TIDEMARK_BROKER'],
+  ingest: ['INGEST_DEDUPE', 'TIDEMARK_BROKER'],
+  fold: ['FOLD_OP_STORE', 'FOLD_VIEWS'],
+};
+
+async function checkEnvironment(services: readonly Service[], host: Host): Promise<Finding[]> {
+  const env = serviceEnv();
+  const apps = await host.apps();
+  const names = services.map((service) => SERVICES[service].app);
+  const settings = await Promise.all(
+    names.map((app) => checkSettings(app, host.image ? apps : path.join(apps, app), env)),
+  );
+  const mismatch = host.image ? null : otherLog(env);
+  const files = await Promise.all(storeFiles(env).map(checkFile));
+  const deleted = await deletedTotals(env);
+  const chosen = withStoreDefaults(env);
+  const stores = services.flatMap((one) => STORE_CHOICES[one]).map((name) => chosen[name]);
+  return [
+    ...settings.flat(),
+    ...(mismatch === null ? [] : [error('settings', mismatch, CORRECT)]),
+    ...(deleted === null ? [] : [warning('tables', deleted, KEEP_THE_OPS)]),
+    ...(stores.includes('embedded') || stores.includes('sqlite') ? [checkFolder(chosen.TIDEMARK_DATA)] : []),
+    ...files,
+    ...(stores.includes('postgres') && (env.DATABASE_URL || env.DATABASE_URL_FILE)
+      ? await checkDatabase(services, env)
+      : []),
+  ];
+}
+
+const CORRECT = 'correct the variable or its file: the next start fails with it (docs/operating/configuration.md)';
+
+/** Asks the built service itself, so that its rules are in one place. */
+function checkSettings(app: string, folder: string, env: NodeJS.ProcessEnv): Promise<Finding[]> {
+  return new Promise((resolve) =>
+    execFile(process.execPath, [path.join(folder, 'main.js'), '--check'], { env }, (failure, _, stderr) => {
+      if (failure === null) return resolve([ok('settings', `${app} accepts the settings of this environment`)]);
+      const lines = stderr.split('\n').filter((line) => line.startsWith(`${app}: `));
+      if (lines.length === 0) return resolve([error('settings', failure.message, 'run that command to see why')]);
+      resolve(lines.map(findingOfCheck));
+    }),
+  );
+}
+
+function findingOfCheck(line: string): Finding {
+  const [, app, problem] = /^([^:]+): (?:TIDEMARK_TABLES_DIR|INGEST_SETTINGS_DIR): ([^/:\s]+\/.*)/.exec(line) ?? [];
+  return problem === undefined ? error('settings', line, CORRECT) : error('tables', `${app}: ${problem}`, MEND_FILE);
+}
+
+const FREE_MB_MIN = 500;
+
+function checkFolder(given: string): Finding {
+  const folder = path.resolve(given);
+  let there = folder;
+  while (!existsSync(there)) there = path.dirname(there);
+  try {
+    accessSync(`${there}/.`, constants.W_OK);
+    const { bavail, bsize } = statfsSync(there);
+    const freeMb = Math.floor((bavail * bsize) / 1e6);
+    const what = `${folder} ${there === folder ? 'is writable' : 'can be created'}, and has ${freeMb} MB free`;
+    return freeMb >= FREE_MB_MIN
+      ? ok('stores', what)
+      : warning('stores', what, 'free space: a full disk refuses writes');
+  } catch (thrown) {
+    const cure = 'give this user the right, or set TIDEMARK_DATA to another folder';
+    return error('rights', `cannot write to ${folder}: ${messageOf(thrown)}`, cure);
+  }
+}
+
+async function checkFile({ store, file }: StoreFile): Promise<Finding> {
+  try {
+    const damage = await damageOf(file, 'schema');
+    if (damage !== null) return error('stores', damage.problem, DAMAGE_CURES[store]);
+    return ok('stores', `${file} opens; tidemark log verify reads all of it`);
+  } catch (thrown) {
+    return skipped('stores', `${file} was not checked: ${messageOf(thrown)}`, 'run this as the user of the services');
+  }
+}
+
+/** The main tables that each service writes in Postgres. */
+const TABLES: Readonly<Record<Service, readonly string[]>> = {
+  relay: ['stream_ops', 'stream_changes', 'prefix_claims', 'queue_batches', 'queue_dead_letters', 'queue_leases'],
+  ingest: ['dedupe_ids', 'dedupe_claims', 'queue_queues', 'queue_batches'],
+  fold: ['view_cells', 'view_marks', 'view_parked'],
+};
+
+async function checkDatabase(services: readonly Service[], env: NodeJS.ProcessEnv): Promise<Finding[]> {
+  const warnings: Finding[] = [];
+  try {
+    const fromMs = Date.now();
+    const options = {
+      url: env.DATABASE_URL || fileText(readFileSync(env.DATABASE_URL_FILE ?? '')).trim(),
+      caFile: env.RELAY_PG_CA_FILE || env.INGEST_PG_CA_FILE || env.FOLD_PG_CA_FILE || undefined,
+      warn: (what: string) => warnings.push(warning('stores', what, 'check DATABASE_URL and its sslmode')),
+    };
+    const tables = services.flatMap((service) => TABLES[service]);
+    const facts = await inspectDatabase(options, tables);
+    return [...warnings, ...judgeDatabase(facts, fromMs, Date.now())];
+  } catch (thrown) {
+    return [
+      error('stores', messageOf(thrown), 'check that Postgres runs, and host, database and password in DATABASE_URL'),
+    ];
+  }
+}

@@ -1,0 +1,175 @@
+import { parseStreamName } from '@tidemark/wire';
+import { type Api, segment } from '../shared/api.ts';
+import { type Call, type Command, wholeOption } from '../shared/command.ts';
+import { targetOf, targetOptions } from '../context/contexts.ts';
+import { sayCsv } from '../reading/csv.ts';
+import { Doubts, kindsOf, sayWhatExists, someOf } from '../reading/notes.ts';
+import { listRoute, type Page, pageOf, pageOfOne, type Source } from '../reading/pages.ts';
+import { printerOf } from '../reading/printer.ts';
+import { type Row, rowOf } from '../reading/rows.ts';
+import { complain, flush, sayJson, usage, withProgress } from '../shared/terminal.ts';
+
+export const documents: Command = {
+  summary: 'show the records of a table, a total, or other documents',
+  args: 'STREAM [KIND] [ID]',
+  options: {
+    'where JSON': 'conditions on members or fields, such as {"shop":"corner","/size/cm":{"gte":2}}',
+    follow: 'go on, and print each document that changes, until Ctrl-C',
+    csv: 'print CSV, with a column for each member',
+    columns: 'print a table also into a pipe, and however wide it is',
+    'after ID': 'begin after this id',
+    'limit N': 'stop after this many documents',
+    'min-seq SEQ': 'first wait up to 25 seconds until the stream is folded through this seq',
+    ...targetOptions('fold'),
+  },
+  notes: [
+    'The kind is the name of a total, or the target_kind of ops. Without it, the stream of a table shows its records.',
+    'A terminal gets a column for each member. A pipe gets the id and the JSON of each record; programs should use --json.',
+    'Examples:',
+    `  tidemark documents 0.rides --where '{"customer":"Bo"}'`,
+    '  tidemark documents 0.rides per_customer --follow',
+    '  tidemark documents 0.rides per_customer --csv > customers.csv',
+  ],
+  async run(call) {
+    const [stream, given, id] = call.args;
+    if (stream === undefined) throw usage('documents: give a stream, such as 0.events; tidemark status lists them');
+    refuseConflicts(call);
+    const api = targetOf(call).api('fold');
+    const source = { api, stream, kind: given ?? parseStreamName(stream)?.table ?? (await askForKind(api, stream)) };
+    if (call.flags.has('follow')) return (await import('../reading/follow.ts')).follow(call, source, id, waitOf(call));
+    return id === undefined ? list(call, source) : show(call, source, id);
+  },
+};
+
+const CONFLICTS = [
+  ['csv', 'json'],
+  ['csv', 'columns'],
+  ['columns', 'json'],
+  ['follow', 'after'],
+] as const;
+
+function refuseConflicts({ args, flags, values }: Call): void {
+  const isGiven = (name: string) => flags.has(name) || name in values;
+  const both = CONFLICTS.find((pair) => pair.every(isGiven));
+  if (both !== undefined) throw usage(`give --${both[0]} or --${both[1]}, not both`);
+  if (flags.has('csv') && flags.has('follow'))
+    throw usage('give --csv or --follow, not both: a header cannot name members that come later; --json can follow');
+  const idle = ['where', 'after', ...(flags.has('follow') ? [] : ['limit'])].find(isGiven);
+  if (args.length === 3 && idle !== undefined) throw usage(`--${idle} is for lists: leave it or the id out`);
+}
+
+async function askForKind(api: Api, stream: string): Promise<never> {
+  const kinds = await kindsOf(api, stream);
+  const hint = kinds?.length ? `the kinds of ${stream}: ${someOf(kinds)}` : `for a table, give 0.${stream}`;
+  throw usage(`documents: give a stream and a kind; ${hint}`);
+}
+
+function waitOf(call: Call): URLSearchParams {
+  const minSeq = wholeOption(call, 'min-seq');
+  return new URLSearchParams(minSeq === undefined ? {} : { min_seq: String(minSeq), wait: '25' });
+}
+
+async function show(call: Call, source: Source, id: string): Promise<void> {
+  const { api, stream } = source;
+  const answer = await api.send('GET', `${listRoute(source)}/${segment(id)}?${waitOf(call)}`);
+  if (answer.status === 404) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
+  const page = pageOfOne(api, answer);
+  if (call.flags.has('csv')) await sayCsv([page.documents.map(rowOf)]);
+  else if (call.flags.has('columns')) printerOf(call, source)(page.documents);
+  else sayJson(api.verbatimOf(answer), call.json ? 0 : 2);
+  const doubts = new Doubts(source);
+  doubts.warn(page.warning);
+  doubts.note(page.documents);
+  doubts.sayUnreadable({ withCounts: true });
+  await doubts.sayIncomplete(page.foldedThrough, false);
+}
+
+async function list(call: Call, source: Source): Promise<void> {
+  const listing = new Listing(call, source);
+  await withProgress(async (report) => {
+    const pages = listing.pages((count) => report(`${count} documents`));
+    if (call.flags.has('csv')) return sayCsv(rowsOf(pages));
+    const print = printerOf(call, source);
+    for await (const page of pages) {
+      print(page.documents);
+      if (!(await flush())) return;
+    }
+  });
+  if (!(await flush())) return;
+  if (listing.count === 0) {
+    const kinds = await kindsOf(source.api, source.stream);
+    const record = kinds?.includes(source.kind) ? null : await recordMeant(call, source);
+    if (record !== null) return show(call, record, source.kind);
+    await sayWhatExists(source, kinds, { streams: !call.json });
+  }
+  await listing.sayEnd();
+}
+
+async function* rowsOf(pages: AsyncIterable<Page>): AsyncGenerator<readonly Row[]> {
+  for await (const page of pages) yield page.documents.map(rowOf);
+}
+
+/**
+ * Returns the table's records as the source if the given kind is really a record's id, as in `documents 0.rides R-1`.
+ */
+async function recordMeant({ values, flags }: Call, { api, stream, kind }: Source): Promise<Source | null> {
+  const table = parseStreamName(stream)?.table;
+  const isList = flags.has('csv') || ['where', 'after', 'limit'].some((name) => name in values);
+  if (table === undefined || table === kind || isList) return null;
+  const records = { api, stream, kind: table };
+  return (await api.send('GET', `${listRoute(records)}/${segment(kind)}`)).status === 200 ? records : null;
+}
+
+const PAGE = 1000;
+
+/** The pages of a list, and what to print at its end. */
+class Listing {
+  count = 0;
+  readonly #call: Call;
+  readonly #source: Source;
+  readonly #doubts: Doubts;
+  #after: string | null;
+  /** The watermark of the first page, which is the lowest. */
+  #foldedThrough: bigint | undefined;
+  /** Why a page found nothing. Another page may find something, so it waits for the end. */
+  #whyEmpty: string | null = null;
+
+  constructor(call: Call, source: Source) {
+    this.#call = call;
+    this.#source = source;
+    this.#doubts = new Doubts(source);
+    this.#after = call.values.after ?? null;
+  }
+
+  async *pages(report: (count: number) => void): AsyncGenerator<Page> {
+    const [{ api }, { where }] = [this.#source, this.#call.values];
+    const limit = Number(wholeOption(this.#call, 'limit', 1n) ?? Infinity);
+    const query = waitOf(this.#call);
+    if (where !== undefined) query.set('where', where);
+    do {
+      query.set('limit', String(Math.min(PAGE, limit - this.count)));
+      if (this.#after !== null) query.set('after', this.#after);
+      const page = pageOf(api, await api.send('GET', `${listRoute(this.#source)}?${query}`));
+      if (page.documents.length > 0) this.#doubts.warn(page.warning);
+      else this.#whyEmpty ??= page.warning;
+      this.#doubts.note(page.documents);
+      this.#foldedThrough ??= page.foldedThrough;
+      this.#after = page.next;
+      this.count += page.documents.length;
+      yield page;
+      report(this.count);
+    } while (this.#after !== null && this.count < limit);
+  }
+
+  async sayEnd(): Promise<void> {
+    const { args, json, values } = this.#call;
+    const isEmpty = this.count === 0;
+    const ofKind = isEmpty && args.length === 2 ? ` of the kind ${this.#source.kind}` : '';
+    const rest = this.#after === null ? '' : `; continue with --after ${this.#after}`;
+    if (!json) complain(`${this.count} documents${ofKind}${rest}`);
+    if (isEmpty) this.#doubts.warn(this.#whyEmpty);
+    this.#doubts.sayUnreadable({ withCounts: true });
+    if (this.#after === null && !('where' in values || 'after' in values)) this.#doubts.sayAbsent();
+    await this.#doubts.sayIncomplete(this.#foldedThrough ?? 0n, isEmpty);
+  }
+}

@@ -1,0 +1,70 @@
+import { Api } from '../shared/api.ts';
+import { drainQueue, hasOwnRecords, partsOf } from './erase-parts.ts';
+
+/** A service that gives these answers in turn; a number is a status without a body. */
+function scripted(...answers: (object | number)[]): { readonly api: Api; readonly asked: string[] } {
+  const api = new Api('relay', 'http://service');
+  const asked: string[] = [];
+  api.send = async (method, route) => {
+    asked.push(`${method} ${route}`);
+    const answer = answers.shift() ?? 500;
+    const status = typeof answer === 'number' ? answer : 200;
+    return { status, headers: new Headers(), text: JSON.stringify(answer) };
+  };
+  return { api, asked };
+}
+
+const drain = (relay: Api, stream = 'acme.rides') =>
+  drainQueue({ relay, fold: null, hasIngest: true }, stream, () => {});
+
+test('ERA-1: an erasure waits until the queue of the tenant is empty', async () => {
+  const { api, asked } = scripted({ pending: 5, oldest_ms: 900 }, { pending: 0, oldest_ms: 0 });
+  await drain(api);
+  expect(asked).toEqual(['GET /v1/intake/acme', 'GET /v1/intake/acme']);
+});
+
+test('ERA-1: in a queue that is never empty it waits for the earlier events, and gives up if they do not move', async () => {
+  let nowMs = 0;
+  const now = jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  const waiting = (relay: Api, stepMs: number) =>
+    drainQueue({ relay, fold: null, hasIngest: true }, '0.rides', () => (nowMs += stepMs));
+  const busy = scripted({ pending: 5, oldest_ms: 10 }, { pending: 9, oldest_ms: 4500 }, { pending: 9, oldest_ms: 10 });
+  await waiting(busy.api, 5000);
+  expect(busy.asked).toHaveLength(3);
+  const stuck = scripted({ pending: 5, oldest_ms: 10 }, { pending: 6, oldest_ms: 70_010 });
+  await expect(waiting(stuck.api, 70_000)).rejects.toThrow('the queue of tenant 0 does not move');
+  now.mockRestore();
+});
+
+test('ERA-2: a relay that cannot forget ids is refused for a table, and not asked for another stream', async () => {
+  const { api, asked } = scripted(404);
+  await drain(api, 'notes');
+  expect(asked).toEqual([]);
+  await expect(drain(api)).rejects.toThrow('RELAY_INTAKE=off');
+});
+
+test('ERA-2: documents count as erased only when the fold-worker says that it is done', async () => {
+  const relay = scripted({ head: 9, floor: 7 }).api;
+  const fold = scripted({ rows: 0, done: false }, { rows: 500, done: false }, { rows: 1, done: true });
+  const [, documents] = partsOf({ relay, fold: fold.api, hasIngest: true }, 'notes');
+  await documents?.erase(() => {});
+  expect(fold.asked).toEqual(Array(3).fill('DELETE /v1/streams/notes?through=7'));
+});
+
+const REJECT = { id: 'a'.repeat(64), error: 'missing id', text: '{}', bytes: 2 };
+const LOAN = { id: '7', error: 'no income', text: 'declined' };
+
+test.each<[what: string, inLog: object[], inDocuments: object[], isOwn: boolean]>([
+  ['a reject in the log', [REJECT], [], false],
+  ['another record in the log', [LOAN], [], true],
+  ['only the document of a reject', [], [REJECT], false],
+  ['only another document', [], [LOAN], true],
+  ['nothing', [], [], false],
+])('ERA-2: what has the name of rejects is told from a table of that name: %s', async (_, inLog, shown, isOwn) => {
+  const relay = scripted({ head: 9, floor: 7 }, { ops: inLog.map((record) => ({ value: JSON.stringify(record) })) });
+  const fold = scripted({ documents: shown.map((body) => ({ fields: { body } })) }).api;
+  const stream = '0.loans_rejected';
+  const holdings = { stream, ops: 2n, deadLetters: 0, machines: 0, kinds: ['loans_rejected'], isKnown: true };
+  expect(await hasOwnRecords({ relay: relay.api, fold, hasIngest: true }, holdings)).toBe(isOwn);
+  expect(relay.asked[1]).toBe(`GET /streams/${stream}/ops?since=7&limit=1`);
+});

@@ -1,0 +1,226 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseStreamName } from '@tidemark/wire';
+import { type Api, type Int64, segment, streamRoute } from '../shared/api.ts';
+import { errorOfReject } from '../health/rejects.ts';
+import { EXIT, Problem, type Progress } from '../shared/terminal.ts';
+
+/** The services that hold parts of a stream. */
+export interface Holders {
+  readonly relay: Api;
+  /** Null if the deployment has no fold-worker. */
+  readonly fold: Api | null;
+  /** False if the deployment takes no events, and so has no queues and no ids. */
+  readonly hasIngest: boolean;
+}
+
+/** What a stream holds now. */
+export interface Holdings {
+  readonly stream: string;
+  /** The number of seqs that were assigned since the last erasure or deletion. */
+  readonly ops: bigint;
+  readonly deadLetters: number;
+  readonly machines: number;
+  /** The kinds of the stream's documents. */
+  readonly kinds: readonly string[];
+  /** True if the stream holds something, or did before an erasure. */
+  readonly isKnown: boolean;
+}
+
+/** One step of an erasure. Each can be repeated. */
+export interface Part {
+  readonly name: string;
+  /** Resolves when the part is gone, with a count if there is one. */
+  erase(report: Progress): Promise<bigint | void>;
+}
+
+/** Called with the reason if a part is gone, but a file still has its bytes. */
+export type OnOldBytes = (reason: string) => void;
+
+interface Overwritten {
+  readonly not_overwritten?: string;
+}
+
+const POLL_MS = 100;
+/** Readers of the views may be in the way for a moment. */
+const OVERWRITES_MAX = 20;
+/** A wait ends when nothing has moved for this long. */
+const STALLED_MS = 60_000;
+/** The age of a queued event is only as exact as the clocks of the servers. */
+const SKEW_MS = 1000;
+
+/**
+ * Finds out what a stream holds, and changes nothing. It asks every service that the erasure needs, so an unreachable
+ * one is noticed before anything is erased.
+ */
+export async function holdingsOf(holders: Holders, stream: string): Promise<Holdings> {
+  const { relay, fold } = holders;
+  const { head, floor } = await endsOf(relay, stream);
+  const { machines } = await relay.ask<{ machines: unknown[] }>('GET', `/streams/${segment(stream)}/machines`);
+  const deadLetters = (await deadLettersOf(holders, stream)).length;
+  const { kinds } = (await fold?.ask<{ kinds: string[] }>('GET', `${streamRoute(stream)}/documents`).catch(noFold)) ?? {
+    kinds: [],
+  };
+  const isKnown = head > 0n || deadLetters + machines.length + kinds.length > 0;
+  return { stream, ops: head - floor, deadLetters, machines: machines.length, kinds, isKnown };
+}
+
+/**
+ * Returns true if a stream that is named like rejects holds something else, as a table `loans_rejected` beside a table
+ * `loans` does. It looks at the oldest op, or at a document if the log has no op.
+ */
+export async function hasOwnRecords({ relay, fold }: Holders, { stream, kinds }: Holdings): Promise<boolean> {
+  const route = `/streams/${segment(stream)}/ops?since=${(await endsOf(relay, stream)).floor}&limit=1`;
+  const [op] = (await relay.ask<{ ops: { value?: string | null }[] }>('GET', route)).ops;
+  if (op !== undefined) return errorOfReject(op.value ?? '') === null;
+  const kind = kinds.find((one) => one === parseStreamName(stream)?.table) ?? kinds[0];
+  if (fold === null || kind === undefined) return false;
+  const list = `${streamRoute(stream)}/documents/${segment(kind)}?limit=1`;
+  const { documents } = await fold.ask<{ documents: { fields: { body?: unknown } }[] }>('GET', list);
+  return documents.some(({ fields }) => errorOfReject(JSON.stringify(fields.body ?? null)) === null);
+}
+
+function noFold(error: unknown): never {
+  if (!(error instanceof Problem)) throw error;
+  if (error.exitCode === EXIT.notFound) throw new Problem('the fold-worker is too old to erase documents: upgrade it');
+  if (error.exitCode !== EXIT.unavailable) throw error;
+  throw new Problem([...error.lines, 'if this deployment has no fold-worker, add --no-fold'], error.exitCode);
+}
+
+/**
+ * Returns the parts in the order in which they must be erased, so that nothing that is left can bring back what is
+ * gone.
+ */
+export function partsOf(holders: Holders, stream: string, onOldBytes: OnOldBytes = () => {}): Part[] {
+  const { relay, fold } = holders;
+  const parts: Part[] = [];
+  const isOfTable = topicOf(holders, stream) !== null;
+  if (isOfTable) parts.push({ name: 'dead letters', erase: () => dropDeadLetters(holders, stream) });
+  parts.push({ name: isOfTable ? 'ops and ids' : 'ops', erase: () => eraseLog(relay, stream, onOldBytes) });
+  if (fold !== null)
+    parts.push({
+      name: 'documents, totals and parked ops',
+      erase: (report) => eraseView(relay, fold, stream, report, onOldBytes),
+    });
+  parts.push({ name: 'presence', erase: () => clearMachines(relay, stream) });
+  return parts;
+}
+
+/**
+ * Waits until the events that the stream's tenant had queued before the call are ops or dead letters, which can be
+ * erased. A queue cannot give up the events of one table. Later events may go on arriving.
+ */
+export async function drainQueue(holders: Holders, stream: string, report: Progress): Promise<void> {
+  const topic = topicOf(holders, stream);
+  if (topic === null) return;
+  const startedMs = performance.now();
+  const stall = new Stall(`the queue of tenant ${topic.tenant} does not move: see tidemark doctor`);
+  for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
+    const askedMs = performance.now();
+    const queued = await queuedOf(holders.relay, topic.tenant);
+    const queuedAtMs = askedMs - queued.oldest_ms;
+    if (queued.pending === 0 || queuedAtMs > startedMs + SKEW_MS) return;
+    report(`waiting for ${queued.pending} queued events of tenant ${topic.tenant}`);
+    if (queued.pending >= fewest && queuedAtMs < earliestMs + SKEW_MS) stall.check();
+    else {
+      [fewest, earliestMs] = [queued.pending, queuedAtMs];
+      stall.moved();
+    }
+  }
+}
+
+async function queuedOf(relay: Api, tenant: string): Promise<{ readonly pending: number; readonly oldest_ms: number }> {
+  const answer = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
+  if (answer.status === 200) return relay.jsonOf(answer);
+  if (answer.status !== 404) throw relay.refusal(answer);
+  throw new Problem([
+    `${relay.url} cannot erase queued events and ids: it runs with RELAY_INTAKE=off, or is an older version`,
+    'give another relay with --relay; if this deployment has no ingest, add --no-ingest',
+  ]);
+}
+
+const topicOf = ({ hasIngest }: Holders, stream: string) => (hasIngest ? parseStreamName(stream) : null);
+
+async function endsOf(relay: Api, stream: string): Promise<{ readonly head: bigint; readonly floor: bigint }> {
+  const { head, floor } = await relay.ask<{ head: Int64; floor: Int64 }>('GET', `${streamRoute(stream)}/head`);
+  return { head: BigInt(head), floor: BigInt(floor) };
+}
+
+/** Returns the route of each dead letter of the stream. */
+async function deadLettersOf(holders: Holders, stream: string): Promise<string[]> {
+  const topic = topicOf(holders, stream);
+  if (topic === null) return [];
+  const route = `/v1/dead-letters/${segment(topic.tenant)}`;
+  const routes: string[] = [];
+  try {
+    for await (const { id, table } of holders.relay.list<{ id: Int64; table: string }>(route, 'dead_letters'))
+      if (table === topic.table) routes.push(`${route}/${id}`);
+  } catch (error) {
+    const hasNoQueue = error instanceof Problem && error.exitCode === EXIT.notFound;
+    if (!hasNoQueue) throw error;
+  }
+  return routes;
+}
+
+async function dropDeadLetters(holders: Holders, stream: string): Promise<bigint> {
+  let dropped = 0n;
+  for (const route of await deadLettersOf(holders, stream)) {
+    const answer = await holders.relay.send('DELETE', route);
+    if (answer.status === 204) dropped++;
+    else if (answer.status !== 404) throw holders.relay.refusal(answer);
+  }
+  return dropped;
+}
+
+async function eraseLog(relay: Api, stream: string, onOldBytes: OnOldBytes): Promise<bigint> {
+  const answer = await relay.ask<{ erased: Int64 } & Overwritten>('DELETE', streamRoute(stream));
+  if (answer.not_overwritten !== undefined) onOldBytes(answer.not_overwritten);
+  return BigInt(answer.erased);
+}
+
+async function eraseView(
+  relay: Api,
+  fold: Api,
+  stream: string,
+  report: Progress,
+  onOldBytes: OnOldBytes,
+): Promise<void> {
+  const route = `${streamRoute(stream)}?through=${(await endsOf(relay, stream)).floor}`;
+  const stall = new Stall(
+    'the fold-worker has not folded the ops that came after the erasure: see tidemark fold status',
+  );
+  for (let deleted = 0, overwrites = 0; ;) {
+    const { rows, done, not_overwritten } = await fold.ask<{ rows: number; done: boolean } & Overwritten>(
+      'DELETE',
+      route,
+    );
+    if (done && not_overwritten === undefined) return;
+    if (not_overwritten !== undefined && ++overwrites === OVERWRITES_MAX) return onOldBytes(not_overwritten);
+    deleted += rows;
+    report(`${stream}: ${deleted} rows of documents deleted`);
+    if (rows > 0) stall.moved();
+    else await sleep(POLL_MS);
+    stall.check();
+  }
+}
+
+async function clearMachines(relay: Api, stream: string): Promise<void> {
+  await relay.ask('DELETE', `${streamRoute(stream)}/machines`);
+}
+
+/** Ends a wait for something that has stopped moving. */
+class Stall {
+  readonly #message: string;
+  #movedMs = performance.now();
+
+  constructor(message: string) {
+    this.#message = message;
+  }
+
+  moved(): void {
+    this.#movedMs = performance.now();
+  }
+
+  check(): void {
+    if (performance.now() - this.#movedMs > STALLED_MS) throw new Problem(this.#message, EXIT.unavailable);
+  }
+}

@@ -1,0 +1,146 @@
+import { createInterface } from 'node:readline';
+import { rejectsTable } from '@tidemark/tables';
+import { parseStreamName, streamName } from '@tidemark/wire';
+import type { Call, Command } from '../shared/command.ts';
+import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
+import {
+  drainQueue,
+  hasOwnRecords,
+  type Holders,
+  type Holdings,
+  holdingsOf,
+  type Part,
+  partsOf,
+} from './erase-parts.ts';
+import { complain, EXIT, Problem, type Progress, say, sayJson, usage, withProgress } from '../shared/terminal.ts';
+
+export const erase: Command = {
+  summary: 'empty a table or stream for good: its events, ids, documents and totals',
+  args: 'STREAM|TABLE',
+  options: {
+    'table NAME': 'instead of the argument: a table',
+    'stream ID': 'instead of the argument: a stream',
+    yes: 'do not ask; needed without a terminal',
+    'no-ingest': 'this deployment takes no events: skip queues, dead letters and rejects',
+    'no-fold': 'this deployment has no fold-worker: skip documents',
+    ...TENANT_OPTION,
+    ...targetOptions('relay', 'fold'),
+  },
+  notes: [
+    'Examples:',
+    '  tidemark erase rides            the table rides and its rejects, after a confirmation',
+    '  tidemark erase acme.rides --yes',
+    '',
+    'Stop the senders first: what arrives later stays. The file of the table stays too.',
+    'If this is interrupted, run it again.',
+  ],
+  run,
+};
+
+async function run(call: Call): Promise<void> {
+  const target = targetOf(call);
+  const holders: Holders = {
+    relay: target.api('relay'),
+    fold: call.flags.has('no-fold') ? null : target.api('fold'),
+    hasIngest: !call.flags.has('no-ingest'),
+  };
+  const candidates = candidatesOf(call, target.tenant);
+  const found = await withProgress((report) => find(holders, candidates, report)).catch(adding('nothing was erased'));
+  if (!call.flags.has('yes')) await confirm(holders, found).catch(adding('nothing was erased'));
+  await withProgress((report) => eraseAll(call, holders, found, report));
+}
+
+/** The streams that the name may mean. */
+function candidatesOf({ args, values: { table, stream } }: Call, tenant: string): string[] {
+  const [name, ...more] = [...args, table, stream].filter((given) => given !== undefined);
+  if (!name || more.length > 0) throw usage('give one stream or table, such as: tidemark erase rides');
+  if (table !== undefined) return [streamName(tenant, name)];
+  return stream !== undefined || parseStreamName(name) !== null ? [name] : [streamName(tenant, name), name];
+}
+
+/** The stream that is meant, and then the stream of its rejects. */
+type Found = readonly [Holdings, ...Holdings[]];
+
+async function find(holders: Holders, candidates: readonly string[], report: Progress): Promise<Found> {
+  const known: Found[] = [];
+  let denied: Problem | undefined;
+  for (const stream of candidates) {
+    try {
+      await drainQueue(holders, stream, report);
+      const found: Found = [await holdingsOf(holders, stream), ...(await rejectsOf(holders, stream))];
+      if (found.some(({ isKnown }) => isKnown)) known.push(found);
+    } catch (error) {
+      // A token may have rights on only one of the two meanings.
+      if (!(error instanceof Problem) || error.exitCode !== EXIT.denied) throw error;
+      denied ??= error;
+    }
+  }
+  const [first, second] = known;
+  if (first === undefined)
+    throw denied ?? new Problem(`there is no stream ${candidates.join(' or ')}: check the name`, EXIT.notFound);
+  if (second === undefined) return first;
+  const name = second[0].stream;
+  throw usage(`${name} is both a table and a stream: give --table ${name} or --stream ${name}`);
+}
+
+async function rejectsOf(holders: Holders, stream: string): Promise<Holdings[]> {
+  const topic = holders.hasIngest ? parseStreamName(stream) : null;
+  if (topic === null) return [];
+  const rejects = await holdingsOf(holders, streamName(topic.tenant, rejectsTable(topic.table)));
+  if (!rejects.isKnown || !(await hasOwnRecords(holders, rejects))) return [rejects];
+  complain(`${rejects.stream} stays, because it has records of its own and not the rejects of ${stream}`);
+  return [];
+}
+
+async function confirm(holders: Holders, found: Found): Promise<void> {
+  complain(`This erases for good, at ${holders.relay.url}:`);
+  for (const one of found) complain(`  ${one.stream}: ${describe(holders, one)}`);
+  if (!process.stdin.isTTY) throw usage('there is no terminal to confirm on: add --yes');
+  const { stream } = found[0];
+  complain(`To go on, type ${stream}`);
+  const lines = createInterface({ input: process.stdin, terminal: false });
+  const { value: answer = '' } = await lines[Symbol.asyncIterator]().next();
+  lines.close();
+  if (answer.trim() !== stream.trim()) throw new Problem('not confirmed');
+  await withProgress((report) => drainQueue(holders, stream, report));
+}
+
+function describe(holders: Holders, { stream, ops, deadLetters, machines, kinds, isKnown }: Holdings): string {
+  if (!isKnown) return 'nothing so far';
+  const parts = [`up to ${counted(ops, 'op')}`];
+  if (holders.hasIngest && parseStreamName(stream) !== null)
+    parts.push('their ids', 'queued events', counted(deadLetters, 'dead letter'));
+  if (holders.fold !== null) parts.push(`documents and totals (${kinds.join(', ') || 'none'})`, 'parked ops');
+  return [...parts, `the presence of ${counted(machines, 'machine')}`].join(', ');
+}
+
+const counted = (count: number | bigint, noun: string): string => `${count} ${noun}${Number(count) === 1 ? '' : 's'}`;
+
+/** Names each part when it is gone. A failure names all that are left. */
+async function eraseAll({ json }: Call, holders: Holders, found: Found, report: Progress): Promise<void> {
+  const steps: { readonly stream: string; readonly part: Part }[] = [];
+  const oldBytes = new Set<string>();
+  const onOldBytes = (reason: string) => oldBytes.add(`erased, but a file still has the old bytes: ${reason}`);
+  for (const { stream, isKnown } of found) {
+    // The first rejects may have arrived during the confirmation.
+    if (isKnown || (await holdingsOf(holders, stream).catch(adding('nothing was erased'))).isKnown)
+      steps.push(...partsOf(holders, stream, onOldBytes).map((part) => ({ stream, part })));
+  }
+  for (const [at, { stream, part }] of steps.entries()) {
+    const left = steps.slice(at).map((step) => `not finished: ${step.part.name} of ${step.stream}`);
+    const count = await part.erase(report).catch(adding(...left, 'run the command again to finish'));
+    if (json) sayJson({ stream, erased: part.name, count });
+    else say(`${stream}: erased ${part.name}${count === undefined ? '' : ` (${count})`}`);
+  }
+  if (holders.fold === null) complain('documents were not looked for, because of --no-fold');
+  if (!holders.hasIngest)
+    complain('queued events, dead letters and rejects were not looked for, because of --no-ingest');
+  if (oldBytes.size > 0) throw new Problem([...oldBytes, 'run the command again when that has ended']);
+}
+
+/** Returns a handler that rethrows the same problem with more lines. */
+const adding =
+  (...lines: string[]) =>
+  (error: unknown): never => {
+    throw error instanceof Problem ? new Problem([...error.lines, ...lines], error.exitCode) : error;
+  };

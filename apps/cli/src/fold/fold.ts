@@ -1,0 +1,180 @@
+import { type Api, forEach, type Int64, sayEach, streamRoute } from '../shared/api.ts';
+import type { Call, Group } from '../shared/command.ts';
+import { targetOf, targetOptions } from '../context/contexts.ts';
+import { Problem, say, sayJson, usage } from '../shared/terminal.ts';
+
+export const fold: Group = {
+  summary: 'inspect watermarks, holes and parked ops; retry, drop and rebuild',
+  options: targetOptions('fold'),
+  notes: ['Any worker on the same views can execute these commands.'],
+  commands: {
+    status: { summary: 'show the lag of this worker, and streams that are stuck', run: status },
+    mark: { summary: 'show the watermark of a stream', args: 'STREAM', run: mark },
+    streams: { summary: 'list every stream with its watermark, head and lag', run: streams },
+    holes: { summary: 'list streams with missing ops below folded ones', run: holes },
+    parked: { summary: 'list ops that cannot be folded, with the reason', args: 'STREAM', run: parked },
+    retry: { summary: 'fold parked ops; fix the reason first', args: 'STREAM SEQ...|all', run: retry },
+    drop: { summary: 'give up parked ops for good', args: 'STREAM SEQ...', run: drop },
+    rebuild: {
+      summary: 'fold again from the first op; readers see the old view until the new one is complete',
+      args: 'STREAM...|--all',
+      options: { all: 'rebuild every stream' },
+      run: rebuild,
+    },
+  },
+};
+
+/** The response of `GET /v1/fold`. Older workers lack the optional members. */
+export interface WorkerStatus {
+  readonly pending: number;
+  readonly lag_ops: Int64;
+  readonly held_ops: Int64;
+  readonly oldest_ms: number;
+  readonly revisions: Readonly<Record<string, number>>;
+  readonly feed_fault: string | null;
+  readonly stuck: readonly { stream: string; kind: string; message: string; attempt: number }[];
+  readonly refused?: number;
+  readonly not_folded?: readonly { stream: string; domain: string; ops: number; has_reducer: boolean }[];
+  readonly warnings?: readonly string[];
+}
+
+export interface FoldedStream {
+  readonly stream: string;
+  readonly epoch: number;
+  readonly folded_through: Int64;
+  readonly head: Int64;
+  readonly lag_ops: Int64;
+  readonly build: { readonly epoch: number; readonly folded_through: Int64 } | null;
+}
+
+/**
+ * The seqs that a stream has skipped at restores, from one of its lag routes. Each range ends at the base of a
+ * timeline.
+ */
+export async function jumpsAt(worker: Api, route: string): Promise<{ from: bigint; to: bigint }[]> {
+  const answer = await worker.send('GET', route);
+  // An older release knows no timelines.
+  if (answer.status === 404) return [];
+  if (answer.status !== 200) throw worker.refusal(answer);
+  const { jumps } = worker.jsonOf<{ jumps: [Int64, Int64][] }>(answer);
+  return jumps.map(([from, to]) => ({ from: BigInt(from), to: BigInt(to) }));
+}
+
+interface Hole {
+  readonly from: Int64;
+  readonly to: Int64;
+  readonly first_seen_ms: number;
+}
+
+interface ParkedOp {
+  readonly seq: Int64;
+  readonly op_id: string | null;
+  readonly reason: string;
+  readonly parked_at: string;
+  readonly attempts: number;
+}
+
+const workerOf = (call: Call): Api => targetOf(call).api('fold');
+
+async function status(call: Call): Promise<void> {
+  const worker = await workerOf(call).ask<WorkerStatus>('GET', '/v1/fold');
+  if (call.json) return sayJson(worker);
+  const { pending, lag_ops, held_ops, stuck, feed_fault, refused = 0, not_folded = [], warnings = [] } = worker;
+  const revisions = Object.entries(worker.revisions).map(([domain, revision]) => `${domain} ${revision}`);
+  say(`${pending} streams pending, ${lag_ops} ops behind, ${held_ops} of them waiting for a missing op`);
+  say(`revisions: ${revisions.join(', ')}`);
+  if (feed_fault !== null) say(`the change feed fails: ${feed_fault}`);
+  if (refused > 0) say(`refused: ${refused} streams, because the views cannot store their ids; the log names them`);
+  for (const { stream, domain, ops, has_reducer } of not_folded)
+    say(`not folded: ${ops} ops of ${stream} (domain ${domain}: ${has_reducer ? 'not declared' : 'no reducer'})`);
+  for (const warning of warnings) say(`warning: ${warning}`);
+  for (const { stream, kind, message, attempt } of stuck) say(`${stream}  ${kind}  ${attempt} turns  ${message}`);
+}
+
+async function mark(call: Call): Promise<void> {
+  const [stream] = call.args;
+  if (stream === undefined) throw usage('mark: give a stream');
+  sayJson(await workerOf(call).ask<object>('GET', `${streamRoute(stream)}/watermark`), call.json ? 0 : 2);
+}
+
+function streams(call: Call): Promise<void> {
+  const all = workerOf(call).list<FoldedStream>('/v1/fold/streams', 'streams');
+  return sayEach(all, call, ({ stream, folded_through, head, lag_ops, epoch, build }) => {
+    const built = build === null ? '' : `  epoch ${build.epoch} built through ${build.folded_through}`;
+    return `${stream}  ${folded_through} of ${head}, ${lag_ops} behind  epoch ${epoch}${built}`;
+  });
+}
+
+function holes(call: Call): Promise<void> {
+  return sayEach(
+    workerOf(call).list<{ stream: string; folded_through: Int64; holes: Hole[] }>('/v1/fold/holes', 'streams'),
+    { json: call.json, plural: 'streams with holes', none: 'no holes' },
+    (one) => `${one.stream}  folded through ${one.folded_through}  ${one.holes.map(holeText).join(', ')}`,
+  );
+}
+
+const holeText = ({ from, to, first_seen_ms }: Hole): string =>
+  `${from === to ? from : `${from}-${to}`} since ${new Date(first_seen_ms).toISOString()}`;
+
+const parkedOf = (api: Api, stream: string) => api.list<ParkedOp>(`${streamRoute(stream)}/parked`, 'parked');
+
+function parked(call: Call): Promise<void> {
+  const [stream] = call.args;
+  if (stream === undefined) throw usage('parked: give a stream');
+  return sayEach(
+    parkedOf(workerOf(call), stream),
+    { json: call.json, plural: 'parked ops' },
+    ({ seq, op_id, reason, parked_at, attempts }) =>
+      `${seq}  ${parked_at}  ${op_id ?? '-'}  tried ${attempts}  ${reason}`,
+  );
+}
+
+async function retry(call: Call): Promise<number> {
+  const [stream, ...seqs] = call.args;
+  if (stream === undefined || seqs.length === 0) throw usage('retry: give a stream, and seqs or all');
+  const api = workerOf(call);
+  const chosen =
+    seqs.join() === 'all' ? await Array.fromAsync(parkedOf(api, stream), ({ seq }) => String(seq)) : seqsIn(seqs);
+  return forEach(chosen, { done: 'folded', key: 'of', json: call.json }, async (seq) => {
+    const route = `${streamRoute(stream)}/parked/${seq}/retry`;
+    const { folded, reason } = await api.ask<{ folded: boolean; reason: string }>('POST', route);
+    if (!folded) throw new Problem(reason);
+    return { line: 'folded' };
+  });
+}
+
+function drop(call: Call): Promise<number> {
+  const [stream, ...seqs] = call.args;
+  if (stream === undefined || seqs.length === 0) throw usage('drop: give a stream and seqs');
+  const api = workerOf(call);
+  return forEach(seqsIn(seqs), { done: 'dropped', key: 'of', json: call.json }, async (seq) => {
+    await api.ask('DELETE', `${streamRoute(stream)}/parked/${seq}`);
+    return { line: 'dropped' };
+  });
+}
+
+export function seqsIn(seqs: readonly string[]): readonly string[] {
+  for (const seq of seqs) if (!/^\d{1,19}$/.test(seq)) throw usage(`${seq}: expected a seq, a whole number`);
+  return seqs;
+}
+
+function rebuild(call: Call): Promise<number | void> {
+  const { args, flags, json } = call;
+  if (flags.has('all') === args.length > 0) throw usage('rebuild: give streams, or --all');
+  const api = workerOf(call);
+  if (flags.has('all')) return rebuildAll(api, json);
+  return forEach(args, { done: 'begun', key: 'of', json }, async (stream) => {
+    const { epoch } = await api.ask<{ epoch: number }>('POST', `${streamRoute(stream)}/rebuild`);
+    return { epoch, line: `building epoch ${epoch}` };
+  });
+}
+
+/** Prints a line of progress after each page. */
+async function rebuildAll(api: Api, json: boolean): Promise<void> {
+  let begun = 0;
+  for await (const { streams, next } of api.pages<{ streams: number }>('/v1/fold/rebuild', 'POST')) {
+    begun += streams;
+    if (json) sayJson({ begun, through: next });
+    else say(`${begun} rebuilds begun${next === null ? '' : `, through ${next}`}`);
+  }
+}

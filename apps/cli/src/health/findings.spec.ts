@@ -1,0 +1,94 @@
+import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
+import { type Finding, judge, judgeDatabase } from './findings.ts';
+import { type Health, skewOf, type Survey } from './survey.ts';
+import { EXIT, Problem } from '../shared/terminal.ts';
+
+const health: Health = { service: 'ingest', url: 'u', status: 'ok', checks: {}, warnings: [], skew_ms: 0, error: null };
+const queue = { tenant: 't', messages: 1, bytes: 1, bytes_max: 100, oldest_ms: 0, dead_letters: 0 };
+const stream = { stream: "it's", head: 5n, folded_through: 5n, lag: 0n, parked: 0 };
+const worker = { pending: 0, lag_ops: 0, held_ops: 0, oldest_ms: 0, revisions: {}, feed_fault: null, stuck: [] };
+const files = { folder: '/tables', problems: [], rules: { '0.rides': 'a' } };
+const tables = (ingest: Partial<TablesReport>, fold: Partial<TablesReport>) => ({
+  table_files: { ingest: { ...files, ...ingest }, fold: { ...files, ...fold } },
+});
+const COMMA = { problems: ['acme/tables/t.json: invalid json'] };
+const NO_FOLDER = { problems: ['the folder: cannot be read (ENOENT)'], rules: {} };
+const fine: Survey = {
+  services: [health],
+  queues: [queue],
+  streams: [stream],
+  worker,
+  rejects: [],
+  gaps: [],
+  ...tables({}, {}),
+};
+const service = (change: Partial<Health>) => ({ services: [{ ...health, ...change }] });
+
+const problems = (findings: Iterable<Finding>) =>
+  [...findings].flatMap((one) => (one.level === 'ok' ? [] : `${one.level} ${one.area}: ${one.what} -> ${one.cure}`));
+
+test.each<[RegExp, Partial<Survey>]>([
+  [/^error services: ingest: refused -> .*--ingest/, service({ error: 'refused' })],
+  [/^error stores: .*dedupe.* -> .*INGEST_DEDUPE/, service({ checks: { dedupe: 'temporarily unavailable' } })],
+  [/^error queues: .* -> .*queue misconfigured/, service({ checks: { queues: 'internal error' } })],
+  [/^warning clocks: ingest is 3 s ahead/, service({ skew_ms: 3000 })],
+  [/^error clocks: ingest is 60 s behind .*NTP/, service({ skew_ms: -60_000 })],
+  [/^warning queues: .* 90 % full .*INGEST_QUEUE_BYTES/, { queues: [{ ...queue, bytes: 90 }] }],
+  [/^warning queues: .* for 120 s/, { queues: [{ ...queue, oldest_ms: 120_000 }] }],
+  [
+    /^warning tables: .* 2 rejected .*: why -> .*documents 0\.t_rejected/,
+    { rejects: [{ stream: '0.t_rejected', count: 2n, error: 'why' }] },
+  ],
+  [/tidemark dlq list --tenant t$/, { queues: [{ ...queue, dead_letters: 2 }] }],
+  [/tidemark fold parked 'it'\\''s'$/, { streams: [{ ...stream, parked: 1 }] }],
+  [/^error fold: .* beyond its head/, { streams: [{ ...stream, lag: -1n }] }],
+  [/folded none .*FOLD_OP_STORE/, { streams: [{ ...stream, folded_through: 0n, lag: 5n }] }],
+  [/^error fold: the change feed fails: x/, { worker: { ...worker, feed_fault: 'x' } }],
+  [/^error tables: ingest and fold-worker: acme\/tables\/t\.json: .*tenant acme.* -> mend/, tables(COMMA, COMMA)],
+  [/^error tables: fold-worker: acme\/tables\/t\.json: /, tables({}, { ...COMMA, rules: {} })],
+  [
+    /^warning tables: 0\.pay refuses every delivery of Stripe.* -> replace the line in the file live /,
+    tables({ placeholders: [{ stream: '0.pay', secret: 'live' }] }, {}),
+  ],
+  [/^error tables: fold-worker: the folder: .*TIDEMARK_TABLES_DIR/, tables({}, NO_FOLDER)],
+  [/^error tables: 0\.rides has totals .* reads no folder .* -> .*TIDEMARK_TABLES_DIR/, tables({}, WITHOUT_FOLDER)],
+  [
+    /^error tables: ingest \(\/tables\) and the fold-worker \(\/b\) .* 0\.rides/,
+    tables({}, { folder: '/b', rules: {} }),
+  ],
+  [/^error tables: .* different totals or indexes for 0\.rides/, tables({}, { rules: { '0.rides': 'b' } })],
+  [
+    /^warning fold: 3 ops of s were not folded: the domain d has no reducer/,
+    { worker: { ...worker, not_folded: [{ stream: 's', domain: 'd', ops: 3, has_reducer: false }] } },
+  ],
+  [/^skipped fold: .*--actions observe/, { gaps: [{ service: 'fold', problem: new Problem('403', EXIT.denied) }] }],
+])('one fault gives one finding with its cure: %s', (expected, change) => {
+  expect(problems(judge({ ...fine, ...change }))).toEqual([expect.stringMatching(expected)]);
+});
+
+test.each([WITHOUT_FOLDER, NO_FOLDER])('a fold-worker needs no folder while no table has rules for it: %j', (fold) => {
+  expect(problems(judge({ ...fine, ...tables({ rules: {} }, fold) }))).toEqual([]);
+});
+
+test('many findings of an area are counted, and hide no error', () => {
+  const found = problems(
+    judge({ ...fine, streams: [...Array(30).fill({ ...stream, parked: 1 }), { ...stream, lag: -1n }] }),
+  );
+  expect([found.length, found[0], found[10]]).toEqual([
+    11,
+    expect.stringMatching(/^error/),
+    expect.stringMatching(/21 more/),
+  ]);
+});
+
+test('a slow response is not taken for a wrong clock', () => {
+  expect([500, 5000, 12_000, NaN].map((ms) => skewOf(ms, 1000, 9000))).toEqual([-500, 0, 3000, null]);
+});
+
+test('a database that cannot keep the guarantees is reported', () => {
+  const server = { version: '15', nowMs: 9000, isReadOnly: true, syncs: false, connections: 95, connectionsMax: 100 };
+  const found = problems(judgeDatabase({ ...server, role: 'app', mayCreate: false, tables: 0, denied: [] }, 0, 10));
+  expect(found).toEqual(
+    [/max_connections/, /primary/, /fsync/, /owner/, /NTP/].map((one) => expect.stringMatching(one)),
+  );
+});

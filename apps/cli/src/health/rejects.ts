@@ -1,0 +1,78 @@
+import { tableOfRejects } from '@tidemark/tables';
+import { parseStreamName } from '@tidemark/wire';
+import { type Api, type Int64, segment, streamRoute } from '../shared/api.ts';
+import { EXIT, Problem } from '../shared/terminal.ts';
+
+/** A stream with records that a table has refused, although their sender got a success. */
+export interface Rejects {
+  readonly stream: string;
+  /** Null if unknown, as after a restore, where seqs jump. */
+  readonly count: bigint | null;
+  /** Why the last one was refused. Null if the caller may not read the stream. */
+  readonly error: string | null;
+}
+
+/** The stream has its ops above `floor`. */
+export interface Ends {
+  readonly stream: string;
+  readonly head: Int64;
+  readonly floor: Int64;
+}
+
+/** A restore raises seqs to the microseconds since 1970. No stream gets this far by counting. */
+const JUMP_MIN = 10n ** 15n;
+
+/**
+ * Returns the streams that hold rejects. The relay tells only a caller who may read them whether they were erased. For
+ * other callers `observed` is called once. It returns what the fold-worker lists as rejects, or null if the fold-worker
+ * cannot be asked.
+ */
+export async function rejectsIn(
+  relay: Api,
+  streams: readonly { readonly stream: string }[],
+  observed: () => Promise<readonly Ends[] | null>,
+): Promise<Rejects[]> {
+  const found: Rejects[] = [];
+  const unread: string[] = [];
+  for (const { stream } of streams) {
+    if (tableOfRejects(parseStreamName(stream)?.table ?? '') === null) continue;
+    try {
+      found.push(...(await read(relay, stream)));
+    } catch (problem) {
+      if (!(problem instanceof Problem) || problem.exitCode !== EXIT.denied) throw problem;
+      unread.push(stream);
+    }
+  }
+  const listed = unread.length === 0 ? [] : await observed();
+  for (const stream of unread) {
+    const ends = listed?.find((one) => one.stream === stream);
+    if (listed === null || ends !== undefined) found.push({ stream, count: ends ? countOf(ends) : null, error: null });
+  }
+  return found;
+}
+
+/**
+ * Returns nothing if the stream is empty or its last op is not a reject, since a table without a sender may have such a
+ * name.
+ */
+async function read(relay: Api, stream: string): Promise<Rejects[]> {
+  const ends = await relay.ask<Ends>('GET', `${streamRoute(stream)}/head`);
+  const count = countOf(ends);
+  if (count === 0n) return [];
+  const route = `/streams/${segment(stream)}/ops?since=${BigInt(ends.head) - 1n}&limit=1`;
+  const [op] = (await relay.ask<{ ops: { value?: string | null }[] }>('GET', route)).ops;
+  if (op === undefined) return [{ stream, count, error: null }];
+  const error = errorOfReject(op.value ?? '');
+  return error === null ? [] : [{ stream, count, error }];
+}
+
+/** Returns why the record in this reject was refused, or null if the text is not a reject. */
+export function errorOfReject(record: string): string | null {
+  const error = /^\{"id":"[0-9a-f]{64}","error":("(?:[^"\\]|\\.)*"),"text":/.exec(record)?.[1];
+  return error === undefined ? null : (JSON.parse(error) as string);
+}
+
+function countOf({ head, floor }: Ends): bigint | null {
+  const count = BigInt(head) - BigInt(floor);
+  return count < JUMP_MIN ? count : null;
+}

@@ -1,0 +1,167 @@
+import { compareUtf8, highest } from '@tidemark/kernel';
+import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
+import type { Service } from '../shared/addresses.ts';
+import type { Api, Int64 } from '../shared/api.ts';
+import { type FoldedStream, jumpsAt, type WorkerStatus } from '../fold/fold.ts';
+import { type Ends, type Rejects, rejectsIn } from './rejects.ts';
+import { EXIT, Problem, type Progress } from '../shared/terminal.ts';
+
+/**
+ * What the public routes of a deployment report. `status` shows it, and `doctor` judges it. A part is null if it could
+ * not be read.
+ */
+export interface Survey {
+  readonly services: readonly Health[];
+  readonly queues: readonly Queue[] | null;
+  readonly streams: readonly Stream[] | null;
+  readonly worker: WorkerStatus | null;
+  readonly rejects: readonly Rejects[] | null;
+  /** What each service makes of the folder of tables. A fold-worker of a release without totals has no folder. */
+  readonly table_files: Readonly<Record<'ingest' | 'fold', TablesReport | null>>;
+  /** Why parts are missing although their service responds. */
+  readonly gaps: readonly { readonly service: Service; readonly problem: Problem }[];
+}
+
+export interface Health {
+  readonly service: Service;
+  readonly url: string;
+  /** The status from `/readyz`, or `unreachable`. */
+  readonly status: string;
+  readonly checks: Readonly<Record<string, string>>;
+  readonly warnings: readonly string[];
+  /** How far the service's clock is at least ahead of ours. It is negative if the clock is behind. */
+  readonly skew_ms: number | null;
+  readonly error: string | null;
+}
+
+export interface Queue {
+  readonly tenant: string;
+  readonly messages: Int64;
+  readonly bytes: Int64;
+  readonly bytes_max: Int64;
+  readonly oldest_ms: number;
+  readonly dead_letters: Int64;
+}
+
+export interface Stream {
+  readonly stream: string;
+  readonly head: bigint;
+  readonly folded_through: bigint | null;
+  /** Negative if the view is ahead of the relay's log. */
+  readonly lag: bigint | null;
+  /** The count stops at 1000. */
+  readonly parked: number | null;
+}
+
+const PROBE_MS_MAX = 10_000;
+/** A check that only this service has. */
+const OWN_CHECK: Readonly<Record<string, Service>> = { dedupe: 'ingest', views: 'fold' };
+
+/** Surveys the services, and changes nothing. A service that fails does not hide the others. */
+export async function survey(apis: readonly Api[], report: Progress): Promise<Survey> {
+  report('asking the services');
+  const services = await Promise.all(apis.map((api) => healthOf(api)));
+  const gaps = new Map<Service, Problem>();
+  async function part<T>(service: Service, read: (api: Api) => Promise<T>): Promise<T | null> {
+    const api = apis.find((one, at) => one.service === service && services[at]?.status === 'ok');
+    if (api === undefined) return null;
+    return read(api).catch((problem: unknown) => {
+      if (!(problem instanceof Problem)) throw problem;
+      // An older release and a relay without intake lack some routes.
+      if (problem.exitCode !== EXIT.notFound) gaps.set(service, problem);
+      return null;
+    });
+  }
+  let rows = 0;
+  const counted = <T>(row: T): T => (report(`reading streams and queues: ${++rows} rows`), row);
+  const all = <T>(service: Service, route: string, member = 'streams') =>
+    part(service, (api) => Array.fromAsync(api.list<T>(route, member), counted));
+  const tableFiles = (api: Api) => api.ask<TablesReport>('GET', '/v1/table-files');
+  const [queues, worker, marks, parked, ofIngest, ofFold] = await Promise.all([
+    all<Queue>('relay', '/v1/queues', 'queues'),
+    part('fold', (api) => api.ask<WorkerStatus>('GET', '/v1/fold')),
+    all<FoldedStream>('fold', '/v1/fold/streams'),
+    all<{ stream: string; parked: number }>('fold', '/v1/fold/parked'),
+    part('ingest', tableFiles),
+    part('fold', tableFiles),
+  ]);
+  // Heads are read after the watermarks, so that only a restore can put a watermark above its head.
+  const heads = (await all<{ stream: string; head: Int64 }>('relay', '/v1/streams')) ?? marks;
+  const [markOf, parkedOf] = [marks && byStream(marks), parked && byStream(parked)];
+  const isInDoubt = markOf && heads?.some(({ stream, head }) => needsBases(BigInt(head), markOf.get(stream)));
+  const bases = isInDoubt ? await part('fold', basesOf) : [];
+  const streams = heads?.map(({ stream, head }): Stream => {
+    const folded = markOf && BigInt(markOf.get(stream)?.folded_through ?? 0);
+    const lag = markOf && lagOf(BigInt(head), markOf.get(stream), bases);
+    return {
+      stream,
+      head: BigInt(head),
+      folded_through: folded,
+      lag,
+      parked: parkedOf && (parkedOf.get(stream)?.parked ?? 0),
+    };
+  });
+  const observed = () => all<Ends>('fold', '/v1/fold/summary', 'rejects');
+  const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads, observed)));
+  const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
+  const isOlder = worker !== null && !gaps.has('fold');
+  const table_files = { ingest: ofIngest, fold: ofFold ?? (isOlder ? WITHOUT_FOLDER : null) };
+  return { services, queues, worker, streams: streams?.sort(byUrgency) ?? null, rejects, table_files, gaps: missing };
+}
+
+const needsBases = (head: bigint, mark: FoldedStream | undefined): boolean =>
+  mark === undefined || BigInt(mark.folded_through) > head;
+
+/** Where the timelines of the log begin. */
+async function basesOf(fold: Api): Promise<bigint[]> {
+  // The jumps of every stream end there, also those of an unknown one.
+  return (await jumpsAt(fold, '/v1/fold/lag/any')).map(({ to }) => to);
+}
+
+/**
+ * Returns the lag, or null if it is unknown. `head` is the relay's. Seqs jump at a restore, so the count comes from the
+ * fold-worker, which knows where.
+ */
+function lagOf(head: bigint, mark: FoldedStream | undefined, bases: readonly bigint[] | null): bigint | null {
+  if (mark === undefined) return bases?.every((base) => head <= base) ? head : null;
+  const folded = BigInt(mark.folded_through);
+  if (folded <= head) return BigInt(mark.lag_ops) + highest(0n, head - BigInt(mark.head));
+  // A watermark moves to the base of a new timeline, while the head stays until the next append.
+  return bases && (bases.includes(folded) ? 0n : head - folded);
+}
+
+const byStream = <T extends { stream: string }>(rows: readonly T[]) => new Map(rows.map((row) => [row.stream, row]));
+
+const byUrgency = (a: Stream, b: Stream): number =>
+  (b.parked ?? 0) - (a.parked ?? 0) || Number((b.lag ?? 0n) - (a.lag ?? 0n)) || compareUtf8(a.stream, b.stream);
+
+export async function healthOf(api: Api, timeoutMs = PROBE_MS_MAX): Promise<Health> {
+  const { service, url } = api;
+  try {
+    const askedMs = Date.now();
+    const answer = await api.send('GET', '/readyz', { timeoutMs });
+    // The header has whole seconds.
+    const skew_ms = skewOf(Date.parse(answer.headers.get('date') ?? ''), askedMs - 1000, Date.now());
+    if (answer.status !== 200 && answer.status !== 503) throw api.refusal(answer);
+    const { status, checks = {}, warnings = [] } = api.jsonOf<Partial<Health> | null>(answer) ?? {};
+    const isOther = Object.keys(checks).some((name) => (OWN_CHECK[name] ?? service) !== service);
+    const lacksOwn = Object.entries(OWN_CHECK).some(([name, owner]) => owner === service && !(name in checks));
+    const lacksLog = service === 'relay' && !('op_store' in checks);
+    if (typeof status !== 'string' || isOther || (status === 'ok' && (lacksOwn || lacksLog))) throw api.stranger();
+    return { service, url, status, checks, warnings, skew_ms, error: null };
+  } catch (problem) {
+    if (!(problem instanceof Problem)) throw problem;
+    return { service, url, status: 'unreachable', checks: {}, warnings: [], skew_ms: null, error: problem.message };
+  }
+}
+
+/**
+ * Returns how far another clock's reading lies outside the interval in which it was taken, so that a slow response does
+ * not count as skew.
+ */
+export function skewOf(theirsMs: number, fromMs: number, untilMs: number): number | null {
+  return Number.isNaN(theirsMs) ? null : theirsMs - Math.min(Math.max(theirsMs, fromMs), untilMs);
+}
+
+export const sum = (numbers: readonly (Int64 | bigint)[]): bigint =>
+  numbers.reduce<bigint>((total, one) => total + BigInt(one), 0n);

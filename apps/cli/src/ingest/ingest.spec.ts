@@ -1,0 +1,95 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { json, listenPlainly } from '@tidemark/service-kit/plain';
+import { printedBy } from '../testing/printed.ts';
+
+const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-ingest-'));
+const FILES = { 'a.csv': 'event_id,n\na,1\n', 'a.json': '{"event_id":"a"}' };
+for (const [name, text] of Object.entries(FILES)) writeFileSync(path.join(folder, name), text);
+afterAll(() => rmSync(folder, { recursive: true }));
+afterEach(() => jest.restoreAllMocks());
+
+const OP = 'a'.repeat(32);
+const MARK = { folded_through: 1, revisions: {}, build: null };
+
+/** By the last part of the path. A list is answered in turn, and its last answer stays; a number is a status. */
+type Routes = Record<string, object | number | object[]>;
+
+const USUAL: Routes = {
+  tables: { tables: [{ name: 'events', id_field: 'event_id' }] },
+  ingest: { results: [{ ok: true, op: OP }] },
+  watermark: MARK,
+  parked: { parked: [], next: null },
+  all: { documents: [] },
+};
+
+async function ingest(line: string, routes: Routes = {}) {
+  const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async (request) => {
+    const route = { ...USUAL, ...routes }[path.basename(new URL(request.url!, 'http://127.0.0.1').pathname)];
+    if (typeof route === 'number') return { status: route, body: '{}' };
+    return json(JSON.stringify(Array.isArray(route) ? (route.length > 1 ? route.shift() : route[0]) : route));
+  });
+  const args = line.split(' ').map((arg) => (arg in FILES ? path.join(folder, arg) : arg));
+  const urls = ['ingest', 'relay', 'fold'].flatMap((service) => [`--${service}`, server.url]);
+  return printedBy(['ingest', ...args, ...urls]).finally(() => server.close());
+}
+
+const like = expect.stringMatching;
+
+test.each([{}, { content: 'unknown' }])('ING-13: a duplicate that was not compared is reported: %j', async (detail) => {
+  expect(await ingest('a.json --json', { ingest: { results: [{ duplicate: true, op: OP, ...detail }] } })).toEqual({
+    code: 0,
+    stdout: '{"stream":"0.events","accepted":0,"duplicates":1,"failed":0,"unchecked":1}\n',
+    stderr: like(/^warning: 1 of the duplicates could not be compared/),
+  });
+});
+
+test.each([
+  ['a.json --numbers n', 2, /^--numbers: is for CSV/],
+  ['a.json --decimal comma', 2, /^--decimal: is for CSV/],
+  ['a.csv --decimal comma', 2, /has no column of numbers.*--numbers/],
+  ['a.csv --decimal ,', 2, /must be comma or point/],
+  ['a.csv --dry-run --wait', 2, /^--wait: /],
+  ['a.csv --from-line 3', 1, /^no records in .* from line 3 on/],
+  ['a.csv --table rides', 5, /tidemark table add rides --from FILE/],
+])('%s is refused', async (line, code, why) => {
+  expect(await ingest(line)).toMatchObject({ code, stderr: like(why) });
+});
+
+describe('--wait', () => {
+  const tables = { tables: [{ name: 'events', id_field: 'event_id', revision: 2, totals: { all: { by: [] } } }] };
+
+  test('names ops that are not folded, and says when it may not look for parked ones', async () => {
+    const watermark = { ...MARK, not_folded: { event: 3 } };
+    expect(await ingest('a.json --wait', { watermark, parked: 403 })).toMatchObject({
+      code: 0,
+      stderr: like(/^warning: 3 ops of 0.events are not folded.*\nwarning: .*parked.*observe\n$/),
+    });
+  });
+
+  test('goes on until the view with the totals of the current file is shown', async () => {
+    const old = { ...MARK, revisions: { '(totals)': 1 } };
+    const shown = { ...MARK, revisions: { '(totals)': 2 } };
+    const watermark = [old, old, { ...old, build: { folded_through: 0 } }, { ...shown, folded_through: 0 }, shown];
+    expect(await ingest('a.json --wait', { tables, watermark })).toMatchObject({ code: 0, stderr: '' });
+    expect(watermark).toEqual([shown]);
+  });
+
+  test('fails if a total cannot be read', async () => {
+    const watermark = { ...MARK, revisions: { '(totals)': 2 } };
+    expect(await ingest('a.json --wait', { tables, watermark, all: 409 })).toMatchObject({
+      code: 1,
+      stderr: like(/^the events are stored, but the total all cannot be read: 409/),
+    });
+  });
+
+  test('fails if no worker begins to count the totals', async () => {
+    let nowMs = 0;
+    jest.spyOn(performance, 'now').mockImplementation(() => (nowMs += 4000));
+    expect(await ingest('a.json --wait', { tables })).toMatchObject({
+      code: 1,
+      stderr: like(/^the events are stored, but the totals .* TIDEMARK_TABLES_DIR/),
+    });
+  });
+});

@@ -1,0 +1,126 @@
+import { streamName } from '@tidemark/wire';
+import type { Api } from '../shared/api.ts';
+import { type Call, type Command, wholeOption } from '../shared/command.ts';
+import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
+import { endBy, untilInterrupted } from './interrupt.ts';
+import { Report } from './report.ts';
+import { isCsv, type Reading, Upload, type UploadOptions } from './upload.ts';
+import { waitForTotals, waitUntilFolded, warningsAbout } from './wait.ts';
+import { type Input, openInput } from '../input/input.ts';
+import { complain, EXIT, Problem, type Progress, usage, withProgress } from '../shared/terminal.ts';
+
+export const ingest: Command = {
+  summary: 'post the records of files as events: NDJSON, JSON or CSV',
+  args: 'FILE...',
+  options: {
+    'table NAME': 'default events',
+    ...TENANT_OPTION,
+    'id LIST': 'copy these columns or members to the id field of the table; a nested one is a JSON pointer',
+    'allow-missing-ids': 'also post records without an id; a second run stores them again',
+    'format json|csv': 'default: csv for files named .csv or .tsv, otherwise json',
+    'encoding NAME': 'such as windows-1252; default UTF-8, and UTF-16 is recognised',
+    'numbers LIST': 'columns of a CSV file that are numbers, beside those that the schema of the table names',
+    'decimal comma|point': 'the decimal mark of these numbers: 1.234,5 or 1,234.5',
+    'from-line N': 'skip the records above this line of the first file',
+    'dry-run': 'store nothing; show the columns, the first records as they would be stored, and all problems',
+    wait: 'wait until the events are in the documents and totals',
+    ...targetOptions('ingest', 'relay', 'fold'),
+  },
+  notes: [
+    'The file - is standard input. gzip is unpacked. A bad record is named by its line, and the others are posted.',
+    'A record that has the id of a different one is a bad record. A repeat is a duplicate, so after any failure you can',
+    'run the command again.',
+    '',
+    'Examples:',
+    '  tidemark ingest rides.csv --table rides --dry-run',
+    '  tidemark ingest rides.csv --table rides --wait',
+    '  tidemark ingest lines.csv --id order,sku --numbers qty,price --decimal comma',
+    '  tidemark ingest orders.ndjson.gz --id /order/id',
+  ],
+  run,
+};
+
+async function run(call: Call): Promise<number> {
+  const { args, values, flags, json } = call;
+  if (args.length === 0) throw usage('ingest: give a file, or - for standard input');
+  const inputs = args.map((file) => openInput(file));
+  const reading = readingOf(call, inputs);
+  const fromLine = Number(wholeOption(call, 'from-line', 1n) ?? 1n);
+  const isDryRun = flags.has('dry-run');
+  if (isDryRun && flags.has('wait')) throw usage('--wait: a dry run stores nothing to wait for');
+  const { api, tenant } = targetOf(call);
+  const readers = flags.has('wait') ? ([api('relay'), api('fold')] as const) : null;
+  const [table, report, stop] = [values.table ?? 'events', new Report(json, isDryRun), new AbortController()];
+  const options = { tenant, table, id: values.id, allowMissingIds: flags.has('allow-missing-ids'), isDryRun };
+  const upload = await Upload.open(api('ingest'), { ...options, stop: stop.signal, ...listeners(report, reading) });
+  const stream = streamName(tenant, table);
+  let posted = 0;
+  async function work(progress: Progress): Promise<void> {
+    for (const input of inputs) {
+      await upload.post(input, posted === 0 ? { ...reading, fromLine } : reading, progress);
+      // Ctrl-C also ends the program that writes into a pipe.
+      stop.signal.throwIfAborted();
+      posted++;
+    }
+    if (readers !== null) await wait(...readers, stream, upload, progress);
+  }
+  try {
+    await withProgress((progress) => untilInterrupted(work(progress), upload, stop));
+  } finally {
+    report.end(stream, upload);
+  }
+  if (stop.signal.aborted) {
+    (isDryRun ? ['interrupted'] : howToGoOn(upload, inputs.slice(posted))).forEach(complain);
+    await endBy(stop.signal.reason as NodeJS.Signals);
+    return EXIT.failed;
+  }
+  const part = fromLine > 1 ? ` from line ${fromLine} on` : '';
+  if (upload.records === 0) throw new Problem(`no records in ${args.join(', ')}${part}`);
+  return upload.counts.failed === 0 ? EXIT.ok : EXIT.failed;
+}
+
+/** Refuses options that would have no effect. */
+function readingOf({ values }: Call, inputs: readonly Input[]): Reading {
+  const { format, encoding, numbers, decimal } = values;
+  if (!/^(json|jsonl|ndjson|csv|tsv)$/.test(format ?? 'json')) throw usage('--format: must be json or csv');
+  if (decimal !== undefined && decimal !== 'comma' && decimal !== 'point')
+    throw usage('--decimal: must be comma or point');
+  const ofCsv = ['numbers', 'decimal'].find((name) => values[name] !== undefined);
+  if (ofCsv !== undefined && !inputs.some((input) => isCsv(input, { format })))
+    throw usage(`--${ofCsv}: is for CSV, and JSON is posted as it is; leave it out, or give --format csv`);
+  return { format, encoding, numbers: numbers?.split(/, */), decimal };
+}
+
+function listeners(report: Report, { decimal }: Reading): Pick<UploadOptions, 'refused' | 'valid' | 'warn' | 'found'> {
+  return {
+    refused: (failure) => report.refused(failure),
+    valid: (place, record) => report.valid(place, record),
+    warn: ({ file, line }, text) => complain(`${file}:${line}: warning: ${text}`),
+    found(header, columns) {
+      report.found(header, columns);
+      if (decimal === undefined || columns.some(({ type }) => type.types.includes('number'))) return;
+      throw usage(`--decimal: ${header.file} has no column of numbers, and was not posted; name them with --numbers`);
+    },
+  };
+}
+
+async function wait(relay: Api, fold: Api, stream: string, upload: Upload, progress: Progress): Promise<void> {
+  const seq = await waitUntilFolded(relay, fold, stream, progress, upload.last);
+  await waitForTotals(fold, stream, seq, upload.table, progress);
+  const warnings = await warningsAbout(fold, stream, upload.table, upload.counts.accepted > 0);
+  for (const warning of warnings) complain(`warning: ${warning}`);
+}
+
+/** Tells how to continue after an interruption. `left` holds the inputs that are not completely posted. */
+function howToGoOn({ reached, sending }: Upload, left: readonly Input[]): string[] {
+  const [input] = left;
+  if (input === undefined) return ['interrupted while waiting: all records are posted, and will reach the documents'];
+  const files = left.map(({ name }) => (name === 'stdin' ? '-' : name)).join(' ');
+  if (reached?.file !== input.name)
+    return [`interrupted before ${input.name}: to go on, run the command with ${files}`];
+  const unsure = sending === null ? '' : ', and some from there on may be stored';
+  return [
+    `interrupted at ${input.name}:${reached.line}: the records before that line are counted${unsure}`,
+    `to go on, run the command with ${files} --from-line ${reached.line}; records with ids are not stored twice`,
+  ];
+}

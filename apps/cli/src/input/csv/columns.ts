@@ -1,0 +1,109 @@
+import { type Entry, entryOf } from '../input.ts';
+import { Problem, shortened } from '../../shared/terminal.ts';
+import { type CellValue, type ColumnType, type Decimal, isAmbiguous, NUMBERS, TEXT, valueOf } from './cells.ts';
+import type { Header } from './header.ts';
+import { bytesOf, textOf, trimmed } from './rows.ts';
+
+/** What the cells become. */
+export interface ColumnOptions {
+  /** Columns that become JSON numbers. */
+  readonly numbers: readonly string[];
+  /** The types of the other columns, by name. The default is text. */
+  readonly types?: ReadonlyMap<string, ColumnType>;
+  /** The decimal mark of numbers. Without it, only numbers that have one meaning are read. */
+  readonly decimal?: 'point' | 'comma' | undefined;
+}
+
+export interface Column {
+  /** Empty if the column has no name. */
+  readonly name: string;
+  readonly type: ColumnType;
+  readonly isId: boolean;
+}
+
+/** Tells the user how the file was read, once for each `topic`. */
+export type Note = (topic: string, line: number, text: string) => void;
+
+/** Matches a long number that a spreadsheet has rounded. Different ids would become duplicates. */
+const ROUNDED = /^\d([.,]\d+)?E\+\d\d$/;
+const TOTAL = /^((grand |sub)?totals?:?|sub-?total .*)$/i;
+
+/** Turns the rows below a header into records. */
+export class Columns {
+  readonly all: readonly Column[];
+  /** How many cells a row needs. */
+  readonly cellsMin: number;
+  readonly #header: Header;
+  readonly #known: ReadonlySet<string>;
+  /** The beginning of each member, as bytes. */
+  readonly #keys: readonly string[];
+  readonly decimal: Decimal;
+  readonly #note: Note;
+
+  constructor(file: string, header: Header, { numbers, types, decimal }: ColumnOptions, note: Note) {
+    const names = header.names.map((name, at) => header.ids.get(at) ?? textOf(name));
+    const twice = names.find((name, at) => name !== '' && names.indexOf(name) < at);
+    if (twice !== undefined) throw new Problem(`${file}: two columns are named ${twice}: rename one`);
+    const unknown = numbers.find((name) => !names.includes(name));
+    if (unknown !== undefined)
+      throw new Problem(`--numbers: ${file} has no column ${unknown}; it has: ${shortened(names.join(', '))}`);
+    const typeOf = (name: string) => (numbers.includes(name) ? NUMBERS : (types?.get(name) ?? TEXT));
+    this.all = names.map((name, at) => ({ name, type: typeOf(name), isId: header.ids.has(at) }));
+    this.cellsMin = names.findLastIndex((name) => name !== '') + 1;
+    this.#header = header;
+    this.#known = new Set(header.names.filter((name) => name !== ''));
+    this.#keys = header.names.map((name, at) => `${JSON.stringify(header.ids.has(at) ? bytesOf(names[at]!) : name)}:`);
+    this.decimal = decimal ?? (header.delimiter === ';' ? 'unsure' : 'plain');
+    this.#note = note;
+  }
+
+  /** Concatenated files repeat the header. */
+  isHeader(cells: readonly string[]): boolean {
+    return this.#header.names.every((name, at) => name === trimmed(cells[at] ?? ''));
+  }
+
+  /** Detects the header of a concatenated file with other columns, whose cells would be stored under wrong names. */
+  isOtherHeader(cells: readonly string[]): boolean {
+    const named = new Set(cells.map(trimmed).filter((cell) => this.#known.has(cell)));
+    if (named.size === 0 || this.isHeader(cells)) return false;
+    const [idAt = -1] = this.#header.ids.keys();
+    const id = this.#header.names[idAt] ?? '';
+    const hasId = named.has(id) && (named.size > 1 || trimmed(cells[idAt] ?? '') === id);
+    return hasId || named.size === this.#known.size;
+  }
+
+  read(line: number, cells: readonly string[]): Entry {
+    if (cells.length < this.cellsMin) return { line, error: `the row has ${cells.length} of ${this.cellsMin} cells` };
+    const members: string[] = [];
+    for (const [at, cell] of cells.entries()) {
+      const column = this.all[at];
+      const value = column?.name ? this.#valueOf(line, column, cell) : this.#unnamed(line, at, trimmed(cell));
+      if ('error' in value) return { line, error: `${quoted(cell)} ${value.error}` };
+      if (value.json !== null) members.push(this.#keys[at] + value.json);
+    }
+    return entryOf(line, `{${members.join()}}`);
+  }
+
+  #valueOf(line: number, { name, type, isId }: Column, given: string): CellValue {
+    const cell = isId ? trimmed(given) : given;
+    if (isId && ROUNDED.test(cell)) return { error: 'is a rounded id: export the column as text' };
+    if (isId && TOTAL.test(cell)) return { error: 'is taken for a row of sums, not for an id: remove the row' };
+    if (this.decimal === 'unsure' && !isId && type.types[0] === 'text' && isAmbiguous(cell)) {
+      const cure = `if it means ${cell.replace('.', '')}, give --numbers ${name} --decimal comma`;
+      this.#note(`point in ${name}`, line, `a total takes the point of ${quoted(cell)} for a decimal point; ${cure}`);
+    }
+    const value = valueOf(cell, type, this.decimal);
+    return 'error' in value ? { error: `in the column ${name} ${value.error}` } : value;
+  }
+
+  /** pandas and R write the number of each row into a first column without a name. */
+  #unnamed(line: number, at: number, cell: string): CellValue {
+    if (cell === '') return { json: null };
+    if (at > 0 || !/^\d+$/.test(cell))
+      return { error: `is in column ${at + 1}, which has no name: name it, or quote the cell before` };
+    this.#note('index', line, 'the first column has no name, and is skipped as the numbers of the rows');
+    return { json: null };
+  }
+}
+
+const quoted = (cell: string): string => JSON.stringify(textOf(trimmed(cell)).slice(0, 80));

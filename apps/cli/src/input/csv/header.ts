@@ -1,0 +1,104 @@
+import { countLines } from '../input.ts';
+import { Problem } from '../../shared/terminal.ts';
+import { BYTE_ORDER_MARK, readRow, type Syntax, textOf, trimmed } from './rows.ts';
+
+/** How the header is recognised. */
+export interface HeaderOptions {
+  /** The header is the first row with this column. */
+  readonly idColumn: string;
+  /** Alternatively, the header is the first row with all of these columns, which together form the id. */
+  readonly idParts?: readonly string[];
+  /** Without such a row, the first one below the titles is the header. */
+  readonly allowMissingIds: boolean;
+}
+
+export interface Header extends Syntax {
+  readonly line: number;
+  /** Where it begins and ends in the text. */
+  readonly start: number;
+  readonly end: number;
+  /** The column names, with one character for each byte. */
+  readonly names: readonly string[];
+  /** The id's columns by position, each with the name that was asked for. */
+  readonly ids: ReadonlyMap<number, string>;
+}
+
+/** The header must lie within this many bytes and lines. */
+const HEAD_BYTES = 64 * 1024;
+const HEAD_LINES = 50;
+const DELIMITERS = [',', ';', '\t', '|'];
+
+/**
+ * Finds the header in the beginning of a file, or returns null if more text is needed. `more` says whether more text
+ * follows: `coming` (soon), `later` (as from a pipe that has paused), or `never`.
+ */
+export function findHeader(
+  file: string,
+  head: string,
+  more: 'coming' | 'later' | 'never',
+  options: HeaderOptions,
+): Header | null {
+  const lines = readLines(head.slice(0, HEAD_BYTES), more === 'never' && head.length <= HEAD_BYTES, options);
+  const readings = lines.flat();
+  const withId = readings.find(({ ids }) => ids.size > 0);
+  if (withId !== undefined) return belowTitles(file, withId, readings, options);
+  const isComplete = more === 'never' || head.length >= HEAD_BYTES || lines.length === HEAD_LINES;
+  const mayGuess = isComplete || (more === 'later' && lines.length > 1);
+  if (options.allowMissingIds && mayGuess && lines.length > 0) return firstBelowTitles(lines.map(([best]) => best!));
+  if (!isComplete) return null;
+  const first = textOf(readings[0]?.names.join(', ') ?? '').slice(0, 200);
+  const cure = 'name the column of the ids with --id, or give --allow-missing-ids';
+  throw new Problem(`${file}: no header has the column ${options.idColumn} (the first row is: ${first}); ${cure}`);
+}
+
+/** Reads each non-empty line with every delimiter. The readings with the most cells come first. */
+function readLines(head: string, isLast: boolean, options: HeaderOptions): Header[][] {
+  const lines: Header[][] = [];
+  for (const { 0: text, index: start } of head.matchAll(/^.+/gm)) {
+    if (/^"?(sep=|$)/.test(trimmed(text.replace(BYTE_ORDER_MARK, '')))) continue;
+    const line = 1 + countLines(head.slice(0, start));
+    const readings = DELIMITERS.flatMap((delimiter): Header[] => {
+      const isSpaced = delimiter !== '\t' && text.replace(/"[^"]*"/g, '""').includes(`${delimiter} `);
+      const row = readRow(head, start, { delimiter, isSpaced }, isLast);
+      // With a delimiter other than the file's, the line's quotes appear misplaced.
+      if (typeof row === 'string') return [];
+      const names = row.cells.map(trimmed);
+      return [{ delimiter, isSpaced, line, start, end: row.end, names, ids: idsIn(names.map(textOf), options) }];
+    });
+    if (readings.length > 0) lines.push(readings.sort((a, b) => b.names.length - a.names.length));
+    if (lines.length === HEAD_LINES) break;
+  }
+  return lines;
+}
+
+function idsIn(names: readonly string[], { idColumn, idParts = [] }: HeaderOptions): ReadonlyMap<number, string> {
+  const placeOf = (id: string) => (names.includes(id) ? names.indexOf(id) : names.map(loose).indexOf(loose(id)));
+  const ways = [idParts, [idColumn]].map((ids) => new Map(ids.map((id) => [placeOf(id), id])));
+  return ways.find((places) => places.size > 0 && !places.has(-1)) ?? new Map();
+}
+
+/** Normalises a name, so that `Event ID` matches `event_id`. */
+const loose = (name: string): string => name.toLowerCase().replace(/[\s_-]/g, '');
+
+const filledIn = ({ names }: Header): number => names.filter((name) => name !== '').length;
+
+/** A title is narrower than the table, or stands apart. */
+function belowTitles(file: string, found: Header, readings: readonly Header[], { idColumn }: HeaderOptions): Header {
+  const above = readings.findLast(({ start, delimiter }) => start < found.start && delimiter === found.delimiter);
+  if (above?.line !== found.line - 1 || filledIn(above) < Math.max(2, found.names.length)) return found;
+  const cure = 'remove them, or name the column of the ids with --id';
+  throw new Problem(`${file}:${found.line}: this row names ${idColumn}, but the rows above it look like data: ${cure}`);
+}
+
+/** Without an id to go by, a title is narrower than most rows, and is a single cell or stands apart. */
+function firstBelowTitles(rows: readonly Header[]): Header {
+  const usual = rows.map(filledIn).sort((a, b) => a - b)[rows.length >> 1] ?? 0;
+  const standsApart = (row: Header, next?: Header) =>
+    next !== undefined && (next.line > row.line + 1 || !filledIn(next));
+  const isTitle = (row: Header, at: number) =>
+    filledIn(row) < usual && (filledIn(row) <= 1 || standsApart(row, rows[at + 1])) && !isIndexed(row);
+  return rows.find((row, at) => !isTitle(row, at)) ?? rows[0]!;
+}
+
+/** Returns true for a header with an unnamed column of row numbers and one other column. */
+const isIndexed = ({ names }: Header): boolean => names.length === 2 && names[0] === '' && names[1] !== '';

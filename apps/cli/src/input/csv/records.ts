@@ -1,0 +1,162 @@
+import { setTimeout } from 'node:timers/promises';
+import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
+import type { Decimal } from './cells.ts';
+import { type Column, type ColumnOptions, Columns, type Note } from './columns.ts';
+import { Footer } from './footer.ts';
+import { findHeader, type Header, type HeaderOptions } from './header.ts';
+import { BYTE_ORDER_MARK, readRow, type Row, type Syntax, trimmed } from './rows.ts';
+import { type Chunks, countLines, type Entry } from '../input.ts';
+import { Problem } from '../../shared/terminal.ts';
+
+export interface CsvOptions extends HeaderOptions, ColumnOptions {
+  /** Called with the columns that have names, before the first record. */
+  readonly found?: (line: number, columns: readonly Column[], decimal: Decimal) => void;
+  /** Receives warnings about how the file was read. */
+  readonly warn?: (line: number, text: string) => void;
+}
+
+/**
+ * One object for each row below the header, as soon as the row has arrived. Cells stay text unless the options give
+ * them a type, so that no date, decimal comma or leading zero is misread.
+ */
+export async function* csvRecords(name: string, chunks: Chunks, options: CsvOptions): AsyncGenerator<readonly Entry[]> {
+  const source = new Source(chunks);
+  try {
+    const header = await readHeader(name, source, options);
+    if (header === null) return;
+    const table = new Table(name, header, source.text, options);
+    source.text = source.text.slice(header.end);
+    for (;;) {
+      const { entries, end, broken } = table.take(source.text, source.isOver);
+      if (entries.length > 0) yield entries;
+      if (broken !== undefined) throw broken;
+      if (source.isOver) return;
+      source.text = source.text.slice(end);
+      await source.more();
+    }
+  } finally {
+    source.close();
+  }
+}
+
+/** The text that has arrived and is not read yet, with one character for each byte. */
+class Source {
+  text = '';
+  isOver = false;
+  readonly #chunks: AsyncIterator<Buffer>;
+  #reading: Promise<IteratorResult<Buffer>> | null = null;
+
+  constructor(chunks: Chunks) {
+    this.#chunks = chunks[Symbol.asyncIterator]();
+  }
+
+  async more(): Promise<void> {
+    const next = await this.#next();
+    this.#reading = null;
+    if (next.done) this.isOver = true;
+    else this.text += next.value.toString('latin1');
+  }
+
+  /** Resolves to true if nothing arrives for `ms`. */
+  async pauses(ms: number): Promise<boolean> {
+    const over = new AbortController();
+    const paused = setTimeout(ms, true, { signal: over.signal });
+    return Promise.race([this.#next().then(() => false), paused]).finally(() => over.abort());
+  }
+
+  close(): void {
+    void this.#chunks.return?.().catch(() => {});
+  }
+
+  #next(): Promise<IteratorResult<Buffer>> {
+    return (this.#reading ??= this.#chunks.next());
+  }
+}
+
+/** A pipe may never send the rows that would show that no header has the id. */
+const PAUSE_MS = 250;
+
+/** Returns null if the file is empty. */
+async function readHeader(name: string, source: Source, options: CsvOptions): Promise<Header | null> {
+  for (;;) {
+    await source.more();
+    const { text, isOver } = source;
+    if (isOver && text.replace(BYTE_ORDER_MARK, '').trim() === '') return null;
+    let header = findHeader(name, text, isOver ? 'never' : 'coming', options);
+    if (header === null && options.allowMissingIds && (await source.pauses(PAUSE_MS)))
+      header = findHeader(name, text, 'later', options);
+    if (header !== null) return header;
+  }
+}
+
+const MISQUOTED = 'a quote in this row is misplaced or not closed: write a cell with quotes as "a ""b"" c"';
+const OTHER_HEADER = 'this header differs from the first: give each part as a file of its own';
+const DOUBTS = {
+  joined: 'a cell in quotes spans lines that look like whole rows; they are read as one row',
+  parted: 'a quote is not closed in this row, and is read as text because a whole row follows',
+};
+
+/** The rows below a header. */
+class Table {
+  readonly #name: string;
+  readonly #syntax: Syntax;
+  readonly #columns: Columns;
+  readonly #footer: Footer;
+  readonly #note: Note;
+  #line: number;
+
+  constructor(name: string, header: Header, head: string, options: CsvOptions) {
+    const noted = new Set<string>();
+    this.#note = (topic, line, text) => {
+      if (!noted.has(topic)) options.warn?.(line, text);
+      noted.add(topic);
+    };
+    this.#name = name;
+    this.#columns = new Columns(name, header, options, this.#note);
+    this.#syntax = { delimiter: header.delimiter, isSpaced: header.isSpaced, width: this.#columns.cellsMin };
+    const named = this.#columns.all.filter((column) => column.name !== '');
+    const [idAt] = header.ids.keys();
+    this.#footer = new Footer(idAt, named.length);
+    this.#line = 1 + countLines(head.slice(0, header.end));
+    options.found?.(header.line, named, this.#columns.decimal);
+    if (idAt === undefined && named.some((column) => /^[-\d.,:/T ]*\d$|@/.test(column.name)))
+      this.#note(
+        'header',
+        header.line,
+        'this row is taken for the header, but looks like data; if it is, add a header',
+      );
+  }
+
+  /** Reads the complete rows of the text, which stop at `end`. `broken` says why nothing more can be read. */
+  take(text: string, isLast: boolean): { entries: Entry[]; end: number; broken?: Problem } {
+    const entries: Entry[] = [];
+    let end = 0;
+    const broken = (why: string) => ({
+      entries: [...entries, ...this.#footer.end()],
+      end,
+      broken: new Problem(`${this.#name}:${this.#line}: ${why}; the rest was not read`),
+    });
+    while (end < text.length) {
+      const row = readRow(text, end, this.#syntax, isLast);
+      if (row === 'misquoted') return broken(MISQUOTED);
+      if (row === 'cut') break;
+      if (this.#columns.isOtherHeader(row.cells)) return broken(OTHER_HEADER);
+      entries.push(...this.#entriesOf(row));
+      this.#line += countLines(text.slice(end, row.end));
+      end = row.end;
+    }
+    if (text.length - end > INGEST_BODY_BYTES_MAX)
+      return broken('this row is longer than 16 MiB, or has an open quote');
+    if (isLast) entries.push(...this.#footer.end());
+    return { entries, end };
+  }
+
+  #entriesOf({ cells, doubt }: Row): Entry[] {
+    if (doubt !== undefined) this.#note(doubt, this.#line, DOUBTS[doubt]);
+    if (this.#columns.isHeader(cells)) return this.#footer.end();
+    if (cells.some((cell) => trimmed(cell) !== ''))
+      return this.#footer.pass(this.#columns.read(this.#line, cells), cells);
+    this.#footer.gap();
+    return [];
+  }
+}

@@ -1,0 +1,133 @@
+import { isAscii, isUtf8 } from 'node:buffer';
+import { accessSync, constants, createReadStream, type ReadStream, statSync } from 'node:fs';
+import { pipeline } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+import { isUtf16 } from '@tidemark/kernel';
+import { messageOf, Problem, usage } from '../shared/terminal.ts';
+
+export type Chunks = AsyncIterable<Buffer>;
+
+/** A file or standard input. It is read once, and never held in memory as a whole. */
+export interface Input {
+  readonly name: string;
+  bytes(): Chunks;
+  /** Returns the fraction that has been read, if the size is known. */
+  share(): number | undefined;
+}
+
+/** A record of an input as JSON text, or why it cannot be read. `line` is where it begins. */
+export type Entry = { readonly line: number } & ({ readonly text: string } | { readonly error: string });
+
+const CHUNK_BYTES = 256 * 1024;
+
+/** Checks that the file can be read. `-` is standard input. */
+export function openInput(file: string, errorPrefix = ''): Input {
+  if (file === '-') return { name: 'stdin', bytes: () => process.stdin, share: () => undefined };
+  try {
+    accessSync(file, constants.R_OK);
+    const stats = statSync(file);
+    if (stats.isDirectory()) throw new Error('not a file');
+    let stream: ReadStream | undefined;
+    return {
+      name: file,
+      bytes: () => (stream = createReadStream(file, { highWaterMark: CHUNK_BYTES })),
+      share: () => (stats.size > 0 ? (stream?.bytesRead ?? 0) / stats.size : undefined),
+    };
+  } catch (error) {
+    throw usage(`${errorPrefix}cannot read ${file}: ${messageOf(error)}`);
+  }
+}
+
+/** Formats that are not text, keyed by their first bytes in hex. */
+const NOT_TEXT = {
+  '504b0304': 'a ZIP file or a workbook: unpack it, or save the sheet as CSV',
+  d0cf11e0: 'a workbook: save the sheet as CSV',
+  '50415231': 'a Parquet file: export it as NDJSON',
+  '28b52ffd': 'compressed with zstd: unpack it',
+  fd377a58: 'compressed with xz: unpack it',
+  '425a6839': 'compressed with bzip2: unpack it',
+  fffe0000: 'UTF-32: save it as UTF-8',
+  '0000feff': 'UTF-32: save it as UTF-8',
+};
+
+const kindOf = <T>(head: Buffer, kinds: Readonly<Record<string, T>>): T | undefined =>
+  Object.entries(kinds).find(([hex]) => head.toString('hex', 0, 4).startsWith(hex))?.[1];
+
+/**
+ * The input unpacked, and converted to UTF-8 if it is UTF-16 or has the given encoding. UTF-8 is not validated, so that
+ * a bad record can fail alone.
+ */
+export async function* utf8Of(input: Input, encoding?: string): AsyncGenerator<Buffer> {
+  try {
+    let { head, all } = await peek(input.bytes(), 4);
+    const unpack = kindOf(head, { '1f8b': createGunzip })?.({ chunkSize: CHUNK_BYTES });
+    // Errors reach the reader of the last stream.
+    if (unpack !== undefined) ({ head, all } = await peek(pipeline(all, unpack, () => {}), 4)); // prettier-ignore
+    const other = kindOf(head, NOT_TEXT);
+    if (other !== undefined) throw new Error(`it is ${other}`);
+    const wide = head[0] === 0xfe || head[0] === 0 ? 'utf-16be' : 'utf-16le';
+    const decoder = new TextDecoder(isUtf16(head) ? wide : encoding, { fatal: true });
+    if (decoder.encoding === 'utf-8' || kindOf(head, { efbbbf: true })) return yield* all;
+    const encoded = decoder.encoding.startsWith('utf-16') ? all : unlessUtf8(all, encoding ?? '');
+    for await (const chunk of encoded) yield Buffer.from(decoder.decode(chunk, { stream: true }));
+    yield Buffer.from(decoder.decode());
+  } catch (error) {
+    throw new Problem(`cannot read ${input.name}: ${messageOf(error)}`);
+  }
+}
+
+/**
+ * Text in another encoding is hardly ever valid UTF-8, so the first non-ASCII lines reveal a file that really is UTF-8.
+ */
+async function* unlessUtf8(chunks: Chunks, encoding: string): AsyncGenerator<Buffer> {
+  let held: Buffer | null = Buffer.alloc(0);
+  const check = (bytes: Buffer): void => {
+    if (!isAscii(bytes) && isUtf8(bytes)) throw new Error(`it is UTF-8, not ${encoding}: give it without --encoding`);
+  };
+  for await (const chunk of chunks) {
+    if (held === null || (held.length === 0 && isAscii(chunk))) {
+      yield chunk;
+      continue;
+    }
+    held = Buffer.concat([held, chunk]);
+    // The check covers the bytes up to the end of a line, or, in a very long line, up to the end of a character.
+    const isLong: boolean = held.length >= CHUNK_BYTES;
+    const lines: Buffer = held.subarray(0, 1 + held.findLastIndex((byte) => byte < (isLong ? 0x80 : 0x0e)));
+    if (isAscii(lines) && !isLong) continue;
+    check(lines);
+    yield held;
+    held = null;
+  }
+  if (held === null) return;
+  check(held);
+  yield held;
+}
+
+/** `head` has at least the first `bytes`, if there are as many; `all` still has everything. */
+export async function peek(chunks: Chunks, bytes: number): Promise<{ head: Buffer; all: Chunks }> {
+  const iterator = chunks[Symbol.asyncIterator]();
+  let head = Buffer.alloc(0);
+  while (head.length < bytes) {
+    const next = await iterator.next();
+    if (next.done) break;
+    head = Buffer.concat([head, next.value]);
+  }
+  async function* all() {
+    yield head;
+    yield* { [Symbol.asyncIterator]: () => iterator };
+  }
+  return { head, all: all() };
+}
+
+const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** The readers take each byte for one character, because their syntax is ASCII. This decodes such a record. */
+export function entryOf(line: number, bytes: string): Entry {
+  try {
+    return { line, text: /[\x80-\xff]/.test(bytes) ? strict.decode(Buffer.from(bytes, 'latin1')) : bytes };
+  } catch {
+    return { line, error: 'not UTF-8: save the file as UTF-8, or give its --encoding, such as windows-1252' };
+  }
+}
+
+export const countLines = (text: string): number => text.match(/\r\n?|\n/g)?.length ?? 0;

@@ -1,0 +1,125 @@
+import { type Int64, sayEach, segment, streamRoute } from '../shared/api.ts';
+import { backup } from '../backup/backup.ts';
+import type { Call, Group } from '../shared/command.ts';
+import { targetOf, targetOptions } from '../context/contexts.ts';
+import { giveUp } from './give-up.ts';
+import { move } from './move.ts';
+import { resumeWebhooks } from './resume-webhooks.ts';
+import { complain, EXIT, Problem, say, sayJson, usage, withProgress } from '../shared/terminal.ts';
+
+export const log: Group = {
+  summary: 'back up, recover, move and verify the op log, and see who keeps ops in its database',
+  commands: {
+    readers: {
+      summary: 'list the folds and named readers that retention waits for',
+      options: {
+        'remove NAME': 'remove a fold that is gone; with --stream, a named reader',
+        'stream ID': 'the stream of the reader to remove',
+        ...targetOptions('relay'),
+      },
+      run: readers,
+    },
+    backup: { ...backup, summary: 'the same as tidemark backup', notes: [] },
+    recover: {
+      summary: 'after a restore: take over the archive, repeat erasures, append the ops that only the archive has',
+      options: {
+        'adopt LOG': 'id of the log that wrote the archive, if this log is no copy of it',
+        'skip-missing': 'go on where a segment is missing; a later run appends its ops if it turns up',
+        ...targetOptions('relay'),
+      },
+      notes: [
+        'The original log must be gone: it cannot use the archive afterwards. If this is interrupted, run it again.',
+        'It also looks for every segment that the log lists, by its name; tidemark log verify reads them.',
+        'Exit code 1 also if it has ended, but names a missing segment, or an erased stream that you have to look at.',
+      ],
+      run: recover,
+    },
+    'resume-webhooks': resumeWebhooks,
+    'give-up': giveUp,
+    move,
+    verify: {
+      summary: 'check the ops of these or all streams, in archive and database; the services can keep running',
+      args: '[STREAM...]',
+      options: {
+        views: 'also fold each stream into a temporary file, and compare its documents',
+        repair: 'with --views: rebuild each wrong view, unless an op may be what is damaged',
+        'rate MIB': 'read at most so many MiB a second; default 16',
+      },
+      notes: [
+        'Opens the stores itself: run it with the settings of the relay and the fold-worker.',
+        'Exit codes: 0 all is well or repaired, 1 something is wrong, 2 it could not check everything.',
+      ],
+      run: async (call) => (await import('./verify.ts')).verify(call),
+    },
+  },
+};
+
+interface Held {
+  readonly stream: string;
+  readonly head: Int64;
+  readonly floor: Int64;
+  readonly readers: readonly { kind: string; name: string; through: Int64; until: string | null }[];
+}
+
+async function readers(call: Call): Promise<void> {
+  const { json, values } = call;
+  const { remove, stream } = values;
+  const api = targetOf(call).api('relay');
+  if (remove !== undefined) {
+    // The route is idempotent, and would hide a mistyped name.
+    if (stream !== undefined && !(await hasReader(api.list<Held>('/v1/log/readers', 'streams'), stream, remove)))
+      throw new Problem(`${stream} has no reader ${remove}: nothing was removed; tidemark log readers lists them`);
+    await api.ask(
+      'DELETE',
+      `${stream === undefined ? '/v1/log/folds' : `${streamRoute(stream)}/readers`}/${segment(remove)}`,
+    );
+    return json ? sayJson({ removed: remove }) : say(`${remove} holds no ops any more`);
+  }
+  if (stream !== undefined) throw usage('--stream: needs --remove NAME');
+  const { folds } = await api.ask<{ folds: string[] }>('GET', '/v1/log/readers?limit=1');
+  if (json) sayJson({ folds });
+  else say(`registered folds: ${folds.join(', ') || 'none'}`);
+  await sayEach(api.list<Held>('/v1/log/readers', 'streams'), { json, plural: 'streams' }, (held) => {
+    const holds = held.readers.map(
+      ({ kind, name, through, until }) => `${kind} ${name} above ${through}${until ? ` until ${until}` : ''}`,
+    );
+    return `${held.stream}  floor ${held.floor}  head ${held.head}  ${holds.join(', ') || 'not held'}`;
+  });
+}
+
+async function hasReader(list: AsyncIterable<Held>, stream: string, reader: string): Promise<boolean> {
+  for await (const held of list)
+    if (held.stream === stream) return held.readers.some(({ kind, name }) => kind === 'reader' && name === reader);
+  return false;
+}
+
+type Step = Record<'appended' | 'erased' | 'done' | 'total', number> & {
+  readonly next: string | null;
+  readonly warnings: readonly string[];
+};
+
+async function recover(call: Call): Promise<number> {
+  const api = targetOf(call).api('relay');
+  const query = new URLSearchParams(call.values.adopt === undefined ? {} : { adopt: call.values.adopt });
+  if (call.flags.has('skip-missing')) query.set('skip_missing', 'true');
+  let exitCode: number = EXIT.ok;
+  const sum = { appended: 0, erased: 0 };
+  await withProgress(async (report) => {
+    for (;;) {
+      const { appended, erased, done, total, next, warnings } = await api.ask<Step>('POST', `/v1/log/recover?${query}`);
+      sum.appended += appended;
+      sum.erased += erased;
+      for (const warning of warnings) complain(warning);
+      if (warnings.length > 0) exitCode = EXIT.failed;
+      if (!next) return;
+      report(`${done} of ${total} streams, ${sum.appended} ops appended`, done / total);
+      query.set('after', next);
+    }
+  });
+  if (call.json) sayJson(sum);
+  else {
+    const state = exitCode === EXIT.ok ? 'this log owns the archive' : 'see the warnings about the archive';
+    say(`${state}; ops appended from it: ${sum.appended}, erasures repeated: ${sum.erased}`);
+  }
+  return exitCode;
+}

@@ -1,0 +1,205 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { highest } from '@tidemark/kernel';
+import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
+import { decodePush, encodeOp, encodePage, JsonObject, type Op, readJson, writeJson } from '@tidemark/wire';
+import { type Api, type Int64, segment, streamRoute } from '../shared/api.ts';
+import { type Call, type Command, type Options, wholeOption } from '../shared/command.ts';
+import { targetOf, targetOptions } from '../context/contexts.ts';
+import { type Entry, type Input, openInput, utf8Of } from '../input/input.ts';
+import { jsonRecords } from '../input/json-records.ts';
+import { otherStreams } from '../reading/notes.ts';
+import { lineOf, linesWithSeqs } from '../reading/op-lines.ts';
+import { wantsColumns } from '../reading/printer.ts';
+import { complain, flush, messageOf, Problem, say, sayAll, sayJson, usage, withProgress } from '../shared/terminal.ts';
+
+export const push: Command = {
+  summary: 'append the ops of a file or of standard input to a stream',
+  args: 'STREAM [FILE]',
+  options: { 'encoding NAME': 'such as windows-1252; default UTF-8', ...targetOptions('relay') },
+  notes: [
+    'It reads one op per line, as pull --json prints them, an array of ops, or {"ops":[...]}. An op looks like this:',
+    '  {"envelope_version":1,"op_id":"first","lamport":1,"site":1,"domain":"todo","target_kind":"item","target_id":"flour",',
+    '   "field":"title","op_type":"set","value":"Order 2 kg","author":"mira","wall_clock":""}',
+    'It stops at the first bad op, so that none overtakes another. Run it again at any time: an op_id is stored once.',
+  ],
+  run: pushInput,
+};
+
+const READING: Options = {
+  'limit N': 'stop after this many ops',
+  columns: 'print seq and time first also into a pipe, which otherwise gets the op id',
+  pages: 'print {"ops":[...],"next":SEQ} per line, for programs that keep the cursor',
+  ...targetOptions('relay'),
+};
+
+export const pull: Command = {
+  summary: 'print the ops of a stream',
+  args: 'STREAM',
+  options: { 'since SEQ': 'begin after this seq; default 0', ...READING },
+  notes: ['Example: tidemark pull 0.events --since 100 --limit 10'],
+  run: (call) => print(call, { follow: false }),
+};
+
+export const tail: Command = {
+  summary: 'print the last ops of a stream, and new ones as they arrive, until Ctrl-C',
+  args: 'STREAM',
+  options: {
+    'last N': 'begin this many seqs before the head; default 10',
+    'since SEQ': 'or after this seq',
+    ...READING,
+  },
+  notes: ['If the relay goes away, it waits and continues where it was.', 'Example: tidemark tail 0.events --last 3'],
+  run: (call) => print(call, { follow: true }),
+};
+
+const PAGE_OPS = 1000n;
+const RECONNECT_MS = 1000;
+
+async function streamOf(call: Call) {
+  const [stream] = call.args;
+  if (stream === undefined) throw usage('give a stream, such as 0.events; tidemark status lists them');
+  segment(stream);
+  const api = targetOf(call).api('relay');
+  // A wrong address is reported at once, and not after the retries of the client.
+  await api.send('GET', '/livez');
+  return { stream, api };
+}
+
+async function pushInput(call: Call): Promise<void> {
+  if (call.args.length < 2 && process.stdin.isTTY) throw usage('push: give a stream and a file; see --help');
+  const input = openInput(call.args[1] ?? '-');
+  const { stream, api } = await streamOf(call);
+  const relay = connectRelay(api.connection);
+  let [pushed, repeated, seq] = [0, 0, 0n];
+  await withProgress(async (report) => {
+    for await (const batch of opsIn(input, call.values.encoding)) {
+      report(`${pushed} ops`, input.share());
+      const outcome = await relay.push(stream, batch.ops);
+      pushed += outcome.stored;
+      repeated += outcome.repeated ?? 0;
+      if (outcome.highestSeq !== null && outcome.highestSeq > seq) seq = outcome.highestSeq;
+      if (outcome.kind === 'pushed') continue;
+      const state = outcome.kind === 'interrupted' && outcome.unknown > 0 ? `${outcome.unknown} may be` : 'none is';
+      const place = `${input.name}:${batch.lines[outcome.stored]}`;
+      throw api.failure(outcome.error, `of the ops from ${place} on, ${state} stored; pushing again is safe`);
+    }
+  }).finally(() => {
+    if (call.json) sayJson({ stream, pushed, repeated, seq });
+    else say(`${pushed} ops pushed to ${stream}, ${repeated} of them stored before; highest seq ${seq}`);
+  });
+  if (pushed === 0) throw new Problem(`no ops in ${input.name}`);
+}
+
+/** Yields everything before the first bad op, and then throws. */
+async function* opsIn(input: Input, encoding: string | undefined): AsyncGenerator<{ ops: Op[]; lines: number[] }> {
+  for await (const entries of jsonRecords(input.name, utf8Of(input, encoding))) {
+    const batch = { ops: [] as Op[], lines: [] as number[] };
+    for (const entry of entries) {
+      try {
+        for (const text of opTexts(entry)) {
+          batch.ops.push(...decodePush(Buffer.from(`{"ops":[${text}]}`)));
+          batch.lines.push(entry.line);
+        }
+      } catch (error) {
+        yield batch;
+        const why = messageOf(error).replace(/ops\[0\](\.|: )?/, '');
+        throw new Problem(`${input.name}:${entry.line}: ${why}; this op and those after it were not sent`);
+      }
+    }
+    yield batch;
+  }
+}
+
+/** A record is an op, or the body of a push or pull. */
+function opTexts(entry: Entry): string[] {
+  if ('error' in entry) throw new Error(entry.error);
+  const members = entry.text.includes('"ops"') ? (readJson(entry.text) as JsonObject).members : null;
+  const ops = members?.has('op_id') ? null : members?.get('ops');
+  return Array.isArray(ops) ? ops.map((op) => writeJson(op)) : [entry.text];
+}
+
+async function print(call: Call, { follow }: { follow: boolean }): Promise<void> {
+  const [since, last, limit] = [wholeOption(call, 'since'), wholeOption(call, 'last'), wholeOption(call, 'limit', 1n)];
+  if (since !== undefined && last !== undefined) throw usage('give --since or --last, not both');
+  const { stream, api } = await streamOf(call);
+  let [cursor, count] = [since ?? 0n, 0n];
+  if (cursor > 0n) {
+    // The relay would respond as if nothing were new, and the ops up to the cursor would never be printed.
+    const head = await api.head(stream);
+    if (cursor > head && (head === 0n || !(await isBase(api, stream, cursor))))
+      throw new Problem(
+        `--since: ${stream} ends at seq ${head}: check its name; if it was erased or restored, begin at 0`,
+      );
+  }
+  if (follow && since === undefined) cursor = await beforeLast(api, stream, last ?? 10n);
+  if (follow && cursor === 0n) await sayIfUnknown(call, api, stream);
+  const relay = connectRelay({ ...api.connection, ...(follow && { retry: { attemptsMax: 1 } }) });
+  const nextPage = async (): Promise<Page | void> => {
+    const options = { limit: Number(limit !== undefined && limit - count < PAGE_OPS ? limit - count : PAGE_OPS) };
+    return (await (follow ? relay.tail(stream, cursor, options) : relay.pages(stream, cursor, options)).next()).value;
+  };
+  // Without an answer the seqs of the page are shown as unknown, and the next page reports the failure.
+  const probe = (after: bigint, most: number) =>
+    relay
+      .pages(stream, after, { limit: most })
+      .next()
+      .then(({ value }) => value)
+      .catch(() => undefined);
+  await withProgress(async (report) => {
+    while (count !== limit) {
+      const page = await (follow ? patiently(nextPage) : nextPage()).catch((error: unknown) => {
+        throw error instanceof ServiceError ? api.failure(error, `printed through seq ${cursor}`) : error;
+      });
+      if (page === undefined) break;
+      if (call.flags.has('pages')) say(encodePage(page.ops, page.next).toString());
+      else if (wantsColumns(call)) sayAll(await linesWithSeqs(page, cursor, probe));
+      else sayAll(page.ops.map(call.json ? encodeOp : lineOf));
+      if (!(await flush())) return;
+      [cursor, count] = [page.next, count + BigInt(page.ops.length)];
+      if (!follow) report(`${count} ops`);
+    }
+    complain(`${count} ops; continue with --since ${cursor}`);
+  });
+  if (!follow && cursor === 0n) await sayIfUnknown(call, api, stream);
+}
+
+/** After a restore the watermark of an idle stream is the base of the new timeline, far above its head. */
+async function isBase(api: Api, stream: string, cursor: bigint): Promise<boolean> {
+  const answer = await api.send('GET', `${streamRoute(stream)}/head`);
+  if (answer.status !== 200) return false;
+  const { bases = [] } = api.jsonOf<{ bases?: Int64[] }>(answer);
+  return bases.map(BigInt).includes(cursor);
+}
+
+/** The relay treats a mistyped name like a stream without ops. Programs that poll are spared the listing of streams. */
+async function sayIfUnknown({ json, flags }: Call, api: Api, stream: string): Promise<void> {
+  if (json || flags.has('pages')) return;
+  const head = await api.head(stream).catch(() => null);
+  if (head === 0n) complain(`${stream} has never had an op; ${await otherStreams(api, stream)}`);
+}
+
+/** The cursor before the last `count` seqs of a stream, without those that a restore has skipped. */
+async function beforeLast(api: Api, stream: string, count: bigint): Promise<bigint> {
+  let cursor = (await api.head(stream)) - count;
+  while (count > 0n && cursor > 0n) {
+    // For a cursor within a jump, the relay reports the seq before the jump. The first op is the one after the jump.
+    const answer = await api.send('GET', `/streams/${segment(stream)}/ops?since=${cursor}&limit=1`);
+    const before = answer.headers.get('tidemark-lost-after');
+    if (answer.status !== 200 || before === null) return cursor;
+    const skipped = BigInt(api.jsonOf<{ next: Int64 }>(answer).next) - 1n - cursor;
+    cursor = BigInt(before) - highest(0n, skipped);
+  }
+  return highest(0n, cursor);
+}
+
+async function patiently<T>(work: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await work();
+    } catch (error) {
+      if (!(error instanceof ServiceError && error.transient)) throw error;
+      if (attempt === 1) complain(`relay: ${error.message}; trying again until it responds`);
+      await sleep(error.retryAfterMs ?? RECONNECT_MS);
+    }
+  }
+}

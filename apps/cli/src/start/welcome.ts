@@ -1,0 +1,92 @@
+import { tablesFolderOf, withStoreDefaults } from '@tidemark/service-kit/store-defaults';
+import { streamName } from '@tidemark/wire';
+import { CONSOLE, type Listener, localUrl, SERVICES } from '../shared/addresses.ts';
+import type { Call } from '../shared/command.ts';
+import { ENV_FILE } from '../shared/config.ts';
+import { quoted } from '../health/findings.ts';
+import { sayAll, sayJson, sayTable } from '../shared/terminal.ts';
+
+interface Table {
+  readonly tenant: string;
+  readonly name: string;
+  /** True if the table is like the default table of services without a folder, so that the example event fits it. */
+  readonly takesHello: boolean;
+}
+
+const TABLES_SHOWN = 10;
+
+/** What `start` prints when the services are ready. */
+export async function welcome(
+  { json, host }: Call,
+  env: NodeJS.ProcessEnv,
+  services: readonly Listener[],
+): Promise<void> {
+  const [data, reducers] = [withStoreDefaults(env).TIDEMARK_DATA, env.FOLD_REDUCERS || null];
+  const folder = tablesFolderOf(env)?.folder ?? null;
+  const urlOf = (one: Listener) => localUrl(one, env) + (one === CONSOLE ? (env.CONSOLE_PATH ?? '') : '');
+  const urls = services.map((one) => [one.app, urlOf(one)] as const);
+  if (json) {
+    const files = { reducers, tables: folder, env_file: host.envFile ? ENV_FILE : null };
+    return sayJson({ pid: process.pid, urls: Object.fromEntries(urls), data, logs: `${data}/logs`, ...files });
+  }
+  const tables = folder === null ? [{ tenant: '0', name: 'events', takesHello: true }] : await tablesIn(folder);
+  const streams = tables.slice(0, TABLES_SHOWN).map(({ tenant, name }) => streamName(tenant, name));
+  const listed = `${streams.join(', ') || 'none'}${tables.length > TABLES_SHOWN ? ', ...' : ''}`;
+  const command = host.isScript ? 'npx tidemark' : 'tidemark';
+  const tokenCommand = host.isScript ? 'npm run token --' : 'tidemark token';
+  const examples = tables.some(({ takesHello }) => takesHello)
+    ? helloLines(env, tokenCommand)
+    : tableLines(command, tables);
+  sayTable(urls);
+  sayAll([
+    `data in ${data}, logs in ${data}/logs; Ctrl-C stops`,
+    folder === null
+      ? `one table, events; for more: ${command} table add NAME`
+      : `tables in ${folder}, where changes need no restart: ${listed}`,
+    `folds events ${reducers ? `and what ${reducers} declares` : 'and every op of the type "set"'}`,
+    '',
+    'Try:',
+    ...examples.map((line) => `  ${line}`),
+  ]);
+}
+
+/** Returns the tables that ingest serves. An invalid file stops all tables of its tenant. */
+async function tablesIn(folder: string): Promise<Table[]> {
+  const { LENIENT_RULES, parseTenant, settingsFolder } = await import('@tidemark/tables/files');
+  return [...(await settingsFolder(folder).read())].flatMap(([tenant, files]) => {
+    const parsed = parseTenant(tenant, files, LENIENT_RULES);
+    return [...(parsed.kind === 'good' ? parsed.settings.tables.values() : [])].map((table) => {
+      const { name, idField, entity, retentionMs, written } = table;
+      const isPlain = idField.text === 'event_id' && entity === null && retentionMs === 0 && written.schema === 'null';
+      return { tenant, name, takesHello: tenant === '0' && name === 'events' && isPlain };
+    });
+  });
+}
+
+function tableLines(command: string, [first]: readonly Table[]): string[] {
+  if (first === undefined) return [`${command} table add NAME --from FILE`, `${command} doctor`];
+  const { tenant, name } = first;
+  return [
+    `${command} ingest FILE --table ${quoted(name)}${tenant === '0' ? '' : ` --tenant ${tenant}`} --wait`,
+    `${command} documents ${quoted(streamName(tenant, name))}`,
+  ];
+}
+
+/**
+ * What ingest returns in Tidemark-Op. The second command waits for this op, so that all lines can be pasted at once.
+ */
+const HELLO_OP = 'd74ea5078f119ad07eac64c0e60819e2';
+
+function helloLines(env: NodeJS.ProcessEnv, tokenCommand: string): string[] {
+  const [relay, ingest, fold] = Object.values(SERVICES).map((service) => localUrl(service, env));
+  const auth = env.TIDEMARK_AUTH;
+  const asked = auth === 'tokens' || auth === 'jwt';
+  const make = auth === 'tokens' ? `: ${tokenCommand} add --name me --tenants 0` : '';
+  const curl = asked ? 'curl -s -H "authorization: Bearer $TOKEN"' : 'curl -s';
+  return [
+    ...(asked ? [`TOKEN=...  # a token that may read and write tenant 0${make}`] : []),
+    `${curl} '${ingest}/v1/ingest?table=events' -w '\\n' -H 'content-type: application/json' -d '{"event_id":"hello-1","text":"first"}'`,
+    `${curl} '${fold}/v1/streams/0.events/documents/events/hello-1?min_op=${HELLO_OP}&wait=10' -w '\\n'`,
+    `${curl} '${relay}/streams/0.events/ops?since=0' -w '\\n'`,
+  ];
+}

@@ -1,0 +1,75 @@
+import { ALL_SERVICES, SERVICES } from '../shared/addresses.ts';
+import { type Command, wholeOption } from '../shared/command.ts';
+import { apisOf, targetOptions } from '../context/contexts.ts';
+import { judgeTables, notFolded } from '../health/findings.ts';
+import { type Health, sum, type Survey, survey } from '../health/survey.ts';
+import { complain, EXIT, say, sayJson, sayTable, shortened, withProgress } from '../shared/terminal.ts';
+
+export const status: Command = {
+  summary: 'show services, rejects, queues and streams with head, lag and parked ops on one screen',
+  options: { 'rows N': 'rows of each table; default 10, and --json has all', ...targetOptions(...ALL_SERVICES) },
+  notes: ['What needs attention comes first. With tokens it needs the right observe on all tenants and streams.'],
+  async run(call) {
+    const rows = Number(wholeOption(call, 'rows') ?? 10n);
+    const { apis } = apisOf(call);
+    const found = await withProgress((report) => survey(apis, report));
+    const { gaps, ...parts } = found;
+    const errors = [
+      ...found.services.flatMap(({ error }) => error ?? []),
+      ...gaps.map(({ service, problem }) => `${SERVICES[service].app}: ${problem.message}`),
+    ];
+    if (call.json) sayJson({ totals: totalsOf(found), ...parts, errors });
+    else show(found, rows);
+    errors.forEach(complain);
+    return found.services.some((one) => stateOf(one) !== 'ready') ? EXIT.unavailable : gaps[0]?.problem.exitCode;
+  },
+};
+
+function totalsOf({ queues, streams }: Survey) {
+  // A view that is ahead of its log must not hide the lag of others.
+  const total = (key: 'lag' | 'parked') =>
+    streams?.every((one) => one[key] !== null)
+      ? sum(streams.map((one) => one[key] ?? 0).filter((count) => count > 0))
+      : null;
+  return {
+    streams: streams?.length ?? null,
+    queued: queues && sum(queues.map(({ messages }) => messages)),
+    lag: total('lag'),
+    parked: total('parked'),
+    dead_letters: queues && sum(queues.map(({ dead_letters }) => dead_letters)),
+  };
+}
+
+function stateOf({ status, checks }: Health): string {
+  const failing = Object.keys(checks).filter((name) => checks[name] !== 'ok');
+  return `${status === 'ok' ? 'ready' : status}${failing.length > 0 ? `, failing: ${failing.join(', ')}` : ''}`;
+}
+
+function show(found: Survey, rowsMax: number): void {
+  const table = (header: string[], rows: (string | number | bigint)[][] = []) => {
+    if (rows.length > 0) sayTable([[], header, ...rows.slice(0, rowsMax)]);
+    if (rows.length > rowsMax) say(`... and ${rows.length - rowsMax} more (--rows)`);
+  };
+  sayTable(found.services.map((one) => [SERVICES[one.service].app, one.url, stateOf(one)]));
+  const totals = Object.entries(totalsOf(found)).map(([name, count]) => `${name.replace('_', ' ')} ${count ?? '?'}`);
+  ['', totals.join(', ')].forEach(say);
+  table(
+    ['REJECTED RECORDS', 'COUNT', 'LAST REASON'],
+    found.rejects?.map((one) => [one.stream, one.count ?? '?', shortened(one.error ?? '? (needs the right read)')]),
+  );
+  table(
+    ['TENANT', 'QUEUED', 'OLDEST', 'DEAD LETTERS'],
+    found.queues
+      ?.toSorted((a, b) => Number(b.dead_letters) - Number(a.dead_letters) || b.oldest_ms - a.oldest_ms)
+      .map((one) => [one.tenant, one.messages, `${Math.round(one.oldest_ms / 1000)} s`, one.dead_letters]),
+  );
+  table(
+    ['STREAM', 'HEAD', 'FOLDED', 'LAG', 'PARKED'],
+    found.streams?.map((one) => [one.stream, one.head, one.folded_through ?? '?', one.lag ?? '?', one.parked ?? '?']),
+  );
+  const findings = [...judgeTables(found.table_files), ...(found.worker === null ? [] : notFolded(found.worker))];
+  const named = findings.filter(({ level }) => level !== 'ok').map(({ what }) => what);
+  const others = found.services.flatMap(({ warnings }) => warnings).length + (found.worker?.stuck.length ?? 0);
+  const notes = named.length + others;
+  if (notes > 0) ['', ...named.slice(0, rowsMax), `${notes} warnings: run tidemark doctor`].forEach(say);
+}

@@ -1,0 +1,32 @@
+import { standInClient } from '@tidemark/stores/maintenance';
+import type { Command } from '../shared/command.ts';
+import { EXIT, Problem, say, sayJson, usage } from '../shared/terminal.ts';
+
+export const tables: Command = {
+  summary: 'create the DynamoDB tables of the services on DynamoDB Local or another stand-in',
+  options: { 'endpoint URL': 'such as http://127.0.0.1:8000; default DYNAMODB_ENDPOINT' },
+  notes: [
+    'For tables of events, with their schemas and totals, see tidemark table.',
+    'Existing tables are not changed. The names come from the settings of the services, such as RELAY_DYNAMODB_TABLE.',
+    'On AWS, create the tables with your deployment. docker/aws has templates for Terraform and CloudFormation;',
+    'in a checkout, npm run tables -- --templates FOLDER generates them.',
+  ],
+  async run({ values: { endpoint = process.env.DYNAMODB_ENDPOINT }, json }) {
+    if (!endpoint) throw usage('give --endpoint, or set DYNAMODB_ENDPOINT; for tables of events see tidemark table');
+    if (!/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint))
+      throw usage(`--endpoint: must be a URL such as http://127.0.0.1:8000, not ${endpoint}`);
+    const { createAllTables } = await import('../wiring.ts');
+    const client = await standInClient(endpoint, process.env);
+    try {
+      for await (const made of createAllTables(client, process.env)) {
+        if (json) sayJson(made);
+        else say(made.stream ? `${made.table}: its stream` : made.table);
+      }
+    } catch (error) {
+      const { name, message, code } = error as NodeJS.ErrnoException;
+      throw new Problem(`${endpoint}: ${name}: ${message || code}`, code ? EXIT.unavailable : EXIT.failed);
+    } finally {
+      client.destroy();
+    }
+  },
+};
