@@ -417,7 +417,7 @@ export interface MarkNotes {
   /** Missing if there were no late ops. */
   readonly late?: LateOps;
   /** It has ops that a restore of the log has lost, or its totals lack an op that came late. It is to be replaced. */
-  readonly hasLostOps?: true;
+  readonly needsRebuild?: true;
   /** The epoch began after this seq, because the stream was erased through it. It has nothing of those ops. */
   readonly erasedThrough?: bigint;
   /** Seqs that a worker is about to skip. Its totals may pass them before it saves the watermark that says so. */

@@ -139,7 +139,7 @@ export class ChangePages {
     const base = mark === null ? 0n : (timelines?.base ?? 0n);
     // After a restore a view is compared with the log when its mark passes the base (LIF-14).
     const isInDoubt =
-      shown.through < base || (mark?.notes?.hasLostOps && (await awaitsRebuild(opStore, topic.stream, mark)));
+      shown.through < base || (mark?.notes?.needsRebuild && (await awaitsRebuild(opStore, topic.stream, mark)));
     if (isInDoubt || (await totals?.isAwaited(topic.stream, topic.kind, mark)))
       return { isReset: since === null, documents: [], removed: [], next: since ?? NOT_BEGUN };
     // A subscriber from before the restore may have lost ops that the view, a copy itself, never had.

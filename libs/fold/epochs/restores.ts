@@ -73,7 +73,7 @@ async function rebuild(
   const what = 'the view has ops that the restored log lacks';
   const start = await rebuildStart(opStore, stream, mark);
   if (start === null) return log.warn(fields, `${what}, and cannot be rebuilt: ops were removed from the log`);
-  if (!(await saver.noteLostOps(stream, epoch))) return;
+  if (!(await saver.noteNeedsRebuild(stream, epoch))) return;
   // This matters if the epoch is itself a build. Any other build is compared when it reaches the jump.
   await views.abandonBuild(stream, epoch);
   await views.startBuild(stream, revisions, start);
@@ -87,7 +87,7 @@ export async function awaitsRebuild(
   stream: string,
   mark: StoredMark,
 ): Promise<boolean> {
-  return mark.notes?.hasLostOps === true && (await rebuildStart(opStore, stream, mark)) !== null;
+  return mark.notes?.needsRebuild === true && (await rebuildStart(opStore, stream, mark)) !== null;
 }
 
 /** How many seqs above the mark are in jumps, and so are no lag. */

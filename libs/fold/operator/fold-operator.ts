@@ -216,9 +216,9 @@ export class FoldOperator {
   async #recount(stream: string): Promise<void> {
     const { opStore, views, worker } = this.#options;
     const build = await views.build(stream);
-    if (build !== null) await this.#saver.noteLostOps(stream, build.epoch);
+    if (build !== null) await this.#saver.noteNeedsRebuild(stream, build.epoch);
     const shown = await views.mark(stream);
-    if (shown === null || !(await this.#saver.noteLostOps(stream, shown.epoch))) return;
+    if (shown === null || !(await this.#saver.noteNeedsRebuild(stream, shown.epoch))) return;
     const start = await rebuildStart(opStore, stream, shown);
     if (start !== null) await views.startBuild(stream, shown.revisions, start);
     await worker.look(stream);

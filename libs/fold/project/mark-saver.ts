@@ -107,7 +107,7 @@ export class MarkSaver {
     const passed = passedWithoutProof(noted);
     const isWrong = await totals.hasLateOps(stream, passed, counted);
     const open = withSkipping(notes, declared, without(unproved(counted, passed), counted.skipped));
-    const saved = await this.#replace(stream, noted, counted, isWrong ? withLostOps(open, declared) : open);
+    const saved = await this.#replace(stream, noted, counted, isWrong ? withNeedsRebuild(open, declared) : open);
     if (saved !== null) totals.saved(stream, saved, counting);
     return saved;
   }
@@ -150,8 +150,8 @@ export class MarkSaver {
   }
 
   /** Notes that the epoch has ops which the log has lost, or lacks some in its totals. False if it is retired. */
-  noteLostOps(stream: string, epoch: number): Promise<boolean> {
-    return this.#note(stream, epoch, (notes) => withLostOps(notes, this.#options.declared));
+  noteNeedsRebuild(stream: string, epoch: number): Promise<boolean> {
+    return this.#note(stream, epoch, (notes) => withNeedsRebuild(notes, this.#options.declared));
   }
 
   async #note(stream: string, epoch: number, change: (notes?: MarkNotes) => MarkNotes | undefined): Promise<boolean> {
@@ -176,8 +176,8 @@ export class MarkSaver {
   }
 }
 
-function withLostOps(notes: MarkNotes | undefined, declared: MarkNotes['declared']): MarkNotes {
-  return { notFolded: new Map(), declared, ...notes, hasLostOps: true };
+function withNeedsRebuild(notes: MarkNotes | undefined, declared: MarkNotes['declared']): MarkNotes {
+  return { notFolded: new Map(), declared, ...notes, needsRebuild: true };
 }
 
 function withSkipping(
@@ -223,7 +223,7 @@ export function withNotes(
   const declared = new Map([...ours, ...(notes?.declared ?? [])]);
   const { count, seqs } = notes?.late ?? { count: 0, seqs: [] };
   const allLate = { count: count + late.length, seqs: [...seqs, ...late].slice(-LATE_MAX) };
-  const isNoted = notes?.hasLostOps === true || notes?.erasedThrough !== undefined || notes?.skipping !== undefined;
+  const isNoted = notes?.needsRebuild === true || notes?.erasedThrough !== undefined || notes?.skipping !== undefined;
   if (notFolded.size + declared.size + allLate.count === 0 && !isNoted) return undefined;
   return { ...notes, notFolded, declared, ...(allLate.count > 0 && { late: allLate }) };
 }

@@ -274,7 +274,7 @@ export class StreamProjector {
   async #foldShown(stream: string, recent: RecentStream, { head, holes, signal }: StreamTurn): Promise<StreamProgress> {
     const turn = { head, holes, signal, ...(await this.#pagesOf(stream, head - recent.mark.watermark.foldedThrough)) };
     const { kind, mark, ops } = await this.#shown.advance(stream, recent.mark, turn);
-    if (mark.notes?.hasLostOps && !recent.mark.notes?.hasLostOps) recent.checkAtMs = -Infinity;
+    if (mark.notes?.needsRebuild && !recent.mark.notes?.needsRebuild) recent.checkAtMs = -Infinity;
     if (without(mark.watermark.skipped, recent.mark.watermark.skipped).length > 0) {
       recent.skippedAtMs = this.#options.clock.monotonic();
       recent.checkAtMs = Math.min(recent.checkAtMs, recent.skippedAtMs + FIRST_CHECK_MS);

@@ -171,7 +171,7 @@ function lackOf(mark: StoredMark): string | null {
   if (namesIn(mark).length === 0) return null;
   if (watermark.floor > 0n)
     return `the totals lack events up to seq ${watermark.floor}, which were deleted before they were counted; run tidemark erase and import them again`;
-  if (notes?.hasLostOps)
+  if (notes?.needsRebuild)
     return 'the totals lack an event that came late, or have one that a restore lost; they are being rebuilt, unless ops were deleted from the log';
   return null;
 }

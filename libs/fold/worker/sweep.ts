@@ -219,5 +219,5 @@ export function needsTurn({ stream, mark, build }: Standing, head: bigint, wante
 
 /** Whether the epoch is to be replaced. */
 export function isOutdated(stream: string, mark: StoredMark, wanted: StreamRevisions): boolean {
-  return wanted.order(stream, mark.revisions) === 'newer' || mark.notes?.hasLostOps === true;
+  return wanted.order(stream, mark.revisions) === 'newer' || mark.notes?.needsRebuild === true;
 }

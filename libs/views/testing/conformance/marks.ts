@@ -229,7 +229,7 @@ export const markCases: readonly ConformanceCase<ViewsHarness>[] = [
         ]),
         declared: new Map([['event', 'a1b2']]),
         late: { count: 1000, seqs: [2n ** 53n + 1n, 7n] },
-        hasLostOps: true,
+        needsRebuild: true,
       };
       await views.saveMark(STREAM, EPOCH, NOTHING_FOLDED, 0, REVISIONS, notes);
       deepEqual((await views.mark(STREAM))?.notes, notes);

@@ -82,7 +82,8 @@ export async function problemOfTotals(
 export function admitsLateOps({ watermark, notes }: StoredMark, ops: ReadonlyMap<bigint, Op>): boolean {
   const passed = [...watermark.skipped, ...(notes?.skipping ?? [])];
   return (
-    notes?.hasLostOps === true || [...ops.keys()].some((seq) => passed.some(({ from, to }) => from <= seq && seq <= to))
+    notes?.needsRebuild === true ||
+    [...ops.keys()].some((seq) => passed.some(({ from, to }) => from <= seq && seq <= to))
   );
 }
 
