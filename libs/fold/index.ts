@@ -18,7 +18,7 @@ export { FoldWorker, type FoldWorkerOptions } from './worker/fold-worker.ts';
 export { type OpWaited, waitForOp } from './read/mark-watch.ts';
 export { ReducedRules } from './move/cell-rules.ts';
 export { moveViews } from './move/move-views.ts';
-export { rebuildStart } from './epochs/rebuild-start.ts';
+export { canRebuild } from './epochs/rebuilds.ts';
 export type { IndexedField, LoadedReducers } from './reducers/compile.ts';
 export type { Declaration } from './reducers/declaration.ts';
 export { eventReducer } from './reducers/event-reducer.ts';

@@ -12,7 +12,8 @@ import {
 import { quoteJson } from '@tidemark/wire';
 import { deletedLamportOf, deletedMember, documentMembers } from '../read/documents.ts';
 import { type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
-import { awaitsRebuild, type FoldTimelines } from '../epochs/restores.ts';
+import { canRebuild } from '../epochs/rebuilds.ts';
+import type { FoldTimelines } from '../epochs/restores.ts';
 import type { TotalsNotices } from '../totals/notices.ts';
 import { hasReducersOf } from '../totals/revisions.ts';
 import { OpDigests } from './op-digests.ts';
@@ -139,7 +140,7 @@ export class ChangePages {
     const base = mark === null ? 0n : (timelines?.base ?? 0n);
     // After a restore a view is compared with the log when its mark passes the base (LIF-14).
     const isInDoubt =
-      shown.through < base || (mark?.notes?.needsRebuild && (await awaitsRebuild(opStore, topic.stream, mark)));
+      shown.through < base || (mark?.notes?.needsRebuild && (await canRebuild(opStore, topic.stream, mark)));
     if (isInDoubt || (await totals?.isAwaited(topic.stream, topic.kind, mark)))
       return { isReset: since === null, documents: [], removed: [], next: since ?? NOT_BEGUN };
     // A subscriber from before the restore may have lost ops that the view, a copy itself, never had.

@@ -1,23 +1,16 @@
-import type { OpStore } from '@tidemark/op-store';
-import type { StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
+import type { OpStore } from '@tidemark/op-store';
+import type { SeqRange, StoredMark } from '@tidemark/views';
 import type { EpochProjector } from '../project/epoch-projector.ts';
-import { erasedThrough, rebuildStart } from './rebuild-start.ts';
-import { compareRevisions } from '../reducers/reducer.ts';
-import type { FoldMetrics } from '../worker/report.ts';
-import { totalsOf } from '../totals/epoch-totals.ts';
-import { type StreamRevisions, shownRevisions } from '../totals/revisions.ts';
-import { knowsSeqs } from '../project/watermark.ts';
+import type { HoleProjector } from '../project/holes.ts';
+import type { Rebuilds } from './rebuilds.ts';
 
 export interface BuildProjectorOptions {
   readonly opStore: OpStore;
-  readonly views: Views;
+  readonly rebuilds: Rebuilds;
   readonly epochs: EpochProjector;
-  readonly wanted: StreamRevisions;
-  readonly log: Pick<Logger, 'info' | 'warn'>;
-  readonly metrics: FoldMetrics;
-  /** Called with the mark of an epoch that has just become the shown one. */
-  readonly onSwitched: (stream: string, mark: StoredMark) => void;
+  readonly holes: HoleProjector;
+  readonly log: Pick<Logger, 'warn'>;
 }
 
 /**
@@ -25,10 +18,9 @@ export interface BuildProjectorOptions {
  * ops were removed from the log. `more`: the turn's pages are used up. `held`: it waits for missing ops. `switched`: it
  * is the shown epoch now.
  */
-export interface BuildProgress {
-  readonly kind: 'none' | 'others' | 'refused' | 'more' | 'held' | 'switched';
-  readonly ops: number;
-}
+export type BuildProgress =
+  | { readonly kind: 'none' | 'others' | 'refused' | 'more' | 'held'; readonly ops: number }
+  | { readonly kind: 'switched'; readonly ops: number; readonly mark: StoredMark };
 
 const PAGES_PER_TURN = 4;
 
@@ -46,103 +38,37 @@ export class BuildProjector {
     this.#options = options;
   }
 
-  /** A bounded part of the work. `starts`: start a build if there is none. */
-  async fold(stream: string, starts: boolean, signal?: AbortSignal): Promise<BuildProgress> {
+  /** A bounded part of the work. Starts a build if one is due. */
+  async fold(stream: string, signal?: AbortSignal): Promise<BuildProgress> {
     if (this.#busy.has(stream)) return { kind: 'more', ops: 0 };
     this.#busy.add(stream);
     try {
-      const found = await this.#current(stream);
-      if (found === 'others') return { kind: 'others', ops: 0 };
-      if (found === null && !starts) return { kind: 'none', ops: 0 };
-      const build = found ?? (await this.#start(stream));
-      if (build === 'refused') return { kind: 'refused', ops: 0 };
-      if (build === 'conflict') return { kind: 'more', ops: 0 };
-      return await this.#advance(stream, build, signal);
+      const step = await this.#options.rebuilds.prepare(stream);
+      if (step.kind === 'continue') return await this.#advance(stream, step.build, signal);
+      if (step.kind === 'adopt') return this.#refuse(stream, await this.#options.opStore.floor(stream), 0);
+      return { kind: step.kind === 'fold' ? 'none' : step.kind === 'leave' ? 'others' : 'more', ops: 0 };
     } finally {
       this.#busy.delete(stream);
     }
   }
 
-  /** Abandons a build whose reducers are older than ours. */
-  async #current(stream: string): Promise<StoredMark | 'others' | null> {
-    const { views, wanted } = this.#options;
-    const build = await views.build(stream);
-    if (build === null) return null;
-    const ours = wanted.order(stream, build.revisions);
-    if (ours === 'same') return build;
-    if (ours !== 'newer') return 'others';
-    await this.#abandonOutdated(stream, build);
-    return null;
-  }
-
-  async #abandonOutdated(stream: string, build: StoredMark): Promise<void> {
-    const { views, metrics } = this.#options;
-    await views.abandonBuild(stream, build.epoch);
-    metrics.epoch('abandoned');
-    this.#log(stream, build, 'rebuild abandoned: its reducers are outdated');
-  }
-
-  async #start(stream: string): Promise<StoredMark | 'conflict' | 'refused'> {
-    const { opStore, views, wanted, metrics } = this.#options;
-    const shown = await views.mark(stream);
-    const start = await rebuildStart(opStore, stream, shown);
-    if (start === null) return this.#refuse(stream, await opStore.floor(stream));
-    const build = await views.startBuild(stream, wanted.next(stream, shown?.revisions), start);
-    if (build === 'conflict') return 'conflict';
-    metrics.epoch('build');
-    this.#log(
-      stream,
-      build,
-      totalsOf(build.revisions) === null
-        ? 'rebuild started for newer reducers'
-        : 'rebuild started for newer reducers or totals',
-    );
-    return build;
-  }
-
   async #advance(stream: string, build: StoredMark, signal: AbortSignal | undefined): Promise<BuildProgress> {
-    const { opStore, views, epochs, metrics, onSwitched } = this.#options;
+    const { opStore, rebuilds, epochs, holes } = this.#options;
     const head = await opStore.head(stream);
     const turn = { head, holes: { attempt: 0 }, pagesMax: PAGES_PER_TURN, signal };
     const { kind, mark, ops } = await epochs.advance(stream, build, turn);
     if (kind === 'retired') return { kind: 'more', ops };
-    if (mark.watermark.floor > 0n) {
-      await views.abandonBuild(stream, mark.epoch);
-      metrics.epoch('abandoned');
-      return { kind: this.#refuse(stream, mark.watermark.floor), ops };
-    }
-    const shown = await views.mark(stream);
-    if (shown && isDowngrade(mark, shown)) {
-      await this.#abandonOutdated(stream, mark);
-      return { kind: 'more', ops };
-    }
-    if (shown && !knowsSeqs(mark.watermark, shown.watermark)) return { kind: kind === 'more' ? 'more' : 'held', ops };
-    if ((await views.switchTo(stream, mark.epoch)) === 'conflict') return { kind: 'more', ops };
-    metrics.epoch('switched');
-    this.#log(stream, mark, 'rebuild complete: readers see the new epoch');
-    onSwitched(stream, mark);
-    return { kind: 'switched', ops };
+    const foldLate = async (ranges: readonly SeqRange[]) => (await holes.foldLate(stream, mark, ranges)).ops;
+    const step = await rebuilds.finish(stream, mark, foldLate);
+    if (step.kind === 'switch') return { kind: 'switched', ops, mark };
+    if (step.kind === 'abandon' && step.why === 'ops_removed') return this.#refuse(stream, mark.watermark.floor, ops);
+    return { kind: step.kind === 'continue' && kind !== 'more' ? 'held' : 'more', ops };
   }
 
   /** The shown epoch holds documents that the log cannot reproduce. */
-  #refuse(stream: string, floor: bigint): 'refused' {
+  #refuse(stream: string, floor: bigint, ops: number): BuildProgress {
     const fields = { stream, floor: String(floor) };
     this.#options.log.warn(fields, 'the stream cannot be rebuilt: ops were removed from its log');
-    return 'refused';
+    return { kind: 'refused', ops };
   }
-
-  #log(stream: string, { epoch, watermark }: StoredMark, message: string): void {
-    this.#options.log.info({ stream, epoch, foldedThrough: String(watermark.foldedThrough) }, message);
-  }
-}
-
-/**
- * Whether the build would take readers back to a lower revision. Whoever starts a build reads the shown epoch first,
- * and a newer one may be shown in between. While the build exists no other epoch can be shown, so this check has no
- * such race. An erasure must succeed on any worker, so its build is exempt.
- */
-function isDowngrade(build: StoredMark, shown: StoredMark): boolean {
-  if (erasedThrough(build) > erasedThrough(shown)) return false;
-  const order = compareRevisions(shownRevisions(build.revisions), shownRevisions(shown.revisions));
-  return order === 'older' || order === 'mixed';
 }

@@ -96,7 +96,9 @@ test('LIF-14: a build with lost ops is replaced, also if its worker fails in bet
   await views.startBuild(S, REVISIONS);
   await views.saveMark(S, 2, { ...emptyWatermark(), foldedThrough: 3n }, 1, REVISIONS);
   const starts = jest.spyOn(views, 'startBuild').mockResolvedValue('conflict');
-  await work(worker());
+  const failing = worker();
+  failing.sweepNow();
+  for (let tick = 0; tick < 20; tick++) await failing.tick();
   expect([await shown(), await views.build(S)]).toEqual(['abc', null]);
   starts.mockRestore();
   await work(worker());

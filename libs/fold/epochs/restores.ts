@@ -2,7 +2,7 @@ import type { Gap, OpStore } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import type { MarkSaver } from '../project/mark-saver.ts';
-import { rebuildStart } from './rebuild-start.ts';
+import type { Rebuilds } from './rebuilds.ts';
 
 /** Where the seqs of a log jump because it was restored. Ops that the restore lost had seqs within a jump. */
 export interface FoldTimelines {
@@ -21,8 +21,7 @@ export interface RestoreParts {
   readonly views: Views;
   readonly saver: MarkSaver;
   readonly log: Pick<Logger, 'info' | 'warn'>;
-  /** Called when the stream has a build that needs more turns. */
-  readonly onBuild?: (stream: string) => void;
+  readonly rebuilds: Rebuilds;
 }
 
 /** Each costs a read of the whole view, and relays that take seqs by ADD leave many. */
@@ -39,7 +38,7 @@ export async function crossJumps(
   mark: StoredMark,
   missing: readonly SeqRange[],
 ): Promise<SeqRange[]> {
-  const { timelines, views } = parts;
+  const { timelines, views, rebuilds, saver, log } = parts;
   if (timelines === undefined || missing.length === 0) return [];
   await timelines.refresh();
   const { foldedThrough, ahead } = mark.watermark;
@@ -53,7 +52,11 @@ export async function crossJumps(
     for (const [from, to] of (await timelines.holes?.(stream, jump.from - 1n))?.slice(-HOLES_MAX) ?? [])
       hasLostOps ||= await views.hasRowsOf(stream, mark.epoch, { from, to });
     if (!hasLostOps) continue;
-    await rebuild(parts, stream, mark, jump);
+    // A build beside this epoch is compared when it reaches the jump.
+    const isRebuilt = await rebuilds.replace(stream, mark, saver);
+    const outcome = isRebuilt ? ': it is rebuilt' : ', and cannot be rebuilt: ops were removed from the log';
+    const fields = { stream, epoch: mark.epoch, lostAfter: String(jump.from - 1n) };
+    log.warn(fields, `the view has ops that the restored log lacks${outcome}`);
     break;
   }
   return jumps;
@@ -61,34 +64,6 @@ export async function crossJumps(
 
 const touches = (ranges: readonly SeqRange[], jump: SeqRange): boolean =>
   ranges.some(({ from, to }) => to >= jump.from && from <= jump.to);
-
-async function rebuild(
-  { opStore, views, saver, log, onBuild }: RestoreParts,
-  stream: string,
-  mark: StoredMark,
-  jump: SeqRange,
-): Promise<void> {
-  const { epoch, revisions } = mark;
-  const fields = { stream, epoch, lostAfter: String(jump.from - 1n) };
-  const what = 'the view has ops that the restored log lacks';
-  const start = await rebuildStart(opStore, stream, mark);
-  if (start === null) return log.warn(fields, `${what}, and cannot be rebuilt: ops were removed from the log`);
-  if (!(await saver.noteNeedsRebuild(stream, epoch))) return;
-  // This matters if the epoch is itself a build. Any other build is compared when it reaches the jump.
-  await views.abandonBuild(stream, epoch);
-  await views.startBuild(stream, revisions, start);
-  log.warn(fields, `${what}: it is rebuilt`);
-  onBuild?.(stream);
-}
-
-/** Whether the epoch has lost ops, and can be rebuilt. */
-export async function awaitsRebuild(
-  opStore: Pick<OpStore, 'floor'>,
-  stream: string,
-  mark: StoredMark,
-): Promise<boolean> {
-  return mark.notes?.needsRebuild === true && (await rebuildStart(opStore, stream, mark)) !== null;
-}
 
 /** How many seqs above the mark are in jumps, and so are no lag. */
 export async function jumpedAbove(

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { Fault } from '@tidemark/kernel';
 import type { RegisterChange, Standing, StoredCell, StoredMark, ViewChange, Views } from '@tidemark/views';
-import { erasedThrough } from '../epochs/rebuild-start.ts';
+import { erasedThrough } from '../epochs/epoch-step.ts';
 
 export interface MoveViewsOptions {
   readonly source: Views;

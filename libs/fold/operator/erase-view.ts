@@ -1,14 +1,12 @@
 import { type Clock, Fault } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import type { Revisions, StoredMark, Views } from '@tidemark/views';
-import { erasedThrough } from '../epochs/rebuild-start.ts';
-import { knowsSeqs } from '../project/watermark.ts';
+import type { Views } from '@tidemark/views';
+import type { Rebuilds } from '../epochs/rebuilds.ts';
 
 export interface EraseViewParts {
   readonly opStore: Pick<OpStore, 'floor' | 'head' | 'readAhead'>;
   readonly views: Views;
-  /** The revisions with which this worker folds the stream. */
-  readonly revisions: Revisions;
+  readonly rebuilds: Rebuilds;
   readonly clock: Clock;
   readonly worker: { look(stream: string): Promise<void> };
 }
@@ -41,9 +39,9 @@ const CALL_MS = 250;
  * have no op. Throws `conflict`, before anything is changed, if the log was not erased like that.
  */
 export async function eraseView(parts: EraseViewParts, stream: string, asked: bigint | null): Promise<ViewErasure> {
-  const { views, clock, worker } = parts;
+  const { views, rebuilds, clock, worker } = parts;
   const through = await erasureOfLog(parts, stream, asked);
-  if (!(await showNewEpoch(parts, stream, through))) {
+  if (!(await rebuilds.erase(stream, through))) {
     await worker.look(stream);
     return { through, rows: 0, isDone: false };
   }
@@ -76,19 +74,4 @@ async function erasureOfLog({ opStore, views }: EraseViewParts, stream: string, 
   if (floor === 0n && (await views.kinds(stream, shown.epoch)).length > 0)
     throw refusal('its log has no ops and no record of an erasure; tidemark fold rebuild removes them');
   return floor;
-}
-
-/** False if the epoch is not shown yet. It lacks ops that came after the erasure, or another worker came in between. */
-async function showNewEpoch(parts: EraseViewParts, stream: string, through: bigint): Promise<boolean> {
-  const { views, revisions } = parts;
-  const isNew = (mark: StoredMark | null) => erasedThrough(mark) === through;
-  // The build is read first, so that a build that becomes shown between the two reads is not missed.
-  const found = await views.build(stream);
-  const shown = await views.mark(stream);
-  if (found !== null && !isNew(found)) await views.abandonBuild(stream, found.epoch);
-  if (isNew(shown)) return true;
-  const build = found !== null && isNew(found) ? found : await views.startBuild(stream, revisions, through);
-  if (build === 'conflict') return false;
-  if (shown !== null && !knowsSeqs(build.watermark, shown.watermark)) return false;
-  return (await views.switchTo(stream, build.epoch)) === 'switched';
 }

@@ -6,7 +6,7 @@ import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
 import { MarkSaver } from '../project/mark-saver.ts';
 import { OpProjector } from '../project/op-projector.ts';
-import { rebuildStart } from '../epochs/rebuild-start.ts';
+import { Rebuilds } from '../epochs/rebuilds.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
 import { type FoldMetrics, type FoldStatus, NO_METRICS, SILENT_LOG } from '../worker/report.ts';
 import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
@@ -42,22 +42,22 @@ const PARKED_COUNT_MAX = 1000;
 export class FoldOperator {
   readonly #options: FoldOperatorOptions;
   readonly #log: Pick<Logger, 'info' | 'warn'>;
-  readonly #metrics: FoldMetrics;
   readonly #revisions: Revisions;
-  readonly #wanted: StreamRevisions;
+  readonly #rebuilds: Rebuilds;
   readonly #ops: OpProjector;
   readonly #saver: MarkSaver;
 
   constructor(options: FoldOperatorOptions) {
     this.#options = options;
     this.#log = options.log ?? SILENT_LOG;
-    this.#metrics = options.metrics ?? NO_METRICS;
+    const metrics = options.metrics ?? NO_METRICS;
     this.#revisions = revisionsOf(options.reducers);
-    this.#wanted = new StreamRevisions(this.#revisions, options.tables);
+    const wanted = new StreamRevisions(this.#revisions, options.tables);
+    this.#rebuilds = new Rebuilds({ ...options, wanted, log: this.#log, metrics });
     this.#ops = new OpProjector({ ...options, reducers: new Reducers(options.reducers), log: this.#log });
     const declared = digestsOf(options.reducers);
     const totals = new TotalsProjector({ ...options, pageOpsMax: 1, yieldNow: async () => {} });
-    this.#saver = new MarkSaver({ views: options.views, totals, metrics: this.#metrics, declared, onSaved() {} });
+    this.#saver = new MarkSaver({ views: options.views, totals, metrics, declared, onSaved() {} });
   }
 
   /** Returns the status of this process's worker, with the revisions of its reducers. */
@@ -127,7 +127,7 @@ export class FoldOperator {
    * view must not mix the results of two revisions.
    */
   async retry(stream: string, seq: bigint): Promise<Retried> {
-    const { opStore, views, clock } = this.#options;
+    const { opStore, views, worker, clock } = this.#options;
     const { epoch, revisions, parked } = await this.#parkedAt(stream, seq);
     if (!hasReducersOf(this.#revisions, revisions)) throw otherReducers(stream);
     const attempts = parked.attempts + 1;
@@ -138,7 +138,10 @@ export class FoldOperator {
       return { kind: 'parked', reason };
     }
     // Totals count every event that can be read, parked or not. This one they have passed.
-    if (parked.opId === null && totalsOf(revisions)?.eventOf(seen)) await this.#recount(stream);
+    if (parked.opId === null && totalsOf(revisions)?.eventOf(seen)) {
+      await this.#rebuilds.recount(stream, this.#saver);
+      await worker.look(stream);
+    }
     const counts = await this.#ops.fold(stream, { epoch, revisions }, [seen], attempts);
     // This is noted even if the op is parked again, because some of its changes may be stored by now.
     await this.#saver.noteLate(stream, epoch, seq);
@@ -169,20 +172,17 @@ export class FoldOperator {
    * log, or the view was folded with newer reducers.
    */
   async rebuild(stream: string): Promise<number> {
-    const { opStore, views, worker } = this.#options;
+    const { views, worker } = this.#options;
     const mark = await views.mark(stream);
     const named = `stream ${JSON.stringify(stream)}`;
     if (mark === null) throw new Fault('not_found', `${named} has no watermark`);
-    const ours = this.#wanted.order(stream, mark.revisions);
-    if (ours === 'older' || ours === 'mixed') throw otherReducers(stream);
-    const start = await rebuildStart(opStore, stream, mark);
-    if (start === null) throw new Fault('conflict', `${named} cannot be rebuilt: ops were removed from its log`);
-    const build = await views.startBuild(stream, this.#wanted.next(stream, mark.revisions), start);
-    if (build === 'conflict') throw new Fault('conflict', `${named} is already being rebuilt`);
-    this.#metrics.epoch('build');
-    this.#log.warn({ stream, epoch: build.epoch }, 'rebuild started by an operator');
+    const step = await this.#rebuilds.request(stream, mark);
+    if (step.kind === 'refuse' && step.why === 'newer_reducers') throw otherReducers(stream);
+    if (step.kind === 'refuse' && step.why === 'ops_removed')
+      throw new Fault('conflict', `${named} cannot be rebuilt: ops were removed from its log`);
+    if (step.kind !== 'continue') throw new Fault('conflict', `${named} is already being rebuilt`);
     await worker.look(stream);
-    return build.epoch;
+    return step.build.epoch;
   }
 
   /**
@@ -204,24 +204,8 @@ export class FoldOperator {
   }
 
   /** Deletes what the erased ops of the stream have left in the views; see eraseView. */
-  async erase(stream: string, through: bigint | null): Promise<ViewErasure> {
-    const revisions = this.#wanted.next(stream, (await this.#options.views.mark(stream))?.revisions);
-    return eraseView({ ...this.#options, revisions }, stream, through);
-  }
-
-  /**
-   * Marks the shown epoch as wrong, and starts a build to replace it. A build that is running may have passed the op
-   * too.
-   */
-  async #recount(stream: string): Promise<void> {
-    const { opStore, views, worker } = this.#options;
-    const build = await views.build(stream);
-    if (build !== null) await this.#saver.noteNeedsRebuild(stream, build.epoch);
-    const shown = await views.mark(stream);
-    if (shown === null || !(await this.#saver.noteNeedsRebuild(stream, shown.epoch))) return;
-    const start = await rebuildStart(opStore, stream, shown);
-    if (start !== null) await views.startBuild(stream, shown.revisions, start);
-    await worker.look(stream);
+  erase(stream: string, through: bigint | null): Promise<ViewErasure> {
+    return eraseView({ ...this.#options, rebuilds: this.#rebuilds }, stream, through);
   }
 
   async #parkedAt(

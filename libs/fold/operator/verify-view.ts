@@ -11,7 +11,7 @@ import {
 } from '@tidemark/views';
 import { documentMembers } from '../read/documents.ts';
 import { OpProjector } from '../project/op-projector.ts';
-import { rebuildStart } from '../epochs/rebuild-start.ts';
+import { canRebuild } from '../epochs/rebuilds.ts';
 import { digestsOf, type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
 import { NO_METRICS, SILENT_LOG } from '../worker/report.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
@@ -48,8 +48,7 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
   if (!hasReducersOf(revisionsOf(options.reducers), mark.revisions))
     throw new Fault('conflict', 'it was folded with other reducers than those of FOLD_REDUCERS');
   const assertComparable = async () => {
-    if ((await rebuildStart(opStore, stream, mark)) === null)
-      throw new Fault('conflict', 'ops were removed from its log');
+    if (!(await canRebuild(opStore, stream, mark))) throw new Fault('conflict', 'ops were removed from its log');
     if ((await views.mark(stream))?.epoch !== mark.epoch) throw new Fault('conflict', 'it was rebuilt meanwhile');
   };
   await assertComparable();
@@ -133,10 +132,9 @@ export async function repairView(
   if (old.watermark.foldedThrough > (await opStore.head(stream)))
     throw new Fault('conflict', 'the log ends below it: if the log is a copy, start a relay on it with RELAY_RESTORED');
   const revisions = revisionsOf(reducers);
-  const wanted = new StreamRevisions(revisions);
   const ignore = async () => {};
   const projector = new StreamProjector({
-    wanted,
+    wanted: new StreamRevisions(revisions),
     ...options,
     log: SILENT_LOG,
     metrics: NO_METRICS,
@@ -149,12 +147,9 @@ export async function repairView(
     legacyGraceMs: 0,
     onSaved: ignore,
     onRead: ignore,
-    onBuild: ignore,
-    onWatch: ignore,
-    onRetired: ignore,
     yieldNow: ignore,
   });
-  await views.startBuild(stream, wanted.next(stream, old.revisions), (await rebuildStart(opStore, stream, old)) ?? 0n);
+  await projector.rebuilds.request(stream, old);
   while ((await projector.foldBuild(stream)).kind === 'more');
   if ((await views.mark(stream))?.epoch === old.epoch)
     throw new Fault('conflict', 'its rebuild lacks ops, or is one for other reducers: see tidemark fold status');

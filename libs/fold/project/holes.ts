@@ -95,14 +95,13 @@ export class HoleProjector {
   }
 
   /**
-   * Reads skipped seqs again: the one that a change named, the newest, and some others in turn (`round`). An op found
-   * there is folded at once and counted as `late`: until then the mark had promised readers too much, so an operator
-   * must learn of it (FLD-2).
+   * Reads skipped seqs again. An op found there is folded at once and counted as `late`: until then the mark had
+   * promised readers too much, so an operator must learn of it (FLD-2).
    */
-  async foldLate(stream: string, mark: StoredMark, named: bigint, round: number): Promise<Step> {
+  async foldLate(stream: string, mark: StoredMark, ranges: readonly SeqRange[]): Promise<Step> {
     const unsaved: Unsaved = { state: mark.watermark, uncovered: [], late: [], onSaved: [] };
     let ops = 0;
-    for (const skipped of someSkipped(mark.watermark, named, round)) {
+    for (const skipped of ranges) {
       const late = (await this.#read(stream, skipped, HOLE_BYTES_MAX)).ops;
       if (late.length === 0) continue;
       await this.#fold(stream, mark, late, unsaved);
@@ -274,7 +273,8 @@ function someHoles({ holes, ahead }: WatermarkState, attempt: number): readonly 
   return [first, ...others.slice(start, start + n)];
 }
 
-function someSkipped({ skipped }: WatermarkState, named: bigint, round: number): readonly SeqRange[] {
+/** The skipped range that a change named, the newest, and some others in turn. */
+export function someSkipped({ skipped }: WatermarkState, named: bigint, round: number): readonly SeqRange[] {
   const start = skipped.length > SKIPPED_PER_STEP ? (round * SKIPPED_PER_STEP) % skipped.length : 0;
   const some = skipped.slice(start, start + SKIPPED_PER_STEP);
   const around = skipped.filter(({ from, to }) => from <= named && named <= to);

@@ -3,14 +3,15 @@ import type { OpStore } from '@tidemark/op-store';
 import { FIRST_EPOCH, type Revisions, type StoredMark, type Views } from '@tidemark/views';
 import { BuildProjector, type BuildProgress } from '../epochs/build-projector.ts';
 import { EpochProjector, type EpochTurn } from './epoch-projector.ts';
-import { HoleProjector, type StepCounts } from './holes.ts';
+import { HoleProjector, type StepCounts, someSkipped } from './holes.ts';
 import { MarkSaver, withNotes } from './mark-saver.ts';
 import { OpProjector } from './op-projector.ts';
 import { PausedRuns } from './page-run.ts';
-import { rebuildStart } from '../epochs/rebuild-start.ts';
-import { ANY_DOMAIN, type Reducers, type RevisionOrder } from '../reducers/reducer.ts';
+import { isOutdated } from '../epochs/epoch-step.ts';
+import { Rebuilds, canRebuild } from '../epochs/rebuilds.ts';
+import { ANY_DOMAIN, type Reducers } from '../reducers/reducer.ts';
 import type { FoldMetrics } from '../worker/report.ts';
-import { awaitsRebuild, type FoldTimelines } from '../epochs/restores.ts';
+import type { FoldTimelines } from '../epochs/restores.ts';
 import { without } from './seq-ranges.ts';
 import { type StreamRevisions, entryIn, hasReducersOf, withTotals } from '../totals/revisions.ts';
 import { TotalsProjector } from '../totals/totals-projector.ts';
@@ -39,14 +40,6 @@ export interface StreamProjectorOptions {
   readonly onSaved: (stream: string, mark: StoredMark) => void;
   /** Called with each shown mark that is read. */
   readonly onRead: (stream: string, mark: StoredMark) => void;
-  /** Called with a shown mark whose totals cannot be replaced by those of the table's file. */
-  readonly onKept?: (stream: string, mark: StoredMark) => void;
-  /** Called when the stream has a build that needs more turns. */
-  readonly onBuild: (stream: string) => void;
-  /** Called when the stream needs a turn at that time of the monotonic clock, to read its skipped seqs again. */
-  readonly onWatch: (stream: string, head: bigint, atMs: number) => void;
-  /** Called when rows of retired epochs may have to be deleted. */
-  readonly onRetired: (stream: string) => void;
   /** Called after each page; lets other work of the process run. */
   readonly yieldNow: () => Promise<void>;
   /** Called before the turn of a backlog; resolves in the next turn of the event loop. */
@@ -71,9 +64,19 @@ export interface StreamProgress {
   readonly reason: string;
 }
 
-/**
- * What is remembered of a stream between its turns. A mark that others have advanced costs a conflict, nothing else.
- */
+/** Follow-up work for the worker. What a failed turn had found is found again by its retry. */
+export interface Due {
+  /** A build has to be started or continued. */
+  build?: true;
+  /** Rows of retired epochs may have to be deleted. */
+  drop?: true;
+  /** The stream needs a turn at that time of the monotonic clock, even if no change names it. */
+  turn?: { readonly head: bigint; readonly atMs: number };
+  /** This shown mark needs a warning: its totals cannot be replaced by those of the table file. */
+  kept?: StoredMark;
+}
+
+/** Per-stream cache. A mark that others have advanced costs a conflict, nothing else. */
 interface RecentStream {
   mark: StoredMark;
   /** The log ended below the mark when it was read. */
@@ -99,6 +102,7 @@ const FIRST_CHECK_MS = 1000;
  * epoch next to it.
  */
 export class StreamProjector {
+  readonly rebuilds: Rebuilds;
   readonly #options: StreamProjectorOptions;
   /** The streams folded last, so that a busy stream's mark is not read for every change. */
   #recent = new LruMap<string, RecentStream>(RECENT_MAX);
@@ -119,7 +123,8 @@ export class StreamProjector {
   constructor(options: StreamProjectorOptions) {
     this.#options = options;
     this.#pageSize = new BatchSize(options.clock, options.pageOpsMax, options.backlogPageOpsMax);
-    const { metrics, onSaved, onRetired } = options;
+    const { metrics } = options;
+    this.rebuilds = new Rebuilds(options);
     const totals = new TotalsProjector(options);
     this.#totals = totals;
     const shownSaver = new MarkSaver({ ...options, totals });
@@ -129,6 +134,7 @@ export class StreamProjector {
       ...options,
       totals,
       paused,
+      rebuilds: this.rebuilds,
       ops: new OpProjector(options),
       saver: shownSaver,
       count: countsOf(metrics),
@@ -138,27 +144,30 @@ export class StreamProjector {
     this.#declaredOnly = new EpochProjector({ ...parts, ops: new OpProjector({ ...options, reducers }) });
     this.#holes = new HoleProjector(parts);
     const saver = new MarkSaver({ ...options, totals, onSaved() {} });
-    const epochs = new EpochProjector({ ...parts, saver, count: replayCountsOf(metrics) });
-    const onSwitched = (stream: string, mark: StoredMark) => {
-      this.#recent.delete(stream);
-      onSaved(stream, mark);
-      onRetired(stream);
-    };
-    this.#builds = new BuildProjector({ ...options, epochs, onSwitched });
+    const replay = { ...parts, saver, count: replayCountsOf(metrics) };
+    const [epochs, holes] = [new EpochProjector(replay), new HoleProjector(replay)];
+    this.#builds = new BuildProjector({ ...parts, epochs, holes });
   }
 
   /** Runs one turn. It throws what the stores throw, and the next turn continues at the last saved mark. */
-  async fold(stream: string, turn: StreamTurn): Promise<StreamProgress> {
-    const recent = (await this.#remembered(stream, turn.head)) ?? (await this.#load(stream).catch(faultOfInvalid));
+  async fold(stream: string, turn: StreamTurn): Promise<StreamProgress & { readonly due: Due }> {
+    const due: Due = {};
+    return { ...(await this.#fold(stream, turn, due)), due };
+  }
+
+  async #fold(stream: string, turn: StreamTurn, due: Due): Promise<StreamProgress> {
+    const recent = (await this.#remembered(stream, turn.head)) ?? (await this.#load(stream, due).catch(faultOfInvalid));
     if (recent instanceof Fault) return this.#refuse(stream, recent);
     const { mark } = recent;
-    const ours = this.#options.wanted.order(stream, mark.revisions);
-    if (ours === 'same' || (await this.#keepsItsTotals(stream, mark))) return this.#foldShown(stream, recent, turn);
+    const step = await this.rebuilds.plan(stream, mark);
+    if (step.kind === 'fold' && step.keepsTotals) due.kept = mark;
+    if (step.kind === 'fold' || (step.kind === 'start' && step.why === 'wrong'))
+      return this.#foldShown(stream, recent, turn, due);
     // Other workers move this mark, so it is read again in each turn.
     this.#recent.delete(stream);
     const isServed = mark.watermark.foldedThrough >= turn.head;
-    const progress = ours === 'newer' ? await this.#rebuild(stream, mark, turn) : null;
-    if (progress === null) return this.#leaveToOthers(stream, mark, ours, isServed);
+    const progress = step.kind === 'leave' ? null : await this.#rebuild(stream, mark, turn, due);
+    if (progress === null) return this.#leaveToOthers(stream, mark, isServed);
     return isServed ? { ...progress, kind: 'served' } : progress;
   }
 
@@ -172,15 +181,26 @@ export class StreamProjector {
     this.#paused.clear();
   }
 
-  /** Forgets the mark of an epoch that `shown` has replaced. Without new ops, no conflict would reveal that. */
-  forgetRetired(stream: string, shown: StoredMark): void {
-    const recent = this.#recent.get(stream);
-    if (recent !== undefined && recent.mark.epoch < shown.epoch) this.#recent.delete(stream);
+  /** Forgets a cached mark that `shown` has replaced or flagged. Without new ops, no conflict would reveal that. */
+  forgetStale(stream: string, shown: StoredMark): void {
+    const cached = this.#recent.get(stream)?.mark ?? shown;
+    const isFlaggedSince = shown.notes?.needsRebuild && !cached.notes?.needsRebuild;
+    if (cached.epoch < shown.epoch || isFlaggedSince) this.#recent.delete(stream);
   }
 
-  /** A bounded part of the work on a build; `none` when there is none. */
-  foldBuild(stream: string, signal?: AbortSignal): Promise<BuildProgress> {
-    return this.#builds.fold(stream, false, signal);
+  /** A bounded part of the work on a build; `none` when there is none and none is due. */
+  async foldBuild(stream: string, signal?: AbortSignal): Promise<BuildProgress & { readonly due: Due }> {
+    const { clock, wanted, onSaved } = this.#options;
+    const progress = await this.#builds.fold(stream, signal);
+    if (progress.kind !== 'switched') return { ...progress, due: {} };
+    const { mark } = progress;
+    this.#recent.delete(stream);
+    onSaved(stream, mark);
+    const due: Due = { drop: true };
+    // The change that named a late op may have been served in the retired epoch.
+    if (mark.watermark.skipped.length > 0 || isOutdated(stream, mark, wanted))
+      due.turn = { head: mark.watermark.foldedThrough, atMs: clock.monotonic() };
+    return { ...progress, due };
   }
 
   /** Streams that are not folded because the views cannot hold their ids; at most REFUSED_MAX. */
@@ -199,22 +219,12 @@ export class StreamProjector {
     return named >= foldedThrough || (await this.#options.opStore.head(stream)) >= foldedThrough ? recent : undefined;
   }
 
-  /**
-   * Newer totals need every event. Once ops were removed from the log, the epoch goes on with the totals that it has.
-   */
-  async #keepsItsTotals(stream: string, mark: StoredMark): Promise<boolean> {
-    const { opStore, revisions, onKept } = this.#options;
-    if (!hasReducersOf(revisions, mark.revisions) || (await rebuildStart(opStore, stream, mark)) !== null) return false;
-    onKept?.(stream, mark);
-    return true;
-  }
-
-  async #load(stream: string): Promise<RecentStream> {
-    const { views, onRetired, onRead } = this.#options;
+  async #load(stream: string, due: Due): Promise<RecentStream> {
+    const { views, onRead } = this.#options;
     const mark = (await views.mark(stream)) ?? (await this.#createMark(stream));
     onRead(stream, mark);
     const isAboveLog = await this.#isAboveLog(stream, mark.watermark.foldedThrough);
-    if (mark.epoch > FIRST_EPOCH) onRetired(stream);
+    if (mark.epoch > FIRST_EPOCH) due.drop = true;
     await this.warnOfDeletedOps(stream, mark);
     return { mark, isAboveLog, checkAtMs: -Infinity, checks: 0, skippedAtMs: -Infinity };
   }
@@ -223,7 +233,7 @@ export class StreamProjector {
   async warnOfDeletedOps(stream: string, mark: StoredMark): Promise<void> {
     const { opStore, log } = this.#options;
     if (entryIn(mark.revisions) === null || this.#loggedDeleted.get(stream) === mark.epoch) return;
-    if ((await rebuildStart(opStore, stream, mark)) !== null) return;
+    if (await canRebuild(opStore, stream, mark)) return;
     this.#loggedDeleted.set(stream, mark.epoch);
     log.warn(
       { stream },
@@ -271,16 +281,16 @@ export class StreamProjector {
     return { kind: 'served', mark, ops: 0, reason: message };
   }
 
-  async #foldShown(stream: string, recent: RecentStream, { head, holes, signal }: StreamTurn): Promise<StreamProgress> {
-    const turn = { head, holes, signal, ...(await this.#pagesOf(stream, head - recent.mark.watermark.foldedThrough)) };
-    const { kind, mark, ops } = await this.#shown.advance(stream, recent.mark, turn);
+  async #foldShown(stream: string, recent: RecentStream, turn: StreamTurn, due: Due): Promise<StreamProgress> {
+    const pages = await this.#pagesOf(stream, turn.head - recent.mark.watermark.foldedThrough);
+    const { kind, mark, ops } = await this.#shown.advance(stream, recent.mark, { ...turn, ...pages });
     if (mark.notes?.needsRebuild && !recent.mark.notes?.needsRebuild) recent.checkAtMs = -Infinity;
     if (without(mark.watermark.skipped, recent.mark.watermark.skipped).length > 0) {
       recent.skippedAtMs = this.#options.clock.monotonic();
       recent.checkAtMs = Math.min(recent.checkAtMs, recent.skippedAtMs + FIRST_CHECK_MS);
     }
     recent.mark = mark;
-    const lateOps = kind === 'retired' ? null : await this.#check(stream, recent, head);
+    const lateOps = kind === 'retired' ? null : await this.#check(stream, recent, turn.head, due);
     if (kind === 'retired' || lateOps === null) {
       this.#recent.delete(stream);
       return { kind: 'more', mark, ops, reason: '' };
@@ -307,53 +317,40 @@ export class StreamProjector {
    * Looks now and then for what no change announces: a build, and late ops. Returns how many late ops were folded, or
    * null if the epoch was retired.
    */
-  async #check(stream: string, recent: RecentStream, named: bigint): Promise<number | null> {
-    const { clock, views, onBuild, onWatch } = this.#options;
+  async #check(stream: string, recent: RecentStream, named: bigint, due: Due): Promise<number | null> {
+    const { clock, views } = this.#options;
     const nowMs = clock.monotonic();
     const { skipped } = recent.mark.watermark;
     const isLate = skipped.some(({ from, to }) => from <= named && named <= to);
     if (nowMs < recent.checkAtMs && !isLate) {
       // Of several changes only the highest is named, so this turn may be the only sign of a late op.
-      if (skipped.length > 0) onWatch(stream, named, recent.checkAtMs);
+      if (skipped.length > 0) due.turn = { head: named, atMs: recent.checkAtMs };
       return 0;
     }
+    const hasBuild = (await views.build(stream)) !== null;
+    const ranges = someSkipped(recent.mark.watermark, named, recent.checks++);
+    const { mark, ops } = await this.#holes.foldLate(stream, recent.mark, ranges);
+    if (mark === null) return null;
+    recent.mark = mark;
+    if (hasBuild || mark.notes?.needsRebuild) due.build = true;
     const sinceSkipMs = nowMs - recent.skippedAtMs;
     recent.checkAtMs = nowMs + Math.min(CHECK_MS, Math.max(FIRST_CHECK_MS, sinceSkipMs));
     // The hole held back the checkpoint, and with it the next shards. So the feed is behind just when a late op is
     // likeliest.
-    if (skipped.length > 0 && sinceSkipMs < CHECK_MS) onWatch(stream, named, recent.checkAtMs);
-    if ((await this.#replaceIfWrong(stream, recent.mark)) === 'retired') return null;
-    if ((await views.build(stream)) !== null) onBuild(stream);
-    if (skipped.length === 0) return 0;
-    const { mark, ops } = await this.#holes.foldLate(stream, recent.mark, named, recent.checks++);
-    if (mark === null || (await this.#replaceIfWrong(stream, mark)) === 'retired') return null;
-    recent.mark = mark;
+    if (skipped.length > 0 && sinceSkipMs < CHECK_MS) due.turn = { head: named, atMs: recent.checkAtMs };
     return ops;
-  }
-
-  /** Sees to it that an epoch with lost ops, or with totals that lack a late op, has a build. */
-  async #replaceIfWrong(stream: string, mark: StoredMark): Promise<'shown' | 'retired'> {
-    const { opStore, views, wanted, onBuild } = this.#options;
-    if (!(await awaitsRebuild(opStore, stream, mark))) return 'shown';
-    // A worker may have died between abandoning one build and starting the next.
-    const hasBuild = (await views.build(stream)) !== null;
-    if ((await views.mark(stream))?.epoch !== mark.epoch) return 'retired';
-    const start = hasBuild ? null : await rebuildStart(opStore, stream, mark);
-    if (start !== null) await views.startBuild(stream, wanted.next(stream, mark.revisions), start);
-    onBuild(stream);
-    return 'shown';
   }
 
   /**
    * Works on an epoch for our reducers, which are newer than those of the shown one. Returns null if other workers have
    * to do it.
    */
-  async #rebuild(stream: string, mark: StoredMark, turn: StreamTurn): Promise<StreamProgress | null> {
-    const { kind, ops } = await this.#builds.fold(stream, true, turn.signal);
+  async #rebuild(stream: string, mark: StoredMark, turn: StreamTurn, due: Due): Promise<StreamProgress | null> {
+    const { kind, ops, due: afterSwitch } = await this.foldBuild(stream, turn.signal);
     if (kind === 'others') return null;
     if (kind === 'refused') return this.#takeOver(stream, mark);
     // The build continues even if no more changes arrive.
-    this.#options.onBuild(stream);
+    Object.assign(due, afterSwitch, { build: true });
     // Readers need not wait for a long build. One that has reached the head is not outrun, so that it can be switched
     // to.
     const projector = kind === 'more' ? this.#projectorOf(mark) : null;
@@ -394,7 +391,8 @@ export class StreamProjector {
     return { kind: 'more', mark, ops: 0, reason: '' };
   }
 
-  #leaveToOthers(stream: string, mark: StoredMark, ours: RevisionOrder, isServed: boolean): StreamProgress {
+  #leaveToOthers(stream: string, mark: StoredMark, isServed: boolean): StreamProgress {
+    const ours = this.#options.wanted.order(stream, mark.revisions);
     const theirs = ours === 'older' ? 'newer' : ours === 'mixed' ? 'partly newer' : 'older';
     const reason = `its view was folded with reducers that are ${theirs} than this worker's`;
     if (!this.#loggedOthers.has(stream)) {

@@ -2,7 +2,7 @@ import { Fault, LruMap, type Sleeper } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import type { FoldRules, FoldTables } from '@tidemark/tables';
 import type { Document, StoredMark, Views } from '@tidemark/views';
-import { rebuildStart } from '../epochs/rebuild-start.ts';
+import { canRebuild } from '../epochs/rebuilds.ts';
 import { doubtsAbout } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { definitionOf, definitionText, entryIn, replaces } from './revisions.ts';
@@ -13,6 +13,8 @@ export interface TotalsNoticesOptions {
   readonly views: Pick<Views, 'mark' | 'parked'>;
   readonly sleeper: Sleeper;
   readonly totalWaitMs?: number;
+  /** Called with each mark that a reader gets. */
+  readonly onRead: (stream: string, mark: StoredMark) => void;
 }
 
 const WAIT_MS = 10_000;
@@ -62,6 +64,7 @@ export class TotalsNotices {
    * rebuild will, since an empty result would stay wrong.
    */
   async isAwaited(stream: string, kind: string, mark: StoredMark | null): Promise<boolean> {
+    if (mark !== null) this.#options.onRead(stream, mark);
     const rules = this.#rulesOf(stream);
     if (mark === null || !rules?.totals.some(({ name }) => name === kind) || namesIn(mark).includes(kind)) return false;
     const problem = this.#disagreement(stream, mark, await this.#isKept(stream, mark));
@@ -151,7 +154,7 @@ export class TotalsNotices {
   }
 
   async #isKept(stream: string, mark: StoredMark): Promise<boolean> {
-    return (await rebuildStart(this.#options.opStore, stream, mark)) === null;
+    return !(await canRebuild(this.#options.opStore, stream, mark));
   }
 
   #rulesOf(stream: string): FoldRules | null {

@@ -1,7 +1,8 @@
 import { type Clock, type Sleeper, asFault, highest } from '@tidemark/kernel';
 import type { RosterEntry, Standing, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
-import { isOutdated, needsTurn, standingsOf } from './sweep.ts';
+import { isOutdated } from '../epochs/epoch-step.ts';
+import { needsTurn, standingsOf } from './sweep.ts';
 import { Team, type TeamOptions } from './team.ts';
 import type { StreamRevisions } from '../totals/revisions.ts';
 

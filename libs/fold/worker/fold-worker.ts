@@ -22,7 +22,8 @@ import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/redu
 import { type FoldMetrics, type FoldStatus, MarkFindings, NO_METRICS, SILENT_LOG, type StuckStream } from './report.ts';
 import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
 import { countOf } from '../project/seq-ranges.ts';
-import { StreamProjector } from '../project/stream-projector.ts';
+import { isOutdated } from '../epochs/epoch-step.ts';
+import { type Due, StreamProjector } from '../project/stream-projector.ts';
 import { Sweep } from './sweep.ts';
 import type { Membership } from './team.ts';
 import { TotalsNotices } from '../totals/notices.ts';
@@ -154,9 +155,8 @@ export class FoldWorker {
     const revisions = revisionsOf(reducers);
     const wanted = new StreamRevisions(revisions, options.tables);
     this.#wanted = wanted;
-    this.totals = new TotalsNotices(options);
+    this.totals = new TotalsNotices({ ...options, onRead: (stream, mark) => this.#queueIfOutdated(stream, mark) });
     const onRead = (stream: string, mark: StoredMark) => this.#saw(stream, mark);
-    const onRetired = (stream: string) => this.#chores.add(`drop ${stream}`, () => this.#dropRetired(stream));
     this.#projector = new StreamProjector({
       pageOpsMax: PAGE_OPS_MAX,
       rangesMax: RANGES_MAX,
@@ -174,15 +174,12 @@ export class FoldWorker {
         onRead(stream, mark);
       },
       onRead,
-      onKept: (stream, mark) => this.totals.saw(stream, mark, true),
-      onBuild: (stream) => this.#addBuild(stream),
-      onWatch: (stream, head, atMs) => this.#queueAt(stream, head, atMs),
-      onRetired,
       yieldNow: () => this.#yieldNow(),
       giveWay: () => options.sleeper.sleep(0),
     });
     const parts = { ...options, backlog: this.#backlog, wanted, revisions, log };
     const onFound = (stream: string, head: bigint) => void (this.#leaves(stream, head) || this.#queue(stream, head));
+    const onRetired = (stream: string) => this.#schedule(stream, { drop: true });
     this.#sweep = new Sweep({ ...parts, sweepMs, onRead, onRetired, onFound });
     this.#division =
       options.membership &&
@@ -385,7 +382,7 @@ export class FoldWorker {
   }
 
   #saw(stream: string, mark: StoredMark): void {
-    this.#projector.forgetRetired(stream, mark);
+    this.#projector.forgetStale(stream, mark);
     this.#findings.read(stream, mark);
     this.totals.saw(stream, mark);
   }
@@ -395,7 +392,8 @@ export class FoldWorker {
     const holes = task.retryAtMs <= clock.monotonic() ? { attempt: task.attempt } : null;
     const { stream, head } = task;
     try {
-      const { kind, mark, ops, reason } = await this.#projector.fold(stream, { head, holes, signal });
+      const { kind, mark, ops, reason, due } = await this.#projector.fold(stream, { head, holes, signal });
+      this.#schedule(stream, due);
       const jumped = timelines && head >= timelines.base ? await jumpedAbove(timelines, stream, mark) : 0n;
       task.foldedThrough = mark.watermark.foldedThrough;
       task.aheadOps = countOf(mark.watermark.ahead) + jumped;
@@ -441,16 +439,31 @@ export class FoldWorker {
         if (mark === null) return null;
         this.#saw(stream, mark);
         await this.#projector.warnOfDeletedOps(stream, mark);
-        const isOutdated = this.#wanted.order(stream, mark.revisions) === 'newer';
-        if (isOutdated && !this.#leaves(stream, mark.watermark.foldedThrough)) await this.look(stream);
+        this.#queueIfOutdated(stream, mark);
         return null;
       });
     }
   }
 
+  /** The feed may never name the stream to this worker, and the one that it names it to may lack the table file. */
+  #queueIfOutdated(stream: string, mark: StoredMark): void {
+    const { foldedThrough } = mark.watermark;
+    if (!isOutdated(stream, mark, this.#wanted) || this.#leaves(stream, foldedThrough)) return;
+    this.#projector.forgetStale(stream, mark);
+    this.#queue(stream, foldedThrough);
+  }
+
+  #schedule(stream: string, { build, drop, turn, kept }: Due): void {
+    if (drop) this.#chores.add(`drop ${stream}`, () => this.#dropRetired(stream));
+    if (turn) this.#queueAt(stream, turn.head, turn.atMs);
+    if (build) this.#addBuild(stream);
+    if (kept) this.totals.saw(stream, kept, true);
+  }
+
   #addBuild(stream: string): void {
     this.#chores.add(`build ${stream}`, async (signal) => {
-      const { kind } = await this.#projector.foldBuild(stream, signal);
+      const { kind, due } = await this.#projector.foldBuild(stream, signal);
+      this.#schedule(stream, due);
       if (kind === 'held') return RETRY.ceilingMs;
       return kind === 'more' ? 0 : null;
     });

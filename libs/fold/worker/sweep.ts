@@ -12,6 +12,7 @@ import {
 import { type OpStore, type StreamHead, headsOf } from '@tidemark/op-store';
 import type { Standing, StoredMark, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
+import { isOutdated } from '../epochs/epoch-step.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { StreamRevisions } from '../totals/revisions.ts';
 
@@ -215,9 +216,4 @@ export async function standingsOf(
 export function needsTurn({ stream, mark, build }: Standing, head: bigint, wanted: StreamRevisions): boolean {
   const { foldedThrough, skipped } = mark.watermark;
   return head > foldedThrough || skipped.length > 0 || build !== null || isOutdated(stream, mark, wanted);
-}
-
-/** Whether the epoch is to be replaced. */
-export function isOutdated(stream: string, mark: StoredMark, wanted: StreamRevisions): boolean {
-  return wanted.order(stream, mark.revisions) === 'newer' || mark.notes?.needsRebuild === true;
 }

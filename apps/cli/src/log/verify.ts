@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { rebuildStart, type Reducer, repairView, type ViewDifference, wrongDocuments } from '@tidemark/fold';
+import { canRebuild, type Reducer, repairView, type ViewDifference, wrongDocuments } from '@tidemark/fold';
 import { highest } from '@tidemark/kernel';
 import {
   archiveProblem,
@@ -216,7 +216,7 @@ class Verification {
       this.#found(stream, through, 'the watermark is at an op that the log lacks');
     this.#sum.counts.watermarks++;
     if (reducers === null) return;
-    if ((await rebuildStart(opStore, stream, mark)) === null) {
+    if (!(await canRebuild(opStore, stream, mark))) {
       this.#sum.counts.skipped++;
       throw new Error(whyNotCompared(mark));
     }

@@ -61,8 +61,9 @@ export class FoldHost {
     this.#run = worker.run(this.#stop.signal);
   }
 
-  sweep(): void {
-    if (this.isUp) this.#worker?.sweepNow();
+  /** Reads a total as a client would. Whether the read is refused does not matter. */
+  readTotal(stream: string, name: string): void {
+    if (this.isUp) void this.#worker?.totals.markFor(stream, name).catch(() => {});
   }
 
   /** Whatever was in memory is gone; what was sent still arrives. */

@@ -13,7 +13,7 @@ interface TrueStream {
   readonly ops: Map<bigint, Op>;
   /** When each seq was first missing below an op or the counter. */
   readonly missingSinceMs: Map<bigint, number>;
-  /** The seqs whose op came after the grace period. */
+  /** The seqs whose op came after the grace period, and that no shown mark has reported as folded yet. */
   readonly overdue: Set<bigint>;
   counter: bigint;
   /** The shown epoch, the seqs that were found in its rows, and the mark at that check. */
@@ -164,6 +164,7 @@ export class FoldJudge {
     for (const { from, to } of ranges)
       for (let seq = from; seq <= to; seq++)
         if (!truth.verified.has(seq)) await this.#judgeSeq(stream, truth, seq, look);
+    for (const seq of truth.overdue) if (seq <= foldedThrough && !isSkipped(mark, seq)) truth.overdue.delete(seq);
     truth.through = foldedThrough;
     truth.version = mark.version;
     const [revision, totalsRevision] = [mark.revisions.get('sim') ?? -1, totalsRevisionOf(mark)];

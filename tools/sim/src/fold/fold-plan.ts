@@ -160,6 +160,7 @@ function addEraPlan(choices: Choices): FoldPlan {
     },
     legacyGraceMs: 8000,
     burned: 1 + choices.pick(3),
+    rebuildMs: oneOf(choices, [3000, Infinity]),
   };
 }
 

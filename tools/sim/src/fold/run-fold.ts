@@ -105,8 +105,9 @@ class Run {
     // What is still on its way may arrive until late.
     for (let stayed = false; !stayed && this.#fold.violations.length === 0;) {
       await this.#until(() => this.#isDone(), CALM_MS);
-      if (this.#needsSweep()) {
-        for (const host of this.#fold.hosts) host.sweep();
+      const withoutTotals = this.#begunWithoutTotals();
+      if (withoutTotals.length > 0) {
+        for (const stream of withoutTotals) this.#fold.hosts[0]!.readTotal(stream, 'per_customer');
         await this.#until(() => this.#isDone(), CALM_MS);
       }
       if (this.#fold.violations.length === 0 && !this.#isDone()) this.#fold.judge.wrong(`wedged: ${this.#why()}`);
@@ -167,12 +168,12 @@ class Run {
     });
   }
 
-  /** A worker without tables begins a view without totals. If it gets all changes, only a sweep tells the others. */
-  #needsSweep(): boolean {
+  /** A worker without tables begins a view without totals. If it gets all changes, a read has to tell the others. */
+  #begunWithoutTotals(): readonly string[] {
     const { judge, hosts } = this.#fold;
     const { rides, sweepMs } = this.#plan;
-    if (rides === 0 || sweepMs > 0 || hosts.length <= WORKERS_WITH_TABLES) return false;
-    return judge.streams.some((stream) => judge.lacksTotals(stream));
+    if (rides === 0 || sweepMs > 0 || hosts.length <= WORKERS_WITH_TABLES) return [];
+    return judge.streams.filter((stream) => judge.lacksTotals(stream));
   }
 
   #isDone(): boolean {

@@ -1,0 +1,164 @@
+import type { Logger } from '@tidemark/kernel';
+import type { OpStore } from '@tidemark/op-store';
+import type { SeqRange, StoredMark, Views } from '@tidemark/views';
+import type { MarkSaver } from '../project/mark-saver.ts';
+import type { StreamRevisions } from '../totals/revisions.ts';
+import type { FoldMetrics } from '../worker/report.ts';
+import { type EpochFacts, type EpochStep, type StartReason, isRebuildable, nextEpochStep } from './epoch-step.ts';
+
+export interface RebuildsOptions {
+  readonly opStore: Pick<OpStore, 'floor'>;
+  readonly views: Views;
+  readonly wanted: StreamRevisions;
+  readonly log: Pick<Logger, 'info' | 'warn'>;
+  readonly metrics: Pick<FoldMetrics, 'epoch'>;
+}
+
+const STARTED: Readonly<Record<StartReason, string>> = {
+  outdated: 'rebuild started for newer reducers or totals',
+  operator: 'rebuild started by an operator',
+  wrong: 'rebuild started for lost or late ops',
+  erasure: 'rebuild started for an erasure',
+};
+
+const ABANDONED = {
+  outdated: 'rebuild abandoned: its reducers are outdated',
+  ops_removed: 'rebuild abandoned: ops were removed from the log',
+} as const;
+
+/**
+ * Starts, abandons and shows builds (FLD-7). Apart from a move, nothing else does. Each method reads the facts, asks
+ * `nextEpochStep`, and takes the step. It keeps no state, so any process can continue after a crash.
+ */
+export class Rebuilds {
+  readonly #options: RebuildsOptions;
+
+  constructor(options: RebuildsOptions) {
+    this.#options = options;
+  }
+
+  /** What a turn has to do with the shown epoch. Changes nothing, and reads nothing if the epoch is up to date. */
+  plan(stream: string, shown: StoredMark): Promise<EpochStep> {
+    return this.#decide(stream, 'turn', shown, null);
+  }
+
+  /** Abandons an outdated build and starts one that is due. `continue` has the build that this worker is to fold. */
+  async prepare(stream: string): Promise<EpochStep> {
+    const { shown, build } = await this.#read(stream);
+    const step = await this.#take(stream, await this.#decide(stream, 'turn', shown, build));
+    if (step.kind !== 'abandon') return step;
+    return this.#take(stream, await this.#decide(stream, 'turn', await this.#options.views.mark(stream), null));
+  }
+
+  /**
+   * Shows the build if it has everything that the shown epoch has. `foldLate` folds the ops that have arrived in
+   * skipped seqs into the build, and returns their number.
+   */
+  async finish(
+    stream: string,
+    build: StoredMark,
+    foldLate: (ranges: readonly SeqRange[]) => Promise<number>,
+  ): Promise<EpochStep> {
+    const step = await this.#decide(stream, 'advanced', await this.#options.views.mark(stream), build);
+    if (step.kind === 'switch' && (await foldLate(step.recheck)) > 0) return RETRY;
+    return this.#take(stream, step);
+  }
+
+  /** Starts a build for an operator. Returns `continue` or `refuse`. */
+  async request(stream: string, shown: StoredMark): Promise<EpochStep> {
+    return this.#take(stream, await this.#decide(stream, 'operator', shown, null));
+  }
+
+  /**
+   * Flags an epoch that has lost ops, and starts a build in its place. The epoch may itself be the build. Returns false
+   * if it cannot be rebuilt.
+   */
+  async replace(stream: string, mark: StoredMark, saver: MarkSaver): Promise<boolean> {
+    const step = await this.#decide(stream, 'wrong', mark, null);
+    if (step.kind === 'start' && (await saver.noteNeedsRebuild(stream, mark.epoch))) {
+      await this.#options.views.abandonBuild(stream, mark.epoch);
+      await this.#take(stream, step);
+    }
+    return step.kind === 'start';
+  }
+
+  /** Flags the totals of both epochs as lacking an op that they have passed, and starts a build if it can. */
+  async recount(stream: string, saver: MarkSaver): Promise<void> {
+    const { views } = this.#options;
+    const build = await views.build(stream);
+    if (build !== null) await saver.noteNeedsRebuild(stream, build.epoch);
+    const shown = await views.mark(stream);
+    if (shown === null || !(await saver.noteNeedsRebuild(stream, shown.epoch))) return;
+    await this.#take(stream, await this.#decide(stream, 'wrong', shown, null));
+  }
+
+  /**
+   * Shows an epoch that begins after `floor`. Returns false if it is not shown yet: it lacks ops that came after the
+   * erasure, or another worker came in between.
+   */
+  async erase(stream: string, floor: bigint): Promise<boolean> {
+    const { shown, build: found } = await this.#read(stream);
+    const next = async (build: StoredMark | null): Promise<EpochStep> => {
+      const step = nextEpochStep({ stream, shown, build, wanted: this.#options.wanted, floor, reason: 'erasure' });
+      return step.kind === 'switch' && step.recheck.length > 0 ? RETRY : this.#take(stream, step);
+    };
+    let step = await next(found);
+    if (step.kind === 'abandon') step = await next(null);
+    if (step.kind === 'continue') step = await next(step.build);
+    return step.kind === 'fold' || step.kind === 'switch';
+  }
+
+  /** The build is read first, so that one that is shown between the two reads is not missed. */
+  async #read(stream: string): Promise<Pick<EpochFacts, 'shown' | 'build'>> {
+    const { views } = this.#options;
+    return { build: await views.build(stream), shown: await views.mark(stream) };
+  }
+
+  /** The floor can only prevent a start, so it is read only before one. */
+  async #decide(
+    stream: string,
+    reason: EpochFacts['reason'],
+    shown: StoredMark | null,
+    build: StoredMark | null,
+  ): Promise<EpochStep> {
+    const { opStore, wanted } = this.#options;
+    const facts = { stream, shown, build, wanted, floor: 0n, reason };
+    const step = nextEpochStep(facts);
+    return step.kind === 'start' ? nextEpochStep({ ...facts, floor: await opStore.floor(stream) }) : step;
+  }
+
+  /** Returns the step that was taken, `continue` after a start, and RETRY if another worker came first. */
+  async #take(stream: string, step: EpochStep): Promise<EpochStep> {
+    const { views, metrics, log } = this.#options;
+    if (step.kind === 'start') {
+      const build = await views.startBuild(stream, step.revisions, step.after);
+      if (build === 'conflict') return RETRY;
+      metrics.epoch('build');
+      log[step.why === 'operator' ? 'warn' : 'info'](logFields(stream, build), STARTED[step.why]);
+      return { kind: 'continue', build };
+    }
+    if (step.kind === 'abandon') {
+      await views.abandonBuild(stream, step.build.epoch);
+      metrics.epoch('abandoned');
+      log.info(logFields(stream, step.build), ABANDONED[step.why]);
+    }
+    if (step.kind === 'switch') {
+      if ((await views.switchTo(stream, step.build.epoch)) === 'conflict') return RETRY;
+      metrics.epoch('switched');
+      log.info(logFields(stream, step.build), 'rebuild complete: readers see the new epoch');
+    }
+    return step;
+  }
+}
+
+/** False if the epoch has documents of ops that were removed from the log. */
+export async function canRebuild(opStore: Pick<OpStore, 'floor'>, stream: string, mark: StoredMark): Promise<boolean> {
+  return isRebuildable(mark, await opStore.floor(stream));
+}
+
+/** A build has begun or changed since the facts were read. */
+const RETRY: EpochStep = { kind: 'refuse', why: 'running' };
+
+function logFields(stream: string, { epoch, watermark }: StoredMark): object {
+  return { stream, epoch, foldedThrough: String(watermark.foldedThrough) };
+}
