@@ -1,8 +1,8 @@
 import path from 'node:path';
 import manifest from '../../../package.json' with { type: 'json' };
-import { type Command, type Group, helpLines, type Host, runCommand } from './shared/command.ts';
-import { loadEnvFile, otherTarget } from './shared/config.ts';
-import { complain, EXIT, flush, Problem, say, sayTable, usage } from './shared/terminal.ts';
+import { type Command, type Group, helpLines, type Host, runCommand } from './kit/command.ts';
+import { loadEnvFile, otherTarget } from './config.ts';
+import { complain, EXIT, flush, Problem, say, sayTable, usage } from './kit/terminal.ts';
 
 /** The commands, in the order of `--help`. Each is loaded when it is used. */
 const COMMANDS: Readonly<Record<string, () => Promise<Command | Group>>> = {

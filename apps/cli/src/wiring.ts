@@ -11,7 +11,7 @@ import { type StoreParts, withoutWaiting } from '@tidemark/stores/parts';
 import { type CommandSettings, commandSettings, OP_LOGS, VIEW_STORES } from '@tidemark/stores/settings';
 import { openViews } from '@tidemark/stores/views';
 import type { Views } from '@tidemark/views';
-import { complain } from './shared/terminal.ts';
+import { complain } from './kit/terminal.ts';
 
 const SILENT = { info() {}, warn() {}, error() {} };
 const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: SILENT };

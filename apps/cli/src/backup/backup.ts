@@ -16,8 +16,8 @@ import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { BACKUP_NOTE, type BackupNote } from '@tidemark/stores/backup-note';
 import { opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
 import { backupStamps, markAsCopy } from '@tidemark/stores/maintenance';
-import type { Call, Command } from '../shared/command.ts';
-import { messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../shared/terminal.ts';
+import type { Call, Command } from '../kit/command.ts';
+import { messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const backup: Command = {
   summary: 'copy the embedded queue, views and op log to a new folder; the services can keep running',

@@ -1,8 +1,8 @@
-import { type Api, forEach, type Int64, sayEach, segment, streamRoute } from '../shared/api.ts';
-import type { Call, Group } from '../shared/command.ts';
+import { type Api, forEach, type Int64, sayEach, segment, streamRoute } from '../kit/api.ts';
+import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { seqsIn } from '../fold/fold.ts';
-import { EXIT, Problem, say, sayJson, sayTable, usage } from '../shared/terminal.ts';
+import { EXIT, Problem, say, sayJson, sayTable, usage } from '../kit/terminal.ts';
 
 const LIST = { summary: 'list consumers and webhooks with cursor, lag, holder, failure and parked batches', run: list };
 

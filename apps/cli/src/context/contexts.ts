@@ -3,10 +3,10 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, writeFil
 import os from 'node:os';
 import path from 'node:path';
 import { fileText } from '@tidemark/kernel';
-import { ALL_SERVICES, localUrl, type Service, SERVICES } from '../shared/addresses.ts';
-import { Api } from '../shared/api.ts';
-import type { Call, Group, Options } from '../shared/command.ts';
-import { EXIT, messageOf, Problem, say, sayJson, sayTable, usage } from '../shared/terminal.ts';
+import { ALL_SERVICES, localUrl, type Service, SERVICES } from '../kit/addresses.ts';
+import { Api } from '../kit/api.ts';
+import type { Call, Group, Options } from '../kit/command.ts';
+import { EXIT, messageOf, Problem, say, sayJson, sayTable, usage } from '../kit/terminal.ts';
 
 const TOKEN_SOURCES = ['token-file', 'token-env', 'token-command'] as const;
 const MEMBERS = [...ALL_SERVICES, 'tenant', ...TOKEN_SOURCES] as const;

@@ -1,7 +1,7 @@
-import { forEach, type Int64, sayEach, segment } from '../shared/api.ts';
-import type { Call, Group } from '../shared/command.ts';
+import { forEach, type Int64, sayEach, segment } from '../kit/api.ts';
+import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
-import { sayJson, usage } from '../shared/terminal.ts';
+import { sayJson, usage } from '../kit/terminal.ts';
 
 export const dlq: Group = {
   summary: 'list, replay and drop dead letters: events that could not become ops',

@@ -1,6 +1,6 @@
-import type { Api } from '../shared/api.ts';
+import type { Api } from '../kit/api.ts';
 import { error, type Finding, ok, skipped } from '../health/findings.ts';
-import type { Progress } from '../shared/terminal.ts';
+import type { Progress } from '../kit/terminal.ts';
 
 interface RetentionCheck {
   readonly archive: boolean;

@@ -4,9 +4,9 @@ import path from 'node:path';
 import { fileText } from '@tidemark/kernel';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { inspectDatabase } from '@tidemark/stores/maintenance';
-import { ALL_SERVICES, type Service, SERVICES } from '../shared/addresses.ts';
-import type { Api } from '../shared/api.ts';
-import type { Call, Command, Host } from '../shared/command.ts';
+import { ALL_SERVICES, type Service, SERVICES } from '../kit/addresses.ts';
+import type { Api } from '../kit/api.ts';
+import type { Call, Command, Host } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
 import { deletedTotals, KEEP_THE_OPS } from '../health/deleted-totals.ts';
 import { checkRetention } from './doctor-retention.ts';
@@ -22,10 +22,10 @@ import {
   warning,
 } from '../health/findings.ts';
 import { otherLog } from '../start/start-rules.ts';
-import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../shared/store-files.ts';
+import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { serviceEnv } from '../start/supervisor.ts';
 import { survey } from '../health/survey.ts';
-import { EXIT, messageOf, sayAll, sayJson, sayTable, withProgress } from '../shared/terminal.ts';
+import { EXIT, messageOf, sayAll, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
 import { NOT_CHECKED } from '../log/verify-summary.ts';
 
 export const doctor: Command = {

@@ -1,13 +1,13 @@
 import { parseStreamName } from '@tidemark/wire';
-import { type Api, segment } from '../shared/api.ts';
-import { type Call, type Command, wholeOption } from '../shared/command.ts';
+import { type Api, segment } from '../kit/api.ts';
+import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { sayCsv } from '../reading/csv.ts';
 import { Doubts, kindsOf, sayWhatExists, someOf } from '../reading/notes.ts';
 import { listRoute, type Page, pageOf, pageOfOne, type Source } from '../reading/pages.ts';
 import { printerOf } from '../reading/printer.ts';
 import { type Row, rowOf } from '../reading/rows.ts';
-import { complain, flush, sayJson, usage, withProgress } from '../shared/terminal.ts';
+import { complain, flush, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const documents: Command = {
   summary: 'show the records of a table, a total, or other documents',

@@ -1,4 +1,4 @@
-import { Api } from '../shared/api.ts';
+import { Api } from '../kit/api.ts';
 import { drainQueue, hasOwnRecords, partsOf } from './erase-parts.ts';
 
 /** A service that gives these answers in turn; a number is a status without a body. */

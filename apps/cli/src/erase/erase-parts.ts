@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseStreamName } from '@tidemark/wire';
-import { type Api, type Int64, segment, streamRoute } from '../shared/api.ts';
+import { type Api, type Int64, segment, streamRoute } from '../kit/api.ts';
 import { errorOfReject } from '../health/rejects.ts';
-import { EXIT, Problem, type Progress } from '../shared/terminal.ts';
+import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 
 /** The services that hold parts of a stream. */
 export interface Holders {

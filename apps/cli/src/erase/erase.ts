@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import { rejectsTable } from '@tidemark/tables';
 import { parseStreamName, streamName } from '@tidemark/wire';
-import type { Call, Command } from '../shared/command.ts';
+import type { Call, Command } from '../kit/command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import {
   drainQueue,
@@ -12,7 +12,7 @@ import {
   type Part,
   partsOf,
 } from './erase-parts.ts';
-import { complain, EXIT, Problem, type Progress, say, sayJson, usage, withProgress } from '../shared/terminal.ts';
+import { complain, EXIT, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const erase: Command = {
   summary: 'empty a table or stream for good: its events, ids, documents and totals',

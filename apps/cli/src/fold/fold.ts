@@ -1,7 +1,7 @@
-import { type Api, forEach, type Int64, sayEach, streamRoute } from '../shared/api.ts';
-import type { Call, Group } from '../shared/command.ts';
+import { type Api, forEach, type Int64, sayEach, streamRoute } from '../kit/api.ts';
+import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
-import { Problem, say, sayJson, usage } from '../shared/terminal.ts';
+import { Problem, say, sayJson, usage } from '../kit/terminal.ts';
 
 export const fold: Group = {
   summary: 'inspect watermarks, holes and parked ops; retry, drop and rebuild',

@@ -1,7 +1,7 @@
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import { type Finding, judge, judgeDatabase } from './findings.ts';
 import { type Health, skewOf, type Survey } from './survey.ts';
-import { EXIT, Problem } from '../shared/terminal.ts';
+import { EXIT, Problem } from '../kit/terminal.ts';
 
 const health: Health = { service: 'ingest', url: 'u', status: 'ok', checks: {}, warnings: [], skew_ms: 0, error: null };
 const queue = { tenant: 't', messages: 1, bytes: 1, bytes_max: 100, oldest_ms: 0, dead_letters: 0 };

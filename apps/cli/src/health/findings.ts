@@ -1,10 +1,10 @@
 import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 import type { TablesReport } from '@tidemark/tables';
-import { SERVICES } from '../shared/addresses.ts';
+import { SERVICES } from '../kit/addresses.ts';
 import type { WorkerStatus } from '../fold/fold.ts';
 import type { Rejects } from './rejects.ts';
 import { type Health, type Queue, skewOf, type Stream, type Survey } from './survey.ts';
-import { EXIT, shortened } from '../shared/terminal.ts';
+import { EXIT, shortened } from '../kit/terminal.ts';
 
 export const AREAS = ['services', 'settings', 'tables', 'stores', 'rights', 'clocks', 'queues', 'fold'] as const;
 type Area = (typeof AREAS)[number];

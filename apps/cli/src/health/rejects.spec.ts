@@ -1,4 +1,4 @@
-import { Api } from '../shared/api.ts';
+import { Api } from '../kit/api.ts';
 import { rejectsIn } from './rejects.ts';
 
 const REJECT = JSON.stringify({ id: 'a'.repeat(64), error: 'missing "id"', text: '{}', bytes: 2 });

@@ -1,7 +1,7 @@
 import { tableOfRejects } from '@tidemark/tables';
 import { parseStreamName } from '@tidemark/wire';
-import { type Api, type Int64, segment, streamRoute } from '../shared/api.ts';
-import { EXIT, Problem } from '../shared/terminal.ts';
+import { type Api, type Int64, segment, streamRoute } from '../kit/api.ts';
+import { EXIT, Problem } from '../kit/terminal.ts';
 
 /** A stream with records that a table has refused, although their sender got a success. */
 export interface Rejects {

@@ -1,10 +1,10 @@
 import { compareUtf8, highest } from '@tidemark/kernel';
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
-import type { Service } from '../shared/addresses.ts';
-import type { Api, Int64 } from '../shared/api.ts';
+import type { Service } from '../kit/addresses.ts';
+import type { Api, Int64 } from '../kit/api.ts';
 import { type FoldedStream, jumpsAt, type WorkerStatus } from '../fold/fold.ts';
 import { type Ends, type Rejects, rejectsIn } from './rejects.ts';
-import { EXIT, Problem, type Progress } from '../shared/terminal.ts';
+import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 
 /**
  * What the public routes of a deployment report. `status` shows it, and `doctor` judges it. A part is null if it could

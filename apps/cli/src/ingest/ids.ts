@@ -11,7 +11,7 @@ import {
 } from '@tidemark/wire';
 import type { HeaderOptions } from '../input/csv/header.ts';
 import type { Entry } from '../input/input.ts';
-import { usage } from '../shared/terminal.ts';
+import { usage } from '../kit/terminal.ts';
 import type { Table } from './table.ts';
 
 /** A record that can be posted. `id` is the text of its id, or null if it has none. */

@@ -1,13 +1,13 @@
 import { streamName } from '@tidemark/wire';
-import type { Api } from '../shared/api.ts';
-import { type Call, type Command, wholeOption } from '../shared/command.ts';
+import type { Api } from '../kit/api.ts';
+import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import { endBy, untilInterrupted } from './interrupt.ts';
 import { Report } from './report.ts';
 import { isCsv, type Reading, Upload, type UploadOptions } from './upload.ts';
 import { waitForTotals, waitUntilFolded, warningsAbout } from './wait.ts';
 import { type Input, openInput } from '../input/input.ts';
-import { complain, EXIT, Problem, type Progress, usage, withProgress } from '../shared/terminal.ts';
+import { complain, EXIT, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 
 export const ingest: Command = {
   summary: 'post the records of files as events: NDJSON, JSON or CSV',

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
-import { flush } from '../shared/terminal.ts';
+import { flush } from '../kit/terminal.ts';
 import type { Upload } from './upload.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const;

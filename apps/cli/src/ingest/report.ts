@@ -1,7 +1,7 @@
 import { type JsonValue, writeJson } from '@tidemark/wire';
 import type { Column } from '../input/csv/columns.ts';
 import { NO_OBJECT } from '../input/json-records.ts';
-import { complain, say, sayJson, sayTable, shortened } from '../shared/terminal.ts';
+import { complain, say, sayJson, sayTable, shortened } from '../kit/terminal.ts';
 import { type Failure, FIRSTS_MAX, type Place, type Upload } from './upload.ts';
 
 const FAILURES_SHOWN = 20;

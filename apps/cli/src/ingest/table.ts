@@ -1,7 +1,7 @@
 import { parseField } from '@tidemark/wire';
-import type { Api } from '../shared/api.ts';
+import type { Api } from '../kit/api.ts';
 import type { CellType, ColumnType } from '../input/csv/cells.ts';
-import { EXIT, Problem, usage } from '../shared/terminal.ts';
+import { EXIT, Problem, usage } from '../kit/terminal.ts';
 
 /** An entry of `GET /v1/tables`. Older services lack the optional members. */
 export interface Table {

@@ -1,11 +1,11 @@
 import { connectIngest, type DetailedOutcome, type IngestClient } from '@tidemark/libs-client';
 import { fingerprintOf, type JsonValue, readJson } from '@tidemark/wire';
-import type { Api } from '../shared/api.ts';
+import type { Api } from '../kit/api.ts';
 import { csvRecords } from '../input/csv/records.ts';
 import type { Column } from '../input/csv/columns.ts';
 import { type Entry, type Input, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
-import { type Progress, shortened } from '../shared/terminal.ts';
+import { type Progress, shortened } from '../kit/terminal.ts';
 import { type Checked, type Identified, Ids } from './ids.ts';
 import { columnTypesOf, findTable, type Table } from './table.ts';
 

@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
-import { type Api, type Int64, segment, streamRoute } from '../shared/api.ts';
-import { Problem, type Progress } from '../shared/terminal.ts';
+import { type Api, type Int64, segment, streamRoute } from '../kit/api.ts';
+import { Problem, type Progress } from '../kit/terminal.ts';
 import type { Table } from './table.ts';
 import type { LastOps } from './upload.ts';
 

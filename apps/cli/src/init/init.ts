@@ -1,9 +1,9 @@
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
-import type { Command } from '../shared/command.ts';
-import { ENV_FILE } from '../shared/config.ts';
-import { messageOf, Problem, sayAll, sayJson } from '../shared/terminal.ts';
+import type { Command } from '../kit/command.ts';
+import { ENV_FILE } from '../config.ts';
+import { messageOf, Problem, sayAll, sayJson } from '../kit/terminal.ts';
 
 export const init: Command = {
   summary: 'prepare this folder for tables of your own: write ./.env, and ./tables with the table events',

@@ -3,7 +3,7 @@ import { accessSync, constants, createReadStream, type ReadStream, statSync } fr
 import { pipeline } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { isUtf16 } from '@tidemark/kernel';
-import { messageOf, Problem, usage } from '../shared/terminal.ts';
+import { messageOf, Problem, usage } from '../kit/terminal.ts';
 
 export type Chunks = AsyncIterable<Buffer>;
 

@@ -1,7 +1,7 @@
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
 import { isCut, jsonEnd } from '@tidemark/wire';
 import { type Chunks, countLines, type Entry, entryOf } from './input.ts';
-import { messageOf, Problem } from '../shared/terminal.ts';
+import { messageOf, Problem } from '../kit/terminal.ts';
 
 /**
  * The objects of NDJSON, of arrays, or of indented JSON one after the other, as soon as they have arrived. Their text

@@ -5,7 +5,7 @@ import { type CsvOptions, csvRecords } from './csv/records.ts';
 import { columnTypesOf } from '../ingest/table.ts';
 import { utf8Of } from './input.ts';
 import { jsonRecords } from './json-records.ts';
-import { messageOf } from '../shared/terminal.ts';
+import { messageOf } from '../kit/terminal.ts';
 
 type How = Partial<CsvOptions> & { readonly csv?: true; readonly encoding?: string };
 

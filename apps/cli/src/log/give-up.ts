@@ -1,7 +1,7 @@
-import { type Int64, streamRoute } from '../shared/api.ts';
-import type { Call, Command } from '../shared/command.ts';
+import { type Int64, streamRoute } from '../kit/api.ts';
+import type { Call, Command } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
-import { Problem, say, sayJson, usage } from '../shared/terminal.ts';
+import { Problem, say, sayJson, usage } from '../kit/terminal.ts';
 
 export const giveUp: Command = {
   summary: 'give up archived ops whose files are lost, so that readers get a 410 and folds go on',

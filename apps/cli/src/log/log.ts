@@ -1,11 +1,11 @@
-import { type Int64, sayEach, segment, streamRoute } from '../shared/api.ts';
+import { type Int64, sayEach, segment, streamRoute } from '../kit/api.ts';
 import { backup } from '../backup/backup.ts';
-import type { Call, Group } from '../shared/command.ts';
+import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { giveUp } from './give-up.ts';
 import { move } from './move.ts';
 import { resumeWebhooks } from './resume-webhooks.ts';
-import { complain, EXIT, Problem, say, sayJson, usage, withProgress } from '../shared/terminal.ts';
+import { complain, EXIT, Problem, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const log: Group = {
   summary: 'back up, recover, move and verify the op log, and see who keeps ops in its database',

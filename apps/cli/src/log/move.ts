@@ -1,4 +1,4 @@
-import type { Command } from '../shared/command.ts';
+import type { Command } from '../kit/command.ts';
 
 export const move: Command = {
   summary: 'move the log to another store, with its documents, ids and queue: sqlite, postgres or dynamodb',

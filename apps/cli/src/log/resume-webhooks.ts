@@ -1,6 +1,6 @@
-import type { Command } from '../shared/command.ts';
+import type { Command } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
-import { say, sayJson } from '../shared/terminal.ts';
+import { say, sayJson } from '../kit/terminal.ts';
 
 export const resumeWebhooks: Command = {
   summary: 'after a restore or failover: declare this log to be production, so that its webhooks send again',

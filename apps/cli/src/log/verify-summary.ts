@@ -1,4 +1,4 @@
-import { complain, EXIT, messageOf, say, sayJson } from '../shared/terminal.ts';
+import { complain, EXIT, messageOf, say, sayJson } from '../kit/terminal.ts';
 
 /** The exit code of `verify` and `doctor` if they found nothing wrong, but could not look at everything. */
 export const NOT_CHECKED = 2;

@@ -2,15 +2,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { highest } from '@tidemark/kernel';
 import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
 import { decodePush, encodeOp, encodePage, JsonObject, type Op, readJson, writeJson } from '@tidemark/wire';
-import { type Api, type Int64, segment, streamRoute } from '../shared/api.ts';
-import { type Call, type Command, type Options, wholeOption } from '../shared/command.ts';
+import { type Api, type Int64, segment, streamRoute } from '../kit/api.ts';
+import { type Call, type Command, type Options, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { type Entry, type Input, openInput, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import { otherStreams } from '../reading/notes.ts';
 import { lineOf, linesWithSeqs } from '../reading/op-lines.ts';
 import { wantsColumns } from '../reading/printer.ts';
-import { complain, flush, messageOf, Problem, say, sayAll, sayJson, usage, withProgress } from '../shared/terminal.ts';
+import { complain, flush, messageOf, Problem, say, sayAll, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const push: Command = {
   summary: 'append the ops of a file or of standard input to a stream',

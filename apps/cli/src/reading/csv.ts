@@ -3,7 +3,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { JsonNumber, type JsonValue } from '@tidemark/wire';
-import { flush, messageOf, Problem, sayRaw } from '../shared/terminal.ts';
+import { flush, messageOf, Problem, sayRaw } from '../kit/terminal.ts';
 import { Columns, type Row, textOf } from './rows.ts';
 
 /** A spreadsheet has this many columns. */

@@ -1,5 +1,5 @@
 import { JsonNumber, type JsonValue } from '@tidemark/wire';
-import { printable } from '../shared/terminal.ts';
+import { printable } from '../kit/terminal.ts';
 import { Columns, ID, type Row, textOf } from './rows.ts';
 
 const CELL_CHARS_MAX = 48;

@@ -1,6 +1,6 @@
 import { JsonNumber, JsonObject, type JsonValue, parseStreamName } from '@tidemark/wire';
-import { type Api, type Int64, streamRoute } from '../shared/api.ts';
-import { complain, Problem, shortened } from '../shared/terminal.ts';
+import { type Api, type Int64, streamRoute } from '../kit/api.ts';
+import { complain, Problem, shortened } from '../kit/terminal.ts';
 import { type Document, type Source, totalOf } from './pages.ts';
 
 // Prints notes that the reader of a result should know. They go to standard error, and never fail the command.

@@ -1,6 +1,6 @@
 import type { Page } from '@tidemark/libs-client';
 import type { Op } from '@tidemark/wire';
-import { shortened } from '../shared/terminal.ts';
+import { shortened } from '../kit/terminal.ts';
 
 /** Formats an op for a pipe. Programs may parse this line. */
 export const lineOf = (op: Op): string => `${op.opId}  ${effectOf(op)}`;

@@ -1,5 +1,5 @@
 import { JsonNumber, JsonObject, type JsonValue, parseStreamName, readJson } from '@tidemark/wire';
-import { type Answer, type Api, segment, streamRoute } from '../shared/api.ts';
+import { type Answer, type Api, segment, streamRoute } from '../kit/api.ts';
 
 /** The documents of one kind at a fold-worker. */
 export interface Source {

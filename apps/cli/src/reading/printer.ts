@@ -1,6 +1,6 @@
 import { writeJson } from '@tidemark/wire';
-import type { Call } from '../shared/command.ts';
-import { sayAll, shortened } from '../shared/terminal.ts';
+import type { Call } from '../kit/command.ts';
+import { sayAll, shortened } from '../kit/terminal.ts';
 import { Grid } from './grid.ts';
 import { type Document, type Source, totalOf } from './pages.ts';
 import { rowOf } from './rows.ts';

@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import Sqlite from 'better-sqlite3';
 import { commandSettings } from '@tidemark/stores/settings';
-import type { Call } from '../shared/command.ts';
+import type { Call } from '../kit/command.ts';
 import { copyBackup } from './files.ts';
 
 let folder: string;

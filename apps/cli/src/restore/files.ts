@@ -9,9 +9,9 @@ import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { markAsCopy } from '@tidemark/stores/maintenance';
 import type { CommandSettings } from '@tidemark/stores/settings';
 import { sync } from '../backup/backup.ts';
-import type { Call } from '../shared/command.ts';
-import { holdFolder } from '../shared/data-folder.ts';
-import { messageOf, say, sayJson, withProgress } from '../shared/terminal.ts';
+import type { Call } from '../kit/command.ts';
+import { holdFolder } from '../kit/data-folder.ts';
+import { messageOf, say, sayJson, withProgress } from '../kit/terminal.ts';
 
 interface Copy {
   readonly from: string;

@@ -1,4 +1,4 @@
-import type { Command } from '../shared/command.ts';
+import type { Command } from '../kit/command.ts';
 
 export const restore: Command = {
   summary: 'copy a backup into the data folder, recover from the archive, and verify; stop the services first',

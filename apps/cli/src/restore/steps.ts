@@ -9,7 +9,7 @@ import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { backupStamps } from '@tidemark/stores/maintenance';
 import { type CommandSettings, commandSettings } from '@tidemark/stores/settings';
-import type { Call } from '../shared/command.ts';
+import type { Call } from '../kit/command.ts';
 import { verify } from '../log/verify.ts';
 import {
   complain,
@@ -21,7 +21,7 @@ import {
   sayJson,
   usage,
   withProgress,
-} from '../shared/terminal.ts';
+} from '../kit/terminal.ts';
 import { openLogToWrite } from '../wiring.ts';
 import { copyBackup, isOpenElsewhere } from './files.ts';
 

@@ -5,14 +5,14 @@ import { Readable } from 'node:stream';
 import { highest } from '@tidemark/kernel';
 import { tablesFolderOf, withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { viewsFile } from '@tidemark/stores/files';
-import type { Service } from '../shared/addresses.ts';
-import { Api, type Int64, streamRoute } from '../shared/api.ts';
+import type { Service } from '../kit/addresses.ts';
+import { Api, type Int64, streamRoute } from '../kit/api.ts';
 import { jumpsAt } from '../fold/fold.ts';
 import { Upload } from '../ingest/upload.ts';
 import { waitUntilFolded } from '../ingest/wait.ts';
 import type { Input } from '../input/input.ts';
 import { sum } from '../health/survey.ts';
-import { complain, EXIT, say, sayAll, sayJson, sayTable, shortened, withProgress } from '../shared/terminal.ts';
+import { complain, EXIT, say, sayAll, sayJson, sayTable, shortened, withProgress } from '../kit/terminal.ts';
 
 export type Urls = Readonly<Record<Service, string>>;
 

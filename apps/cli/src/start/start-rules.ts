@@ -2,7 +2,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { opLogFile } from '@tidemark/stores/files';
-import type { Listener } from '../shared/addresses.ts';
+import type { Listener } from '../kit/addresses.ts';
 
 /**
  * Finds settings that work for one service but not for several that are started together. Returns one line for each

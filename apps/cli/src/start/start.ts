@@ -4,18 +4,18 @@ import { hostname } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
-import { CONSOLE, type Listener, localUrl, SERVICES } from '../shared/addresses.ts';
-import { Api } from '../shared/api.ts';
-import type { Call, Command } from '../shared/command.ts';
-import { holdFolder } from '../shared/data-folder.ts';
+import { CONSOLE, type Listener, localUrl, SERVICES } from '../kit/addresses.ts';
+import { Api } from '../kit/api.ts';
+import type { Call, Command } from '../kit/command.ts';
+import { holdFolder } from '../kit/data-folder.ts';
 import { deletedTotals, KEEP_THE_OPS } from '../health/deleted-totals.ts';
 import { giveTotal, playDemo, type Urls } from './demo.ts';
-import { describeEnvFile } from '../shared/config.ts';
+import { describeEnvFile } from '../config.ts';
 import { openInput } from '../input/input.ts';
 import { startProblems } from './start-rules.ts';
 import { serviceEnv, Supervisor } from './supervisor.ts';
 import { healthOf } from '../health/survey.ts';
-import { complain, EXIT, Problem, say, usage, withProgress } from '../shared/terminal.ts';
+import { complain, EXIT, Problem, say, usage, withProgress } from '../kit/terminal.ts';
 import { welcome } from './welcome.ts';
 
 export const start: Command = {

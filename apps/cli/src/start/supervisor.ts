@@ -5,9 +5,9 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LogLimiter } from '@tidemark/kernel';
-import { type Listener, localUrl } from '../shared/addresses.ts';
-import type { Host } from '../shared/command.ts';
-import { complain, messageOf, Problem } from '../shared/terminal.ts';
+import { type Listener, localUrl } from '../kit/addresses.ts';
+import type { Host } from '../kit/command.ts';
+import { complain, messageOf, Problem } from '../kit/terminal.ts';
 
 const READY_MS_MAX = 60_000;
 /** This is added to the time that the settings give a service for its shutdown. */

@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import type { Call } from '../shared/command.ts';
+import type { Call } from '../kit/command.ts';
 import { welcome } from './welcome.ts';
 
 /** What `start` offers to try with this one file in the folder of tables. */

@@ -1,10 +1,10 @@
 import { tablesFolderOf, withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { streamName } from '@tidemark/wire';
-import { CONSOLE, type Listener, localUrl, SERVICES } from '../shared/addresses.ts';
-import type { Call } from '../shared/command.ts';
-import { ENV_FILE } from '../shared/config.ts';
+import { CONSOLE, type Listener, localUrl, SERVICES } from '../kit/addresses.ts';
+import type { Call } from '../kit/command.ts';
+import { ENV_FILE } from '../config.ts';
 import { quoted } from '../health/findings.ts';
-import { sayAll, sayJson, sayTable } from '../shared/terminal.ts';
+import { sayAll, sayJson, sayTable } from '../kit/terminal.ts';
 
 interface Table {
   readonly tenant: string;

@@ -1,9 +1,9 @@
-import { ALL_SERVICES, SERVICES } from '../shared/addresses.ts';
-import { type Command, wholeOption } from '../shared/command.ts';
+import { ALL_SERVICES, SERVICES } from '../kit/addresses.ts';
+import { type Command, wholeOption } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
 import { judgeTables, notFolded } from '../health/findings.ts';
 import { type Health, sum, type Survey, survey } from '../health/survey.ts';
-import { complain, EXIT, say, sayJson, sayTable, shortened, withProgress } from '../shared/terminal.ts';
+import { complain, EXIT, say, sayJson, sayTable, shortened, withProgress } from '../kit/terminal.ts';
 
 export const status: Command = {
   summary: 'show services, rejects, queues and streams with head, lag and parked ops on one screen',

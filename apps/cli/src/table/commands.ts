@@ -5,12 +5,12 @@ import { isTenantId, PERIODS, writtenIdField } from '@tidemark/tables';
 import { LENIENT_RULES, parseTenant, problemsIn, settingsFolder } from '@tidemark/tables/files';
 import { parseWhere } from '@tidemark/views';
 import { parseField, streamName } from '@tidemark/wire';
-import type { Call } from '../shared/command.ts';
+import type { Call } from '../kit/command.ts';
 import { prepareFolder } from '../init/init.ts';
 import { proposeFromFile } from './from-file.ts';
 import { fileOf, type Members, parseExactly, readTable, refuseInvalid, type TablePlace, writeTable } from './files.ts';
 import { ensureSecret, type NewSender, newSender, nextSteps, refuseNameOfRejects, senderMembers } from './sender.ts';
-import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usage } from '../shared/terminal.ts';
+import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
 
 const listOf = (text: string | undefined): string[] => text?.split(',').map((one) => one.trim()) ?? [];
 

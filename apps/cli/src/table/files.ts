@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, 
 import path from 'node:path';
 import { fileText } from '@tidemark/kernel';
 import { LENIENT_RULES, parseTenant, tableFileName } from '@tidemark/tables/files';
-import { EXIT, messageOf, Problem, rawJSON } from '../shared/terminal.ts';
+import { EXIT, messageOf, Problem, rawJSON } from '../kit/terminal.ts';
 
 /** The content of a table's file. Numbers are opaque, so that they are written again with all their digits. */
 export type Members = Readonly<Record<string, unknown>>;

@@ -7,7 +7,7 @@ import { type Entry, openInput, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import type { Members } from './files.ts';
 import { idCandidates, IdTrial, memberNames, SchemaDraft } from './proposal.ts';
-import { complain, Problem, type Progress, usage, withProgress } from '../shared/terminal.ts';
+import { complain, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 
 interface Options {
   /** The members that form the id. If there are none, an id is proposed. */

@@ -13,9 +13,9 @@ import {
 } from '@tidemark/tables';
 import { secretsFolderOf } from '@tidemark/tables/files';
 import { escapeToken, streamName } from '@tidemark/wire';
-import { localUrl, SERVICES } from '../shared/addresses.ts';
+import { localUrl, SERVICES } from '../kit/addresses.ts';
 import { fileOf, type Members, readTable, type TablePlace } from './files.ts';
-import { messageOf, Problem, usage } from '../shared/terminal.ts';
+import { messageOf, Problem, usage } from '../kit/terminal.ts';
 
 /** What `table add --sender` sets up. */
 export interface NewSender {

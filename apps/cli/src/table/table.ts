@@ -1,5 +1,5 @@
 import { PERIODS, SENDER_FORMATS } from '@tidemark/tables';
-import type { Group } from '../shared/command.ts';
+import type { Group } from '../kit/command.ts';
 
 /** Loaded only when a subcommand runs, because the schemas of the files would slow down every other command. */
 const work = () => import('./commands.ts');

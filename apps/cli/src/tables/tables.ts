@@ -1,6 +1,6 @@
 import { standInClient } from '@tidemark/stores/maintenance';
-import type { Command } from '../shared/command.ts';
-import { EXIT, Problem, say, sayJson, usage } from '../shared/terminal.ts';
+import type { Command } from '../kit/command.ts';
+import { EXIT, Problem, say, sayJson, usage } from '../kit/terminal.ts';
 
 export const tables: Command = {
   summary: 'create the DynamoDB tables of the services on DynamoDB Local or another stand-in',

@@ -1,6 +1,6 @@
 // What the commands of `tidemark token` do and print.
-import type { Call } from '../shared/command.ts';
-import { EXIT, Problem, say, sayAll, sayJson, sayTable, usage } from '../shared/terminal.ts';
+import type { Call } from '../kit/command.ts';
+import { EXIT, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
 import { changeTokens, type Entry, readEntries } from './file.ts';
 import { make } from './make.ts';
 

@@ -16,7 +16,7 @@ import {
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileText } from '@tidemark/kernel';
 import { readTokens } from '@tidemark/service-kit/tokens-file';
-import { EXIT, messageOf, Problem, rawJSON } from '../shared/terminal.ts';
+import { EXIT, messageOf, Problem, rawJSON } from '../kit/terminal.ts';
 
 /** A token as it is written in the file. */
 export interface Entry {

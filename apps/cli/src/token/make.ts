@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { readTokens } from '@tidemark/service-kit/tokens-file';
-import type { Call } from '../shared/command.ts';
-import { complain, messageOf, usage } from '../shared/terminal.ts';
+import type { Call } from '../kit/command.ts';
+import { complain, messageOf, usage } from '../kit/terminal.ts';
 
 /** A new token and its entry. Throws a Problem if an argument is wrong. */
 export function make({ name, actions = 'read,write', tenants, streams, roles, claims, expires }: Call['values']) {

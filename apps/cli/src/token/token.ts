@@ -1,4 +1,4 @@
-import type { Command, Group, Options } from '../shared/command.ts';
+import type { Command, Group, Options } from '../kit/command.ts';
 
 const OF_A_TOKEN: Options = {
   'name NAME': 'name of the caller, for logs',

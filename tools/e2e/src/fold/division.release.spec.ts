@@ -1,5 +1,6 @@
 /**
- * Fold-workers in processes of their own divide the streams of one Postgres. libs/fold/worker/division.spec.ts has the rules.
+ * Fold-workers in processes of their own divide the streams of one Postgres.
+ * libs/fold/worker/division.spec.ts has the rules.
  */
 import { setTimeout } from 'node:timers/promises';
 import { someOps } from '@tidemark/op-store/testing';

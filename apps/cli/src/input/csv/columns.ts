@@ -1,5 +1,5 @@
 import { type Entry, entryOf } from '../input.ts';
-import { Problem, shortened } from '../../shared/terminal.ts';
+import { Problem, shortened } from '../../kit/terminal.ts';
 import { type CellValue, type ColumnType, type Decimal, isAmbiguous, NUMBERS, TEXT, valueOf } from './cells.ts';
 import type { Header } from './header.ts';
 import { bytesOf, textOf, trimmed } from './rows.ts';

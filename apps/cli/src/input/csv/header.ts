@@ -1,5 +1,5 @@
 import { countLines } from '../input.ts';
-import { Problem } from '../../shared/terminal.ts';
+import { Problem } from '../../kit/terminal.ts';
 import { BYTE_ORDER_MARK, readRow, type Syntax, textOf, trimmed } from './rows.ts';
 
 /** How the header is recognised. */

@@ -6,7 +6,7 @@ import { Footer } from './footer.ts';
 import { findHeader, type Header, type HeaderOptions } from './header.ts';
 import { BYTE_ORDER_MARK, readRow, type Row, type Syntax, trimmed } from './rows.ts';
 import { type Chunks, countLines, type Entry } from '../input.ts';
-import { Problem } from '../../shared/terminal.ts';
+import { Problem } from '../../kit/terminal.ts';
 
 export interface CsvOptions extends HeaderOptions, ColumnOptions {
   /** Called with the columns that have names, before the first record. */

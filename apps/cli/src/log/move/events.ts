@@ -5,7 +5,7 @@ import { Fault } from '@tidemark/kernel';
 import { byStream, eventLogs, Timelines, wholeLog } from '@tidemark/lifetime';
 import { Intake } from '@tidemark/relay';
 import { parseStreamName } from '@tidemark/wire';
-import type { Progress } from '../../shared/terminal.ts';
+import type { Progress } from '../../kit/terminal.ts';
 import { PARTS } from '../../wiring.ts';
 import type { Site } from './site.ts';
 

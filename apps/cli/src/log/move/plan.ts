@@ -1,6 +1,6 @@
 // Decides which parts of an installation move with its log. It does no I/O.
 import { type CommandSettings, OP_LOGS } from '@tidemark/stores/settings';
-import { usage } from '../../shared/terminal.ts';
+import { usage } from '../../kit/terminal.ts';
 
 const PARTS = ['documents', 'ids', 'queue'] as const;
 export type Part = (typeof PARTS)[number];

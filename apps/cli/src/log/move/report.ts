@@ -1,6 +1,6 @@
 // What `tidemark log move` prints.
 import type { Moved, MoveProgress } from '@tidemark/lifetime';
-import { say, sayJson } from '../../shared/terminal.ts';
+import { say, sayJson } from '../../kit/terminal.ts';
 import type { Plan } from './plan.ts';
 import type { Site } from './site.ts';
 

@@ -14,7 +14,7 @@ import { moveLog, unsealLog, wholeLog } from '@tidemark/lifetime';
 import { brokerNote } from '@tidemark/service-kit/settings';
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import type { CommandSettings } from '@tidemark/stores/settings';
-import type { Call } from '../../shared/command.ts';
+import type { Call } from '../../kit/command.ts';
 import { isOpenElsewhere } from '../../restore/files.ts';
 import {
   complain,
@@ -26,7 +26,7 @@ import {
   sayJson,
   usage,
   withProgress,
-} from '../../shared/terminal.ts';
+} from '../../kit/terminal.ts';
 import { PARTS, writerSettings } from '../../wiring.ts';
 import { reducersOf } from '../reducers.ts';
 import { deadLettersIn, moveIdsOf, QueueDrain, unsealQueue } from './events.ts';

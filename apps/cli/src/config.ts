@@ -1,8 +1,8 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { parseEnv } from 'node:util';
 import { fileText } from '@tidemark/kernel';
-import { SERVICES } from './addresses.ts';
-import { messageOf, usage } from './terminal.ts';
+import { SERVICES } from './kit/addresses.ts';
+import { messageOf, usage } from './kit/terminal.ts';
 
 export const ENV_FILE = '.env';
 

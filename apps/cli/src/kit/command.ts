@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import type { EnvFile } from './config.ts';
+import type { EnvFile } from '../config.ts';
 import { EXIT, messageOf, sayAll, tableLines, usage } from './terminal.ts';
 
 /** The help text of each option. `'tenant ID'` is `--tenant` with a value, `'all'` is the flag `--all`. */
