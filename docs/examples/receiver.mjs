@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 
 const [port, secretFile, option] = process.argv.slice(2);
-const [secret] = readFileSync(secretFile, 'utf8').split('\n');
+const [secret] = readFileSync(secretFile, 'utf8').match(/(?<=^\s*)[^#\s]\S*/m); // skips comments
 const key = Buffer.from(secret.replace(/^whsec_/, ''), 'base64');
 
 // A real receiver keeps these ids in its database, and stores each in one transaction with the effects of its batch.

@@ -7,5 +7,6 @@ export * from './limits.ts';
 export * from './log-limiter.ts';
 export * from './lru-map.ts';
 export * from './problems.ts';
+export * from './secret-text.ts';
 export * from './text.ts';
 export * from './waiting.ts';

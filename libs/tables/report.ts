@@ -13,7 +13,15 @@ export interface TablesReport {
   /** A fingerprint of the rules in use for each table with totals or indexes, by stream. */
   readonly rules: Readonly<Record<string, string>>;
   /** The Stripe tables whose secret is still the one that `table add` wrote. Only ingest reports them. */
-  readonly placeholders?: readonly { readonly stream: string; readonly secret: string }[];
+  readonly placeholders?: readonly TableSecret[];
+  /** The tables with a signing key that is short enough to guess. Only ingest reports them. */
+  readonly short_keys?: readonly TableSecret[];
+}
+
+interface TableSecret {
+  readonly stream: string;
+  /** The name of the secret's file. */
+  readonly secret: string;
 }
 
 export const WITHOUT_FOLDER: TablesReport = { folder: null, problems: [], rules: {} };

@@ -1,4 +1,5 @@
 import { type KeyObject, createSecretKey } from 'node:crypto';
+import { asFault, secretLines } from '@tidemark/kernel';
 import { SECRET_NAME } from './sender-members.ts';
 import type { SenderFormat } from './sender-rules.ts';
 
@@ -24,11 +25,22 @@ type Keys =
   | { readonly kind: 'keys'; readonly keys: readonly KeyObject[] }
   | { readonly kind: 'unreadable'; readonly problem: string };
 
-/** The keys in a file with one secret on each line. A problem never quotes the file. */
+/** A shorter key works, but gets a warning. */
+export const KEY_BYTES_MIN = 16;
+
+export const hasShortKey = (keys: readonly KeyObject[]): boolean =>
+  keys.some((key) => (key.symmetricKeySize ?? 0) < KEY_BYTES_MIN);
+
+/** The keys in a file with one secret or comment on each line. A problem never quotes the file. */
 export function keysIn(text: string, format: SenderFormat): Keys {
+  let lines: string[];
+  try {
+    lines = secretLines(text);
+  } catch (thrown) {
+    return { kind: 'unreadable', problem: asFault(thrown).message };
+  }
   const keys: KeyObject[] = [];
-  for (const [at, line] of text.split('\n').entries()) {
-    const secret = line.trim();
+  for (const [at, secret] of lines.entries()) {
     if (secret === '') continue;
     const key = format === 'standard-webhooks' ? decodedKey(secret) : Buffer.from(secret);
     if (key === null) return { kind: 'unreadable', problem: `is not whsec_ and base64 in line ${at + 1}` };

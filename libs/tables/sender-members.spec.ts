@@ -67,8 +67,8 @@ test.each([
   ['stripe', ['whsec_b25l', 'dHdv']],
   ['github', ['whsec_b25l', 'dHdv']],
   ['standard-webhooks', ['one', 'two']],
-])('SND-5: each line is a key of %s, which does not print', async (format, keys) => {
-  write('secrets/s', 'whsec_b25l\r\n\n dHdv\n');
+])('SND-5: each line but a comment is a key of %s, which does not print', async (format, keys) => {
+  write('secrets/s', '\ufeff# live\r\nwhsec_b25l\r\n\n  # test\n dHdv\n#\n');
   const { table } = await read({ sender: { format, secret: 's' } });
   expect(table!.sender!.keys.map((key) => key.export().toString())).toEqual(keys);
   expect(inspect(table, { depth: null }) + JSON.stringify(table!.sender)).not.toMatch(/b25l|dHdv/);
@@ -77,6 +77,7 @@ test.each([
 test.each([
   [' \n', 'is empty'],
   ['whsec_b25l\nwhsec_not base64', 'is not whsec_ and base64 in line 2'],
+  ['# live\n', 'has only comments'],
   ['whsec_', 'is not whsec_ and base64 in line 1'],
 ])('SND-5: the secret %j is a problem that does not quote it', async (text, problem) => {
   write('secrets/s', text);

@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { connectSqliteInline } from '@tidemark/op-store/sqlite/testing';
 import { someOps } from '@tidemark/op-store/testing';
-import { openLog, openServiceViews } from './wiring.ts';
+import { openLog, openServiceViews, writerSettings } from './wiring.ts';
 
 let folder: string;
 beforeEach(() => void (folder = mkdtempSync(path.join(tmpdir(), 'tidemark-wiring-'))));
@@ -40,6 +40,16 @@ test.each([
   [{ TIDEMARK_STORE: 'postgres', TIDEMARK_ARCHIVE: 'old' }, 'TIDEMARK_ARCHIVE: must be file:///absolute/path'],
 ])('with %j no log is opened: %s', async (env, message) => {
   await expect(openLog({ TIDEMARK_DATA: folder, ...env })).rejects.toThrow(message);
+});
+
+test('the command skips the comments of DATABASE_URL_FILE, as the services do', () => {
+  const file = path.join(folder, 'url');
+  writeFileSync(file, '# live\r\npostgres://db/live\r\n');
+  expect(writerSettings({ TIDEMARK_STORE: 'postgres', DATABASE_URL_FILE: file }).DATABASE_URL).toBe(
+    'postgres://db/live',
+  );
+  writeFileSync(file, '# live\n');
+  expect(() => writerSettings({ DATABASE_URL_FILE: file })).toThrow(`${file}: has only comments`);
 });
 
 test('the command loads neither zod nor Nest nor a database client before a subcommand runs', () => {

@@ -1,5 +1,6 @@
 // The stores of the services, as the command opens them. This file loads zod, so only running commands import it.
 import { existsSync, readFileSync } from 'node:fs';
+import { fileText, secretText } from '@tidemark/kernel';
 import type { LifetimeParts } from '@tidemark/lifetime';
 import type { ConsumerStore } from '@tidemark/op-store';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
@@ -11,7 +12,7 @@ import { type StoreParts, withoutWaiting } from '@tidemark/stores/parts';
 import { type CommandSettings, commandSettings, OP_LOGS, VIEW_STORES } from '@tidemark/stores/settings';
 import { openViews } from '@tidemark/stores/views';
 import type { Views } from '@tidemark/views';
-import { complain } from './kit/terminal.ts';
+import { complain, messageOf } from './kit/terminal.ts';
 
 const SILENT = { info() {}, warn() {}, error() {} };
 const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: SILENT };
@@ -44,7 +45,7 @@ export async function openLog(env: NodeJS.ProcessEnv): Promise<LifetimeParts> {
 /** The settings of all stores, as a relay reads them. */
 export function writerSettings(env: NodeJS.ProcessEnv): CommandSettings {
   const file = env.DATABASE_URL_FILE;
-  return commandSettings(file ? { ...env, DATABASE_URL: readFileSync(file, 'utf8').trim() } : env);
+  return commandSettings(file ? { ...env, DATABASE_URL: urlIn(file) } : env);
 }
 
 /** Opens the log and the archive as a relay does. */
@@ -92,5 +93,14 @@ function readerSettings(env: NodeJS.ProcessEnv, choice: 'FOLD_OP_STORE' | 'FOLD_
     FOLD_PG_POOL_MAX: '2',
   });
   if (settings[choice] !== 'postgres' || !env.DATABASE_URL_FILE) return settings;
-  return { ...settings, DATABASE_URL: readFileSync(env.DATABASE_URL_FILE, 'utf8').trim() || undefined };
+  return { ...settings, DATABASE_URL: urlIn(env.DATABASE_URL_FILE) || undefined };
+}
+
+function urlIn(file: string): string {
+  const bytes = readFileSync(file);
+  try {
+    return secretText(fileText(bytes)).trim();
+  } catch (error) {
+    throw new Error(`${file}: ${messageOf(error)}`);
+  }
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { sign } from '@octokit/webhooks-methods';
 
-const [secret] = readFileSync('secrets/0.repository', 'utf8').split('\n');
+const [secret] = readFileSync('secrets/0.repository', 'utf8').match(/(?<=^\s*)[^#\s]\S*/m); // skips comments
 const body = JSON.stringify({ ref: 'refs/heads/main' });
 const headers = {
   'content-type': 'application/json',

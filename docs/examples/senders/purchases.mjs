@@ -4,7 +4,7 @@ import { createHmac } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 
 const [url, secretFile] = process.argv.slice(2);
-const [secret] = readFileSync(secretFile, 'utf8').split('\n');
+const [secret] = readFileSync(secretFile, 'utf8').match(/(?<=^\s*)[^#\s]\S*/m); // skips comments
 const key = Buffer.from(secret.replace(/^whsec_/, ''), 'base64');
 
 async function send(id, data) {

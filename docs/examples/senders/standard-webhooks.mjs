@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { Webhook } from 'standardwebhooks';
 
-const [secret] = readFileSync('secrets/0.hooks', 'utf8').split('\n');
+const [secret] = readFileSync('secrets/0.hooks', 'utf8').match(/(?<=^\s*)[^#\s]\S*/m); // skips comments
 const [id, now, body] = ['msg_1', new Date(), JSON.stringify({ type: 'user.created' })];
 const headers = {
   'content-type': 'application/json',

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import Stripe from 'stripe';
 
-const [secret] = readFileSync('secrets/0.payments', 'utf8').split('\n');
+const [secret] = readFileSync('secrets/0.payments', 'utf8').match(/(?<=^\s*)[^#\s]\S*/m); // skips comments
 const payload = JSON.stringify({ id: 'evt_1', type: 'invoice.paid', data: { object: { id: 'in_1' } } });
 const signature = Stripe.webhooks.generateTestHeaderString({ payload, secret });
 const headers = { 'content-type': 'application/json', 'stripe-signature': signature };

@@ -30,6 +30,12 @@ function open(endpoint: string, options: Partial<JetStreamBrokerOptions>) {
 
 const password = (passwordFile: string, user = 'tidemark') => ({ kind: 'password', user, passwordFile }) as const;
 
+natsTest('a password file may have comments', async ({ endpoint }) => {
+  const file = `${access.files.password}.commented`;
+  await writeFile(file, `# production\r\n${await readFile(access.files.password, 'utf8')}`);
+  await expect((await open(endpoint, { auth: password(file) })).ping()).resolves.toBeUndefined();
+});
+
 natsTest(
   'SEC-2: with the rights that the documentation lists, and no others, everything works',
   async ({ endpoint }) => {

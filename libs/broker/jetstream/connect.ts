@@ -1,5 +1,14 @@
 import { readFileSync } from 'node:fs';
-import { type Clock, Fault, type Logger, type Random, type Sleeper, WaitQueue, fileText } from '@tidemark/kernel';
+import {
+  type Clock,
+  Fault,
+  type Logger,
+  type Random,
+  type Sleeper,
+  WaitQueue,
+  fileText,
+  passwordText,
+} from '@tidemark/kernel';
 import {
   type Authenticator,
   type ConnectionOptions,
@@ -272,11 +281,20 @@ function isTls(server: string): boolean {
 function authenticatorOf(auth: JetStreamAuth): Authenticator {
   switch (auth.kind) {
     case 'creds':
-      return fromFile(auth.file, (creds) => credsAuthenticator(Buffer.from(creds)));
+      return fromFile(
+        () => read(auth.file),
+        (creds) => credsAuthenticator(Buffer.from(creds)),
+      );
     case 'nkey':
-      return fromFile(auth.seedFile, (seed) => nkeyAuthenticator(Buffer.from(seed.trim())));
+      return fromFile(
+        () => read(auth.seedFile, passwordText),
+        (seed) => nkeyAuthenticator(Buffer.from(seed)),
+      );
     case 'password':
-      return fromFile(auth.passwordFile, (password) => usernamePasswordAuthenticator(auth.user, password.trim()));
+      return fromFile(
+        () => read(auth.passwordFile, passwordText),
+        (password) => usernamePasswordAuthenticator(auth.user, password),
+      );
   }
 }
 
@@ -285,11 +303,11 @@ function authenticatorOf(auth: JetStreamAuth): Authenticator {
  * reconnect, it is probably being replaced: the last good secret is used, because the client gives up for good without
  * one.
  */
-function fromFile(file: string, authenticatorWith: (text: string) => Authenticator): Authenticator {
-  let good = authenticatorWith(read(file));
+function fromFile(readSecret: () => string, authenticatorWith: (text: string) => Authenticator): Authenticator {
+  let good = authenticatorWith(readSecret());
   return (nonce) => {
     try {
-      const fresh = authenticatorWith(read(file));
+      const fresh = authenticatorWith(readSecret());
       const answer = fresh(nonce);
       good = fresh;
       return answer;
@@ -313,9 +331,9 @@ function tlsOf({ caFile, certFile, keyFile, handshakeFirst }: JetStreamTls): Tls
   return options;
 }
 
-function read(file: string): string {
+function read(file: string, parse = (text: string): string => text): string {
   try {
-    return fileText(readFileSync(file));
+    return parse(fileText(readFileSync(file)));
   } catch (thrown) {
     if (thrown instanceof Fault) throw new Fault('misconfigured', `${file}: ${thrown.message}`);
     throw new Fault('misconfigured', `cannot read ${file}`, { cause: thrown });

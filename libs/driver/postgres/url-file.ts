@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { asFault, fileText } from '@tidemark/kernel';
+import { asFault, fileText, secretText } from '@tidemark/kernel';
 import { type Address, parseAddress } from './address.ts';
 
 /**
@@ -14,7 +14,7 @@ export function followUrlFile(file: string, first: Address, warn: (message: stri
   let lastProblem = '';
   return () => {
     try {
-      const now = parseAddress(fileText(readFileSync(file)).trim());
+      const now = parseAddress(secretText(fileText(readFileSync(file))).trim());
       if (placeOf(now) !== placeOf(first))
         throw new Error('it names another server, database, schema or encryption, which needs a restart');
       [url, lastProblem] = [now.url, ''];

@@ -104,6 +104,20 @@ test('SEC-2, OPS-2: a problem with a URL does not show the password in it', () =
   expect(problems).toEqual([expect.stringContaining('ftp://...@id.example/keys')]);
 });
 
+test.each(['TIDEMARK_JWT_SECRET', 'TIDEMARK_JWT_KEY'] as const)('a comment in the file of %s is no key', (name) => {
+  const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-settings-'));
+  const file = path.join(folder, 'key');
+  const env = { TIDEMARK_AUTH: 'jwt', [`${name}_FILE`]: file };
+  const comment = '# put the shared secret of the issuer here\n';
+  writeFileSync(file, comment);
+  expect(problemsOf(env)).toEqual([`${name}_FILE: ${file}: has only comments`]);
+  writeFileSync(file, `${comment}short\n`);
+  expect(problemsOf(env)).toEqual([`${name}: a shared secret needs at least 32 bytes`]);
+  writeFileSync(file, `${comment}${SECRET}\n`);
+  expect(parse(env)[name]?.key).toEqual(Buffer.from(SECRET));
+  rmSync(folder, { recursive: true });
+});
+
 test('OPS-2: a key is read from its file, is judged there, and never shown', () => {
   const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-settings-'));
   const file = path.join(folder, 'key');

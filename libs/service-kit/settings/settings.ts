@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { z } from 'zod';
-import { asFault, fileText } from '@tidemark/kernel';
+import { asFault, fileText, secretText } from '@tidemark/kernel';
 
 /**
  * The settings of a service: environment variables by their full names, each with a zod schema and its description.
@@ -149,7 +149,7 @@ function secretOfFile(name: string, shape: SettingsShape): string | undefined {
 /** Stands for a secret whose file could not be read, so that the problem is reported only once. */
 const UNREAD = '';
 
-/** Adds the secrets in files to the given settings, without the last line break of the file. Returns the problems. */
+/** Adds the secrets in files to the given settings. Returns the problems. */
 function readSecrets(
   shape: SettingsShape,
   env: Readonly<Record<string, string | undefined>>,
@@ -163,7 +163,7 @@ function readSecrets(
     const problems = unreadable(variable, file);
     if (problems.length > 0) return problems;
     try {
-      given[name] = fileText(readFileSync(file)).replace(/\r?\n$/, '');
+      given[name] = secretText(fileText(readFileSync(file)));
       return given[name] === UNREAD ? [`${variable}: ${file} is empty`] : [];
     } catch (error) {
       return [`${variable}: ${file}: ${asFault(error).message}`];

@@ -2,7 +2,7 @@ import { execSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { fileText } from '@tidemark/kernel';
+import { fileText, secretText } from '@tidemark/kernel';
 import { ALL_SERVICES, localUrl, type Service, SERVICES } from '../kit/addresses.ts';
 import { Api } from '../kit/api.ts';
 import type { Call, Group, Options } from '../kit/command.ts';
@@ -80,7 +80,7 @@ function checkedUrl(option: string, text: string): string {
 }
 
 const READ_TOKEN: Record<(typeof TOKEN_SOURCES)[number], (source: string) => string> = {
-  'token-file': (file) => fileText(readFileSync(file)),
+  'token-file': (file) => secretText(fileText(readFileSync(file))),
   'token-env': (name) => process.env[name] ?? '',
   'token-command': (command) => execSync(command, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }),
 };

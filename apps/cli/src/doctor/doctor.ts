@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { accessSync, constants, existsSync, readFileSync, statfsSync } from 'node:fs';
 import path from 'node:path';
-import { fileText } from '@tidemark/kernel';
+import { fileText, secretText } from '@tidemark/kernel';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { inspectDatabase } from '@tidemark/stores/maintenance';
 import { ALL_SERVICES, type Service, SERVICES } from '../kit/addresses.ts';
@@ -221,7 +221,7 @@ async function checkDatabase(services: readonly Service[], env: NodeJS.ProcessEn
   try {
     const fromMs = Date.now();
     const options = {
-      url: env.DATABASE_URL || fileText(readFileSync(env.DATABASE_URL_FILE ?? '')).trim(),
+      url: env.DATABASE_URL || secretText(fileText(readFileSync(env.DATABASE_URL_FILE ?? ''))).trim(),
       caFile: env.RELAY_PG_CA_FILE || env.INGEST_PG_CA_FILE || env.FOLD_PG_CA_FILE || undefined,
       warn: (what: string) => warnings.push(warning('stores', what, 'check DATABASE_URL and its sslmode')),
     };

@@ -50,6 +50,10 @@ test.each<[RegExp, Partial<Survey>]>([
     /^warning tables: 0\.pay refuses every delivery of Stripe.* -> replace the line in the file live /,
     tables({ placeholders: [{ stream: '0.pay', secret: 'live' }] }, {}),
   ],
+  [
+    /^warning tables: 0\.pay accepts a signing key of less than 16 bytes.* -> replace it .* the file live /,
+    tables({ short_keys: [{ stream: '0.pay', secret: 'live' }] }, {}),
+  ],
   [/^error tables: fold-worker: the folder: .*TIDEMARK_TABLES_DIR/, tables({}, NO_FOLDER)],
   [/^error tables: 0\.rides has totals .* reads no folder .* -> .*TIDEMARK_TABLES_DIR/, tables({}, WITHOUT_FOLDER)],
   [

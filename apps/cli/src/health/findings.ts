@@ -147,7 +147,14 @@ export function judgeTables({ ingest, fold }: Survey['table_files']): Finding[] 
       `replace the line in the file ${secret} in INGEST_SECRETS_DIR (default: secrets) with the signing secret of the endpoint`,
     ),
   );
-  return orElse([...found, ...differing, ...placeholders], ok('tables', 'all files of tables are in use'));
+  const short = (ingest?.short_keys ?? []).map(({ stream, secret }) =>
+    warning(
+      'tables',
+      `${stream} accepts a signing key of less than 16 bytes, which can be guessed`,
+      `replace it at the sender and in the file ${secret} in INGEST_SECRETS_DIR; if the line is a comment, begin it with "# "`,
+    ),
+  );
+  return orElse([...found, ...differing, ...placeholders, ...short], ok('tables', 'all files of tables are in use'));
 }
 
 function differences(ingest: TablesReport, fold: TablesReport): Finding[] {

@@ -12,6 +12,7 @@ import {
   writtenIdField,
 } from '@tidemark/tables';
 import { secretsFolderOf } from '@tidemark/tables/files';
+import { keysIn } from '@tidemark/tables/secrets';
 import { escapeToken, streamName } from '@tidemark/wire';
 import { localUrl, SERVICES } from '../kit/addresses.ts';
 import { fileOf, type Members, readTable, type TablePlace } from './files.ts';
@@ -65,7 +66,11 @@ export function refuseNameOfRejects(place: TablePlace, hasSender: boolean): void
  */
 export function ensureSecret({ format, secretFile: file }: NewSender): string[] {
   try {
-    if (file === null || (existsSync(file) && readFileSync(file, 'utf8').trim() !== '')) return [];
+    if (file === null) return [];
+    const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
+    const found = keysIn(text, format);
+    if (found.kind === 'keys') return [];
+    if (text.trim() !== '') throw new Error(`${shown(file)} exists and ${found.problem}; fix or remove it`);
     const isNewFolder = mkdirSync(path.dirname(file), { recursive: true }) !== undefined;
     keepOutOfGit(file, isNewFolder);
     // The mode below holds only for a new file.

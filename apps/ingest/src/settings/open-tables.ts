@@ -9,7 +9,14 @@ import {
   type TablesFolder,
   tablesFolderOf,
 } from '@tidemark/service-kit';
-import { type TablesReport, WITHOUT_FOLDER, folderProblem, hasOnlyPlaceholder, tablesReport } from '@tidemark/tables';
+import {
+  type SenderSettings,
+  type TablesReport,
+  WITHOUT_FOLDER,
+  folderProblem,
+  hasOnlyPlaceholder,
+  tablesReport,
+} from '@tidemark/tables';
 import {
   type ParsedTenant,
   type TableFile,
@@ -22,6 +29,7 @@ import {
   settingsFolder,
   withKeys,
 } from '@tidemark/tables/files';
+import { hasShortKey } from '@tidemark/tables/secrets';
 import { streamName } from '@tidemark/wire';
 import { type IngestSettings, queueBytes } from '../config.ts';
 
@@ -161,15 +169,19 @@ export class SettingsDirectory implements Tables {
     const rules = tenants.flatMap(([id, { tables }]) =>
       [...(tables?.values() ?? [])].map(({ name, fold }) => [streamName(id, name), fold] as const),
     );
-    const placeholders = tenants.flatMap(([id, { tables }]) =>
-      [...(tables?.values() ?? [])].flatMap(({ name, sender }) =>
-        sender?.secret != null && hasOnlyPlaceholder(sender)
-          ? { stream: streamName(id, name), secret: sender.secret }
-          : [],
-      ),
-    );
-    const report = tablesReport(folder, [...this.#unreadable, ...problems], rules);
-    return placeholders.length === 0 ? report : { ...report, placeholders };
+    const secretsWith = (flaw: (sender: SenderSettings) => boolean) =>
+      tenants.flatMap(([id, { tables }]) =>
+        [...(tables?.values() ?? [])].flatMap(({ name, sender }) =>
+          sender?.secret != null && flaw(sender) ? { stream: streamName(id, name), secret: sender.secret } : [],
+        ),
+      );
+    const placeholders = secretsWith(hasOnlyPlaceholder);
+    const short = secretsWith(({ keys }) => hasShortKey(keys));
+    return {
+      ...tablesReport(folder, [...this.#unreadable, ...problems], rules),
+      ...(placeholders.length > 0 && { placeholders }),
+      ...(short.length > 0 && { short_keys: short }),
+    };
   }
 
   /** Reads the folder and applies its changes. Never rejects. */

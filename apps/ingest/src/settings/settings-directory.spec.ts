@@ -335,6 +335,22 @@ describe('secrets', () => {
     expect(await secretsInUse(directory)).toEqual(['new']);
   });
 
+  test('SND-4: a comment is never a key, and an ambiguous file has none', async () => {
+    const directory = await openWithSecret('# live\nnew\n# old');
+    expect(await secretsInUse(directory)).toEqual(['new']);
+    write('.secrets/live', '#live\nnew');
+    expect(await secretsInUse(directory)).toEqual([]);
+    expect(directory.report('').problems).toEqual([expect.stringContaining('is ambiguous in line 1')]);
+  });
+
+  test('the report names a table while one of its keys has less than 16 bytes', async () => {
+    const directory = await openWithSecret(`${'a'.repeat(16)}\n${'b'.repeat(15)}`);
+    expect(directory.report('').short_keys).toEqual([{ stream: 'acme.pay', secret: 'live' }]);
+    write('.secrets/live', `# live\n${'a'.repeat(16)}`);
+    await directory.look();
+    expect(directory.report('').short_keys).toBeUndefined();
+  });
+
   test('the report names a table of Stripe until it has a real secret', async () => {
     const directory = await openWithSecret(`${STRIPE_PLACEHOLDER}abc`);
     expect(directory.report('').placeholders).toEqual([{ stream: 'acme.pay', secret: 'live' }]);

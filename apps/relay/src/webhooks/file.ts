@@ -5,7 +5,7 @@ import path from 'node:path';
 import { asFault, type Clock, Fault, fileText, isUtf16, LruMap, problemsOf } from '@tidemark/kernel';
 import { BATCH_OPS_MAX, type Webhook } from '@tidemark/relay';
 import { SettingsProblem } from '@tidemark/service-kit';
-import { keysIn } from '@tidemark/tables/secrets';
+import { hasShortKey, keysIn } from '@tidemark/tables/secrets';
 import {
   CONSUMER_NAME,
   CONSUMER_NAME_RULE,
@@ -28,7 +28,7 @@ const ALL_BATCHES_BYTES = 64 * 1024 * 1024;
 /** How long the keys of a secret file are used before it is read again. */
 const KEYS_MS = 1000;
 /** `openssl` breaks base64 after 64 characters, and `base64` after 76. Each part would pass as a secret of its own. */
-const WRAPPED_SECRET = /whsec_(?:[\w+/]{64}|[\w+/]{76})\r?\n(?!whsec_)[\w+/]/;
+const WRAPPED_SECRET = /^\s*whsec_(?:[\w+/]{64}|[\w+/]{76})\r?\n(?!whsec_)[\w+/]/m;
 
 export class WebhooksFile {
   readonly #file: string;
@@ -36,6 +36,7 @@ export class WebhooksFile {
   readonly #keys = new LruMap<string, { readonly keys: Promise<readonly KeyObject[]>; readonly atMs: number }>(
     WEBHOOKS_MAX,
   );
+  readonly #short = new Set<string>();
   #last: { readonly bytes: Buffer; readonly webhooks: readonly Webhook[] } | null = null;
 
   constructor(file: string, clock: Clock) {
@@ -65,9 +66,23 @@ export class WebhooksFile {
   keysIn(secretFile: string): Promise<readonly KeyObject[]> {
     const [known, nowMs] = [this.#keys.get(secretFile), this.#clock.monotonic()];
     if (known !== undefined && nowMs - known.atMs < KEYS_MS) return known.keys;
-    const keys = readKeys(secretFile);
+    const keys = readKeys(secretFile).then((read) => {
+      if (hasShortKey(read)) this.#short.add(secretFile);
+      else this.#short.delete(secretFile);
+      return read;
+    });
     this.#keys.set(secretFile, { keys, atMs: nowMs });
     return keys;
+  }
+
+  /** The secret files in use that have a short key. Reads them again, so that a fix is noticed without a delivery. */
+  async withShortKeys(): Promise<string[]> {
+    if (this.#short.size === 0) return [];
+    const inUse = new Set(this.#last?.webhooks.map(({ secretFile }) => secretFile));
+    const known = (): string[] => [...this.#short].filter((file) => inUse.has(file));
+    // The next delivery reports a file that has become unusable.
+    for (const file of known()) await this.keysIn(file).catch(() => {});
+    return known();
   }
 }
 

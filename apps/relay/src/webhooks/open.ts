@@ -3,6 +3,7 @@ import { type LifetimeParts, WebhookHold } from '@tidemark/lifetime';
 import type { OpStore } from '@tidemark/op-store';
 import { type Consumers, type Wakeups, Webhooks, type WebhooksOptions } from '@tidemark/relay';
 import type { Metrics, ServiceContext } from '@tidemark/service-kit';
+import { KEY_BYTES_MIN } from '@tidemark/tables/secrets';
 import { WebhooksFile } from './file.ts';
 import { Poster } from './post.ts';
 
@@ -23,6 +24,7 @@ export interface OpenWebhooks {
 const RELOAD_MS = 1000;
 const ENDLESS_LOG_MS = 3_600_000;
 const BAD_FILE = 'RELAY_WEBHOOKS_FILE has a mistake, so its last good version applies: the log of the relay names it';
+const SHORT_KEY = `a webhook signs with a key of less than ${KEY_BYTES_MIN} bytes: replace it in the secret_file that the log of the relay names`;
 
 /**
  * Returns null if the relay has no webhooks file. A mistake in the file fails the start. A later mistake leaves the
@@ -38,6 +40,7 @@ export async function openWebhooks(
   const file = new WebhooksFile(path, clock);
   let entries = await file.read();
   let mistake: string | null = null;
+  let short: readonly string[] = [];
   const poster = openPoster(parts);
   const hold = new WebhookHold({ database: stores.opStore, lifetime: stores.lifetime, log });
   const webhooks = new Webhooks({
@@ -66,12 +69,21 @@ export async function openWebhooks(
       mistake = reason;
     }
   };
+  const checkKeys = async (): Promise<void> => {
+    const files = await file.withShortKeys();
+    if (files.join() !== short.join() && files.length > 0) log.warn({ files }, 'secret files have a short key');
+    short = files;
+  };
   return {
     webhooks,
-    warnings: () => [...(mistake === null ? [] : [BAD_FILE]), ...webhooks.warnings()],
+    warnings: () => [
+      ...(mistake === null ? [] : [BAD_FILE]),
+      ...(short.length === 0 ? [] : [SHORT_KEY]),
+      ...webhooks.warnings(),
+    ],
     async run(signal) {
       const running = webhooks.run(signal);
-      for (; !signal.aborted; await sleeper.sleep(RELOAD_MS, signal)) await reload();
+      for (; !signal.aborted; await sleeper.sleep(RELOAD_MS, signal)) await reload().then(checkKeys);
       await running;
       poster.close();
     },

@@ -19,7 +19,8 @@ afterAll(() => rmSync(folder, { recursive: true }));
 const file = path.join(folder, 'webhooks.json');
 const CRM = { name: 'crm', stream: 's', url: 'http://127.0.0.1:1/in', secret_file: 'secret' };
 const fileWith = (...webhooks: object[]): string => JSON.stringify({ webhooks });
-writeFileSync(path.join(folder, 'secret'), 'whsec_c2VjcmV0\n');
+const secretOf = (bytes: number): string => `# live\nwhsec_${Buffer.alloc(bytes, 1).toString('base64')}\n`;
+writeFileSync(path.join(folder, 'secret'), secretOf(16));
 writeFileSync(path.join(folder, 'wrong'), 'whsec_c2VjcmV0\nnot base64\n');
 writeFileSync(path.join(folder, 'wrapped'), `whsec_${'A'.repeat(64)}\n${'A'.repeat(22)}==\n`);
 writeFileSync(path.join(folder, 'wide'), '\ufeffwhsec_c2VjcmV0\r\n', 'utf16le');
@@ -73,7 +74,7 @@ describe('the file', () => {
     await expect(read(text)).rejects.toThrow(`RELAY_WEBHOOKS_FILE: ${file}: ${problem}`);
   });
 
-  test('is read again while the relay runs, and a mistake leaves the webhooks as they were', async () => {
+  test('is read again while the relay runs, a mistake changes nothing, and a short key is a warning', async () => {
     const [time, random, stop] = [new ManualTime(), new SeededRandom(1), new AbortController()];
     const [consumers, opStore] = [new MemoryConsumerStore(), new MemoryOpStore()];
     const logged: object[] = [];
@@ -92,6 +93,13 @@ describe('the file', () => {
     writeFileSync(file, fileWith({ ...CRM, name: 'other' }));
     while (`${await leased()}` !== 'other') await turn(time.advance(1000));
     expect(open.warnings()).toEqual([]);
+    const short = path.join(folder, 'short');
+    writeFileSync(short, secretOf(15));
+    writeFileSync(file, fileWith({ ...CRM, secret_file: 'short' }));
+    while (!open.warnings().join().includes('less than 16 bytes')) await turn(time.advance(1000));
+    expect(logged).toContainEqual({ files: [short] });
+    writeFileSync(short, secretOf(16));
+    while (open.warnings().length > 0) await turn(time.advance(1000));
     stop.abort();
     await running;
   });
