@@ -1,4 +1,4 @@
-import { spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import fs, { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -13,14 +13,17 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true }));
 
 const NOBODY = 65_534;
-const isRoot = os.userInfo().uid === 0;
+const isRoot = process.getuid?.() === 0;
 
-/** What a process of another user gets; only root can start one. */
+/** What a process of another user gets. It starts as root, because that user may not reach Node or the checkout. */
 function obstacleOf(uid: number, file: string): string {
   const script = `import { writeObstacle } from '${pathToFileURL(path.join(__dirname, 'files.ts')).href}';
+    process.setgroups([]);
+    process.setgid(${uid});
+    process.setuid(${uid});
     console.log(writeObstacle(process.argv[1]))`;
   const run = ['--no-warnings', '--input-type=module', '--eval', script, file];
-  return spawnSync(process.execPath, run, { uid, gid: uid, cwd: '/', encoding: 'utf8' }).stdout.trim();
+  return execFileSync(process.execPath, run, { cwd: '/', encoding: 'utf8' }).trim();
 }
 
 it('OPS-2: there is no obstacle to files that can be written or created', () => {
@@ -37,10 +40,11 @@ it('OPS-2: the message names a file that stands where a folder is needed', () =>
 });
 
 (isRoot ? it : it.skip)(
-  'OPS-2: for a path of another user, the message names its owner, our user and what to do',
+  'OPS-2: for a path of another user, the message names its owner, our user and what to do (needs root)',
   () => {
     const data = path.join(folder, 'data');
     mkdirSync(data);
+    chmodSync(data, 0o755);
     const told = `cannot be created: ${data} belongs to root, but this process runs as uid ${NOBODY}`;
     const [log, queue] = [path.join(data, 'relay.sqlite'), path.join(data, 'queue/queue.sqlite')];
     expect(obstacleOf(NOBODY, log)).toBe(

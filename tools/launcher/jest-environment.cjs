@@ -22,6 +22,12 @@ module.exports = class PlainGlobals extends TestEnvironment {
     if (!config.globalConfig.collectCoverage) this.#stopSharing = shareCompiledModules();
   }
 
+  /** Jest cannot skip a test that has begun, and would count one that lacks its server as passed. */
+  handleTestEvent({ name, test }) {
+    if (name === 'test_start') this.global.isTestSkipped = false;
+    if (name === 'test_done' && this.global.isTestSkipped && test.errors.length === 0) test.status = 'skip';
+  }
+
   async teardown() {
     this.#stopSharing?.();
     resetSqliteAddon();

@@ -1,6 +1,6 @@
 // Runs Jest on one suite, and says what was skipped and what took longest.
 import { spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { GC_FLAGS, toolEnvironment } from './node24.mjs';
@@ -10,6 +10,8 @@ import { duration, say } from './terminal.mjs';
 const JEST = ['--experimental-vm-modules', '--disable-warning=ExperimentalWarning', 'node_modules/jest/bin/jest.js'];
 /** Tests start hundreds of Node processes, which then compile each file only once. */
 const COMPILED = { NODE_COMPILE_CACHE: path.join(root, 'node_modules/.cache/tidemark') };
+const SETTING = /^(TIDEMARK|RELAY|INGEST|FOLD|CONSOLE)_/;
+const TEST_VARIABLE = /^TIDEMARK_(CACHE|COMPOSE_TEST|CRASH_MOMENTS|PROPERTY_SEED|REQUIRE_DATA|SEED|SHARED_DATA)$/;
 const SLOWEST = 10;
 /** How `testWith` of libs/kernel ends the title of a test that lacks its data. */
 const NO_DATA = ' [no sample data]';
@@ -25,7 +27,7 @@ export async function runJest({ suite, args, coverage = false }) {
   const options = ['--json', `--outputFile=${resultFile}`, ...recorded, ...args];
   const child = spawn(process.execPath, [...(coverage ? [] : GC_FLAGS), ...JEST, ...options], {
     cwd: root,
-    env: { ...toolEnvironment(), ...(coverage ? {} : COMPILED), TIDEMARK_TEST_SUITE: suite },
+    env: { ...testEnvironment(), ...(coverage ? {} : COMPILED), TIDEMARK_TEST_SUITE: suite },
     stdio: ['ignore', 'ignore', 'inherit'],
   });
   const code = await new Promise((resolve) => child.once('close', resolve));
@@ -45,6 +47,19 @@ export async function runJest({ suite, args, coverage = false }) {
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
+}
+
+/** Without the settings that the user has exported for their own services, such as a token or a context. */
+function testEnvironment() {
+  const kept = Object.entries(toolEnvironment()).filter(([name]) => !SETTING.test(name) || TEST_VARIABLE.test(name));
+  // Root runs Postgres as another user, who must reach its folder.
+  const isClosed = process.getuid?.() === 0 && !othersCanEnter(realpathSync(os.tmpdir()));
+  return { ...Object.fromEntries(kept), ...(isClosed && { TMPDIR: '/tmp' }) };
+}
+
+function othersCanEnter(folder) {
+  const parent = path.dirname(folder);
+  return (statSync(folder).mode & 0o001) !== 0 && (parent === folder || othersCanEnter(parent));
 }
 
 function slowestLines({ testResults }) {

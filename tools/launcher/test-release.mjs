@@ -16,6 +16,10 @@ const specs = (...args) => [npm('test', '--release', ...args)];
 /** Each part: what it checks, and its commands for the given options. */
 const PARTS = {
   installs: ['the package and the client from a packed file or git; generated clients', () => specs(SPECS.installs)],
+  anywhere: [
+    'npm test in a private clone of HEAD, beside npm start; needs the ports 8787 to 8790',
+    () => [[process.execPath, 'tools/launcher/test-anywhere.mjs']],
+  ],
   clusters: ['three NATS servers that are killed in turn', () => specs(SPECS.clusters)],
   postgres: ['the conformance cases on the oldest and the newest Postgres', postgres],
   alerts: ['every alert and its runbook on a live Prometheus', () => specs(SPECS.alerts)],

@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { skipped } from '@tidemark/tools-services/testing';
 import { readAll } from '../testing/index.ts';
 import { linesOf, startNode } from '../testing/processes.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
@@ -30,14 +31,14 @@ const APPEND = `
 
 /** What the process prints when these fsyncs of its writer's thread fail. */
 async function withFailing(fsyncs: string): Promise<string[] | null> {
-  if (spawnSync('strace', ['-V']).status !== 0) return null;
+  if (spawnSync('strace', ['-o', '/dev/null', 'true']).status !== 0) return null;
   const inject = ['-e', 'trace=fsync,fdatasync', '-e', `inject=fsync,fdatasync:error=EIO:when=${fsyncs}`];
   const child = startNode(scratch.shared(), APPEND, 'a', ['strace', '-f', '-qq', '-o', '/dev/null', ...inject]);
   return (await linesOf(child)).map((words) => words.join(' '));
 }
 
 /** Outside Linux, or where no process may be traced. */
-const skip = () => console.warn('skipped: no strace to make an fsync fail with');
+const skip = () => skipped('a failing fsync', 'strace is missing, or may not trace here');
 
 // The first write syncs the log's folder, the new log's header and the frames; then each syncs its frames.
 it('RLY-6, OPS-6: an append whose fsync fails has an unknown outcome and takes no seq, and writes work after the write-ahead log was emptied', async () => {

@@ -33,8 +33,11 @@ export async function condaFolder(packageName: string, env: NodeJS.ProcessEnv): 
 }
 
 async function install(packageName: string, folder: string, env: NodeJS.ProcessEnv): Promise<void> {
-  await mkdir(path.dirname(folder), { recursive: true });
-  const beside = await mkdtemp(`${folder}-`);
+  const beside = await mkdir(path.dirname(folder), { recursive: true })
+    .then(() => mkdtemp(`${folder}-`))
+    .catch((error: Error) => {
+      throw new ServerAbsent(`${packageName} could not be installed: ${error.message}; set TIDEMARK_CACHE`);
+    });
   try {
     await installCondaPackage(packageName, beside, env);
     // A rename, so that nobody sees half a package; whoever comes second keeps the first one's.

@@ -15,6 +15,8 @@ test('a failed download is named with its program and its cause, and the other p
     expect(missing).toContainEqual(expect.stringMatching(/^kubectl: .*the mirror is away$/));
     expect(missing).toContainEqual(expect.stringMatching(/^nats-server: .*there is no apt-get/));
     expect(missing.join()).not.toContain('promtool');
+    const withoutCache = await fetchPrograms(['rest'], { PATH: folder, TIDEMARK_CACHE: '/dev/null/cache' });
+    expect(withoutCache).toContainEqual(expect.stringMatching(/^helm: .*set TIDEMARK_CACHE$/));
   } finally {
     rmSync(folder, { recursive: true });
   }

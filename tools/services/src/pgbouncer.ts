@@ -24,6 +24,7 @@ function start(folder: OwnFolder, owner: Owner | undefined, program: string, ups
   const config = path.join(folder.path, 'pgbouncer.ini');
   return startOnFreePort(folder, async (port) => {
     await writeFile(config, configuration(port, upstream));
+    if (owner) await chown(config, owner.uid, owner.gid);
     const endpoint = `postgres://postgres@127.0.0.1:${port}${upstream.pathname}`;
     return {
       name: 'pgbouncer',

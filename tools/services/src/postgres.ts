@@ -95,7 +95,7 @@ async function tlsSettings(tls: ServerCertificate, folder: string, owner?: Owner
   const [certificate, key] = [path.join(folder, 'server.pem'), path.join(folder, 'server.key')];
   await writeFile(certificate, tls.certificate);
   await writeFile(key, tls.key, { mode: 0o600 });
-  if (owner) await chown(key, owner.uid, owner.gid);
+  if (owner) for (const file of [certificate, key]) await chown(file, owner.uid, owner.gid);
   return ['ssl=on', `ssl_cert_file=${certificate}`, `ssl_key_file=${key}`];
 }
 
@@ -118,8 +118,11 @@ async function installed(env: NodeJS.ProcessEnv): Promise<string | undefined> {
     ...(initdb === undefined ? [] : [path.dirname(await realpath(initdb))]),
     ...majors.map((major) => path.join(debian, major, 'bin')),
   ];
+  const options = { cwd: '/', ...(await unprivileged()) };
   for (const bin of folders) {
-    if ((await isThere(path.join(bin, 'initdb'))) && (await isThere(path.join(bin, 'postgres')))) return bin;
+    // The server's user cannot run a Postgres in root's home folder.
+    const version = await run(path.join(bin, 'initdb'), ['--version'], options).catch(() => null);
+    if (version !== null && (await isThere(path.join(bin, 'postgres')))) return bin;
   }
   return undefined;
 }

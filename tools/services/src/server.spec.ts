@@ -58,7 +58,8 @@ test('a restart waits for the child of a server that died by itself', async () =
 });
 
 test('a program that does not exist is reported', async () => {
-  await expect(serverOf('', 'no-such-program')).rejects.toThrow(/the script did not start: .*ENOENT/);
+  // A search of PATH would end with EACCES if one of its folders is unreadable.
+  await expect(serverOf('', '/no-such-program')).rejects.toThrow(/the script did not start: .*ENOENT/);
 });
 
 test('a killed process that nobody reaps counts as gone', async () => {

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { chownSync, closeSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { skipped } from './skipped.ts';
 
 /** A disk of its own of so many MiB; null where none may be mounted. */
 export class SmallDisk {
@@ -23,7 +24,7 @@ export class SmallDisk {
       return new SmallDisk(folder);
     }
     rmSync(folder, { recursive: true });
-    process.stderr.write(`SKIPPED ${title}: no right to mount a small disk\n`);
+    skipped(title, 'no right to mount a small disk');
     return null;
   }
 

@@ -15,6 +15,7 @@ import {
   startServices,
   startStandby,
 } from './services.ts';
+import { skipped } from './skipped.ts';
 
 export { type Certificates, makeCertificates } from './certificates.ts';
 export { type Call, type Cost } from './dynamodb-call.ts';
@@ -23,6 +24,7 @@ export * from './fault-rules.ts';
 export { type NatsCluster, type NatsMember } from './nats-cluster.ts';
 export { AS_AURORA } from './postgres.ts';
 export { S3_BUCKET, S3_CREDENTIALS } from './s3.ts';
+export { skipped } from './skipped.ts';
 export { SmallDisk } from './small-disk.ts';
 
 export type PresentService = Exclude<Service, { kind: 'absent' }>;
@@ -156,8 +158,4 @@ function isAbsent(service: object): service is Absent {
 export function startedHere(title: string, service: PresentService): service is StartedService {
   if (service.kind === 'given') skipped(title, 'the server is given by the environment and may not be crashed');
   return service.kind === 'started';
-}
-
-export function skipped(title: string, reason: string): void {
-  process.stderr.write(`SKIPPED ${title}: ${reason}\n`);
 }

@@ -37,6 +37,12 @@ test('a secret that is there already stays', () => {
   expect(readFileSync(path.join(root, 'secrets/acme.t'), 'utf8')).toBe('mine');
 });
 
+test('a file with only a comment does not count as a secret', () => {
+  mkdirSync(path.join(root, 'secrets'));
+  writeFileSync(path.join(root, 'secrets/acme.t'), '# live');
+  expect(() => ensureSecret(newSender(placeOf('t'), 'stripe'))).toThrow('acme.t exists and has only comments');
+});
+
 test('an unknown format, and a name that rejects need, are refused', () => {
   expect(() => newSender(placeOf('t'), 'rudderstack')).toThrow('RudderStack is segment');
   writeTable(placeOf('a_rejected'), {});

@@ -48,7 +48,8 @@ test('a change keeps the rules, every digit, the mode and a link, and a reader o
   const { entry } = make({ name: 'old', streams: 's', claims: '{"org":1}' });
   const rules = [{ grants: [{ actions: ['read'], streams: ['u-{sub}'] }] }];
   const before = JSON.stringify({ rules, tokens: [entry] }).replace('"org":1', '"org":9007199254740993');
-  fs.writeFileSync(path.join(folder, 'real'), before, { mode: 0o640 });
+  fs.writeFileSync(path.join(folder, 'real'), before);
+  fs.chmodSync(path.join(folder, 'real'), 0o640);
   fs.symlinkSync('real', file);
   const reader = fs.openSync(file, 'r');
   await token('add --name new --streams s');
