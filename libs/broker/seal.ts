@@ -12,7 +12,7 @@ export interface QueueSeal {
   lift(): Promise<void>;
 }
 
-/** Senders may see it, and it is a literal in SQL. */
+/** Senders may see it. Stored triggers raise this text and released builds match it: never reword it. */
 export const QUEUE_SEALED =
   'this queue was sealed by "tidemark log move", and takes no more events: give ingest the settings that the move ' +
   'printed, or go back with its --cancel';

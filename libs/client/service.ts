@@ -1,4 +1,12 @@
-import { backoffMs, type BackoffShape, type Clock, Fault, type Outcome, type Sleeper } from '@tidemark/kernel';
+import {
+  backoffMs,
+  type BackoffShape,
+  type Clock,
+  ENDED_IN_WAIT,
+  Fault,
+  type Outcome,
+  type Sleeper,
+} from '@tidemark/kernel';
 import { OP_FIELDS, parseInt64 } from '@tidemark/wire';
 import { authorization, type TokenSource } from './credentials.ts';
 import { type World, worldWith } from './world.ts';
@@ -136,9 +144,6 @@ export class Service {
 
 const rejectedBy = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
-
-/** The words of a service for a token that was valid when the request arrived, and was no longer after its wait. */
-const ENDED_IN_WAIT = 'the right to read this stream has ended';
 
 /** Limits the attempts of one call. */
 export class Patience {

@@ -1,4 +1,4 @@
-import { Fault, LEASE_MS_DEFAULT, assert } from '@tidemark/kernel';
+import { assert, Fault, LEASE_MS_DEFAULT } from '@tidemark/kernel';
 import { storedKey } from '@tidemark/wire';
 
 /** What is deduplicated: an id in one table of a tenant. */
@@ -189,3 +189,6 @@ export class RunningCalls {
     await end();
   }
 }
+
+/** Another process has the embedded store open. */
+export class StoreLocked extends Fault {}

@@ -8,5 +8,6 @@ export * from './log-limiter.ts';
 export * from './lru-map.ts';
 export * from './problems.ts';
 export * from './secret-text.ts';
+export * from './shared-texts.ts';
 export * from './text.ts';
 export * from './waiting.ts';

@@ -88,6 +88,7 @@ export interface LogFiller {
   putLog(log: LogLifetime, isCut: boolean): Promise<void>;
 }
 
+// Stored triggers raise these two texts and released builds match them: never reword them.
 export const SEALED = 'this log was moved to another store by "tidemark log move", and takes no more writes';
 export const FILLING = 'this log is incomplete until "tidemark log move" has ended, and takes no writes';
 

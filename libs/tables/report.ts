@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { FOLDER_PROBLEM } from '@tidemark/kernel';
 import type { FoldRules } from './fold-rules.ts';
 
 /**
@@ -48,4 +49,4 @@ function fingerprintOf({ revision, indexed, totals }: FoldRules): string {
 
 /** The problem of a folder that could be read before. */
 export const folderProblem = (thrown: unknown): string =>
-  `the folder: cannot be read (${(thrown as { code?: string }).code ?? 'unknown reason'})`;
+  `${FOLDER_PROBLEM}cannot be read (${(thrown as { code?: string }).code ?? 'unknown reason'})`;

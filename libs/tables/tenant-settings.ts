@@ -104,7 +104,7 @@ function parse<Schema extends z.ZodType>(
   report: (problem: string) => void,
 ): z.output<Schema> | null {
   const read = readSettingsText(text);
-  if (read.kind === 'unreadable') {
+  if (read.kind !== 'read') {
     report(read.problem);
     return null;
   }
@@ -115,31 +115,31 @@ function parse<Schema extends z.ZodType>(
 
 type SettingsText =
   | { readonly kind: 'read'; readonly document: unknown; readonly source: JsonValue }
-  | { readonly kind: 'unreadable'; readonly problem: string };
+  /** A text that is only `invalid` can be parsed and written again without loss. */
+  | { readonly kind: 'unreadable' | 'invalid'; readonly problem: string };
 
 /**
  * Parses a settings file. Members that would be ignored are a problem, because their rules would silently have no
  * effect.
  */
-function readSettingsText(text: string): SettingsText {
+export function readSettingsText(text: string): SettingsText {
   const unmarked = text.replace(/^\uFEFF/, '');
   try {
     const source = readJson(unmarked);
-    const problem = ignoredIn(source, '');
-    return problem === null
-      ? { kind: 'read', document: JSON.parse(unmarked), source }
-      : { kind: 'unreadable', problem };
+    return ignoredIn(source, '') ?? { kind: 'read', document: JSON.parse(unmarked), source };
   } catch (thrown) {
     return { kind: 'unreadable', problem: asFault(thrown).message };
   }
 }
 
 /** The first member that is given twice, or cannot be used as a name, with its path. */
-function ignoredIn(value: JsonValue, path: string): string | null {
+function ignoredIn(value: JsonValue, path: string): SettingsText | null {
   if (value instanceof JsonObject) {
     const of = (name: string) => `${path}.${name}`.slice(1);
-    if (value.repeated[0] !== undefined) return `${of(value.repeated[0])}: is given twice`;
-    if (value.members.has('__proto__')) return `${of('__proto__')}: no rule can have this name`;
+    if (value.repeated[0] !== undefined)
+      return { kind: 'unreadable', problem: `${of(value.repeated[0])}: is given twice` };
+    if (value.members.has('__proto__'))
+      return { kind: 'invalid', problem: `${of('__proto__')}: no rule can have this name` };
   }
   const children = value instanceof JsonObject ? value.members : Array.isArray(value) ? value.entries() : [];
   for (const [name, child] of children) {

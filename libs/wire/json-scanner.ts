@@ -127,7 +127,7 @@ export class JsonScanner {
 
   /** Refuses anything but white space after the value. */
   end(): void {
-    if (this.peek() !== END) this.#refuse(TEXT_AFTER);
+    if (this.peek() !== END) throw new TextAfterValue(this.text, this.#at);
   }
 
   #skipContainer(): void {
@@ -206,12 +206,21 @@ function closing(open: number): number {
   return open === OPEN_BRACE ? CLOSE_BRACE : CLOSE_BRACKET;
 }
 
-const CUT = 'invalid json: unexpected end';
-const TEXT_AFTER = 'text after the value';
+class UnexpectedEnd extends Fault {}
+
+class TextAfterValue extends Fault {
+  readonly offset: number;
+
+  constructor(text: string, offset: number) {
+    super('malformed', `invalid json: text after the value ${placeIn(text, offset)}`);
+    this.offset = offset;
+  }
+}
 
 /** Throws the Fault for invalid JSON, with what is wrong and where. */
 export function refuseJson(text: string, at: number, what: string): never {
-  if (at >= text.length) throw new Fault('malformed', `${CUT} ${placeIn(text, text.length)}`);
+  if (at >= text.length)
+    throw new UnexpectedEnd('malformed', `invalid json: unexpected end ${placeIn(text, text.length)}`);
   throw new Fault('malformed', `invalid json: ${what} ${placeIn(text, at)}`);
 }
 
@@ -230,13 +239,12 @@ export function lineAt(text: string, offset: number): number {
 
 /** Whether the text was refused only because it ends too early. */
 export function isCut(thrown: unknown): boolean {
-  return thrown instanceof Fault && thrown.message.startsWith(CUT);
+  return thrown instanceof UnexpectedEnd;
 }
 
 /** Where the text continues after a complete value, if it was refused for that; else null. */
 export function textAfter(thrown: unknown): number | null {
-  const found = thrown instanceof Fault ? thrown.message.split(`${TEXT_AFTER} at offset `)[1] : undefined;
-  return found === undefined ? null : Number.parseInt(found, 10);
+  return thrown instanceof TextAfterValue ? thrown.offset : null;
 }
 
 const LOWER_U = 0x75;

@@ -5,6 +5,7 @@ import { Fault, type FaultCode, type Outcome } from '@tidemark/kernel';
 import { writeObstacle } from '@tidemark/kernel/files';
 import { ClassicLevel } from 'classic-level';
 import { JoinedWrites } from '../joined-writes.ts';
+import { StoreLocked } from '../port.ts';
 import type { StoredIds } from './stored-ids.ts';
 
 export type Put = { readonly type: 'put'; readonly key: string; readonly value: Uint8Array };
@@ -130,10 +131,12 @@ const LOCKED =
 export function mapError(thrown: unknown, folder: string, outcome: Outcome = 'not-done'): Fault {
   if (thrown instanceof Fault) return thrown;
   const { code, message } = innermost(thrown);
-  const { faultCode, text } = describe(code, message);
-  const obstacle = faultCode === 'misconfigured' && code !== 'LEVEL_LOCKED' ? writeObstacle(...filesIn(folder)) : null;
+  if (code === 'LEVEL_LOCKED')
+    return new StoreLocked('misconfigured', `dedupe store ${folder}: ${LOCKED}`, { outcome, cause: thrown });
+  const faultCode = faultCodeOf(code, message);
+  const obstacle = faultCode === 'misconfigured' ? writeObstacle(...filesIn(folder)) : null;
   if (obstacle !== null) return new Fault(faultCode, obstacle, { outcome, cause: thrown });
-  return new Fault(faultCode, `dedupe store ${folder}: ${text}`, { outcome, cause: thrown });
+  return new Fault(faultCode, `dedupe store ${folder}: ${message}`, { outcome, cause: thrown });
 }
 
 function filesIn(folder: string): string[] {
@@ -144,15 +147,12 @@ function filesIn(folder: string): string[] {
   }
 }
 
-function describe(code: string, message: string): { faultCode: FaultCode; text: string } {
-  if (code === 'LEVEL_LOCKED') {
-    return { faultCode: 'misconfigured', text: LOCKED };
-  }
-  if (code === 'LEVEL_CORRUPTION') return { faultCode: 'corrupt', text: message };
-  if (NO_SPACE.test(message)) return { faultCode: 'disk_full', text: message };
-  if (NOT_ALLOWED.test(message)) return { faultCode: 'misconfigured', text: message };
+function faultCodeOf(code: string, message: string): FaultCode {
+  if (code === 'LEVEL_CORRUPTION') return 'corrupt';
+  if (NO_SPACE.test(message)) return 'disk_full';
+  if (NOT_ALLOWED.test(message)) return 'misconfigured';
   const passing = code === 'LEVEL_IO_ERROR' || /^E[A-Z0-9]+$/.test(code) || code.endsWith('_NOT_OPEN');
-  return { faultCode: passing ? 'unavailable' : 'internal', text: message };
+  return passing ? 'unavailable' : 'internal';
 }
 
 /** LevelDB's own error is the last cause; the first is only "Database failed to open". */

@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from 'node:tls';
-import { Fault } from '@tidemark/kernel';
+import { Fault, LOGIN_REFUSED } from '@tidemark/kernel';
 import pg, { type Client, type ClientBase, type ClientConfig, type Pool, type PoolClient } from 'pg';
 import type { Address } from './address.ts';
 import { refusesLogin } from './errors.ts';
@@ -85,9 +85,6 @@ export class PostgresPool {
     }
   }
 }
-
-const LOGIN_REFUSED =
-  'no longer accepts the user or the password: put the new ones into the file of DATABASE_URL_FILE, or restart with a new DATABASE_URL';
 
 const BIGINT_OID = 20;
 const BIGINT_ARRAY_OID = 1016;

@@ -2,7 +2,7 @@
  * A timeline is the life of a log between two restores. Its ops have seqs above its base, the microsecond in which it
  * began (LIF-11).
  */
-import { asFault, Fault, highest } from '@tidemark/kernel';
+import { asFault, Fault, highest, TIMELINE_BLOCKED } from '@tidemark/kernel';
 import { type Gap, headsOf, type LifetimeStore, type OpStore } from '@tidemark/op-store';
 import { changeLog, type LifetimeParts } from '../parts.ts';
 import { NO_ARCHIVE } from '../retention/ownership.ts';
@@ -44,7 +44,7 @@ export class Timelines {
    */
   assertWritable(): void {
     if (this.#obstacle === null) return;
-    const summary = 'a timeline cannot begin after a restore or failover, so appends are refused';
+    const summary = TIMELINE_BLOCKED;
     throw new Fault('misconfigured', `${summary}: ${this.#obstacle.message}`, { summary, cause: this.#obstacle });
   }
 

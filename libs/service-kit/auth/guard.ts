@@ -1,4 +1,4 @@
-import { type Clock, Fault } from '@tidemark/kernel';
+import { type Clock, ENDED_IN_WAIT, Fault } from '@tidemark/kernel';
 import type { FastifyRequest } from 'fastify';
 import { hasEmptySegment } from '../http/requests.ts';
 import type { Answer } from '../http/answer.ts';
@@ -95,17 +95,14 @@ export async function stillAllowed(request: FastifyRequest): Promise<boolean> {
   return judged === undefined || (await judged.current(request, judged)) === 'passed';
 }
 
-/** Clients tell by these words that their token was good when the request arrived. */
-const ENDED = 'the right to read this stream has ended';
-
 /**
  * Like `stillAllowed`, before the response to a long poll. Throws what becomes a 401 if the token has ended, and a 403
  * if only its right has.
  */
 export async function assertStillAllowed(request: FastifyRequest): Promise<void> {
   const kind = await request.judged?.current(request, request.judged);
-  if (kind === 'unauthenticated') throw new LapsedCredentials('denied', ENDED);
-  if (kind === 'lacking') throw new Fault('denied', ENDED);
+  if (kind === 'unauthenticated') throw new LapsedCredentials('denied', ENDED_IN_WAIT);
+  if (kind === 'lacking') throw new Fault('denied', ENDED_IN_WAIT);
 }
 
 type Judgement =

@@ -1,5 +1,5 @@
 import type { FastifyReply } from 'fastify';
-import type { Fault, FaultCode } from '@tidemark/kernel';
+import { DISK_FULL, type Fault, type FaultCode, INTERNAL_ERROR } from '@tidemark/kernel';
 
 /** An HTTP answer as a value. An empty body is sent as no body. */
 export interface Answer {
@@ -65,11 +65,11 @@ const STATUS: Readonly<Record<FaultCode, number>> = {
  */
 const PUBLIC_TEXTS: Readonly<Partial<Record<FaultCode, string>>> = {
   unavailable: 'temporarily unavailable: try again later',
-  disk_full: 'no disk space left: try again later',
-  corrupt: 'internal error',
-  misconfigured: 'internal error',
-  unknown_outcome: 'internal error',
-  internal: 'internal error',
+  disk_full: DISK_FULL,
+  corrupt: INTERNAL_ERROR,
+  misconfigured: INTERNAL_ERROR,
+  unknown_outcome: INTERNAL_ERROR,
+  internal: INTERNAL_ERROR,
 };
 
 /** Whether only the log gets the text of the fault. */

@@ -1,4 +1,4 @@
-import { asFault } from '@tidemark/kernel';
+import { ADDRESS_IN_USE, asFault } from '@tidemark/kernel';
 import type { Logger } from '../telemetry/log.ts';
 import { SettingsProblem } from '../settings/settings.ts';
 import { systemSleeper } from './system.ts';
@@ -34,7 +34,7 @@ export async function listening<T>(setting: string, listen: () => Promise<T>): P
   } catch (error) {
     const { code, address = '', port } = error as { code?: string; address?: string; port?: number };
     const where = `${setting}: ${address}:${port ?? ''}`;
-    if (code === 'EADDRINUSE') throw new SettingsProblem([`${where} is already in use by another process`]);
+    if (code === 'EADDRINUSE') throw new SettingsProblem([`${where} ${ADDRESS_IN_USE}`]);
     if (code === 'EACCES') throw new SettingsProblem([`${where} needs a privileged user: choose a port above 1023`]);
     if (code === 'EADDRNOTAVAIL') throw new SettingsProblem([`${where} is not an address of this machine`]);
     if (code === 'ENOTFOUND') throw new SettingsProblem([`${setting}: the host name is unknown`]);

@@ -1,14 +1,15 @@
 import type { IncomingMessage } from 'node:http';
 import {
   asFault,
-  type BackoffShape,
   backoffMs,
+  type BackoffShape,
   type Clock,
   Fault,
   type Logger,
   LogLimiter,
   type Random,
   type Sleeper,
+  STORE_UNREACHABLE,
 } from '@tidemark/kernel';
 import { type Answer, json } from '../http/answer.ts';
 
@@ -110,8 +111,7 @@ export class StoreWait {
     }
     this.#away.add(name);
     this.#began.resolve();
-    if (this.#limiter.admit(`${name} ${reason}`) !== null)
-      log.warn({ store: name, reason }, 'a store cannot be reached: the service is not ready, and tries again');
+    if (this.#limiter.admit(`${name} ${reason}`) !== null) log.warn({ store: name, reason }, STORE_UNREACHABLE);
   }
 }
 

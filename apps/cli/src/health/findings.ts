@@ -1,3 +1,4 @@
+import { DISK_FULL, FOLDER_PROBLEM, INTERNAL_ERROR, LOGIN_REFUSED, TIMELINE_BLOCKED } from '@tidemark/kernel';
 import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 import type { TablesReport } from '@tidemark/tables';
 import { SERVICES } from '../kit/addresses.ts';
@@ -99,14 +100,15 @@ function judgeCheck(app: string, name: string, result: string): Finding {
     return error('queues', `${app}: the configuration of a queue was changed in the broker`, cure);
   }
   // Such a result is a summary of the service, which says more than a general cure.
-  if (/password|timeline/.test(result))
+  if (result.endsWith(LOGIN_REFUSED) || result === TIMELINE_BLOCKED)
     return error('stores', `${app}: ${name}: ${result}`, `the log of ${app} has the full reason, and the cure`);
   const store = `the store${name in PLACES ? ` (${PLACES[name]})` : ''}`;
-  const cure = result.includes('disk space')
-    ? `free space on the disk of ${store}`
-    : result === 'internal error'
-      ? `check that the tables of ${store} exist and that ${app} may use them`
-      : `check that ${store} runs and that ${app} can connect to it`;
+  const cure =
+    result === DISK_FULL
+      ? `free space on the disk of ${store}`
+      : result === INTERNAL_ERROR
+        ? `check that the tables of ${store} exist and that ${app} may use them`
+        : `check that ${store} runs and that ${app} can connect to it`;
   return error('stores', `${app}: ${name}: ${result}`, `${cure}; the log of ${app} has the full reason`);
 }
 
@@ -128,7 +130,7 @@ export function judgeTables({ ingest, fold }: Survey['table_files']): Finding[] 
       ...(ofFold.includes(problem) ? ['fold-worker'] : []),
     ];
     const what = `${who.join(' and ')}: ${problem}`;
-    if (!problem.startsWith('the folder: '))
+    if (!problem.startsWith(FOLDER_PROBLEM))
       return error('tables', `${what} (tenant ${problem.split('/')[0]})`, MEND_FILE);
     // A fold-worker may have the older setting without the folder. That matters only if tables have rules for it.
     const isHarmless = !ofIngest.includes(problem) && Object.keys({ ...ingest?.rules, ...fold?.rules }).length === 0;

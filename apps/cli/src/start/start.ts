@@ -3,6 +3,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { hostname } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ADDRESS_IN_USE } from '@tidemark/kernel';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { CONSOLE, type Listener, localUrl, SERVICES } from '../kit/addresses.ts';
 import { Api } from '../kit/api.ts';
@@ -142,7 +143,7 @@ async function supervise(
 
 /** A port is usually taken by a start in another folder, whose lock we cannot see. */
 async function explained(cause: unknown, relay: Api): Promise<unknown> {
-  if (!(cause instanceof Problem && cause.message.includes('already in use'))) return cause;
+  if (!(cause instanceof Problem && cause.message.includes(ADDRESS_IN_USE))) return cause;
   if ((await healthOf(relay, 3000)).error !== null) return cause;
   // A relay that checks tokens does not tell, and the pid of one in a container means nothing here.
   const stats = await relay.ask<{ host: string; pid: number }>('GET', '/v1/stats').catch(() => null);

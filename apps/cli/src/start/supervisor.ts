@@ -4,7 +4,7 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LogLimiter } from '@tidemark/kernel';
+import { LogLimiter, STORE_UNREACHABLE } from '@tidemark/kernel';
 import { type Listener, localUrl } from '../kit/addresses.ts';
 import type { Host } from '../kit/command.ts';
 import { complain, messageOf, Problem } from '../kit/terminal.ts';
@@ -132,8 +132,9 @@ export class Supervisor {
     const ends = [...this.#children].map(async ([app, child]) => {
       child.process.kill('SIGTERM');
       const how = await child.gone;
+      const { exitCode, signalCode } = child.process;
       // The signal itself ends a service only while it loads, before it has taken any work.
-      return how === 'exit code 0' || how === 'signal SIGTERM' ? [] : [`${app} did not drain (${how})`];
+      return exitCode === 0 || signalCode === 'SIGTERM' ? [] : [`${app} did not drain (${how})`];
     });
     return (await Promise.all(ends).finally(() => clearTimeout(late))).flat();
   }
@@ -150,7 +151,7 @@ function warningIn(line: string): { readonly message: string; readonly details: 
   try {
     const { level: _l, time: _t, service: _s, message, ...fields } = JSON.parse(line) as Record<string, unknown>;
     // The service says these in better words, on the IPC channel and on standard error.
-    if (/^(a store cannot be reached|Error: listen )/.test(String(message))) return null;
+    if (message === STORE_UNREACHABLE || String(message).startsWith('Error: listen ')) return null;
     const details = Object.entries(fields).map(
       ([name, value]) => ` ${name}=${JSON.stringify(name === 'err' ? messageOf(value) : value)}`,
     );

@@ -1,7 +1,8 @@
 import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileText } from '@tidemark/kernel';
-import { LENIENT_RULES, parseTenant, tableFileName } from '@tidemark/tables/files';
+import { LENIENT_RULES, parseTenant, readSettingsText, tableFileName } from '@tidemark/tables/files';
+import { JsonObject } from '@tidemark/wire';
 import { EXIT, messageOf, Problem, rawJSON } from '../kit/terminal.ts';
 
 /** The content of a table's file. Numbers are opaque, so that they are written again with all their digits. */
@@ -38,8 +39,9 @@ export function readTable(place: TablePlace): Members {
   } catch (error) {
     throw unchanged(messageOf(error));
   }
-  const unreadable = problemsOf(place, text).find((one) => /^(invalid json|the document)|: is given twice$/.test(one));
-  if (unreadable !== undefined) throw unchanged(unreadable);
+  const read = readSettingsText(text);
+  if (read.kind === 'unreadable') throw unchanged(read.problem);
+  if (read.kind === 'read' && !(read.source instanceof JsonObject)) throw unchanged(problemsOf(place, text).join('; '));
   return parseExactly(text) as Members;
 }
 

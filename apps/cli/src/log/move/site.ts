@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { Broker } from '@tidemark/broker';
-import type { IdTransfer } from '@tidemark/dedupe';
-import { asFault, Fault } from '@tidemark/kernel';
+import { type IdTransfer, StoreLocked } from '@tidemark/dedupe';
+import { Fault } from '@tidemark/kernel';
 import type { LifetimeParts, MoveEnd } from '@tidemark/lifetime';
 import { queuePlace } from '@tidemark/service-kit/settings';
 import { openArchive } from '@tidemark/stores/archive';
@@ -101,8 +101,9 @@ export class Site {
     const use = { pool: undefined, tableMetrics: () => NO_ID_METRICS, sweepMetrics: () => NO_ID_METRICS };
     const opened = this.#once('ids', () => openDeduplicator(settings, use, PARTS));
     const { transfer } = await opened.catch((thrown: unknown) => {
-      const isLocked = asFault(thrown).message.includes('already open in another process');
-      throw isLocked ? new Fault('conflict', `${this.file('ids')} is in use: stop the services`) : thrown;
+      throw thrown instanceof StoreLocked
+        ? new Fault('conflict', `${this.file('ids')} is in use: stop the services`)
+        : thrown;
     });
     return transfer;
   }

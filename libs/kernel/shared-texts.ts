@@ -1,0 +1,16 @@
+// Messages that one process writes and another recognises. Within a process, use a typed reason instead.
+
+// Released commands and clients match the texts of this group, and released services send them: never reword them.
+export const DISK_FULL = 'no disk space left: try again later';
+export const INTERNAL_ERROR = 'internal error';
+export const LOGIN_REFUSED =
+  'no longer accepts the user or the password: put the new ones into the file of DATABASE_URL_FILE, or restart with a new DATABASE_URL';
+export const TIMELINE_BLOCKED = 'a timeline cannot begin after a restore or failover, so appends are refused';
+/** The prefix of a problem that concerns the whole folder of tables. */
+export const FOLDER_PROBLEM = 'the folder: ';
+/** The token was valid when the request arrived, but no longer after its wait. */
+export const ENDED_IN_WAIT = 'the right to read this stream has ended';
+
+// `tidemark start` reads these from services of its own build.
+export const ADDRESS_IN_USE = 'is already in use by another process';
+export const STORE_UNREACHABLE = 'a store cannot be reached: the service is not ready, and tries again';
