@@ -18,6 +18,7 @@ export { FoldWorker, type FoldWorkerOptions } from './worker/fold-worker.ts';
 export { type OpWaited, waitForOp } from './read/mark-watch.ts';
 export { ReducedRules } from './move/cell-rules.ts';
 export { moveViews } from './move/move-views.ts';
+export { Queries } from './query/queries.ts';
 export { canRebuild } from './epochs/rebuilds.ts';
 export type { IndexedField, LoadedReducers } from './reducers/compile.ts';
 export type { Declaration } from './reducers/declaration.ts';

@@ -1,6 +1,7 @@
 export { type Answer, faultAnswer, json, send, sendJson, publicText } from './http/answer.ts';
 export { archivePlace, archiveRule } from './settings/archive-settings.ts';
 export { type Access, type Action, type Caller, mayDo, type Need, SOME_STREAM, SOME_TENANT } from './auth/access.ts';
+export { claimAt } from './auth/rules.ts';
 export { assertStillAllowed, callerOf, guardOf, identityOf, requireRight, withheldRefusal } from './auth/guard.ts';
 export { openJwt, readJwtKey } from './auth/jwt.ts';
 export { bodyOf } from './http/bodies.ts';

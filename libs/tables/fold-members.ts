@@ -10,7 +10,7 @@ const INDEXED_MAX = 8;
 const TOTALS_MAX = 16;
 /** The definition of the totals is stored with every watermark of their stream. */
 const TOTALS_BYTES_MAX = 16_384;
-const BY_MAX = 4;
+const BY_MAX = 6;
 const AMOUNTS_MAX = 16;
 const REVISION_MAX = 1_000_000_000;
 
@@ -83,6 +83,8 @@ const grouping = z.unknown().transform((given, context): Grouping => {
   return parsed.data ?? z.NEVER;
 });
 
+const OWN = 'must give fields their claims, such as {"customer": {"claim": "org"}}';
+
 const total = z.strictObject({
   where: z.record(z.string(), z.unknown(), 'must be an object of conditions, such as {"paid": true}').optional(),
   by: z
@@ -92,6 +94,8 @@ const total = z.strictObject({
   sum: fields(AMOUNTS_MAX),
   min: fields(AMOUNTS_MAX),
   max: fields(AMOUNTS_MAX),
+  latest: fields(AMOUNTS_MAX),
+  own: z.record(z.string(), z.strictObject({ claim: z.string().min(1) }, OWN), OWN).default({}),
 });
 
 /** Conditions are taken from `source`, because their numbers may have more digits than a double. */
@@ -105,14 +109,20 @@ export function foldRulesOf(
     const message = `together they can have at most ${TOTALS_BYTES_MAX} bytes; shorten their members and conditions`;
     context.addIssue({ code: 'custom', path: ['totals'], message });
   }
-  const rules = Object.entries(totals).map(([name, { by, sum, min, max }]) => {
+  const rules = Object.entries(totals).map(([name, { by, sum, min, max, latest, own: claims }]) => {
     const where = textAt(source, ['totals', name, 'where']);
     try {
       if (where !== null) parseWhere(where);
     } catch (thrown) {
       context.addIssue({ code: 'custom', path: ['totals', name], message: asFault(thrown).message });
     }
-    return { name, where, by, sum, min, max };
+    const own = Object.entries(claims).map(([text, { claim }]) => ({ field: text, claim }));
+    for (const { field: text } of own) {
+      if (by.some((one) => one.kind === 'member' && one.field.text === text)) continue;
+      const message = 'must be a field in the "by" of this total, spelled in the same way';
+      context.addIssue({ code: 'custom', path: ['totals', name, 'own', text], message });
+    }
+    return { name, where, by, sum, min, max, ...(latest.length > 0 && { latest }), ...(own.length > 0 && { own }) };
   });
   return { table, revision, indexed, totals: rules };
 }

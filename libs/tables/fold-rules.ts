@@ -23,6 +23,9 @@ export interface TotalRule {
   readonly sum: readonly Field[];
   readonly min: readonly Field[];
   readonly max: readonly Field[];
+  readonly latest?: readonly Field[];
+  /** Fields of `by` that must equal a claim of a customer's token. It is not part of the stored definition. */
+  readonly own?: readonly { readonly field: string; readonly claim: string }[];
 }
 
 export const PERIODS = ['minute', 'hour', 'day', 'month'] as const;

@@ -6,20 +6,50 @@ import {
   memberField,
   parseField,
   readJson,
+  readTime,
+  readTimeBound,
+  type RecordTime,
 } from '@tidemark/wire';
 import type { Condition, Where } from './port.ts';
-import { type Scalar, compareScalars, isScalar } from './scalars.ts';
+import { type Scalar, compareScalars, isScalar, retyped } from './scalars.ts';
 
 /** The conditions on one field or member, which one value must meet together. */
 export interface Demand {
   readonly place: Place;
-  /** `bound` is null if it is not a scalar, and then nothing meets it. */
-  readonly tests: readonly { readonly test: Condition['test']; readonly bound: Scalar | null }[];
+  readonly tests: readonly Test[];
+}
+
+interface Test {
+  readonly test: Condition['test'];
+  /** Null if it is not a scalar, and then nothing meets it. */
+  readonly bound: Scalar | null;
+  /** Only for `from` and `to`: the bound as a time, or null if it is none. */
+  readonly time?: RecordTime | null;
 }
 
 /** Whether the record meets all conditions, exactly as its document does in a list. */
 export function recordMeets(record: JsonValue, where: Where): boolean {
   return demandsOf(where).every((demand) => isMet(demand, valuesInRecord(record, demand.place)));
+}
+
+/** If the record fails the conditions only because of the types of its values, returns one such member. */
+export const mistypedInRecord = (record: JsonValue, where: Where): string | null =>
+  judge(where, (place) => valuesInRecord(record, place)).mistyped;
+
+/** Whether the values meet all conditions, or else a member whose type is the only reason why not. */
+export function judge(
+  where: Where,
+  valuesAt: (place: Place) => readonly JsonValue[],
+): { readonly isMet: boolean; readonly mistyped: string | null } {
+  let mistyped: string | null = null;
+  for (const demand of demandsOf(where)) {
+    const values = valuesAt(demand.place);
+    if (isMet(demand, values)) continue;
+    const hasOtherType = retyped(demand.tests[0]!.bound) !== null;
+    if (!hasOtherType || !isMet(demand, values.flat(1).map(retyped))) return { isMet: false, mistyped: null };
+    mistyped ??= demand.place.text;
+  }
+  return { isMet: mistyped === null, mistyped };
 }
 
 const prepared = new WeakMap<Where, readonly Demand[]>();
@@ -30,7 +60,7 @@ export function demandsOf(where: Where): readonly Demand[] {
   if (known !== undefined) return known;
   const demands = [...new Set(where.map(({ field }) => field))].map((name) => ({
     place: placeOf(name),
-    tests: where.filter(({ field }) => field === name).map(({ test, value }) => ({ test, bound: scalarIn(value) })),
+    tests: where.filter(({ field }) => field === name).map(testOf),
   }));
   prepared.set(where, demands);
   return demands;
@@ -39,9 +69,10 @@ export function demandsOf(where: Where): readonly Demand[] {
 /** A text that is not a JSON pointer is the name of a member. */
 export const placeOf = (name: string): Place => parseField(name) ?? memberField(name);
 
-function scalarIn(text: string): Scalar | null {
-  const value = storedJson(text);
-  return isScalar(value) ? value : null;
+function testOf({ test, value }: Condition): Test {
+  const given = storedJson(value);
+  const bound = isScalar(given) ? given : null;
+  return test === 'from' || test === 'to' ? { test, bound, time: readTimeBound(bound) } : { test, bound };
 }
 
 /** Reads a stored value. A text that is not JSON counts as null, so that one such value does not fail every list. */
@@ -68,9 +99,16 @@ export function valuesInRecord(record: JsonValue, place: Place): readonly JsonVa
 
 /** An array stands for its elements. */
 export function isMet({ tests }: Demand, values: readonly JsonValue[]): boolean {
-  const passes = (value: JsonValue) =>
-    isScalar(value) && tests.every(({ test, bound }) => bound !== null && isAs(test, compareScalars(value, bound)));
+  const passes = (value: JsonValue) => isScalar(value) && tests.every((one) => isAs(one.test, compare(value, one)));
   return values.some((value) => (Array.isArray(value) ? value.some(passes) : passes(value)));
+}
+
+function compare(value: Scalar, { bound, time }: Test): number | null {
+  if (time === undefined) return bound === null ? null : compareScalars(value, bound);
+  const given = readTime(value);
+  if (given === null || time === null) return null;
+  const offsetMs = time.offsetMs ?? 0;
+  return given.wallMs - (given.offsetMs ?? offsetMs) - (time.wallMs - offsetMs);
 }
 
 function isAs(test: Condition['test'], order: number | null): boolean {
@@ -80,8 +118,10 @@ function isAs(test: Condition['test'], order: number | null): boolean {
       return order === 0;
     case 'gt':
       return order > 0;
+    case 'from':
     case 'gte':
       return order >= 0;
+    case 'to':
     case 'lt':
       return order < 0;
     case 'lte':

@@ -1,6 +1,7 @@
-export { recordMeets } from './conditions.ts';
+export { mistypedInRecord, recordMeets } from './conditions.ts';
 export * from './port.ts';
 export { readInParts } from './reading.ts';
 export { oldestFirst, sumOf } from './selection.ts';
+export { textTimeWarning, textTimeWarningOf } from './text-times.ts';
 export { parseWhere, spellingOf } from './where.ts';
 export { whyNothing } from './why-nothing.ts';

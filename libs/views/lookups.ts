@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { JsonNumber } from '@tidemark/wire';
 import { type Demand, demandsOf } from './conditions.ts';
 import type { FieldIndex, Where } from './port.ts';
-import type { Scalar } from './scalars.ts';
+import { type Scalar, retyped } from './scalars.ts';
 
 // What SQLite and Postgres ask their indexes. An index only spares a list the documents that cannot be meant, and
 // selection.ts decides about the rest. So an index may find too much, but never too little: its keys are rounded
@@ -13,10 +13,15 @@ import type { Scalar } from './scalars.ts';
 export const KEY_CHARACTERS = 120;
 
 /** The keys from `from` to `to`, both inclusive, hold every value that meets the conditions on one field or member. */
-export interface Lookup {
+export interface Lookup extends KeyRange {
   readonly index: FieldIndex;
   /** The name of the index in the database. */
   readonly name: string;
+  /** The keys of the same values in the other type. They are read so that the list can warn of them. */
+  readonly retyped: KeyRange | null;
+}
+
+export interface KeyRange {
   readonly from: Scalar;
   readonly to: Scalar;
   /** True if one value is asked for, so that the index has its documents in the order of their ids. */
@@ -28,11 +33,11 @@ export function lookupsOf(kind: string, where: Where): Lookup[] {
   return demandsOf(where).flatMap((demand) => {
     const index = { kind, field: demand.place.text };
     const range = rangeOf(demand);
-    return range === null ? [] : [{ index, name: nameOf(index), ...range }];
+    return range === null ? [] : [{ index, name: nameOf(index), ...range, retyped: retypedRange(demand, range) }];
   });
 }
 
-function rangeOf({ tests }: Demand): Pick<Lookup, 'from' | 'to' | 'isPoint'> | null {
+function rangeOf({ tests }: Demand): KeyRange | null {
   const boundOf = (...names: string[]) => tests.find(({ test }) => names.includes(test))?.bound ?? null;
   const point = boundOf('eq');
   if (point !== null) return { from: cut(point), to: cut(point), isPoint: true };
@@ -42,6 +47,17 @@ function rangeOf({ tests }: Demand): Pick<Lookup, 'from' | 'to' | 'isPoint'> | n
   const [lowest, highest] = endsOfType(either);
   return { from: cut(from ?? lowest), to: cut(to ?? highest), isPoint: false };
 }
+
+function retypedRange({ tests }: Demand, { from, isPoint }: KeyRange): KeyRange | null {
+  const other = retyped(isPoint ? from : tests[0]!.bound);
+  if (other === null) return null;
+  if (isPoint) return { from: cut(other), to: cut(other), isPoint };
+  const [lowest, highest] = from instanceof JsonNumber ? ['-', ':'] : endsOfType(other);
+  return { from: lowest, to: highest, isPoint };
+}
+
+/** What a lookup reads besides the unsure keys. */
+export const rangesOf = (lookup: Lookup): KeyRange[] => (lookup.retyped ? [lookup, lookup.retyped] : [lookup]);
 
 function cut(value: Scalar): Scalar {
   return typeof value === 'string' ? [...value].slice(0, KEY_CHARACTERS).join('') : value;

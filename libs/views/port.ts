@@ -306,7 +306,8 @@ export type Where = readonly Condition[];
  */
 export interface Condition {
   readonly field: string;
-  readonly test: 'eq' | 'gt' | 'gte' | 'lt' | 'lte';
+  /** `from` and `to`, which is excluded, compare instants. A value without an offset has that of the bound. */
+  readonly test: 'eq' | 'gt' | 'gte' | 'lt' | 'lte' | 'from' | 'to';
   /** JSON text of a string, number or boolean. Strings are compared by their UTF-8 bytes, and numbers exactly. */
   readonly value: string;
 }
@@ -352,6 +353,8 @@ export interface Deletions {
 
 export interface DocumentPage extends Deletions {
   readonly documents: readonly Document[];
+  /** A field for whose type alone the page skipped a document, such as for "42" where 42 was asked for. */
+  readonly mistyped?: string;
   /** `after` of the following page, or null if this is the last. */
   readonly next: string | null;
 }

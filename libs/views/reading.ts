@@ -109,6 +109,7 @@ export class PageReader {
   readonly #documents: Document[] = [];
   #last: string | null = null;
   #deletions: Deletions = {};
+  #skipped: Pick<DocumentPage, 'mistyped'> = {};
   #unseen = 0;
   /** The size of the values in the page. */
   #bytes = 0;
@@ -143,7 +144,7 @@ export class PageReader {
 
   /** Takes a whole document, unless the page is full. */
   add(document: Document): void {
-    const shown = seen(document, this.#bounds.where);
+    const shown = seen(document, this.#bounds.where, (mistyped) => (this.#skipped = { mistyped }));
     this.#last = document.id;
     this.#deletions = withDeletion(this.#deletions, document.fields);
     if (shown === null) return void this.#unseen++;
@@ -166,7 +167,7 @@ export class PageReader {
     this.#close();
     if (this.#tooLarge !== null && this.#last === null)
       throw new DocumentTooLarge(this.#bounds.kind, this.#tooLarge, this.#bounds.documentBytesMax);
-    return { documents: this.#documents, next: isLast ? null : this.#last, ...this.#deletions };
+    return { documents: this.#documents, next: isLast ? null : this.#last, ...this.#deletions, ...this.#skipped };
   }
 
   #close(): void {

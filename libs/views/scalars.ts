@@ -17,6 +17,14 @@ export function typeOf(value: Scalar): ScalarType {
   return typeof value === 'boolean' ? 'boolean' : 'number';
 }
 
+/** The same value in the other type, such as "42" for 42 and true for "true". Null if it has none. */
+export function retyped(value: JsonValue): Scalar | null {
+  if (value instanceof JsonNumber) return value.text;
+  if (typeof value === 'boolean') return String(value);
+  if (value === 'true' || value === 'false') return value === 'true';
+  return typeof value === 'string' && /^-?(0|[1-9]\d*)(\.\d+)?$/.test(value) ? new JsonNumber(value) : null;
+}
+
 /**
  * Numbers are compared exactly, however long they are. Returns null for values of different types, which are neither
  * equal nor ordered.

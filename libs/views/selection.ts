@@ -1,6 +1,6 @@
 import { compareUtf8 } from '@tidemark/kernel';
 import { type JsonValue, type Field as Place, parseInt64 } from '@tidemark/wire';
-import { BODY, demandsOf, isMet, storedJson, valuesInRecord } from './conditions.ts';
+import { BODY, judge, storedJson, valuesInRecord } from './conditions.ts';
 import {
   DELETION,
   type Deletions,
@@ -16,11 +16,11 @@ import {
 
 /**
  * Returns the document as readers see it, without what was written before its deletion. Returns null if it is deleted,
- * or does not meet the conditions.
+ * or does not meet the conditions. `onMistyped` is called if only the type of a field is the reason.
  */
-export function seen(document: Document, where: Where = []): Document | null {
+export function seen(document: Document, where: Where = [], onMistyped?: (field: string) => void): Document | null {
   const left = undeleted(document);
-  return left.fields.size > 0 && meets(left, where) ? left : null;
+  return left.fields.size > 0 && meets(left, where, onMistyped) ? left : null;
 }
 
 /** `page` after it has passed a document with these fields; its deletion counts even if it was written again. */
@@ -51,10 +51,12 @@ export function isLater(a: RegisterVersion, b: RegisterVersion): boolean {
   return a.seq < b.seq;
 }
 
-function meets(document: Document, where: Where): boolean {
+function meets(document: Document, where: Where, onMistyped?: (field: string) => void): boolean {
   if (where.length === 0) return true;
   const record = recordOf(document);
-  return demandsOf(where).every((demand) => isMet(demand, valuesAt(document, record, demand.place)));
+  const { isMet, mistyped } = judge(where, (place) => valuesAt(document, record, place));
+  if (mistyped !== null) onMistyped?.(mistyped);
+  return isMet;
 }
 
 /** The record of a document whose only field is `body`, and undefined for any other. */

@@ -4,7 +4,7 @@ import { type Demand, demandsOf, isMet, placeOf } from './conditions.ts';
 import type { Condition, Where } from './port.ts';
 import { compareScalars, isScalar } from './scalars.ts';
 
-const TESTS = ['eq', 'gt', 'gte', 'lt', 'lte'] as const;
+const TESTS = ['eq', 'gt', 'gte', 'lt', 'lte', 'from', 'to'] as const;
 const CONDITIONS_MAX = 20;
 
 /**
@@ -62,6 +62,11 @@ function scalarText(field: string, value: JsonValue): string {
 /** Returns null if some value meets the conditions. */
 function whyNeverMet(demand: Demand): string | null {
   const bounds = demand.tests.map(({ bound }) => bound!);
+  if (demand.tests.some(({ time }) => time !== undefined)) {
+    if (demand.tests.some(({ time }) => !time))
+      return 'from and to need times such as "2026-03-17" or "2026-03-17T10:00:00.250+01:00", and no other operator';
+    return bounds.length === 1 || isMet(demand, bounds) ? null : 'to is excluded, and must be after from';
+  }
   const [first] = bounds;
   if (bounds.some((bound) => compareScalars(bound, first!) === null))
     return 'their values have different types; write all of them as strings or all as numbers';

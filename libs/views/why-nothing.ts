@@ -5,6 +5,7 @@ import {
   type Field as Place,
   findIn,
   readJson,
+  readTime,
   writeJson,
 } from '@tidemark/wire';
 import { BODY, type Demand, demandsOf } from './conditions.ts';
@@ -48,6 +49,10 @@ function reasonOf({ place, tests }: Demand, documents: readonly Document[], none
   const found = documents.flatMap((document) => valuesOf(document, place));
   if (found.length === 0) return `${none} has ${shown(place.text)}${cureOfAbsence(place, documents)}`;
   const values = found.flat(1);
+  if (tests[0]!.time !== undefined)
+    return values.some(readTime)
+      ? null
+      : `${none} has ${shown(place.text)} as a time, but one has ${described(found[0]!)}`;
   if (values.some((value) => isScalar(value) && typeOf(value) === typeOf(bound))) return null;
   const other = values.find((value) => value !== null) ?? found[0]!;
   const lacks = `${none} has ${shown(place.text)} as a ${typeOf(bound)}`;
@@ -61,7 +66,7 @@ function cureOfAbsence(place: Place, documents: readonly Document[]): string {
     return ' once, and a member that is given twice never matches';
   const steps = place.text.startsWith('/') ? place.path : place.text.replaceAll(/\[(\d+)\]/g, '.$1').split(/[./]/);
   // In a total, the pointer of a nested member is a name: at the top, or below `sum`, `min` or `max`.
-  const inTotal = [[place.text], [steps[0]!, `/${steps.slice(1).filter(Boolean).join('/')}`]];
+  const inTotal = [[`/${steps.join('/')}`], [steps[0]!, `/${steps.slice(1).filter(Boolean).join('/')}`]];
   const guesses = [steps, ...([BODY, '$'].includes(steps[0]!) ? [steps.slice(1)] : [])];
   const exists = (path: readonly string[]) =>
     path.length > 0 && records.some((record) => findIn(record, { text: '', path }).kind === 'value');

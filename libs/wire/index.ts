@@ -52,3 +52,5 @@ export {
   type RegisterRequest,
 } from './relay-requests.ts';
 export { type Field, findIn, memberField, parseField } from './record-field.ts';
+export { readOffset, readTime, readTimeBound, type RecordTime } from './time.ts';
+export * from './total-query.ts';

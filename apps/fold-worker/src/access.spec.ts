@@ -33,9 +33,10 @@ test('SEC-1: every route of the fold worker needs the right to read its stream, 
   const routes = routesOf(app).filter(
     ({ method, url }) => method !== 'HEAD' && !['/v1/openapi.json', '/v1/caller'].includes(url),
   );
-  expect(routes).toHaveLength(23);
+  expect(routes).toHaveLength(25);
   for (const { method, url } of routes) {
-    const action = method === 'GET' && !OPERATOR.test(url) ? 'read' : method === 'GET' ? 'observe' : 'admin';
+    const reads = url.endsWith('/totals/:name') ? 'query' : 'read';
+    const action = method === 'GET' && !OPERATOR.test(url) ? reads : method === 'GET' ? 'observe' : 'admin';
     const isOfAll = /^\/v1\/(fold|scale|stats|table-files)/.test(url);
     const of = (stream: string, tenant: string | null) =>
       isOfAll ? { action, tenant: null, stream: null } : { action, tenant, stream };
@@ -71,5 +72,42 @@ test('SEC-1: a reader whose right ends while it waits gets nothing that arrives 
   await fold.append('later');
   await worker.tick();
   expect((await reading).status).toBe(401);
+  await fold.close();
+});
+
+test('QRY-6: a token with query gets its own groups, and no other route or wait', async () => {
+  const grants = [{ actions: ['query'], tenants: '*', streams: [STREAM] }] as const;
+  const caller = { name: 'customer', grants, roles: [], claims: { org: { id: '1.0' } } };
+  const authenticator = { authenticate: async () => ({ kind: 'caller', caller }) as const, async watch() {} };
+  const parts = { clock: systemClock, log: createLog('fold-worker', 'silent'), metrics: new Metrics('fold-worker') };
+  const by = [{ kind: 'member', field: { text: 'n', path: ['n'] } }] as const;
+  const all = { name: 'all', where: null, by, sum: [], min: [], max: [] };
+  const rules = {
+    table: 'events',
+    revision: 1,
+    indexed: [],
+    totals: [all, { ...all, name: 'own', own: [{ field: 'n', claim: 'org.id' }] }],
+  };
+  const tables = { rulesOf: () => rules, all: () => new Map(), watch: () => ({ close() {} }) };
+  const fold = await startFold(
+    [eventReducer],
+    { guard: guardOf({ ...parts, authenticator, access: foldAccess }) },
+    undefined,
+    tables,
+  );
+  await fold.append('a', 'b', 'c');
+  await fold.worker.tick();
+  const get = (place: string) =>
+    fetch(`${fold.url}/v1/streams/${STREAM}/${place}`, { headers: { authorization: 'Bearer x' } });
+  expect(await (await get('totals/own?by=n')).text()).toBe('{"rows":[{"n":"1.0","count":1}],"more":false,"undated":0}');
+  for (const place of [
+    'totals/all',
+    'totals/none',
+    'totals/own?min_seq=9',
+    'totals/own?min_op=a',
+    'documents/own',
+    'watermark',
+  ])
+    expect((await get(place)).status).toBe(403);
   await fold.close();
 });

@@ -1,6 +1,6 @@
 import { type DynamicModule, Module } from '@nestjs/common';
 import type { Feed } from '@tidemark/feed';
-import type { FoldOperator, Subscriptions, TotalsNotices } from '@tidemark/fold';
+import type { FoldOperator, Queries, Subscriptions, TotalsNotices } from '@tidemark/fold';
 import {
   type Logger,
   type ScaleSource,
@@ -17,11 +17,13 @@ import { ChangesController, SUBSCRIPTIONS } from './changes.controller.ts';
 import { DocumentsController, READ_WAIT, TOTALS, VIEWS } from './documents.controller.ts';
 import { FEED, LeasesController, LOG, OPERATOR, OperatorController, ParkedController } from './operator.controller.ts';
 import type { ReadWait } from './query.ts';
+import { QUERIES, TotalsController } from './totals.controller.ts';
 
 export interface FoldServices {
   readonly views: Views;
   readonly wait: ReadWait;
   readonly totals: TotalsNotices;
+  readonly queries: Queries;
   readonly operator: FoldOperator;
   readonly subscriptions: Subscriptions;
   readonly feed: Feed;
@@ -43,6 +45,7 @@ export class AppModule {
     views,
     wait,
     totals,
+    queries,
     operator,
     subscriptions,
     feed,
@@ -55,6 +58,7 @@ export class AppModule {
       module: AppModule,
       controllers: [
         DocumentsController,
+        TotalsController,
         ChangesController,
         ParkedController,
         OperatorController,
@@ -68,6 +72,7 @@ export class AppModule {
         { provide: VIEWS, useValue: views },
         { provide: READ_WAIT, useValue: wait },
         { provide: TOTALS, useValue: totals },
+        { provide: QUERIES, useValue: queries },
         { provide: OPERATOR, useValue: operator },
         { provide: SUBSCRIPTIONS, useValue: subscriptions },
         { provide: FEED, useValue: feed },

@@ -102,15 +102,19 @@ export class DocumentsController {
 
   /** Clients tell this 404 from others by how its text begins. */
   async #missing(stream: string, kind: string, id: string): Promise<Answer> {
-    const floor = (await this.#views.mark(stream))?.watermark.floor ?? 0n;
+    const mark = await this.#views.mark(stream);
+    const floor = mark?.watermark.floor ?? 0n;
     const doubt = floor > 0n ? `, but ops up to seq ${floor} were deleted or lost before they were folded` : '';
     const fault = new Fault('not_found', `no document ${JSON.stringify(id)} of kind ${JSON.stringify(kind)}${doubt}`);
     const deleted = deletedMember(await deletedLamportOf(this.#views, stream, kind, id));
-    return { ...faultAnswer(fault), body: `{"error":${JSON.stringify(fault.message)}${deleted}}` };
+    const text = `{"error":${JSON.stringify(fault.message)}${deleted}}`;
+    const warned = answerOf({ text, warning: await this.#totals.warningOf(stream, kind, mark, [], false) });
+    const { status, headers } = faultAnswer(fault);
+    return { ...warned, status, headers: { ...headers, ...warned.headers } };
   }
 }
 
-function answerOf({ text, warning }: Found): Answer {
+export function answerOf({ text, warning }: Found): Answer {
   return json(text, warning === null ? {} : { 'tidemark-warning': inAscii(warning) });
 }
 

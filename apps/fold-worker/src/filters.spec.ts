@@ -83,7 +83,7 @@ test('FLD-8: a warning says how many documents it is about, and a later page has
     'where: none of the first 1000 documents has "b", and the first has "a"',
   );
   expect((await list('many', '{"b":1}', '&after=0500')).warning).toBeNull();
-  expect((await list('rids', '{"b":1}')).warning).toBe('where: the stream has no documents of the kind "rids"');
+  expect((await list('rids', '{"b":1}')).warning).toContain('where: the stream has no documents of the kind "rids"');
 });
 
 test('FLD-8: a parameter that the list does not know is named in the same header', async () => {

@@ -1,5 +1,6 @@
 import type { FoldMetrics, FoldWorker, SubscriptionsOptions } from '@tidemark/fold';
 import type { ServiceContext } from '@tidemark/service-kit';
+import { GAP_REASONS } from '@tidemark/wire';
 
 export function foldMetrics({ metrics }: ServiceContext): FoldMetrics {
   const ops = metrics.counter(
@@ -31,14 +32,22 @@ export function foldMetrics({ metrics }: ServiceContext): FoldMetrics {
     'tidemark_fold_bounds_total',
     'How often folding ahead of missing ops stopped, because it would have left too many gaps.',
   );
+  const gaps = metrics.counter(
+    'tidemark_fold_total_gaps_total',
+    'Events that a bill may overlook, once for each total and field: `undated`, `ungrouped`, `missing` or ' +
+      '`unreadable` amount, `mistyped` for a `where`. `tidemark status` names them.',
+    ['reason'],
+  );
   // A counter that first appears with its first event would hide that event from `increase`.
   for (const outcome of ['folded', 'not_folded', 'parked']) ops.inc({ outcome }, 0);
+  for (const reason of GAP_REASONS) gaps.inc({ reason }, 0);
   for (const end of ['late', 'truncated']) seqs.inc({ end }, 0);
   return {
     ops: (outcome, count) => ops.inc({ outcome }, count),
     reduced: (count) => reduced.inc(count),
     replayed: (count) => replayed.inc(count),
     seqs: (end, count) => seqs.inc({ end }, count),
+    gaps: (reason, count) => gaps.inc({ reason }, count),
     epoch: (event) => epochs.inc({ event }),
     conflict: () => conflicts.inc(),
     bound: () => bounds.inc(),

@@ -8,8 +8,12 @@ import { STREAM, startFold } from './testing/fold.ts';
 const check = new OpenApiCheck(document);
 let fold: Awaited<ReturnType<typeof startFold>>;
 
+const totals = [{ name: 't', where: null, by: [], sum: [{ text: 'x', path: ['x'] }], min: [], max: [] }];
+const rules = { table: 'events', revision: 1, indexed: [], totals };
+const tables = { rulesOf: () => rules, all: () => new Map([[STREAM, rules]]), watch: () => ({ close() {} }) };
+
 beforeAll(async () => {
-  fold = await startFold();
+  fold = await startFold(undefined, undefined, undefined, tables);
   await fold.append('a', 'b');
   await fold.worker.tick();
 });
@@ -55,6 +59,15 @@ describe('what the fold worker answers', () => {
     expect(await ofStream('/watermark')).toBe(503);
     jest.spyOn(fold.views, 'mark').mockRejectedValueOnce(new Fault('corrupt', 'no mark'));
     expect(await ofStream('/watermark')).toBe(500);
+  });
+
+  test('QRY-2: to queries', async () => {
+    expect(await ofStream('/totals/t')).toBe(200);
+    expect(await ofStream('/totals/none')).toBe(404);
+    expect(await ofStream('/totals/t?min_seq=99')).toBe(504);
+    for (const query of ['form=2026-01-01', 'as_of_seq=1', 'limit=1&limit=2', 'by=x&min_seq=99&wait=55'])
+      expect(await ofStream(`/totals/t?${query}`)).toBe(400);
+    expect(await ask('GET', '/v1/fold/totals')).toBe(200);
   });
 
   test('FLD-6, FLD-7: to operators', async () => {

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import os from 'node:os';
 import type { Feed } from '@tidemark/feed';
-import { FoldOperator, FoldWorker, type Membership, Subscriptions } from '@tidemark/fold';
+import { FoldOperator, FoldWorker, type Membership, Queries, Subscriptions } from '@tidemark/fold';
 import { asFault } from '@tidemark/kernel';
 import { FoldReporter, type LifetimeParts, Timelines, wholeLog } from '@tidemark/lifetime';
 import { type OpenService, type ServiceContext, SettingsProblem, tablesFolderOf } from '@tidemark/service-kit';
@@ -87,6 +87,7 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceConte
         views,
         wait: readWait({ worker, opStore, clock, stopping }),
         totals: worker.totals,
+        queries: new Queries({ ...options, totals: worker.totals }),
         operator: new FoldOperator({ ...options, worker }),
         subscriptions: new Subscriptions({
           ...options,

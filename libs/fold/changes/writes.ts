@@ -117,7 +117,7 @@ export class Writes {
     const reduced = seen.op === null ? null : this.#reducers.reduce(seen);
     if (reduced === null || reduced.kind === 'not_folded' || !reduced.changes)
       return { seq: seen.seq, documents: counted };
-    const changes = reduced.changes.filter(({ kind }) => !totals?.all.has(kind));
+    const changes = reduced.changes.filter(({ kind }) => !totals?.kinds.has(kind));
     const documents = new Map(changes.map(({ kind, id }) => [JSON.stringify([kind, id]), { kind, id }]));
     const deletion = changes.find(({ field, member }) => field === DELETION.field && member === DELETION.member);
     const deleted = deletion?.effect === 'register' && { deletedLamport: deletion.version.lamport };

@@ -33,7 +33,7 @@ export class ReducedRules implements CellRules {
     if (isBuiltIn(mark) && !reducers?.some(isOwnEventReducer)) return () => 'higher';
     if (reducers === null || !hasReducersOf(revisionsOf(reducers), mark.revisions))
       throw refusal(stream, 'it was folded with other reducers: set FOLD_REDUCERS as for the fold-worker');
-    const totals = totalsOf(mark.revisions)?.all;
+    const totals = totalsOf(mark.revisions)?.kinds;
     const table = parseStreamName(stream)?.table;
     const isRecord = ({ kind, field }: StoredCell): boolean =>
       kind === table && field === 'body' && !reducers.some(({ reshapes }) => reshapes?.(table));

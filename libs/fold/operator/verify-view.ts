@@ -60,7 +60,7 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
     ops
       .map((one) => one.op && reducers.reduce(one))
       .flatMap((one) => (one?.kind === 'folded' ? one.changes : []))
-      .filter(({ kind }) => !totals?.all.has(kind));
+      .filter(({ kind }) => !totals?.kinds.has(kind));
   const unsure = new Set<string>();
   await scratch.saveMark(stream, FIRST_EPOCH, NOTHING_FOLDED, 0, mark.revisions);
   for await (const ops of pagesOf(options, stream, await opStore.floor(stream), foldedThrough)) {
@@ -76,7 +76,7 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
   // These show something of an op below the watermark that the log does not give. No later op explains that.
   const certain = new Set<string>();
   for (const kind of kinds) {
-    const isTotal = totals?.all.has(kind) === true;
+    const isTotal = totals?.kinds.has(kind) === true;
     for await (const pair of differences(views, scratch, stream, kind)) {
       const difference = await judge(views, stream, mark.epoch, pair, isTotal);
       const { name } = difference;

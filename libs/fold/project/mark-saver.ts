@@ -10,7 +10,7 @@ import { isCovered, knows, union } from './watermark.ts';
 export interface MarkSaverOptions {
   readonly views: Views;
   readonly totals: TotalsProjector;
-  readonly metrics: Pick<FoldMetrics, 'conflict'>;
+  readonly metrics: Pick<FoldMetrics, 'conflict' | 'gaps'>;
   /** Digests of this worker's declarations, by domain. */
   readonly declared: ReadonlyMap<string, string>;
   readonly onSaved: (stream: string, mark: StoredMark) => void;
@@ -98,7 +98,7 @@ export class MarkSaver {
     begun: Counting | null,
   ): Promise<StoredMark | null> {
     if (totalsOf(mark.revisions) === null) return this.#replace(stream, mark, watermark, notes);
-    const { totals, declared } = this.#options;
+    const { totals, declared, metrics } = this.#options;
     const counting = begun ?? (await this.beginCounting(stream, mark));
     if (counting === null) return null;
     const noted = await this.#noteSkipping(stream, mark, watermark);
@@ -108,7 +108,9 @@ export class MarkSaver {
     const isWrong = await totals.hasLateOps(stream, passed, counted);
     const open = withSkipping(notes, declared, without(unproved(counted, passed), counted.skipped));
     const saved = await this.#replace(stream, noted, counted, isWrong ? withNeedsRebuild(open, declared) : open);
-    if (saved !== null) totals.saved(stream, saved, counting);
+    if (saved === null) return null;
+    totals.saved(stream, saved, counting);
+    for (const [reason, count] of counting.tally.gaps) metrics.gaps?.(reason, count);
     return saved;
   }
 

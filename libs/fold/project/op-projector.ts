@@ -63,7 +63,7 @@ export class OpProjector {
     attempts = 1,
   ): Promise<FoldedOps> {
     this.#metrics?.reduced(ops.length);
-    const totals = totalsOf(revisions)?.all;
+    const totals = totalsOf(revisions)?.kinds;
     const isOfTotal = ({ kind }: ViewChange) => totals?.has(kind) === true;
     const reductions: Reduction[] = [];
     const unfoldable: Unfoldable[] = [];

@@ -143,7 +143,7 @@ export class StreamProjector {
     const reducers = options.reducers.without(ANY_DOMAIN);
     this.#declaredOnly = new EpochProjector({ ...parts, ops: new OpProjector({ ...options, reducers }) });
     this.#holes = new HoleProjector(parts);
-    const saver = new MarkSaver({ ...options, totals, onSaved() {} });
+    const saver = new MarkSaver({ ...options, totals, metrics: { conflict: () => metrics.conflict() }, onSaved() {} });
     const replay = { ...parts, saver, count: replayCountsOf(metrics) };
     const [epochs, holes] = [new EpochProjector(replay), new HoleProjector(replay)];
     this.#builds = new BuildProjector({ ...parts, epochs, holes });

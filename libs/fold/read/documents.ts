@@ -12,10 +12,12 @@ import {
   type Where,
   oldestFirst,
   sumOf,
+  textTimeWarning,
   whyNothing,
 } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
-import type { TotalsNotices } from '../totals/notices.ts';
+import { GAPS } from '../totals/gaps.ts';
+import { type TotalsNotices, totalIn } from '../totals/notices.ts';
 import { shownRevisions } from '../totals/revisions.ts';
 import { emptyWatermark } from '../project/watermark.ts';
 
@@ -85,24 +87,38 @@ export async function findDocuments(
   kind: string,
   after: string | null,
   limit: number,
-  where: Where,
+  filter: Where,
   totals?: TotalsNotices,
 ): Promise<Found> {
   const mark = await (totals?.markFor(stream, kind) ?? views.mark(stream));
   const through = foldedThrough(mark);
-  const { documents, next, deletedLamport } = await views.documents(stream, kind, after, limit, undefined, where);
+  const total = totalIn(mark, kind);
+  const where = total?.filterOf(filter) ?? filter;
+  const { documents, next, deletedLamport, mistyped } = await views.documents(
+    stream,
+    kind,
+    after,
+    limit,
+    undefined,
+    where,
+  );
   const texts = documents.map((document) => `{${membersOf(stream, document)}}`);
   const findsNothing = where.length > 0 && after === null && documents.length === 0;
   const isAll = where.length === 0 && after === null && next === null;
   const warnings = [
     await totals?.warningOf(stream, kind, mark, documents, isAll),
-    findsNothing ? await whyNothing(views, stream, kind, where) : null,
-  ];
+    (findsNothing && (await whyNothing(views, stream, kind, where))) ||
+      (mistyped !== undefined && mistypedText(mistyped)),
+    await textTimeWarning(views, { stream, kind }, where, documents),
+  ].map((text) => text && (total?.respelled(text) ?? text));
   return {
     text: `{"documents":[${texts.join()}],"next":${next === null ? 'null' : quoteJson(next)},"folded_through":${through}${deletedMember(deletedLamport)}}`,
     warning: warnings.filter(Boolean).join('; ') || null,
   };
 }
+
+const mistypedText = (field: string): string =>
+  `where: documents were skipped only because ${JSON.stringify(field.slice(0, 60))} has another type, as "42" and 42 have`;
 
 /** The last member of an answer that passed deletions; otherwise empty. */
 export const deletedMember = (lamport = 0n): string => (lamport > 0n ? `,"deleted_lamport":${lamport}` : '');
@@ -162,7 +178,11 @@ export async function listKinds(views: Views, stream: string): Promise<string> {
   const kinds = mark === null ? [] : await views.kinds(stream, mark.epoch);
   // The rows of an epoch are dropped once a rebuild is shown in its place.
   if ((await views.mark(stream))?.epoch !== mark?.epoch) return listKinds(views, stream);
-  return `{"kinds":[${kinds.toSorted(compareUtf8).map(quoteJson).join()}]}`;
+  return `{"kinds":[${kinds
+    .filter((kind) => kind !== GAPS.rule.name)
+    .sort(compareUtf8)
+    .map(quoteJson)
+    .join()}]}`;
 }
 
 /** A stream without a mark reads as one of which nothing is folded: seq 0, in the first epoch. */

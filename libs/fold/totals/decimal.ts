@@ -34,6 +34,9 @@ export function amountOf(value: JsonValue): Decimal | null {
   return scale >= 0 ? { units, scale } : { units: units * 10n ** BigInt(-scale), scale: 0 };
 }
 
+export const isAmount = (value: JsonValue): boolean =>
+  (value instanceof JsonNumber && USUAL.test(value.text)) || amountOf(value) !== null;
+
 /** Reads what decimalText wrote. It has no limit, because a sum may be longer than any amount. */
 export function decimalOf(text: string): Decimal {
   const point = text.indexOf('.');
@@ -46,6 +49,13 @@ export function decimalText({ units, scale }: Decimal): string {
   if (scale === 0) return String(units);
   const digits = String(units < 0n ? -units : units).padStart(scale + 1, '0');
   return `${units < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
+}
+
+/** Returns 42 for 42, 42.0 and 4.2e+1, and null for a text that is no number or, like 007 and 2E4, rather a code. */
+export function shortestSpelling(text: string): string | null {
+  const amount = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]\d\d?)?$/.test(text) ? amountOf(new JsonNumber(text)) : null;
+  if (amount === null) return null;
+  return amount.scale === 0 ? decimalText(amount) : decimalText(amount).replace(/\.?0*$/, '');
 }
 
 /** The sum has as many digits after the point as the longer of the two. */

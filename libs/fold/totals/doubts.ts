@@ -1,13 +1,8 @@
 import type { Document } from '@tidemark/views';
-import { AMOUNT_DIGITS_MAX } from './decimal.ts';
+import type { TotalGap } from '@tidemark/wire';
+import { AMOUNT_DIGITS_MAX, shortestSpelling } from './decimal.ts';
 import { GROUP_ID_BYTES_MAX, isTooLong } from './group-id.ts';
-import { BODY } from './tally.ts';
-import type { Total } from './total.ts';
-
-/** This is only used to tell null from a value, so rounded numbers do no harm. */
-interface Body extends Record<string, unknown> {
-  readonly unreadable?: Readonly<Record<string, number>>;
-}
+import { BODY, type Figures, type Total } from './total.ts';
 
 /** A warning is a header, and proxies allow a few kilobytes for all of them. */
 const DOUBTS_MAX = 3;
@@ -32,46 +27,82 @@ export function doubtsAbout(total: Total, documents: readonly Document[], isAll:
       ? [`no event has met the "where" of this total, on ${fields.join(', ')}: ${cure}`]
       : [];
   }
-  const bodies = documents.map(bodyOf);
-  const unreadable = new Map<string, number>();
-  for (const [member, events] of bodies.flatMap((body) => Object.entries(body.unreadable ?? {})))
-    unreadable.set(member, (unreadable.get(member) ?? 0) + events);
+  const { sum, values } = addUp(total, documents);
+  // A single group may well lack a member, so only the whole total counts, or a page of several groups.
+  const absent = sum.count > 0n && (isAll || documents.length > 1) ? absentMembers(total, sum, values) : [];
+  for (const member of absent) sum.missing?.delete(member);
   const doubts = [
-    ...missingMembers(total, bodies, isAll)
-      .filter((member) => !unreadable.has(member))
-      .map((member) => `no event of these groups has the member ${named(member)}: ${RESPELL}`),
-    ...[...unreadable].map(([member, events]) => unreadableText(total, member, events)),
+    ...absent.map((member) => `no event of these groups has the member ${named(member)}: ${RESPELL}`),
+    ...figureDoubts(total, sum),
     ...(documents.some(({ id }) => isTooLong(id)) ? [shortenedText(total)] : []),
+    ...values.map(equalNumbersIn).flatMap((pair, at) => (pair ? [equalNumbersText(total.by[at]!.name, pair)] : [])),
   ];
   return doubts.slice(0, DOUBTS_MAX);
 }
 
-/** A damaged body is for `verify` to report. */
-function bodyOf({ fields }: Document): Body {
-  try {
-    return { ...(JSON.parse(fields.get(BODY)!.members.get('')!.value) as Body) };
-  } catch {
-    return {};
+function addUp(total: Total, documents: readonly Document[]): { sum: Figures; values: Set<string | null>[] } {
+  const [sum, values] = [total.noFigures(), total.by.map(() => new Set<string | null>())];
+  for (const { id, fields } of documents) {
+    try {
+      const { value } = fields.get(BODY)!.members.get('')!;
+      total.merge(sum, total.figuresOf(value));
+      for (const [at, key] of total.keysOf(id, value).entries()) values[at]!.add(key);
+    } catch {
+      // A damaged body is for `verify` to report.
+    }
   }
+  return { sum, values };
 }
 
-/** A single group may well lack a member, so only the whole total counts, or a page of several groups. */
-function missingMembers({ by, rule }: Total, bodies: readonly Body[], isAll: boolean): string[] {
-  if (!isAll && bodies.length === 1) return [];
-  const missing = by.flatMap(({ name, field }) =>
-    field !== null && bodies.every((body) => body[name] === null) ? [field.text] : [],
-  );
-  for (const operation of ['sum', 'min', 'max'] as const) {
-    const isNull = (body: Body, member: string) => (body[operation] as Body | undefined)?.[member] === null;
-    missing.push(
-      ...rule[operation].map(({ text }) => text).filter((member) => bodies.every((body) => isNull(body, member))),
-    );
-  }
-  return [...new Set(missing)];
+function absentMembers({ by, measures }: Total, sum: Figures, values: readonly Set<string | null>[]): string[] {
+  const absent = [
+    ...by.filter((_, at) => values[at]!.size === 1 && values[at]!.has(null)),
+    ...measures.filter((_, place) => sum.results[place] === null),
+  ];
+  return [...new Set(absent.flatMap(({ field }) => field?.text ?? []))].filter((one) => !sum.unreadable?.has(one));
 }
 
-function unreadableText({ by }: Total, member: string, events: number): string {
-  const which = `in ${events} ${events === 1 ? 'event' : 'events'} ${named(member)}`;
+/** Names the events that add nothing. Only a sum needs its amount in every event. */
+export function figureDoubts(total: Total, { unreadable, missing }: Figures): string[] {
+  const unsummed = [...(missing ?? [])].filter(([member]) => total.rule.sum.some(({ text }) => text === member));
+  return [
+    ...[...(unreadable ?? [])].map(([member, events]) => unreadableText(total, member, events)),
+    ...unsummed.map(([member, events]) => `in ${eventsText(events)} ${named(member)} is missing, and adds nothing`),
+  ].slice(0, DOUBTS_MAX);
+}
+
+/** Names the events that a reader of some groups cannot see. */
+export function gapDoubts(gaps: readonly TotalGap<bigint>[]): string[] {
+  const doubts = gaps.flatMap(({ reason, field, events }) => {
+    const [some, name] = [eventsText(events), named(field)];
+    if (reason === 'undated') return `the total has ${some} without a time in ${name}, which no range includes`;
+    if (reason === 'mistyped') return `the total's "where" left out ${some} only because ${name} has another type`;
+    return [];
+  });
+  return doubts.slice(0, DOUBTS_MAX);
+}
+
+/** Returns two values that are the same number, such as 42 and 42.0, or null. */
+export function equalNumbersIn(values: ReadonlySet<string | null>): readonly [string, string] | null {
+  const longer = new Map<string, string>();
+  for (const value of values) {
+    const shortest = value !== null && /[.eE]/.test(value) ? shortestSpelling(value) : null;
+    if (shortest === null || shortest === value) continue;
+    const other = values.has(shortest) ? shortest : longer.get(shortest);
+    if (other !== undefined) return [other, value!];
+    longer.set(shortest, value!);
+  }
+  return null;
+}
+
+export function equalNumbersText(member: string, pair: readonly [string, string]): string {
+  return `${named(member)} has the separate groups ${pair.map(named).join(' and ')}, which are the same number`;
+}
+
+const eventsText = (events: bigint): string => `${events} ${events === 1n ? 'event' : 'events'}`;
+
+function unreadableText({ by }: Total, member: string, events: bigint): string {
+  const which = `in ${eventsText(events)} ${named(member)}`;
   const grouping = by.find(({ name, field }) => (field?.text ?? name) === member);
   if (grouping?.periods) return `${which} is no time, and counts as missing: send times such as "2026-03-01T10:00:00Z"`;
   if (grouping) return `${which} is given twice or is no number, and counts as missing: send it once`;
@@ -79,7 +110,7 @@ function unreadableText({ by }: Total, member: string, events: number): string {
   return `${which} is no number, and adds nothing: ${cure}`;
 }
 
-function shortenedText({ by }: Total): string {
+export function shortenedText({ by }: Total): string {
   const members = by.filter(({ periods }) => periods === null).map(({ name }) => named(name));
   const what = `a group's name is longer than ${GROUP_ID_BYTES_MAX} bytes, so it is counted under a shortened id`;
   return `${what}: group by something shorter than ${members.join(', ')}`;

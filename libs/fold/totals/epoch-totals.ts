@@ -1,20 +1,27 @@
 import { Fault, LruMap, asFault } from '@tidemark/kernel';
 import type { SeenOp } from '@tidemark/op-store';
 import type { Revisions } from '@tidemark/views';
-import { type JsonValue, readJson } from '@tidemark/wire';
-import { definitionOf, entryIn } from './revisions.ts';
-import { type Event, Total } from './total.ts';
+import { type GapReason, type JsonValue, readJson } from '@tidemark/wire';
+import { definitionOf, definitionText, entryIn, inCurrentFormat, isFirstFormat } from './revisions.ts';
+import { GAPS, gapRecord } from './gaps.ts';
+import { type Event, type Placed, Total } from './total.ts';
 
 /** The totals that an epoch is folded with. */
 export class EpochTotals {
   readonly table: string;
   /** The totals by name, which is also the kind of their documents. */
   readonly all: ReadonlyMap<string, Total>;
+  /** The kinds that only totals write. */
+  readonly kinds: ReadonlySet<string>;
 
   constructor(definition: string) {
     const { table, totals } = definitionOf(definition);
+    if (definitionText({ table, totals }) !== inCurrentFormat(definition))
+      throw new Error('their definition has unknown fields');
+    const countsGaps = !isFirstFormat(definition);
     this.table = table;
-    this.all = new Map(totals.map((rule) => [rule.name, new Total(rule)]));
+    this.all = new Map(totals.map((rule) => [rule.name, new Total(rule, countsGaps)]));
+    this.kinds = new Set([...this.all.keys(), ...(countsGaps ? [GAPS.rule.name] : [])]);
   }
 
   /**
@@ -33,9 +40,27 @@ export class EpochTotals {
     if (event === null) return [];
     return [...this.all].flatMap(([kind, total]) => {
       const placed = total.place(event);
-      return placed === null ? [] : [{ kind, id: placed.id }];
+      const gaps = gapEvents(total, [event], [placed]).map((gap) => ({
+        kind: GAPS.rule.name,
+        id: GAPS.place(gap)!.id,
+      }));
+      return placed === null ? gaps : [{ kind, id: placed.id }, ...gaps];
     });
   }
+}
+
+/** What GAPS has to count for these events of a total. */
+export function gapEvents(
+  total: Total,
+  events: readonly Event[],
+  places: readonly (Placed | null)[],
+): (Event & { readonly reason: GapReason })[] {
+  const gaps: (Event & { readonly reason: GapReason })[] = [];
+  for (const [nth, event] of total.countsGaps ? events.entries() : [])
+    total.findGaps(event, places[nth] ?? null, (reason, field) => {
+      gaps.push({ ...event, record: gapRecord(total.rule.name, reason, field), reason });
+    });
+  return gaps;
 }
 
 const compiled = new LruMap<string, EpochTotals>(1000);

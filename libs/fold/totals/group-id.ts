@@ -39,6 +39,9 @@ export function isTooLong(text: string): boolean {
   return text.length * 3 > GROUP_ID_BYTES_MAX && Buffer.byteLength(text) > GROUP_ID_BYTES_MAX;
 }
 
+/** What a value is grouped by. */
+export const keyOf = (value: JsonValue): string | null => (value === null ? null : textOf(value));
+
 const textOf = (value: JsonValue): string => (typeof value === 'string' ? value : writeJson(value));
 
 function shortened(text: string): string {

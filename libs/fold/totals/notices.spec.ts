@@ -230,7 +230,7 @@ const RESPELL = 'correct it in the file of the table, and raise "revision"';
 const day = (name: string) => ({ kind: 'period', field: field(name), every: 'day', zone: 'UTC' }) as const;
 
 test.each<[TotalRule, string | null]>([
-  [aTotal('t', { by: ['customer'], sum: ['tip'] }), null],
+  [aTotal('t', { by: ['customer'], sum: ['tip'] }), 'in 1 event "tip" is missing, and adds nothing'],
   [aTotal('t', { by: ['costumer'] }), `no event of these groups has the member "costumer": ${RESPELL}`],
   [
     aTotal('t', { by: ['customer'], sum: ['fair'], max: ['fair'] }),
@@ -246,7 +246,7 @@ test.each<[TotalRule, string | null]>([
   ],
   [
     aTotal('t', { by: [day('at')] }),
-    'in 1 event "at" is no time, and counts as missing: send times such as "2026-03-01T10:00:00Z"',
+    'in 1 event "at" is no time, and counts as missing: send times such as "2026-03-01T10:00:00Z"; the total has 2 events without a time in "at", which no range includes',
   ],
   [
     aTotal('t', { by: ['note'] }),

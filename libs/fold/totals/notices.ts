@@ -1,16 +1,19 @@
 import { Fault, LruMap, type Sleeper } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import type { FoldRules, FoldTables } from '@tidemark/tables';
-import type { Document, StoredMark, Views } from '@tidemark/views';
+import type { FoldRules, FoldTables, TotalRule } from '@tidemark/tables';
+import { type Document, type StoredMark, type Views, textTimeWarningOf } from '@tidemark/views';
+import { parseStreamName } from '@tidemark/wire';
 import { canRebuild } from '../epochs/rebuilds.ts';
-import { doubtsAbout } from './doubts.ts';
+import { doubtsAbout, gapDoubts } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
-import { definitionOf, definitionText, entryIn, replaces } from './revisions.ts';
+import { readGaps } from './gaps.ts';
+import { definitionOf, definitionText, entryIn, inCurrentFormat, replaces } from './revisions.ts';
+import type { Total } from './total.ts';
 
 export interface TotalsNoticesOptions {
   readonly tables?: Pick<FoldTables, 'rulesOf'> | undefined;
   readonly opStore: Pick<OpStore, 'floor'>;
-  readonly views: Pick<Views, 'mark' | 'parked'>;
+  readonly views: Pick<Views, 'mark' | 'parked' | 'documents' | 'kinds'>;
   readonly sleeper: Sleeper;
   readonly totalWaitMs?: number;
   /** Called with each mark that a reader gets. */
@@ -65,8 +68,7 @@ export class TotalsNotices {
    */
   async isAwaited(stream: string, kind: string, mark: StoredMark | null): Promise<boolean> {
     if (mark !== null) this.#options.onRead(stream, mark);
-    const rules = this.#rulesOf(stream);
-    if (mark === null || !rules?.totals.some(({ name }) => name === kind) || namesIn(mark).includes(kind)) return false;
+    if (mark === null || !this.ruleInFile(stream, kind) || namesIn(mark).includes(kind)) return false;
     const problem = this.#disagreement(stream, mark, await this.#isKept(stream, mark));
     if (problem === null) return true;
     throw new Fault('conflict', `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(kind)}: ${problem}`);
@@ -99,23 +101,63 @@ export class TotalsNotices {
     documents: readonly Document[],
     isAll: boolean,
   ): Promise<string | null> {
-    const total = mark !== null && namesIn(mark).includes(kind) ? totalsOf(mark.revisions)!.all.get(kind)! : null;
+    const total = totalIn(mark, kind);
     if (mark === null || total === null) {
-      if (mark !== null && mark.watermark.floor > 0n)
-        return `the documents may lack ops up to seq ${mark.watermark.floor}, which were deleted or lost before they were folded`;
-      const isInvalid = this.#options.tables?.rulesOf(stream) === 'invalid' && isAll && documents.length === 0;
-      return isInvalid
-        ? 'this fold-worker cannot read the file of the table, so new totals are not computed: run tidemark doctor'
-        : null;
+      const floor = mark?.watermark.floor ?? 0n;
+      const lack = `the documents may lack ops up to seq ${floor}, which were deleted or lost before they were folded`;
+      return (
+        (documents.length === 0 ? await this.#unknownKind(stream, kind, mark) : null) ?? (floor > 0n ? lack : null)
+      );
     }
     const hasEvents = mark.watermark.foldedThrough > (mark.notes?.erasedThrough ?? 0n);
     const warnings = [
-      lackOf(mark),
-      await this.#unreadOp(stream, mark),
-      await this.#outdated(stream, kind, mark),
+      ...(await this.problemsOf(stream, kind, mark)),
       ...(hasEvents ? doubtsAbout(total, documents, isAll) : []),
+      ...(await this.omissionsOf(stream, kind, mark)),
     ];
-    return warnings.filter((one) => one !== null).join('; ') || null;
+    return warnings.join('; ') || null;
+  }
+
+  /** Why a total of the epoch lacks ops, or is not the one in the table's file. */
+  async problemsOf(stream: string, name: string, mark: StoredMark): Promise<string[]> {
+    const problems = [lackOf(mark), await this.#unreadOp(stream, mark), await this.#outdated(stream, name, mark)];
+    return problems.filter((one) => one !== null);
+  }
+
+  /** Which events a total of the epoch may have left out of the groups that a reader asks for. */
+  async omissionsOf(stream: string, name: string, mark: StoredMark): Promise<string[]> {
+    const { where, timeAt } = totalIn(mark, name)!;
+    const gaps = where.length > 0 || timeAt >= 0 ? await readGaps(this.#options.views, stream, mark) : null;
+    const asText = textTimeWarningOf(where);
+    return [
+      ...gapDoubts(gaps?.filter(({ total }) => total === name) ?? []),
+      ...(asText ? [`the total's ${asText}`] : []),
+    ];
+  }
+
+  ruleInFile(stream: string, name: string): TotalRule | undefined {
+    return this.#rulesOf(stream)?.totals.find((rule) => rule.name === name);
+  }
+
+  /** Tells a reader who asked for another name which totals there are, or why this worker may not know them. */
+  knownTotals(stream: string, mark: StoredMark | null): string {
+    const rules = this.#options.tables?.rulesOf(stream) ?? null;
+    if (rules === 'invalid')
+      return 'this fold-worker cannot read the file of the table, so new totals are not computed: run tidemark doctor';
+    const all = new Set([...(mark ? namesIn(mark) : []), ...(rules?.totals.map(({ name }) => name) ?? [])]);
+    const known = all.size > 0 ? `its totals are ${[...all].join(', ')}` : 'it has no totals';
+    return rules ? known : `${known}, and this fold-worker has no file of such a table in TIDEMARK_TABLES_DIR`;
+  }
+
+  /** In the stream of a table, a misspelt total would look like no usage. */
+  async #unknownKind(stream: string, kind: string, mark: StoredMark | null): Promise<string | null> {
+    const { views, tables } = this.#options;
+    const table = parseStreamName(stream)?.table;
+    if (table === undefined || kind === table || this.ruleInFile(stream, kind)) return null;
+    const kinds = mark === null ? [] : await views.kinds(stream, mark.epoch);
+    const isTable = tables?.rulesOf(stream) || kinds.includes(table) || (mark && entryIn(mark.revisions));
+    if (!isTable || kinds.includes(kind)) return null;
+    return `the stream has no total or kind ${JSON.stringify(kind.slice(0, 64))}: ${this.knownTotals(stream, mark)}`;
   }
 
   /** An event counts even if it is parked, but not one that the log cannot read. */
@@ -143,7 +185,7 @@ export class TotalsNotices {
     // The reader of the folder reports such a file.
     if (rules === 'invalid') return null;
     if (rules === null) return namesIn(mark).length === 0 ? null : NO_FILE;
-    if (definitionText(rules) === entry?.definition) return null;
+    if (definitionText(rules) === (entry && inCurrentFormat(entry.definition))) return null;
     const file = `the file of table ${JSON.stringify(rules.table)}`;
     if (replaces(rules, entry)) return isKept ? `the totals in ${file} cannot be computed, ${OPS_DELETED}` : null;
     if (entry === null) return null;
@@ -177,6 +219,10 @@ function lackOf(mark: StoredMark): string | null {
   if (notes?.needsRebuild)
     return 'the totals lack an event that came late, or have one that a restore lost; they are being rebuilt, unless ops were deleted from the log';
   return null;
+}
+
+export function totalIn(mark: StoredMark | null, name: string): Total | null {
+  return mark !== null && namesIn(mark).includes(name) ? totalsOf(mark.revisions)!.all.get(name)! : null;
 }
 
 const names = new LruMap<string, readonly string[]>(1000);

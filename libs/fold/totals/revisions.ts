@@ -6,7 +6,7 @@ import { type RevisionOrder, compareRevisions } from '../reducers/reducer.ts';
 // The totals of an epoch are one more entry in the revisions of its mark, and the name of that entry is their whole
 // definition:
 //
-//     event → 0,   * → 0,   (totals) {"table":"rides","totals":[{"name":"per_customer",…}]} → 3
+//     event → 0,   * → 0,   (totals 2) {"table":"rides","totals":[{"name":"per_customer",…}]} → 3
 //
 // So they are fixed when the epoch begins, and every worker continues them alike, whatever its folder of tables says
 // (TOT-4). The folder only decides when a new epoch begins. To a worker that does not know totals, the entry is a
@@ -14,7 +14,16 @@ import { type RevisionOrder, compareRevisions } from '../reducers/reducer.ts';
 
 /** The name of the entry where revisions are compared or shown. */
 export const TOTALS = '(totals)';
-const PREFIX = `${TOTALS} `;
+/** Version 0.2.0 drops what it does not know from groups, so new epochs have a prefix that it does not know. */
+const PREFIX = '(totals 2) ';
+const FIRST_PREFIX = `${TOTALS} `;
+
+/** Whether 0.2.0 began the epoch with this definition. */
+export const isFirstFormat = (definition: string): boolean => definition.startsWith(FIRST_PREFIX);
+const isDefinition = (name: string): boolean => name.startsWith(PREFIX) || isFirstFormat(name);
+
+export const inCurrentFormat = (definition: string): string =>
+  isFirstFormat(definition) ? PREFIX + definition.slice(FIRST_PREFIX.length) : definition;
 
 export interface TotalsEntry {
   readonly definition: string;
@@ -26,13 +35,13 @@ export type Definition = Pick<FoldRules, 'table' | 'totals'>;
 
 /** Returns null if the stream has never had totals. */
 export function entryIn(revisions: Revisions): TotalsEntry | null {
-  for (const [definition, revision] of revisions) if (definition.startsWith(PREFIX)) return { definition, revision };
+  for (const [definition, revision] of revisions) if (isDefinition(definition)) return { definition, revision };
   return null;
 }
 
 /** The revisions of the reducers alone. */
 export function withoutTotals(revisions: Revisions): Revisions {
-  return entryIn(revisions) === null ? revisions : new Map([...revisions].filter(([name]) => !name.startsWith(PREFIX)));
+  return entryIn(revisions) === null ? revisions : new Map([...revisions].filter(([name]) => !isDefinition(name)));
 }
 
 export function withTotals(reducers: Revisions, entry: TotalsEntry | null): Revisions {
@@ -69,7 +78,8 @@ export class StreamRevisions {
   next(stream: string, folded: Revisions = new Map()): Revisions {
     const rules = this.#tables?.rulesOf(stream) ?? null;
     const entry = entryIn(folded);
-    if (rules === null || rules === 'invalid' || !replaces(rules, entry)) return withTotals(this.#reducers, entry);
+    if (rules === null || rules === 'invalid' || !replaces(rules, entry))
+      return withTotals(this.#reducers, entry && { ...entry, definition: inCurrentFormat(entry.definition) });
     return withTotals(this.#reducers, { definition: definitionText(rules), revision: rules.revision });
   }
 
@@ -91,6 +101,7 @@ interface StoredTotal {
   readonly sum?: readonly string[];
   readonly min?: readonly string[];
   readonly max?: readonly string[];
+  readonly latest?: readonly string[];
 }
 
 /** The text is the same for files that differ only in white space or in the order of their totals. */
@@ -100,25 +111,26 @@ export function definitionText({ table, totals }: Definition): string {
 }
 
 function storedTotal(rule: TotalRule): StoredTotal {
-  const measured = (['sum', 'min', 'max'] as const).filter((operation) => rule[operation].length > 0);
+  const measured = (['sum', 'min', 'max', 'latest'] as const).filter((operation) => rule[operation]?.length);
   return {
     name: rule.name,
     ...(rule.where !== null && { where: writeJson(readJson(rule.where)) }),
     by: rule.by.map((one) => (one.kind === 'member' ? one.field.text : [one.field?.text ?? null, one.every, one.zone])),
-    ...Object.fromEntries(measured.map((operation) => [operation, rule[operation].map(({ text }) => text)])),
+    ...Object.fromEntries(measured.map((operation) => [operation, rule[operation]!.map(({ text }) => text)])),
   };
 }
 
 /** Reads what definitionText wrote. */
 export function definitionOf(text: string): Definition {
-  const stored = JSON.parse(text.slice(PREFIX.length)) as { table: string; totals: StoredTotal[] };
-  const totals = stored.totals.map(({ name, where = null, by, sum = [], min = [], max = [] }) => ({
+  const stored = JSON.parse(inCurrentFormat(text).slice(PREFIX.length)) as { table: string; totals: StoredTotal[] };
+  const totals = stored.totals.map(({ name, where = null, by, sum = [], min = [], max = [], latest = [] }) => ({
     name,
     where,
     by: by.map(groupingOf),
     sum: sum.map(fieldOf),
     min: min.map(fieldOf),
     max: max.map(fieldOf),
+    latest: latest.map(fieldOf),
   }));
   return { table: stored.table, totals };
 }

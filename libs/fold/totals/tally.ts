@@ -1,9 +1,11 @@
 import { Fault } from '@tidemark/kernel';
 import type { SeenOp } from '@tidemark/op-store';
 import type { Member, RegisterChange, Views } from '@tidemark/views';
-import type { EpochTotals } from './epoch-totals.ts';
+import type { GapReason } from '@tidemark/wire';
+import { type EpochTotals, gapEvents } from './epoch-totals.ts';
+import { GAPS } from './gaps.ts';
 import type { Groups } from './group-cache.ts';
-import { type Event, type Group, type Total } from './total.ts';
+import { BODY, type Event, type Group, type Placed, type Total } from './total.ts';
 
 export interface TallyOptions {
   readonly views: Pick<Views, 'registers' | 'apply'>;
@@ -14,9 +16,6 @@ export interface TallyOptions {
   readonly groups: Groups;
 }
 
-/** The one field of a total's document. */
-export const BODY = 'body';
-
 /**
  * Adds the next ops of a log to the totals of an epoch. A total is one register: the result for the log up to a seq,
  * and the highest seq stays. Any two workers that reach the same seq write the same bytes, so no transaction is needed
@@ -24,6 +23,8 @@ export const BODY = 'body';
  */
 export class Tally {
   readonly groups: Groups;
+  /** How many gaps the added events have. */
+  readonly gaps = new Map<GapReason, number>();
   readonly #options: TallyOptions;
   /** The groups of each total that are ahead of the store. */
   readonly #unwritten = new Map<Total, Group[]>();
@@ -47,7 +48,18 @@ export class Tally {
     const { totals } = this.#options;
     this.groups.ops += ops.length;
     const events = ops.map((seen) => totals.eventOf(seen)).filter((event) => event !== null);
-    for (const total of totals.all.values()) await this.#addTo(total, events);
+    for (const total of totals.all.values()) {
+      const places = events.map((event) => total.place(event));
+      await this.#addTo(total, events, places);
+      const gaps = gapEvents(total, events, places);
+      for (const { reason } of gaps) this.gaps.set(reason, (this.gaps.get(reason) ?? 0) + 1);
+      if (gaps.length > 0)
+        await this.#addTo(
+          GAPS,
+          gaps,
+          gaps.map((gap) => GAPS.place(gap)),
+        );
+    }
   }
 
   /** Stores up to `max` of the groups that have changed. After a fault the tally is of no further use. */
@@ -67,11 +79,10 @@ export class Tally {
     if (changes.length > 0) await views.apply(stream, epoch, changes);
   }
 
-  async #addTo(total: Total, events: readonly Event[]): Promise<void> {
+  async #addTo(total: Total, events: readonly Event[], places: readonly (Placed | null)[]): Promise<void> {
     const { views, stream, epoch } = this.#options;
     const { name } = total.rule;
     const known = this.groups.of(name);
-    const places = events.map((event) => total.place(event));
     const groups = places.map((placed) => placed && known.get(placed.id));
     const unknown = new Set(places.filter((_, nth) => groups[nth] === undefined).map((placed) => placed!.id));
     const stored = unknown.size === 0 ? null : await views.registers(stream, epoch, name, BODY, [...unknown]);

@@ -32,15 +32,15 @@ test('TOT-1: a total has the count, and exact sums, minima and maxima of numbers
       '{"customer":"Al","minutes":9007199254740993}',
     ),
   ).toEqual({
-    Bo: '{"customer":"Bo","count":3,"sum":{"minutes":19,"/pay/fare":0.30},"min":{"/pay/fare":0.1},"max":{"minutes":10}}',
-    Al: '{"customer":"Al","count":1,"sum":{"minutes":9007199254740993,"/pay/fare":null},"min":{"/pay/fare":null},"max":{"minutes":9007199254740993}}',
+    Bo: '{"customer":"Bo","count":3,"sum":{"minutes":19,"/pay/fare":0.30},"min":{"/pay/fare":0.1},"max":{"minutes":10},"missing":{"minutes":1,"/pay/fare":1}}',
+    Al: '{"customer":"Al","count":1,"sum":{"minutes":9007199254740993,"/pay/fare":null},"min":{"/pay/fare":null},"max":{"minutes":9007199254740993},"missing":{"/pay/fare":1}}',
   });
 });
 
 test('TOT-1: an amount that is no number is counted as unreadable, once for each event', () => {
   const records = ['{"fare":"12,50"}', '{"fare":2}', '{"fare":[1]}', '{"fare":1,"fare":1}', '{"fare":1e1000}', 'null'];
   expect(totalOf(aTotal('t', { sum: ['fare'], max: ['fare'] }), ...records)).toEqual({
-    all: '{"count":6,"sum":{"fare":2},"max":{"fare":2},"unreadable":{"fare":4}}',
+    all: '{"count":6,"sum":{"fare":2},"max":{"fare":2},"unreadable":{"fare":4},"missing":{"fare":1}}',
   });
 });
 

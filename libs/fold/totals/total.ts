@@ -1,17 +1,19 @@
 import type { TotalRule } from '@tidemark/tables';
-import { type Where, parseWhere, recordMeets } from '@tidemark/views';
+import { type Where, mistypedInRecord, parseWhere, recordMeets, spellingOf } from '@tidemark/views';
 import {
   type Field,
+  type GapReason,
   JsonNumber,
   type JsonObject,
   type JsonValue,
   findIn,
+  parseField,
   quoteJson,
   readJson,
   writeJson,
 } from '@tidemark/wire';
-import { type Decimal, amountOf, decimalOf, decimalText, isLess, plus } from './decimal.ts';
-import { groupId, shownValue } from './group-id.ts';
+import { type Decimal, amountOf, decimalOf, decimalText, isAmount, isLess, plus } from './decimal.ts';
+import { groupId, isTooLong, keyOf, shownValue } from './group-id.ts';
 import { Periods } from './periods.ts';
 
 /** What totals see of an op. */
@@ -31,22 +33,36 @@ export interface Placed {
   readonly unreadable: readonly string[];
 }
 
+/** What a total knows of a set of events. */
+export interface Figures {
+  count: bigint;
+  /** One result for each measure of the total. It is null if no event had that amount. */
+  readonly results: (Result | null)[];
+  /** The number of events with an unusable value, by member. */
+  unreadable: Map<string, bigint> | null;
+  /** The number of events without the amount, by member. */
+  missing: Map<string, bigint> | null;
+}
+
+interface Result extends Decimal {
+  /** For `latest`, which event has the amount. `ms` is null if it has no time. */
+  readonly at?: { readonly ms: number | null; readonly seq: bigint };
+}
+
 /** The total of one group: the result for all its events up to the seq `through`. */
-export interface Group {
+export interface Group extends Figures {
   readonly id: string;
   through: bigint;
   /** False if it has events that the store lacks. */
   isStored: boolean;
   /** The body up to its member `count`. */
   readonly head: string;
-  count: bigint;
-  /** One result for each measure of the total. It is null if no event had that amount. */
-  readonly results: (Decimal | null)[];
-  /** The number of events with an unusable value, by member. */
-  unreadable: Map<string, bigint> | null;
 }
 
-const OPERATIONS = ['sum', 'min', 'max'] as const;
+/** The one field of a total's document. */
+export const BODY = 'body';
+
+const OPERATIONS = ['sum', 'min', 'max', 'latest'] as const;
 
 interface Measure {
   readonly operation: (typeof OPERATIONS)[number];
@@ -71,30 +87,37 @@ const NONE: readonly string[] = [];
 export class Total {
   readonly rule: TotalRule;
   readonly by: readonly GroupedBy[];
-  readonly #where: Where | null;
-  readonly #measures: readonly Measure[];
+  /** The position in `by` of the first period with a field, or else of the arrival, or -1. */
+  readonly timeAt: number;
+  /** False in an epoch that 0.2.0 began, whose groups must stay as that version writes them. */
+  readonly countsGaps: boolean;
+  readonly where: Where;
+  readonly measures: readonly Measure[];
   /** Each member that is measured, once, with the places of its measures. */
   readonly #amounts: readonly { readonly field: Field; readonly places: readonly number[] }[];
   /** The text before each result in a body. */
   readonly #labels: readonly string[];
 
-  constructor(rule: TotalRule) {
+  constructor(rule: TotalRule, countsGaps = true) {
     this.rule = rule;
     this.by = groupedBy(rule);
-    this.#where = rule.where === null ? null : parseWhere(rule.where);
-    const measures = OPERATIONS.flatMap((operation) => rule[operation].map((field) => ({ operation, field })));
-    this.#measures = measures;
+    const dated = this.by.findIndex(({ field, periods }) => field !== null && periods !== null);
+    this.timeAt = dated >= 0 ? dated : this.by.findIndex(({ field }) => field === null);
+    this.countsGaps = countsGaps;
+    this.where = this.#inZones(parseWhere(rule.where ?? '{}'), ({ field }) => field?.text);
+    const measures = OPERATIONS.flatMap((operation) => (rule[operation] ?? []).map((field) => ({ operation, field })));
+    this.measures = measures;
     const byMember = Map.groupBy(measures.keys(), (place) => measures[place]!.field.text);
     this.#amounts = [...byMember.values()].map((places) => ({ field: measures[places[0]!]!.field, places }));
     this.#labels = measures.map(({ operation, field }, place) => {
-      const opening = `${place === 0 ? '' : '}'},"${operation}":{`;
+      const opening = `${place === 0 ? '' : '}'},"${this.nameOf(operation)}":{`;
       return `${measures[place - 1]?.operation === operation ? ',' : opening}${quoteJson(field.text)}:`;
     });
   }
 
   /** Returns null if the event does not meet `where`. */
   place({ record, arrivedAt }: Event): Placed | null {
-    if (this.#where !== null && !recordMeets(record, this.#where)) return null;
+    if (this.where.length > 0 && !recordMeets(record, this.where)) return null;
     let unreadable = NONE;
     const values = this.by.map(({ name, field, periods }) => {
       const given = field === null ? arrivedAt : valueAt(record, field);
@@ -109,84 +132,185 @@ export class Total {
   /** A group without events, named by the values of its first one. */
   begin({ id, values }: Placed): Group {
     const head = this.#headOf(values.map(shownValue));
-    return {
-      id: ownCopy(id),
-      through: 0n,
-      isStored: true,
-      head,
-      count: 0n,
-      results: this.#measures.map(() => null),
-      unreadable: null,
-    };
+    return { id: ownCopy(id), through: 0n, isStored: true, head, ...this.noFigures() };
+  }
+
+  noFigures(): Figures {
+    return { count: 0n, results: this.measures.map(() => null), unreadable: null, missing: null };
   }
 
   /** Events must be added in the order of their seqs. */
-  add(group: Group, { seq, record }: Event, placed: Placed): void {
-    group.through = seq;
+  add(group: Group, event: Event, placed: Placed): void {
+    group.through = event.seq;
     group.count++;
-    for (const member of placed.unreadable) countUnreadable(group, member);
+    for (const member of placed.unreadable) count(group, 'unreadable', member);
     for (const { field, places } of this.#amounts) {
-      const value = valueAt(record, field);
-      if (value === null) continue;
+      const value = valueAt(event.record, field);
+      if (value === null) {
+        if (this.countsGaps) count(group, 'missing', field.text);
+        continue;
+      }
       const amount = value === undefined ? null : amountOf(value);
-      if (amount !== null) for (const place of places) this.#measure(group, place, amount);
-      else if (!placed.unreadable.includes(field.text)) countUnreadable(group, field.text);
+      if (amount !== null)
+        for (const place of places) this.#measure(group, place, this.#resultOf(place, amount, event));
+      else if (!placed.unreadable.includes(field.text)) count(group, 'unreadable', field.text);
     }
   }
 
-  bodyOf({ head, count, results, unreadable }: Group): string {
-    let body = `${head}"count":${count}`;
+  /** Adds the figures of other events. */
+  merge(into: Figures, other: Figures): void {
+    into.count += other.count;
+    for (const [place, result] of other.results.entries()) if (result !== null) this.#measure(into, place, result);
+    for (const [member, events] of other.unreadable ?? []) count(into, 'unreadable', member, events);
+    for (const [member, events] of other.missing ?? []) count(into, 'missing', member, events);
+  }
+
+  /** Reports each reason for which a bill may overlook the event. */
+  findGaps({ record }: Event, placed: Placed | null, report: (reason: GapReason, field: string) => void): void {
+    if (placed === null) {
+      const field = mistypedInRecord(record, this.where);
+      return field === null ? undefined : report('mistyped', field);
+    }
+    for (const [at, { name, field, periods }] of this.by.entries())
+      if (placed.values[at] === null) report(periods === null ? 'ungrouped' : 'undated', field?.text ?? name);
+    for (const field of this.rule.sum) {
+      const value = valueAt(record, field);
+      if (value === null) report('missing', field.text);
+      else if (value === undefined || !isAmount(value)) report('unreadable', field.text);
+    }
+  }
+
+  bodyOf(group: Group): string {
+    const times = group.results.flatMap((result, place) =>
+      result?.at ? [[this.measures[place]!.field.text, `[${result.at.ms},${result.at.seq}]`] as const] : [],
+    );
+    return `${group.head}${this.figuresText(group, this.section('latest_at', times))}}`;
+  }
+
+  /** The JSON members from `count` on, with `more` after the results. */
+  figuresText({ count, results, unreadable, missing }: Figures, more: string): string {
+    let text = `"count":${count}`;
     for (const [place, result] of results.entries())
-      body += this.#labels[place]! + (result === null ? 'null' : decimalText(result));
-    if (results.length > 0) body += '}';
-    if (unreadable === null) return `${body}}`;
-    const counts = [...unreadable].map(([member, events]) => `${quoteJson(member)}:${events}`);
-    return `${body},"unreadable":{${counts.join()}}}`;
+      text += this.#labels[place]! + (result === null ? 'null' : decimalText(result));
+    if (results.length > 0) text += '}';
+    return (
+      text + more + this.section('unreadable', [...(unreadable ?? [])]) + this.section('missing', [...(missing ?? [])])
+    );
+  }
+
+  /** A comma and one JSON member with a value for each field, or nothing if there are no fields. */
+  section(name: string, values: readonly (readonly [string, bigint | number | string])[]): string {
+    if (values.length === 0) return '';
+    return `,"${this.nameOf(name)}":{${values.map(([field, value]) => `${quoteJson(field)}:${value}`).join()}}`;
+  }
+
+  /** A grouped field that is named like a newer result, such as `latest`, keeps its name, and the result gives way. */
+  nameOf(result: string): string {
+    return this.by.some(({ name }) => name === result) ? this.nameOf(`_${result}`) : result;
   }
 
   /** Reads what bodyOf wrote. Throws if the body is anything else. */
-  groupOf(id: string, body: string, through: bigint): Group {
-    const { members } = readJson(body) as JsonObject;
-    const part = (name: string) => (members.get(name) as JsonObject).members;
-    const results = this.#measures.map(({ operation, field }) => {
-      const result = part(operation).get(field.text);
-      return result === null ? null : decimalOf(digitsOf(result));
+  groupOf(id: string, text: string, through: bigint): Group {
+    const body = readJson(text) as JsonObject;
+    const head = this.#headOf(this.by.map(({ name }) => writeJson(body.members.get(name) ?? null)));
+    return { id: ownCopy(id), through, isStored: true, head, ...this.figuresOf(body) };
+  }
+
+  figuresOf(body: JsonObject | string): Figures {
+    const { members } = typeof body === 'string' ? (readJson(body) as JsonObject) : body;
+    const part = (name: string) => (members.get(this.nameOf(name)) as JsonObject | undefined)?.members;
+    const results = this.measures.map(({ operation, field }): Result | null => {
+      const result = part(operation)!.get(field.text);
+      if (result === null) return null;
+      const amount = decimalOf(digitsOf(result));
+      if (operation !== 'latest') return amount;
+      const [ms, seq] = part('latest_at')!.get(field.text) as JsonValue[];
+      return { ...amount, at: { ms: ms === null ? null : Number(digitsOf(ms)), seq: BigInt(digitsOf(seq)) } };
     });
-    const unreadable = members.has('unreadable')
-      ? new Map([...part('unreadable')].map(([member, events]) => [member, BigInt(digitsOf(events))]))
-      : null;
-    const head = this.#headOf(this.by.map(({ name }) => writeJson(members.get(name) ?? null)));
-    return {
-      id: ownCopy(id),
-      through,
-      isStored: true,
-      head,
-      count: BigInt(digitsOf(members.get('count'))),
-      results,
-      unreadable,
-    };
+    const [unreadable, missing] = [countsOf(part('unreadable')), countsOf(part('missing'))];
+    return { count: BigInt(digitsOf(members.get('count'))), results, unreadable, missing };
+  }
+
+  /** The texts that a stored group was formed by, one for each member of `by`. */
+  keysOf(id: string, body: string): (string | null)[] {
+    if (this.by.length > 1 && !isTooLong(id)) return JSON.parse(id) as (string | null)[];
+    const { members } = readJson(body) as JsonObject;
+    return this.by.map(({ name }) => keyOf(members.get(name) ?? null));
+  }
+
+  /** The position in `by` of the field that the table file spells so, or -1. Periods do not count. */
+  fieldAt(text: string): number {
+    return this.by.findIndex(({ field, periods }) => periods === null && field!.text === text);
+  }
+
+  /** Lets a filter on the groups name fields as the table file does, and results as in `sum./data/price`. */
+  filterOf(where: Where): Where {
+    const names = this.by.map(({ name }) => name);
+    const paths = this.#paths();
+    return this.#inZones(where, ({ name }) => name).map((condition) => {
+      const path = paths.get(condition.field);
+      const isInBody = path === undefined || names.includes(parseField(condition.field)!.path[0]!);
+      return isInBody ? condition : { ...condition, field: spellingOf(path) };
+    });
+  }
+
+  /** Spells the fields in a message about such a filter in the same way. */
+  respelled(message: string): string {
+    let text = message;
+    for (const [name, path] of this.#paths())
+      text = text.replaceAll(quoteJson(spellingOf(path)), () => quoteJson(name));
+    return text;
+  }
+
+  /** The places in a body, by the names that a filter may use. */
+  #paths(): ReadonlyMap<string, readonly string[]> {
+    const results = this.measures.map(({ operation, field }) => [this.nameOf(operation), field.text]);
+    return new Map([...results, ...this.by.map(({ name }) => [name])].map((path) => [path.join('.'), path]));
+  }
+
+  /** Gives `from` and `to` on a period the offset of its zone, in which times without an offset are then read. */
+  #inZones(where: Where, nameOf: (by: GroupedBy) => string | undefined): Where {
+    return where.map((condition) => {
+      const { field, test, value } = condition;
+      const isMeant = (name = '') => name === field || spellingOf([name]) === field;
+      const periods = this.by.find((one) => one.periods !== null && isMeant(nameOf(one)))?.periods;
+      const text = periods && (test === 'from' || test === 'to') && periods.textOf(periods.instantOf(readJson(value))!);
+      return text ? { field, test, value: quoteJson(text) } : condition;
+    });
   }
 
   #headOf(values: readonly string[]): string {
     return ownCopy(`{${values.map((value, nth) => `${quoteJson(this.by[nth]!.name)}:${value},`).join('')}`);
   }
 
+  #resultOf(place: number, amount: Decimal, { record, seq }: Event): Result {
+    if (this.measures[place]!.operation !== 'latest') return amount;
+    const { field, periods } = this.by[this.timeAt] ?? {};
+    return { ...amount, at: { ms: field ? periods!.instantOf(valueAt(record, field) ?? null) : null, seq } };
+  }
+
   /** Of equal amounts such as 1.5 and 1.50, the first stays the minimum or maximum. */
-  #measure({ results }: Group, place: number, amount: Decimal): void {
+  #measure({ results }: Figures, place: number, amount: Result): void {
     const known = results[place] ?? null;
-    const { operation } = this.#measures[place]!;
+    const { operation } = this.measures[place]!;
     if (known === null) results[place] = amount;
     else if (operation === 'sum') results[place] = plus(known, amount);
+    else if (operation === 'latest') results[place] = isLater(amount, known) ? amount : known;
     else if (operation === 'min' ? isLess(amount, known) : isLess(known, amount)) results[place] = amount;
   }
 }
 
+/** By time, and then by seq. An event without a time is earlier than any that has one. */
+function isLater({ at: a }: Result, { at: b }: Result): boolean {
+  return a!.ms === b!.ms ? a!.seq > b!.seq : (a!.ms ?? -Infinity) > (b!.ms ?? -Infinity);
+}
+
 /** A part of a text keeps the whole text in memory, and groups are kept long after their records. */
-const ownCopy = (text: string): string => Buffer.from(text).toString();
+export const ownCopy = (text: string): string => Buffer.from(text).toString();
 
 /** A member whose name the body already has, such as `count`, gets `by_` before it. */
 function groupedBy({ by }: TotalRule): GroupedBy[] {
-  const taken = new Set(['count', ...OPERATIONS, 'unreadable']);
+  const taken = new Set(['count', 'sum', 'min', 'max', 'unreadable']);
   return by.map((grouping) => {
     let name = grouping.field?.text ?? ARRIVAL;
     while (taken.has(name)) name = `by_${name}`;
@@ -203,9 +327,13 @@ function valueAt(record: JsonValue, field: Field): JsonValue | undefined {
   return found.kind === 'absent' ? null : undefined;
 }
 
-function countUnreadable(group: Group, member: string): void {
-  group.unreadable ??= new Map();
-  group.unreadable.set(member, (group.unreadable.get(member) ?? 0n) + 1n);
+function count(figures: Figures, counter: 'unreadable' | 'missing', member: string, events = 1n): void {
+  const counts = (figures[counter] ??= new Map());
+  counts.set(member, (counts.get(member) ?? 0n) + events);
+}
+
+function countsOf(members: JsonObject['members'] | undefined): Map<string, bigint> | null {
+  return members ? new Map([...members].map(([member, events]) => [member, BigInt(digitsOf(events))])) : null;
 }
 
 function digitsOf(value: JsonValue | undefined): string {

@@ -1,5 +1,6 @@
 import type { Fault, Logger } from '@tidemark/kernel';
 import type { Revisions, StoredMark } from '@tidemark/views';
+import type { GapReason } from '@tidemark/wire';
 import { type Reducer, digestsOf, revisionsOf } from '../reducers/reducer.ts';
 import { withoutTotals } from '../totals/revisions.ts';
 
@@ -34,6 +35,8 @@ export interface FoldMetrics {
   /** Ops that a rebuild folded again. */
   replayed(count: number): void;
   seqs(end: SeqEnd, count: number): void;
+  /** Gaps of totals in the ops that a mark passed. Without the ops of rebuilds. */
+  gaps?(reason: GapReason, count: number): void;
   epoch(event: EpochEvent): void;
   /** Another worker saved the mark first. */
   conflict(): void;

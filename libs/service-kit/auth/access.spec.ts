@@ -9,10 +9,12 @@ const need = (action: Need['action'], tenant: string | null, stream: string | nu
 const reads = (grant: Partial<Grant>, tenant: string | null, stream: string | null) =>
   mayDo([{ ...all, actions: ['read'], ...grant }], need('read', tenant, stream));
 
-test('SEC-1: admin includes observe, and no other action includes another one', () => {
+test('SEC-1: admin includes observe, read includes query, and no other action includes another one', () => {
   for (const action of ACTIONS) {
     const granted = ACTIONS.filter((asked) => mayDo([{ ...all, actions: [action] }], need(asked, 'a', 'a.b')));
-    expect(granted).toEqual(action === 'admin' ? ['observe', 'admin'] : [action]);
+    expect(granted).toEqual(
+      action === 'admin' ? ['observe', 'admin'] : action === 'read' ? ['read', 'query'] : [action],
+    );
   }
 });
 

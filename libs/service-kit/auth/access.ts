@@ -2,10 +2,10 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Sleeper } from '@tidemark/kernel';
 import { z } from 'zod';
 
-export const ACTIONS = ['read', 'write', 'observe', 'admin'] as const;
+export const ACTIONS = ['read', 'write', 'observe', 'admin', 'query'] as const;
 /**
- * `observe` shows names, counts and lag, but no content. Only `admin` includes another action, `observe`: the right to
- * write does not include the right to read.
+ * `observe` shows names, counts and lag, but no content. `query` shows the caller's own groups of a total. `admin`
+ * includes `observe`, `read` includes `query`, and no other action includes another.
  */
 export type Action = (typeof ACTIONS)[number];
 
@@ -56,7 +56,9 @@ export function mayDo(grants: readonly Grant[], need: Need): boolean {
 }
 
 const allows = (actions: readonly Action[], needed: Action): boolean =>
-  actions.includes(needed) || (needed === 'observe' && actions.includes('admin'));
+  actions.includes(needed) ||
+  (needed === 'observe' && actions.includes('admin')) ||
+  (needed === 'query' && actions.includes('read'));
 
 /** A need without a name (null) is covered only by `*`. */
 function covers<Wanted>(

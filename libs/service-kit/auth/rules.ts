@@ -94,7 +94,7 @@ const isExact = (value: unknown): boolean =>
  * A dot leads into an object, or is part of a name: `realm_access.roles`, `https://example.com/roles`,
  * `kubernetes.io.namespace`.
  */
-function claimAt(claims: unknown, path: string): unknown {
+export function claimAt(claims: unknown, path: string): unknown {
   if (typeof claims !== 'object' || claims === null || Array.isArray(claims)) return undefined;
   const members = claims as Readonly<Record<string, unknown>>;
   if (Object.hasOwn(members, path)) return members[path];

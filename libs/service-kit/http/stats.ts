@@ -10,7 +10,11 @@ import type { Metrics } from '../telemetry/metrics.ts';
 /** The counters by their names in `/v1/stats`, each with a metric and the labels of the series that are summed. */
 type Counters = Readonly<Record<string, readonly [metric: string, labels?: Readonly<Record<string, string>>]>>;
 
-const ANYBODY = { name: null, grants: [{ actions: ACTIONS, tenants: '*', streams: '*' }] };
+/** `read` includes `query`, which clients of earlier versions do not know. */
+const ANYBODY = {
+  name: null,
+  grants: [{ actions: ACTIONS.filter((action) => action !== 'query'), tenants: '*', streams: '*' }],
+};
 
 /**
  * `GET /v1/stats`: what this process has done since it started. `GET /v1/caller`: whom it takes the caller for. Neither

@@ -1,5 +1,5 @@
 import type { PostgresConnection, Statement } from '@tidemark/driver/postgres';
-import { COUNTED_MAX, FOUND_MAX, type Lookup, lookupsOf, narrowest, needCounting } from '../lookups.ts';
+import { COUNTED_MAX, FOUND_MAX, type Lookup, lookupsOf, narrowest, needCounting, rangesOf } from '../lookups.ts';
 import {
   DELETION,
   DOCUMENTS_PAGE_BYTES_MAX,
@@ -187,11 +187,11 @@ async function readFound(
 
 function idsOf(stream: string, lookup: Lookup, after: string | null): Statement {
   const { selects, values } = cellsFound(stream, lookup);
-  const [keyed, unsure] = selects;
+  const [unsure, ...keyed] = selects;
   const above = after === null ? '' : `WHERE id > $${values.length + 1}`;
   const next = (cells: string) => `(SELECT DISTINCT id FROM (${cells}) found ${above} ORDER BY id LIMIT ${FOUND_MAX})`;
   // Without OFFSET the planner may walk through all ids in their order, in the hope of meeting a key of the range soon.
-  const parts = [next(lookup.isPoint ? keyed : `${keyed} OFFSET 0`), next(unsure)];
+  const parts = [...keyed.map((cells) => next(lookup.isPoint ? cells : `${cells} OFFSET 0`)), next(unsure)];
   return {
     text: `${parts.join(' UNION ')} ORDER BY id LIMIT ${FOUND_MAX}`,
     values: after === null ? values : [...values, after],
@@ -199,11 +199,14 @@ function idsOf(stream: string, lookup: Lookup, after: string | null): Statement 
 }
 
 /** Selects the ids of the cells that have a key of the look-up, and of the unsure ones. */
-function cellsFound(stream: string, { index, from, to, isPoint }: Lookup) {
+function cellsFound(stream: string, lookup: Lookup) {
+  const { index, isPoint } = lookup;
+  const ranges = rangesOf(lookup);
+  const tests = ranges.map((_, n) => (isPoint ? `= $${n + 2}` : `BETWEEN $${2 * n + 2} AND $${2 * n + 3}`));
   const cells = `SELECT id FROM view_cells WHERE stream = $1 AND epoch = ${SHOWN} AND ${cellsOf(index)} AND ${keyOf(index)}`;
   return {
-    selects: [`${cells} ${isPoint ? '= $2' : 'BETWEEN $2 AND $3'}`, `${cells} = ${UNSURE}`] as const,
-    values: [stream, ...(isPoint ? [from] : [from, to]).map(keyBytes)],
+    selects: [`${cells} = ${UNSURE}`, ...tests.map((test) => `${cells} ${test}`)] as const,
+    values: [stream, ...ranges.flatMap(({ from, to }) => (isPoint ? [from] : [from, to])).map(keyBytes)],
   };
 }
 

@@ -1,5 +1,5 @@
 import type { Handle } from '@tidemark/driver/sqlite';
-import { COUNTED_MAX, FOUND_MAX, type Lookup, lookupsOf, narrowest, needCounting } from '../lookups.ts';
+import { COUNTED_MAX, FOUND_MAX, type Lookup, lookupsOf, narrowest, needCounting, rangesOf } from '../lookups.ts';
 import { DELETION, DOCUMENTS_PAGE_BYTES_MAX, type Where } from '../port.ts';
 import { type CellRow, HIDDEN_BYTES_MAX, PageReader, partOfRows, wholeDocument } from '../reading.ts';
 import { UNSURE, cellsOf, indexNames, keyOf, keysOf } from './indexes.ts';
@@ -51,7 +51,7 @@ export function prepareDocuments(
   const readFound = (stream: string, lookup: Lookup, after: string | null, reader: PageReader) => {
     for (let from = after; ;) {
       const find = handle.prepare<[object], string>(idsOf(lookup, from !== null)).pluck();
-      const ids = find.all({ stream, after: from, ...keysOf(lookup) });
+      const ids = find.all({ stream, after: from, ...boundsOf(lookup) });
       for (const id of ids)
         for (const row of one.iterate({ stream, kind: lookup.index.kind, id }))
           if (!reader.take(row)) return reader.page(false);
@@ -90,7 +90,7 @@ function bestLookup(handle: Handle, stream: string, possible: readonly Lookup[])
   const counts = lookups.map((lookup) => {
     const cells = cellsFound(lookup).map((found) => `SELECT 1 ${found}`);
     const count = handle.prepare(`SELECT count(*) FROM (${cells.join(' UNION ALL ')} LIMIT ${COUNTED_MAX})`);
-    return Number(count.pluck().get({ stream, ...keysOf(lookup) }));
+    return Number(count.pluck().get({ stream, ...boundsOf(lookup) }));
   });
   return narrowest(lookups, counts);
 }
@@ -104,8 +104,13 @@ function idsOf(lookup: Lookup, isAbove: boolean): string {
 /** FROM and WHERE of the cells that have a key of the look-up, and of the unsure ones. */
 function cellsFound(lookup: Lookup): string[] {
   const { index, name } = lookup;
-  const { low, high } = keysOf(lookup);
   const cells = `FROM cells INDEXED BY ${name} WHERE stream = @stream AND epoch = ${EPOCH} AND ${cellsOf(index)}`;
-  const tests = [low === high ? '= @low' : 'BETWEEN @low AND @high', `= ${UNSURE}`];
-  return tests.map((test) => `${cells} AND ${keyOf(index)} ${test}`);
+  const keys = rangesOf(lookup).map(keysOf);
+  const tests = keys.map(({ low, high }, n) => (low === high ? `= @low${n}` : `BETWEEN @low${n} AND @high${n}`));
+  return [...tests, `= ${UNSURE}`].map((test) => `${cells} AND ${keyOf(index)} ${test}`);
+}
+
+function boundsOf(lookup: Lookup): object {
+  const [own, other] = rangesOf(lookup).map(keysOf);
+  return { low0: own!.low, high0: own!.high, low1: other?.low, high1: other?.high };
 }

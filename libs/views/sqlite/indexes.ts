@@ -1,7 +1,7 @@
 import type { Handle } from '@tidemark/driver/sqlite';
 import { JsonNumber } from '@tidemark/wire';
 import { BODY, placeOf } from '../conditions.ts';
-import { INDEX_PREFIX, KEY_CHARACTERS, type Lookup, byName } from '../lookups.ts';
+import { INDEX_PREFIX, KEY_CHARACTERS, type KeyRange, byName } from '../lookups.ts';
 import type { FieldIndex } from '../port.ts';
 import { type Scalar, compareScalars } from '../scalars.ts';
 
@@ -76,7 +76,7 @@ const quoted = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 type Key = string | number | Buffer;
 
 /** The lowest and the highest key of a look-up, which are the same if one key is enough. */
-export function keysOf({ from, to, isPoint }: Lookup): { readonly low: Key; readonly high: Key } {
+export function keysOf({ from, to, isPoint }: KeyRange): { readonly low: Key; readonly high: Key } {
   if (!isPoint || !isExact(from)) return { low: keyNear(from, -1), high: keyNear(to, 1) };
   const key = keyNear(from, 0);
   return { low: key, high: key };

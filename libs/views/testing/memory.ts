@@ -248,16 +248,18 @@ export class MemoryViews implements Views {
     const documents: Document[] = [];
     let bytes = 0;
     let deletions: Deletions = {};
+    let skipped = {};
     for (const id of ids) {
       deletions = withDeletion(deletions, rows.get(id)!);
       const document = this.documentOf(stream, epoch!, kind, id);
+      if (document !== null) seen(document, where, (mistyped) => (skipped = { mistyped }));
       if (document === null || !this.isMeant(document, where)) continue;
       if (this.isFull(documents, limit, bytes, bytesMax))
-        return { documents, next: documents.at(-1)?.id ?? null, ...deletions };
+        return { documents, next: documents.at(-1)?.id ?? null, ...deletions, ...skipped };
       documents.push(document);
       bytes += valueBytes(document);
     }
-    return { documents, next: null, ...deletions };
+    return { documents, next: null, ...deletions, ...skipped };
   }
 
   async setIndexes(): Promise<'done' | 'busy'> {

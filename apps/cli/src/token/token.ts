@@ -2,12 +2,12 @@ import type { Command, Group, Options } from '../kit/command.ts';
 
 const OF_A_TOKEN: Options = {
   'name NAME': 'name of the caller, for logs',
-  'actions LIST': 'comma-separated: read, write, observe, admin; default read,write',
+  'actions LIST': 'comma-separated: read, write, observe, admin, query; default read,write',
   'tenants LIST': 'comma-separated tenants, or * for all',
   'streams LIST':
     'comma-separated streams, or * for all; a * at the end of a name matches every stream with that prefix',
   'roles LIST': 'comma-separated roles, for the grants of ingest tables',
-  'claims JSON': 'claims for the checks of ingest tables, such as {"org":"acme"}',
+  'claims JSON': 'claims for the checks of tables and the "own" of totals, such as {"org":"acme"}',
   'expires TIME': 'a duration (15m, 12h, 30d, 8w), a day that begins in UTC (2030-01-31) or a time; default never',
 };
 

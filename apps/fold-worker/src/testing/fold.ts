@@ -1,6 +1,6 @@
 import 'reflect-metadata';
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
-import { FoldOperator, FoldWorker, type Reducer, Subscriptions, eventReducer } from '@tidemark/fold';
+import { FoldOperator, FoldWorker, Queries, type Reducer, Subscriptions, eventReducer } from '@tidemark/fold';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
 import {
@@ -67,6 +67,7 @@ export async function startFold(
       views,
       wait,
       totals: worker.totals,
+      queries: new Queries({ ...options, totals: worker.totals }),
       operator,
       subscriptions,
       feed,

@@ -1,0 +1,71 @@
+import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common';
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { Queries } from '@tidemark/fold';
+import {
+  claimAt,
+  identityOf,
+  json,
+  mayDo,
+  once,
+  onlyParameters,
+  requireRight,
+  send,
+  whenGone,
+} from '@tidemark/service-kit';
+import { QUERY_PARAMETERS, parseStreamName } from '@tidemark/wire';
+import { READ_WAIT, answerOf } from './documents.controller.ts';
+import type { ReadWait } from './query.ts';
+
+export const QUERIES = Symbol('Queries');
+
+const WAITS = ['min_seq', 'min_op', 'wait'];
+
+/** Queries over totals, and the events that totals could not count. */
+@Controller('v1')
+export class TotalsController {
+  readonly #queries: Queries;
+  readonly #wait: ReadWait;
+
+  constructor(@Inject(QUERIES) queries: Queries, @Inject(READ_WAIT) wait: ReadWait) {
+    this.#queries = queries;
+    this.#wait = wait;
+  }
+
+  @Get('streams/:stream/totals/:name')
+  async query(
+    @Param('stream') stream: string,
+    @Param('name') name: string,
+    @Query() query: Record<string, unknown>,
+    @Req() request: FastifyRequest,
+    @Res() reply: FastifyReply,
+  ) {
+    onlyParameters(query, [...QUERY_PARAMETERS, ...WAITS]);
+    const read = { action: 'read', tenant: parseStreamName(stream)?.tenant ?? null, stream } as const;
+    const caller = identityOf(request);
+    const isCustomer = caller !== null && !mayDo(caller.grants, read);
+    const asked = {
+      stream,
+      name,
+      parameters: Object.fromEntries(QUERY_PARAMETERS.map((parameter) => [parameter, once(query, parameter)])),
+      claimOf: isCustomer ? (claim: string) => claimAt(caller.claims, claim) : undefined,
+      signal: whenGone(request, reply),
+    };
+    if (WAITS.some((parameter) => parameter in query)) {
+      // A wait shows how many events the whole stream has.
+      requireRight(request, read);
+      await this.#queries.check(asked);
+    }
+    const late = await this.#wait({ stream, query, request, reply });
+    return send(reply, late ?? answerOf(await this.#queries.run(asked)));
+  }
+
+  @Get('fold/totals')
+  async gaps(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
+    onlyParameters(query, ['after']);
+    const page = await this.#queries.gaps(once(query, 'after') ?? null);
+    return send(
+      reply,
+      json(JSON.stringify(page, (_, value: unknown) => (typeof value === 'bigint' ? Number(value) : value))),
+    );
+  }
+}

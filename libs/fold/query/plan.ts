@@ -1,0 +1,156 @@
+import { Fault, asFault } from '@tidemark/kernel';
+import { PERIODS } from '@tidemark/tables';
+import { JsonObject, type JsonValue, type QueryParameters, readJson, readTimeBound } from '@tidemark/wire';
+import { keyOf } from '../totals/group-id.ts';
+import { Periods } from '../totals/periods.ts';
+import type { Total } from '../totals/total.ts';
+
+/** A query, checked against its total. Numbers are positions in the total's `by`. */
+export interface Plan {
+  readonly total: Total;
+  /** One for each member of the total's `by`; null where every group is wanted. */
+  readonly filters: readonly (Filter | null)[];
+  readonly window: Periods | null;
+  /** What forms a row, beginning with the period of the window. */
+  readonly keys: readonly number[];
+  readonly distinct: readonly number[];
+  /** `column` counts through `count`, the measures and the distinct counts. */
+  readonly order: { readonly column: number; readonly sign: 1 | -1 } | null;
+  readonly limit: number;
+}
+
+export type Key = string | null;
+
+export type Filter =
+  | { readonly kind: 'values'; readonly values: ReadonlySet<Key> }
+  | { readonly kind: 'range'; readonly fromMs: number; readonly toMs: number };
+
+/** Longer values may be shortened in a group, and then cannot be told apart. */
+export const VALUE_BYTES_MAX = 500;
+
+/** Throws `malformed` for whatever the total cannot answer exactly (QRY-2). `where` can only narrow `own`. */
+export function planQuery(
+  total: Total,
+  query: QueryParameters,
+  own: ReadonlyMap<string, readonly Key[]> = new Map(),
+): Plan {
+  const filters: (Filter | null)[] = total.by.map(() => null);
+  for (const name of ['from', 'to', 'arrived_from', 'arrived_to'] as const) {
+    const text = query[name];
+    if (text === undefined) continue;
+    const at = periodAt(total, name);
+    const known = filters[at];
+    let { fromMs, toMs } = known?.kind === 'range' ? known : { fromMs: -Infinity, toMs: Infinity };
+    const ms = boundOf(total.by[at]!.periods!, name, text);
+    if (name.endsWith('from')) fromMs = Math.max(fromMs, ms);
+    else toMs = Math.min(toMs, ms);
+    if (fromMs >= toMs) throw refused(name, 'the range is empty; its end is excluded, and must be after its start');
+    filters[at] = { kind: 'range', fromMs, toMs };
+  }
+  for (const [name, keys] of [...own, ...conditionsOf(query.where)]) {
+    const at = fieldAt(total, 'where', name);
+    const known = filters[at];
+    const values = new Set(keys);
+    filters[at] = {
+      kind: 'values',
+      values: known?.kind === 'values' ? new Set(keys.filter((key) => known.values.has(key))) : values,
+    };
+  }
+  const window = windowOf(total, query.window);
+  const keys = [...(window === null ? [] : [total.timeAt]), ...fieldsAt(total, 'by', query.by)];
+  const distinct = fieldsAt(total, 'distinct', query.distinct);
+  if (query.limit !== undefined && !/^[1-9]\d*$/.test(query.limit)) throw refused('limit', 'must be 1 or higher');
+  const limit = Number(query.limit ?? Infinity);
+  return { total, filters, window, keys, distinct, order: orderOf(total, distinct, query.order), limit };
+}
+
+function periodAt({ by, timeAt }: Total, parameter: string): number {
+  const isArrival = parameter.startsWith('arrived');
+  const at = isArrival ? by.findIndex(({ field }) => field === null) : timeAt;
+  if (at >= 0) return at;
+  const [what, example] = isArrival ? ['period of arrival', ''] : ['period', '"field":"time",'];
+  throw refused(parameter, `the total has no ${what}; add one such as {${example}"every":"day"} to its "by"`);
+}
+
+function boundOf(periods: Periods, parameter: string, text: string): number {
+  const start = readTimeBound(text) && periods.startOf(text);
+  if (start === null)
+    throw refused(
+      parameter,
+      'expected a date such as 2026-03-17, or a time such as 2026-03-17T10:00:00+01:00 (in a URL, write + as %2B)',
+    );
+  const ms = periods.instantOf(text)!;
+  if (ms === Date.parse(start)) return ms;
+  const fix = 'use that time, or a total with shorter periods';
+  throw refused(parameter, `${text} is inside the ${periods.every} that begins at ${start}; ${fix}`);
+}
+
+function conditionsOf(text: string | undefined): [string, Key[]][] {
+  let where: JsonValue;
+  try {
+    where = readJson(text ?? '{}');
+  } catch (thrown) {
+    throw refused('where', asFault(thrown).message);
+  }
+  if (!(where instanceof JsonObject)) throw refused('where', 'expected a JSON object such as {"customer":"acme"}');
+  if (where.repeated.length > 0) throw refused('where', `${JSON.stringify(where.repeated[0])} is given twice`);
+  return [...where.members].map(([name, given]) => {
+    const values: readonly JsonValue[] = Array.isArray(given) ? given : [given];
+    if (values.length === 0 || values.some((value) => value instanceof JsonObject || Array.isArray(value)))
+      throw refused(
+        'where',
+        `${JSON.stringify(name)} needs a value, null, or a list of them; for times use from and to`,
+      );
+    const keys = values.map(keyOf);
+    if (keys.some((key) => Buffer.byteLength(key ?? '') > VALUE_BYTES_MAX))
+      throw refused('where', `a value of ${JSON.stringify(name)} is longer than ${VALUE_BYTES_MAX} bytes`);
+    return [name, keys];
+  });
+}
+
+/** A field's own name may have a comma, so the longest known name is taken first. */
+function fieldsAt(total: Total, parameter: string, list: string | undefined): number[] {
+  const positions: number[] = [];
+  for (const parts = list?.split(',') ?? []; parts.length > 0;) {
+    const last = parts.slice(0, 20).findLastIndex((_, nth) => total.fieldAt(parts.slice(0, nth + 1).join()) >= 0);
+    const name = parts.splice(0, Math.max(last, 0) + 1).join();
+    const at = fieldAt(total, parameter, name);
+    if (positions.includes(at)) throw refused(parameter, `${JSON.stringify(name)} is given twice`);
+    positions.push(at);
+  }
+  return positions;
+}
+
+function fieldAt(total: Total, parameter: string, name: string): number {
+  const at = total.fieldAt(name);
+  if (at >= 0) return at;
+  if (total.by.some((one) => one.name === name && one.periods !== null))
+    throw refused(parameter, `${JSON.stringify(name)} is a period; use from, to, arrived_from, arrived_to or window`);
+  const known = total.by.flatMap(({ field, periods }) => (periods === null ? [JSON.stringify(field!.text)] : []));
+  const fix = known.length === 0 ? 'add it to its "by"' : `use ${known.join(', ')}, or add it to its "by"`;
+  throw refused(parameter, `the total is not grouped by ${JSON.stringify(name)}; ${fix}`);
+}
+
+function windowOf(total: Total, text: string | undefined): Periods | null {
+  if (text === undefined) return null;
+  const periods = total.by[periodAt(total, 'window')]!.periods!;
+  const possible = PERIODS.slice(PERIODS.indexOf(periods.every));
+  const every = possible.find((one) => one === text);
+  if (every === undefined)
+    throw refused('window', `the total counts by ${periods.every}; use ${possible.join(' or ')}`);
+  return every === periods.every ? periods : new Periods(every, periods.zone);
+}
+
+function orderOf({ by, measures }: Total, distinct: readonly number[], text: string | undefined): Plan['order'] {
+  if (text === undefined) return null;
+  const columns = [
+    'count',
+    ...measures.map(({ operation, field }) => `${operation}.${field.text}`),
+    ...distinct.map((at) => `distinct.${by[at]!.field!.text}`),
+  ];
+  const column = columns.indexOf(text.replace(/^-/, ''));
+  if (column < 0) throw refused('order', `must be one of ${columns.join(', ')}, with - before it for descending order`);
+  return { column, sign: text.startsWith('-') ? -1 : 1 };
+}
+
+const refused = (parameter: string, why: string): Fault => new Fault('malformed', `${parameter}: ${why}`);

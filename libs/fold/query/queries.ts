@@ -1,0 +1,162 @@
+import { type Clock, Fault, type Sleeper, compareUtf8 } from '@tidemark/kernel';
+import type { FoldTables } from '@tidemark/tables';
+import type { StoredMark, Views } from '@tidemark/views';
+import type { QueryParameters, TotalGapsResponse } from '@tidemark/wire';
+import type { Found } from '../read/documents.ts';
+import { totalsOf } from '../totals/epoch-totals.ts';
+import { readGaps } from '../totals/gaps.ts';
+import type { TotalsNotices } from '../totals/notices.ts';
+import { Total } from '../totals/total.ts';
+import { type Plan, VALUE_BYTES_MAX, planQuery } from './plan.ts';
+import { ASK_FOR_LESS } from './rows.ts';
+import { Scan } from './scan.ts';
+
+export interface QueriesOptions {
+  readonly views: Pick<Views, 'mark' | 'documents'>;
+  readonly totals: TotalsNotices;
+  readonly tables?: Pick<FoldTables, 'all'> | undefined;
+  readonly clock: Clock;
+  readonly sleeper: Sleeper;
+  /** Memory for the rows of all running queries. Default 200 MB. */
+  readonly bytesMax?: number;
+}
+
+export interface TotalQuery {
+  readonly stream: string;
+  readonly name: string;
+  readonly parameters: QueryParameters;
+  /** Set for a caller who may read only its own groups (QRY-6). Returns the value of one of its claims. */
+  readonly claimOf?: ((name: string) => unknown) | undefined;
+  readonly signal?: AbortSignal;
+}
+
+const BYTES_MAX = 200_000_000;
+/** Embedded stores respond without leaving the event loop, so a query leaves it after this long. */
+const YIELD_MS = 5;
+const ATTEMPTS_MAX = 3;
+const STREAMS_PER_PAGE = 100;
+
+/** Answers queries by adding up the stored groups of a total (QRY-1). */
+export class Queries {
+  readonly #options: QueriesOptions;
+  /** The oldest first. */
+  readonly #running = new Set<Scan>();
+
+  constructor(options: QueriesOptions) {
+    this.#options = options;
+  }
+
+  /** Throws what `run` would throw before it reads a group. Call it before a long wait. */
+  async check(query: TotalQuery): Promise<void> {
+    await this.#plan(query);
+  }
+
+  /** Returns a `QueryResponse` from one epoch (QRY-4). */
+  async run(query: TotalQuery): Promise<Found> {
+    const { views } = this.#options;
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const { mark, plan } = await this.#plan(query);
+      const scan = new Scan(plan);
+      const pause = this.#pauseOf(scan, query.signal);
+      this.#running.add(scan);
+      try {
+        if (mark === null) return await this.#respond(query, mark, scan, pause);
+        // After a switch the groups may have another definition, so a failure counts only within one epoch.
+        const [read] = await Promise.allSettled([scan.read(views, query.stream, pause)]);
+        if ((await views.mark(query.stream))?.epoch !== mark.epoch) continue;
+        if (read.status === 'rejected') throw read.reason;
+        return await this.#respond(query, mark, scan, pause);
+      } finally {
+        this.#running.delete(scan);
+      }
+    }
+    throw new Fault('deadline', 'the total was rebuilt several times during the query: retry', { retryAfterMs: 1000 });
+  }
+
+  /** The gaps of the tables with totals, for a page of streams above `after`. */
+  async gaps(after: string | null): Promise<TotalGapsResponse<bigint>> {
+    const { views, tables } = this.#options;
+    const all = [...(tables?.all() ?? [])].flatMap(([stream, { totals }]) => (totals.length > 0 ? [stream] : []));
+    const left = all.filter((stream) => compareUtf8(stream, after ?? '') > 0).sort(compareUtf8);
+    const streams: TotalGapsResponse<bigint>['streams'][number][] = [];
+    for (const stream of left.slice(0, STREAMS_PER_PAGE)) {
+      const mark = await views.mark(stream);
+      streams.push({ stream, gaps: mark === null ? [] : await readGaps(views, stream, mark) });
+    }
+    return { streams, next: left.length > STREAMS_PER_PAGE ? streams.at(-1)!.stream : null };
+  }
+
+  async #plan(query: TotalQuery): Promise<{ readonly mark: StoredMark | null; readonly plan: Plan }> {
+    const { stream, name, parameters, claimOf } = query;
+    const { totals } = this.#options;
+    const rule = totals.ruleInFile(stream, name);
+    const own = claimOf && ownValues(rule?.own, claimOf);
+    const mark = await totals.markFor(stream, name);
+    const total = mark === null ? rule && new Total(rule) : totalsOf(mark.revisions)?.all.get(name);
+    if (total === undefined)
+      throw new Fault(
+        'not_found',
+        `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(name)}: ${totals.knownTotals(stream, mark)}`,
+      );
+    if ([...(own?.keys() ?? [])].some((field) => total.fieldAt(field) < 0)) throw new Fault('denied', NOT_OWN);
+    return { mark, plan: planQuery(total, parameters, own) };
+  }
+
+  /** Of queries that need too much memory together, the newer ones give way. */
+  #pauseOf(scan: Scan, signal: AbortSignal | undefined): () => Promise<void> {
+    const { clock, sleeper, bytesMax = BYTES_MAX } = this.#options;
+    let yieldedAtMs = clock.monotonic();
+    return async () => {
+      if (signal?.aborted) throw new Fault('deadline', 'the query was cancelled');
+      if (scan.rows.bytes > bytesMax) throw new Fault('invalid', `the query needs too much memory: ${ASK_FOR_LESS}`);
+      const running = [...this.#running];
+      if (running.slice(0, running.indexOf(scan) + 1).reduce((sum, { rows }) => sum + rows.bytes, 0) > bytesMax)
+        throw new Fault('overloaded', 'too many large queries are running: retry');
+      if (clock.monotonic() - yieldedAtMs < YIELD_MS) return;
+      await sleeper.sleep(0);
+      yieldedAtMs = clock.monotonic();
+    };
+  }
+
+  async #respond(query: TotalQuery, mark: StoredMark | null, scan: Scan, pause: () => Promise<void>): Promise<Found> {
+    const { stream, name, claimOf } = query;
+    const { totals } = this.#options;
+    const rows: string[] = [];
+    for (const text of scan.rows.texts()) if (rows.push(text) % 1000 === 0) await pause();
+    const common = `"rows":[${rows.join()}],"more":${scan.rows.hasMore},"undated":${scan.undated}`;
+    const problems = mark === null ? [] : await totals.problemsOf(stream, name, mark);
+    if (claimOf !== undefined) {
+      const warnings = [...(problems.length > 0 ? [INCOMPLETE] : []), ...scan.doubts()];
+      return { text: `{${common}}`, warning: warnings.join('; ') || null };
+    }
+    const ofAll = mark === null ? [] : await totals.omissionsOf(stream, name, mark);
+    const seqs = `"last_seq":${scan.lastSeq},"folded_through":${mark?.watermark.foldedThrough ?? 0n}`;
+    return {
+      text: `{${common},${seqs},"groups_read":${scan.groupsRead}}`,
+      warning: [...problems, ...ofAll, ...scan.doubts(), scan.nearMiss].filter(Boolean).join('; ') || null,
+    };
+  }
+}
+
+/** It is the same for a total that does not exist, so that a customer cannot find out names. */
+const NOT_OWN = 'without the permission "read", a token can only query a total whose table file gives it "own"';
+const INCOMPLETE = 'the total may be incomplete or outdated: ask the operator of this service';
+
+function ownValues(own: Total['rule']['own'], claimOf: (name: string) => unknown): Map<string, string[]> {
+  if (own === undefined) throw new Fault('denied', NOT_OWN);
+  const entries = own.map(({ field, claim }) => {
+    const values = [claimOf(claim)].flat();
+    if (values.length > 0 && values.every(isExact)) return [field, values.map(String)] as const;
+    throw new Fault(
+      'denied',
+      `the token needs the claim ${JSON.stringify(claim)} as a text, an integer or a list of them`,
+    );
+  });
+  return new Map(entries);
+}
+
+/** A larger number may have been rounded to another customer's, and a longer text shortened to one. */
+function isExact(value: unknown): boolean {
+  if (typeof value !== 'string') return Number.isSafeInteger(value);
+  return value !== '' && value.isWellFormed() && Buffer.byteLength(value) <= VALUE_BYTES_MAX;
+}

@@ -1,0 +1,100 @@
+import { compareUtf8 } from '@tidemark/kernel';
+import { quoteJson } from '@tidemark/wire';
+import { shortestSpelling } from '../totals/decimal.ts';
+import { groupId } from '../totals/group-id.ts';
+import type { Periods } from '../totals/periods.ts';
+import type { Filter, Key, Plan } from './plan.ts';
+
+/** The wanted texts of one part of an id. Both ends are inclusive. */
+type Span = readonly [low: string, high: string];
+
+/** A shortened id sorts like its whole form only as far as this. */
+const SAFE_BYTES = 500;
+const EVERY_PART: Span = ['', '~'];
+
+/**
+ * A skip scan over the ids of a total's groups, which are sorted JSON arrays (QRY-3). It never passes a wanted group,
+ * but may stop at others, so the caller tests each group that it reads.
+ */
+export class Seeker {
+  /** The ids of a total with one member are not arrays. */
+  readonly #isArray: boolean;
+  /** For each part of an id, in ascending order. Empty if nothing is filtered. */
+  readonly #spans: readonly (readonly Span[])[];
+
+  constructor({ total, filters }: Plan) {
+    this.#isArray = filters.length > 1;
+    const through = filters.findLastIndex((filter) => filter !== null);
+    this.#spans = filters.slice(0, through + 1).map((filter, at) => this.#spansOf(filter, total.by[at]!.periods));
+  }
+
+  /** Returns the `after` of the page that follows this id, or undefined at the end. Null stands for the start. */
+  next(id: string | null): string | null | undefined {
+    if (this.#spans.some((spans) => spans.length === 0)) return undefined;
+    if (this.#spans.length === 0 || Buffer.byteLength(id ?? '') > SAFE_BYTES) return id;
+    const opening = this.#isArray ? '[' : '';
+    const target =
+      id === null ? this.#firstIn(opening, 0, this.#spans[0]![0]!) : this.#seek(opening, 0, this.#partsOf(id));
+    if (target === null) return undefined;
+    const after = justBelow(target);
+    return compareUtf8(after, id ?? '') > 0 ? after : id;
+  }
+
+  /** A lower bound of the wanted ids that have the prefix and are not below `parts`, or null if there are none. */
+  #seek(prefix: string, at: number, parts: readonly string[]): string | null {
+    const [spans, part] = [this.#spans[at], parts[at]!];
+    if (spans === undefined) return '';
+    const around = spans.find(([low, high]) => compareUtf8(low, part) <= 0 && compareUtf8(part, high) <= 0);
+    if (around !== undefined) {
+      const inner = this.#seek(`${prefix}${part},`, at + 1, parts);
+      if (inner !== null) return inner;
+      if (around[0] !== around[1]) return `${prefix}${part},~`;
+    }
+    const above = spans.find(([low]) => compareUtf8(part, low) < 0);
+    return above === undefined ? null : this.#firstIn(prefix, at, above);
+  }
+
+  #firstIn(prefix: string, at: number, [low, high]: Span): string {
+    const inner = this.#spans[at + 1]?.[0];
+    return low === high && inner !== undefined ? this.#firstIn(`${prefix}${low},`, at + 1, inner) : prefix + low;
+  }
+
+  #spansOf(filter: Filter | null, periods: Periods | null): readonly Span[] {
+    if (filter === null) return [EVERY_PART];
+    if (filter.kind === 'values') {
+      const parts = [...new Set([...filter.values].flatMap(spellingsOf))].map((key) => this.#partOf(key));
+      return parts.sort(compareUtf8).map((part) => [part, part]);
+    }
+    const quote = this.#isArray ? '"' : '';
+    const [low, high] = periods!.textRange(filter.fromMs, filter.toMs);
+    // Groups without a time are read too, to be counted as undated.
+    return [
+      [quote + low, quote + high],
+      ['null', 'null'],
+    ];
+  }
+
+  #partsOf(id: string): readonly string[] {
+    return this.#isArray ? (JSON.parse(id) as Key[]).map((key) => this.#partOf(key)) : [id];
+  }
+
+  #partOf(key: Key): string {
+    return this.#isArray && key !== null ? quoteJson(key) : groupId([key]);
+  }
+}
+
+/** The key and, for a number, its usual other spellings. Their groups are not counted, but cause a warning. */
+function spellingsOf(key: Key): Key[] {
+  const shortest = key === null ? null : shortestSpelling(key);
+  return shortest === null ? [key] : [key, shortest, shortest + (shortest.includes('.') ? '0' : '.0')];
+}
+
+/** A short text that is below `text`, with hardly any id between them. `after` is exclusive. */
+function justBelow(text: string): string {
+  const { read } = new TextEncoder().encodeInto(text, new Uint8Array(SAFE_BYTES));
+  const characters = [...text.slice(0, read)];
+  const last = characters.pop();
+  if (last === undefined) return '';
+  const lower = String.fromCodePoint(last.codePointAt(0)! - 1);
+  return characters.join('') + (lower.isWellFormed() ? `${lower}\u{10ffff}` : '');
+}

@@ -1,0 +1,41 @@
+import type { StoredMark, Views } from '@tidemark/views';
+import { type GapReason, type JsonValue, type TotalGap, memberField, readJson } from '@tidemark/wire';
+import { entryIn, isFirstFormat } from './revisions.ts';
+import { BODY, Total } from './total.ts';
+
+/**
+ * Counts, for all totals of an epoch, the events that a bill may overlook. It is itself a total, over one derived event
+ * for each gap, so it is as exact as the others, and writes nothing while events are complete.
+ */
+export const GAPS = new Total({
+  name: '(gaps)',
+  where: null,
+  by: ['total', 'reason', 'field'].map((name) => ({ kind: 'member', field: memberField(name) })),
+  sum: [],
+  min: [],
+  max: [],
+});
+
+export function gapRecord(total: string, reason: GapReason, field: string): JsonValue {
+  return readJson(JSON.stringify({ total, reason, field }));
+}
+
+/** Returns null if the epoch does not count its gaps. */
+export async function readGaps(
+  views: Pick<Views, 'documents'>,
+  stream: string,
+  mark: StoredMark,
+): Promise<TotalGap<bigint>[] | null> {
+  if (isFirstFormat(entryIn(mark.revisions)?.definition ?? '')) return null;
+  const gaps: TotalGap<bigint>[] = [];
+  for (let after: string | null = null; ;) {
+    const { documents, next } = await views.documents(stream, GAPS.rule.name, after, 100);
+    for (const { id, fields } of documents) {
+      const { value } = fields.get(BODY)!.members.get('')!;
+      const { total, reason, field } = JSON.parse(value) as TotalGap<never>;
+      gaps.push({ total, reason, field, events: GAPS.groupOf(id, value, 0n).count });
+    }
+    if (next === null) return gaps;
+    after = next;
+  }
+}

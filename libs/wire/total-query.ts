@@ -1,0 +1,56 @@
+// The responses about totals. `Exact` is how the reader holds a number that may have any number of digits.
+
+/** The parameters of `GET /v1/streams/{stream}/totals/{name}`, apart from those that wait. */
+export const QUERY_PARAMETERS = [
+  'from',
+  'to',
+  'arrived_from',
+  'arrived_to',
+  'window',
+  'by',
+  'where',
+  'distinct',
+  'order',
+  'limit',
+] as const;
+
+export type QueryParameters = { readonly [Name in (typeof QUERY_PARAMETERS)[number]]?: string | undefined };
+
+/** A caller without `read` gets only the first three fields. */
+export interface QueryResponse<Exact> {
+  readonly rows: readonly QueryRow<Exact>[];
+  readonly more: boolean;
+  readonly undated: Exact;
+  readonly last_seq?: Exact;
+  readonly folded_through?: Exact;
+  readonly groups_read?: Exact;
+}
+
+/**
+ * The window and the fields of `by`, each a text or null, then `count`, and then the results by field: `sum`, `min`,
+ * `max`, `latest`, `distinct`, `unreadable` and `missing`. A result whose name a grouped field has gets `_` before it.
+ */
+export interface QueryRow<Exact> {
+  readonly count: Exact;
+  readonly [name: string]: string | null | Exact | Readonly<Record<string, Exact | null>>;
+}
+
+/**
+ * Why an event may be absent from a bill. `undated` and `ungrouped`: it is in the group `null` of a period or a field.
+ * `missing` and `unreadable`: it adds nothing to a sum. `mistyped`: the total's `where` left it out for a value's type.
+ */
+export const GAP_REASONS = ['undated', 'ungrouped', 'missing', 'unreadable', 'mistyped'] as const;
+export type GapReason = (typeof GAP_REASONS)[number];
+
+export interface TotalGap<Exact> {
+  readonly total: string;
+  readonly reason: GapReason;
+  readonly field: string;
+  readonly events: Exact;
+}
+
+/** `GET /v1/fold/totals`. `gaps` is null for totals that 0.2.0 began, which do not count them. */
+export interface TotalGapsResponse<Exact> {
+  readonly streams: readonly { readonly stream: string; readonly gaps: readonly TotalGap<Exact>[] | null }[];
+  readonly next: string | null;
+}
