@@ -165,7 +165,7 @@ async function connectOpLog(
     }
     case 'dynamodb': {
       const { connectDynamodb, connectDynamodbLog } = await import('@tidemark/op-store/dynamodb');
-      const given = { clock, sleeper, random, log, metrics: metrics() };
+      const given = { clock, sleeper, random, log, metrics: metrics(), isBulk: parts.isBulk };
       const traits = { changes: null, notifies: false, isLocal: false };
       if (config.readsOnly) {
         const options = { ...config.dynamodb, ...given };

@@ -11,6 +11,8 @@ export interface StoreParts {
   readonly warn?: (message: string) => void;
   /** Connects to a store on another machine. A service waits there until the store is available. */
   readonly reach: ServiceContext['reach'];
+  /** Set by commands, whose calls have no deadline: they wait while DynamoDB throttles them. */
+  readonly isBulk?: boolean;
 }
 
 /** A `reach` that tries once, and fails if the store is unavailable. */

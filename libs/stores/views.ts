@@ -13,7 +13,7 @@ export type ViewsUse = { readonly indexes: readonly FieldIndex[] } | { readonly 
 
 /** Opens the store of documents and watermarks that FOLD_VIEWS selects. */
 export async function openViews(settings: FoldStoreSettings, use: ViewsUse, parts: StoreParts): Promise<Views> {
-  const { sleeper, random, reach } = parts;
+  const { sleeper, random, reach, isBulk } = parts;
   const documentBytesMax = settings.FOLD_DOCUMENT_BYTES;
   switch (settings.FOLD_VIEWS) {
     case 'sqlite': {
@@ -27,7 +27,7 @@ export async function openViews(settings: FoldStoreSettings, use: ViewsUse, part
     }
     case 'dynamodb': {
       const { connectDynamodbViews } = await import('@tidemark/views/dynamodb');
-      const options = { ...dynamodbConfig(settings), table: settings.FOLD_VIEWS_TABLE, sleeper, random };
+      const options = { ...dynamodbConfig(settings), table: settings.FOLD_VIEWS_TABLE, sleeper, random, isBulk };
       return reach('views', 'FOLD_VIEWS_TABLE', () => connectDynamodbViews(options));
     }
   }

@@ -16,7 +16,7 @@ import { complain, messageOf } from './kit/terminal.ts';
 
 const SILENT = { info() {}, warn() {}, error() {} };
 const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: SILENT };
-export const PARTS: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain };
+export const PARTS: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain, isBulk: true };
 export const NO_METRICS = { round() {}, hole() {}, collision() {} };
 
 /** The table that gets a stream is the relay's, unless FOLD_OPS_TABLE names another. */

@@ -103,14 +103,18 @@ export interface RetryRules {
 }
 
 /** Repeats a call after a passing error. Rejects with the last error when attempts run out or the signal aborts. */
-export async function withRetries<T>(rules: RetryRules, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
+export async function withRetries<T>(
+  rules: RetryRules,
+  signal: AbortSignal | undefined,
+  call: () => Promise<T>,
+): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await call();
     } catch (thrown) {
-      if (attempt >= rules.attemptsMax || !rules.isPassing(thrown) || signal.aborted) throw thrown;
+      if (attempt >= rules.attemptsMax || !rules.isPassing(thrown) || signal?.aborted) throw thrown;
       await rules.sleeper.sleep(backoffMs(attempt - 1, rules.backoff, rules.random), signal);
-      if (signal.aborted) throw thrown;
+      if (signal?.aborted) throw thrown;
     }
   }
 }

@@ -1,7 +1,8 @@
 import type { DynamoDBClientConfig } from '@aws-sdk/client-dynamodb';
 import { Fault, type Random, Semaphore, type Sleeper } from '@tidemark/kernel';
 import { agentSettings, type AwsCredentials, newSdkClient, type SdkClient } from '../aws.ts';
-import { ATTEMPT_MS_MAX, boundedClient, type SendingOptions } from './client.ts';
+import { ATTEMPT_MS_MAX, boundedClient, type DynamoClient, type SendingOptions } from './client.ts';
+import { patientClient } from './patient.ts';
 
 export interface DynamodbConfig {
   /** The endpoint of a stand-in for DynamoDB. The default is AWS, found by the region. */
@@ -12,6 +13,8 @@ export interface DynamodbConfig {
   readonly credentials?: AwsCredentials | undefined;
   /** The variable that names a source of credentials which may start late; it is waited for. */
   readonly credentialsSource?: string | undefined;
+  /** All calls are bulk work, as those of a move or a restore, and wait while they are throttled. */
+  readonly isBulk?: boolean | undefined;
 }
 
 export interface ConnectOptions extends DynamodbConfig {
@@ -40,7 +43,9 @@ export function connect<Client, Store extends Closable>(
   open: (client: Client) => Promise<Store>,
 ): Promise<Store> {
   const sdk = newSdkClient(Sdk, clientSettings(options, options.callsMax), options.sleeper);
-  return openWith(sdk, () => open(boundedClient(sdk as Client, options.sleeper, options.random)));
+  const bounded = boundedClient(sdk as Client, options.sleeper, options.random);
+  const client = options.isBulk ? (patientClient(bounded as DynamoClient, options) as Client) : bounded;
+  return openWith(sdk, () => open(client));
 }
 
 /** Like `connect`, on an SDK client with other settings. */

@@ -18,6 +18,7 @@ export {
   THROTTLED_REASONS,
 } from './errors.ts';
 export { inParallel } from './in-parallel.ts';
+export { patientClient, type Waits } from './patient.ts';
 export {
   denial,
   missingCredentials,

@@ -1,5 +1,5 @@
 import { type Put, TransactWriteItemsCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb';
-import { cancellationReasons, inParallel, mapWriteError, PASSING_REASONS } from '@tidemark/driver/dynamodb';
+import { cancellationReasons, inParallel, mapWriteError } from '@tidemark/driver/dynamodb';
 import { Fault, highest } from '@tidemark/kernel';
 import { I64_MAX } from '@tidemark/wire';
 import type { LogLifetime, Segment, StreamLifetime } from '../lifetime.ts';
@@ -22,7 +22,7 @@ import {
   TRUNCATED_THROUGH,
 } from './op-row.ts';
 import { assertStorable, registryKey } from './replicas.ts';
-import { deleteOps, type EraseParts, raise, untilDone } from './streams.ts';
+import { deleteOps, type EraseParts, raise } from './streams.ts';
 import { LABEL_KEY, LOG_KEY, markIn } from './timelines.ts';
 
 export interface FillerParts extends EraseParts {
@@ -110,21 +110,15 @@ export class DynamoFiller implements LogFiller {
     });
     const ops = entries.flatMap(({ item }): Put[] => (item === null ? [] : [{ TableName, Item: item }]));
     const TransactItems = [...claims, ...ops].map((put) => ({ Put: put }));
-    let refused: Entry | undefined;
-    await untilDone(this.#parts, 'the move', async () => {
-      try {
-        await client.send(new TransactWriteItemsCommand({ TransactItems }));
-        return true;
-      } catch (thrown) {
-        const codes = cancellationReasons(thrown).map(({ Code = 'None' }) => Code);
-        refused = entries[codes.indexOf('ConditionalCheckFailed')];
-        if (refused === undefined && !codes.some((code) => PASSING_REASONS.has(code))) throw thrown;
-        return refused !== undefined;
-      }
+    await client.send(new TransactWriteItemsCommand({ TransactItems })).catch((thrown: unknown) => {
+      const refused = entries[cancellationReasons(thrown).findIndex(({ Code }) => Code === 'ConditionalCheckFailed')];
+      if (refused === undefined) throw mapWriteError(thrown, TableName);
+      const what = `op ${JSON.stringify(refused.opId)} at seq ${refused.seq}`;
+      throw new Fault(
+        'invalid',
+        `${what}: its id has the hash of another op's, so DynamoDB would store a repeat again`,
+      );
     });
-    if (refused === undefined) return;
-    const what = `op ${JSON.stringify(refused.opId)} at seq ${refused.seq}`;
-    throw new Fault('invalid', `${what}: its id has the hash of another op's, so DynamoDB would store a repeat again`);
   }
 
   async removeOps(stream: string, through: bigint): Promise<void> {

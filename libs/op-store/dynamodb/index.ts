@@ -1,5 +1,5 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { connect, type DynamoClient, type DynamodbConfig } from '@tidemark/driver/dynamodb';
+import { connect, type DynamoClient, type DynamodbConfig, patientClient } from '@tidemark/driver/dynamodb';
 import { type Clock, Fault, PULL_PAGE_BYTES_MAX, type Random, type Sleeper } from '@tidemark/kernel';
 import type { ConsumerStore } from '../consumers.ts';
 import type { TwoPhaseLifetimeStore } from '../lifetime.ts';
@@ -122,7 +122,7 @@ export function dynamoMoves(
   registryTable: string,
   lifetime: DynamoLifetime,
 ): Pick<DynamodbStores, 'transfer' | 'prefixRegistry'> {
-  const table = new OpsTable(options.client, options.table);
+  const table = new OpsTable(patientClient(options.client, options), options.table);
   const prefixes = dynamodbPrefixRegistry({ ...options, table: registryTable });
   return {
     transfer: new DynamoTransfer({ ...options, table, registryTable, lifetime }),

@@ -1,4 +1,4 @@
-import { inParallel } from '@tidemark/driver/dynamodb';
+import { inParallel, patientClient } from '@tidemark/driver/dynamodb';
 import { Fault } from '@tidemark/kernel';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import {
@@ -50,7 +50,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
     this.due = new DynamoDueList(parts.table, this.state);
     this.torn = new TornEnds(parts.table, this, (stream) => this.#stored(stream), parts.clock);
     this.#parts = parts;
-    this.#ops = new Items(parts.table.client, parts.table.name);
+    this.#ops = new Items(patientClient(parts.table.client, parts), parts.table.name);
     this.#claims = new ClaimReader(parts.table, parts.clock, parts.log);
   }
 
@@ -156,7 +156,8 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
     const { clock, sleeper } = this.#parts;
     let freeAtMs = clock.monotonic();
     await inParallel(all, CALLS_MAX, async (one) => {
-      freeAtMs += (1000 * unitsOf(one)) / UNITS_PER_SEC;
+      // Time that was lost to throttling is not made up for at the expense of appends.
+      freeAtMs = Math.max(freeAtMs, clock.monotonic()) + (1000 * unitsOf(one)) / UNITS_PER_SEC;
       await sleeper.sleep(Math.max(0, freeAtMs - clock.monotonic()));
       await write(one);
     });

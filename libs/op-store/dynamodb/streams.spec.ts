@@ -71,6 +71,19 @@ describe('an erasure', () => {
     },
   );
 
+  dynamodbTest('RLY-19: sends no transaction that costs more than a second of the partition', async ({ endpoint }) => {
+    const { store, client } = (await SpecStore.make(endpoint)).open();
+    await store.append(
+      's',
+      someOps(20).map((op) => ({ ...op, value: 'v'.repeat(30_000) })),
+    );
+    client.counts();
+    expect(await store.erase('s')).toBe(20n);
+    // An op and its claim cost 62 units.
+    const sent = client.sent.filter(({ name }) => name === 'TransactWriteItems');
+    expect(sent.map(({ input }) => (input['TransactItems'] as unknown[]).length / 2)).toEqual([8, 8, 4]);
+  });
+
   dynamodbTest('RLY-19: leaves a claim alone that is another op’s', async ({ endpoint }) => {
     const spec = await SpecStore.make(endpoint);
     const foreign = { ...claimItem('s', 'intruder', 77n), ...itemKey('s', claimSeq('op-1')) };

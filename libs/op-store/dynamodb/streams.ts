@@ -5,17 +5,17 @@ import {
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb';
 import {
-  answerOf,
   cancellationReasons,
   inParallel,
   mapError,
   mapWriteError,
   nameOf,
-  PASSING_REASONS,
+  patientClient,
 } from '@tidemark/driver/dynamodb';
-import { asFault, backoffMs, compareUtf8, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
+import { asFault, compareUtf8, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import type { StreamEnd, StreamHead, StreamState } from '../port.ts';
+import { ROUND_UNITS, writeUnits } from './append-round.ts';
 import { Items } from './items.ts';
 import {
   COUNTER_SEQ,
@@ -28,7 +28,7 @@ import {
   toRemoved,
   toSeq,
 } from './op-row.ts';
-import type { OpsTable } from './ops-table.ts';
+import { OpsTable } from './ops-table.ts';
 
 export interface ListParts {
   readonly table: OpsTable;
@@ -132,7 +132,7 @@ interface DeletedOp {
   readonly seq: bigint;
   readonly opId: string | undefined;
   readonly claimSeq: bigint | null;
-  readonly bytes: number;
+  readonly units: number;
 }
 
 /**
@@ -163,11 +163,12 @@ export async function deleteOps(
   top: bigint,
   onDeleted?: (seq: bigint) => void,
 ): Promise<void> {
+  const table = new OpsTable(patientClient(parts.table.client, parts), parts.table.name);
   for (let after = 0n; after < top;) {
-    const { items } = await parts.table.opsAbove(stream, after, OPS_MAX);
+    const { items } = await table.opsAbove(stream, after, OPS_MAX);
     const ops = items.map(toDelete).filter(({ seq }) => seq <= top);
     for (const batch of batches(ops)) {
-      await deleteBatch(parts, stream, batch);
+      await deleteBatch(table, stream, batch);
       for (const { seq } of batch) onDeleted?.(seq);
     }
     after = ops.at(-1)?.seq ?? top;
@@ -183,60 +184,56 @@ function toDelete(item: Item): DeletedOp {
     seq: toSeq(item),
     opId,
     claimSeq: opId === undefined ? null : claimSeq(opId),
-    // This is more than DynamoDB counts for the item and its claim, which contains the op's id.
-    bytes: 2 * Buffer.byteLength(JSON.stringify(item)),
+    // The JSON is longer than what DynamoDB counts. The claim contains the two ids.
+    units: unitsOf(item) + unitsOf([item['stream_id'], item['op_id'], item['seq']]),
   };
 }
 
-const BATCH_OPS_MAX = 50;
-/** A transaction may write items of 4 MB together. */
-const BATCH_BYTES_MAX = 4_000_000;
+const unitsOf = (content: object): number => writeUnits(Buffer.byteLength(JSON.stringify(content)));
 
-/** No batch has a claim's key twice, since a transaction can write an item only once. */
+const BATCH_OPS_MAX = 50;
+
+/**
+ * No batch has a claim's key twice, since a transaction can write an item only once. A batch costs no more than a round
+ * of an append: one that exceeds a second of the partition may be throttled forever.
+ */
 function* batches(ops: readonly DeletedOp[]): Generator<DeletedOp[]> {
   let batch: DeletedOp[] = [];
-  let bytes = 0;
+  let units = 0;
   const claims = new Set<bigint | null>();
   for (const op of ops) {
     const isTwice = op.claimSeq !== null && claims.has(op.claimSeq);
-    if (batch.length > 0 && (isTwice || batch.length === BATCH_OPS_MAX || bytes + op.bytes > BATCH_BYTES_MAX)) {
+    if (batch.length > 0 && (isTwice || batch.length === BATCH_OPS_MAX || units + op.units > ROUND_UNITS.usual)) {
       yield batch;
-      [batch, bytes] = [[], 0];
+      [batch, units] = [[], 0];
       claims.clear();
     }
     batch.push(op);
     claims.add(op.claimSeq);
-    bytes += op.bytes;
+    units += op.units;
   }
   if (batch.length > 0) yield batch;
 }
 
 /** Deletes the batch in one transaction. A claim that turns out to belong to another op is kept. */
-async function deleteBatch(parts: EraseParts, stream: string, batch: readonly DeletedOp[]): Promise<void> {
-  let ops = batch;
-  const isDone = async (): Promise<boolean> => {
-    const claimed = ops.filter((op) => op.claimSeq !== null);
-    const command = new TransactWriteItemsCommand({
-      TransactItems: [
-        ...claimed.map((op) => deleteClaim(parts.table.name, stream, op)),
-        ...ops.map(({ seq }) => ({ Delete: { TableName: parts.table.name, Key: itemKey(stream, seq) } })),
-      ],
-    });
-    try {
-      await parts.table.client.send(command);
-      return true;
-    } catch (thrown) {
-      const codes = cancellationReasons(thrown).map(({ Code = 'None' }) => Code);
-      const foreign = new Set(claimed.filter((_, i) => codes[i] === 'ConditionalCheckFailed'));
-      if (foreign.size > 0) {
-        ops = ops.map((op) => (foreign.has(op) ? { ...op, claimSeq: null } : op));
-        return false;
-      }
-      if (codes.some((code) => PASSING_REASONS.has(code))) return false;
-      throw thrown;
-    }
-  };
-  await untilDone(parts, 'the erasure', isDone);
+async function deleteBatch(table: OpsTable, stream: string, ops: readonly DeletedOp[]): Promise<void> {
+  const { client, name } = table;
+  const claimed = ops.filter((op) => op.claimSeq !== null);
+  const command = new TransactWriteItemsCommand({
+    TransactItems: [
+      ...claimed.map((op) => deleteClaim(name, stream, op)),
+      ...ops.map(({ seq }) => ({ Delete: { TableName: name, Key: itemKey(stream, seq) } })),
+    ],
+  });
+  try {
+    await client.send(command);
+  } catch (thrown) {
+    const reasons = cancellationReasons(thrown);
+    const foreign = new Set(claimed.filter((_, i) => reasons[i]?.Code === 'ConditionalCheckFailed'));
+    if (foreign.size === 0) throw mapWriteError(thrown, name);
+    const withOwnClaims = ops.map((op) => (foreign.has(op) ? { ...op, claimSeq: null } : op));
+    await deleteBatch(table, stream, withOwnClaims);
+  }
 }
 
 function deleteClaim(table: string, stream: string, { claimSeq: key, opId, seq }: DeletedOp): TransactWriteItem {
@@ -276,35 +273,10 @@ export async function raise(parts: EraseParts, stream: string, attribute: string
     ConditionExpression: `attribute_not_exists(${attribute}) OR ${attribute} < :top`,
     ExpressionAttributeValues: { ':top': { N: String(top) } },
   });
-  await untilDone(parts, 'the erasure', async () => {
-    try {
-      await table.client.send(command);
-    } catch (thrown) {
-      // An append or another erasure has raised it meanwhile.
-      if (nameOf(thrown) !== 'ConditionalCheckFailedException') throw thrown;
-    }
-    return true;
-  });
-}
-
-const ATTEMPTS_MAX = 100;
-const BACKOFF = { baseMs: 5, ceilingMs: 200 };
-
-/** Retries an idempotent write until it is done. `work` names it in the fault. */
-export async function untilDone(
-  { table, sleeper, random }: EraseParts,
-  work: string,
-  isDone: () => Promise<boolean>,
-): Promise<void> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    try {
-      if (await isDone()) return;
-    } catch (thrown) {
-      if (answerOf(thrown) !== 'throttled') throw mapWriteError(thrown, table.name);
-    }
-    await sleeper.sleep(backoffMs(attempt, BACKOFF, random));
+  try {
+    await patientClient(table.client, parts).send(command);
+  } catch (thrown) {
+    // An append or another erasure has raised it meanwhile.
+    if (nameOf(thrown) !== 'ConditionalCheckFailedException') throw mapWriteError(thrown, table.name);
   }
-  throw new Fault('unavailable', `${work} met other transactions in ${ATTEMPTS_MAX} attempts; repeat it`, {
-    retryAfterMs: 1000,
-  });
 }

@@ -1,5 +1,5 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { connect, type DynamoClient, type DynamodbConfig, inParallel } from '@tidemark/driver/dynamodb';
+import { connect, type DynamoClient, type DynamodbConfig, inParallel, type Waits } from '@tidemark/driver/dynamodb';
 import { Fault, type Random, type Sleeper } from '@tidemark/kernel';
 import type { Views } from '../port.ts';
 import { partOfDocument } from '../reading.ts';
@@ -9,7 +9,7 @@ import { abandonBuild, dropEpochs, listMarks, marksOf, readMark, saveMark, start
 import { listParked, park, unpark } from './parked.ts';
 import { readRegisters } from './registers.ts';
 import { probeViewsTable } from './tables.ts';
-import { ViewsTable, type Waits } from './views-table.ts';
+import { ViewsTable } from './views-table.ts';
 
 export type { DynamoClient } from '@tidemark/driver/dynamodb';
 export { createViewsTable, viewsTable } from './tables.ts';
@@ -46,7 +46,7 @@ export interface DynamoViewsOptions {
   readonly table: string;
   /** Concurrent requests of one call. Default 16. */
   readonly parallelMax?: number;
-  /** Default: no wait between the parts of a batch. */
+  /** Default: no wait between the parts of a batch, or for a throttled write. */
   readonly waits?: Waits;
 }
 
@@ -56,9 +56,9 @@ const PARALLEL_MAX = 16;
 const PROBED_STREAM = 'tidemark probe';
 
 /**
- * Views in one DynamoDB table, which any number of workers share. No I/O happens before the first call. Nothing is
- * retried here: a throttled call is `unavailable` and not done, a write without an answer is `unavailable` and its
- * outcome unknown. Every call may be repeated.
+ * Views in one DynamoDB table, which any number of workers share. No I/O happens before the first call. A throttled
+ * write is retried while the table accepts any; after that it is `unavailable` and not done. A write without an answer
+ * is `unavailable` and its outcome unknown. Every call may be repeated.
  *
  * `apply` writes each document of a call by itself. After a fault or a crash some of them are stored, each with all its
  * changes (of one request: up to 70 cells or 400 KB) or none. A document takes at most 400 KB, including names and

@@ -7,8 +7,15 @@ import {
   UpdateItemCommand,
   type UpdateItemCommandInput,
 } from '@aws-sdk/client-dynamodb';
-import { mapError, mapWriteError, nameOf, type DynamoClient } from '@tidemark/driver/dynamodb';
-import { type BackoffShape, Fault, type Random, type Sleeper, backoffMs } from '@tidemark/kernel';
+import {
+  mapError,
+  mapWriteError,
+  nameOf,
+  type DynamoClient,
+  patientClient,
+  type Waits,
+} from '@tidemark/driver/dynamodb';
+import { type BackoffShape, Fault, backoffMs } from '@tidemark/kernel';
 import { assertStream } from '../changes.ts';
 
 /**
@@ -53,21 +60,20 @@ const EMPTY_ANSWERS_MAX = 5;
  */
 const UNPROCESSED: BackoffShape = { baseMs: 50, ceilingMs: 1000 };
 
-/** What the table needs to wait between the parts of a batch. */
-export interface Waits {
-  readonly sleeper: Sleeper;
-  readonly random: Random;
-}
+/** About 6 seconds in which no write is accepted. The worker's other streams wait that long too. */
+const THROTTLED_ATTEMPTS_MAX = 14;
 
 /** The requests to the views table. Every read is strongly consistent. */
 export class ViewsTable {
   readonly name: string;
   readonly #client: DynamoClient;
+  readonly #writer: DynamoClient;
   readonly #waits: Waits | undefined;
 
   /** Without `waits` it does not wait. */
   constructor(client: DynamoClient, name: string, waits?: Waits) {
     this.#client = client;
+    this.#writer = waits ? patientClient(client, waits, THROTTLED_ATTEMPTS_MAX) : client;
     this.name = name;
     this.#waits = waits;
   }
@@ -125,7 +131,7 @@ export class ViewsTable {
       ...(condition === undefined ? {} : { ReturnValuesOnConditionCheckFailure: 'ALL_OLD' as const }),
     };
     try {
-      await this.#client.send(new UpdateItemCommand(withoutUndefined(input)));
+      await this.#writer.send(new UpdateItemCommand(withoutUndefined(input)));
       return { kind: 'written' };
     } catch (thrown) {
       if (isTooLarge(thrown)) return { kind: 'too_large', cause: thrown };
@@ -146,7 +152,7 @@ export class ViewsTable {
 
   async delete(stream: string, sk: string): Promise<void> {
     const command = new DeleteItemCommand({ TableName: this.name, Key: keyOf(stream, sk) });
-    await this.#client.send(command).catch((thrown: unknown) => {
+    await this.#writer.send(command).catch((thrown: unknown) => {
       throw mapWriteError(thrown, this.name);
     });
   }
