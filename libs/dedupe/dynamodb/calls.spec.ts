@@ -77,16 +77,25 @@ test('DDP-6: one attempt means no wait', async () => {
   expect(waits).toEqual([]);
 });
 
-test('DDP-6: the deadline is for all attempts together, and its cause is what the table said last', async () => {
+test('DDP-6: each attempt has a deadline, and the fault’s cause is what the table said last', async () => {
   const silent = callsOf([never]).send('put_item', PUT, 'unknown');
   const thrown = sdkError('InternalServerError');
   const throttledThenSilent = callsOf([refuse(thrown), never]).send('put_item', PUT, 'unknown');
   const both = Promise.allSettled([silent, throttledThenSilent]);
-  while (time.sleepers < 2 || waits.length < 1) await Promise.resolve();
-  time.advance(250);
+  for (let attempt = 0; attempt < 3; attempt++) {
+    await new Promise(setImmediate);
+    time.advance(250);
+  }
   const reasons = (await both).map((one) => (one.status === 'rejected' ? one.reason : null));
   expect(reasons[0]).toMatchObject({ code: 'unavailable', outcome: 'unknown', cause: { name: 'DeadlinePassed' } });
   expect(reasons[1]).toMatchObject({ code: 'unavailable', cause: thrown });
+});
+
+test('DDP-6: an attempt that is answered late is followed by another', async () => {
+  const sent = callsOf([never, () => ({})]).send('put_item', PUT, 'not-done');
+  time.advance(250);
+  expect(await sent).toEqual({ kind: 'done', output: {} });
+  expect(metrics.requests).toEqual(['put_item ok']);
 });
 
 test('DDP-6: a call that has ended leaves no deadline behind', async () => {

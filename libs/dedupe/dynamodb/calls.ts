@@ -1,5 +1,6 @@
 import type { ServiceInputTypes, ServiceOutputTypes } from '@aws-sdk/client-dynamodb';
 import {
+  answerOf,
   CLOCK_SKEW,
   type DynamoClient,
   type DynamoCommand,
@@ -20,7 +21,7 @@ export interface TableCallsOptions {
   readonly sleeper: Sleeper;
   readonly random: Random;
   readonly metrics: DynamodbDedupeMetrics;
-  /** The time limit of a call with all its attempts. */
+  /** The time limit of each attempt. */
   readonly timeoutMs: number;
   readonly attemptsMax: number;
 }
@@ -59,10 +60,9 @@ export interface DynamodbDedupeMetrics {
 const BACKOFF_BASE_MS = 25;
 
 /**
- * Calls to one table. A call ends within its timeout, which covers every attempt. Passing errors (throttling, a lost
- * connection) are retried after a jittered wait; all waits together take at most half of the time, so that a throttled
- * call ends with the throttling error and not with the timeout. The fault's cause is the last error that the table
- * returned.
+ * Calls to one table. Passing errors (throttling, a lost connection, a late answer) are retried after a jittered wait;
+ * all waits together take at most half of one timeout. A retry is safe even if the first attempt still arrives, because
+ * a claim is recognised by its token. The fault's cause is the last error that the table returned.
  */
 export class TableCalls {
   readonly table: string;
@@ -111,7 +111,7 @@ export class TableCalls {
       }
     };
     try {
-      return await withinTimeout(sleeper, timeoutMs, (late) => withRetries(rules, late, () => attempt(late)));
+      return await withRetries(rules, undefined, () => withinTimeout(sleeper, timeoutMs, attempt));
     } catch (thrown) {
       throw thrown instanceof DeadlinePassed ? (lastError ?? thrown) : thrown;
     }
@@ -156,6 +156,11 @@ export function mapError(thrown: unknown, table: string, outcome: Outcome): Faul
 /** Whether the call may be repeated at once. */
 export function isPassing(thrown: unknown): boolean {
   return meaningHere(thrown)?.code === 'unavailable' || CLOCK_SKEW.has(nameOf(thrown));
+}
+
+/** Whether `TableCalls.send` failed because the table is throttled. */
+export function isThrottled(thrown: unknown): boolean {
+  return answerOf(asFault(thrown).cause) === 'throttled';
 }
 
 /** Every correct table accepts these calls, so a rejected one means that the table is another one than expected. */

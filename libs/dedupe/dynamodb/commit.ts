@@ -1,6 +1,6 @@
 import { BatchWriteItemCommand, DeleteItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb';
 import { asFault, backoffMs, type Clock, Fault, type Random, type Semaphore, type Sleeper } from '@tidemark/kernel';
-import { type DynamodbDedupeMetrics, type TableCalls, throwJoined } from './calls.ts';
+import { type DynamodbDedupeMetrics, isThrottled, type TableCalls, throwJoined } from './calls.ts';
 import { claimItem, type Item, PENDING, secondsDown, tokenValue } from './table.ts';
 
 export interface ReleaseParts {
@@ -19,39 +19,41 @@ export interface CommitParts extends ReleaseParts {
 /** Items of one BatchWriteItem. */
 const CHUNK_ITEMS = 25;
 const ATTEMPTS_MAX = 8;
-const BACKOFF = { baseMs: 25, ceilingMs: 200 };
+export const BACKOFF = { baseMs: 25, ceilingMs: 200 };
 
 /**
  * Overwrites whatever is stored under the keys, each of which comes once. Every chunk is attempted, even after another
  * one failed: all events are published already. After a fault some of the items are written; repeating the same call
- * writes the rest.
+ * writes the rest. Attempts beyond the default are made only while the table throttles.
  */
-export async function commitAll(parts: CommitParts, items: readonly Item[]): Promise<void> {
+export async function commitAll(parts: CommitParts, items: readonly Item[], attemptsMax = ATTEMPTS_MAX): Promise<void> {
   const faults: Fault[] = [];
   const commits = chunksOf(items).map((chunk) =>
-    commitChunk(parts, chunk).catch((thrown: unknown) => void faults.push(asFault(thrown))),
+    commitChunk(parts, chunk, attemptsMax).catch((thrown: unknown) => void faults.push(asFault(thrown))),
   );
   await Promise.all(commits);
   throwJoined(faults);
 }
 
 /** Repeats until nothing is left. After a passing error the whole rest is sent again. */
-async function commitChunk(parts: CommitParts, chunk: readonly Item[]): Promise<void> {
+async function commitChunk(parts: CommitParts, chunk: readonly Item[], attemptsMax: number): Promise<void> {
   const { calls, settleSlots, sleeper, random } = parts;
   let left = chunk;
   let cause: unknown;
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+  let attempt = 0;
+  for (let failures = 0; attempt < attemptsMax && failures < ATTEMPTS_MAX; attempt++) {
     if (attempt > 0) await sleeper.sleep(backoffMs(attempt - 1, BACKOFF, random));
     try {
       left = await settleSlots.run(() => writeBatch(parts, left));
       cause = undefined;
     } catch (thrown) {
       if (asFault(thrown).code !== 'unavailable') throw thrown;
+      if (!isThrottled(thrown)) failures++;
       cause = thrown;
     }
     if (left.length === 0) return;
   }
-  const what = `did not write ${left.length} ids of a commit in ${ATTEMPTS_MAX} attempts`;
+  const what = `did not write ${left.length} ids of a commit in ${attempt} attempts`;
   throw new Fault('unavailable', `the dedupe table "${calls.table}" ${what}`, { outcome: 'unknown', cause });
 }
 

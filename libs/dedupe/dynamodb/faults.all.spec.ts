@@ -12,7 +12,8 @@ import {
   startFaultProxy,
   throttle,
 } from '@tidemark/tools-services/testing';
-import type { Deduplicator } from '../index.ts';
+import type { Deduplicator, MovableDeduplicator } from '../index.ts';
+import type { ListedIds } from '../transfer.ts';
 import {
   LEASE_MS,
   RecordedLog,
@@ -62,6 +63,17 @@ const deletes = callsOf('DeleteItem');
 const batches = callsOf('BatchWriteItem');
 
 const UNAVAILABLE = { code: 'unavailable' };
+
+proxiedTest('MOV-1: a move waits for ids that are throttled or handed back', async ({ proxy, store }) => {
+  const transfer = (store as MovableDeduplicator).transfer as ListedIds;
+  const ids = Array.from({ length: 20 }, (_, n) => ({ key: keyOf(`id-${n}`), occurrence: 0, endsMs: null }));
+  proxy.add(leaveUnprocessed(2));
+  proxy.add(throttle(first(30, batches)));
+  await transfer.remember(ids);
+  expect(proxy.traffic().writeUnits).toEqual({ BatchWriteItem: 20 });
+  proxy.add(throttle(first(6, callsOf('Scan'))));
+  expect((await Array.fromAsync(transfer.list())).flat()).toHaveLength(20);
+});
 
 describe('a reserve', () => {
   proxiedTest(

@@ -44,7 +44,7 @@ export async function connectDynamodbDeduplicator(options: DynamodbDedupeOptions
   return openWith(client, () => dynamodbDeduplicator({ ...options, client }));
 }
 
-/** The client makes one attempt for each call. TableCalls retries, since it knows how much time is left. */
+/** The client makes one attempt for each call. TableCalls retries, with its own time limit. */
 export function sdkClient(place: DynamodbConfig & { readonly sleeper: Sleeper }, callsMax: number): DynamoDBClient {
   // Idle sockets are kept: a new connection would take a large part of a call's time.
   const requestHandler = agentSettings({ keepAlive: true, maxSockets: callsMax, maxFreeSockets: callsMax });
@@ -65,7 +65,7 @@ export interface DynamodbDedupeParts {
   readonly random: Random;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamodbDedupeMetrics;
-  /** The time limit of one call to DynamoDB with all its attempts. The default is 250. */
+  /** The time limit of each attempt of a call to DynamoDB. The default is 250. */
   readonly timeoutMs?: number;
   /** The maximum number of attempts of one call. The default is 3. */
   readonly attemptsMax?: number;
@@ -76,9 +76,7 @@ export interface DynamodbDedupeParts {
 const TIMEOUT_MS = 250;
 const ATTEMPTS_MAX = 3;
 const RESERVE_CONCURRENCY = 64;
-/**
- * The probe's first calls open connections and fetch credentials. It has two steps, so ten times a call's time in all.
- */
+/** The probe's first calls open connections and fetch credentials. */
 const PROBE_TIMEOUT_FACTOR = 5;
 
 /** The store on any client. Fails with `misconfigured` when the table cannot be used. */

@@ -1,22 +1,31 @@
 import { ScanCommand } from '@aws-sdk/client-dynamodb';
+import { withRetries } from '@tidemark/driver/dynamodb';
 import { assert } from '@tidemark/kernel';
 import { storedKeyOf } from '../index.ts';
 import { type KnownId, knownId, type ListedIds, parseStoredKey } from '../transfer.ts';
-import { commitAll, type CommitParts } from './commit.ts';
+import { isThrottled } from './calls.ts';
+import { BACKOFF, commitAll, type CommitParts } from './commit.ts';
 import { COMMITTED, committedItem, fingerprintIn, fingerprintValue, type Item, occurrenceIn } from './table.ts';
 
 /** No claim was made for an id that comes from another store. */
 const NO_TOKEN = '00'.repeat(16);
+/** A move waits about a minute for a throttled call. */
+const ATTEMPTS_MAX = 500;
 
 export function dynamodbTransfer(parts: CommitParts): ListedIds {
-  return { kind: 'listed', list: () => list(parts), remember: (ids) => commitAll(parts, ids.map(itemOf)) };
+  return {
+    kind: 'listed',
+    list: () => list(parts),
+    remember: (ids) => commitAll(parts, ids.map(itemOf), ATTEMPTS_MAX),
+  };
 }
 
-async function* list({ calls, clock }: CommitParts): AsyncGenerator<readonly (KnownId | null)[]> {
+async function* list({ calls, clock, sleeper, random }: CommitParts): AsyncGenerator<readonly (KnownId | null)[]> {
+  const rules = { sleeper, random, attemptsMax: ATTEMPTS_MAX, backoff: BACKOFF, isPassing: isThrottled };
   let from: Item | undefined;
   do {
     const scan = new ScanCommand({ TableName: calls.table, ConsistentRead: true, ExclusiveStartKey: from });
-    const answer = await calls.send('scan', scan, 'not-done');
+    const answer = await withRetries(rules, undefined, () => calls.send('scan', scan, 'not-done'));
     assert(answer.kind === 'done', 'a scan has no condition');
     const { Items = [], LastEvaluatedKey } = answer.output;
     const live = Items.filter((item) => item['st']?.N === COMMITTED.N && (endMsOf(item) ?? Infinity) > clock.now());

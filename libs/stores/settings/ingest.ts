@@ -19,7 +19,7 @@ export const ingestStoreSettings = {
     .describe('where ids are remembered; `embedded` (in TIDEMARK_DATA) serves one process, the others any number'),
   INGEST_DEDUPE_TABLE: tableName.default('tidemark_dedupe').describe('DynamoDB table of ids'),
   INGEST_DEDUPE_TIMEOUT_MS: integer({ min: 10, max: 60_000, default: 250 }).describe(
-    'milliseconds for one call to the DynamoDB table, including its retries; then the request gets a 503',
+    'milliseconds for each attempt of a call to the DynamoDB table; after three the request gets a 503',
   ),
   INGEST_DEDUPE_CONCURRENCY: integer({ min: 1, max: 10_000, default: 64 }).describe(
     'calls to the DynamoDB table that may claim ids at the same time',
