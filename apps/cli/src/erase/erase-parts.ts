@@ -95,7 +95,10 @@ export function partsOf(holders: Holders, stream: string, onOldBytes: OnOldBytes
   const parts: Part[] = [];
   const isOfTable = topicOf(holders, stream) !== null;
   if (isOfTable) parts.push({ name: 'dead letters', erase: () => dropDeadLetters(holders, stream) });
-  parts.push({ name: isOfTable ? 'ops and ids' : 'ops', erase: () => eraseLog(relay, stream, onOldBytes) });
+  parts.push({
+    name: isOfTable ? 'ops and ids' : 'ops',
+    erase: (report) => eraseLog(relay, stream, report, onOldBytes),
+  });
   if (fold !== null)
     parts.push({
       name: 'documents, totals and parked ops',
@@ -171,8 +174,11 @@ async function dropDeadLetters(holders: Holders, stream: string): Promise<bigint
   return dropped;
 }
 
-async function eraseLog(relay: Api, stream: string, onOldBytes: OnOldBytes): Promise<bigint> {
-  const answer = await relay.ask<{ erased: Int64 } & Overwritten>('DELETE', streamRoute(stream));
+async function eraseLog(relay: Api, stream: string, report: Progress, onOldBytes: OnOldBytes): Promise<bigint> {
+  report(`${stream}: the relay is erasing its ops`);
+  const answer = await relay.ask<{ erased: Int64 } & Overwritten>('DELETE', streamRoute(stream), {
+    timeoutMs: Infinity,
+  });
   if (answer.not_overwritten !== undefined) onOldBytes(answer.not_overwritten);
   return BigInt(answer.erased);
 }

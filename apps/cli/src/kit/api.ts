@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
 import type { ConnectOptions, ServiceError } from '@tidemark/libs-client';
 import { type Service, SERVICES } from './addresses.ts';
 import { complain, EXIT, flush, messageOf, Problem, rawJSON, say, sayJson, usage, withProgress } from './terminal.ts';
@@ -14,7 +16,7 @@ export interface Answer {
 interface Request {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** Default: 30 seconds for a GET, otherwise 5 minutes. */
+  /** Default: 30 seconds for a GET, otherwise 5 minutes. Infinity is for work that grows with a stream. */
   readonly timeoutMs?: number;
 }
 
@@ -87,13 +89,14 @@ export class Api {
   async send(method: string, route: string, request: Request = {}): Promise<Answer> {
     const { timeoutMs = method === 'GET' ? 30_000 : 300_000, body = null } = request;
     const headers = { ...request.headers, ...(this.#token && { authorization: `Bearer ${this.#token}` }) };
-    const signal = AbortSignal.timeout(timeoutMs);
+    const signal = timeoutMs === Infinity ? null : AbortSignal.timeout(timeoutMs);
     try {
+      if (signal === null) return await sendWithoutTimeout(new URL(this.url + route), method, headers, body);
       const answer = await fetch(this.url + route, { method, headers, body, signal });
       return { status: answer.status, headers: answer.headers, text: await answer.text() };
     } catch (error) {
       const { message, code = '' } = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
-      const reason = signal.aborted ? `no response within ${timeoutMs / 1000} s` : message || code;
+      const reason = signal?.aborted ? `no response within ${timeoutMs / 1000} s` : message || code;
       const outcome = method === 'GET' ? '' : /^(ECONNREFUSED|ENOTFOUND)$/.test(code) ? '; not done' : OUTCOMES.unknown;
       const cure = `start ${SERVICES[this.service].app}, or give its address with --${this.service} or --context`;
       throw new Problem(`cannot reach ${this.url}${route}: ${reason}${outcome}; ${cure}`, EXIT.unavailable);
@@ -121,6 +124,22 @@ export class Api {
   stranger(): Problem {
     return new Problem(`${this.url} does not respond like ${SERVICES[this.service].app}: check --${this.service}`);
   }
+}
+
+/** `fetch` gives up after 5 minutes without a response. Here TCP keep-alive still notices a dead host. */
+async function sendWithoutTimeout(
+  url: URL,
+  method: string,
+  headers: Request['headers'],
+  body: string | null,
+): Promise<Answer> {
+  const { request } = await (url.protocol === 'https:' ? import('node:https') : import('node:http'));
+  const sent = request(url, { method, headers });
+  // An error after the response has begun also ends its body.
+  sent.on('error', () => {}).end(body);
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  const text = Buffer.concat(await response.toArray()).toString();
+  return { status: response.statusCode!, headers: new Headers(response.headers as Record<string, string>), text };
 }
 
 const OUTCOMES: Readonly<Record<string, string>> = {

@@ -106,7 +106,9 @@ async function recover(call: Call): Promise<number> {
   const sum = { appended: 0, erased: 0 };
   await withProgress(async (report) => {
     for (;;) {
-      const { appended, erased, done, total, next, warnings } = await api.ask<Step>('POST', `/v1/log/recover?${query}`);
+      // One step may repeat the erasure of a whole stream.
+      const step = await api.ask<Step>('POST', `/v1/log/recover?${query}`, { timeoutMs: Infinity });
+      const { appended, erased, done, total, next, warnings } = step;
       sum.appended += appended;
       sum.erased += erased;
       for (const warning of warnings) complain(warning);
