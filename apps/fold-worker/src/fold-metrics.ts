@@ -101,7 +101,7 @@ export function watchStatus(worker: Pick<FoldWorker, 'status' | 'teammates'>, { 
   );
   metrics.gaugeOf(
     'tidemark_fold_oldest_seconds',
-    'Age of the oldest known change that is not folded: the lag in time.',
+    'Age of the oldest known change that is not folded: the lag in time. A failing rebuild counts from its first failure.',
     () => status().oldestMs / 1000,
   );
   metrics.gaugeOf(

@@ -1,4 +1,5 @@
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
+import { Fault } from '@tidemark/kernel';
 import { REVISIONS, Rig, anEvent } from '../testing/rig.ts';
 import {
   MemoryTables,
@@ -85,4 +86,30 @@ describe('a worker whose feed never names the stream', () => {
     await rest(worker);
     expect(await shownTotals(rig.views, S)).toEqual({ Bo: bodyOfRides([1, 2, 3]) });
   });
+});
+
+it('FLD-7: a rebuild that fails is stuck, and counts as lag from its first failure until it continues', async () => {
+  const rig = new Rig();
+  await rig.append(S, anEvent('a', 1));
+  await rig.announce(S);
+  let isThrottled = false;
+  const apply: typeof rig.views.apply = (...changes) =>
+    isThrottled ? Promise.reject(new Fault('unavailable', 'throttled')) : rig.views.apply(...changes);
+  const worker = rig.worker({ views: replacing(rig.views, { apply }) });
+  await rest(worker);
+  isThrottled = true;
+  await rig.views.startBuild(S, REVISIONS);
+  await worker.look(S);
+  await tickUntil(worker, async () => worker.status().stuck.length > 0);
+  rig.time.advance(600_000);
+  await tickUntil(worker, async () => worker.status().stuck[0]?.attempt === 2);
+  expect(worker.status()).toMatchObject({
+    pending: 0,
+    stuck: [{ stream: S, message: 'its rebuild fails: throttled' }],
+  });
+  expect(worker.status().oldestMs).toBeGreaterThanOrEqual(600_000);
+  isThrottled = false;
+  await rest(worker);
+  expect(worker.status()).toMatchObject({ stuck: [], oldestMs: 0 });
+  expect((await rig.views.mark(S))?.epoch).toBe(2);
 });

@@ -135,6 +135,8 @@ export class FoldWorker {
   readonly #wanted: StreamRevisions;
   readonly #findings: MarkFindings;
   readonly #tablesWatch: { close(): void } | undefined;
+  /** Rebuilds whose last step failed, by stream. They are not in the backlog. */
+  readonly #stuckBuilds = new Map<string, StuckStream & { readonly sinceMs: number }>();
   #yieldedAtMs: number;
   #feedFault: Fault | null = null;
   /** The last one that was checkpointed. */
@@ -302,6 +304,10 @@ export class FoldWorker {
       }
       if (trouble && stuck.length < STUCK_SHOWN_MAX) stuck.push({ stream, ...trouble, attempt });
     }
+    for (const { sinceMs, ...build } of this.#stuckBuilds.values()) {
+      oldestMs = Math.max(oldestMs, nowMs - sinceMs);
+      if (stuck.length < STUCK_SHOWN_MAX && !stuck.some(({ stream }) => stream === build.stream)) stuck.push(build);
+    }
     return {
       pending,
       lagOps,
@@ -462,7 +468,13 @@ export class FoldWorker {
 
   #addBuild(stream: string): void {
     this.#chores.add(`build ${stream}`, async (signal) => {
-      const { kind, due } = await this.#projector.foldBuild(stream, signal);
+      const { kind, due } = await this.#projector.foldBuild(stream, signal).catch((thrown: unknown) => {
+        const { attempt = 0, sinceMs = this.#options.clock.monotonic() } = this.#stuckBuilds.get(stream) ?? {};
+        const message = `its rebuild fails: ${asFault(thrown).message}`;
+        this.#stuckBuilds.set(stream, { stream, kind: 'fault', message, attempt: attempt + 1, sinceMs });
+        throw thrown;
+      });
+      this.#stuckBuilds.delete(stream);
       this.#schedule(stream, due);
       if (kind === 'held') return RETRY.ceilingMs;
       return kind === 'more' ? 0 : null;

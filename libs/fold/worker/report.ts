@@ -67,9 +67,9 @@ export interface FoldStatus {
    * ops.
    */
   readonly busy: { readonly streams: number; readonly ops: bigint };
-  /** Streams whose last turn made no progress; a few of them. */
+  /** Streams whose last turn or rebuild step made no progress; a few of them. */
   readonly stuck: readonly StuckStream[];
-  /** Age of the oldest change that is not folded, or 0 if there is none. */
+  /** Age of the oldest change that is not folded, or how long a rebuild has been failing; otherwise 0. */
   readonly oldestMs: number;
   /** Background tasks: rebuilds, deletion of old rows, and the sweep. */
   readonly chores: number;

@@ -223,7 +223,7 @@ function* foldProblems(worker: WorkerStatus, streams: readonly Stream[]): Genera
       `the views cannot store the ids of ${refused} streams`,
       'use shorter ids; the log names them',
     );
-  if (oldest_ms > WAITING_MS_MAX)
+  if (oldest_ms > WAITING_MS_MAX && (worker.pending > 0 || stuck.length === 0))
     yield warning(
       'fold',
       `${lag_ops} ops wait, for up to ${Math.round(oldest_ms / 1000)} s`,

@@ -68,8 +68,9 @@ function show(found: Survey, rowsMax: number): void {
     found.streams?.map((one) => [one.stream, one.head, one.folded_through ?? '?', one.lag ?? '?', one.parked ?? '?']),
   );
   const findings = [...judgeTables(found.table_files), ...(found.worker === null ? [] : notFolded(found.worker))];
-  const named = findings.filter(({ level }) => level !== 'ok').map(({ what }) => what);
-  const others = found.services.flatMap(({ warnings }) => warnings).length + (found.worker?.stuck.length ?? 0);
+  const stuck = found.worker?.stuck.map(({ stream, message }) => `${stream} is stuck: ${message}`) ?? [];
+  const named = [...stuck, ...findings.filter(({ level }) => level !== 'ok').map(({ what }) => what)];
+  const others = found.services.flatMap(({ warnings }) => warnings).length;
   const notes = named.length + others;
   if (notes > 0) ['', ...named.slice(0, rowsMax), `${notes} warnings: run tidemark doctor`].forEach(say);
 }
