@@ -20,7 +20,7 @@ export class WriteUnits {
     const writes = call.actions.filter(({ name, item }) => WRITES.has(name) && item !== undefined);
     return Promise.all(
       writes.map(async (action) => {
-        const bytes = Math.max(itemBytes(action.item as Item), this.#bytes.get(await this.#keyOf(action)) ?? 0);
+        const bytes = Math.max(writtenBytes(call, action), this.#bytes.get(await this.#keyOf(action)) ?? 0);
         return { action, units: Math.max(1, Math.ceil(bytes / 1024)) * (call.isTransaction ? 2 : 1) };
       }),
     );
@@ -29,8 +29,8 @@ export class WriteUnits {
   /** The call was stored. */
   async stored(call: Call): Promise<void> {
     for (const action of call.actions) {
-      if (action.item === undefined || !/^(Put|BatchWrite)Item$/.test(action.name)) continue;
-      const bytes = itemBytes(action.item);
+      if (action.item === undefined || !/^(Put|Update|BatchWrite)Item$/.test(action.name)) continue;
+      const bytes = writtenBytes(call, action);
       if (bytes > 1024) this.#bytes.set(await this.#keyOf(action), bytes);
     }
   }
@@ -39,6 +39,11 @@ export class WriteUnits {
     const names = await this.#keyNames(table);
     return JSON.stringify([table, ...names.map((name) => item[name])]);
   }
+}
+
+/** A single update is taken to store all its values. */
+function writtenBytes({ name, body }: Call, { item }: Action): number {
+  return itemBytes({ ...item, ...(name === 'UpdateItem' && (body['ExpressionAttributeValues'] as Item)) });
 }
 
 /** DynamoDB's size of an item: names and values; a number costs a byte for two digits, and one. */
