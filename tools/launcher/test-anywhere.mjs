@@ -19,7 +19,8 @@ const env = {
   LANG: 'tr_TR.UTF-8',
   LC_ALL: 'tr_TR.UTF-8',
   TZ: 'Pacific/Chatham',
-  TIDEMARK_SHARED_DATA: path.resolve(root, process.env.TIDEMARK_SHARED_DATA ?? '../shared/data'),
+  // A new user has no sample data.
+  TIDEMARK_REQUIRE_DATA: '',
 };
 /** The services refuse the variables of tests. */
 const userEnv = Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('TIDEMARK_')));

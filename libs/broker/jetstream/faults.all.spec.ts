@@ -25,7 +25,7 @@ const RETRY_DELAY_MS = 250;
 const SHORT_TIMEOUT_MS = 500;
 
 let spec: SpecBroker;
-afterEach(() => spec.end());
+afterEach(() => spec?.end());
 
 function streamOf({ prefix }: SpecBroker): string {
   return `${prefix}_INGEST_${TENANT}`;

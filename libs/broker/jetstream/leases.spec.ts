@@ -8,7 +8,7 @@ const natsTest = serverTests('nats');
 const TTL_MS = 500;
 
 let spec: SpecBroker;
-afterEach(() => spec.end());
+afterEach(() => spec?.end());
 
 natsTest(
   'BRK-5: a process that starts after the holder died waits one full ttl before it gets the lease',

@@ -5,7 +5,7 @@ import { cutProxy } from '../testing/jetstream/proxy.ts';
 const natsTest = serverTests('nats');
 
 let spec: SpecBroker;
-afterEach(() => spec.end());
+afterEach(() => spec?.end());
 
 natsTest(
   'OPS-4: notifications that a server does not accept are dropped beyond a limit, and later ones arrive',
