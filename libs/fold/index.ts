@@ -1,14 +1,11 @@
 export { Subscriptions, type SubscriptionsOptions } from './changes/subscriptions.ts';
 export { readDocumentPart } from './read/document-parts.ts';
 export {
-  buildText,
-  countsText,
   type Found,
   deletedLamportOf,
   deletedMember,
   findDocument,
   findDocuments,
-  holesText,
   listKinds,
   readDocument,
   readWatermark,
@@ -31,4 +28,3 @@ export type { Membership } from './worker/team.ts';
 export type { TotalsNotices } from './totals/notices.ts';
 export { repairView, wrongDocuments } from './operator/verify-view.ts';
 export type { ViewDifference } from './operator/view-difference.ts';
-export type { StreamStatus, Summary } from './operator/summary.ts';

@@ -1,4 +1,5 @@
 import { isTenantId, writtenIdField } from '@tidemark/tables';
+import type { ListedTable } from '@tidemark/wire/responses';
 import { type IngestAnswer, refuse } from './answer.ts';
 import type { BodyFormat } from './decode.ts';
 import { type Permit, type Sender, permitOf } from './permission.ts';
@@ -143,11 +144,10 @@ function tableText(table: TableSettings): string {
   return `${JSON.stringify(describe(table)).slice(0, -1)}${written.join('')}}`;
 }
 
-const describe = ({ name, idField, requireId, retentionMs, ordered, schema, sender }: TableSettings) => ({
+const describe = ({ name, idField, requireId, retentionMs, ordered, schema, sender }: TableSettings): ListedTable => ({
   name,
   id_field: writtenIdField(idField),
   require_id: requireId,
-  /** Null means that ids are remembered forever. */
   retention_secs: retentionMs === 0 ? null : retentionMs / 1000,
   ordered,
   schema_hash: schema?.hash ?? null,

@@ -1,6 +1,7 @@
 import { type Clock, Fault, PRESENCE_BODY_BYTES_MAX } from '@tidemark/kernel';
 import type { PresenceBoard } from '@tidemark/op-store';
 import { announcementProblem, decodeAnnouncement } from '@tidemark/wire';
+import type { Machines } from '@tidemark/wire/responses';
 
 /** A machine is forgotten when it was silent for so long: 30 days. */
 export const PRESENCE_RETENTION_SECS = 2_592_000n;
@@ -30,16 +31,15 @@ export class PresenceService {
     await this.#board.announce(stream, announcement, now, now - PRESENCE_RETENTION_SECS);
   }
 
-  /** JSON text: `{"machines":[...],"truncated":bool}`, most recent first. */
-  async list(stream: string): Promise<string> {
+  /** The most recent first. */
+  async list(stream: string): Promise<Machines> {
     const now = this.#nowSecs();
     const { machines, truncated } = await this.#board.machines(stream, now - PRESENCE_RETENTION_SECS, MACHINES_MAX);
-    const rows = machines.map((machine) => {
-      const ageSecs = now > machine.lastSeenSecs ? now - machine.lastSeenSecs : 0n;
-      const names = `"machine_id":${JSON.stringify(machine.machineId)},"name":${JSON.stringify(machine.name)}`;
-      return `{${names},"last_seen":${machine.lastSeenSecs},"age_secs":${ageSecs},"interval_secs":${machine.intervalSecs}}`;
+    const rows = machines.map(({ machineId, name, lastSeenSecs, intervalSecs }) => {
+      const age_secs = now > lastSeenSecs ? now - lastSeenSecs : 0n;
+      return { machine_id: machineId, name, last_seen: lastSeenSecs, age_secs, interval_secs: intervalSecs };
     });
-    return `{"machines":[${rows.join(',')}],"truncated":${truncated}}`;
+    return { machines: rows, truncated };
   }
 
   /** Forgets all machines of the stream. One that is still running announces itself again. */

@@ -1,35 +1,7 @@
-/** Requests and responses of the routes of consumers. Faults: 'malformed' (400) or 'invalid' (422). */
+/** Requests of the routes of consumers. Faults: 'malformed' (400) or 'invalid' (422). */
 import { Fault } from '@tidemark/kernel';
 import { type Fields, readFields, requiredField, textField } from './fields.ts';
 import { I64_MAX, parseInt64 } from './op.ts';
-
-/** What operators see of a consumer. It never holds the token of the lease. */
-export interface ConsumerStatus {
-  readonly stream: string;
-  readonly name: string;
-  readonly kind: 'consumer' | 'webhook';
-  readonly owner: string | null;
-  readonly cursor: bigint;
-  readonly head: bigint;
-  /** Seqs from the cursor to the head, without erased ones and the jumps of restores. */
-  readonly lag: bigint;
-  /** When it was created, or its cursor last changed. */
-  readonly movedAtMs: number;
-  /** Null if no lease is running. */
-  readonly holder: { readonly worker: string; readonly untilMs: number } | null;
-  readonly failure: { readonly atMs: number; readonly reason: string; readonly attempts: number } | null;
-  readonly parked: readonly ParkedStatus[];
-}
-
-/** The ops above `after`, up to `last`. The routes name the batch by `last`. */
-export interface ParkedStatus {
-  readonly after: bigint;
-  readonly last: bigint;
-  readonly id: string;
-  readonly status: number;
-  readonly atMs: number;
-  readonly wantsRetry: boolean;
-}
 
 export interface NewConsumer {
   readonly from: bigint | 'head';
@@ -100,21 +72,4 @@ function wholeField(fields: Fields, name: string, min: bigint, max: bigint, othe
   const value = parseInt64(requiredField(fields, name));
   if (value !== null && value >= min && value <= max) return value;
   throw new Fault('invalid', `${name}: must be ${other}a whole number from ${min} to ${max}`);
-}
-
-export function encodeConsumer(status: ConsumerStatus): string {
-  const { stream, name, kind, owner, cursor, head, lag, holder, failure } = status;
-  const names = JSON.stringify({ stream, name, kind, owner });
-  const state = JSON.stringify({
-    moved_at: new Date(status.movedAtMs),
-    holder: holder && { worker: holder.worker, until: new Date(holder.untilMs) },
-    failure: failure && { at: new Date(failure.atMs), reason: failure.reason, attempts: failure.attempts },
-  });
-  const seqs = `"cursor":${cursor},"head":${head},"lag":${lag}`;
-  return `${names.slice(0, -1)},${seqs},${state.slice(1, -1)},"parked":[${status.parked.map(encodeParked)}]}`;
-}
-
-function encodeParked({ after, last, id, status, atMs, wantsRetry }: ParkedStatus): string {
-  const rest = JSON.stringify({ id, status, at: new Date(atMs), retry: wantsRetry });
-  return `{"after":${after},"last":${last},${rest.slice(1)}`;
 }

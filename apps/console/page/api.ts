@@ -1,8 +1,12 @@
+import type { Parsed } from '@tidemark/wire/responses';
 import { parseJson } from './text.ts';
 
 export const SERVICES = ['ingest', 'relay', 'fold-worker'] as const;
 export type Service = (typeof SERVICES)[number];
 export type Query = Readonly<Record<string, string | number | bigint | null | undefined>>;
+
+/** A response of libs/wire, as the page has parsed it. */
+export type Read<T> = Parsed<T, bigint, bigint>;
 
 /** A call that failed. `status` is 0 if there was no response, and `outcome` is the value of Tidemark-Outcome. */
 export class Refusal extends Error {
@@ -33,7 +37,7 @@ export function withQuery(place: string, query: Query): string {
 export const get = <Body>(service: Service, place: string, query: Query = {}) =>
   call<Body>('GET', service, withQuery(place, query));
 
-export const call = async <Body>(method: string, service: Service, place: string): Promise<Body> =>
+export const call = async <Body>(method: string, service: Service, place: string): Promise<Read<Body>> =>
   (await exchange<Body>(method, service, place)).body;
 
 /**
@@ -45,7 +49,7 @@ export async function exchange<Body>(
   service: Service,
   place: string,
   sent: { readonly tenant?: string; readonly body?: string } = {},
-): Promise<{ body: Body; warning: string | null }> {
+): Promise<{ body: Read<Body>; warning: string | null }> {
   const token = sessionStorage.getItem(TOKEN_KEY);
   const headers = { 'tidemark-console': '1', ...(token && { authorization: `Bearer ${token}` }) };
   const lost = (): never => {
@@ -57,7 +61,7 @@ export async function exchange<Body>(
   const text = await response.text().catch(lost);
   const body = parseJson(text) as { error?: string; status?: string; checks?: object } | undefined;
   if (response.ok && (body !== undefined || response.status === 204))
-    return { body: body as Body, warning: response.headers.get('tidemark-warning') };
+    return { body: body as Read<Body>, warning: response.headers.get('tidemark-warning') };
   if (response.status === 401 && place !== '/v1/caller') dispatchEvent(new Event('unauthenticated'));
   const failed = Object.entries(body?.checks ?? {}).filter(([, result]) => result !== 'ok');
   const message =
@@ -85,15 +89,15 @@ export function list<Item>(
   service: Service,
   place: string,
   member: string,
-  key: keyof Item,
+  key: keyof Read<Item>,
   query: Query = {},
-): List<Item> {
+): List<Read<Item>> {
   return {
     key: (item) => String(item[key]),
     async page(after, limit) {
       const asked = withQuery(place, { ...query, after, limit });
       const { body, warning } = await exchange<Record<string, unknown>>('GET', service, asked);
-      return { items: body[member] as Item[], next: body.next === null ? null : String(body.next), warning };
+      return { items: body[member] as Read<Item>[], next: body.next === null ? null : String(body.next), warning };
     },
   };
 }

@@ -1,34 +1,17 @@
 import { useContext } from 'preact/hooks';
-import { call, exchange, list, type Page, path, whole } from './api.ts';
+import type { ConsumerStatus, ParkedBatch } from '@tidemark/wire/responses';
+import { call, exchange, list, type Page, path, whole, type Read } from './api.ts';
 import { topicOf } from './names.ts';
 import { ChangeButton } from './parked.tsx';
 import { type Change, here, paced, route, Session, useLoad, useRight } from './state.ts';
 import { count, counted } from './text.ts';
 import { Badge, Card, type Column, Heading, Link, Loaded, Table, Text, Time } from './widgets.tsx';
 
-interface Consumer {
-  readonly stream: string;
-  readonly name: string;
-  readonly kind: 'consumer' | 'webhook';
-  readonly cursor: bigint;
-  readonly lag: bigint;
-  readonly moved_at: string;
-  readonly holder: { readonly worker: string } | null;
-  readonly failure: { readonly at: string; readonly reason: string; readonly attempts: bigint } | null;
-  readonly parked: readonly Batch[];
-}
+type Consumer = Read<ConsumerStatus>;
 
-interface Batch {
-  readonly after: bigint;
-  readonly last: bigint;
-  readonly status: bigint;
-  readonly at: string;
-  readonly retry: boolean;
-}
+type Parked = Read<ParkedBatch> & { readonly of: Consumer };
 
-type Parked = Batch & { readonly of: Consumer };
-
-const CONSUMERS = list<Consumer>('relay', '/v1/consumers', 'consumers', 'name');
+const CONSUMERS = list<ConsumerStatus>('relay', '/v1/consumers', 'consumers', 'name');
 
 const placeOf = ({ stream, name }: Consumer): string => path`/v1/streams/${stream}/consumers/${name}`;
 const useAdmin = ({ stream }: Consumer): boolean => useRight('admin', topicOf(stream)?.tenant ?? null, stream);

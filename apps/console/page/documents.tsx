@@ -1,4 +1,5 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { Kinds } from '@tidemark/wire/responses';
 import { type Found, type List, type Refusal, exchange, get, path, search } from './api.ts';
 import { type Member, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
 import { type Document, documentsOf, stampOf, useDocuments } from './folded.ts';
@@ -18,7 +19,7 @@ type Matches = ((document: Document) => boolean) | null;
 export function Documents({ stream, chosen }: { stream: string; chosen: string | undefined }) {
   const listed = useChanging(
     () => stampOf(stream),
-    () => get<{ kinds: string[] }>('fold-worker', path`/v1/streams/${stream}/documents`),
+    () => get<Kinds>('fold-worker', path`/v1/streams/${stream}/documents`),
   );
   const kinds = listed.value?.kinds ?? [];
   const placeOf = (kind: string) => path`#/streams/${stream}/documents/${kind}`;

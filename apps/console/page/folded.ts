@@ -1,11 +1,8 @@
+import type { FoldedDocument, Watermark } from '@tidemark/wire/responses';
 import { type Found, type List, get, list, path } from './api.ts';
 import { type Loading, paced, useChanging } from './state.ts';
 
-export interface Document {
-  readonly id: string;
-  readonly fields: object;
-  readonly versions: Record<string, { lamport: bigint; site: bigint; seq: bigint }>;
-}
+export type Document = FoldedDocument;
 
 export const documentsOf = (stream: string, kind: string, where: string | null = null): List<Document> =>
   list<Document>('fold-worker', path`/v1/streams/${stream}/documents/${kind}`, 'documents', 'id', { where });
@@ -16,10 +13,9 @@ const AGE_MS_MAX = 15_000;
  * Changes with the watermark, and after a while anyway: a retried op or a changed table does not move the watermark.
  */
 export async function stampOf(stream: string): Promise<string> {
-  type Mark = { epoch: bigint; folded_through: bigint; ahead: { to: bigint }[] };
-  const mark = await get<Mark>('fold-worker', path`/v1/streams/${stream}/watermark`);
+  const mark = await get<Watermark>('fold-worker', path`/v1/streams/${stream}/watermark`);
   const age = Math.floor(performance.now() / AGE_MS_MAX);
-  return [age, mark.epoch, mark.folded_through, ...mark.ahead.map(({ to }) => to)].join();
+  return [age, mark.epoch, mark.folded_through, ...mark.ahead.map(([, to]) => to)].join();
 }
 
 /** Reads documents, and again after more of their stream has been folded. */

@@ -1,6 +1,7 @@
 import type { ComponentChildren as Children } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
-import { get, path } from './api.ts';
+import type { ParkedOps, Watermark } from '@tidemark/wire/responses';
+import { get, path, type Read } from './api.ts';
 import { progressOf } from './log.ts';
 import { topicOf } from './names.ts';
 import { useLoad, useRight } from './state.ts';
@@ -9,19 +10,12 @@ import type { Progress } from './summary.ts';
 import { count, counted } from './text.ts';
 import { Card, Facts, Loaded, Text } from './widgets.tsx';
 
-interface Watermark extends Omit<Progress, 'head' | 'lag_ops'> {
-  readonly epoch: bigint;
-  readonly not_folded?: Record<string, bigint>;
-}
-
-type Parked = { readonly parked: readonly unknown[]; readonly next: bigint | null };
-
 /** Puts the progress of the fold below the data of a stream, or above it while the documents lack something. */
 export function WithHealth({ stream, children }: { stream: string; children: Children }) {
   const mayObserve = useRight('observe', topicOf(stream)?.tenant ?? null, stream);
-  const progress = useLoad(() => progressOf<Watermark>(stream), stream);
+  const progress = useLoad(() => progressOf(stream), stream);
   const parked = useLoad(
-    async () => (mayObserve ? get<Parked>('fold-worker', path`/v1/streams/${stream}/parked`, { limit: 100 }) : null),
+    async () => (mayObserve ? get<ParkedOps>('fold-worker', path`/v1/streams/${stream}/parked`, { limit: 100 }) : null),
     stream,
     5000,
   );
@@ -61,7 +55,11 @@ function useIsStalled(progress: Progress | undefined): boolean {
   return useMemo(() => behindAt !== null && performance.now() - first.current.ms > STALLED_MS, [progress]);
 }
 
-function problemsOf(stream: string, mark: Watermark | undefined, parked: Parked | null | undefined): Children[] {
+function problemsOf(
+  stream: string,
+  mark: Read<Watermark> | undefined,
+  parked: Read<ParkedOps> | null | undefined,
+): Children[] {
   const problems: Children[] = [];
   if (parked?.parked.length)
     problems.push(
@@ -83,7 +81,7 @@ function problemsOf(stream: string, mark: Watermark | undefined, parked: Parked 
   return problems;
 }
 
-function Summary(progress: Progress & Watermark) {
+function Summary(progress: Progress & Read<Watermark>) {
   const { folded_through: watermark, head, lag_ops: lag, holes, epoch, build } = progress;
   const ranges = holes.map(({ from, to }) => (from === to ? from : `${from}–${to}`));
   return (

@@ -1,32 +1,30 @@
-import { type List, Refusal, get, path } from './api.ts';
+import type { Lag, PulledOp, PulledOps, StreamEnds, Watermark } from '@tidemark/wire/responses';
+import { type List, Refusal, get, path, type Read } from './api.ts';
 
 export interface Op {
   readonly seq: bigint;
   /** The op as the relay returned it. */
-  readonly op: Readonly<
-    Record<'op_id' | 'op_type' | 'target_kind' | 'target_id' | 'field' | 'author' | 'wall_clock', string>
-  > & { readonly value?: string | null };
+  readonly op: PulledOp;
 }
 
 /** Seqs jump at a restore, to the microseconds since 1970. No stream gets this far by counting. */
 export const isAfterRestore = (seq: bigint): boolean => seq >= 10n ** 15n;
 
 /** The log has the ops above `floor`, up to `head`. */
-export type Ends = { readonly head: bigint; readonly floor: bigint };
+export type Ends = Pick<StreamEnds, 'head' | 'floor'>;
 
-export const endsOf = (stream: string): Promise<Ends> => get<Ends>('relay', path`/v1/streams/${stream}/head`);
+export const endsOf = (stream: string): Promise<Ends> => get<StreamEnds>('relay', path`/v1/streams/${stream}/head`);
 
 /** Changes when ops are appended or removed. */
 export const headOf = (stream: string): Promise<string> => endsOf(stream).then(({ head, floor }) => `${head} ${floor}`);
 
 /** `jumps` lists the seqs that restores have skipped, in ascending order. */
-const lagOf = (stream: string) =>
-  get<{ lag_ops: bigint; jumps: [bigint, bigint][] }>('fold-worker', path`/v1/streams/${stream}/lag`);
+const lagOf = (stream: string) => get<Lag>('fold-worker', path`/v1/streams/${stream}/lag`);
 
 /** The watermark of a stream, with its head and lag. */
-export async function progressOf<Mark>(stream: string): Promise<Mark & { head: bigint; lag_ops: bigint }> {
+export async function progressOf(stream: string): Promise<Read<Watermark> & { head: bigint; lag_ops: bigint }> {
   // In this order only a restore puts the watermark above the head.
-  const mark = await get<Mark>('fold-worker', path`/v1/streams/${stream}/watermark`);
+  const mark = await get<Watermark>('fold-worker', path`/v1/streams/${stream}/watermark`);
   const [{ head }, { lag_ops }] = await Promise.all([endsOf(stream), lagOf(stream)]);
   return { ...mark, head, lag_ops };
 }
@@ -38,7 +36,7 @@ export async function progressOf<Mark>(stream: string): Promise<Mark & { head: b
 export async function opsBetween(stream: string, since: bigint, last: bigint): Promise<Op[]> {
   const found: Op[] = [];
   for (let limit = last - since; since < last;) {
-    const { ops, next } = await get<{ ops: Op['op'][]; next: bigint }>('relay', path`/streams/${stream}/ops`, {
+    const { ops, next } = await get<PulledOps>('relay', path`/streams/${stream}/ops`, {
       since,
       limit,
     });

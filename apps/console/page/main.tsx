@@ -1,11 +1,12 @@
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
+import type { Identity, Leases } from '@tidemark/wire/responses';
 import { type Refusal, TOKEN_KEY, get } from './api.ts';
 import { Consumers } from './consumers.tsx';
 import { Overview } from './overview.tsx';
 import { Confirmation, DeadLettersView, ParkedView } from './parked.tsx';
 import { Queues, Shards } from './queues.tsx';
-import { type Caller, type Change, Session, route, useLoad, useRight } from './state.ts';
+import { type Change, Session, route, useLoad, useRight } from './state.ts';
 import { Stream } from './stream.tsx';
 import { Streams } from './streams.tsx';
 import { OneTable, Tables } from './tables.tsx';
@@ -37,10 +38,10 @@ function App() {
 }
 
 /** Any service can tell, so the console opens while others are down. */
-function whoAmI(): Promise<Caller> {
+function whoAmI(): Promise<Identity> {
   const orAsk = (service: 'fold-worker' | 'ingest') => (error: Refusal) =>
-    error.status === 401 ? Promise.reject(error) : get<Caller>(service, '/v1/caller');
-  return get<Caller>('relay', '/v1/caller').catch(orAsk('fold-worker')).catch(orAsk('ingest'));
+    error.status === 401 ? Promise.reject(error) : get<Identity>(service, '/v1/caller');
+  return get<Identity>('relay', '/v1/caller').catch(orAsk('fold-worker')).catch(orAsk('ingest'));
 }
 
 /** How often an event of the window has happened. */
@@ -97,7 +98,7 @@ const SignIn = () => (
 
 const focusContent = () => document.querySelector('main')?.focus({ preventScroll: true });
 
-function Console({ caller }: { caller: Caller }) {
+function Console({ caller }: { caller: Identity }) {
   const [isLive, setLive] = useState(true);
   const [change, confirm] = useState<Change | null>(null);
   const [revision, moves] = [useEvents('refresh'), useEvents('hashchange')];
@@ -157,7 +158,7 @@ function Console({ caller }: { caller: Caller }) {
 
 function Menu({ current }: { current: string | undefined }) {
   const mayObserve = useRight('observe');
-  const feed = useLoad(async () => mayObserve && get<{ sharded: boolean }>('fold-worker', '/v1/fold/leases'), '', null);
+  const feed = useLoad(async () => mayObserve && get<Leases>('fold-worker', '/v1/fold/leases'), '', null);
   const hasShards = feed.value && feed.value.sharded;
   return (
     <nav class="tabs" aria-label="Views">

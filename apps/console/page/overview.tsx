@@ -1,20 +1,16 @@
 import type { ComponentChildren as Children } from 'preact';
+import type { Ready, Stats, StreamHead, WorkerStatus } from '@tidemark/wire/responses';
 import { type Page, SERVICES, type Service, get, list, path, whole } from './api.ts';
 import { Chart, type Point } from './chart.tsx';
 import { isAfterRestore } from './log.ts';
 import { QUEUES } from './queues.tsx';
 import { RejectsNotice } from './rejects.tsx';
-import { type Replica, type Stats, rateOf, totalOf, withAnswer } from './replicas.ts';
+import { type Replica, rateOf, totalOf, withAnswer } from './replicas.ts';
 import { type Loading, paced, useLoad } from './state.ts';
 import { STREAM_COLUMNS, StripLegend } from './streams.tsx';
 import { PARKED_COUNT_MAX, type Summary, summaryOfAll } from './summary.ts';
 import { bytes, count, duration, percent, rate, sum } from './text.ts';
 import { Badge, Card, Facts, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
-
-interface FoldStatus {
-  readonly feed_fault: string | null;
-  readonly stuck: readonly { stream: string; message: string }[];
-}
 
 const SLOW_MS = 10_000;
 const HISTORY_SECS = 300;
@@ -41,7 +37,7 @@ function useService(name: Service) {
   });
   // This is loaded rarely, but at once when the service stops or starts responding.
   const isAway = `${error !== undefined}`;
-  const ready = useLoad(() => get<{ warnings?: string[]; checks?: object }>(name, '/readyz'), isAway, SLOW_MS);
+  const ready = useLoad(() => get<Ready>(name, '/readyz'), isAway, SLOW_MS);
   const failed = Object.entries(ready.value?.checks ?? {}).filter(([, result]) => result !== 'ok');
   return {
     name,
@@ -63,7 +59,7 @@ type Log = Pick<Summary, 'streams' | 'heads' | 'next'> & { readonly at?: string 
  * once.
  */
 async function askRelay(): Promise<Log> {
-  const streams = list<{ stream: string; head: bigint }>('relay', '/v1/streams', 'streams', 'stream');
+  const streams = list<StreamHead>('relay', '/v1/streams', 'streams', 'stream');
   const { items, next } = await streams.page(null, 10_000);
   const at = new Date().toLocaleTimeString('en-GB');
   return { streams: BigInt(items.length), heads: sum(items, ({ head }) => head), next, at };
@@ -81,7 +77,7 @@ function useSystem() {
     queues: useLoad(() => whole(QUEUES)),
     summary,
     log,
-    status: useLoad(() => get<FoldStatus>('fold-worker', '/v1/fold')),
+    status: useLoad(() => get<WorkerStatus>('fold-worker', '/v1/fold')),
   };
 }
 

@@ -1,6 +1,7 @@
 import type { ComponentChildren as Children } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
-import { type List, Refusal, call, get, list, path, whole, withQuery } from './api.ts';
+import type { DeadLetter, ParkedCount, ParkedOp, Replayed, Retried } from '@tidemark/wire/responses';
+import { type List, Refusal, call, get, list, path, whole, withQuery, type Read } from './api.ts';
 import { Json } from './json.tsx';
 import { topicOf } from './names.ts';
 import { QUEUES } from './queues.tsx';
@@ -9,14 +10,9 @@ import { parkedText } from './summary.ts';
 import { bytes, count } from './text.ts';
 import { Badge, Card, type Column, Go, Heading, Link, Listing, Loaded, Text, Time } from './widgets.tsx';
 
-interface Parked {
-  readonly reason: string;
-  readonly parked_at: string;
-}
-type ParkedOp = Parked & { readonly seq: bigint; readonly attempts: bigint };
-type DeadLetter = Parked & { readonly id: bigint; readonly table: string; readonly bytes: bigint };
+type Parked = Pick<ParkedOp | DeadLetter, 'reason' | 'parked_at'>;
 
-const PARKED_STREAMS = list<{ stream: string; parked: bigint }>('fold-worker', '/v1/fold/parked', 'streams', 'stream');
+const PARKED_STREAMS = list<ParkedCount>('fold-worker', '/v1/fold/parked', 'streams', 'stream');
 
 export const ParkedView = () => (
   <>
@@ -112,10 +108,10 @@ const WHY: Column<Parked>[] = [
 
 export function ParkedOps({ stream }: { stream: string }) {
   const place = path`/v1/streams/${stream}/parked`;
-  const changes = ({ seq }: ParkedOp): Change[] => {
+  const changes = ({ seq }: Read<ParkedOp>): Change[] => {
     const what = `op ${seq} of ${stream}`;
     const retry = async () => {
-      const { reason } = await call<{ reason: string | null }>('POST', 'fold-worker', `${place}/${seq}/retry`);
+      const { reason } = await call<Retried>('POST', 'fold-worker', `${place}/${seq}/retry`);
       if (reason !== null) throw new Refusal(reason, 200, 'parked');
       return `Op ${seq} is folded.`;
     };
@@ -130,7 +126,7 @@ export function ParkedOps({ stream }: { stream: string }) {
       },
     ];
   };
-  const columns: Column<ParkedOp>[] = [
+  const columns: Column<Read<ParkedOp>>[] = [
     ['Seq', ({ seq }) => <Link to={path`#/streams/${stream}/ops/${seq}`} text={`${seq}`} />, 'short'],
     ['Attempts', ({ attempts }) => count(attempts), 'short'],
     ...WHY,
@@ -151,14 +147,14 @@ export function ParkedOps({ stream }: { stream: string }) {
 function DeadLetters({ tenant }: { tenant: string }) {
   const place = path`/v1/dead-letters/${tenant}`;
   const isAdmin = useRight('admin', tenant);
-  const changes = ({ id }: DeadLetter): Change[] => {
+  const changes = ({ id }: Read<DeadLetter>): Change[] => {
     const what = `dead letter ${id} of tenant ${tenant}`;
     const gone = (result: string) => {
       if (route().parts[2] === `${id}`) location.replace(path`#/dead-letters/${tenant}`);
       return `Dead letter ${id} is ${result}.`;
     };
     const retry = async () => {
-      const { stream, seq } = await call<{ stream: string; seq: bigint }>('POST', 'relay', `${place}/${id}/replay`);
+      const { stream, seq } = await call<Replayed>('POST', 'relay', `${place}/${id}/replay`);
       return gone(`now op ${seq} of ${stream}`);
     };
     const drop = () => call('DELETE', 'relay', `${place}/${id}`).then(() => gone('dropped'));
@@ -177,7 +173,7 @@ function DeadLetters({ tenant }: { tenant: string }) {
       },
     ];
   };
-  const columns: Column<DeadLetter>[] = [
+  const columns: Column<Read<DeadLetter>>[] = [
     [
       'Id',
       ({ id }) => (isAdmin ? <Link to={path`#/dead-letters/${tenant}/${id}`} text={`${id}`} /> : `${id}`),

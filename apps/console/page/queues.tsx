@@ -1,15 +1,12 @@
-import { type List, type Refusal, get, list, path } from './api.ts';
+import type { Lease, Leases, Queue } from '@tidemark/wire/responses';
+import { type List, type Refusal, get, list, path, type Read } from './api.ts';
 import { useLoad } from './state.ts';
 import { bytes, count, counted, duration } from './text.ts';
 import { Badge, Card, type Column, Heading, Link, Listing, Loaded, Search, Table, Text } from './widgets.tsx';
 
-type Queue = { readonly tenant: string } & Readonly<
-  Record<'messages' | 'bytes' | 'bytes_max' | 'oldest_ms' | 'dead_letters' | 'lease_term', bigint>
->;
-
 const LISTED = list<Queue>('relay', '/v1/queues', 'queues', 'tenant');
 
-export const QUEUES: List<Queue> = {
+export const QUEUES: List<Read<Queue>> = {
   key: LISTED.key,
   page: (after, limit) =>
     LISTED.page(after, limit).catch((error: Refusal) => {
@@ -19,7 +16,7 @@ export const QUEUES: List<Queue> = {
     }),
 };
 
-const QUEUE_COLUMNS: Column<Queue>[] = [
+const QUEUE_COLUMNS: Column<Read<Queue>>[] = [
   ['Tenant', ({ tenant }) => <Text of={tenant} />],
   ['Budget', (queue) => <Budget {...queue} />, 'wide'],
   ['Waiting', ({ messages }) => count(messages), 'number'],
@@ -38,7 +35,7 @@ const QUEUE_COLUMNS: Column<Queue>[] = [
   ],
 ];
 
-function Budget({ bytes: used, bytes_max: max }: Queue) {
+function Budget({ bytes: used, bytes_max: max }: Read<Queue>) {
   const share = used >= max ? 100n : (100n * used) / max;
   return (
     <div class="budget">
@@ -64,15 +61,7 @@ export const Queues = () => (
   </>
 );
 
-interface Lease {
-  readonly kind: 'shard' | 'segment';
-  readonly name: string;
-  readonly owner: string | null;
-  readonly epoch: bigint;
-  readonly checkpoint: string | null;
-}
-
-const LEASE_COLUMNS: Column<Lease>[] = [
+const LEASE_COLUMNS: Column<Read<Lease>>[] = [
   [
     'Name',
     ({ name }) => (
@@ -96,8 +85,8 @@ const LEASE_COLUMNS: Column<Lease>[] = [
 ];
 
 export function Shards() {
-  const feed = useLoad(() => get<{ sharded: boolean; leases: Lease[] }>('fold-worker', '/v1/fold/leases'), '', 5000);
-  const of = (kind: Lease['kind']) => feed.value?.leases.filter((lease) => lease.kind === kind) ?? [];
+  const feed = useLoad(() => get<Leases>('fold-worker', '/v1/fold/leases'), '', 5000);
+  const of = (kind: Read<Lease>['kind']) => feed.value?.leases.filter((lease) => lease.kind === kind) ?? [];
   const workers = new Set(of('shard').flatMap(({ owner }) => owner ?? [])).size;
   return (
     <>

@@ -1,15 +1,10 @@
-/** The answer of `/v1/stats`. */
-export interface Stats {
-  readonly instance: string;
-  readonly host: string;
-  readonly uptime_ms: bigint;
-  readonly counters: Readonly<Record<string, bigint>>;
-}
+import type { Stats } from '@tidemark/wire/responses';
+import type { Read } from './api.ts';
 
 /** The last two answers of one process, and how many answers have come from others since. */
 export interface Replica {
-  readonly last: Stats;
-  readonly before: Stats | undefined;
+  readonly last: Read<Stats>;
+  readonly before: Read<Stats> | undefined;
   readonly missed: number;
 }
 
@@ -23,9 +18,9 @@ const MISSES_PER_REPLICA = 7;
  * The known replicas after one more answer. Forgets one that no longer answers, or that a newer process on its host has
  * replaced.
  */
-export function withAnswer(replicas: readonly Replica[], stats: Stats): Replica[] {
+export function withAnswer(replicas: readonly Replica[], stats: Read<Stats>): Replica[] {
   const before = replicas.find(({ last }) => last.instance === stats.instance)?.last;
-  const isReplaced = (last: Stats) =>
+  const isReplaced = (last: Read<Stats>) =>
     before === undefined && last.host === stats.host && stats.uptime_ms < last.uptime_ms;
   const others = replicas
     .filter(({ last, missed }) => last !== before && !isReplaced(last) && missed < MISSES_PER_REPLICA * replicas.length)

@@ -1,12 +1,7 @@
 import { createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
+import type { Identity } from '@tidemark/wire/responses';
 import { type Query, type Refusal, withQuery } from './api.ts';
-
-export interface Caller {
-  /** Null if the services have no authentication. */
-  readonly name: string | null;
-  readonly grants: readonly { actions: string[]; tenants: '*' | string[]; streams: '*' | string[] }[];
-}
 
 /** A change that the user must confirm. `run` resolves to what has happened. */
 export interface Change {
@@ -17,7 +12,7 @@ export interface Change {
 }
 
 export const Session = createContext({
-  caller: { name: null, grants: [] } as Caller,
+  caller: { name: null, grants: [] } as Identity,
   isLive: true,
   /** Everything is loaded again when it rises. */
   revision: 0,

@@ -1,5 +1,5 @@
-import { get } from './api.ts';
-import type { Ends } from './log.ts';
+import type { FoldSummary, FoldedStream } from '@tidemark/wire/responses';
+import { get, type Read } from './api.ts';
 import { count } from './text.ts';
 
 const SUMS = ['streams', 'heads', 'watermarks', 'lag_ops', 'holes', 'parked', 'not_folded'] as const;
@@ -7,30 +7,13 @@ const SUMS = ['streams', 'heads', 'watermarks', 'lag_ops', 'holes', 'parked', 'n
 export const PARKED_COUNT_MAX = 1000n;
 const PAGES_MAX = 100;
 
-export interface Progress {
-  readonly head: bigint;
-  readonly folded_through: bigint;
-  readonly lag_ops: bigint;
-  readonly holes: readonly { from: bigint; to: bigint }[];
-  readonly build: { folded_through: bigint } | null;
-}
+export type Progress = Pick<StreamRow, 'head' | 'folded_through' | 'lag_ops' | 'holes' | 'build'>;
 
-export interface StreamRow extends Progress {
-  readonly stream: string;
-  readonly oldest_hole_ms: bigint | null;
-  readonly parked: bigint;
-  readonly not_folded: bigint;
-}
+export type StreamRow = Read<FoldedStream>;
 
 export const parkedText = (parked: bigint): string => `${parked >= PARKED_COUNT_MAX ? '≥ ' : ''}${count(parked)}`;
 
-/** The answer of `/v1/fold/summary`. */
-export interface Summary extends Readonly<Record<(typeof SUMS)[number], bigint>> {
-  readonly parked_most: bigint;
-  readonly foremost: readonly StreamRow[];
-  readonly rejects: readonly (Ends & { stream: string })[];
-  readonly next: string | null;
-}
+export type Summary = Read<FoldSummary>;
 
 /** Summarises all streams. If the result has a `next`, it covers only the first PAGES_MAX pages. */
 export async function summaryOfAll(): Promise<Summary> {

@@ -1,5 +1,6 @@
 import { useContext, useState } from 'preact/hooks';
-import { type Refusal, exchange, path, withQuery } from './api.ts';
+import type { Ingested, ListedTable, TableList } from '@tidemark/wire/responses';
+import { type Refusal, exchange, path, withQuery, type Read } from './api.ts';
 import { valueAt } from './columns.ts';
 import type { TotalRule } from './groups.ts';
 import { WithHealth } from './health.tsx';
@@ -11,21 +12,13 @@ import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.
 import { Total } from './totals.tsx';
 import { Card, type Column, Facts, Go, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
 
-interface TableFile {
-  readonly name: string;
-  readonly id_field: string | string[];
-  readonly retention_secs: bigint | null;
-  readonly schema?: unknown;
-  readonly indexed?: readonly string[];
-  readonly revision?: bigint;
-  readonly totals?: Record<string, TotalRule> | null;
-}
+type TableFile = Read<ListedTable<unknown, TotalRule>>;
 
 const DEFAULT_TENANT = '0';
 const EVERY_MS = 5000;
 
 async function tablesOf(tenant: string): Promise<readonly TableFile[]> {
-  const { body } = await exchange<{ tables: TableFile[] }>('GET', 'ingest', '/v1/tables', { tenant });
+  const { body } = await exchange<TableList<unknown, TotalRule>>('GET', 'ingest', '/v1/tables', { tenant });
   return body.tables;
 }
 
@@ -168,7 +161,7 @@ async function post(tenant: string, table: string, text: string): Promise<Result
     return { tone: 'bad', text: 'Not sent: an event is one JSON object.' };
   try {
     const place = withQuery('/v1/ingest', { table });
-    const { body } = await exchange<{ duplicate?: true }>('POST', 'ingest', place, { tenant, body: text });
+    const { body } = await exchange<Ingested>('POST', 'ingest', place, { tenant, body: text });
     if (body.duplicate) return { tone: 'warn', text: 'Not stored: the table already has an event with this id.' };
     return { tone: 'good', text: 'The event is stored.' };
   } catch (thrown) {

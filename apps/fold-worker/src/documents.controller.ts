@@ -12,7 +12,7 @@ import {
   readWatermark,
 } from '@tidemark/fold';
 import { Fault } from '@tidemark/kernel';
-import { type Answer, faultAnswer, json, once, send } from '@tidemark/service-kit';
+import { type Answer, faultAnswer, json, once, send, serialize } from '@tidemark/service-kit';
 import { type Views, type Where, parseWhere } from '@tidemark/views';
 import { type ReadWait, limitOf } from './query.ts';
 
@@ -41,7 +41,7 @@ export class DocumentsController {
     @Res() reply: FastifyReply,
   ) {
     const late = await this.#wait({ stream, query, request, reply });
-    return send(reply, late ?? json(await readWatermark(this.#views, stream)));
+    return send(reply, late ?? json(serialize(await readWatermark(this.#views, stream))));
   }
 
   @Get('documents')
@@ -52,7 +52,7 @@ export class DocumentsController {
     @Res() reply: FastifyReply,
   ) {
     const late = await this.#wait({ stream, query, request, reply });
-    return send(reply, late ?? json(await listKinds(this.#views, stream)));
+    return send(reply, late ?? json(serialize(await listKinds(this.#views, stream))));
   }
 
   @Get('documents/:kind')

@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type FoldWorker, type OpWaited, waitForOp } from '@tidemark/fold';
 import { type Clock, Fault } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import { type Answer, once, assertStillAllowed, waitMs, whenGone } from '@tidemark/service-kit';
+import { type Answer, once, assertStillAllowed, serialize, waitMs, whenGone } from '@tidemark/service-kit';
 import { parseInt64, parseListLimit } from '@tidemark/wire';
 
 const PAGE_MAX = 1000;
@@ -73,7 +73,7 @@ function late({ reached, mark, seq }: OpWaited): Answer | undefined {
   const foldedThrough = mark?.watermark.foldedThrough ?? 0n;
   return {
     status: 504,
-    body: `{"error":"not folded ${what}","folded_through":${foldedThrough}}`,
+    body: serialize({ error: `not folded ${what}`, folded_through: foldedThrough }),
     headers: { 'tidemark-outcome': 'not-done', 'tidemark-seq': String(seq ?? 0n) },
   };
 }

@@ -1,18 +1,8 @@
 import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Queries } from '@tidemark/fold';
-import {
-  claimAt,
-  identityOf,
-  json,
-  mayDo,
-  once,
-  onlyParameters,
-  requireRight,
-  send,
-  whenGone,
-} from '@tidemark/service-kit';
-import { QUERY_PARAMETERS, parseStreamName } from '@tidemark/wire';
+import { claimAt, identityOf, mayDo, once, onlyParameters, requireRight, send, whenGone } from '@tidemark/service-kit';
+import { QUERY_PARAMETERS, type TotalGapsResponse, parseStreamName } from '@tidemark/wire';
 import { READ_WAIT, answerOf } from './documents.controller.ts';
 import type { ReadWait } from './query.ts';
 
@@ -60,12 +50,8 @@ export class TotalsController {
   }
 
   @Get('fold/totals')
-  async gaps(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
+  async gaps(@Query() query: Record<string, unknown>): Promise<TotalGapsResponse<bigint>> {
     onlyParameters(query, ['after']);
-    const page = await this.#queries.gaps(once(query, 'after') ?? null);
-    return send(
-      reply,
-      json(JSON.stringify(page, (_, value: unknown) => (typeof value === 'bigint' ? Number(value) : value))),
-    );
+    return this.#queries.gaps(once(query, 'after') ?? null);
   }
 }

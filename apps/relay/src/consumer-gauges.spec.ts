@@ -1,10 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { Metrics } from '@tidemark/service-kit';
-import type { ConsumerStatus } from '@tidemark/wire';
+import type { ConsumerStatus } from '@tidemark/wire/responses';
 import { watchConsumers } from './consumer-gauges.ts';
 
-const BATCH = { after: 0n, last: 1n, id: 'id', status: 422, atMs: 0, wantsRetry: false };
+const BATCH = { after: 0n, last: 1n, id: 'id', status: 422, at: '', retry: false };
 
 function watch() {
   const [clock, metrics] = [new ManualTime(), new Metrics('relay')];
@@ -18,7 +18,14 @@ function watch() {
   watchConsumers({ list }, { metrics, clock, log: { warn: () => void world.warnings++ } });
   const idle = { stream: 's', kind: 'consumer', owner: null, cursor: 7n, head: 7n, lag: 0n, holder: null } as const;
   const add = (name: string, more: Partial<ConsumerStatus> = {}) =>
-    world.all.push({ ...idle, name, movedAtMs: clock.now(), failure: null, parked: [], ...more });
+    world.all.push({
+      ...idle,
+      name,
+      moved_at: new Date(clock.now()).toISOString(),
+      failure: null,
+      parked: [],
+      ...more,
+    });
   /** The lines of the second of two reads, since the first starts the survey. */
   const lines = async (): Promise<string[]> => {
     await metrics.registry.metrics();
@@ -31,9 +38,9 @@ function watch() {
 
 test('the gauges show each consumer, count time only with lag, and lose one that is removed', async () => {
   const { clock, world, add, lines } = watch();
-  const failure = { atMs: 0, reason: 'no', attempts: 3 };
+  const failure = { at: '', reason: 'no', attempts: 3 };
   add('idle');
-  add('crm', { kind: 'webhook', lag: 2n, failure, parked: [BATCH], holder: { worker: 'w', untilMs: 1 } });
+  add('crm', { kind: 'webhook', lag: 2n, failure, parked: [BATCH], holder: { worker: 'w', until: '' } });
   clock.advance(60_000);
   expect(await lines()).toEqual(
     expect.arrayContaining([

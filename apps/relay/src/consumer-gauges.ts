@@ -2,7 +2,7 @@ import { asFault, type Clock, type Logger } from '@tidemark/kernel';
 import { CONSUMER_PAGE_MAX } from '@tidemark/op-store';
 import type { Consumers } from '@tidemark/relay';
 import type { Metrics } from '@tidemark/service-kit';
-import type { ConsumerStatus } from '@tidemark/wire';
+import type { ConsumerStatus } from '@tidemark/wire/responses';
 
 /** For each alert, this many of the worst affected consumers get series of their own. */
 const SHOWN_MAX = 100;
@@ -138,7 +138,7 @@ function gaugesOfEach(metrics: Metrics): Shown[] {
 }
 
 function seenAt(consumer: ConsumerStatus, nowMs: number): Seen {
-  return { ...consumer, stalledMs: consumer.lag > 0n ? Math.max(0, nowMs - consumer.movedAtMs) : 0 };
+  return { ...consumer, stalledMs: consumer.lag > 0n ? Math.max(0, nowMs - Date.parse(consumer.moved_at)) : 0 };
 }
 
 function worstOf(all: readonly Seen[]): Seen[] {

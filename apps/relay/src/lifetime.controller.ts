@@ -1,10 +1,9 @@
-import { Controller, Delete, Get, Inject, Param, Post, Put, Query, Req, Res } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import { Controller, Delete, Get, HttpCode, Inject, Param, Post, Put, Query, Req } from '@nestjs/common';
+import type { FastifyRequest } from 'fastify';
 import { Fault } from '@tidemark/kernel';
 import {
   checkRetention,
   findLost,
-  type GivenUp,
   giveUp,
   type Gone,
   type Holder,
@@ -14,8 +13,9 @@ import {
   recover,
   type Retention,
 } from '@tidemark/lifetime';
-import { type Answer, bodyOf, json, once, send } from '@tidemark/service-kit';
+import { type Answer, bodyOf, once, serialize } from '@tidemark/service-kit';
 import { decodeUtf8, I64_MAX, JsonNumber, JsonObject, parseInt64, parseListLimit, readJson } from '@tidemark/wire';
+import type { HeldStreams, LostFiles, LostOps, Reader, RecoveryStep, RetentionCheck } from '@tidemark/wire/responses';
 import { callOf, LIFETIME } from './operator.controller.ts';
 
 export const RETENTION = Symbol('Retention');
@@ -44,79 +44,73 @@ export class LifetimeController {
     @Param('stream') stream: string,
     @Param('name') name: string,
     @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ) {
+  ): Promise<Reader> {
     if (!/^[\w.-]{1,64}$/.test(name))
       throw new Fault('malformed', 'name: must be 1 to 64 letters, digits, or one of . _ -');
     const body = readJson(decodeUtf8(bodyOf(request)));
     const through = wholeIn(body, 'through', 0n, I64_MAX);
     const leaseMs = 1000 * Number(wholeIn(body, 'lease_secs', 1n, BigInt(LEASE_SECS_MAX)));
     const untilMs = await new Readers(this.#parts).hold(stream, name, through, leaseMs);
-    return send(reply, json(holderText({ kind: 'reader', name, through, untilMs })));
+    return readerOf({ kind: 'reader', name, through, untilMs });
   }
 
   @Delete('streams/:stream/readers/:name')
-  async release(@Param('stream') stream: string, @Param('name') name: string, @Res() reply: FastifyReply) {
+  @HttpCode(204)
+  async release(@Param('stream') stream: string, @Param('name') name: string): Promise<void> {
     await new Readers(this.#parts).release(stream, name);
-    return send(reply, { status: 204, body: '' });
   }
 
   @Get('log/readers')
-  async list(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
+  async list(@Query() query: Record<string, unknown>): Promise<HeldStreams> {
     const limit = Math.min(parseListLimit(once(query, 'limit')), 1000);
     const { folds, streams, next } = await new Readers(this.#parts).list(once(query, 'after') ?? null, limit);
-    const rows = streams.map(
-      ({ stream, head, floor, holders }) =>
-        `{"stream":${JSON.stringify(stream)},"head":${head},"floor":${floor},"readers":[${holders.map(holderText)}]}`,
-    );
-    return send(reply, json(`{"folds":${JSON.stringify(folds)},"streams":[${rows}],"next":${JSON.stringify(next)}}`));
+    const rows = streams.map(({ stream, head, floor, holders }) => {
+      return { stream, head, floor, readers: holders.map(readerOf) };
+    });
+    return { folds, streams: rows, next };
   }
 
   @Delete('log/folds/:name')
-  async removeFold(@Param('name') name: string, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+  @HttpCode(204)
+  async removeFold(@Param('name') name: string, @Req() request: FastifyRequest): Promise<void> {
     await new Readers(this.#parts).removeFold(name);
     this.#parts.log.warn({ ...callOf(request), fold: name }, 'fold removed: it holds no ops any more');
-    return send(reply, { status: 204, body: '' });
   }
 
   @Post('log/recover')
-  async recover(@Query() query: Record<string, unknown>, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+  @HttpCode(200)
+  async recover(@Query() query: Record<string, unknown>, @Req() request: FastifyRequest): Promise<RecoveryStep> {
     this.#parts.log.warn(callOf(request), 'recovering from the archive');
-    const step = await recover(this.#parts, {
+    return recover(this.#parts, {
       after: once(query, 'after'),
       adopt: once(query, 'adopt'),
       skipsMissing: once(query, 'skip_missing') === 'true',
     });
-    return send(reply, json(JSON.stringify(step)));
   }
 
   @Get('log/retention')
-  async retention(@Res() reply: FastifyReply) {
+  async retention(): Promise<RetentionCheck> {
     const check = this.#lifetime && (await checkRetention(this.#lifetime, this.#retention));
-    return send(reply, json(JSON.stringify(check ?? { archive: false, rules: false, problems: [] })));
+    return check ?? { archive: false, rules: false, problems: [] };
   }
 
   @Get('log/lost')
-  async lostInAll(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
-    return send(reply, json(JSON.stringify(await findLost(this.#parts, once(query, 'after') ?? null))));
+  async lostInAll(@Query() query: Record<string, unknown>): Promise<LostFiles> {
+    return findLost(this.#parts, once(query, 'after') ?? null);
   }
 
   @Get('streams/:stream/lost')
-  async lost(@Param('stream') stream: string, @Res() reply: FastifyReply) {
-    return send(reply, lostAnswer(stream, await giveUp(this.#parts, stream, { isDryRun: true })));
+  async lost(@Param('stream') stream: string): Promise<LostOps> {
+    return { stream, ...(await giveUp(this.#parts, stream, { isDryRun: true })) };
   }
 
   @Delete('streams/:stream/lost')
-  async giveUp(@Param('stream') stream: string, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+  async giveUp(@Param('stream') stream: string, @Req() request: FastifyRequest): Promise<LostOps> {
     const given = await giveUp(this.#parts, stream);
     const fields = { ...callOf(request), stream, seqs: given.ranges.map((range) => range.join('-')).join() };
     if (given.ops > 0) this.#parts.log.warn(fields, 'lost ops given up');
-    return send(reply, lostAnswer(stream, given));
+    return { stream, ...given };
   }
-}
-
-function lostAnswer(stream: string, { ranges, ops }: GivenUp): Answer {
-  return json(`{"stream":${JSON.stringify(stream)},"ranges":[${ranges.map((range) => `[${range}]`)}],"ops":${ops}}`);
 }
 
 function wholeIn(body: unknown, name: string, min: bigint, max: bigint): bigint {
@@ -126,9 +120,8 @@ function wholeIn(body: unknown, name: string, min: bigint, max: bigint): bigint 
   throw new Fault('invalid', `${name}: must be a whole number from ${min} to ${max}`);
 }
 
-function holderText({ kind, name, through, untilMs }: Holder): string {
-  const until = JSON.stringify(untilMs === null ? null : new Date(untilMs));
-  return `{"kind":"${kind}","name":${JSON.stringify(name)},"through":${through},"until":${until}}`;
+function readerOf({ kind, name, through, untilMs }: Holder): Reader {
+  return { kind, name, through, until: untilMs === null ? null : new Date(untilMs).toISOString() };
 }
 
 /** The response tells the reader to load the snapshot, and to continue pulling from its watermark (LIF-6). */
@@ -136,7 +129,7 @@ export function goneAnswer({ message, floor, snapshot }: Gone): Answer {
   const link = snapshot === null ? {} : { link: `<${snapshot}>; rel="snapshot"` };
   return {
     status: 410,
-    body: `{"error":${JSON.stringify(message)},"floor":${floor},"snapshot":${JSON.stringify(snapshot)}}`,
+    body: serialize({ error: message, floor, snapshot }),
     headers: { 'cache-control': 'no-store', 'tidemark-outcome': 'not-done', 'tidemark-floor': String(floor), ...link },
   };
 }

@@ -1,12 +1,23 @@
-import { Controller, Delete, Get, HttpCode, Inject, Param, Post, Query, Req, Res } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { DeadLetter, Topic } from '@tidemark/broker';
+import { Controller, Delete, Get, HttpCode, Inject, Param, Post, Query, Req } from '@nestjs/common';
+import type { FastifyRequest } from 'fastify';
+import type { DeadLetter as Letter, Topic } from '@tidemark/broker';
 import { Fault, asFault } from '@tidemark/kernel';
 import type { LifetimeParts } from '@tidemark/lifetime';
 import type { OpStore } from '@tidemark/op-store';
 import type { Consumers, DeadLetters, EventIntake } from '@tidemark/relay';
-import { type Logger, callerOf, json, once, send, waitMs } from '@tidemark/service-kit';
+import { type Logger, callerOf, once, waitMs } from '@tidemark/service-kit';
 import { parseListLimit, parseStreamName } from '@tidemark/wire';
+import type {
+  DeadLetter,
+  ErasedStream,
+  Intake,
+  Paged,
+  Replayed,
+  StreamDescription,
+  StreamEnds,
+  StreamHead,
+  TenantIntake,
+} from '@tidemark/wire/responses';
 
 export const OP_STORE = Symbol('OpStore');
 export const ANNOUNCE_ERASURE = Symbol('announceErasure');
@@ -46,39 +57,33 @@ export class StreamsController {
     this.#announceErasure = announceErasure;
   }
 
-  /** Responds with `{"streams":[{"stream","head"}],"next":<last stream, null on the last page>}`. */
   @Get()
-  async list(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
+  async list(@Query() query: Record<string, unknown>): Promise<Paged<'streams', StreamHead>> {
     const limit = parseListLimit(once(query, 'limit'));
     const page = await this.#opStore.streams(once(query, 'after') ?? null, limit);
-    const rows = page.map(({ stream, head }) => `{"stream":${JSON.stringify(stream)},"head":${head}}`);
     const next = page.length < limit ? null : (page.at(-1)?.stream ?? null);
-    return send(reply, json(`{"streams":[${rows.join(',')}],"next":${JSON.stringify(next)}}`));
+    return { streams: page, next };
   }
 
-  /** Responds with `{"stream","head","burned"}`. Takes time proportional to the length of the stream. */
+  /** Takes time proportional to the length of the stream. */
   @Get(':stream')
-  async describe(@Param('stream') stream: string, @Res() reply: FastifyReply) {
+  async describe(@Param('stream') stream: string): Promise<StreamDescription> {
     const { head, burned } = await this.#opStore.describe(stream);
-    return send(reply, json(`{"stream":${JSON.stringify(stream)},"head":${head},"burned":${burned}}`));
+    return { stream, head, burned };
   }
 
-  /** Responds with `{"stream","head","floor"}`, and `bases` if the log was restored, without reading the ops. */
+  /** Does not read the ops. */
   @Get(':stream/head')
-  async head(@Param('stream') stream: string, @Res() reply: FastifyReply) {
+  async head(@Param('stream') stream: string): Promise<StreamEnds> {
     const floor = await this.#opStore.floor(stream);
     const head = await this.#opStore.head(stream);
     const bases = (await this.#parts?.lifetime.log())?.bases ?? [];
-    const restored = bases.length > 0 ? `,"bases":[${bases}]` : '';
-    return send(reply, json(`{"stream":${JSON.stringify(stream)},"head":${head},"floor":${floor}${restored}}`));
+    return { stream, head, floor, ...(bases.length > 0 && { bases }) };
   }
 
-  /**
-   * Responds with `{"stream","erased":<ops removed>,"head"}`. The head stays, and later ops follow it. Ingest accepts
-   * the records of an erased table again.
-   */
+  /** The head stays, and later ops follow it. Ingest accepts the records of an erased table again. */
   @Delete(':stream')
-  async erase(@Param('stream') stream: string, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+  async erase(@Param('stream') stream: string, @Req() request: FastifyRequest): Promise<ErasedStream> {
     const call = { ...callOf(request), stream };
     this.#log.warn(call, 'erasing a stream');
     const erased = await this.#opStore.erase(stream);
@@ -91,12 +96,11 @@ export class StreamsController {
     });
     const obstacle = await this.#opStore.overwriteRemoved?.();
     if (obstacle) this.#log.warn(call, `files still have bytes of the erased stream: ${obstacle}`);
-    const left = obstacle ? `,"not_overwritten":${JSON.stringify(obstacle)}` : '';
     const head = await this.#opStore.head(stream).catch((thrown: unknown) => {
       const { code, message } = asFault(thrown);
       throw new Fault(code, `erased; ${message}`, { outcome: 'done', cause: thrown });
     });
-    return send(reply, json(`{"stream":${JSON.stringify(stream)},"erased":${erased},"head":${head}${left}}`));
+    return { stream, erased, head, ...(obstacle && { not_overwritten: obstacle }) };
   }
 
   async #acceptRecordsAgain(stream: string, call: object): Promise<void> {
@@ -117,10 +121,7 @@ export class StreamsController {
 /** Returns the log fields that identify a request and its caller. */
 export const callOf = (request: FastifyRequest) => ({ request_id: request.id, caller: callerOf(request) });
 
-/**
- * Responds with `{"pending":n}`, the number of queued events that have not become ops yet. With `wait` (seconds) it
- * waits until there are none.
- */
+/** Counts the queued events that have not become ops yet. With `wait` (seconds) it waits until there are none. */
 @Controller('v1/intake')
 export class IntakeController {
   readonly #intake: EventIntake;
@@ -132,16 +133,15 @@ export class IntakeController {
   }
 
   @Get()
-  async pending(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
+  async pending(@Query() query: Record<string, unknown>): Promise<Intake> {
     const pending = await this.#intake.waitUntilIdle(waitMs(query), this.#stopping);
-    return send(reply, json(`{"pending":${pending}}`));
+    return { pending };
   }
 
-  /** Responds with `{"pending","oldest_ms"}` for one tenant. */
   @Get(':tenant')
-  async queued(@Param('tenant') tenant: string, @Res() reply: FastifyReply) {
+  async queued(@Param('tenant') tenant: string): Promise<TenantIntake> {
     const { pending, oldestMs } = await this.#intake.queued(tenant);
-    return send(reply, json(`{"pending":${pending},"oldest_ms":${Math.round(oldestMs)}}`));
+    return { pending, oldest_ms: Math.round(oldestMs) };
   }
 }
 
@@ -159,53 +159,42 @@ export class DeadLettersController {
     this.#log = log;
   }
 
-  /**
-   * Responds with `{"dead_letters":[...],"next":<last id, null on the last page>}`, the oldest first, without bodies.
-   */
+  /** The oldest first, without bodies. */
   @Get()
-  async list(@Param('tenant') tenant: string, @Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
+  async list(
+    @Param('tenant') tenant: string,
+    @Query() query: Record<string, unknown>,
+  ): Promise<Paged<'dead_letters', DeadLetter, bigint>> {
     const limit = parseListLimit(once(query, 'limit'));
     const after = idOf('after', once(query, 'after') ?? '0');
     const page = await this.#letters.list(tenant, after, limit);
     const next = page.length < limit ? null : (page.at(-1)?.id ?? null);
-    return send(reply, json(`{"dead_letters":[${page.map((letter) => letterText(letter)).join(',')}],"next":${next}}`));
+    return { dead_letters: page.map(letterOf), next };
   }
 
-  /** Responds with the dead letter and its body, which is in `body` if it is UTF-8, and otherwise in `body_base64`. */
   @Get(':id')
-  async show(@Param('tenant') tenant: string, @Param('id') id: string, @Res() reply: FastifyReply) {
+  async show(@Param('tenant') tenant: string, @Param('id') id: string): Promise<DeadLetter> {
     const letter = await this.#letters.find(tenant, idOf('id', id));
-    return send(reply, json(letterText(letter, bodyMember(letter.body))));
+    return { ...letterOf(letter), ...bodyMember(letter.body) };
   }
 
-  /**
-   * Responds with `{"stream","op","seq","stored"}`, which says where the event is. `stored` is false if it was there
-   * already.
-   */
   @Post(':id/replay')
   @HttpCode(200)
   async replay(
     @Param('tenant') tenant: string,
     @Param('id') id: string,
     @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ) {
+  ): Promise<Replayed> {
     const { stream, opId, outcome } = await this.#letters.replay(tenant, idOf('id', id));
     this.#log.warn({ ...callOf(request), tenant, id, stream, seq: String(outcome.seq) }, 'dead letter replayed');
-    const names = `"stream":${JSON.stringify(stream)},"op":${JSON.stringify(opId)}`;
-    return send(reply, json(`{${names},"seq":${outcome.seq},"stored":${outcome.kind === 'stored'}}`));
+    return { stream, op: opId, seq: outcome.seq, stored: outcome.kind === 'stored' };
   }
 
   @Delete(':id')
-  async drop(
-    @Param('tenant') tenant: string,
-    @Param('id') id: string,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ) {
+  @HttpCode(204)
+  async drop(@Param('tenant') tenant: string, @Param('id') id: string, @Req() request: FastifyRequest): Promise<void> {
     await this.#letters.drop(tenant, idOf('id', id));
     this.#log.warn({ ...callOf(request), tenant, id }, 'dead letter dropped');
-    return send(reply, { status: 204, body: '' });
   }
 }
 
@@ -215,20 +204,20 @@ function idOf(name: string, text: string): bigint {
   return BigInt(text);
 }
 
-function letterText(letter: DeadLetter, body: Readonly<Record<string, string>> = {}): string {
-  const members = {
+function letterOf(letter: Letter): DeadLetter {
+  return {
+    id: letter.id,
+    seq: letter.seq,
     table: letter.topic.table,
     queue: letter.queue,
     idempotency_key: letter.idempotencyKey,
     reason: letter.reason,
     parked_at: new Date(letter.parkedAtMs).toISOString(),
     bytes: letter.body.length,
-    ...body,
   };
-  return `{"id":${letter.id},"seq":${letter.seq},${JSON.stringify(members).slice(1)}`;
 }
 
-function bodyMember(body: Uint8Array): Record<string, string> {
+function bodyMember(body: Uint8Array): Pick<DeadLetter, 'body' | 'body_base64'> {
   try {
     return { body: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(body) };
   } catch {

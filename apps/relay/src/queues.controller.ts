@@ -1,10 +1,10 @@
-import { Controller, Get, Inject, Query, Res } from '@nestjs/common';
-import type { FastifyReply } from 'fastify';
+import { Controller, Get, Inject, Query } from '@nestjs/common';
 import type { Broker, QueueStats } from '@tidemark/broker';
 import { compareUtf8 } from '@tidemark/kernel';
 import { queueLease } from '@tidemark/relay';
-import { json, once, send } from '@tidemark/service-kit';
+import { once } from '@tidemark/service-kit';
 import { parseListLimit } from '@tidemark/wire';
+import type { Paged, Queue } from '@tidemark/wire/responses';
 
 export const QUEUES = Symbol('Queues');
 
@@ -22,9 +22,8 @@ export class QueuesController {
     this.#broker = broker;
   }
 
-  /** Responds with `{"queues":[...],"next":<last tenant, null on the last page>}`. */
   @Get()
-  async list(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
+  async list(@Query() query: Record<string, unknown>): Promise<Paged<'queues', Queue>> {
     const limit = Math.min(parseListLimit(once(query, 'limit')), PAGE_MAX);
     const after = once(query, 'after') ?? '';
     const tenants = (await this.#broker.queues()).filter((tenant) => compareUtf8(tenant, after) > 0);
@@ -34,17 +33,14 @@ export class QueuesController {
     const rows = page.flatMap((tenant, at) => {
       const ofTenant = stats.get(tenant);
       // The queue may have been deleted after it was listed.
-      return ofTenant === undefined ? [] : [queueText(tenant, ofTenant, terms[at]!)];
+      return ofTenant === undefined ? [] : [queueOf(tenant, ofTenant, terms[at]!)];
     });
-    const next = tenants.length > limit ? tenants[limit - 1] : null;
-    return send(reply, json(`{"queues":[${rows.join()}],"next":${JSON.stringify(next)}}`));
+    const next = tenants.length > limit ? tenants[limit - 1]! : null;
+    return { queues: rows, next };
   }
 }
 
-function queueText(tenant: string, stats: QueueStats, term: bigint): string {
-  const { messages, bytes, bytesMax, oldestAgeMs, deadLetters } = stats;
-  return (
-    `{"tenant":${JSON.stringify(tenant)},"messages":${messages},"bytes":${bytes},"bytes_max":${bytesMax},` +
-    `"oldest_ms":${Math.round(oldestAgeMs)},"dead_letters":${deadLetters},"lease_term":${term}}`
-  );
+function queueOf(tenant: string, stats: QueueStats, lease_term: bigint): Queue {
+  const { messages, bytes, bytesMax: bytes_max, oldestAgeMs, deadLetters: dead_letters } = stats;
+  return { tenant, messages, bytes, bytes_max, oldest_ms: Math.round(oldestAgeMs), dead_letters, lease_term };
 }

@@ -1,9 +1,10 @@
-import { Controller, Delete, Get, Inject, Param, Post, Req, Res } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import { Controller, Delete, Get, HttpCode, Inject, Param, Post, Req } from '@nestjs/common';
+import type { FastifyRequest } from 'fastify';
 import type { PrefixRegistry } from '@tidemark/op-store';
 import type { PresenceService } from '@tidemark/relay';
-import { bodyOf, json, send } from '@tidemark/service-kit';
+import { bodyOf } from '@tidemark/service-kit';
 import { decodeRegister } from '@tidemark/wire';
+import type { Machines, Registered } from '@tidemark/wire/responses';
 
 export const REGISTRY = Symbol('PrefixRegistry');
 export const PRESENCE = Symbol('PresenceService');
@@ -17,14 +18,13 @@ export class PrefixController {
   }
 
   @Post()
-  async register(@Param('stream') stream: string, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+  @HttpCode(200)
+  async register(@Param('stream') stream: string, @Req() request: FastifyRequest): Promise<Registered> {
     const { prefix, replicaUuid } = decodeRegister(bodyOf(request));
     const registration = await this.#registry.register(stream, prefix, replicaUuid);
-    const answer =
-      registration.outcome === 'registered'
-        ? { outcome: 'registered' }
-        : { outcome: 'reassigned', new_prefix: registration.newPrefix };
-    return send(reply, json(JSON.stringify(answer)));
+    return registration.outcome === 'registered'
+      ? { outcome: 'registered' }
+      : { outcome: 'reassigned', new_prefix: registration.newPrefix };
   }
 }
 
@@ -37,20 +37,20 @@ export class PresenceController {
   }
 
   @Post('streams/:stream/machines')
-  async announce(@Param('stream') stream: string, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+  @HttpCode(204)
+  async announce(@Param('stream') stream: string, @Req() request: FastifyRequest): Promise<void> {
     await this.#presence.announce(stream, bodyOf(request));
-    return send(reply, { status: 204, body: '' });
   }
 
   @Get('streams/:stream/machines')
-  async list(@Param('stream') stream: string, @Res() reply: FastifyReply) {
-    return send(reply, json(await this.#presence.list(stream)));
+  async list(@Param('stream') stream: string): Promise<Machines> {
+    return this.#presence.list(stream);
   }
 
   /** Lets an operator clear the stream's presence. */
   @Delete('v1/streams/:stream/machines')
-  async clear(@Param('stream') stream: string, @Res() reply: FastifyReply) {
+  @HttpCode(204)
+  async clear(@Param('stream') stream: string): Promise<void> {
     await this.#presence.clear(stream);
-    return send(reply, { status: 204, body: '' });
   }
 }

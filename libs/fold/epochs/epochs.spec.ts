@@ -432,12 +432,12 @@ describe('what an operator sees', () => {
     const operator = operatorOf(rig, worker, [eventReducer]);
     const { streams, next } = await operator.streams(null, 10);
     expect(next).toBeNull();
-    expect(streams.map(({ stream, head, lagOps, build }) => [stream, head, lagOps, build])).toEqual([
+    expect(streams.map(({ stream, head, lag_ops, build }) => [stream, head, lag_ops, build])).toEqual([
       [A, 5n, 2n, null],
       ['0.b', 2n, 0n, null],
     ]);
-    expect(streams[0]?.oldestHoleMs).toBeGreaterThanOrEqual(5000);
-    expect(streams[1]?.oldestHoleMs).toBeNull();
+    expect(streams[0]?.oldest_hole_ms).toBeGreaterThanOrEqual(5000);
+    expect(streams[1]?.oldest_hole_ms).toBeNull();
     expect((await operator.holes(null, 10)).streams.map(({ stream }) => stream)).toEqual([A]);
     expect(await operator.holes(null, 1)).toMatchObject({ streams: [{ stream: A }], next: A });
     expect(await operator.holes(A, 1)).toMatchObject({ streams: [], next: '0.b' });

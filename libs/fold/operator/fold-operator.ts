@@ -2,6 +2,7 @@ import { type Clock, compareUtf8, Fault, highest, type Logger } from '@tidemark/
 import { type Gap, type OpStore, headsOf } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
 import type { ParkedOp, Revisions, Standing, StoredMark, StreamMark, Views } from '@tidemark/views';
+import type { FoldSummary, FoldedStream, Paged, ParkedCount, StreamHoles } from '@tidemark/wire/responses';
 import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
 import { MarkSaver } from '../project/mark-saver.ts';
@@ -14,7 +15,8 @@ import { countOf } from '../project/seq-ranges.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
 import { TotalsProjector } from '../totals/totals-projector.ts';
-import { type Page, type StreamStatus, type Summary, summarise } from './summary.ts';
+import { holesOf, progressOf } from '../read/documents.ts';
+import { summarise } from './summary.ts';
 
 export interface FoldOperatorOptions {
   /** The worker of this process. */
@@ -66,7 +68,7 @@ export class FoldOperator {
   }
 
   /** Every stream that has a mark and begins with the prefix, in UTF-8 order. */
-  async streams(after: string | null, limit: number, prefix = ''): Promise<Page<StreamStatus>> {
+  async streams(after: string | null, limit: number, prefix = ''): Promise<Paged<'streams', FoldedStream>> {
     const { opStore, views } = this.#options;
     const { standings, next } = await this.#page(after, limit, prefix);
     const heads = await headsOf(
@@ -74,18 +76,25 @@ export class FoldOperator {
       standings.map(({ stream }) => stream),
     );
     const counts = await views.parkedCounts(standings, PARKED_COUNT_MAX);
-    const streams: StreamStatus[] = [];
+    const streams: FoldedStream[] = [];
     for (const [at, { stream, mark, build }] of standings.entries()) {
-      const [head, parked] = [heads[at]!, counts[at]!];
-      const lagOps = await this.#lagOf(stream, mark, head);
-      const notFolded = [...(mark.notes?.notFolded.values() ?? [])].reduce((sum, ops) => sum + ops, 0);
-      streams.push({ stream, mark, head, lagOps, oldestHoleMs: this.#oldestHoleMs(mark), build, parked, notFolded });
+      streams.push({
+        stream,
+        ...progressOf(mark),
+        head: heads[at]!,
+        lag_ops: await this.#lagOf(stream, mark, heads[at]!),
+        oldest_hole_ms: this.#oldestHoleMs(mark),
+        build: build && progressOf(build),
+        holes: holesOf(mark),
+        parked: counts[at]!,
+        not_folded: [...(mark.notes?.notFolded.values() ?? [])].reduce((sum, ops) => sum + ops, 0),
+      });
     }
     return { streams, next };
   }
 
   /** Sums over the streams above `after`, as many as can be read quickly. */
-  summary(after: string | null): Promise<Summary> {
+  summary(after: string | null): Promise<FoldSummary> {
     return summarise({ ...this.#options, page: (from) => this.streams(from, MARKS_MAX) }, after);
   }
 
@@ -102,13 +111,16 @@ export class FoldOperator {
   }
 
   /** The streams whose mark has holes. */
-  async holes(after: string | null, limit: number): Promise<Page<StreamMark>> {
+  async holes(after: string | null, limit: number): Promise<Paged<'streams', StreamHoles>> {
     const { standings, next } = await this.#page(after, limit);
-    return { streams: standings.filter(({ mark }) => mark.watermark.holes.length > 0), next };
+    const streams = standings.map(({ stream, mark }) => {
+      return { stream, folded_through: mark.watermark.foldedThrough, holes: holesOf(mark) };
+    });
+    return { streams: streams.filter(({ holes }) => holes.length > 0), next };
   }
 
   /** The streams that have parked ops, with their number up to PARKED_COUNT_MAX. */
-  async parkedCounts(after: string | null, limit: number): Promise<Page<{ stream: string; parked: number }>> {
+  async parkedCounts(after: string | null, limit: number): Promise<Paged<'streams', ParkedCount>> {
     const { standings, next } = await this.#page(after, limit);
     const counts = await this.#options.views.parkedCounts(standings, PARKED_COUNT_MAX);
     const streams = standings.map(({ stream }, at) => ({ stream, parked: counts[at]! }));
@@ -189,7 +201,7 @@ export class FoldOperator {
    * Starts a rebuild of each stream on a page, except where one is running or impossible. Returns the streams where it
    * was started.
    */
-  async rebuildAll(after: string | null, limit: number): Promise<Page<string>> {
+  async rebuildAll(after: string | null, limit: number): Promise<Paged<'streams', string>> {
     const { standings, next } = await this.#page(after, limit);
     const streams: string[] = [];
     for (const { stream } of standings) {

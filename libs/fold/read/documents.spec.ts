@@ -225,7 +225,7 @@ describe('the watermark', () => {
       floor: 2n,
     };
     await views.saveMark(STREAM, 1, watermark, 0, new Map([['event', 0]]));
-    expect(await readWatermark(views, STREAM)).toBe(
+    expect(await watermarkText(views, STREAM)).toBe(
       '{"stream":"0.events","epoch":1,"folded_through":3,"ahead":[[5,6],[9223372036854775807,9223372036854775807]],' +
         '"holes":[{"from":4,"to":4,"first_seen_ms":1790000000123},{"from":7,"to":9223372036854775806,"first_seen_ms":5}],' +
         '"skipped":[[1,1]],"floor":2,"revisions":{"event":0},"build":null}',
@@ -236,7 +236,7 @@ describe('the watermark', () => {
     const views = new MemoryViews();
     await views.saveMark(STREAM, 1, { ...emptyWatermark(), foldedThrough: 9n }, 0, new Map([['event', 0]]));
     await views.startBuild(STREAM, new Map([['event', 1]]));
-    expect(JSON.parse(await readWatermark(views, STREAM))).toMatchObject({
+    expect(JSON.parse(await watermarkText(views, STREAM))).toMatchObject({
       epoch: 1,
       folded_through: 9,
       revisions: { event: 0 },
@@ -245,8 +245,15 @@ describe('the watermark', () => {
   });
 
   it('of a stream without a mark reads as nothing folded', async () => {
-    expect(await readWatermark(new MemoryViews(), STREAM)).toBe(
+    expect(await watermarkText(new MemoryViews(), STREAM)).toBe(
       '{"stream":"0.events","epoch":1,"folded_through":0,"ahead":[],"holes":[],"skipped":[],"floor":0,"revisions":{},"build":null}',
     );
   });
 });
+
+async function watermarkText(views: MemoryViews, stream: string) {
+  const text = JSON.stringify(await readWatermark(views, stream), (_, value) =>
+    typeof value === 'bigint' ? `${value}n` : value,
+  );
+  return text.replaceAll(/"(\d+)n"/g, '$1');
+}

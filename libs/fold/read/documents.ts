@@ -4,9 +4,7 @@ import {
   type Document,
   FIRST_EPOCH,
   type Field,
-  type Hole,
   type RegisterVersion,
-  type SeqRange,
   type StoredMark,
   type Views,
   type Where,
@@ -16,6 +14,7 @@ import {
   whyNothing,
 } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
+import type { EpochProgress, Hole, Kinds, Watermark } from '@tidemark/wire/responses';
 import { GAPS } from '../totals/gaps.ts';
 import { type TotalsNotices, totalIn } from '../totals/notices.ts';
 import { shownRevisions } from '../totals/revisions.ts';
@@ -173,53 +172,38 @@ export function renderField({ shape, members }: Field): { readonly value: string
 }
 
 /** The kinds that the shown epoch has written, in UTF-8 order; also those whose documents are all deleted. */
-export async function listKinds(views: Views, stream: string): Promise<string> {
+export async function listKinds(views: Views, stream: string): Promise<Kinds> {
   const mark = await views.mark(stream);
   const kinds = mark === null ? [] : await views.kinds(stream, mark.epoch);
   // The rows of an epoch are dropped once a rebuild is shown in its place.
   if ((await views.mark(stream))?.epoch !== mark?.epoch) return listKinds(views, stream);
-  return `{"kinds":[${kinds
-    .filter((kind) => kind !== GAPS.rule.name)
-    .sort(compareUtf8)
-    .map(quoteJson)
-    .join()}]}`;
+  return { kinds: kinds.filter((kind) => kind !== GAPS.rule.name).sort(compareUtf8) };
 }
 
 /** A stream without a mark reads as one of which nothing is folded: seq 0, in the first epoch. */
-export async function readWatermark(views: Views, stream: string): Promise<string> {
-  const mark = await views.mark(stream);
+export async function readWatermark(views: Views, stream: string): Promise<Watermark> {
+  const mark = (await views.mark(stream)) ?? NO_MARK;
   const build = await views.build(stream);
-  const { epoch, watermark, revisions, notes } = mark ?? {
-    epoch: FIRST_EPOCH,
-    watermark: emptyWatermark(),
-    revisions: new Map(),
-    notes: undefined,
+  const { watermark, notes } = mark;
+  return {
+    stream,
+    ...progressOf(mark),
+    ahead: watermark.ahead.map(({ from, to }) => [from, to]),
+    holes: holesOf(mark),
+    skipped: watermark.skipped.map(({ from, to }) => [from, to]),
+    floor: watermark.floor,
+    ...(notes?.notFolded.size ? { not_folded: Object.fromEntries(notes.notFolded) } : {}),
+    revisions: Object.fromEntries(shownRevisions(mark.revisions)),
+    build: build && progressOf(build),
   };
-  const { foldedThrough, ahead, holes, skipped, floor } = watermark;
-  const notFolded =
-    notes === undefined || notes.notFolded.size === 0 ? '' : `"not_folded":${countsText(notes.notFolded)},`;
-  return (
-    `{"stream":${quoteJson(stream)},"epoch":${epoch},"folded_through":${foldedThrough},` +
-    `"ahead":${rangesText(ahead)},"holes":${holesText(holes)},"skipped":${rangesText(skipped)},"floor":${floor},` +
-    `${notFolded}"revisions":${countsText(shownRevisions(revisions))},"build":${build === null ? 'null' : buildText(build)}}`
-  );
 }
 
-export function holesText(holes: readonly Hole[]): string {
-  const texts = holes.map(({ from, to, firstSeenMs }) => `{"from":${from},"to":${to},"first_seen_ms":${firstSeenMs}}`);
-  return `[${texts.join()}]`;
+const NO_MARK: StoredMark = { epoch: FIRST_EPOCH, version: 0, watermark: emptyWatermark(), revisions: new Map() };
+
+export function holesOf({ watermark }: StoredMark): Hole[] {
+  return watermark.holes.map(({ from, to, firstSeenMs }) => ({ from, to, first_seen_ms: firstSeenMs }));
 }
 
-/** Revisions or numbers of ops, by domain. */
-export function countsText(counts: ReadonlyMap<string, number>): string {
-  return `{${[...counts].map(([domain, count]) => `${quoteJson(domain)}:${count}`).join()}}`;
-}
-
-function rangesText(ranges: readonly SeqRange[]): string {
-  return `[${ranges.map(({ from, to }) => `[${from},${to}]`).join()}]`;
-}
-
-/** The mark of an epoch that is not shown yet. */
-export function buildText({ epoch, watermark }: StoredMark): string {
-  return `{"epoch":${epoch},"folded_through":${watermark.foldedThrough}}`;
+export function progressOf({ epoch, watermark }: StoredMark): EpochProgress {
+  return { epoch, folded_through: watermark.foldedThrough };
 }

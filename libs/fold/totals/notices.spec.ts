@@ -59,7 +59,7 @@ describe('a higher revision', () => {
       { all: '{"count":3}' },
       {},
     ]);
-    expect(JSON.parse(await readWatermark(rig.views, S)).revisions).toEqual({ event: 0, '(totals)': 2 });
+    expect((await readWatermark(rig.views, S)).revisions).toEqual({ event: 0, '(totals)': 2 });
     expect([worker.totals.warnings(), worker.status().lacking]).toEqual([[], new Map()]);
   });
 

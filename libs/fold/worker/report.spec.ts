@@ -22,8 +22,11 @@ describe('ops that no reducer covers', () => {
     await rig.append('0.b', anEvent('c', 1));
     for (const stream of [A, '0.b']) await rig.announce(stream);
     await settle(rig.worker());
-    expect(await readWatermark(rig.views, A)).toContain('"not_folded":{"todo":2,"event":1},"revisions":{"event":0}');
-    expect(await readWatermark(rig.views, '0.b')).not.toContain('not_folded');
+    expect(await readWatermark(rig.views, A)).toMatchObject({
+      not_folded: { todo: 2, event: 1 },
+      revisions: { event: 0 },
+    });
+    expect(await readWatermark(rig.views, '0.b')).not.toHaveProperty('not_folded');
     const next = rig.worker({ sweepMs: 60_000 });
     await next.tick();
     expect(next.status().notFolded).toEqual([

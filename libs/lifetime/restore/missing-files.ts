@@ -2,6 +2,7 @@
 import type { Archive } from '@tidemark/archive';
 import { Fault, lowest } from '@tidemark/kernel';
 import { type Gap, type Segment, untilSaved } from '@tidemark/op-store';
+import type { LostFiles } from '@tidemark/wire/responses';
 import { enabledLog, type LifetimeParts } from '../parts.ts';
 import { givenUpAt, glances, type ListedFiles, listedFiles, lostOf, lostText } from '../retention/listed-files.ts';
 import { obstacle, readMarker } from '../retention/ownership.ts';
@@ -10,13 +11,6 @@ export interface GivenUp {
   /** The seqs that this call gives up, and how many ops they have at most. */
   readonly ranges: readonly Gap[];
   readonly ops: number;
-}
-
-export interface LostFiles {
-  /** One message for each stream of this step whose readers fail. Each message says how to fix the problem. */
-  readonly problems: readonly string[];
-  /** The `after` of the next step, or null when all streams are checked. */
-  readonly next: string | null;
 }
 
 /** A step begins no further stream after this time. */

@@ -2,6 +2,7 @@ import type { Archive } from '@tidemark/archive';
 import { asFault, Fault, highest, PUSH_OPS_MAX } from '@tidemark/kernel';
 import type { LogLifetime, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
+import type { RecoveryStep } from '@tidemark/wire/responses';
 import { changeLog, changeStream, enabledLog, type LifetimeParts, membersOf } from '../parts.ts';
 import { chained, fileOf, folderOf, isStreamFolder, opIn, rangeOf, SegmentText } from '../read/segment.ts';
 import { wholeLog } from '../read/whole-log.ts';
@@ -22,19 +23,6 @@ export interface RecoveryRequest {
   readonly skipsMissing?: boolean;
   /** Overrides FORGOTTEN_MAX in tests. */
   readonly forgottenMax?: number;
-}
-
-export interface RecoveryStep {
-  /** The number of ops that this step appended, and of streams that it erased. */
-  appended: number;
-  erased: number;
-  /** What the operator has to look at. */
-  readonly warnings: string[];
-  /** The number of archive folders that are finished, and their total number. */
-  done: number;
-  total: number;
-  /** The `after` of the next step, or null once this log owns the archive. */
-  next: string | null;
 }
 
 /** A step begins no further file or folder after this time. */

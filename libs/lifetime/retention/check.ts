@@ -1,15 +1,8 @@
 import { asFault } from '@tidemark/kernel';
+import type { RetentionCheck } from '@tidemark/wire/responses';
 import type { LifetimeParts } from '../parts.ts';
 import { isOlder, NO_ARCHIVE, obstacle, OLDER, readMarker } from './ownership.ts';
 import type { Retention } from './retention.ts';
-
-export interface RetentionCheck {
-  /** Whether this relay has each of the two settings. */
-  readonly archive: boolean;
-  readonly rules: boolean;
-  /** Each message says how to fix the problem. */
-  readonly problems: readonly string[];
-}
 
 /**
  * Reports what keeps this relay from using the archive, or else what failed in its last retention run. It reads no

@@ -11,7 +11,8 @@ import {
   untilSaved,
   type WebhookState,
 } from '@tidemark/op-store';
-import type { ClaimRequest, CommitRequest, ConsumerStatus, NewConsumer } from '@tidemark/wire';
+import type { ClaimRequest, CommitRequest, NewConsumer } from '@tidemark/wire';
+import type { ConsumerStatus, Paged } from '@tidemark/wire/responses';
 import { claimed, committed } from './lease.ts';
 import { statusOf } from './status.ts';
 
@@ -30,12 +31,6 @@ export interface Created {
   readonly consumer: Consumer;
   /** False if the consumer already existed, and was left as it is. */
   readonly isNew: boolean;
-}
-
-export interface StatusPage {
-  readonly consumers: readonly ConsumerStatus[];
-  /** `after` of the next page, or null if this is the last. */
-  readonly next: string | null;
 }
 
 const NAMES_MAX = 100;
@@ -153,7 +148,7 @@ export class Consumers {
   /**
    * A fixed number of statements, and a few more for each consumer that has yet to pass a restore. A page may be short.
    */
-  async list(after: string | null, limit: number): Promise<StatusPage> {
+  async list(after: string | null, limit: number): Promise<Paged<'consumers', ConsumerStatus>> {
     const { consumers, next } = await this.#options.consumers.list(after, limit);
     return { consumers: await this.#statuses(consumers), next };
   }

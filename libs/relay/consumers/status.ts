@@ -1,7 +1,7 @@
 /** Decides what operators see of a consumer. No I/O. */
 import { highest, lowest } from '@tidemark/kernel';
 import { type Consumer, type Gap, leaseEndMs, unerasedBatches } from '@tidemark/op-store';
-import type { ConsumerStatus } from '@tidemark/wire';
+import type { ConsumerStatus } from '@tidemark/wire/responses';
 
 export interface StreamFacts {
   readonly head: bigint;
@@ -19,6 +19,7 @@ export function statusOf(
 ): ConsumerStatus {
   const { stream, name, owner, cursor, movedAtMs, lease, webhook } = consumer;
   const untilMs = leaseEndMs(consumer, relays);
+  const failure = webhook?.failure ?? null;
   return {
     stream,
     name,
@@ -27,12 +28,16 @@ export function statusOf(
     cursor,
     head: facts.head,
     lag: lagOf(cursor, facts),
-    movedAtMs,
-    holder: lease !== null && untilMs > nowMs ? { worker: lease.worker, untilMs } : null,
-    failure: webhook?.failure ?? null,
-    parked: unerasedBatches(consumer, facts.erasedThrough),
+    moved_at: timeOf(movedAtMs),
+    holder: lease !== null && untilMs > nowMs ? { worker: lease.worker, until: timeOf(untilMs) } : null,
+    failure: failure && { at: timeOf(failure.atMs), reason: failure.reason, attempts: failure.attempts },
+    parked: unerasedBatches(consumer, facts.erasedThrough).map(({ after, last, id, status, atMs, wantsRetry }) => {
+      return { after, last, id, status, at: timeOf(atMs), retry: wantsRetry };
+    }),
   };
 }
+
+const timeOf = (ms: number): string => new Date(ms).toISOString();
 
 function lagOf(cursor: bigint, { head, erasedThrough, jumps }: StreamFacts): bigint {
   const done = highest(cursor, erasedThrough);

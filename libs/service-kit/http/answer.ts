@@ -33,6 +33,12 @@ export function sendJson(
   return reply.code(200).headers(headers).header('content-type', 'application/json').send(bytes);
 }
 
+const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
+
+/** The serializer of what handlers return. It writes a bigint as a number with every digit. */
+export const serialize = (body: unknown): string =>
+  JSON.stringify(body, (_, value: unknown) => (typeof value === 'bigint' ? rawJSON(String(value)) : value));
+
 export const json = (body: string, headers: Readonly<Record<string, string>> = {}): Answer => ({
   status: 200,
   body,

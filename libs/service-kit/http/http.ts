@@ -5,7 +5,7 @@ import { NestFactory } from '@nestjs/core';
 import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { type Answer, faultAnswer, isWithheld, send } from './answer.ts';
+import { type Answer, faultAnswer, isWithheld, send, serialize } from './answer.ts';
 import { challenged, LapsedCredentials } from '../auth/challenge.ts';
 import type { Guard } from '../auth/guard.ts';
 import { answerBeforeBody, askForBody, countBodies, readBodiesAsBytes, refuseEncoded } from './bodies.ts';
@@ -197,6 +197,12 @@ function addHooks(fastify: FastifyInstance, layer: HttpLayer): void {
     fastify.decorateRequest(property, undefined);
   readBodiesAsBytes(fastify);
   countBodies(fastify, load);
+  fastify.setReplySerializer(serialize);
+  fastify.addHook('preSerialization', (_request, reply, payload, done) => {
+    // Fastify's own type has a charset.
+    reply.header('content-type', 'application/json');
+    done(null, payload);
+  });
   fastify.addHook('onRoute', (route) => {
     routes.add(route);
     const bytesMax = options.routeBodyBytesMax?.[route.url];

@@ -1,6 +1,7 @@
 import { Controller, type DynamicModule, Get, Inject, Module, Res, type Type } from '@nestjs/common';
 import { asFault, type Clock, type Logger, type Sleeper } from '@tidemark/kernel';
 import type { FastifyReply } from 'fastify';
+import type { Ready } from '@tidemark/wire/responses';
 import { type Answer, json, send, publicText } from './answer.ts';
 
 export interface Probes {
@@ -136,7 +137,7 @@ export class Readiness {
       status: ready ? 'ok' : 'not ready',
       checks: Object.fromEntries(checked.map(([name, { result }]) => [name, result])),
       ...(warnings.length > 0 && { warnings }),
-    });
+    } satisfies Ready);
     return ready ? { status: 200, body } : { ...NOT_READY, body };
   }
 

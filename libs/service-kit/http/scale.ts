@@ -1,7 +1,5 @@
-import { Controller, Get, Query, Res, type Type } from '@nestjs/common';
+import { Controller, Get, Query, type Type } from '@nestjs/common';
 import { Fault } from '@tidemark/kernel';
-import type { FastifyReply } from 'fastify';
-import { json, send } from './answer.ts';
 import { once, onlyParameters } from './requests.ts';
 
 /** How many replicas of a service its backlog needs, and why. */
@@ -40,13 +38,12 @@ export function scaleController(source: ScaleSource): Type {
   @Controller('v1/scale')
   class ScaleController {
     @Get()
-    async scale(@Query() query: Record<string, unknown>, @Res() reply: FastifyReply) {
+    async scale(@Query() query: Record<string, unknown>): Promise<Scale> {
       onlyParameters(query, ['lag_per_replica']);
       const text = once(query, 'lag_per_replica') ?? LAG_PER_REPLICA;
       if (!/^[1-9]\d{0,8}$/.test(text))
         throw new Fault('malformed', 'lag_per_replica: must be a whole number from 1 to 999999999');
-      const { replicas, reason } = await source(Number(text));
-      return send(reply, json(JSON.stringify({ replicas, reason })));
+      return source(Number(text));
     }
   }
   return ScaleController;

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
-import { Controller, Get, Req, Res, type Type } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
-import { json, send } from './answer.ts';
+import { Controller, Get, Req, type Type } from '@nestjs/common';
+import type { FastifyRequest } from 'fastify';
+import type { Identity, Stats } from '@tidemark/wire/responses';
 import { ACTIONS } from '../auth/access.ts';
 import { identityOf } from '../auth/guard.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
@@ -11,7 +11,7 @@ import type { Metrics } from '../telemetry/metrics.ts';
 type Counters = Readonly<Record<string, readonly [metric: string, labels?: Readonly<Record<string, string>>]>>;
 
 /** `read` includes `query`, which clients of earlier versions do not know. */
-const ANYBODY = {
+const ANYBODY: Identity = {
   name: null,
   grants: [{ actions: ACTIONS.filter((action) => action !== 'query'), tenants: '*', streams: '*' }],
 };
@@ -26,20 +26,17 @@ export function statsController(metrics: Metrics, counters: Counters): Type {
   @Controller('v1')
   class StatsController {
     @Get('stats')
-    async stats(@Res() reply: FastifyReply) {
+    async stats(): Promise<Stats> {
       const sums: Record<string, number> = {};
       for (const [name, counter] of Object.entries(counters)) sums[name] = await sumOf(metrics, counter);
       const now = { time: new Date().toISOString(), uptime_ms: Math.round(performance.now()) };
-      return send(
-        reply,
-        json(JSON.stringify({ instance, host: hostname(), pid: process.pid, ...now, counters: sums })),
-      );
+      return { instance, host: hostname(), pid: process.pid, ...now, counters: sums };
     }
 
     @Get('caller')
-    caller(@Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+    caller(@Req() request: FastifyRequest): Identity {
       const { name, grants } = identityOf(request) ?? ANYBODY;
-      return send(reply, json(JSON.stringify({ name, grants })));
+      return { name, grants };
     }
   }
   return StatsController;
@@ -50,8 +47,8 @@ export function tableFilesController(report: () => object): Type {
   @Controller('v1/table-files')
   class TableFilesController {
     @Get()
-    report(@Res() reply: FastifyReply) {
-      return send(reply, json(JSON.stringify(report())));
+    report(): object {
+      return report();
     }
   }
   return TableFilesController;

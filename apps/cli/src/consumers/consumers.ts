@@ -1,4 +1,5 @@
-import { type Api, forEach, type Int64, sayEach, segment, streamRoute } from '../kit/api.ts';
+import type { ConsumerStatus, ParkedBatch } from '@tidemark/wire/responses';
+import { type Api, forEach, sayEach, segment, streamRoute, type Read } from '../kit/api.ts';
 import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { seqsIn } from '../fold/fold.ts';
@@ -44,28 +45,7 @@ export const consumers: Group = {
   },
 };
 
-interface Consumer {
-  readonly stream: string;
-  readonly name: string;
-  readonly kind: 'consumer' | 'webhook';
-  readonly owner: string | null;
-  readonly cursor: Int64;
-  readonly head: Int64;
-  readonly lag: Int64;
-  readonly moved_at: string;
-  readonly holder: { readonly worker: string; readonly until: string } | null;
-  readonly failure: { readonly at: string; readonly reason: string; readonly attempts: number } | null;
-  readonly parked: readonly ParkedBatch[];
-}
-
-interface ParkedBatch {
-  readonly after: Int64;
-  readonly last: Int64;
-  readonly id: string;
-  readonly status: number;
-  readonly at: string;
-  readonly retry: boolean;
-}
+type Consumer = Read<ConsumerStatus>;
 
 interface Named {
   readonly api: Api;
@@ -87,7 +67,7 @@ function named(call: Call): Named {
 const withJson = (body: string) => ({ body, headers: { 'content-type': 'application/json' } });
 
 async function list(call: Call): Promise<void> {
-  const all = targetOf(call).api('relay').list<Consumer>('/v1/consumers', 'consumers');
+  const all = targetOf(call).api('relay').list<ConsumerStatus>('/v1/consumers', 'consumers');
   await sayEach(all, { json: call.json, plural: 'consumers and webhooks' }, lineOf).catch((thrown: unknown) => {
     if (!(thrown instanceof Problem) || thrown.exitCode !== EXIT.notFound) throw thrown;
     throw new Problem(`${thrown.message}; a relay of an earlier release has no consumers: upgrade it`, EXIT.notFound);
@@ -108,7 +88,7 @@ const failureText = ({ at, reason, attempts }: NonNullable<Consumer['failure']>)
 
 async function show(call: Call): Promise<void> {
   const { api, route } = named(call);
-  const consumer = await api.ask<Consumer>('GET', route);
+  const consumer = await api.ask<ConsumerStatus>('GET', route);
   if (call.json) return sayJson(consumer);
   const { kind, owner, cursor, head, lag, moved_at, holder, failure, parked } = consumer;
   sayTable([
@@ -123,7 +103,7 @@ async function show(call: Call): Promise<void> {
   ]);
 }
 
-const batchText = ({ after, last, id, status, at, retry: isAsked }: ParkedBatch): string =>
+const batchText = ({ after, last, id, status, at, retry: isAsked }: Read<ParkedBatch>): string =>
   `${last}: the ops after ${after} got status ${status} at ${at}, as ${id}${isAsked ? '; a retry is waiting' : ''}`;
 
 /** Parses a cursor. The bigint has no leading zeros, which JSON would not allow. */
@@ -141,7 +121,7 @@ async function create(call: Call): Promise<void> {
   if (owner !== undefined) members.push(`"owner":${JSON.stringify(owner)}`);
   const answer = await api.send('PUT', route, withJson(`{${members.join()}}`));
   if (answer.status >= 300) throw api.refusal(answer);
-  const consumer = api.jsonOf<Consumer>(answer);
+  const consumer = api.jsonOf<ConsumerStatus>(answer);
   const created = answer.status === 201;
   if (call.json) return sayJson({ created, ...consumer });
   say(`${name} ${created ? 'was created' : 'exists already, and was left as it is'}: ${positionOf(consumer)}`);
@@ -157,7 +137,7 @@ async function move(call: Call): Promise<void> {
   const { api, stream, name, route, rest } = named(call);
   const to = cursorIn(rest[0], 'move');
   const cursor = to === 'head' ? await api.head(stream) : to;
-  const consumer = await api.ask<Consumer>('POST', `${route}/move`, withJson(`{"cursor":${cursor}}`));
+  const consumer = await api.ask<ConsumerStatus>('POST', `${route}/move`, withJson(`{"cursor":${cursor}}`));
   if (call.json) sayJson(consumer);
   else say(`${name} was moved: ${positionOf(consumer)}`);
 }
@@ -165,7 +145,7 @@ async function move(call: Call): Promise<void> {
 async function retry(call: Call): Promise<number> {
   const { api, route, rest } = named(call);
   if (rest.length === 0) throw usage('retry: give the last seqs of parked batches, or all');
-  const all = async () => (await api.ask<Consumer>('GET', route)).parked.map(({ last }) => String(last));
+  const all = async () => (await api.ask<ConsumerStatus>('GET', route)).parked.map(({ last }) => String(last));
   const seqs = rest.join() === 'all' ? await all() : seqsIn(rest);
   return forEach(seqs, { done: 'queued', key: 'of', json: call.json }, async (seq) => {
     await api.ask('POST', `${route}/parked/${seq}/retry`);
@@ -185,7 +165,7 @@ function drop(call: Call): Promise<number> {
 async function remove(call: Call): Promise<void> {
   const { api, name, route } = named(call);
   // The route is idempotent, and would hide a mistyped name.
-  const { kind, cursor } = await api.ask<Consumer>('GET', route);
+  const { kind, cursor } = await api.ask<ConsumerStatus>('GET', route);
   await api.ask('DELETE', route);
   if (call.json) return sayJson({ removed: name, kind, cursor });
   say(`${name} was removed at cursor ${cursor}`);

@@ -1,4 +1,5 @@
-import { forEach, type Int64, sayEach, segment } from '../kit/api.ts';
+import type { DeadLetter, Replayed } from '@tidemark/wire/responses';
+import { forEach, sayEach, segment } from '../kit/api.ts';
 import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import { sayJson, usage } from '../kit/terminal.ts';
@@ -15,18 +16,10 @@ export const dlq: Group = {
   },
 };
 
-interface Letter {
-  readonly id: Int64;
-  readonly parked_at: string;
-  readonly table: string;
-  readonly bytes: number;
-  readonly reason: string;
-}
-
 function lettersOf(call: Call) {
   const target = targetOf(call);
   const [api, route] = [target.api('relay'), `/v1/dead-letters/${segment(target.tenant)}`];
-  return { api, route, all: () => api.list<Letter>(route, 'dead_letters') };
+  return { api, route, all: () => api.list<DeadLetter>(route, 'dead_letters') };
 }
 
 function list(call: Call): Promise<void> {
@@ -40,7 +33,7 @@ function list(call: Call): Promise<void> {
 async function show(call: Call): Promise<void> {
   const [id] = idsOf(call, 'show: give one ID');
   const { api, route } = lettersOf(call);
-  sayJson(await api.ask<Letter>('GET', `${route}/${id}`), call.json ? 0 : 2);
+  sayJson(await api.ask<DeadLetter>('GET', `${route}/${id}`), call.json ? 0 : 2);
 }
 
 async function replay(call: Call): Promise<number> {
@@ -50,7 +43,7 @@ async function replay(call: Call): Promise<number> {
       ? await Array.fromAsync(all(), ({ id }) => String(id))
       : idsOf(call, 'replay: give at least one ID');
   return forEach(ids, { done: 'replayed', key: 'id', json: call.json }, async (id) => {
-    const now = await api.ask<{ stream: string; seq: Int64; stored: boolean }>('POST', `${route}/${id}/replay`);
+    const now = await api.ask<Replayed>('POST', `${route}/${id}/replay`);
     return { ...now, line: `seq ${now.seq} of ${now.stream}${now.stored ? '' : ', stored before'}` };
   });
 }

@@ -1,17 +1,7 @@
+import type { LostFiles, RetentionCheck } from '@tidemark/wire/responses';
 import type { Api } from '../kit/api.ts';
 import { error, type Finding, ok, skipped } from '../health/findings.ts';
 import type { Progress } from '../kit/terminal.ts';
-
-interface RetentionCheck {
-  readonly archive: boolean;
-  readonly rules: boolean;
-  readonly problems: readonly string[];
-}
-
-interface LostFiles {
-  readonly problems: readonly string[];
-  readonly next: string | null;
-}
 
 /**
  * Checks the retention of the relay that responds. It finds nothing for a log that has neither an archive nor
@@ -46,7 +36,7 @@ async function checkSegments(relay: Api, report: Progress): Promise<Finding[]> {
       const what = `the segments in the archive were not checked: ${relay.refusal(answer).message}`;
       return [...findings, skipped('stores', what, 'run tidemark log verify')];
     }
-    const step: LostFiles = relay.jsonOf(answer);
+    const step: LostFiles = relay.jsonOf<LostFiles>(answer);
     findings.push(...step.problems.map((problem) => error('stores', `relay: ${problem}`, CURES)));
     after = step.next;
   } while (after !== null);

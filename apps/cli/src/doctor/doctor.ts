@@ -4,6 +4,7 @@ import path from 'node:path';
 import { fileText, secretText } from '@tidemark/kernel';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { inspectDatabase } from '@tidemark/stores/maintenance';
+import type { Identity } from '@tidemark/wire/responses';
 import { ALL_SERVICES, type Service, SERVICES } from '../kit/addresses.ts';
 import type { Api } from '../kit/api.ts';
 import type { Call, Command, Host } from '../kit/command.ts';
@@ -89,14 +90,6 @@ function leftOut(services: readonly Service[]): Finding[] {
   return others.length === 0 ? [] : [skipped('services', `not asked: ${others.join(', ')}`, cure)];
 }
 
-type Names = '*' | readonly string[];
-
-interface Caller {
-  /** Null if the service asks for no token. */
-  readonly name: string | null;
-  readonly grants: readonly { readonly actions: Names; readonly tenants: Names; readonly streams: Names }[];
-}
-
 async function checkRights(api: Api, isLocal: boolean): Promise<Finding> {
   const { app, setting } = SERVICES[api.service];
   const answer = await api.send('GET', '/v1/caller');
@@ -112,7 +105,7 @@ async function checkRights(api: Api, isLocal: boolean): Promise<Finding> {
       `${app} answers ${answer.status} to /v1/caller`,
       'upgrade it, or let the gateway pass this route',
     );
-  const { name, grants } = api.jsonOf<Caller>(answer);
+  const { name, grants } = api.jsonOf<Identity>(answer);
   if (name !== null) {
     const rights = grants.map(
       ({ actions, tenants, streams }) => `${actions} on tenants ${tenants}, streams ${streams}`,

@@ -1,6 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseStreamName } from '@tidemark/wire';
-import { type Api, type Int64, segment, streamRoute } from '../kit/api.ts';
+import type {
+  DeadLetter,
+  Documents,
+  ErasedStream,
+  ErasedView,
+  Kinds,
+  Machines,
+  PulledOps,
+  StreamEnds,
+  TenantIntake,
+} from '@tidemark/wire/responses';
+import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
 import { errorOfReject } from '../health/rejects.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 
@@ -36,10 +47,6 @@ export interface Part {
 /** Called with the reason if a part is gone, but a file still has its bytes. */
 export type OnOldBytes = (reason: string) => void;
 
-interface Overwritten {
-  readonly not_overwritten?: string;
-}
-
 const POLL_MS = 100;
 /** Readers of the views may be in the way for a moment. */
 const OVERWRITES_MAX = 20;
@@ -55,9 +62,9 @@ const SKEW_MS = 1000;
 export async function holdingsOf(holders: Holders, stream: string): Promise<Holdings> {
   const { relay, fold } = holders;
   const { head, floor } = await endsOf(relay, stream);
-  const { machines } = await relay.ask<{ machines: unknown[] }>('GET', `/streams/${segment(stream)}/machines`);
+  const { machines } = await relay.ask<Machines>('GET', `/streams/${segment(stream)}/machines`);
   const deadLetters = (await deadLettersOf(holders, stream)).length;
-  const { kinds } = (await fold?.ask<{ kinds: string[] }>('GET', `${streamRoute(stream)}/documents`).catch(noFold)) ?? {
+  const { kinds } = (await fold?.ask<Kinds>('GET', `${streamRoute(stream)}/documents`).catch(noFold)) ?? {
     kinds: [],
   };
   const isKnown = head > 0n || deadLetters + machines.length + kinds.length > 0;
@@ -70,12 +77,12 @@ export async function holdingsOf(holders: Holders, stream: string): Promise<Hold
  */
 export async function hasOwnRecords({ relay, fold }: Holders, { stream, kinds }: Holdings): Promise<boolean> {
   const route = `/streams/${segment(stream)}/ops?since=${(await endsOf(relay, stream)).floor}&limit=1`;
-  const [op] = (await relay.ask<{ ops: { value?: string | null }[] }>('GET', route)).ops;
+  const [op] = (await relay.ask<PulledOps>('GET', route)).ops;
   if (op !== undefined) return errorOfReject(op.value ?? '') === null;
   const kind = kinds.find((one) => one === parseStreamName(stream)?.table) ?? kinds[0];
   if (fold === null || kind === undefined) return false;
   const list = `${streamRoute(stream)}/documents/${segment(kind)}?limit=1`;
-  const { documents } = await fold.ask<{ documents: { fields: { body?: unknown } }[] }>('GET', list);
+  const { documents } = await fold.ask<Documents>('GET', list);
   return documents.some(({ fields }) => errorOfReject(JSON.stringify(fields.body ?? null)) === null);
 }
 
@@ -123,17 +130,17 @@ export async function drainQueue(holders: Holders, stream: string, report: Progr
     const queuedAtMs = askedMs - queued.oldest_ms;
     if (queued.pending === 0 || queuedAtMs > startedMs + SKEW_MS) return;
     report(`waiting for ${queued.pending} queued events of tenant ${topic.tenant}`);
-    if (queued.pending >= fewest && queuedAtMs < earliestMs + SKEW_MS) stall.check();
+    if (Number(queued.pending) >= fewest && queuedAtMs < earliestMs + SKEW_MS) stall.check();
     else {
-      [fewest, earliestMs] = [queued.pending, queuedAtMs];
+      [fewest, earliestMs] = [Number(queued.pending), queuedAtMs];
       stall.moved();
     }
   }
 }
 
-async function queuedOf(relay: Api, tenant: string): Promise<{ readonly pending: number; readonly oldest_ms: number }> {
+async function queuedOf(relay: Api, tenant: string): Promise<Read<TenantIntake>> {
   const answer = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
-  if (answer.status === 200) return relay.jsonOf(answer);
+  if (answer.status === 200) return relay.jsonOf<TenantIntake>(answer);
   if (answer.status !== 404) throw relay.refusal(answer);
   throw new Problem([
     `${relay.url} cannot erase queued events and ids: it runs with RELAY_INTAKE=off, or is an older version`,
@@ -144,7 +151,7 @@ async function queuedOf(relay: Api, tenant: string): Promise<{ readonly pending:
 const topicOf = ({ hasIngest }: Holders, stream: string) => (hasIngest ? parseStreamName(stream) : null);
 
 async function endsOf(relay: Api, stream: string): Promise<{ readonly head: bigint; readonly floor: bigint }> {
-  const { head, floor } = await relay.ask<{ head: Int64; floor: Int64 }>('GET', `${streamRoute(stream)}/head`);
+  const { head, floor } = await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   return { head: BigInt(head), floor: BigInt(floor) };
 }
 
@@ -155,7 +162,7 @@ async function deadLettersOf(holders: Holders, stream: string): Promise<string[]
   const route = `/v1/dead-letters/${segment(topic.tenant)}`;
   const routes: string[] = [];
   try {
-    for await (const { id, table } of holders.relay.list<{ id: Int64; table: string }>(route, 'dead_letters'))
+    for await (const { id, table } of holders.relay.list<DeadLetter>(route, 'dead_letters'))
       if (table === topic.table) routes.push(`${route}/${id}`);
   } catch (error) {
     const hasNoQueue = error instanceof Problem && error.exitCode === EXIT.notFound;
@@ -176,7 +183,7 @@ async function dropDeadLetters(holders: Holders, stream: string): Promise<bigint
 
 async function eraseLog(relay: Api, stream: string, report: Progress, onOldBytes: OnOldBytes): Promise<bigint> {
   report(`${stream}: the relay is erasing its ops`);
-  const answer = await relay.ask<{ erased: Int64 } & Overwritten>('DELETE', streamRoute(stream), {
+  const answer = await relay.ask<ErasedStream>('DELETE', streamRoute(stream), {
     timeoutMs: Infinity,
   });
   if (answer.not_overwritten !== undefined) onOldBytes(answer.not_overwritten);
@@ -195,10 +202,7 @@ async function eraseView(
     'the fold-worker has not folded the ops that came after the erasure: see tidemark fold status',
   );
   for (let deleted = 0, overwrites = 0; ;) {
-    const { rows, done, not_overwritten } = await fold.ask<{ rows: number; done: boolean } & Overwritten>(
-      'DELETE',
-      route,
-    );
+    const { rows, done, not_overwritten } = await fold.ask<ErasedView>('DELETE', route);
     if (done && not_overwritten === undefined) return;
     if (not_overwritten !== undefined && ++overwrites === OVERWRITES_MAX) return onOldBytes(not_overwritten);
     deleted += rows;

@@ -1,4 +1,16 @@
-import { type Api, forEach, type Int64, sayEach, streamRoute } from '../kit/api.ts';
+import type {
+  FoldedStream,
+  Hole,
+  Lag,
+  ParkedOp,
+  Rebuild,
+  Rebuilds,
+  Retried,
+  StreamHoles,
+  Watermark,
+  WorkerStatus,
+} from '@tidemark/wire/responses';
+import { type Api, forEach, sayEach, streamRoute, type Read } from '../kit/api.ts';
 import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { Problem, say, sayJson, usage } from '../kit/terminal.ts';
@@ -24,29 +36,6 @@ export const fold: Group = {
   },
 };
 
-/** The response of `GET /v1/fold`. Older workers lack the optional members. */
-export interface WorkerStatus {
-  readonly pending: number;
-  readonly lag_ops: Int64;
-  readonly held_ops: Int64;
-  readonly oldest_ms: number;
-  readonly revisions: Readonly<Record<string, number>>;
-  readonly feed_fault: string | null;
-  readonly stuck: readonly { stream: string; kind: string; message: string; attempt: number }[];
-  readonly refused?: number;
-  readonly not_folded?: readonly { stream: string; domain: string; ops: number; has_reducer: boolean }[];
-  readonly warnings?: readonly string[];
-}
-
-export interface FoldedStream {
-  readonly stream: string;
-  readonly epoch: number;
-  readonly folded_through: Int64;
-  readonly head: Int64;
-  readonly lag_ops: Int64;
-  readonly build: { readonly epoch: number; readonly folded_through: Int64 } | null;
-}
-
 /**
  * The seqs that a stream has skipped at restores, from one of its lag routes. Each range ends at the base of a
  * timeline.
@@ -56,22 +45,8 @@ export async function jumpsAt(worker: Api, route: string): Promise<{ from: bigin
   // An older release knows no timelines.
   if (answer.status === 404) return [];
   if (answer.status !== 200) throw worker.refusal(answer);
-  const { jumps } = worker.jsonOf<{ jumps: [Int64, Int64][] }>(answer);
+  const { jumps } = worker.jsonOf<Lag>(answer);
   return jumps.map(([from, to]) => ({ from: BigInt(from), to: BigInt(to) }));
-}
-
-interface Hole {
-  readonly from: Int64;
-  readonly to: Int64;
-  readonly first_seen_ms: number;
-}
-
-interface ParkedOp {
-  readonly seq: Int64;
-  readonly op_id: string | null;
-  readonly reason: string;
-  readonly parked_at: string;
-  readonly attempts: number;
 }
 
 const workerOf = (call: Call): Api => targetOf(call).api('fold');
@@ -94,7 +69,7 @@ async function status(call: Call): Promise<void> {
 async function mark(call: Call): Promise<void> {
   const [stream] = call.args;
   if (stream === undefined) throw usage('mark: give a stream');
-  sayJson(await workerOf(call).ask<object>('GET', `${streamRoute(stream)}/watermark`), call.json ? 0 : 2);
+  sayJson(await workerOf(call).ask<Watermark>('GET', `${streamRoute(stream)}/watermark`), call.json ? 0 : 2);
 }
 
 function streams(call: Call): Promise<void> {
@@ -107,13 +82,13 @@ function streams(call: Call): Promise<void> {
 
 function holes(call: Call): Promise<void> {
   return sayEach(
-    workerOf(call).list<{ stream: string; folded_through: Int64; holes: Hole[] }>('/v1/fold/holes', 'streams'),
+    workerOf(call).list<StreamHoles>('/v1/fold/holes', 'streams'),
     { json: call.json, plural: 'streams with holes', none: 'no holes' },
     (one) => `${one.stream}  folded through ${one.folded_through}  ${one.holes.map(holeText).join(', ')}`,
   );
 }
 
-const holeText = ({ from, to, first_seen_ms }: Hole): string =>
+const holeText = ({ from, to, first_seen_ms }: Read<Hole>): string =>
   `${from === to ? from : `${from}-${to}`} since ${new Date(first_seen_ms).toISOString()}`;
 
 const parkedOf = (api: Api, stream: string) => api.list<ParkedOp>(`${streamRoute(stream)}/parked`, 'parked');
@@ -137,8 +112,8 @@ async function retry(call: Call): Promise<number> {
     seqs.join() === 'all' ? await Array.fromAsync(parkedOf(api, stream), ({ seq }) => String(seq)) : seqsIn(seqs);
   return forEach(chosen, { done: 'folded', key: 'of', json: call.json }, async (seq) => {
     const route = `${streamRoute(stream)}/parked/${seq}/retry`;
-    const { folded, reason } = await api.ask<{ folded: boolean; reason: string }>('POST', route);
-    if (!folded) throw new Problem(reason);
+    const { folded, reason } = await api.ask<Retried>('POST', route);
+    if (!folded) throw new Problem(reason!);
     return { line: 'folded' };
   });
 }
@@ -164,7 +139,7 @@ function rebuild(call: Call): Promise<number | void> {
   const api = workerOf(call);
   if (flags.has('all')) return rebuildAll(api, json);
   return forEach(args, { done: 'begun', key: 'of', json }, async (stream) => {
-    const { epoch } = await api.ask<{ epoch: number }>('POST', `${streamRoute(stream)}/rebuild`);
+    const { epoch } = await api.ask<Rebuild>('POST', `${streamRoute(stream)}/rebuild`);
     return { epoch, line: `building epoch ${epoch}` };
   });
 }
@@ -172,7 +147,7 @@ function rebuild(call: Call): Promise<number | void> {
 /** Prints a line of progress after each page. */
 async function rebuildAll(api: Api, json: boolean): Promise<void> {
   let begun = 0;
-  for await (const { streams, next } of api.pages<{ streams: number }>('/v1/fold/rebuild', 'POST')) {
+  for await (const { streams, next } of api.pages<Rebuilds>('/v1/fold/rebuild', 'POST')) {
     begun += streams;
     if (json) sayJson({ begun, through: next });
     else say(`${begun} rebuilds begun${next === null ? '' : `, through ${next}`}`);

@@ -4,9 +4,21 @@ import { type Health, skewOf, type Survey } from './survey.ts';
 import { EXIT, Problem } from '../kit/terminal.ts';
 
 const health: Health = { service: 'ingest', url: 'u', status: 'ok', checks: {}, warnings: [], skew_ms: 0, error: null };
-const queue = { tenant: 't', messages: 1, bytes: 1, bytes_max: 100, oldest_ms: 0, dead_letters: 0 };
+const queue = { tenant: 't', messages: 1, bytes: 1, bytes_max: 100, oldest_ms: 0, dead_letters: 0, lease_term: 0 };
 const stream = { stream: "it's", head: 5n, folded_through: 5n, lag: 0n, parked: 0 };
-const worker = { pending: 0, lag_ops: 0, held_ops: 0, oldest_ms: 0, revisions: {}, feed_fault: null, stuck: [] };
+const worker = {
+  pending: 0,
+  lag_ops: 0,
+  held_ops: 0,
+  oldest_ms: 0,
+  revisions: {},
+  feed_fault: null,
+  stuck: [],
+  chores: 0,
+  refused: 0,
+  not_folded: [],
+  warnings: [],
+};
 const files = { folder: '/tables', problems: [], rules: { '0.rides': 'a' } };
 const tables = (ingest: Partial<TablesReport>, fold: Partial<TablesReport>) => ({
   table_files: { ingest: { ...files, ...ingest }, fold: { ...files, ...fold } },

@@ -1,10 +1,11 @@
 import { DISK_FULL, FOLDER_PROBLEM, INTERNAL_ERROR, LOGIN_REFUSED, TIMELINE_BLOCKED } from '@tidemark/kernel';
 import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 import type { TablesReport } from '@tidemark/tables';
+import type { Queue, WorkerStatus } from '@tidemark/wire/responses';
+import type { Read } from '../kit/api.ts';
 import { SERVICES } from '../kit/addresses.ts';
-import type { WorkerStatus } from '../fold/fold.ts';
 import type { Rejects } from './rejects.ts';
-import { type Health, type Queue, skewOf, type Stream, type Survey } from './survey.ts';
+import { type Health, skewOf, type Stream, type Survey } from './survey.ts';
 import { EXIT, shortened } from '../kit/terminal.ts';
 
 export const AREAS = ['services', 'settings', 'tables', 'stores', 'rights', 'clocks', 'queues', 'fold'] as const;
@@ -180,7 +181,7 @@ function judgeRejects({ stream, count, error: reason }: Rejects): Finding {
 }
 
 /** Ops that became no document, as far as this worker has seen them since it started. */
-export function notFolded({ not_folded = [] }: WorkerStatus): Finding[] {
+export function notFolded({ not_folded = [] }: Read<WorkerStatus>): Finding[] {
   return not_folded.map(({ stream, domain, ops, has_reducer }) => {
     const why = has_reducer
       ? `the reducer of the domain ${domain} does not declare them`
@@ -190,7 +191,14 @@ export function notFolded({ not_folded = [] }: WorkerStatus): Finding[] {
   });
 }
 
-function* queueProblems({ tenant, messages, bytes, bytes_max, oldest_ms, dead_letters }: Queue): Generator<Finding> {
+function* queueProblems({
+  tenant,
+  messages,
+  bytes,
+  bytes_max,
+  oldest_ms,
+  dead_letters,
+}: Read<Queue>): Generator<Finding> {
   const share = Number(bytes) / Number(bytes_max);
   if (share >= FULL_SHARE) {
     const cure = 'find out why the relay is behind, or raise INGEST_QUEUE_BYTES: a full queue refuses events';
@@ -206,12 +214,12 @@ function* queueProblems({ tenant, messages, bytes, bytes_max, oldest_ms, dead_le
   }
 }
 
-const judgeQueue = (queue: Queue): Finding[] => [...queueProblems(queue)];
+const judgeQueue = (queue: Read<Queue>): Finding[] => [...queueProblems(queue)];
 
-const judgeFold = (worker: WorkerStatus, streams: readonly Stream[]): Finding[] =>
+const judgeFold = (worker: Read<WorkerStatus>, streams: readonly Stream[]): Finding[] =>
   orElse([...foldProblems(worker, streams)], ok('fold', 'nothing is stuck or parked'));
 
-function* foldProblems(worker: WorkerStatus, streams: readonly Stream[]): Generator<Finding> {
+function* foldProblems(worker: Read<WorkerStatus>, streams: readonly Stream[]): Generator<Finding> {
   const { feed_fault, stuck, refused = 0, oldest_ms, lag_ops } = worker;
   if (feed_fault !== null)
     yield error('fold', `the change feed fails: ${feed_fault}`, 'restore the access of the fold-worker to the log');

@@ -1,6 +1,7 @@
 import { tableOfRejects } from '@tidemark/tables';
 import { parseStreamName } from '@tidemark/wire';
-import { type Api, type Int64, segment, streamRoute } from '../kit/api.ts';
+import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
+import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
 import { EXIT, Problem } from '../kit/terminal.ts';
 
 /** A stream with records that a table has refused, although their sender got a success. */
@@ -10,13 +11,6 @@ export interface Rejects {
   readonly count: bigint | null;
   /** Why the last one was refused. Null if the caller may not read the stream. */
   readonly error: string | null;
-}
-
-/** The stream has its ops above `floor`. */
-export interface Ends {
-  readonly stream: string;
-  readonly head: Int64;
-  readonly floor: Int64;
 }
 
 /** A restore raises seqs to the microseconds since 1970. No stream gets this far by counting. */
@@ -30,7 +24,7 @@ const JUMP_MIN = 10n ** 15n;
 export async function rejectsIn(
   relay: Api,
   streams: readonly { readonly stream: string }[],
-  observed: () => Promise<readonly Ends[] | null>,
+  observed: () => Promise<readonly Read<StreamEnds>[] | null>,
 ): Promise<Rejects[]> {
   const found: Rejects[] = [];
   const unread: string[] = [];
@@ -56,11 +50,11 @@ export async function rejectsIn(
  * name.
  */
 async function read(relay: Api, stream: string): Promise<Rejects[]> {
-  const ends = await relay.ask<Ends>('GET', `${streamRoute(stream)}/head`);
+  const ends = await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const count = countOf(ends);
   if (count === 0n) return [];
   const route = `/streams/${segment(stream)}/ops?since=${BigInt(ends.head) - 1n}&limit=1`;
-  const [op] = (await relay.ask<{ ops: { value?: string | null }[] }>('GET', route)).ops;
+  const [op] = (await relay.ask<PulledOps>('GET', route)).ops;
   if (op === undefined) return [{ stream, count, error: null }];
   const error = errorOfReject(op.value ?? '');
   return error === null ? [] : [{ stream, count, error }];
@@ -72,7 +66,7 @@ export function errorOfReject(record: string): string | null {
   return error === undefined ? null : (JSON.parse(error) as string);
 }
 
-function countOf({ head, floor }: Ends): bigint | null {
+function countOf({ head, floor }: Read<StreamEnds>): bigint | null {
   const count = BigInt(head) - BigInt(floor);
   return count < JUMP_MIN ? count : null;
 }

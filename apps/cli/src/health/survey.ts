@@ -1,9 +1,18 @@
 import { compareUtf8, highest } from '@tidemark/kernel';
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
+import type {
+  FoldedStream,
+  ParkedCount,
+  Queue,
+  Ready,
+  StreamEnds,
+  StreamHead,
+  WorkerStatus,
+} from '@tidemark/wire/responses';
 import type { Service } from '../kit/addresses.ts';
-import type { Api, Int64 } from '../kit/api.ts';
-import { type FoldedStream, jumpsAt, type WorkerStatus } from '../fold/fold.ts';
-import { type Ends, type Rejects, rejectsIn } from './rejects.ts';
+import type { Api, Int64, Read } from '../kit/api.ts';
+import { jumpsAt } from '../fold/fold.ts';
+import { type Rejects, rejectsIn } from './rejects.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 
 /**
@@ -12,9 +21,9 @@ import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
  */
 export interface Survey {
   readonly services: readonly Health[];
-  readonly queues: readonly Queue[] | null;
+  readonly queues: readonly Read<Queue>[] | null;
   readonly streams: readonly Stream[] | null;
-  readonly worker: WorkerStatus | null;
+  readonly worker: Read<WorkerStatus> | null;
   readonly rejects: readonly Rejects[] | null;
   /** What each service makes of the folder of tables. A fold-worker of a release without totals has no folder. */
   readonly table_files: Readonly<Record<'ingest' | 'fold', TablesReport | null>>;
@@ -32,15 +41,6 @@ export interface Health {
   /** How far the service's clock is at least ahead of ours. It is negative if the clock is behind. */
   readonly skew_ms: number | null;
   readonly error: string | null;
-}
-
-export interface Queue {
-  readonly tenant: string;
-  readonly messages: Int64;
-  readonly bytes: Int64;
-  readonly bytes_max: Int64;
-  readonly oldest_ms: number;
-  readonly dead_letters: Int64;
 }
 
 export interface Stream {
@@ -81,12 +81,12 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
     all<Queue>('relay', '/v1/queues', 'queues'),
     part('fold', (api) => api.ask<WorkerStatus>('GET', '/v1/fold')),
     all<FoldedStream>('fold', '/v1/fold/streams'),
-    all<{ stream: string; parked: number }>('fold', '/v1/fold/parked'),
+    all<ParkedCount>('fold', '/v1/fold/parked'),
     part('ingest', tableFiles),
     part('fold', tableFiles),
   ]);
   // Heads are read after the watermarks, so that only a restore can put a watermark above its head.
-  const heads = (await all<{ stream: string; head: Int64 }>('relay', '/v1/streams')) ?? marks;
+  const heads = (await all<StreamHead>('relay', '/v1/streams')) ?? marks;
   const [markOf, parkedOf] = [marks && byStream(marks), parked && byStream(parked)];
   const isInDoubt = markOf && heads?.some(({ stream, head }) => needsBases(BigInt(head), markOf.get(stream)));
   const bases = isInDoubt ? await part('fold', basesOf) : [];
@@ -101,7 +101,7 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
       parked: parkedOf && (parkedOf.get(stream)?.parked ?? 0),
     };
   });
-  const observed = () => all<Ends>('fold', '/v1/fold/summary', 'rejects');
+  const observed = () => all<StreamEnds>('fold', '/v1/fold/summary', 'rejects');
   const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads, observed)));
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
   const isOlder = worker !== null && !gaps.has('fold');
@@ -109,7 +109,7 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
   return { services, queues, worker, streams: streams?.sort(byUrgency) ?? null, rejects, table_files, gaps: missing };
 }
 
-const needsBases = (head: bigint, mark: FoldedStream | undefined): boolean =>
+const needsBases = (head: bigint, mark: Read<FoldedStream> | undefined): boolean =>
   mark === undefined || BigInt(mark.folded_through) > head;
 
 /** Where the timelines of the log begin. */
@@ -122,7 +122,7 @@ async function basesOf(fold: Api): Promise<bigint[]> {
  * Returns the lag, or null if it is unknown. `head` is the relay's. Seqs jump at a restore, so the count comes from the
  * fold-worker, which knows where.
  */
-function lagOf(head: bigint, mark: FoldedStream | undefined, bases: readonly bigint[] | null): bigint | null {
+function lagOf(head: bigint, mark: Read<FoldedStream> | undefined, bases: readonly bigint[] | null): bigint | null {
   if (mark === undefined) return bases?.every((base) => head <= base) ? head : null;
   const folded = BigInt(mark.folded_through);
   if (folded <= head) return BigInt(mark.lag_ops) + highest(0n, head - BigInt(mark.head));
@@ -143,7 +143,7 @@ export async function healthOf(api: Api, timeoutMs = PROBE_MS_MAX): Promise<Heal
     // The header has whole seconds.
     const skew_ms = skewOf(Date.parse(answer.headers.get('date') ?? ''), askedMs - 1000, Date.now());
     if (answer.status !== 200 && answer.status !== 503) throw api.refusal(answer);
-    const { status, checks = {}, warnings = [] } = api.jsonOf<Partial<Health> | null>(answer) ?? {};
+    const { status, checks = {}, warnings = [] } = api.jsonOf<Ready | null>(answer) ?? {};
     const isOther = Object.keys(checks).some((name) => (OWN_CHECK[name] ?? service) !== service);
     const lacksOwn = Object.entries(OWN_CHECK).some(([name, owner]) => owner === service && !(name in checks));
     const lacksLog = service === 'relay' && !('op_store' in checks);

@@ -1,21 +1,15 @@
 import { parseField } from '@tidemark/wire';
+import type { ListedTable, TableList } from '@tidemark/wire/responses';
 import type { Api } from '../kit/api.ts';
 import type { CellType, ColumnType } from '../input/csv/cells.ts';
 import { EXIT, Problem, usage } from '../kit/terminal.ts';
 
-/** An entry of `GET /v1/tables`. Older services lack the optional members. */
-export interface Table {
-  readonly name: string;
-  readonly id_field: string | readonly string[];
-  readonly schema?: Schema | null;
-  readonly revision?: number | null;
-  readonly totals?: object | null;
-}
+export type Table = Pick<ListedTable<Schema>, 'name' | 'id_field' | 'schema' | 'revision' | 'totals'>;
 
 /** Fails if the service is unreachable, or the caller cannot write to the table. */
 export async function findTable(api: Api, tenant: string, table: string): Promise<Table> {
   if (!/^[\w-]+$/.test(tenant)) throw usage('--tenant: must consist of letters, digits, _ and -');
-  const { tables } = await api.ask<{ tables?: Table[] }>('GET', '/v1/tables', { headers: { 'x-tenant-id': tenant } });
+  const { tables } = await api.ask<TableList<Schema>>('GET', '/v1/tables', { headers: { 'x-tenant-id': tenant } });
   if (tables === undefined) throw api.stranger();
   const found = tables.find(({ name }) => name === table);
   if (found !== undefined) return found;

@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
-import { type Api, type Int64, segment, streamRoute } from '../kit/api.ts';
+import type { FoldedThrough, Intake, ParkedOps, Watermark } from '@tidemark/wire/responses';
+import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
 import { Problem, type Progress } from '../kit/terminal.ts';
 import type { Table } from './table.ts';
 import type { LastOps } from './upload.ts';
@@ -22,7 +23,7 @@ export async function waitUntilFolded(
     if (goal !== null) {
       const answer = await fold.send('GET', `${streamRoute(stream)}/watermark?${goal}&wait=${WAIT_SECS}`);
       if (answer.status !== 200 && answer.status !== 504) throw fold.refusal(answer);
-      const { folded_through } = fold.jsonOf<{ folded_through: Int64 }>(answer);
+      const { folded_through } = fold.jsonOf<FoldedThrough>(answer);
       if (answer.status === 200) return BigInt(folded_through);
       report(`waiting for the documents: ${stream} is folded through ${folded_through}`);
       if (goal.startsWith('min_seq')) continue;
@@ -32,20 +33,10 @@ export async function waitUntilFolded(
     if (answer.status === 403 && last?.duplicate) goal ??= `min_op=${last.duplicate}`;
     if (answer.status === 403 && goal !== null) continue;
     if (answer.status !== 200) throw relay.refusal(answer);
-    const { pending } = relay.jsonOf<{ pending: Int64 }>(answer);
+    const { pending } = relay.jsonOf<Intake>(answer);
     if (pending === 0) goal = `min_seq=${await relay.head(stream)}`;
     else report(`waiting for the relay: ${pending} events are queued`);
   }
-}
-
-/** The response of `GET /v1/streams/{stream}/watermark`. */
-interface Mark {
-  readonly folded_through: Int64;
-  /** The revisions by domain. The key `(totals)` stands for the table's file. */
-  readonly revisions: Readonly<Record<string, number>>;
-  readonly build: { readonly folded_through: Int64 } | null;
-  /** Numbers of ops by domain. */
-  readonly not_folded?: Readonly<Record<string, number>>;
 }
 
 const LOOK_EVERY_MS = 100;
@@ -80,7 +71,8 @@ export async function waitForTotals(
   }
 }
 
-const markOf = (fold: Api, stream: string): Promise<Mark> => fold.ask<Mark>('GET', `${streamRoute(stream)}/watermark`);
+const markOf = (fold: Api, stream: string): Promise<Read<Watermark>> =>
+  fold.ask<Watermark>('GET', `${streamRoute(stream)}/watermark`);
 
 /** Only one page of parked ops, and of a total's groups, is checked. */
 const PAGE = 500;
@@ -117,7 +109,7 @@ async function parkedIn(fold: Api, stream: string, hasNew: boolean): Promise<str
   if (answer.status === 403)
     return hasNew ? [`whether ops of ${stream} were parked is only told to the right observe`] : [];
   if (answer.status !== 200) throw fold.refusal(answer);
-  const { parked, next } = fold.jsonOf<{ parked: { seq: Int64; reason: string }[]; next: Int64 | null }>(answer);
+  const { parked, next } = fold.jsonOf<ParkedOps>(answer);
   const [first] = parked;
   if (first === undefined) return [];
   const count = `${next === null ? '' : 'at least '}${opsOf(parked.length, stream)} parked`;

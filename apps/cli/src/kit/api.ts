@@ -1,11 +1,15 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { ConnectOptions, ServiceError } from '@tidemark/libs-client';
+import type { Parsed, StreamEnds } from '@tidemark/wire/responses';
 import { type Service, SERVICES } from './addresses.ts';
 import { complain, EXIT, flush, messageOf, Problem, rawJSON, say, sayJson, usage, withProgress } from './terminal.ts';
 
 /** An integer in a response. It is a string of digits if a number would round it. */
 export type Int64 = number | string;
+
+/** A response of libs/wire, as the command has parsed it. */
+export type Read<T> = Parsed<T, Int64>;
 
 export interface Answer {
   readonly status: number;
@@ -44,27 +48,27 @@ export class Api {
   }
 
   /** Sends the request, and returns the JSON of a successful response. */
-  async ask<T>(method: string, route: string, request?: Request): Promise<T> {
+  async ask<T>(method: string, route: string, request?: Request): Promise<Read<T>> {
     const answer = await this.send(method, route, request);
     if (answer.status >= 300) throw this.refusal(answer);
     return this.jsonOf<T>(answer);
   }
 
   /** Like `ask`, for user data. Numbers are opaque, and `JSON.stringify` writes them as they arrived. */
-  async verbatim<T>(route: string): Promise<T> {
+  async verbatim<T>(route: string): Promise<Read<T>> {
     const answer = await this.send('GET', route);
     if (answer.status >= 300) throw this.refusal(answer);
     return this.verbatimOf<T>(answer);
   }
 
-  verbatimOf<T>(answer: Answer): T {
+  verbatimOf<T>(answer: Answer): Read<T> {
     return this.jsonOf<T>(answer, (_, value, at) => (typeof value === 'number' && at ? rawJSON(at.source) : value));
   }
 
   /** The pages of a route with `after` and `next`. An empty page is not always the last. */
-  async *pages<Page>(route: string, method = 'GET'): AsyncGenerator<Page & { readonly next: Int64 | null }> {
+  async *pages<Page>(route: string, method = 'GET'): AsyncGenerator<Read<Page> & { readonly next: Int64 | null }> {
     for (let after = ''; ;) {
-      const page = await this.ask<Page & { next: Int64 | null }>(method, `${route}?limit=${PAGE}${after}`);
+      const page = (await this.ask(method, `${route}?limit=${PAGE}${after}`)) as Read<Page> & { next: Int64 | null };
       if (page.next === undefined) throw this.stranger();
       yield page;
       if (page.next === null) return;
@@ -73,7 +77,7 @@ export class Api {
   }
 
   /** The items of all pages, which hold them in `member`. */
-  async *list<Item>(route: string, member: string): AsyncGenerator<Item> {
+  async *list<Item>(route: string, member: string): AsyncGenerator<Read<Item>> {
     for await (const page of this.pages<Record<string, Item[]>>(route)) yield* page[member] ?? [];
   }
 
@@ -82,7 +86,7 @@ export class Api {
     let answer = await this.send('GET', `${streamRoute(stream)}/head`);
     if (answer.status === 404) answer = await this.send('GET', streamRoute(stream));
     if (answer.status !== 200) throw this.refusal(answer);
-    return BigInt(this.jsonOf<{ head: Int64 }>(answer).head);
+    return BigInt(this.jsonOf<StreamEnds>(answer).head);
   }
 
   /** Rejects only if there is no response. */
@@ -103,9 +107,9 @@ export class Api {
     }
   }
 
-  jsonOf<T>({ status, text }: Answer, revive = exactIntegers): T {
+  jsonOf<T>({ status, text }: Answer, revive = exactIntegers): Read<T> {
     try {
-      return (status === 204 ? {} : JSON.parse(text, revive)) as T;
+      return (status === 204 ? {} : JSON.parse(text, revive)) as Read<T>;
     } catch {
       throw this.stranger();
     }

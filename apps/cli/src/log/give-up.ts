@@ -1,4 +1,5 @@
-import { type Int64, streamRoute } from '../kit/api.ts';
+import type { LostOps } from '@tidemark/wire/responses';
+import { streamRoute } from '../kit/api.ts';
 import type { Call, Command } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { Problem, say, sayJson, usage } from '../kit/terminal.ts';
@@ -15,18 +16,13 @@ export const giveUp: Command = {
   run,
 };
 
-interface Lost {
-  readonly ranges: readonly (readonly [Int64, Int64])[];
-  readonly ops: number;
-}
-
 async function run(call: Call): Promise<void> {
   if (call.args.length === 0) throw usage('give a stream; tidemark log recover names those that lack files');
   const api = targetOf(call).api('relay');
   const isSure = call.flags.has('yes');
   let lostOps = 0;
   for (const stream of call.args) {
-    const { ranges, ops } = await api.ask<Lost>(isSure ? 'DELETE' : 'GET', `${streamRoute(stream)}/lost`);
+    const { ranges, ops } = await api.ask<LostOps>(isSure ? 'DELETE' : 'GET', `${streamRoute(stream)}/lost`);
     lostOps += ops;
     const seqs = ranges.map(([from, to]) => `${from} to ${to}`).join(', ');
     if (call.json) sayJson({ stream, ranges: ranges.map((range) => range.map(BigInt)), ops, given_up: isSure });

@@ -1,4 +1,5 @@
-import { type Int64, sayEach, segment, streamRoute } from '../kit/api.ts';
+import type { HeldStream, HeldStreams, RecoveryStep } from '@tidemark/wire/responses';
+import { sayEach, segment, streamRoute, type Read } from '../kit/api.ts';
 import { backup } from '../backup/backup.ts';
 import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
@@ -54,20 +55,13 @@ export const log: Group = {
   },
 };
 
-interface Held {
-  readonly stream: string;
-  readonly head: Int64;
-  readonly floor: Int64;
-  readonly readers: readonly { kind: string; name: string; through: Int64; until: string | null }[];
-}
-
 async function readers(call: Call): Promise<void> {
   const { json, values } = call;
   const { remove, stream } = values;
   const api = targetOf(call).api('relay');
   if (remove !== undefined) {
     // The route is idempotent, and would hide a mistyped name.
-    if (stream !== undefined && !(await hasReader(api.list<Held>('/v1/log/readers', 'streams'), stream, remove)))
+    if (stream !== undefined && !(await hasReader(api.list<HeldStream>('/v1/log/readers', 'streams'), stream, remove)))
       throw new Problem(`${stream} has no reader ${remove}: nothing was removed; tidemark log readers lists them`);
     await api.ask(
       'DELETE',
@@ -76,10 +70,10 @@ async function readers(call: Call): Promise<void> {
     return json ? sayJson({ removed: remove }) : say(`${remove} holds no ops any more`);
   }
   if (stream !== undefined) throw usage('--stream: needs --remove NAME');
-  const { folds } = await api.ask<{ folds: string[] }>('GET', '/v1/log/readers?limit=1');
+  const { folds } = await api.ask<HeldStreams>('GET', '/v1/log/readers?limit=1');
   if (json) sayJson({ folds });
   else say(`registered folds: ${folds.join(', ') || 'none'}`);
-  await sayEach(api.list<Held>('/v1/log/readers', 'streams'), { json, plural: 'streams' }, (held) => {
+  await sayEach(api.list<HeldStream>('/v1/log/readers', 'streams'), { json, plural: 'streams' }, (held) => {
     const holds = held.readers.map(
       ({ kind, name, through, until }) => `${kind} ${name} above ${through}${until ? ` until ${until}` : ''}`,
     );
@@ -87,16 +81,11 @@ async function readers(call: Call): Promise<void> {
   });
 }
 
-async function hasReader(list: AsyncIterable<Held>, stream: string, reader: string): Promise<boolean> {
+async function hasReader(list: AsyncIterable<Read<HeldStream>>, stream: string, reader: string): Promise<boolean> {
   for await (const held of list)
     if (held.stream === stream) return held.readers.some(({ kind, name }) => kind === 'reader' && name === reader);
   return false;
 }
-
-type Step = Record<'appended' | 'erased' | 'done' | 'total', number> & {
-  readonly next: string | null;
-  readonly warnings: readonly string[];
-};
 
 async function recover(call: Call): Promise<number> {
   const api = targetOf(call).api('relay');
@@ -107,7 +96,7 @@ async function recover(call: Call): Promise<number> {
   await withProgress(async (report) => {
     for (;;) {
       // One step may repeat the erasure of a whole stream.
-      const step = await api.ask<Step>('POST', `/v1/log/recover?${query}`, { timeoutMs: Infinity });
+      const step = await api.ask<RecoveryStep>('POST', `/v1/log/recover?${query}`, { timeoutMs: Infinity });
       const { appended, erased, done, total, next, warnings } = step;
       sum.appended += appended;
       sum.erased += erased;

@@ -1,3 +1,4 @@
+import type { Resumed } from '@tidemark/wire/responses';
 import type { Command } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { say, sayJson } from '../kit/terminal.ts';
@@ -12,7 +13,7 @@ export const resumeWebhooks: Command = {
   ],
   async run(call) {
     const api = targetOf(call).api('relay');
-    const { resumed } = await api.ask<{ resumed: boolean }>('POST', '/v1/log/resume-webhooks');
+    const { resumed } = await api.ask<Resumed>('POST', '/v1/log/resume-webhooks');
     if (call.json) sayJson({ resumed });
     else
       say(resumed ? 'webhooks go on within 10 seconds' : 'nothing was changed: the webhooks of this log are not held');

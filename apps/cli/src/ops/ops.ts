@@ -2,7 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { highest } from '@tidemark/kernel';
 import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
 import { decodePush, encodeOp, encodePage, JsonObject, type Op, readJson, writeJson } from '@tidemark/wire';
-import { type Api, type Int64, segment, streamRoute } from '../kit/api.ts';
+import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
+import { type Api, segment, streamRoute } from '../kit/api.ts';
 import { type Call, type Command, type Options, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { type Entry, type Input, openInput, utf8Of } from '../input/input.ts';
@@ -167,7 +168,7 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
 async function isBase(api: Api, stream: string, cursor: bigint): Promise<boolean> {
   const answer = await api.send('GET', `${streamRoute(stream)}/head`);
   if (answer.status !== 200) return false;
-  const { bases = [] } = api.jsonOf<{ bases?: Int64[] }>(answer);
+  const { bases = [] } = api.jsonOf<StreamEnds>(answer);
   return bases.map(BigInt).includes(cursor);
 }
 
@@ -186,7 +187,7 @@ async function beforeLast(api: Api, stream: string, count: bigint): Promise<bigi
     const answer = await api.send('GET', `/streams/${segment(stream)}/ops?since=${cursor}&limit=1`);
     const before = answer.headers.get('tidemark-lost-after');
     if (answer.status !== 200 || before === null) return cursor;
-    const skipped = BigInt(api.jsonOf<{ next: Int64 }>(answer).next) - 1n - cursor;
+    const skipped = BigInt(api.jsonOf<PulledOps>(answer).next) - 1n - cursor;
     cursor = BigInt(before) - highest(0n, skipped);
   }
   return highest(0n, cursor);

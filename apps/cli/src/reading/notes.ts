@@ -1,5 +1,6 @@
 import { JsonNumber, JsonObject, type JsonValue, parseStreamName } from '@tidemark/wire';
-import { type Api, type Int64, streamRoute } from '../kit/api.ts';
+import type { Kinds, Lag, Paged, StreamHead, Watermark } from '@tidemark/wire/responses';
+import { type Api, streamRoute, type Read } from '../kit/api.ts';
 import { complain, Problem, shortened } from '../kit/terminal.ts';
 import { type Document, type Source, totalOf } from './pages.ts';
 
@@ -8,7 +9,7 @@ import { type Document, type Source, totalOf } from './pages.ts';
 const NAMES_MAX = 10;
 
 /** Returns null if the service is too old for the route, the token may not use it, or the service is unreachable. */
-async function ifAnswered<T>(api: Api, route: string): Promise<T | null> {
+async function ifAnswered<T>(api: Api, route: string): Promise<Read<T> | null> {
   return api.ask<T>('GET', route).catch((error: unknown) => {
     if (error instanceof Problem) return null;
     throw error;
@@ -16,7 +17,7 @@ async function ifAnswered<T>(api: Api, route: string): Promise<T | null> {
 }
 
 export async function kindsOf(api: Api, stream: string): Promise<readonly string[] | null> {
-  return (await ifAnswered<{ kinds?: string[] }>(api, `${streamRoute(stream)}/documents`))?.kinds ?? null;
+  return (await ifAnswered<Kinds>(api, `${streamRoute(stream)}/documents`))?.kinds ?? null;
 }
 
 export function someOf(names: readonly string[]): string {
@@ -27,7 +28,7 @@ export function someOf(names: readonly string[]): string {
 /** Names streams that the fold-worker or the relay has, first those that are most like the one that was asked for. */
 export async function otherStreams(api: Api, asked: string): Promise<string> {
   const route = api.service === 'fold' ? '/v1/fold/streams' : '/v1/streams';
-  const page = await ifAnswered<{ streams?: { stream: string }[]; next: string | null }>(api, `${route}?limit=100`);
+  const page = await ifAnswered<Paged<'streams', StreamHead>>(api, `${route}?limit=100`);
   const table = parseStreamName(asked) === null ? `; the stream of a table is TENANT.TABLE, such as 0.${asked}` : '';
   if (page?.streams === undefined) return `check its name${table}`;
   const names = page.streams.map(({ stream }) => stream).filter((stream) => stream !== asked);
@@ -48,13 +49,6 @@ export async function sayWhatExists(
   if (kinds === null || kinds.includes(kind)) return;
   if (kinds.length > 0) complain(`${stream} has no kind ${kind}; its kinds: ${someOf(kinds)}`);
   else complain(`${stream} has no documents${streams ? `; ${await otherStreams(api, stream)}` : ''}`);
-}
-
-interface Watermark {
-  readonly floor?: Int64;
-  readonly skipped?: readonly unknown[];
-  readonly not_folded?: Readonly<Record<string, number>>;
-  readonly build?: object | null;
 }
 
 /** Collects the doubts about the documents that pass it. */
@@ -115,7 +109,7 @@ export class Doubts {
     const { api, stream, kind } = this.#source;
     const [mark, lag] = await Promise.all([
       ifAnswered<Watermark>(api, `${streamRoute(stream)}/watermark`),
-      ifAnswered<{ lag_ops?: Int64 }>(api, `${streamRoute(stream)}/lag`),
+      ifAnswered<Lag>(api, `${streamRoute(stream)}/lag`),
     ]);
     if (BigInt(lag?.lag_ops ?? 0) > 0n)
       this.warn(`${kind} is only complete through seq ${foldedThrough}: ${lag?.lag_ops} ops are not folded yet`);

@@ -5,8 +5,9 @@ import { Readable } from 'node:stream';
 import { highest } from '@tidemark/kernel';
 import { tablesFolderOf, withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { viewsFile } from '@tidemark/stores/files';
+import type { Documents, FoldedDocument, Watermark } from '@tidemark/wire/responses';
 import type { Service } from '../kit/addresses.ts';
-import { Api, type Int64, streamRoute } from '../kit/api.ts';
+import { Api, streamRoute, type Read } from '../kit/api.ts';
 import { jumpsAt } from '../fold/fold.ts';
 import { Upload } from '../ingest/upload.ts';
 import { waitUntilFolded } from '../ingest/wait.ts';
@@ -43,7 +44,7 @@ export function giveTotal(env: NodeJS.ProcessEnv, isSample: boolean): string | n
 /** Posts every record, waits until all of them are folded, and prints the counts. Resolves to the exit code. */
 export async function playDemo(urls: Urls, input: Input = sample(), json = false): Promise<number> {
   const [relay, fold] = [new Api('relay', urls.relay), new Api('fold', urls.fold)];
-  const before = await fold.ask<{ folded_through: Int64 }>('GET', `${streamRoute(STREAM)}/watermark`);
+  const before = await fold.ask<Watermark>('GET', `${streamRoute(STREAM)}/watermark`);
   const failures: { record: number; error: string }[] = [];
   const upload = await Upload.open(new Api('ingest', urls.ingest), {
     tenant: '0',
@@ -102,11 +103,7 @@ function sample(): Input {
   return { name: 'a generated sample', bytes, share: () => undefined };
 }
 
-interface Document {
-  readonly fields: { readonly body?: unknown };
-}
-
-async function firstDocuments(fold: Api, kind: string, limit: number): Promise<readonly Document[]> {
+async function firstDocuments(fold: Api, kind: string, limit: number): Promise<readonly Read<FoldedDocument>[]> {
   const route = `${streamRoute(STREAM)}/documents/${kind}?limit=${limit}`;
-  return (await fold.verbatim<{ documents: Document[] }>(route)).documents;
+  return (await fold.verbatim<Documents>(route)).documents;
 }

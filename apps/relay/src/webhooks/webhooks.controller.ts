@@ -1,8 +1,8 @@
-import { Controller, Inject, Post, Req, Res } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import { Controller, HttpCode, Inject, Post, Req } from '@nestjs/common';
+import type { FastifyRequest } from 'fastify';
 import { type LifetimeParts, resumeWebhooks } from '@tidemark/lifetime';
 import type { Webhooks } from '@tidemark/relay';
-import { json, send } from '@tidemark/service-kit';
+import type { Resumed } from '@tidemark/wire/responses';
 import { callOf, LIFETIME } from '../operator.controller.ts';
 
 export const WEBHOOKS = Symbol('Webhooks');
@@ -21,10 +21,11 @@ export class WebhooksController {
   }
 
   @Post('log/resume-webhooks')
-  async resume(@Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+  @HttpCode(200)
+  async resume(@Req() request: FastifyRequest): Promise<Resumed> {
     const resumed = this.#lifetime !== null && (await resumeWebhooks(this.#lifetime));
     if (resumed) this.#lifetime?.log.warn(callOf(request), 'webhooks resumed: this copy of the log is production now');
     this.#webhooks?.sweepSoon();
-    return send(reply, json(JSON.stringify({ resumed })));
+    return { resumed };
   }
 }

@@ -74,7 +74,8 @@ describe('a fold', () => {
     const worker = new FoldWorker(options);
     for (const stream of streams) await worker.look(stream);
     const { streams: before } = await new FoldOperator({ ...options, worker }).streams(null, 99);
-    for (const { lagOps } of [worker.status(), ...before]) expect(lagOps).toBeLessThan(99n);
+    for (const lagOps of [worker.status().lagOps, ...before.map(({ lag_ops }) => lag_ops)])
+      expect(lagOps).toBeLessThan(99n);
     worker.sweepNow();
     for (let tick = 0; tick < 50; tick++) await worker.tick();
     expect(worker.status()).toMatchObject({ pending: 0, chores: 0 });

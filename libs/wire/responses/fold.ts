@@ -1,0 +1,87 @@
+import type { Paged } from './paged.ts';
+import type { SeqPair, StreamEnds } from './relay.ts';
+
+export interface WorkerStatus {
+  pending: number;
+  lag_ops: bigint;
+  held_ops: bigint;
+  revisions: Record<string, number>;
+  oldest_ms: number;
+  chores: number;
+  stuck: readonly { stream: string; kind: string; message: string; attempt: number }[];
+  refused: number;
+  feed_fault: string | null;
+  not_folded: readonly { stream: string; domain: string; ops: number; has_reducer: boolean }[];
+  warnings: readonly string[];
+}
+
+export type FoldedThrough = { folded_through: bigint };
+export type EpochProgress = FoldedThrough & { epoch: number };
+export type Hole = { from: bigint; to: bigint; first_seen_ms: number };
+export type StreamHoles = FoldedThrough & { stream: string; holes: readonly Hole[] };
+type StreamMark = StreamHoles & EpochProgress & { build: EpochProgress | null };
+
+export interface Watermark extends StreamMark {
+  ahead: readonly SeqPair[];
+  skipped: readonly SeqPair[];
+  floor: bigint;
+  not_folded?: Record<string, number>;
+  /** By domain. The key `(totals)` stands for the table's file. */
+  revisions: Record<string, number>;
+}
+
+export interface FoldedStream extends StreamMark {
+  head: bigint;
+  /** Seqs up to the head that are neither folded nor burned. */
+  lag_ops: bigint;
+  oldest_hole_ms: number | null;
+  /** Counted up to 1000. */
+  parked: number;
+  /** Ops that the mark passed and no reducer covers. */
+  not_folded: number;
+}
+
+/** Sums over consecutive streams. Those of several pages add up. */
+export interface FoldSummary {
+  streams: number;
+  heads: bigint;
+  watermarks: bigint;
+  lag_ops: bigint;
+  holes: number;
+  parked: number;
+  /** The most that one stream has. At the limit of counting, `parked` is only a lower bound. */
+  parked_most: number;
+  not_folded: number;
+  /** A few streams, those that need attention first. */
+  foremost: readonly FoldedStream[];
+  /** The streams of rejected records whose log has ops. */
+  rejects: readonly StreamEnds[];
+  next: string | null;
+}
+
+export type Lag = { stream: string; lag_ops: bigint; jumps: readonly SeqPair[] };
+export type ParkedCount = { stream: string; parked: number };
+export type ParkedOp = { seq: bigint; op_id: string | null; reason: string; parked_at: string; attempts: number };
+export type ParkedOps = Paged<'parked', ParkedOp, bigint>;
+export type Retried = { seq: bigint; folded: boolean; reason: string | null };
+export type Rebuild = { stream: string; epoch: number };
+export type Rebuilds = { streams: number; next: string | null };
+export type ErasedView = {
+  stream: string;
+  erased_through: bigint;
+  rows: number;
+  done: boolean;
+  not_overwritten?: string;
+};
+export type Lease = { kind: string; name: string; owner: string | null; epoch: number; checkpoint: string | null };
+export type Leases = { sharded: boolean; leases: readonly Lease[] };
+export type Kinds = { kinds: readonly string[] };
+
+/** Documents have their own encoder, which keeps the digits of their values. */
+export interface FoldedDocument {
+  id: string;
+  fields: Record<string, unknown>;
+  versions: Record<string, { lamport: bigint; site: bigint; seq: bigint }>;
+}
+
+export type Documents = Paged<'documents', FoldedDocument> & FoldedThrough;

@@ -1,0 +1,104 @@
+import type { Paged } from './paged.ts';
+
+export type SeqPair = readonly [from: bigint, to: bigint];
+export type StreamHead = { stream: string; head: bigint };
+export type StreamDescription = StreamHead & { burned: bigint };
+/** `bases` is present if the log was restored. */
+export type StreamEnds = StreamHead & { floor: bigint; bases?: readonly bigint[] };
+export type ErasedStream = StreamHead & { erased: bigint; not_overwritten?: string };
+
+/** Ops have their own encoder. These are the fields that the command and the console read. */
+export type PulledOp = Record<OpText, string> & { value?: string | null };
+type OpText = 'op_id' | 'op_type' | 'target_kind' | 'target_id' | 'field' | 'author' | 'wall_clock';
+export type PulledOps = { ops: readonly PulledOp[]; next: bigint };
+
+export type Registered = { outcome: 'registered' } | { outcome: 'reassigned'; new_prefix: string };
+type Machine = { machine_id: string; name: string; last_seen: bigint; age_secs: bigint; interval_secs: bigint };
+export type Machines = { machines: readonly Machine[]; truncated: boolean };
+
+export type Intake = { pending: bigint };
+export type TenantIntake = Intake & { oldest_ms: number };
+
+export interface Queue {
+  tenant: string;
+  messages: bigint;
+  bytes: bigint;
+  bytes_max: bigint;
+  oldest_ms: number;
+  dead_letters: bigint;
+  lease_term: bigint;
+}
+
+export interface DeadLetter {
+  id: bigint;
+  seq: bigint;
+  table: string;
+  queue: string;
+  idempotency_key: string | null;
+  reason: string;
+  parked_at: string;
+  bytes: number;
+  /** Only for a single letter. A body that is not UTF-8 is in `body_base64`. */
+  body?: string;
+  body_base64?: string;
+}
+
+/** `stored` is false if the event was in the log already. */
+export type Replayed = { stream: string; op: string; seq: bigint; stored: boolean };
+
+/** What operators see of a consumer. It never holds the token of the lease. */
+export interface ConsumerStatus {
+  stream: string;
+  name: string;
+  kind: 'consumer' | 'webhook';
+  owner: string | null;
+  cursor: bigint;
+  head: bigint;
+  /** Seqs from the cursor to the head, without erased ones and the jumps of restores. */
+  lag: bigint;
+  /** When it was created, or its cursor last changed. */
+  moved_at: string;
+  /** Null if no lease is running. */
+  holder: { worker: string; until: string } | null;
+  failure: { at: string; reason: string; attempts: number } | null;
+  parked: readonly ParkedBatch[];
+}
+
+/** The ops above `after`, up to `last`. The routes name the batch by `last`. */
+export type ParkedBatch = { after: bigint; last: bigint; id: string; status: number; at: string; retry: boolean };
+export type Committed = { cursor: bigint };
+export type Claimed = Committed & { lease: string };
+export type Resumed = { resumed: boolean };
+
+export type Reader = { kind: string; name: string; through: bigint; until: string | null };
+export type HeldStream = StreamEnds & { readers: readonly Reader[] };
+export type HeldStreams = Paged<'streams', HeldStream> & { folds: readonly string[] };
+export type LostOps = { stream: string; ranges: readonly SeqPair[]; ops: number };
+
+export interface LostFiles {
+  /** One message for each stream of this step whose readers fail. Each message says how to fix the problem. */
+  problems: readonly string[];
+  /** The `after` of the next step, or null when all streams are checked. */
+  next: string | null;
+}
+
+export interface RecoveryStep {
+  /** The number of ops that this step appended, and of streams that it erased. */
+  appended: number;
+  erased: number;
+  /** What the operator has to look at. */
+  warnings: string[];
+  /** The number of archive folders that are finished, and their total number. */
+  done: number;
+  total: number;
+  /** The `after` of the next step, or null once this log owns the archive. */
+  next: string | null;
+}
+
+export interface RetentionCheck {
+  /** Whether this relay has each of the two settings. */
+  archive: boolean;
+  rules: boolean;
+  /** Each message says how to fix the problem. */
+  problems: readonly string[];
+}
