@@ -136,7 +136,7 @@ test('CON-3: a retry of a parked batch is one request with its id, and leaves th
   await site.start(CRM);
   const [refused] = site.requests.splice(0);
   for (const [code, parked] of [
-    [503, [{ last: 2n, status: 503, wantsRetry: false }]],
+    [503, [{ last: 2n, status: 503, retry: false }]],
     [204, []],
   ] as const) {
     site.reply = () => status(code);
