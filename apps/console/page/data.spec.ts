@@ -1,6 +1,6 @@
 import { COLUMNS_MAX, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
-import { ZERO, decimalOf, decimalText, shareOf } from './decimal.ts';
-import { type TotalRule, groupOf, measuresOf, periodNamer, periodsOf } from './groups.ts';
+import { ZERO, decimalOf, decimalText, shareOf, ticksOf } from './decimal.ts';
+import { type Row, amountOf, csvOf, keysOf } from './groups.ts';
 import { isRejectText, streamOf, topicOf } from './names.ts';
 import { jsonText, parseJson } from './text.ts';
 
@@ -35,37 +35,26 @@ describe('the grid', () => {
   });
 });
 
-describe('a total by the day of arrival and a member that is named like a measure', () => {
-  const rule: TotalRule = { by: ['max', { every: 'day', zone: 'Europe/Berlin' }], sum: ['fare'], min: ['fare'] };
-  const [SUNDAY, MONDAY] = ['2026-03-29T00:00:00+01:00', '2026-03-30T00:00:00+02:00'];
-  const documents = (
-    [
-      ['a', MONDAY, '{"count":1,"sum":{"fare":-9007199254740993},"min":{"fare":-9007199254740993}}'],
-      ['a', SUNDAY, '{"count":1,"sum":{"fare":0.10},"min":{"fare":0.10}}'],
-      ['b', SUNDAY, '{"count":3,"sum":{"fare":0.2},"min":{"fare":0.2},"unreadable":{"fare":2}}'],
-      ['c', SUNDAY, '{"count":1,"unreadable":{"fare":1}}'],
-      ['c', null, '{"count":7}'],
-    ] as const
-  ).map(([max, day, body], i) => ({
-    id: `${i}`,
-    fields: { body: { by_max: max, arrived_at: day, ...parsed<object>(body) } },
-  }));
+test('the rows of a query keep their digits and their text, also with a field that is named like a result', () => {
+  const rows = parsed<Row[]>(
+    '[{"latest":"=1+1","count":1,"_latest":{"/a/b":-0.10}},{"latest":null,"count":2,"_latest":{"/a/b":null},"missing":{"/a/b":2}}]',
+  );
+  expect([rows.map(keysOf), decimalText(amountOf(rows[0]!, 'latest./a/b')!)]).toEqual([[['=1+1'], [null]], '-0.10']);
+  expect(csvOf(rows)).toBe("latest,count,latest./a/b,missing./a/b\r\n'=1+1,1,-0.10,\r\n,2,,2\r\n");
+});
 
-  test.each([
-    ['count', '5', '1'],
-    ['sum of fare', '0.30', '-9,007,199,254,740,993'],
-    ['min of fare', '0.10', '-9,007,199,254,740,993'],
-  ])('has the exact %s of all groups for each day of its zone', (name, sunday, monday) => {
-    const measure = measuresOf(rule).find((one) => one.name === name)!;
-    const groups = documents.map((one) => groupOf(one, rule, measure));
-    const { periods, undated } = periodsOf(groups, 1, measure);
-    const nameOf = periodNamer({ every: 'day', zone: 'Europe/Berlin' });
-    expect(periods.map(({ startMs, amount }) => [nameOf(startMs), decimalText(amount)])).toEqual([
-      ['2026-03-29', sunday],
-      ['2026-03-30', monday],
-    ]);
-    expect(undated.map(({ keys }) => keys)).toEqual([['c', '(missing)']]);
-  });
+test.each([
+  ['1437.29', '0 500 1,000 1,500'],
+  ['-0.013 0.05', '-0.02 0.00 0.02 0.04 0.06'],
+  ['3', '0 1 2 3'],
+  ['-40', '-40 -30 -20 -10 0'],
+  ['0', '0 1'],
+])('the axis for %s has round numbers', (amounts, ticks) => {
+  expect(
+    ticksOf(amounts.split(' ').map((text) => decimalOf(text)!))
+      .map(decimalText)
+      .join(' '),
+  ).toBe(ticks);
 });
 
 test('an amount beyond the range of a double is drawn in its place', () => {

@@ -1,104 +1,77 @@
-import { recordOf, valueAt } from './columns.ts';
-import { type Decimal, add, decimalOf, higher, lower } from './decimal.ts';
-import { jsonText } from './text.ts';
+import { csvText } from '@tidemark/wire/csv';
+import type { QueryRow } from '@tidemark/wire/responses';
+import { valueAt } from './columns.ts';
+import { type Decimal, decimalOf } from './decimal.ts';
+import { jsonText, membersOf, typeOf } from './text.ts';
 
 export interface PeriodRule {
   readonly field?: string;
-  readonly every: 'minute' | 'hour' | 'day' | 'month';
+  readonly every: keyof typeof PERIODS;
   readonly zone?: string;
 }
 
+const OPERATIONS = ['sum', 'min', 'max', 'latest'] as const;
+
 /** The rule of a total, as it stands in its table's file. */
-export interface TotalRule extends Readonly<Partial<Record<'sum' | 'min' | 'max', readonly string[]>>> {
+export interface TotalRule extends Readonly<Partial<Record<(typeof OPERATIONS)[number], readonly string[]>>> {
   readonly by?: readonly (string | PeriodRule)[];
   readonly where?: unknown;
 }
 
-export interface Measure {
-  readonly name: string;
-  /** The path of the measure within a group. */
-  readonly member: readonly string[];
-  /** Combines the measures of two groups. */
-  readonly combine: (a: Decimal, b: Decimal) => Decimal;
-}
+export type Row = QueryRow<unknown>;
 
-export interface Group {
-  readonly id: string;
-  /** The text of each member of `by`. */
-  readonly keys: readonly string[];
-  /** Null if no event of the group has the amount. */
-  readonly amount: Decimal | null;
-}
+const DAY_MS = 86_400_000;
 
-type Stored = { readonly id: string; readonly fields: object };
-
-const COMBINE = { sum: add, min: lower, max: higher };
-
-/** Returns the measures of a total, beginning with the count. */
-export const measuresOf = (rule: TotalRule): Measure[] => [
-  { name: 'count', member: ['count'], combine: add },
-  ...(['sum', 'min', 'max'] as const).flatMap((kind) =>
-    (rule[kind] ?? []).map((field) => ({ name: `${kind} of ${field}`, member: [kind, field], combine: COMBINE[kind] })),
-  ),
-];
-
-export function groupOf({ id, fields }: Stored, rule: TotalRule, { member }: Measure): Group {
-  const record = recordOf(fields);
-  const keys = keyNamesOf(rule).map((name) => {
-    const value = valueAt(record, [name]) ?? '(missing)';
-    return typeof value === 'string' ? value : jsonText(value);
-  });
-  return { id, keys, amount: decimalOf(jsonText(valueAt(record, member) ?? null)) };
-}
-
-/** What a group calls the members of `by`. Its id cannot tell their values, because a long one is shortened. */
-function keyNamesOf({ by = [] }: TotalRule): string[] {
-  const taken = new Set(['count', 'sum', 'min', 'max', 'unreadable']);
-  return by.map((one) => {
-    let name = typeof one === 'string' ? one : (one.field ?? 'arrived_at');
-    while (taken.has(name)) name = `by_${name}`;
-    taken.add(name);
-    return name;
-  });
-}
-
-export interface Period {
-  readonly startMs: number;
-  readonly amount: Decimal;
-}
-
-/**
- * Combines the groups of each period, oldest first. `at` is the index of the key that is the period, and `undated`
- * holds the groups that have none.
- */
-export function periodsOf(
-  groups: readonly Group[],
-  at: number,
-  { combine }: Measure,
-): { periods: Period[]; undated: Group[] } {
-  const amounts = new Map<number, Decimal>();
-  const undated: Group[] = [];
-  for (const group of groups) {
-    const startMs = /^\d{4}-/.test(group.keys[at] ?? '') ? Date.parse(group.keys[at]!) : NaN;
-    const before = amounts.get(startMs);
-    if (Number.isNaN(startMs)) undated.push(group);
-    else if (group.amount !== null) amounts.set(startMs, before ? combine(before, group.amount) : group.amount);
-  }
-  const periods = [...amounts].map(([startMs, amount]) => ({ startMs, amount }));
-  return { periods: periods.sort((a, b) => a.startMs - b.startMs), undated };
-}
-
-/** `chars` is how many characters of `2026-03-29 14:05` name such a period. */
+/** `chars` is how many characters of `2026-03-29 14:05` name such a period. A table's page shows `recentDays`. */
 export const PERIODS = {
-  minute: { ms: 60_000, chars: 16 },
-  hour: { ms: 3_600_000, chars: 16 },
-  day: { ms: 86_400_000, chars: 10 },
-  month: { ms: 30 * 86_400_000, chars: 7 },
+  minute: { ms: 60_000, chars: 16, recentDays: 1 },
+  hour: { ms: 3_600_000, chars: 16, recentDays: 7 },
+  day: { ms: DAY_MS, chars: 10, recentDays: 60 },
+  month: { ms: 30 * DAY_MS, chars: 7, recentDays: 730 },
 };
 
-/** Names periods by their start in the zone of the rule. */
-export function periodNamer({ every, zone = 'UTC' }: PeriodRule): (startMs: number) => string {
-  // Swedish dates are written as in ISO 8601.
-  const format = new Intl.DateTimeFormat('sv-SE', { timeZone: zone, dateStyle: 'short', timeStyle: 'short' });
-  return (startMs) => format.format(startMs).slice(0, PERIODS[every].chars);
+/** The period that ranges and windows refer to. */
+export function periodOf({ by = [] }: TotalRule): PeriodRule | undefined {
+  const periods = by.filter((one) => typeof one !== 'string');
+  return periods.find(({ field }) => field !== undefined) ?? periods[0];
+}
+
+export const fieldsOf = ({ by = [] }: TotalRule): string[] => by.filter((one) => typeof one === 'string');
+
+export function recentFrom({ every }: PeriodRule, nowMs: number): string {
+  const date = new Date(nowMs - PERIODS[every].recentDays * DAY_MS).toISOString();
+  return every === 'month' ? `${date.slice(0, 7)}-01` : date.slice(0, 10);
+}
+
+/** The results of a total as `order` names them, the sums first. */
+export function measuresOf(rule: TotalRule): string[] {
+  const results = OPERATIONS.flatMap((operation) => (rule[operation] ?? []).map((field) => `${operation}.${field}`));
+  return results.toSpliced(rule.sum?.length ?? 0, 0, 'count');
+}
+
+/** The cells of a row by column, such as `customer`, `count` and `sum.price`. */
+function cellsOf(row: Row): [string, unknown][] {
+  return membersOf(row).flatMap(([name, value]): [string, unknown][] => {
+    if (typeOf(value) !== 'object') return [[name, value]];
+    return membersOf(value).map(([field, result]) => [`${name.replace(/^_+/, '')}.${field}`, result]);
+  });
+}
+
+/** Null if no event of the row has the amount. */
+export const amountOf = (row: Row, measure: string): Decimal | null =>
+  decimalOf(jsonText(new Map(cellsOf(row)).get(measure) ?? null));
+
+/** The window or the values of `by`, which come before the count. */
+export function keysOf(row: Row): (string | null)[] {
+  const names = Object.keys(row);
+  return names.slice(0, names.indexOf('count')).map((name) => valueAt(row, [name]) as string | null);
+}
+
+export function csvOf(rows: readonly Row[]): string {
+  const cells = rows.map((row) => new Map(cellsOf(row)));
+  const names = [...new Set(cells.flatMap((row) => [...row.keys()]))];
+  const cellOf = (value: unknown = null) =>
+    typeof value === 'string' ? csvText(value) : value === null ? '' : jsonText(value);
+  const lines = [names, ...cells.map((row) => names.map((name) => row.get(name)))];
+  return lines.map((line) => `${line.map((value) => cellOf(value)).join()}\r\n`).join('');
 }

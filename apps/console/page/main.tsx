@@ -9,7 +9,7 @@ import { Queues, Shards } from './queues.tsx';
 import { type Change, Session, route, useLoad, useRight } from './state.ts';
 import { Stream } from './stream.tsx';
 import { Streams } from './streams.tsx';
-import { OneTable, Tables } from './tables.tsx';
+import { OneTable, OneTotal, Tables } from './tables.tsx';
 import { hasExactJson, visible } from './text.ts';
 import { Heading, Loaded, Text } from './widgets.tsx';
 
@@ -173,12 +173,13 @@ function Menu({ current }: { current: string | undefined }) {
   );
 }
 
-function View({ parts: [view, name, id] }: { parts: string[] }) {
+function View({ parts: [view, name, id, total] }: { parts: string[] }) {
   const mayObserve = useRight('observe');
   switch (view) {
     case '':
       return mayObserve ? <Overview /> : <Streams />;
     case 'tables':
+      if (name && id && total) return <OneTotal key={route().place} tenant={name} table={id} name={total} />;
       return name && id ? <OneTable key={`${name}/${id}`} tenant={name} name={id} /> : <Tables chosen={name} />;
     case 'streams':
       return name ? <Stream key={name} stream={name} /> : <Streams />;

@@ -2,6 +2,7 @@ import { useContext, useState } from 'preact/hooks';
 import type { Ingested, ListedTable, TableList } from '@tidemark/wire/responses';
 import { type Refusal, exchange, path, withQuery, type Read } from './api.ts';
 import { valueAt } from './columns.ts';
+import { Explorer } from './explorer.tsx';
 import type { TotalRule } from './groups.ts';
 import { WithHealth } from './health.tsx';
 import { Json } from './json.tsx';
@@ -9,7 +10,7 @@ import { streamOf } from './names.ts';
 import { Rejects, RejectsBadge } from './rejects.tsx';
 import { Session, useLoad } from './state.ts';
 import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.ts';
-import { Total } from './totals.tsx';
+import { Total, described } from './totals.tsx';
 import { Card, type Column, Facts, Go, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
 
 type TableFile = Read<ListedTable<unknown, TotalRule>>;
@@ -85,7 +86,7 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
             if (table === undefined) return <p class="empty">This tenant has no such table that you may write to.</p>;
             return (
               <>
-                <Totals stream={stream} table={table} />
+                <Totals tenant={tenant} table={table} />
                 <div class="pair">
                   <Definition table={table} />
                   <Post tenant={tenant} table={table} draft={draft} />
@@ -99,7 +100,25 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
   );
 }
 
-function Totals({ stream, table }: { stream: string; table: TableFile }) {
+export function OneTotal({ tenant, table, name }: { tenant: string; table: string; name: string }) {
+  const stream = streamOf(tenant, table);
+  const tables = useLoad(() => tablesOf(tenant), tenant, EVERY_MS);
+  const rule = valueAt(tables.value?.find((one) => one.name === table)?.totals, [name]) as TotalRule | undefined;
+  return (
+    <>
+      <Heading title={name}>
+        A total of <Link to={path`#/tables/${tenant}/${table}`} text={table} />. {rule && <Text of={described(rule)} />}
+      </Heading>
+      <WithHealth stream={stream}>
+        <Loaded of={tables}>
+          {() => (rule ? <Explorer total={{ stream, name, rule }} /> : <p class="empty">There is no such total.</p>)}
+        </Loaded>
+      </WithHealth>
+    </>
+  );
+}
+
+function Totals({ tenant, table }: { tenant: string; table: TableFile }) {
   const totals = Object.entries(table.totals ?? {});
   if (totals.length === 0)
     return (
@@ -112,7 +131,11 @@ function Totals({ stream, table }: { stream: string; table: TableFile }) {
   return (
     <div class="pair totals">
       {totals.map(([name, rule]) => (
-        <Total key={jsonText([name, rule])} stream={stream} name={name} rule={rule} />
+        <Total
+          key={jsonText([name, rule])}
+          total={{ stream: streamOf(tenant, table.name), name, rule }}
+          explorer={path`#/tables/${tenant}/${table.name}/${name}`}
+        />
       ))}
     </div>
   );

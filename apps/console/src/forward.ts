@@ -45,7 +45,7 @@ const SERVICES = [
     setting: 'CONSOLE_FOLD_URL',
     routes: routes(
       'GET /v1/fold(/(streams|summary|parked|leases))?',
-      'GET /v1/streams/*/(watermark|lag|parked|documents(/*){0,2})',
+      'GET /v1/streams/*/(watermark|lag|parked|totals/*|documents(/*){0,2})',
       'POST /v1/streams/*/parked/\\d+/retry',
       'DELETE /v1/streams/*/parked/\\d+',
     ),

@@ -3,6 +3,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { JsonNumber, type JsonValue } from '@tidemark/wire';
+import { csvText } from '@tidemark/wire/csv';
 import { flush, messageOf, Problem, sayRaw } from '../kit/terminal.ts';
 import { Columns, type Row, textOf } from './rows.ts';
 
@@ -71,18 +72,8 @@ async function copy(file: FileHandle, { names }: Columns): Promise<void> {
   sayRaw(lines, '\r\n');
 }
 
-/** A spreadsheet may trim a cell before it looks for a formula, and takes the full-width signs too. */
-const FORMULA = /^(?:[\t\r\n]|\s*[=+\-@＝＋－＠])/;
-
-/**
- * Text that a spreadsheet would compute gets a `'` before it. A JSON number is not a formula, so a negative one stays a
- * number.
- */
+/** A JSON number is not a formula, so a negative one stays a number. */
 export function csvCell(value: JsonValue): string {
   if (value === null) return '';
-  if (value instanceof JsonNumber) return value.text;
-  const text = textOf(value);
-  const inert = FORMULA.test(text) ? `'${text}` : text;
-  // Semicolons and tabs are quoted too, because many spreadsheets split at them.
-  return /[",;\t\r\n]/.test(inert) ? `"${inert.replaceAll('"', '""')}"` : inert;
+  return value instanceof JsonNumber ? value.text : csvText(textOf(value));
 }

@@ -273,6 +273,7 @@ browserTest('every view shows hostile strings as text, and fits into 400 px', as
     ['streams/0.rides/documents/rides', 'td', HOSTILE.slice(0, 80)],
     ['tables', 'td', 'per_customer, per_day'],
     ['tables/0/rides', '.bars', HOSTILE],
+    [`tables/0/rides/per_day?q=${ODD}`, '.bars', HOSTILE],
     [`tables/${ODD}`, '[role=alert]', 'a tenant has only letters'],
     [`streams/${ODD}/documents/${ODD}/..`, '.tree', `"n": 9007199254740993,"x": 1.10,"__proto__": "${HOSTILE}`],
     ['consumers', '.card:has-text("Parked batches") td', HOSTILE],
@@ -378,8 +379,6 @@ browserTest(
     await shows(page, '.notice.warn', '"tip" is no number');
     expect(await textsOf(page, '.bars b')).toEqual(['9,007,199,254,740,993', '0.30']);
     await page.waitForSelector('[title="2026-03-01: 0.10"] + [title="2026-03-02: 9,007,199,254,740,993.2"]');
-    await page.selectOption('[aria-label=Groups]', 'Bo');
-    await page.waitForSelector('[title="2026-03-02: 0.2"]');
     await page.selectOption('[aria-label="Measure of per_customer"]', 'count');
     await shows(page, '.bars li:first-child b', '2');
     await shows(page, '.tree', '"required": ["fare"]');

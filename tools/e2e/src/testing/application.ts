@@ -57,6 +57,10 @@ export async function onDemand(...names: string[]): Promise<string> {
 
 /** The part of Playwright's API that the tests use. */
 export interface Page {
+  reload(): Promise<unknown>;
+  setViewportSize(size: { width: number; height: number }): Promise<void>;
+  screenshot(options: { path: string; fullPage: boolean }): Promise<unknown>;
+  waitForEvent(name: 'download'): Promise<{ path(): Promise<string> }>;
   goto(url: string): Promise<unknown>;
   click(selector: string): Promise<void>;
   fill(selector: string, text: string): Promise<void>;

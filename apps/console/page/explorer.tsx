@@ -1,0 +1,119 @@
+import { useState } from 'preact/hooks';
+import type { QueryParameters } from '@tidemark/wire/responses';
+import type { Refusal } from './api.ts';
+import { PERIODS, type PeriodRule, csvOf, fieldsOf, keysOf, measuresOf, periodOf } from './groups.ts';
+import { here, route } from './state.ts';
+import { Bars, OverTime } from './total-charts.tsx';
+import { Choice, type NamedTotal, Rows, queryTotal, useQuery } from './totals.tsx';
+import { Card, Warning } from './widgets.tsx';
+
+const WHOLE = 'whole range';
+const BARS_MAX = 10;
+
+type Part = { total: NamedTotal; asked: QueryParameters; measure: string };
+
+/** Queries one total. All its state is in the URL. */
+export function Explorer({ total }: { total: NamedTotal }) {
+  const [period, fields, measures] = [periodOf(total.rule), fieldsOf(total.rule), measuresOf(total.rule)];
+  const windows = period ? [...Object.keys(PERIODS).slice(Object.keys(PERIODS).indexOf(period.every)), WHOLE] : [];
+  const state: Partial<Record<string, string>> = Object.fromEntries(route().query);
+  const { from, to, q, field = fields[0], by = fields[0], window = windows[0], measure = measures[0]! } = state;
+  const asked = {
+    from,
+    to,
+    by,
+    window: window === WHOLE ? undefined : window,
+    where: q && JSON.stringify({ [field!]: q }),
+  };
+  const choice = (label: string, name: string, of: readonly string[], chosen: string | undefined) =>
+    of.length > 1 && (
+      <label>
+        {label}
+        <Choice label={label} of={of} chosen={chosen} choose={(one) => (location.hash = here({ [name]: one }))} />
+      </label>
+    );
+  const input = (label: string, name: string, type: 'date' | 'search') => (
+    <label>
+      {label}
+      <input form="filters" name={name} type={type as 'date'} defaultValue={state[name] ?? ''} autocomplete="off" />
+    </label>
+  );
+  const apply = (event: SubmitEvent) => {
+    event.preventDefault();
+    location.hash = here(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>);
+  };
+  return (
+    <>
+      <div class="card filters">
+        {period && [input('From', 'from', 'date'), input('To (excluded)', 'to', 'date')]}
+        {choice('Search in', 'field', fields, field)}
+        {field && input('Search', 'q', 'search')}
+        <form id="filters" onSubmit={apply}>
+          <button class="primary">Apply</button>
+        </form>
+        {choice('Window', 'window', windows, window)}
+        {choice('Group by', 'by', fields, by)}
+        {choice('Measure', 'measure', measures, measure)}
+        <Download key={location.hash} total={total} asked={asked} />
+      </div>
+      <div class="pair totals">
+        {asked.window && <Timeline total={total} asked={asked} measure={measure} />}
+        <TopTen total={total} asked={asked} measure={measure} field={field} q={q} />
+      </div>
+    </>
+  );
+}
+
+const Timeline = ({ total, asked, measure }: Part) => (
+  <Card title={`${measure} by ${asked.window}`}>
+    <Rows of={useQuery(total, { ...asked, by: undefined })}>
+      {({ rows }) => <OverTime rows={rows} measure={measure} every={asked.window as PeriodRule['every']} />}
+    </Rows>
+  </Card>
+);
+
+/** If no event has exactly the searched value, this shows the values that contain it. */
+function TopTen({ total, asked, measure, field, q }: Part & { field: string | undefined; q: string | undefined }) {
+  const ranked = { ...asked, window: undefined, order: `-${measure}` };
+  const found = useQuery(
+    total,
+    { ...ranked, limit: `${BARS_MAX}` },
+    q ? { ...ranked, by: field, where: undefined } : undefined,
+  );
+  const { by, where } = found.value?.asked ?? asked;
+  const part = q && !where ? q.toLowerCase() : null;
+  return (
+    <Card title={part ? `${by} contains "${q}"` : by ? `Top ten: ${by}` : measure}>
+      <Rows of={found}>
+        {({ rows }) => {
+          const shown = rows.filter((row) => !part || keysOf(row)[0]?.toLowerCase().includes(part)).slice(0, BARS_MAX);
+          if (shown.length === 0) return <p class="empty">Nothing matches.</p>;
+          return <Bars rows={shown} measure={measure} linkOf={(key) => here({ field: by, q: key })} />;
+        }}
+      </Rows>
+    </Card>
+  );
+}
+
+/** Saves every row by window and group, with all measures. */
+function Download({ total, asked }: Omit<Part, 'measure'>) {
+  const [state, setState] = useState<{ isBusy?: true; warning?: string | null }>({});
+  const save = async () => {
+    setState({ isBusy: true });
+    const { rows, warning } = await queryTotal(total, asked);
+    if (rows.length === 0) throw new Error('no event matches');
+    const href = URL.createObjectURL(new Blob([csvOf(rows)], { type: 'text/csv' }));
+    Object.assign(document.createElement('a'), { href, download: `${total.name}.csv` }).click();
+    URL.revokeObjectURL(href);
+    setState({ warning });
+  };
+  const failed = ({ message }: Refusal) => setState({ warning: `Nothing was saved: ${message}` });
+  return (
+    <>
+      <button disabled={state.isBusy} onClick={() => save().catch(failed)}>
+        {state.isBusy ? 'Loading…' : 'Download CSV'}
+      </button>
+      <Warning of={state.warning} />
+    </>
+  );
+}
