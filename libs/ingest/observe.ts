@@ -6,9 +6,10 @@ import type { BadSignature } from './senders/signatures.ts';
 import { ENDS, type Failure, type RecordEnd } from './settle.ts';
 
 /**
- * Each record counts once under the `metric` of its end. In addition it can count as `missing_id` and `commit_failed`.
+ * Each record counts once under the `metric` of its end. In addition it can count as `missing_id`, `commit_failed`,
+ * and `different` for a duplicate whose content is not that of the stored event.
  */
-export type RecordEvent = (typeof ENDS)[RecordEnd]['metric'] | 'missing_id' | 'commit_failed';
+export type RecordEvent = (typeof ENDS)[RecordEnd]['metric'] | 'missing_id' | 'commit_failed' | 'different';
 
 /** How the publishes of a window ended. */
 export interface Publication {
@@ -135,13 +136,22 @@ export class WindowNotes {
     );
   }
 
-  ended(records: readonly { readonly end: RecordEnd }[], publication: Publication, failure: Failure | null): void {
+  ended(
+    records: readonly { readonly end: RecordEnd; readonly content?: string }[],
+    publication: Publication,
+    failure: Failure | null,
+  ): void {
     const endedMs = this.#clock.monotonic();
     this.#metrics.window(endedMs - (this.#startedMs.shift() ?? endedMs));
     for (const [outcome, events] of countsOf(publication.outcomes))
       this.#metrics.published(outcome, this.#tenant, this.#table, events);
     const ends = records.map(({ end }) => end);
     this.#countEnds(ends);
+    const different = records.filter(({ end, content }) => content === 'different' && ENDS[end].metric === 'duplicate');
+    if (different.length > 0) {
+      this.#count('different', different.length);
+      this.#log.info(this.#fields({ records: different.length }), 'duplicates with other content were dropped');
+    }
     if (failure === null) return;
     const level = failure.status === 500 ? 'error' : ends.includes('in_flight') ? 'info' : 'warn';
     this.#log[level](this.#fields({ detail: publication.detail, outcome: failure.outcome }), failure.error);

@@ -42,15 +42,12 @@ export interface QueryRow<Exact> {
 export const GAP_REASONS = ['undated', 'ungrouped', 'missing', 'unreadable', 'mistyped'] as const;
 export type GapReason = (typeof GAP_REASONS)[number];
 
-export interface TotalGap<Exact> {
+export interface TotalGap {
   readonly total: string;
   readonly reason: GapReason;
   readonly field: string;
-  readonly events: Exact;
+  readonly events: bigint;
 }
 
-/** `GET /v1/fold/totals`. `gaps` is null for totals that 0.2.0 began, which do not count them. */
-export interface TotalGapsResponse<Exact> {
-  readonly streams: readonly { readonly stream: string; readonly gaps: readonly TotalGap<Exact>[] | null }[];
-  readonly next: string | null;
-}
+/** An item of `GET /v1/fold/totals`. `gaps` is null for totals that 0.2.0 began, which do not count them. */
+export type StreamGaps = { readonly stream: string; readonly gaps: readonly TotalGap[] | null };

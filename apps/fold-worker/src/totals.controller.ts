@@ -2,7 +2,8 @@ import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common'
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Queries } from '@tidemark/fold';
 import { claimAt, identityOf, mayDo, once, onlyParameters, requireRight, send, whenGone } from '@tidemark/service-kit';
-import { QUERY_PARAMETERS, type TotalGapsResponse, parseStreamName } from '@tidemark/wire';
+import { QUERY_PARAMETERS, parseStreamName } from '@tidemark/wire';
+import type { Paged, StreamGaps } from '@tidemark/wire/responses';
 import { READ_WAIT, answerOf } from './documents.controller.ts';
 import type { ReadWait } from './query.ts';
 
@@ -50,7 +51,7 @@ export class TotalsController {
   }
 
   @Get('fold/totals')
-  async gaps(@Query() query: Record<string, unknown>): Promise<TotalGapsResponse<bigint>> {
+  async gaps(@Query() query: Record<string, unknown>): Promise<Paged<'streams', StreamGaps>> {
     onlyParameters(query, ['after']);
     return this.#queries.gaps(once(query, 'after') ?? null);
   }

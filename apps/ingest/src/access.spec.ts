@@ -25,17 +25,20 @@ test('SEC-1: every route of ingest requires a right', async () => {
   const routes = routesOf(app).filter(({ method }) => method !== 'HEAD');
   expect(routes.map(({ method, url }) => `${method} ${url}`).sort()).toEqual([
     'GET /v1/caller',
+    'GET /v1/health',
     'GET /v1/openapi.json',
     'GET /v1/scale',
     'GET /v1/stats',
     'GET /v1/table-files',
     'GET /v1/tables',
     'POST /v1/in/:tenant/:table',
+    'POST /v1/in/:tenant/:table/api/v1/events',
     'POST /v1/in/:tenant/:table/v1/batch',
     'POST /v1/ingest',
   ]);
   // These need no right.
   expect(routes.filter(({ method, url }) => needOf('a', 't', method, url) === undefined)).toEqual([
+    { method: 'GET', url: '/v1/health' },
     { method: 'GET', url: '/v1/caller' },
     { method: 'GET', url: '/v1/openapi.json' },
   ]);

@@ -2,8 +2,10 @@ import { readTenant } from '@tidemark/ingest';
 import { type Access, type Need, SOME_STREAM, once } from '@tidemark/service-kit';
 import { streamName } from '@tidemark/wire';
 
-/** RudderStack appends `/v1/batch` to the address that it is given. */
-export const SENDER_ROUTES: readonly string[] = ['/v1/in/:tenant/:table', '/v1/in/:tenant/:table/v1/batch'];
+/** RudderStack appends `/v1/batch` to the address that it is given, and OpenMeter `/api/v1/events`. */
+export const SENDER_ROUTES: readonly string[] = ['', '/v1/batch', '/api/v1/events'].map(
+  (end) => `/v1/in/:tenant/:table${end}`,
+);
 
 /**
  * To insert into a table a caller needs the right to write its stream. An invalid tenant needs the right on all

@@ -10,7 +10,7 @@ import {
 } from '@tidemark/service-kit';
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import openApi from '../../../docs/protocol/ingest.openapi.json' with { type: 'json' };
-import { CLOCK, EventsController, INGEST, TablesController } from './ingest.controller.ts';
+import { CLOCK, EventsController, HealthController, INGEST, TablesController } from './ingest.controller.ts';
 import { SendersController } from './senders.controller.ts';
 
 export interface IngestServices {
@@ -28,6 +28,7 @@ const COUNTERS = {
   duplicate: ['tidemark_ingest_records_total', { event: 'duplicate' }],
   rejected: ['tidemark_ingest_records_total', { event: 'rejected' }],
   refused: ['tidemark_ingest_records_total', { event: 'refused' }],
+  different: ['tidemark_ingest_records_total', { event: 'different' }],
 } as const;
 
 @Module({})
@@ -37,6 +38,7 @@ export class AppModule {
       module: AppModule,
       controllers: [
         EventsController,
+        HealthController,
         SendersController,
         TablesController,
         scaleController(async () => SCALE),

@@ -78,6 +78,13 @@ export class TablesController {
   }
 }
 
+/** The liveness check of WaveHouse's SDK: an empty 200, without credentials. */
+@Controller('v1/health')
+export class HealthController {
+  @Get()
+  health(): void {}
+}
+
 /** All values of a repeated header. Node joins them or drops all but one. */
 function everyValue(request: FastifyRequest, name: string): string[] {
   const raw = request.raw.rawHeaders;

@@ -68,6 +68,7 @@ describe('what ingest answers', () => {
     };
     expect(await ask('POST', '/v1/in/0/ce', init)).toBe(200);
     expect(await ask('POST', '/v1/in/0/ce/v1/batch', init)).toBe(200);
+    expect(await ask('POST', '/v1/in/0/ce/api/v1/events', init)).toBe(200);
     expect(await ask('POST', '/v1/in/0/ce', { ...init, body: '[' })).toBe(400);
     expect(await ask('POST', '/v1/in/0/hook', init)).toBe(401);
     expect(await ask('POST', '/v1/in/0/events', init)).toBe(404);
@@ -82,6 +83,7 @@ describe('what ingest answers', () => {
       '/v1/table-files',
       '/v1/caller',
       '/v1/openapi.json',
+      '/v1/health',
       '/livez',
       '/readyz',
       '/metrics',

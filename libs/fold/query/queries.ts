@@ -1,7 +1,8 @@
 import { type Clock, Fault, type Sleeper, compareUtf8 } from '@tidemark/kernel';
 import type { FoldTables } from '@tidemark/tables';
 import type { StoredMark, Views } from '@tidemark/views';
-import type { QueryParameters, TotalGapsResponse } from '@tidemark/wire';
+import type { QueryParameters } from '@tidemark/wire';
+import type { Paged, StreamGaps } from '@tidemark/wire/responses';
 import type { Found } from '../read/documents.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { readGaps } from '../totals/gaps.ts';
@@ -74,11 +75,11 @@ export class Queries {
   }
 
   /** The gaps of the tables with totals, for a page of streams above `after`. */
-  async gaps(after: string | null): Promise<TotalGapsResponse<bigint>> {
+  async gaps(after: string | null): Promise<Paged<'streams', StreamGaps>> {
     const { views, tables } = this.#options;
     const all = [...(tables?.all() ?? [])].flatMap(([stream, { totals }]) => (totals.length > 0 ? [stream] : []));
     const left = all.filter((stream) => compareUtf8(stream, after ?? '') > 0).sort(compareUtf8);
-    const streams: TotalGapsResponse<bigint>['streams'][number][] = [];
+    const streams: StreamGaps[] = [];
     for (const stream of left.slice(0, STREAMS_PER_PAGE)) {
       const mark = await views.mark(stream);
       streams.push({ stream, gaps: mark === null ? [] : await readGaps(views, stream, mark) });

@@ -72,7 +72,7 @@ export function figureDoubts(total: Total, { unreadable, missing }: Figures): st
 }
 
 /** Names the events that a reader of some groups cannot see. */
-export function gapDoubts(gaps: readonly TotalGap<bigint>[]): string[] {
+export function gapDoubts(gaps: readonly TotalGap[]): string[] {
   const doubts = gaps.flatMap(({ reason, field, events }) => {
     const [some, name] = [eventsText(events), named(field)];
     if (reason === 'undated') return `the total has ${some} without a time in ${name}, which no range includes`;

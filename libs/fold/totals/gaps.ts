@@ -25,14 +25,14 @@ export async function readGaps(
   views: Pick<Views, 'documents'>,
   stream: string,
   mark: StoredMark,
-): Promise<TotalGap<bigint>[] | null> {
+): Promise<TotalGap[] | null> {
   if (isFirstFormat(entryIn(mark.revisions)?.definition ?? '')) return null;
-  const gaps: TotalGap<bigint>[] = [];
+  const gaps: TotalGap[] = [];
   for (let after: string | null = null; ;) {
     const { documents, next } = await views.documents(stream, GAPS.rule.name, after, 100);
     for (const { id, fields } of documents) {
       const { value } = fields.get(BODY)!.members.get('')!;
-      const { total, reason, field } = JSON.parse(value) as TotalGap<never>;
+      const { total, reason, field } = JSON.parse(value) as TotalGap;
       gaps.push({ total, reason, field, events: GAPS.groupOf(id, value, 0n).count });
     }
     if (next === null) return gaps;

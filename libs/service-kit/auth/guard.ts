@@ -32,7 +32,7 @@ interface GuardParts {
 }
 
 /** Routes that need no credentials: probes, and the API description, which is public. */
-const OPEN = new Set(['/livez', '/readyz', '/v1/openapi.json']);
+const OPEN = new Set(['/livez', '/readyz', '/v1/health', '/v1/openapi.json']);
 const METRICS: Need = { action: 'observe', tenant: null, stream: null };
 
 /** How long the check of a request stays valid while its answer continues. */

@@ -5,7 +5,9 @@ import type {
   ParkedCount,
   Queue,
   Ready,
+  Stats,
   StreamEnds,
+  StreamGaps,
   StreamHead,
   WorkerStatus,
 } from '@tidemark/wire/responses';
@@ -27,6 +29,10 @@ export interface Survey {
   readonly rejects: readonly Rejects[] | null;
   /** What each service makes of the folder of tables. A fold-worker of a release without totals has no folder. */
   readonly table_files: Readonly<Record<'ingest' | 'fold', TablesReport | null>>;
+  /** Events that a bill may overlook. */
+  readonly total_gaps?: readonly Read<StreamGaps>[] | null;
+  /** Duplicates with other content that the responding ingest has dropped since its start. */
+  readonly different_duplicates?: number | null;
   /** Why parts are missing although their service responds. */
   readonly gaps: readonly { readonly service: Service; readonly problem: Problem }[];
 }
@@ -103,10 +109,24 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
   });
   const observed = () => all<StreamEnds>('fold', '/v1/fold/summary', 'rejects');
   const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads, observed)));
+  const unbilled = {
+    total_gaps: await all<StreamGaps>('fold', '/v1/fold/totals'),
+    different_duplicates:
+      (await part('ingest', (api) => api.ask<Stats>('GET', '/v1/stats')))?.counters.different ?? null,
+  };
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
   const isOlder = worker !== null && !gaps.has('fold');
   const table_files = { ingest: ofIngest, fold: ofFold ?? (isOlder ? WITHOUT_FOLDER : null) };
-  return { services, queues, worker, streams: streams?.sort(byUrgency) ?? null, rejects, table_files, gaps: missing };
+  return {
+    services,
+    queues,
+    worker,
+    streams: streams?.sort(byUrgency) ?? null,
+    rejects,
+    table_files,
+    ...unbilled,
+    gaps: missing,
+  };
 }
 
 const needsBases = (head: bigint, mark: Read<FoldedStream> | undefined): boolean =>

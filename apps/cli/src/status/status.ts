@@ -67,6 +67,20 @@ function show(found: Survey, rowsMax: number): void {
     ['STREAM', 'HEAD', 'FOLDED', 'LAG', 'PARKED'],
     found.streams?.map((one) => [one.stream, one.head, one.folded_through ?? '?', one.lag ?? '?', one.parked ?? '?']),
   );
+  table(
+    ['STREAM', 'TOTAL', 'EVENTS', 'MAY BE UNBILLED', 'FIELD'],
+    found.total_gaps?.flatMap(
+      ({ stream, gaps }) =>
+        gaps?.map((one) => [stream, one.total, one.events, one.reason, one.field]) ?? [
+          [stream, 'all', '?', 'not counted by 0.2.0'],
+        ],
+    ),
+  );
+  if (found.different_duplicates)
+    [
+      '',
+      `duplicates with other content: ${found.different_duplicates} dropped since ingest started; its log names the tables`,
+    ].forEach(say);
   const findings = [...judgeTables(found.table_files), ...(found.worker === null ? [] : notFolded(found.worker))];
   const stuck = found.worker?.stuck.map(({ stream, message }) => `${stream} is stuck: ${message}`) ?? [];
   const named = [...stuck, ...findings.filter(({ level }) => level !== 'ok').map(({ what }) => what)];
