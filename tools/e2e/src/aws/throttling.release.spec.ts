@@ -31,7 +31,7 @@ dynamodbTest(
     await site.start('relay');
     site.proxy.add(throttle(bulkWrites));
     const route = `${site.url('relay')}/streams/${STREAM}/ops`;
-    await expect(ask(route, encodePush(someOps(3)))).rejects.toThrow(/: 503 .*(timed out|deadline)/);
+    await expect(ask(route, encodePush(someOps(3)))).rejects.toThrow(/: 503 .*within 1 s/);
     expect(await ask(route)).toEqual({ ops: [], next: 0 });
   },
   120_000,
