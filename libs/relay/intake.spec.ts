@@ -436,19 +436,25 @@ test('BRK-5: a relay that stops hands back what it held, so that the next one be
 });
 
 test.each([
-  ['stores what waits behind its batch', 0, 300],
+  ['finishes its batch', 0, 256],
   ['stores nothing behind a batch that failed', 1, 0],
-])('BRK-5: a relay that stops %s', async (_, refusals, stored) => {
+])('BRK-5: a relay that stops %s, and the next one stores the rest in order', async (_, refusals, stored) => {
   for (let n = 0; n < 300; n++) await world.publish(`e${n}`);
   const append = world.opStore.append.bind(world.opStore);
   jest
     .spyOn(world.opStore, 'append')
     .mockImplementationOnce((stream, ops) => world.time.sleep(200).then(() => append(stream, ops)));
   world.opStore.refuse = refusals;
-  world.start();
+  const stop = new AbortController();
+  const running = world.relay().run(stop.signal);
   await world.pass(100);
-  await world.stop();
+  stop.abort();
+  await world.pass(200);
+  await running;
   expect(await world.log()).toHaveLength(stored);
+  world.start();
+  await world.pass(1000);
+  expect((await world.log()).map(({ targetId }) => targetId)).toEqual(Array.from({ length: 300 }, (_, n) => `e${n}`));
 });
 
 test('BRK-5: what the relay before held comes in any order, and is stored in that of the queue', async () => {
@@ -720,18 +726,6 @@ test('BRK-5: more lost deliveries than a slow broker sends within the ack wait a
   expect((await world.log()).map(({ targetId }) => targetId)).toEqual(ids);
 });
 
-test('BRK-5: a relay that stops keeps its lease until a lost delivery is due again', async () => {
-  const stop = new AbortController();
-  const running = world.relay().run(stop.signal);
-  await loseDelivery(2000);
-  stop.abort();
-  await world.pass(1900);
-  expect(await world.broker.acquireLease(`intake/${TENANT}`, 'next', 1)).toBeNull();
-  await world.pass(300);
-  await running;
-  expect(await world.broker.acquireLease(`intake/${TENANT}`, 'next', 1)).not.toBeNull();
-});
-
 test('the wait for a lost delivery ends with a warning; if it still comes, a newer event of its document stays', async () => {
   await loseDelivery(92_000);
   await world.publish('e2');
@@ -977,7 +971,7 @@ describe('many tenants and relays', () => {
     await expectAllStored();
   });
 
-  test('BRK-8: a relay of an earlier release keeps the queues that it holds, and the others divide the rest', async () => {
+  test('BRK-8: a relay without a seat keeps the queues that it holds, and the others divide the rest', async () => {
     const tenants = tenantsOf(4);
     const older = await world.broker.acquireLease('intake/old', 'older', 60_000);
     world.start();

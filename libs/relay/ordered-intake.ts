@@ -123,15 +123,11 @@ export class OrderedIntake {
     return this.#consumer.deadLetter(delivery, reason);
   }
 
-  /**
-   * Ends the term, and makes everything that is not settled due at once. Returns false if other events are in flight,
-   * which are due only after the ack wait.
-   */
-  async handBack(): Promise<boolean> {
+  /** Ends the term, and makes everything that it has not settled due at once. */
+  async handBack(): Promise<void> {
     const left = [...this.#held.values(), ...this.#postponed.values()].sort(bySeq);
     this.#forget(left);
     if (left.length > 0) await this.#consumer.nak(left, 0);
-    return (await this.#consumer.inFlight()) <= left.length;
   }
 
   #fetchSize(max: number): number {

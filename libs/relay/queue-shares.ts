@@ -4,7 +4,7 @@ import { fnv1a32 } from '@tidemark/wire';
 export interface Shares {
   /** The relays that divide the queues among themselves, sorted. */
   readonly relays: readonly string[];
-  /** Who drains the queue of a tenant. A relay of an earlier release is not among `relays`, and keeps what it has. */
+  /** Who drains the queue of a tenant. A holder that is not among `relays` keeps what it has. */
   readonly holders: ReadonlyMap<string, string>;
 }
 

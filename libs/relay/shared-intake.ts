@@ -162,7 +162,7 @@ export class SharedIntake {
    * rejects.
    */
   async #drainWhileLeased(tenant: string, term: Term): Promise<void> {
-    const { broker, clock, log, owner, sleeper } = this.#options;
+    const { broker, clock, log, owner } = this.#options;
     try {
       const acquired = await broker.acquireLease(queueLease(tenant), owner, QUEUE_LEASE_MS);
       if (acquired === null) return;
@@ -172,8 +172,8 @@ export class SharedIntake {
       try {
         await intake.run(() => lease.held(), term.ending.signal);
       } finally {
-        // A relay of 0.1.0 does not wait for events in flight: it must not get the lease before all are due again.
-        if (!(await intake.handBack().catch(() => false))) await sleeper.sleep(CONSUMER.ackWaitMs);
+        // If this fails, the events are due after the ack wait, and the next holder waits for them.
+        await intake.handBack().catch(() => {});
         await consumer.close();
         await lease.release();
       }

@@ -50,8 +50,6 @@ export class TenantIntake {
   /** The batch size of the stream of the last fetched event. */
   #batchMax: number;
   #failure: unknown = null;
-  /** A batch was given up, so nothing behind it may be stored in this term. */
-  #hasUnstored = false;
   #hasWarnedOfFull = false;
   #fetchedAtMs = -Infinity;
 
@@ -72,8 +70,8 @@ export class TenantIntake {
   }
 
   /**
-   * Runs until `mayGoOn` or the signal ends it. Every stream then finishes its batch, and one more. Throws the faults
-   * of the consumer.
+   * Runs until `mayGoOn` or the signal ends it. Every stream then finishes its batch. Throws the faults of the
+   * consumer.
    */
   async run(mayGoOn: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const stop = AbortSignal.any([signal, this.#ended.signal]);
@@ -89,17 +87,11 @@ export class TenantIntake {
       this.#ended.abort();
       await Promise.all([...this.#lanes.values()].map(({ working }) => working));
     }
-    if (this.#failure === null && !this.#hasUnstored && (await mayGoOn())) {
-      // Mostly this leaves nothing to hand back: a broker may deliver that in any order, and a relay of 0.1.0 does not
-      // sort it.
-      const left = [...this.#lanes.values()].filter(({ waiting }) => waiting.length > 0);
-      await Promise.all(left.map((lane) => this.#work(lane, mayGoOn, stop)));
-    }
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Returns the held events to the queue. True if nothing else is in flight, so they come before anything newer. */
-  handBack(): Promise<boolean> {
+  /** Returns the held events to the queue. */
+  handBack(): Promise<void> {
     return this.#queue.handBack();
   }
 
@@ -160,7 +152,6 @@ export class TenantIntake {
         const batch = await lane.waiting.take(stop);
         // The lease may have been lost while the batch was filled.
         const settled = (await mayGoOn()) ? await lane.intake.store(batch, mayGoOn, stop) : null;
-        this.#hasUnstored ||= settled === null;
         if (settled === null) break;
         if (settled.length > 0) await this.#queue.ack(settled);
         this.#settled.wakeAll();

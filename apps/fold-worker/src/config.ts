@@ -27,9 +27,7 @@ export const foldSettings = {
   FOLD_UNDECLARED: z
     .enum(['on', 'off'])
     .default('on')
-    .describe(
-      '`off`: ops of domains without a reducer of their own are not folded, so workers of 0.1.0 can share the views',
-    ),
+    .describe('`off`: ops of domains without a reducer of their own are not folded, as in 0.1.0'),
   FOLD_NAME: z
     .string()
     .regex(/^[\w.-]{1,64}$/, 'must be 1 to 64 letters, digits, or one of . _ -')

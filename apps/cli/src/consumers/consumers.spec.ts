@@ -53,7 +53,7 @@ test('what was not done does not look like success', async () => {
   expect(await consumers('')).toMatchObject({
     code: 5,
     stdout: '',
-    stderr: expect.stringContaining('earlier release'),
+    stderr: expect.stringContaining('404'),
   });
   expect(await consumers('remove s typo')).toMatchObject({ code: 5, asked: ['GET /v1/streams/s/consumers/typo'] });
   expect(await consumers('drop s crm 7')).toMatchObject({ code: 5, stdout: '0 dropped, 1 not\n' });

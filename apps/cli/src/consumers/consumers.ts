@@ -3,7 +3,7 @@ import { type Api, forEach, sayEach, segment, streamRoute, type Read } from '../
 import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { seqsIn } from '../fold/fold.ts';
-import { EXIT, Problem, say, sayJson, sayTable, usage } from '../kit/terminal.ts';
+import { say, sayJson, sayTable, usage } from '../kit/terminal.ts';
 
 const LIST = { summary: 'list consumers and webhooks with cursor, lag, holder, failure and parked batches', run: list };
 
@@ -68,10 +68,7 @@ const withJson = (body: string) => ({ body, headers: { 'content-type': 'applicat
 
 async function list(call: Call): Promise<void> {
   const all = targetOf(call).api('relay').list<ConsumerStatus>('/v1/consumers', 'consumers');
-  await sayEach(all, { json: call.json, plural: 'consumers and webhooks' }, lineOf).catch((thrown: unknown) => {
-    if (!(thrown instanceof Problem) || thrown.exitCode !== EXIT.notFound) throw thrown;
-    throw new Problem(`${thrown.message}; a relay of an earlier release has no consumers: upgrade it`, EXIT.notFound);
-  });
+  await sayEach(all, { json: call.json, plural: 'consumers and webhooks' }, lineOf);
 }
 
 function lineOf(consumer: Consumer): string {

@@ -12,7 +12,7 @@ export async function checkRetention(relay: Api, report: Progress): Promise<Find
   if (answer.status === 401 || answer.status === 403)
     return [skipped('stores', 'relay does not show you its archive', 'use a token with the right observe')];
   if (answer.status === 404)
-    return [skipped('stores', 'relay does not report on its archive', 'upgrade it, or run tidemark log verify')];
+    return [skipped('stores', 'relay does not report on its archive', 'run tidemark log verify')];
   if (answer.status !== 200)
     return [error('stores', `relay: ${relay.refusal(answer).message}`, 'the log of relay has the reason')];
   const { archive, rules, problems } = relay.jsonOf<RetentionCheck>(answer);

@@ -100,11 +100,7 @@ async function checkRights(api: Api, isLocal: boolean): Promise<Finding> {
     return error('rights', `${app} refuses your token`, cure);
   }
   if (answer.status !== 200)
-    return skipped(
-      'rights',
-      `${app} answers ${answer.status} to /v1/caller`,
-      'upgrade it, or let the gateway pass this route',
-    );
+    return skipped('rights', `${app} answers ${answer.status} to /v1/caller`, 'let the gateway pass this route');
   const { name, grants } = api.jsonOf<Identity>(answer);
   if (name !== null) {
     const rights = grants.map(

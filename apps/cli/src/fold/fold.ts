@@ -41,11 +41,7 @@ export const fold: Group = {
  * timeline.
  */
 export async function jumpsAt(worker: Api, route: string): Promise<{ from: bigint; to: bigint }[]> {
-  const answer = await worker.send('GET', route);
-  // An older release knows no timelines.
-  if (answer.status === 404) return [];
-  if (answer.status !== 200) throw worker.refusal(answer);
-  const { jumps } = worker.jsonOf<Lag>(answer);
+  const { jumps } = await worker.ask<Lag>('GET', route);
   return jumps.map(([from, to]) => ({ from: BigInt(from), to: BigInt(to) }));
 }
 

@@ -48,7 +48,6 @@ test.each<[string, number, object | null, Answer, number | null]>([
   ['whose view has lost ops', 10, mark(15, BASE, 0), RESTORED, -5],
   ['whose view is ahead in the new timeline', BASE + 2, mark(BASE + 3, BASE + 2, 0), RESTORED, -1],
   ['that is folded from another copy', 10, mark(BASE + 2, BASE + 2, 0), RESTORED, 8 - BASE],
-  ['whose view is ahead, with an older worker', 10, mark(15, 10, 0), NOT_FOUND, -5],
 ])('LIF-14: status and doctor judge a restored stream %s', async (_, head, folded, jumps, lag) => {
   const routes: Record<string, Answer> = {
     '/relay/readyz': body({ status: 'ok', checks: { op_store: 'ok' } }),

@@ -1,5 +1,5 @@
 import { compareUtf8, highest } from '@tidemark/kernel';
-import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
+import type { TablesReport } from '@tidemark/tables';
 import type {
   FoldedStream,
   ParkedCount,
@@ -27,7 +27,7 @@ export interface Survey {
   readonly streams: readonly Stream[] | null;
   readonly worker: Read<WorkerStatus> | null;
   readonly rejects: readonly Rejects[] | null;
-  /** What each service makes of the folder of tables. A fold-worker of a release without totals has no folder. */
+  /** What each service makes of the folder of tables. */
   readonly table_files: Readonly<Record<'ingest' | 'fold', TablesReport | null>>;
   /** Events that a bill may overlook. */
   readonly total_gaps?: readonly Read<StreamGaps>[] | null;
@@ -73,7 +73,7 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
     if (api === undefined) return null;
     return read(api).catch((problem: unknown) => {
       if (!(problem instanceof Problem)) throw problem;
-      // An older release and a relay without intake lack some routes.
+      // A relay without intake lacks some routes.
       if (problem.exitCode !== EXIT.notFound) gaps.set(service, problem);
       return null;
     });
@@ -115,8 +115,7 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
       (await part('ingest', (api) => api.ask<Stats>('GET', '/v1/stats')))?.counters.different ?? null,
   };
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
-  const isOlder = worker !== null && !gaps.has('fold');
-  const table_files = { ingest: ofIngest, fold: ofFold ?? (isOlder ? WITHOUT_FOLDER : null) };
+  const table_files = { ingest: ofIngest, fold: ofFold };
   return {
     services,
     queues,

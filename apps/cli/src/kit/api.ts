@@ -81,12 +81,9 @@ export class Api {
     for await (const page of this.pages<Record<string, Item[]>>(route)) yield* page[member] ?? [];
   }
 
-  /** Returns the head of a stream from the relay. An older relay only has the route that reads the whole stream. */
+  /** Returns the head of a stream from the relay. */
   async head(stream: string): Promise<bigint> {
-    let answer = await this.send('GET', `${streamRoute(stream)}/head`);
-    if (answer.status === 404) answer = await this.send('GET', streamRoute(stream));
-    if (answer.status !== 200) throw this.refusal(answer);
-    return BigInt(this.jsonOf<StreamEnds>(answer).head);
+    return BigInt((await this.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`)).head);
   }
 
   /** Rejects only if there is no response. */
