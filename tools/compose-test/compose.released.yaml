@@ -1,9 +1,5 @@
 # Over the files of `npm run test:compose -- --release COMMIT`: the replicas that run the release, which start first.
 services:
   relay: { image: 'tidemark-test-relay:released', deploy: { replicas: 1 } }
-  ingest:
-    image: 'tidemark-test-ingest:released'
-    deploy: { replicas: 1 }
-    # A release may know the folder of tables only by its older name.
-    environment: &older-name { TIDEMARK_TABLES_DIR: '', INGEST_SETTINGS_DIR: /settings }
-  fold-worker: { image: 'tidemark-test-fold-worker:released', deploy: { replicas: 1 }, environment: *older-name }
+  ingest: { image: 'tidemark-test-ingest:released', deploy: { replicas: 1 } }
+  fold-worker: { image: 'tidemark-test-fold-worker:released', deploy: { replicas: 1 } }

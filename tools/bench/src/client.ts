@@ -1,11 +1,11 @@
-// This client against that of the last release: 64 writers that share one, the reading of a page, and what the ids of
+// This client against that of release 6b108e1: 64 writers that share one, the reading of a page, and what the ids of
 // its ops cost a large SQLite log. Linux only.
 //   node tools/bench/src/client.ts [--quick] [pushes|pages|ids]...
 import path from 'node:path';
 import * as exact from '@tidemark/libs-client';
 import * as plain from '@tidemark/libs-client/plain';
 import { buildRelease } from '@tidemark/tools-e2e/release';
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { SECOND_RELEASE } from '@tidemark/tools-services';
 import { idCosts } from './client/id-costs.ts';
 import { pageCosts } from './client/page-costs.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
@@ -29,7 +29,7 @@ interface Row {
 }
 
 const machine = machineLine();
-const folder = path.join(await buildRelease(LAST_RELEASE), 'client');
+const folder = path.join(await buildRelease(SECOND_RELEASE), 'client');
 const releasedPlain = (await import(path.join(folder, 'plain.js'))) as typeof plain;
 const releasedExact = (await import(path.join(folder, 'exact.js'))) as typeof exact;
 const contest = new Contest().catchStrayErrors();
@@ -39,7 +39,7 @@ for (const [name, measure] of Object.entries(PARTS))
 
 console.log(`\n${machine}`);
 printMarkdown(
-  [`Against the client of ${LAST_RELEASE}`, 'This client', 'The other', 'Ratio', 'Goal'],
+  [`Against the client of ${SECOND_RELEASE}`, 'This client', 'The other', 'Ratio', 'Goal'],
   rows.map(({ title, ours, other, goal }) => [title, figure(ours), figure(other), figure(ours / other), goal]),
 );
 contest.printFailures();

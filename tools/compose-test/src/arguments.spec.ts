@@ -1,4 +1,4 @@
-import { FIRST_RELEASE, LAST_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { readArguments } from './arguments.ts';
 
 test('without arguments there are defaults', () => {
@@ -21,7 +21,7 @@ test.each([
   [{ minutes: '0' }, '--minutes'],
   [{ minutes: '601' }, '--minutes'],
   [{ release: '0.1.0' }, '--release: expected'],
-  [{ release: FIRST_RELEASE }, '--release: ' + FIRST_RELEASE],
+  [{ release: SECOND_RELEASE }, `--release: expected ${LAST_RELEASE}`],
 ])('%j is refused by its name', (values, name) => {
   expect(readArguments(values)).toMatch(name);
 });

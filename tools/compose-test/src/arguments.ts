@@ -1,7 +1,4 @@
-import { FIRST_RELEASE, RELEASES, type Release } from '@tidemark/tools-services';
-
-/** The releases that can run beside this build without the steps of docs/operating/upgrading.md#from-010. */
-const MIXABLE: readonly Release[] = RELEASES.filter((release) => release !== FIRST_RELEASE);
+import { LAST_RELEASE, type Release } from '@tidemark/tools-services';
 
 /** What the replicas share: a store for each part, or one Postgres for all. */
 export type Stores = 'mixed' | 'postgres';
@@ -9,7 +6,7 @@ export type Stores = 'mixed' | 'postgres';
 export const usage = `npm run test:compose [-- options]     the three images on their real parts, with replicas killed under load
 
   --postgres        everything in one Postgres, instead of DynamoDB, NATS and Postgres
-  --release COMMIT  one replica of each app runs this release (${MIXABLE.join(', ')}); default: both run this build
+  --release COMMIT  one replica of each app runs the previous release (${LAST_RELEASE}); default: none does
   --events N        events and ops that must be accepted; default 3000
   --minutes N       time for all of it after the images are built; default 15
   --guide           instead of all this, run the first steps of docker/README.md
@@ -38,10 +35,9 @@ export function readArguments(values: Readonly<Record<string, string | boolean |
   if (events === null) return '--events: expected a whole number from 100 to 1000000';
   const minutes = integer(values['minutes'], 15, { min: 1, max: 600 });
   if (minutes === null) return '--minutes: expected a whole number from 1 to 600';
-  if (values['release'] === FIRST_RELEASE)
-    return `--release: ${FIRST_RELEASE} needs special steps beside this build; npm run test:kubernetes takes them`;
-  const release = values['release'] === undefined ? null : MIXABLE.find((one) => one === values['release']);
-  if (release === undefined) return `--release: expected one of ${MIXABLE.join(', ')}`;
+  const release = values['release'] ?? null;
+  if (release !== null && release !== LAST_RELEASE)
+    return `--release: expected ${LAST_RELEASE}, the only release that can run beside this build`;
   const stores = values['postgres'] === true ? 'postgres' : 'mixed';
   return { help: values['help'] === true, guide: values['guide'] === true, stores, release, events, minutes };
 }

@@ -61,15 +61,13 @@ describe.each<Stores>(['mixed', 'postgres'])('the system with stores: %s', (stor
     }
   });
 
-  test('with --release each app begins with one replica, which differs only in its image and the name of a setting', async () => {
+  test('with --release each app begins with one replica, which differs only in its image', async () => {
     const released = await composed(stores, '-f', RELEASED_FILE);
     if (model === null || released === null) return;
     for (const app of apps) {
       const { deploy, ...others } = model.services[app]!;
-      const olderName = app === 'relay' ? {} : { TIDEMARK_TABLES_DIR: '', INGEST_SETTINGS_DIR: '/settings' };
       expect(released.services[app]).toEqual({
         ...others,
-        environment: { ...others.environment, ...olderName },
         image: releasedImageOf(app),
         deploy: { ...deploy, replicas: 1 },
       });

@@ -1,4 +1,4 @@
-import { LAST_RELEASE, RELEASES } from '@tidemark/tools-services';
+import { LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { readArguments } from './arguments.ts';
 
 test('all presets with 20 updates, unless less is asked for', () => {
@@ -13,12 +13,11 @@ test('all presets with 20 updates, unless less is asked for', () => {
 });
 
 test.each([
-  [{}, { guide: true, faults: true, releases: RELEASES }],
+  [{}, { guide: true, faults: true, releases: [LAST_RELEASE] }],
   [{ only: 'guide' }, { guide: true, faults: false, releases: [] }],
   [{ only: 'faults' }, { guide: false, faults: true, releases: [] }],
   [{ release: LAST_RELEASE }, { faults: true, releases: [LAST_RELEASE] }],
-  [{ release: RELEASES.toReversed().join() }, { releases: RELEASES }],
-  [{ only: 'release' }, { faults: false, releases: RELEASES }],
+  [{ only: 'release' }, { faults: false, releases: [LAST_RELEASE] }],
 ])('%j runs %j', (values, parts) => {
   expect(readArguments(values)).toMatchObject(parts);
 });
@@ -26,7 +25,7 @@ test.each([
 test.each([
   [{ preset: 'dev,gcp' }, '--preset: expected one of dev, postgres, aws'],
   [{ only: 'updates' }, '--only: expected one of guide, faults, release'],
-  [{ release: '0.1.0' }, `--release: expected one of ${RELEASES.join(', ')}`],
+  [{ release: SECOND_RELEASE }, `--release: expected ${LAST_RELEASE}, the only release that can run beside this build`],
   [{ only: 'faults', release: LAST_RELEASE }, '--release: has no effect with --only faults'],
   [{ only: 'guide', preset: 'aws' }, '--preset: has no effect with --only guide'],
   [{ only: 'guide,release', updates: '2' }, '--updates: has no effect with --only guide,release'],

@@ -1,11 +1,11 @@
-import { RELEASES, type Release } from '@tidemark/tools-services';
+import { LAST_RELEASE, type Release } from '@tidemark/tools-services';
 import type { Preset } from './installation.ts';
 
 export const usage = `npm run test:kubernetes [-- options]     the chart on the cluster that KUBECONFIG names, with faults under load
 
   --preset NAME         dev, postgres or aws, or several with commas; default: all, one after the other
   --only PART           guide (its first steps), faults, or release (updates from a release and back); default: all
-  --release COMMIT      the release for these updates: ${RELEASES.join(' or ')}, or several with commas; default: all
+  --release COMMIT      the release for these updates: only the previous one, ${LAST_RELEASE}, which is the default
   --updates N           rolling updates of all services among the faults; default 20
   --measure             with postgres, also the CPU and memory for 1,000 events/s
   --load-image COMMAND  gives the cluster an image of the Docker engine, whose name is added: 'kind load docker-image',
@@ -42,8 +42,8 @@ export function readArguments(values: Readonly<Record<string, string | boolean |
   if (presets === null) return `--preset: expected one of ${PRESETS.join(', ')}`;
   const parts = chosen(PARTS, only);
   if (parts === null) return `--only: expected one of ${PARTS.join(', ')}`;
-  const releases = chosen(RELEASES, release);
-  if (releases === null) return `--release: expected one of ${RELEASES.join(', ')}`;
+  const releases = chosen([LAST_RELEASE], release);
+  if (releases === null) return `--release: expected ${LAST_RELEASE}, the only release that can run beside this build`;
   for (const [option, readers] of Object.entries(READ_BY)) {
     if (values[option] !== undefined && !parts.some((part) => readers.includes(part)))
       return `--${option}: has no effect with --only ${parts.join()}`;

@@ -18,8 +18,6 @@ export interface Fault {
   readonly mayFail: 'none' | 'cuts' | 'any';
   /** Whether all pods live on; otherwise they are replaced. */
   readonly podsStay?: boolean;
-  /** Whether a relay of a release answers some of the requests. */
-  readonly withRelease?: boolean;
   /** Resolves when it is over and what was killed is back. */
   run(cluster: Cluster, system: Installation): Promise<void>;
 }

@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { type Hands, apps, root } from '@tidemark/tools-compose-test';
 import { findProgram, onPath, run, takesThreeCopies } from '@tidemark/tools-services';
-import { connect } from 'nats';
 import { type Cluster, TIDEMARK, replaced, serverReady } from './cluster.ts';
 import { RemoteClient } from './remote-client.ts';
 
@@ -22,15 +21,10 @@ interface Backing {
   readonly values: readonly string[];
 }
 
-/**
- * `mixed`: log and documents in Postgres, the rest as in `aws`. The first release could not keep everything in
- * Postgres.
- */
-const BACKING: Readonly<Record<Preset | 'mixed', Backing>> = {
+const BACKING: Readonly<Record<Preset, Backing>> = {
   dev: { objects: [], values: ['dev.values.yaml'] },
   postgres: { objects: ['postgres.yaml'], values: ['postgres.values.yaml'] },
   aws: { objects: ['aws.yaml'], values: ['aws.values.yaml'] },
-  mixed: { objects: ['postgres.yaml', 'aws.yaml'], values: ['aws.values.yaml', 'mixed.values.yaml'] },
 };
 
 /** What runs in them, and its images. */
@@ -49,11 +43,9 @@ export class Installation {
   readonly cluster: Cluster;
   readonly #backing: Backing;
 
-  /** `values`: more files of them. */
-  constructor(cluster: Cluster, stores: keyof typeof BACKING, values: readonly string[]) {
+  constructor(cluster: Cluster, preset: Preset) {
     this.cluster = cluster;
-    const { objects, values: own } = BACKING[stores];
-    this.#backing = { objects, values: [...own, ...values] };
+    this.#backing = BACKING[preset];
   }
 
   async startServers({ makeTables }: Hands): Promise<void> {
@@ -84,16 +76,6 @@ export class Installation {
     if ('kind' in helm) throw new Error(helm.reason);
     const install = ['upgrade', '--install', 'tidemark', CHART, '--namespace', namespace, ...values];
     await replaced(this.cluster, () => run(helm.file, install, { env }));
-  }
-
-  /** Lets NATS deliver an event only when the one before it is acknowledged. */
-  async deliverOneByOne(): Promise<void> {
-    await this.#onNats(async (servers) => {
-      const nats = await connect({ servers, reconnect: false });
-      const { consumers } = await nats.jetstreamManager({ timeout: 30_000 });
-      await consumers.update('tidemark_INGEST_0', 'relay-intake', { max_ack_pending: 1 });
-      await nats.close();
-    });
   }
 
   /** Installs an overlay without Helm, as the documentation says. */

@@ -14,7 +14,7 @@ import {
   withEngine,
   writeParts,
 } from '@tidemark/tools-compose-test';
-import { FIRST_RELEASE, type Release, requireRelease, run } from '@tidemark/tools-services';
+import { type Release, requireRelease, run } from '@tidemark/tools-services';
 import type { Arguments } from './arguments.ts';
 import { Cluster, TIDEMARK, gone, usageIn } from './cluster.ts';
 import {
@@ -56,16 +56,12 @@ const PARTS = path.join(root, 'dist/images');
 /** What one installation goes through. */
 interface Trial {
   readonly name: string;
-  readonly stores: Preset | 'mixed';
+  readonly stores: Preset;
   install(system: Installation): Promise<void>;
   /** Resolves to what is wrong with the operator's tools. */
   inspect?(cluster: Cluster): Promise<string[]>;
-  /** After the demo, before the load. */
-  prepare?(system: Installation): Promise<void>;
   readonly faults: readonly Fault[];
   readonly measured: boolean;
-  /** More files of values. */
-  readonly values: readonly string[];
 }
 
 function trialsOf(args: Arguments): Trial[] {
@@ -92,46 +88,25 @@ function withFaults({ presets, updates, measure }: Arguments): Trial[] {
     ],
     faults: faults[preset],
     measured: measure && preset === 'postgres',
-    values: [],
   }));
 }
 
 /** From a release to this version and back, as docs/operating/upgrading.md says. */
 function thereAndBack(release: Release, preset: Preset): Trial {
   const released = tagOf(release);
-  const to = (name: string, tag: string, ...more: string[]): Fault => ({
+  const to = (name: string, tag: string): Fault => ({
     name,
     // One pod on embedded stores is away until its successor runs.
     mayFail: preset === 'dev' ? 'cuts' : 'none',
-    withRelease: true,
-    run: (_, system) => system.install(tag, ...more),
+    run: (_, system) => system.install(tag),
   });
-  const trial: Trial = {
+  return {
     name: `${release}-${preset}`,
     stores: preset,
     install: (system) => system.install(released),
     faults: [to('update to this version', TAG), to(`back to ${release}`, released), to('update again', TAG)],
     measured: false,
-    values: [],
   };
-  if (release !== FIRST_RELEASE) return trial;
-
-  // While a relay of the first release drains NATS, only the server can keep the order.
-  const limited = preset === 'dev' ? [] : ['relay.settings.TIDEMARK_NATS_MANAGE_STREAMS=0'];
-  const prepare = async (system: Installation) => {
-    if (preset === 'dev') return;
-    await system.install(released, ...limited);
-    await system.deliverOneByOne();
-  };
-  const faults = [
-    to('update to this version with FOLD_UNDECLARED=off', TAG, ...limited, 'settings.FOLD_UNDECLARED=off'),
-    to(`back to ${release}`, released, ...limited),
-    to('update to this version', TAG, ...limited),
-    to('back, except for the fold-worker', released, ...limited, `foldWorker.image=tidemark-fold-worker:${TAG}`),
-    ...(preset === 'dev' ? [] : [to('update again', TAG, ...limited), to('the limit in NATS is lifted', TAG)]),
-  ];
-  const stores = preset === 'postgres' ? 'mixed' : preset;
-  return { ...trial, stores, prepare, faults, values: ['first-release.values.yaml'] };
 }
 
 /** Resolves to the exit code, when nothing is left of what was started. */
@@ -200,7 +175,7 @@ async function makeReleased(release: Release, args: Arguments, hands: Hands, { e
 
 /** Installs a system, lets it suffer under load, and resolves to the promises that it broke. */
 async function stand(
-  { name, stores, install, inspect, prepare, faults, measured, values }: Trial,
+  { name, stores, install, inspect, faults, measured }: Trial,
   program: string,
   hands: KubernetesHands,
   { engine, guardian, step }: Bench,
@@ -216,7 +191,7 @@ async function stand(
     await cluster.kubectl('create', 'namespace', name);
     await cluster.kubectl('label', 'namespace', name, ours, 'pod-security.kubernetes.io/enforce=restricted');
   }
-  const system = new Installation(cluster, stores, values);
+  const system = new Installation(cluster, stores);
   const problems: string[] = [];
   const judge = (found: readonly string[]) => {
     for (const problem of found.slice(0, SHOWN_AT_ONCE)) step(`  ${problem}`);
@@ -237,7 +212,6 @@ async function stand(
     else judge(open);
     if (inspect) judge(await inspect(cluster));
     if (measured) await measureUsage(cluster, client, step);
-    await prepare?.(system);
     await client.ask('start');
     for (const fault of faults) judge(await inTime(fault.name, injectFault(fault, system, client, step)));
     step('waiting until all is folded, and reading it back');
@@ -295,7 +269,7 @@ async function injectFault(
   });
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   const { stuck } = await client.ask('moves');
-  const { requests, late, refusedProbes, p99Ms, maxMs, ...first } = await client.ask('report');
+  const { requests, late, p99Ms, maxMs, ...first } = await client.ask('report');
   const failures = [...first.failures];
   for (let more = first.failures; more.length > 0; failures.push(...more)) {
     await sleep(QUIET_MS);
@@ -305,7 +279,6 @@ async function injectFault(
     `${fault.name}: ${seconds} s, ${failures.length} of ${requests} requests failed, ${late} asked again; p99 ${p99Ms} ms, at most ${maxMs} ms`,
   );
   const problems = inexcusable(fault, failures).map((line) => `${fault.name}: ${line}`);
-  if (refusedProbes > 0 && fault.withRelease !== true) problems.push(`${fault.name}: a relay refused joined pushes`);
   if (stuck.length > 0) problems.push(`${fault.name}: nothing goes on for ${stuck.join(', ')}`);
   const causes = (await warnings()).slice(0, problems.length > 0 ? WARNINGS_SHOWN : 0);
   for (const line of causes) step(`  ${line}`);

@@ -41,17 +41,6 @@ test('a long poll that ends without news is no failure', async () => {
   expect([failures, late]).toEqual([[], 1]);
 });
 
-test.each([
-  ['', 0],
-  ['{"stream":"a","ops":[]}\n', 1],
-])('a 404 to joined pushes with the body %j counts as %i failures', async (body, count) => {
-  const recorder = new Recorder();
-  const send = recorder.around(() => Promise.resolve(new Response('{}', { status: 404 })));
-  await send('http://relay:8787/v1/pushes', { method: 'POST', body });
-  const { failures, refusedProbes } = recorder.report();
-  expect([failures.length, refusedProbes]).toEqual([count, 1 - count]);
-});
-
 test('a request that hangs until its caller gives up is a failure', async () => {
   const recorder = new Recorder();
   const given = AbortSignal.abort();

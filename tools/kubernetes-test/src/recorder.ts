@@ -13,8 +13,6 @@ export interface Traffic {
   readonly failures: readonly Failure[];
   /** Waiting reads that were answered "not yet", and had to ask again. */
   readonly late: number;
-  /** How often a relay said that it takes no joined pushes. Only a release may. */
-  readonly refusedProbes: number;
   /** The 99th percentile and the maximum of the time until a response's headers arrived, without long polls. */
   readonly p99Ms: number;
   readonly maxMs: number;
@@ -27,7 +25,6 @@ const LATE = 504;
 export class Recorder {
   #requests = 0;
   #late = 0;
-  #refusedProbes = 0;
   #failures: Failure[] = [];
   #times: number[] = [];
 
@@ -49,7 +46,6 @@ export class Recorder {
         const waits = url.searchParams.has('wait');
         if (!waits) this.#times.push(Date.now() - sentAt);
         if (waits && answer.status === LATE) this.#late += 1;
-        else if (isRefusedProbe(url, init, answer)) this.#refusedProbes += 1;
         else if (answer.status >= 400) note(`${answer.status} ${await answer.clone().text()}`);
         if (answer.body === null) return answer;
         const { status, headers } = answer;
@@ -67,18 +63,12 @@ export class Recorder {
       requests: this.#requests,
       failures: this.#failures,
       late: this.#late,
-      refusedProbes: this.#refusedProbes,
       p99Ms: times[Math.floor(times.length * 0.99)] ?? 0,
       maxMs: times.at(-1) ?? 0,
     };
-    [this.#requests, this.#late, this.#refusedProbes, this.#failures, this.#times] = [0, 0, 0, [], []];
+    [this.#requests, this.#late, this.#failures, this.#times] = [0, 0, [], []];
     return traffic;
   }
-}
-
-/** The client asks with an empty body whether a relay takes joined pushes. The releases say no, with a 404. */
-function isRefusedProbe({ pathname }: URL, init: RequestInit | undefined, { status }: Response): boolean {
-  return pathname === '/v1/pushes' && init?.body === '' && status === 404;
 }
 
 async function* watched(body: ReadableStream<Uint8Array>, failed: (error: unknown) => void) {

@@ -5,9 +5,11 @@ import { run } from './programs.ts';
 /** Version 0.1.0 of the manual. It has no command, no retention, and no queue or ids in Postgres. */
 export const FIRST_RELEASE = '994bad1';
 /** It prints 0.1.0 too, so tests name a release by its commit and never by its version. */
-export const LAST_RELEASE = '6b108e1';
+export const SECOND_RELEASE = '6b108e1';
+/** Version 0.2.0: the only release that may run beside this build, and that a deployment may roll back to. */
+export const LAST_RELEASE = 'db912913';
 /** The commits whose data and clients this build must work with, oldest first. */
-export const RELEASES = [FIRST_RELEASE, LAST_RELEASE] as const;
+export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, LAST_RELEASE] as const;
 export type Release = (typeof RELEASES)[number];
 
 const REPOSITORY = path.join(import.meta.dirname, '../../..');

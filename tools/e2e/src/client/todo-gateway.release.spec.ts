@@ -7,7 +7,7 @@ import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { connectFold, connectRelay, type Op, valueOf, writer } from '@tidemark/libs-client/plain';
-import { LAST_RELEASE, type Service, startGateway } from '@tidemark/tools-services';
+import { SECOND_RELEASE, type Service, startGateway } from '@tidemark/tools-services';
 import { skipped, type StartedService } from '@tidemark/tools-services/testing';
 import {
   Application,
@@ -212,8 +212,8 @@ const RELEASED_WRITER = `
   const ops = [me.set('item', 'a', 'title', 'Left behind'), me.set('item', 'a', 'done', true)];
   console.log(JSON.stringify({ state: me.state, ops }));`;
 
-gatewayTest('ops that the last release left in the browser are pushed as they are', async (browser) => {
-  const printed = await runWithClient(await buildRelease(LAST_RELEASE), RELEASED_WRITER);
+gatewayTest('ops that the second release left in the browser are pushed as they are', async (browser) => {
+  const printed = await runWithClient(await buildRelease(SECOND_RELEASE), RELEASED_WRITER);
   const { state, ops } = JSON.parse(printed) as { state: Record<string, string>; ops: Op[] };
   const device = await browser.newContext();
   await leaveInBrowser(device, state);

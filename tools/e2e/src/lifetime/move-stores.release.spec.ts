@@ -3,7 +3,7 @@ import path from 'node:path';
 import { moveCases, MoveRig, type Place } from '@tidemark/lifetime/testing';
 import { FILLING, SEALED } from '@tidemark/op-store';
 import { anOp, someOps } from '@tidemark/op-store/testing';
-import { FIRST_RELEASE, LAST_RELEASE } from '@tidemark/tools-services';
+import { FIRST_RELEASE, LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { postgresAndDynamodbTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
 import { dynamodbPlace } from '../testing/lifetime-dynamodb.ts';
@@ -137,10 +137,11 @@ bothTest(
 );
 
 describe('relays', () => {
-  const builds = { current, last: '', first: '' };
+  const builds = { current, last: '', second: '', first: '' };
   beforeAll(async () => {
     await buildServices();
     [builds.last, builds.first] = [await buildRelease(LAST_RELEASE), await buildRelease(FIRST_RELEASE)];
+    builds.second = await buildRelease(SECOND_RELEASE);
   }, CASE_MS);
 
   const push = (url: string) =>
@@ -172,7 +173,8 @@ describe('relays', () => {
     await rig.from.push(1);
     await rig.move();
     await expect(start(current, 'relay', env)).rejects.toThrow('was moved to another store');
-    await expect(start(builds.last, 'relay', env)).rejects.toThrow('belongs to another ops table');
+    await expect(start(builds.last, 'relay', env)).rejects.toThrow('was moved to another store');
+    await expect(start(builds.second, 'relay', env)).rejects.toThrow('belongs to another ops table');
   });
 
   for (const store of ['sqlite', 'postgres', 'dynamodb'] as const)

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { connectFold } from '@tidemark/libs-client';
 import { FIRST_RELEASE } from '@tidemark/tools-services';
 import { buildRelease } from '../testing/release.ts';
-import { NO_LIFETIME, forReleased, push, takesTurnsAndReads } from '../upgrade/every-release.ts';
+import { NO_LIFETIME, forReleased, push } from '../upgrade/every-release.ts';
 import { type Installation, ask, pullAll, random, start, tidemarkLog, untilFloor } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 
@@ -108,10 +108,6 @@ export const foldCase: RestoreCase = {
 };
 
 export const firstReleaseCases: readonly RestoreCase[] = [
-  {
-    title: 'LIF-22: the first release goes on with the log until a cut, and its client notices no cut or restore',
-    run: async (installation) => takesTurnsAndReads(await buildRelease(FIRST_RELEASE), installation),
-  },
   {
     title: 'LIF-12, LIF-22: a copy is recognised without any setting, and the first release is not ready on it',
     run: async ({ env, copy }) => {

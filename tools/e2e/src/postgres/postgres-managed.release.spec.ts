@@ -2,7 +2,7 @@
  * The databases of released builds on a managed server: what this build adds to them, and that those builds still open
  * them.
  */
-import { FIRST_RELEASE, LAST_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { AS_AURORA, serverTests } from '@tidemark/tools-services/testing';
 import { pushOf } from '../testing/monitored-services.ts';
 import { query } from '../testing/postgres-address.ts';
@@ -15,11 +15,11 @@ import { FAIL_OVER, PUBLISH_ALL, withoutReplicaIdentity } from './managed.ts';
 const CASE_MS = 300_000;
 const SERVICES = ['relay', 'ingest', 'fold-worker'] as const;
 const postgresTest = serverTests('postgres');
-let first: string;
+let second: string;
 let last: string;
 
 beforeAll(async () => {
-  [first, last] = await Promise.all([buildRelease(FIRST_RELEASE), buildRelease(LAST_RELEASE), buildServices()]);
+  [second, last] = await Promise.all([buildRelease(SECOND_RELEASE), buildRelease(LAST_RELEASE), buildServices()]);
 }, CASE_MS);
 
 const startAll = (build: string, settings: NodeJS.ProcessEnv) =>
@@ -35,31 +35,28 @@ async function asOtherRole(settings: NodeJS.ProcessEnv, role: string): Promise<N
 }
 
 postgresTest(
-  'OPS-5: the owner gives the tables of the last release replica identities, and both releases go on with them',
+  'OPS-5: the owner gives the tables of the second release replica identities, and the last release goes on with them',
   async ({ endpoint }) => {
     const stores = await onPostgres(endpoint);
     const [settings, url] = [{ ...stores, TIDEMARK_STORE: 'postgres' }, stores.DATABASE_URL!];
-    const [old] = await startAll(last, settings);
-    await old!.ask('/streams/s/ops', pushOf('a'));
+    const old = await startAll(second, settings);
+    await old[0]!.ask('/streams/s/ops', pushOf('a'));
+    for (const { service } of old) await service.stop();
     await query(url, PUBLISH_ALL);
     expect(await withoutReplicaIdentity(url)).toHaveLength(4);
 
     const [relay] = await startAll(current, settings);
     expect(await withoutReplicaIdentity(url)).toEqual([]);
     await relay!.ask('/streams/s/ops', pushOf('b'));
-    await old!.ask('/streams/s/ops', pushOf('c'));
     const [again] = await startAll(last, settings);
-    await again!.ask('/streams/s/ops', pushOf('d'));
-    const oldest = await start(first, 'relay', stores);
-    await start(first, 'fold-worker', stores);
-    await oldest.ask('/streams/s/ops', pushOf('e'));
+    await again!.ask('/streams/s/ops', pushOf('c'));
     // No build has taken the log for a copy.
-    expect(JSON.parse(await relay!.ask('/streams/s/ops')).next).toBe(5);
+    expect(JSON.parse(await relay!.ask('/streams/s/ops')).next).toBe(3);
 
     await query(url, FAIL_OVER);
-    await again!.ask('/streams/s/ops', pushOf('f'));
-    await relay!.ask('/streams/s/ops', pushOf('g'));
-    expect(await relay!.idsIn('s')).toEqual([...'abcdefg']);
+    await again!.ask('/streams/s/ops', pushOf('d'));
+    await relay!.ask('/streams/s/ops', pushOf('e'));
+    expect(await relay!.idsIn('s')).toEqual([...'abcde']);
   },
   CASE_MS,
 );
@@ -69,7 +66,7 @@ postgresTest(
   async ({ endpoint }) => {
     const stores = await onPostgres(endpoint);
     const url = stores.DATABASE_URL!;
-    await (await start(last, 'relay', stores)).service.stop();
+    await (await start(second, 'relay', stores)).service.stop();
     const relay = await start(current, 'relay', await asOtherRole(stores, 'published'));
     expect(relay.service.warnings().join()).toMatch(/op_store_format has no replica identity.* the owner/);
     await relay.ask('/streams/s/ops', pushOf('a'));
@@ -86,10 +83,10 @@ postgresTest(
 );
 
 postgresTest(
-  'LIF-12: a log of the last release that was moved to Aurora needs its owner once, and begins a timeline',
+  'LIF-12: a log of the second release that was moved to Aurora needs its owner once, and begins a timeline',
   async ({ endpoint }) => {
     const stores = await onPostgres(endpoint);
-    const old = await start(last, 'relay', stores);
+    const old = await start(second, 'relay', stores);
     await old.ask('/streams/s/ops', pushOf('a'));
     await old.service.stop();
     await query(stores.DATABASE_URL!, AS_AURORA);

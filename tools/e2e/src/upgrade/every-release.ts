@@ -1,5 +1,4 @@
 /** Cases that hold for every release. Each takes the folder of its build. */
-import path from 'node:path';
 import { connectRelay } from '@tidemark/libs-client';
 import { anOp } from '@tidemark/op-store/testing';
 import { run } from '@tidemark/tools-services';
@@ -30,16 +29,16 @@ export const push = (relay: string, ids: string): Promise<unknown> =>
     encodePush([...ids].map((id) => anOp({ opId: id, domain: 'event', targetId: id, field: 'body', value: '{}' }))),
   );
 
-/** The command of this build plays the demo on the services of a release, and reads the result. */
-export async function commandWorksWith(released: string): Promise<void> {
+/** The command of one build reads what the demo has left in the services of another. */
+export async function commandWorksWith(command: string, services: string): Promise<void> {
   const TIDEMARK_DATA = newFolder();
-  const relay = (await start('relay', { TIDEMARK_DATA, RELAY_ADDR: '127.0.0.1:0' }, released)).url;
-  const ingest = (await start('ingest', { TIDEMARK_DATA, INGEST_ADDR: '127.0.0.1:0' }, released)).url;
-  const fold = (await start('fold-worker', { TIDEMARK_DATA, FOLD_ADDR: '127.0.0.1:0' }, released)).url;
+  const relay = (await start('relay', { TIDEMARK_DATA, RELAY_ADDR: '127.0.0.1:0' }, services)).url;
+  const ingest = (await start('ingest', { TIDEMARK_DATA, INGEST_ADDR: '127.0.0.1:0' }, services)).url;
+  const fold = (await start('fold-worker', { TIDEMARK_DATA, FOLD_ADDR: '127.0.0.1:0' }, services)).url;
   const [RELAY_ADDR, INGEST_ADDR, FOLD_ADDR] = [relay, ingest, fold].map((url) => new URL(url).host);
   const env = { ...process.env, RELAY_ADDR, INGEST_ADDR, FOLD_ADDR };
   const firstRow = async (line: string) => {
-    const { code, stdout, stderr } = await operatorCommand('tidemark', env)(...line.split(' '), '--json');
+    const { code, stdout, stderr } = await operatorCommand('tidemark', env, command)(...line.split(' '), '--json');
     expect({ line, code, stderr }).toMatchObject({ code: 0 });
     return JSON.parse(stdout.split('\n')[0]!);
   };
@@ -65,19 +64,15 @@ const RELEASED_CLIENT = `
     console.log(ops.map(({ opId }) => opId).join(''), (await relay.push('s', ops)).kind);
   }`;
 
-/**
- * A release and this build take turns on a log. Then this build cuts and restores it, and the release's client reads.
- */
-export async function takesTurnsAndReads(released: string, { env, copy }: Installation): Promise<void> {
+/** This build continues, cuts and restores the log of a release, and the release's client reads it. */
+export async function continuesLogOf(released: string, { env, copy }: Installation): Promise<void> {
   const reads = async (url: string, since: number, ids: string) => {
     const printed = await runWithClient(released, RELEASED_CLIENT, url, String(since), ids.at(-1)!);
     expect(printed.split('\n')).toEqual(Array(3).fill(`${ids} pushed`));
   };
-  const old = forReleased(env);
   for (const [ids, settings, build] of [
-    ['a', old, released],
-    ['ab', { ...env, RELAY_RETENTION_FILE: undefined }, current],
-    ['abcd', old, released],
+    ['ab', forReleased(env), released],
+    ['abcd', { ...env, RELAY_RETENTION_FILE: undefined }, current],
   ] as const) {
     const { url, service } = await start('relay', settings, build);
     await push(url, ids);
@@ -108,16 +103,13 @@ const CONCURRENT_CLIENT = `
     console.log(...new Set((await Promise.all(pushes.flat())).map(({ kind }) => kind)));
   }`;
 
-/** This client pushes to the relay of a release, and the client of the release to this relay. */
-export async function clientsPushAcross(released: string): Promise<void> {
+/** The client of one build pushes to the relay of another. */
+export async function clientPushes(client: string, relay: string): Promise<void> {
   const ids = Array.from({ length: 80 }, (_, n) => String(n)).toSorted();
   const op = JSON.stringify({ ...anOp(), lamport: 1, site: 1 });
-  const storedBy = async (client: string, build: string): Promise<string[][]> => {
-    const { url } = await start('relay', { TIDEMARK_DATA: newFolder(), RELAY_ADDR: '127.0.0.1:0' }, build);
-    expect(await runWithClient(released, CONCURRENT_CLIENT, client, url, op)).toBe('pushed\npushed');
-    const pages = ['s', 't'].map((stream) => connectRelay({ url }).pull(stream, 0n));
-    return (await Promise.all(pages)).map(({ ops }) => ops.map(({ opId }) => opId).toSorted());
-  };
-  expect(await storedBy(path.join(current, 'libs/client/index.ts'), released)).toEqual([ids, ids]);
-  expect(await storedBy('./client/exact.js', current)).toEqual([ids, ids]);
+  const entry = client === current ? './libs/client/index.ts' : './client/exact.js';
+  const { url } = await start('relay', { TIDEMARK_DATA: newFolder(), RELAY_ADDR: '127.0.0.1:0' }, relay);
+  expect(await runWithClient(client, CONCURRENT_CLIENT, entry, url, op)).toBe('pushed\npushed');
+  const pages = await Promise.all(['s', 't'].map((stream) => connectRelay({ url }).pull(stream, 0n)));
+  expect(pages.map(({ ops }) => ops.map(({ opId }) => opId).toSorted())).toEqual([ids, ids]);
 }

@@ -1,6 +1,5 @@
-/** Erasures, roles, views and going back, with the first release beside this build. */
+/** A forgotten service of the first release cannot damage erasures or views, and its Postgres roles still work. */
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Broker } from '@tidemark/broker';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
@@ -13,7 +12,6 @@ import { pushOf } from '../testing/monitored-services.ts';
 import { query } from '../testing/postgres-address.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { root } from '../testing/root.ts';
 import { start } from './start-build.ts';
 import { onPostgres } from './own-database.ts';
 
@@ -106,23 +104,20 @@ postgresTest(
 );
 
 postgresTest(
-  'LIF-22: after the steps for going back, the first release appends to a restored log',
+  'LIF-22: the first release cannot append to a restored log',
   async ({ endpoint }) => {
     const stores = await onPostgres(endpoint);
     await (await start(current, 'relay', stores)).service.stop();
     await query(stores.DATABASE_URL!, `UPDATE log_lifetime SET store_id = 'before a failover'`);
     const old = await start(released, 'relay', stores);
-    await old.ask('/streams/s/ops', pushOf('refused'));
-    const manual = readFileSync(path.join(root, 'docs/operating/upgrading.md'), 'utf8');
-    await query(stores.DATABASE_URL!, /^DROP FUNCTION[^`]+/m.exec(manual)![0]);
-    await old.ask('/streams/s/ops', pushOf('a'));
-    expect(await old.idsIn('s')).toEqual(['a']);
+    expect((await fetch(`${old.url}/streams/s/ops`, pushOf('a'))).status).toBeGreaterThanOrEqual(500);
+    expect(await old.idsIn('s')).toEqual([]);
   },
   CASE_MS,
 );
 
 postgresTest(
-  'FLD-7: a fold-worker of the first release shares the views until they are rebuilt, and writes nothing afterwards',
+  'FLD-7: a fold-worker of the first release writes nothing once its views are rebuilt',
   async ({ endpoint }) => {
     const stores = await onPostgres(endpoint);
     const relay = await start(current, 'relay', stores);
@@ -130,10 +125,8 @@ postgresTest(
       await relay.ask('/streams/s/ops', pushOf(`e${seq}`));
       return JSON.parse(await worker.ask(`/v1/streams/s/watermark?min_seq=${seq}&wait=50`)) as { epoch: number };
     };
-    const sharing = await start(current, 'fold-worker', { ...stores, FOLD_UNDECLARED: 'off' });
-    await markAfter(1, sharing);
-    await sharing.service.stop();
     const old = await start(released, 'fold-worker', stores);
+    await markAfter(1, old);
     expect(await markAfter(2, old)).toMatchObject({ epoch: 1, folded_through: 2 });
     const { service } = await start(current, 'fold-worker', stores);
     await service.logs(({ message }) => String(message).startsWith('rebuild complete'));

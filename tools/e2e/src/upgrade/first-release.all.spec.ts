@@ -1,4 +1,4 @@
-/** The first release, built from its commit, beside this build: what docs/operating/upgrading.md says of it. */
+/** The client of the first release works with this build, and its services are locked out of a cut log. */
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { FIRST_RELEASE } from '@tidemark/tools-services';
@@ -7,7 +7,7 @@ import { newFolder } from '../testing/lifetime-places.ts';
 import { pushOf } from '../testing/monitored-services.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { clientsPushAcross, commandWorksWith } from './every-release.ts';
+import { clientPushes } from './every-release.ts';
 import { start } from './start-build.ts';
 import { onPostgres } from './own-database.ts';
 
@@ -20,9 +20,7 @@ beforeAll(async () => {
   await buildServices();
 }, CASE_MS);
 
-test('the command works with the services of the first release', () => commandWorksWith(released), CASE_MS);
-
-test('RLY-24: clients and relays of the first release and this build mix', () => clientsPushAcross(released), CASE_MS);
+test('RLY-24: the client of the first release pushes to this relay', () => clientPushes(released, current), CASE_MS);
 
 describe('a cut', () => {
   async function cutBeside(stores: NodeJS.ProcessEnv, waits: boolean): Promise<void> {

@@ -1,10 +1,9 @@
-/** Cases in which one build writes data and stops, and another opens it. Both must be newer than the first release. */
-import { cpSync, globSync } from 'node:fs';
+/** Cases in which one build writes data and stops, and another opens it. The first release has its own case. */
+import { globSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ask, eagerRetention, start } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
-import { current } from '../testing/release.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import {
   type Document,
@@ -30,12 +29,14 @@ import {
 export interface HandOver {
   readonly from: string;
   readonly to: string;
+  /** The positions of the second release name no topic, so its subscribers get a new snapshot. */
+  readonly resetsSubscribers?: boolean;
 }
 
 const ERASED = 'erased';
 
 /** A log that was cut into a folder archive and has an erased stream. `env` has an eager retention. */
-export async function handOverCutLog({ from, to }: HandOver, env: NodeJS.ProcessEnv): Promise<void> {
+export async function handOverCutLog({ from, to, resetsSubscribers }: HandOver, env: NodeJS.ProcessEnv): Promise<void> {
   const archived = (pattern: string) => globSync(`**/${pattern}`, { cwd: fileURLToPath(env.TIDEMARK_ARCHIVE!) });
   const writers = await startWriters(from, env);
   await write(writers, 'a');
@@ -61,7 +62,7 @@ export async function handOverCutLog({ from, to }: HandOver, env: NodeJS.Process
   expect(await push(next.relay, ERASED, notesOf('a'))).toEqual({ seq: 10, repeated: 0 });
   await write(next, 'c');
   await expectRounds(next, ['a', 'b', 'c']);
-  await expectToGoOn(next.fold, cursors);
+  await expectToGoOn(next.fold, cursors, resetsSubscribers);
 
   await stop(next.fold);
   await fetch(`${next.relay.url}/v1/log/folds/fold`, { method: 'DELETE' });
@@ -89,9 +90,7 @@ export async function handOverBackup({ from, to }: HandOver): Promise<void> {
   await stop(relay, old.ingest, old.fold);
 
   const restored = { ...env, TIDEMARK_DATA: path.join(newFolder(), 'data') };
-  // The last release has no such command.
-  if (to === current) await tidemark(to, restored, 'restore', backup);
-  else cpSync(backup, restored.TIDEMARK_DATA, { recursive: true });
+  await tidemark(to, restored, 'restore', backup);
   const next = await startAll(to, restored);
   const found = await expectRounds(next, ['a'], ['a', 'waiting']);
   expect(found.notes).toEqual(written.notes);
@@ -109,7 +108,7 @@ export async function handOverBackup({ from, to }: HandOver): Promise<void> {
 }
 
 /** Log, ids, views, and a queue in which events still wait. `env` has no retention. */
-export async function handOverStores({ from, to }: HandOver, env: NodeJS.ProcessEnv): Promise<void> {
+export async function handOverStores({ from, to, resetsSubscribers }: HandOver, env: NodeJS.ProcessEnv): Promise<void> {
   const old = await startAll(from, env);
   await write(old, 'a');
   await write(old, 'b');
@@ -127,8 +126,26 @@ export async function handOverStores({ from, to }: HandOver, env: NodeJS.Process
   for (const round of ['a', 'waiting']) expect(await postAgain(next.ingest, round)).toEqual({ duplicate: true });
   await write(next, 'c');
   await expectRounds(next, ['a', 'b', 'c'], ['a', 'b', 'waiting', 'c']);
-  await expectToGoOn(next.fold, cursors);
+  await expectToGoOn(next.fold, cursors, resetsSubscribers);
   expect(await tidemark(to, env, 'log', 'verify', '--views')).toContain('ops: 23,');
+}
+
+/** The same for the first release, which folds only events and has no command. */
+export async function handOverFirstStores({ from, to }: HandOver, env: NodeJS.ProcessEnv): Promise<void> {
+  const old = await startAll(from, env);
+  await write(old, 'a');
+  const written = await contentOf(old, EVENTS);
+  await stop(old.relay, old.fold);
+  await postRound(old.ingest, 'waiting');
+  await stop(old.ingest);
+
+  const next = await startAll(to, env);
+  // The notes get their documents by a rebuild.
+  while ((await contentOf(next, NOTES)).documents.length === 0);
+  const found = await expectRounds(next, ['a'], ['a', 'waiting']);
+  expect(found.events.ops.slice(0, 2)).toEqual(written.ops);
+  expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
+  for (const round of ['a', 'waiting']) expect(await postAgain(next.ingest, round)).toEqual({ duplicate: true });
 }
 
 interface Changes {
@@ -152,15 +169,15 @@ async function cursorsOf(fold: Service): Promise<Cursors> {
   return [within.next, after.next];
 }
 
-/**
- * The positions of the last release name no topic, and it cannot read those of this build. So both subscribers get a
- * new snapshot, and have all notes once `c` is written.
- */
-async function expectToGoOn(fold: Service, cursors: Cursors): Promise<void> {
-  for (const since of cursors) {
+/** Both subscribers have all notes once `c` is written. */
+async function expectToGoOn(fold: Service, [within, after]: Cursors, isReset = false): Promise<void> {
+  for (const [since, known] of [
+    [within, ['a']],
+    [after, ['a', 'b']],
+  ] as const) {
     let page = await changes(fold, `since=${since}`);
-    expect(page.reset).toBe(true);
-    const ids = new Set(page.documents.map(({ id }) => id));
+    expect(page.reset).toBe(isReset);
+    const ids = new Set([...(isReset ? [] : known), ...page.documents.map(({ id }) => id)]);
     while (!ids.has('c')) {
       page = await changes(fold, `since=${page.next}&wait=50`);
       for (const { id } of page.documents) ids.add(id);

@@ -1,16 +1,17 @@
 /**
- * The last release, built from its commit, writes data that this build opens. Variations: last-release.release.spec.ts.
+ * The last release, built from its commit, writes data that this build opens. The release check has more cases.
  */
-import { type Op, connectRelay, isLater, writer } from '@tidemark/libs-client/plain';
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { postSameIds } from '../postgres/same-ids.ts';
-import { eagerRetention, onPostgres, start } from '../testing/lifetime-drill.ts';
-import { newDatabase, newFolder } from '../testing/lifetime-places.ts';
-import { buildRelease, current, runWithClient } from '../testing/release.ts';
+import { eagerRetention, onPostgres, onSqlite } from '../testing/lifetime-drill.ts';
+import { newDatabase } from '../testing/lifetime-places.ts';
+import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME } from './every-release.ts';
+import { handOverFeatures } from './features.ts';
 import { type HandOver, handOverBackup, handOverCutLog, handOverStores } from './hand-over.ts';
+import { handOverWriterState } from './writer-state.ts';
 
 const CASE_MS = 300_000;
 const postgresTest = serverTests('postgres');
@@ -46,35 +47,18 @@ postgresTest(
   CASE_MS,
 );
 
-/** Leaves a state with an op that is pushed, one whose push got no answer, and three that were never sent. */
-const RELEASED_WRITER = `
-  import { connectRelay, writer } from './client/plain.js';
-  const relay = connectRelay({ url: process.argv[1] });
-  const me = writer({ author: 'mira' });
-  me.pending(0);
-  const ops = [me.set('note', 'a', 'title', 'pushed')];
-  await me.push(relay, 's');
-  ops.push(me.set('note', 'b', 'title', 'not answered'));
-  await relay.push('s', me.unpushed);
-  me.saw([{ lamport: '9007199254740993' }]);
-  ops.push(me.set('note', 'c', 'tags', ['Grüße 🌊', 1]), me.setText('note', 'c', 'text', null), me.delete('note', 'a'));
-  console.log(JSON.stringify({ state: me.state, ops }));`;
+const FEATURES = 'OPS-5: totals, fingerprints, rejects, consumers and parked batches of the last release open';
+
+test(`${FEATURES}: SQLite`, () => handOverFeatures(upgrade, onSqlite()), CASE_MS);
+
+postgresTest(
+  `${FEATURES}: Postgres`,
+  async ({ endpoint }) => handOverFeatures(upgrade, await onPostgres(endpoint)),
+  CASE_MS,
+);
 
 test(
-  "the unpushed ops in the state of the last release's writer are pushed once by this client",
-  async () => {
-    const { url } = await start('relay', { TIDEMARK_DATA: newFolder(), RELAY_ADDR: '127.0.0.1:0' });
-    const printed = await runWithClient(released, RELEASED_WRITER, url);
-    const { state, ops } = JSON.parse(printed) as { state: Record<string, string>; ops: Op[] };
-    const relay = connectRelay({ url });
-    const me = writer({ state, stream: 's' });
-    expect(me.unpushed).toEqual(ops.slice(1));
-    expect(me.pending(0)).toEqual(ops);
-    expect(await me.push(relay, 's')).toEqual({ stored: 4, repeated: 1, highestSeq: 5, refused: [], error: null });
-    expect(await writer({ state }).push(relay, 's')).toMatchObject({ stored: 0, error: null });
-    expect((await relay.pull('s', 0)).ops).toEqual(ops);
-    expect(me.pending(5)).toEqual([]);
-    expect(isLater(me.set('note', 'a', 'title', 'again'), ops.at(-1)!)).toBe(true);
-  },
+  "this client pushes the ops that the last release's writer has left",
+  () => handOverWriterState(released),
   CASE_MS,
 );

@@ -16,10 +16,7 @@ import {
   write,
 } from './traffic.ts';
 
-/**
- * A release that is newer than the first one and this build use the same stores at the same time. Nothing that is
- * refused beside the first release is refused here. `env` has an eager retention, which only this build applies.
- */
+/** The last release and this build share their stores. `env` has an eager retention, which only this build applies. */
 export async function runSideBySide(released: string, env: NodeJS.ProcessEnv): Promise<void> {
   const oldWriters = await startWriters(released, { ...env, RELAY_RETENTION_FILE: undefined });
   // After this the old relay holds the lease of the queue.

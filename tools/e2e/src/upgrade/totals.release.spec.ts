@@ -1,8 +1,8 @@
-/** A fold-worker of the last release knows no totals, so it must not move the watermark of a stream that has some. */
+/** A fold-worker of the second release knows no totals, so it must not move the watermark of a stream that has some. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { SECOND_RELEASE } from '@tidemark/tools-services';
 import { RIDES, awaitTotal, checkedList, rideOp, writeRidesTable } from '../fold/rides.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { push } from '../testing/relay-tails.ts';
@@ -17,7 +17,7 @@ let relay: RelayProcess;
 const workers: ServiceProcess[] = [];
 
 beforeAll(async () => {
-  [released] = await Promise.all([buildRelease(LAST_RELEASE), buildServices()]);
+  [released] = await Promise.all([buildRelease(SECOND_RELEASE), buildServices()]);
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-old-totals-'));
   relay = await RelayProcess.start({ TIDEMARK_DATA: folder });
 }, CASE_MS);
@@ -44,7 +44,7 @@ const reaches = async (url: string, stream: string, seq: number) =>
   expect((await fetch(`${url}/v1/streams/${stream}/watermark?min_seq=${seq}&wait=55`)).status).toBe(200);
 
 test(
-  'TOT-4: the last release serves totals and leaves their stream alone, folds all others, and this build goes on after it',
+  'TOT-4: the second release serves totals and leaves their stream alone, folds all others, and this build goes on after it',
   async () => {
     const old = await startWorker(released);
     await ride(1);

@@ -1,6 +1,6 @@
-/** The writer of this build with the services of the last release, and the other way round. */
+/** The writer of this build with the services of the last release, and an older writer with these services. */
 import { connectFold, connectRelay, writer } from '@tidemark/libs-client/plain';
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { newFolder } from '../testing/lifetime-places.ts';
 import { buildRelease, current, runWithClient } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -47,7 +47,7 @@ const WRONG_WRITER = `
 
 test('a released writer whose clock is a year ahead does not decide between writes to another document', async () => {
   const { urls, relay, fold } = await servicesOf(current);
-  expect(await runWithClient(released, WRONG_WRITER, ...urls)).toBe('null');
+  expect(await runWithClient(await buildRelease(SECOND_RELEASE), WRONG_WRITER, ...urls)).toBe('null');
   const page = await fold.documents('s', 'item');
   const writerAfter = (ms: number) =>
     writer({ stream: 's', clock: { now: () => Date.now() + ms, monotonic: () => 0 } });
@@ -63,7 +63,7 @@ test('a released writer whose clock is a year ahead does not decide between writ
   expect(titles).toEqual({ flour: 'Jon', salt: 'Mira', yeast: 'script' });
 });
 
-test('CON-7: a released relay stores no conditional push, and its plain pushes move the head for this build', async () => {
+test('CON-7: a relay of the last release and this one judge conditional pushes by the same head', async () => {
   const settings = { TIDEMARK_DATA: newFolder() };
   const [old, next] = [await start(released, 'relay', settings), await start(current, 'relay', settings)];
   const [older, newer] = [connectRelay({ url: old.url }), connectRelay({ url: next.url })];
@@ -76,17 +76,8 @@ test('CON-7: a released relay stores no conditional push, and its plain pushes m
     field: 'f',
     opType: 'set',
   });
-  await expect(older.pushIf('s', 0, [opOf('a')])).rejects.toMatchObject({ status: 404, outcome: 'not-done' });
   expect(await newer.pushIf('s', 0, [opOf('a')])).toEqual({ kind: 'pushed', highestSeq: 1, repeated: 0 });
   await older.push('s', [opOf('b')]);
   expect(await newer.pushIf('s', 1, [opOf('c')])).toEqual({ kind: 'head_differs', head: 2, floor: 0 });
-
-  // The wrong design: the released relay ignores a condition on the route of plain pushes, and stores the op.
-  const ifMatch: typeof fetch = (url, init) =>
-    fetch((url as string).replace('/v1/', '/'), {
-      ...init,
-      headers: { ...(init?.headers as object), 'if-match': '"0"' },
-    });
-  const wrong = connectRelay({ url: old.url, fetch: ifMatch });
-  expect(await wrong.pushIf('s', 0, [opOf('d')])).toMatchObject({ kind: 'pushed', highestSeq: 3 });
+  expect(await older.pushIf('s', 2, [opOf('c')])).toEqual({ kind: 'pushed', highestSeq: 3, repeated: 0 });
 });

@@ -1,0 +1,48 @@
+/** The data and the programs of every release work with this build. */
+import { FIRST_RELEASE, RELEASES, SECOND_RELEASE } from '@tidemark/tools-services';
+import { buildRelease, current } from '../testing/release.ts';
+import { buildServices } from '../testing/service-process.ts';
+import { NO_LIFETIME, clientPushes, commandWorksWith, continuesLogOf, forReleased } from './every-release.ts';
+import { type HandOver, handOverBackup, handOverCutLog, handOverFirstStores, handOverStores } from './hand-over.ts';
+import { CASE_MS, storeTests } from './on-stores.ts';
+import { handOverWriterState } from './writer-state.ts';
+
+const on = storeTests();
+const LOGS = [on.sqlite, on.postgres, on.dynamodb];
+
+/** The first release has no TIDEMARK_STORE, and keeps only the log and the views in Postgres. */
+const forFirst = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => ({
+  ...forReleased(env),
+  ...(env.TIDEMARK_STORE === 'postgres' && { FOLD_OP_STORE: 'postgres', FOLD_VIEWS: 'postgres' }),
+});
+
+describe.each(RELEASES)('release %s', (release) => {
+  let upgrade: HandOver;
+
+  beforeAll(async () => {
+    const [from] = await Promise.all([buildRelease(release), buildServices()]);
+    upgrade = { from, to: current, resetsSubscribers: release === SECOND_RELEASE };
+  }, CASE_MS);
+
+  test('RLY-24: its client pushes to this relay', () => clientPushes(upgrade.from, current), CASE_MS);
+
+  for (const store of LOGS)
+    store('OPS-5: its log continues, and its client notices no cut or restore', (installation) =>
+      continuesLogOf(upgrade.from, installation),
+    );
+
+  for (const store of Object.values(on))
+    store('OPS-5: its stores open with their queued events', ({ env }) =>
+      release === FIRST_RELEASE
+        ? handOverFirstStores(upgrade, forFirst(env))
+        : handOverStores(upgrade, { ...env, ...NO_LIFETIME }),
+    );
+
+  // The first release has no retention, command or writer.
+  if (release === FIRST_RELEASE) return;
+  for (const store of LOGS)
+    store('OPS-5: its cut log opens with the archive', ({ env }) => handOverCutLog(upgrade, env));
+  test('LIF-12: its backup is restored', () => handOverBackup(upgrade), CASE_MS);
+  test('its command works with these services', () => commandWorksWith(upgrade.from, current), CASE_MS);
+  test('this client pushes the ops that its writer has left', () => handOverWriterState(upgrade.from), CASE_MS);
+});
