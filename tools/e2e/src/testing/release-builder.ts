@@ -101,6 +101,10 @@ function install(checkout: string, folder: string): void {
   for (const part of ['package.json', 'dist', 'client', 'tools/launcher'])
     cpSync(path.join(checkout, part), path.join(unfinished, part), { recursive: true });
   symlinkSync('apps', path.join(unfinished, 'dist/package'));
+  // Node resolves imports from the real path, which has no packages above it if the cache is a link to another place.
+  const packages = realpathSync(path.join(root, 'node_modules'));
+  if (!realpathSync(unfinished).startsWith(packages + path.sep))
+    symlinkSync(packages, path.join(unfinished, 'node_modules'));
   renameSync(unfinished, folder);
 }
 

@@ -12,10 +12,10 @@ export const current: string = root;
 /**
  * Resolves to a folder with the build of a release, which runs with the registry's packages of this checkout. Pass it
  * to `ServiceProcess`, `operatorCommand` or `runWithClient`. A release is built once, also if several processes ask for
- * it at the same time, and again only when the builder has changed.
+ * it at the same time, and again only when the builder has changed. Checkouts that share a cache each get a build.
  */
 export async function buildRelease(release: Release): Promise<string> {
-  const builder = createHash('sha256').update(readFileSync(BUILDER)).digest('hex').slice(0, 8);
+  const builder = createHash('sha256').update(readFileSync(BUILDER)).update(root).digest('hex').slice(0, 8);
   const folder = path.join(root, 'node_modules/.cache/releases', `${release}-${builder}`);
   if (existsSync(folder)) return folder;
   await requireRelease(release);
