@@ -10,6 +10,7 @@ import type { Op } from '@tidemark/wire';
 import { RIDES, expectedTotal, rideOp, writeRidesTable } from '../fold/rides.ts';
 import { type Installation, ask } from '../testing/lifetime-drill.ts';
 import { closedAfterTest, newFolder } from '../testing/lifetime-places.ts';
+import { current } from '../testing/release.ts';
 import { secretOf, until } from '../webhooks/webhook-site.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import type { HandOver } from './hand-over.ts';
@@ -29,11 +30,15 @@ interface Consumer {
 
 const TOTALS = ['per_customer', 'paid_per_day'] as const;
 const ROUND_RIDES = 10;
+/** The stream with the consumer and the webhook. */
+const HOOKED = 'hooked';
 const REJECTS = '0.orders_rejected';
 const WITHOUT_ID = '{"amount":12345678901234567890.10}';
 
 export async function handOverFeatures({ from, to }: HandOver, { env }: Installation): Promise<void> {
   const site = await newSite();
+  // After a rollback, 0.2.0 continues only the totals that it began.
+  if (from === current) await beginTotals(to, { ...env, ...site.files });
   const old = await startAll(from, { ...env, ...site.files });
   const written = await fill(old, site);
   const epoch = await epochOf(old);
@@ -82,9 +87,16 @@ async function newSite(): Promise<Site> {
   const orders = { sender: { format: 'json' }, schema: { type: 'object', required: ['event_id'] } };
   writeFileSync(path.join(TIDEMARK_TABLES_DIR, '0/tables/orders.json'), JSON.stringify(orders));
   writeFileSync(path.join(folder, 'secret'), secretOf('only'));
-  const crm = { name: 'crm', stream: RIDES, url, secret_file: 'secret', from: 0, park_on: [422] };
+  const crm = { name: 'crm', stream: HOOKED, url, secret_file: 'secret', from: 0, park_on: [422] };
   writeFileSync(RELAY_WEBHOOKS_FILE, JSON.stringify({ webhooks: [crm] }));
   return { files: { ...NO_LIFETIME, TIDEMARK_TABLES_DIR, RELAY_WEBHOOKS_FILE }, requests };
+}
+
+async function beginTotals(build: string, env: NodeJS.ProcessEnv): Promise<void> {
+  const services = await startAll(build, env);
+  await push(services.relay, RIDES, ridesAfter(0).slice(0, 4));
+  await expectTotals(services, 4);
+  await stop(services.relay, services.ingest, services.fold);
 }
 
 async function fill(services: Services, { requests }: Site): Promise<object> {
@@ -153,12 +165,14 @@ async function postReject({ relay, ingest }: Services): Promise<void> {
 const ridesAfter = (count: number): Op[] =>
   Array.from({ length: ROUND_RIDES }, (_, nth) => anOp(rideOp(count + nth + 1)));
 
-const pushRides = ({ relay }: Services, after: number): Promise<unknown> => push(relay, RIDES, ridesAfter(after));
+const pushRides = ({ relay }: Services, after: number): Promise<unknown> =>
+  Promise.all([RIDES, HOOKED].map((stream) => push(relay, stream, ridesAfter(after))));
 
 const postOrder = ({ ingest }: Services, amount: number): Promise<unknown> =>
   ask(`${ingest.url}/v1/ingest?table=orders&details=1`, JSON.stringify([{ event_id: 'order', amount }]));
 
-const consumerUrl = ({ relay }: Services, name: string): string => `${relay.url}/v1/streams/${RIDES}/consumers/${name}`;
+const consumerUrl = ({ relay }: Services, name: string): string =>
+  `${relay.url}/v1/streams/${HOOKED}/consumers/${name}`;
 
 const consumerOf = (services: Services, name: string): Promise<Consumer> => ask(consumerUrl(services, name));
 

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { createDedupeTable } from '@tidemark/dedupe/dynamodb';
+import { createDedupeTable } from '@tidemark/dedupe/dynamodb/table';
 import { systemSleeper } from '@tidemark/service-kit';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { type Installation, eagerRetention, onDynamodb, onPostgres, onSqlite } from '../testing/lifetime-drill.ts';

@@ -1,8 +1,8 @@
-/** A fold-worker of the second release knows no totals, so it must not move the watermark of a stream that has some. */
-import { mkdtempSync, rmSync } from 'node:fs';
+/** A released fold-worker must not move the watermark of a stream whose totals it cannot continue. */
+import { globSync, mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { SECOND_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { RIDES, awaitTotal, checkedList, rideOp, writeRidesTable } from '../fold/rides.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { push } from '../testing/relay-tails.ts';
@@ -11,19 +11,19 @@ import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const CASE_MS = 600_000;
 
-let released: string;
 let folder: string;
 let relay: RelayProcess;
 const workers: ServiceProcess[] = [];
 
-beforeAll(async () => {
-  [released] = await Promise.all([buildRelease(SECOND_RELEASE), buildServices()]);
+beforeAll(() => buildServices(), CASE_MS);
+
+beforeEach(async () => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-old-totals-'));
   relay = await RelayProcess.start({ TIDEMARK_DATA: folder });
 }, CASE_MS);
 
-afterAll(async () => {
-  await Promise.all(workers.map((worker) => worker.destroy()));
+afterEach(async () => {
+  await Promise.all(workers.splice(0).map((worker) => worker.destroy()));
   await relay.stop();
   rmSync(folder, { recursive: true });
 });
@@ -43,10 +43,10 @@ const ride = (from: number, stream = RIDES) => push(relay, stream, ...[0, 1, 2, 
 const reaches = async (url: string, stream: string, seq: number) =>
   expect((await fetch(`${url}/v1/streams/${stream}/watermark?min_seq=${seq}&wait=55`)).status).toBe(200);
 
-test(
-  'TOT-4: the second release serves totals and leaves their stream alone, folds all others, and this build goes on after it',
-  async () => {
-    const old = await startWorker(released);
+test.each([SECOND_RELEASE, LAST_RELEASE] as const)(
+  'TOT-4: %s serves the totals of this build and leaves their stream alone, folds all others, and this build goes on',
+  async (release) => {
+    const old = await startWorker(await buildRelease(release));
     await ride(1);
     await reaches(old.url, RIDES, 5);
 
@@ -62,9 +62,57 @@ test(
     await reaches(old.url, '0.others', 5);
     const answer = await fetch(`${old.url}/v1/streams/${RIDES}/documents/per_customer`);
     expect(checkedList('per_customer', await answer.text()).through).toBe(5);
-    expect(await (await fetch(`${old.url}/readyz`)).text()).toContain('(totals)');
+    expect(await (await fetch(`${old.url}/readyz`)).text()).toContain('(totals 2)');
 
     await awaitTotal((await startWorker(current)).url, 'per_customer', 10);
+  },
+  CASE_MS,
+);
+
+function withTotals(): NodeJS.ProcessEnv {
+  const TIDEMARK_TABLES_DIR = path.join(folder, 'tables');
+  writeRidesTable(TIDEMARK_TABLES_DIR, 1, ['per_customer']);
+  return { TIDEMARK_TABLES_DIR };
+}
+
+test(
+  'TOT-4: the last release and this build both continue the totals that the release began',
+  async () => {
+    const env = withTotals();
+    const old = await startWorker(await buildRelease(LAST_RELEASE), env);
+    await ride(1);
+    await awaitTotal(old.url, 'per_customer', 5);
+    const next = await startWorker(current, env);
+    for (let count = 10; count <= 50; count += 5) {
+      await ride(count - 4);
+      await Promise.all([next, old].map(({ url }) => awaitTotal(url, 'per_customer', count)));
+    }
+    await next.worker.stop();
+    await ride(51);
+    await awaitTotal(old.url, 'per_customer', 55);
+    expect(await (await fetch(`${old.url}/v1/streams/${RIDES}/watermark`)).json()).toMatchObject({ epoch: 1 });
+  },
+  CASE_MS,
+);
+
+test(
+  'TOT-4: after a rollback, totals that this build began stand still until the views are deleted',
+  async () => {
+    const [env, released] = [withTotals(), await buildRelease(LAST_RELEASE)];
+    const next = await startWorker(current, env);
+    await ride(1);
+    await awaitTotal(next.url, 'per_customer', 5);
+    await next.worker.stop();
+
+    await ride(6);
+    const old = await startWorker(released, env);
+    await old.worker.logs(({ message }) => String(message).startsWith('this worker does not fold the stream'));
+    const answer = await fetch(`${old.url}/v1/streams/${RIDES}/documents/per_customer`);
+    expect(checkedList('per_customer', await answer.text()).through).toBe(5);
+    await old.worker.stop();
+
+    for (const file of globSync('views.sqlite*', { cwd: folder })) rmSync(path.join(folder, file));
+    await awaitTotal((await startWorker(released, env)).url, 'per_customer', 10);
   },
   CASE_MS,
 );
