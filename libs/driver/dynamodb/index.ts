@@ -17,7 +17,6 @@ export {
   PASSING_REASONS,
   THROTTLED_REASONS,
 } from './errors.ts';
-export { inParallel } from './in-parallel.ts';
 export { patientClient, type Waits } from './patient.ts';
 export {
   denial,

@@ -1,7 +1,7 @@
 import { DescribeTableCommand } from '@aws-sdk/client-dynamodb';
 import { DescribeStreamCommand } from '@aws-sdk/client-dynamodb-streams';
-import { type DynamoClient, faultOf, inParallel, nameOf } from '@tidemark/driver/dynamodb';
-import { type Clock, Fault, type Logger, type Sleeper } from '@tidemark/kernel';
+import { type DynamoClient, faultOf, nameOf } from '@tidemark/driver/dynamodb';
+import { type Clock, Fault, type Logger, mapConcurrent, type Sleeper } from '@tidemark/kernel';
 import type { Censuses } from './census.ts';
 import {
   CONTROL_KEY,
@@ -188,7 +188,7 @@ export class Discovery {
     if (found.length > 0 && !isNew && Math.abs(nowMs - listedAtMs) >= KEPT_MS)
       await censuses.request('the shards were not listed for long');
     for (const generation of generations(found))
-      await inParallel(generation, WRITES_MAX, async ({ id, parent }) => {
+      await mapConcurrent(generation, WRITES_MAX, async ({ id, parent }) => {
         const row = freshRow(shardKey(label, id), TRIM_HORIZON, parent, nowMs);
         await table.create(row);
         rows.set(row.key, row);
@@ -222,7 +222,7 @@ export class Discovery {
 
   /** Deletes some of them; the others follow after a later listing. */
   async #remove(rows: Rows, useless: readonly LeaseRow[]): Promise<void> {
-    await inParallel(useless.slice(0, REMOVALS_MAX), WRITES_MAX, async (row) => {
+    await mapConcurrent(useless.slice(0, REMOVALS_MAX), WRITES_MAX, async (row) => {
       await this.#parts.table.remove(row);
       rows.delete(row.key);
     });

@@ -1,7 +1,16 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DynamoDBStreamsClient } from '@aws-sdk/client-dynamodb-streams';
-import { connect, type DynamoClient, type DynamodbConfig, inParallel } from '@tidemark/driver/dynamodb';
-import { asFault, type Clock, Fault, type Logger, type Random, type Sleeper, WaitQueue } from '@tidemark/kernel';
+import { connect, type DynamoClient, type DynamodbConfig } from '@tidemark/driver/dynamodb';
+import {
+  asFault,
+  type Clock,
+  Fault,
+  type Logger,
+  mapConcurrent,
+  type Random,
+  type Sleeper,
+  WaitQueue,
+} from '@tidemark/kernel';
 import type { Feed, FeedBatch, FeedChange, FeedLease, FeedShare } from '../port.ts';
 import { CensusReader, Censuses, Pace } from './census.ts';
 import { Discovery } from './discovery.ts';
@@ -198,7 +207,7 @@ class DynamodbStreamsFeed implements Feed {
       (hold) => hold.isUnstored && (hold.isEnded || clock.monotonic() - hold.checkpointedAtMs >= checkpointMs),
     );
     let fault: Fault | null = null;
-    await inParallel(due, READS_MAX, (hold) =>
+    await mapConcurrent(due, READS_MAX, (hold) =>
       this.#leases.store(hold).catch((thrown: unknown) => void (fault ??= asFault(thrown))),
     );
     if (fault !== null) throw fault;

@@ -1,10 +1,10 @@
-import { inParallel } from '@tidemark/driver/dynamodb';
 import {
   asFault,
   backoffMs,
   type Clock,
   type Fault,
   type Logger,
+  mapConcurrent,
   type Random,
   type Sleeper,
   type WaitQueue,
@@ -252,7 +252,7 @@ class Share {
       shuffled([...byKey.values()], random).map(({ next }) => this.#seen(next, askedAtMs)),
     );
     const wanted = steal === null ? take : [...take, steal];
-    await inParallel(wanted, TAKES_MAX, async (key) => {
+    await mapConcurrent(wanted, TAKES_MAX, async (key) => {
       const row = byKey.get(key);
       if (row === undefined) return;
       const event = key === steal ? 'stolen' : row.seen?.owner == null ? 'taken' : 'taken_over';

@@ -1,5 +1,4 @@
-import { inParallel } from '@tidemark/driver/dynamodb';
-import { asFault, type Clock, type Fault, type Logger } from '@tidemark/kernel';
+import { asFault, type Clock, type Fault, type Logger, mapConcurrent } from '@tidemark/kernel';
 import { CensusReader } from './census.ts';
 import { type LeaseRow, type LeaseTable, segmentState, SHARD_END } from './lease-table.ts';
 import type { LeaseEvent, StreamsMetrics } from './report.ts';
@@ -74,7 +73,7 @@ export class Leases {
     const due = [...this.held.values()].filter(
       (hold) => hold.isUnstored || nowMs - hold.confirmedAtMs >= this.#parts.leaseMs / 6,
     );
-    await inParallel(due, WRITES_MAX, async (hold) => {
+    await mapConcurrent(due, WRITES_MAX, async (hold) => {
       await this.store(hold).catch((thrown: unknown) => (fault ??= asFault(thrown)));
     });
     if (fault !== null) throw fault;
@@ -106,7 +105,7 @@ export class Leases {
    * be written expires.
    */
   async releaseAll(table: LeaseTable): Promise<void> {
-    await inParallel([...this.held.values()], WRITES_MAX, async (hold) => {
+    await mapConcurrent([...this.held.values()], WRITES_MAX, async (hold) => {
       // From now on nothing is read under it.
       hold.isBlocked = true;
       await hold

@@ -1,6 +1,6 @@
 import { type Put, TransactWriteItemsCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb';
-import { cancellationReasons, inParallel, mapWriteError } from '@tidemark/driver/dynamodb';
-import { Fault, highest } from '@tidemark/kernel';
+import { cancellationReasons, mapWriteError } from '@tidemark/driver/dynamodb';
+import { Fault, highest, mapConcurrent } from '@tidemark/kernel';
 import { I64_MAX } from '@tidemark/wire';
 import type { LogLifetime, Segment, StreamLifetime } from '../lifetime.ts';
 import type { SequencedOp } from '../port.ts';
@@ -131,7 +131,7 @@ export class DynamoFiller implements LogFiller {
       await this.#label();
       const { items, isLast } = await this.#parts.table.keysBetween(stream, from, -1n, ['op_id', 'op_seq']);
       const old = items.filter((item) => toClaim(item).opSeq <= through);
-      await inParallel(old, CALLS_MAX, (claim) => this.#ops.remove(claim, 'op_seq'));
+      await mapConcurrent(old, CALLS_MAX, (claim) => this.#ops.remove(claim, 'op_seq'));
       from = isLast ? 0n : toSeq(items.at(-1)!) + 1n;
     }
   }
@@ -139,7 +139,7 @@ export class DynamoFiller implements LogFiller {
   /** The row of the replica comes last, because a claim is listed by it. */
   async putPrefixes(stream: string, claims: readonly PrefixClaim[]): Promise<void> {
     await this.#label();
-    await inParallel(claims, CALLS_MAX, async ({ prefix, replicaUuid }) => {
+    await mapConcurrent(claims, CALLS_MAX, async ({ prefix, replicaUuid }) => {
       assertStorable(stream, { prefix, replica_uuid: replicaUuid });
       await this.#registry.put({ ...registryKey(stream, 'prefix', prefix), replica_uuid: { S: replicaUuid } });
       await this.#registry.put({ ...registryKey(stream, 'uuid', replicaUuid), prefix: { S: prefix } });

@@ -1,5 +1,5 @@
-import { inParallel, type SendOptions } from '@tidemark/driver/dynamodb';
-import { backoffMs, type Clock, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
+import type { SendOptions } from '@tidemark/driver/dynamodb';
+import { backoffMs, type Clock, Fault, type Logger, mapConcurrent, type Random, type Sleeper } from '@tidemark/kernel';
 import { claimSeq } from '@tidemark/wire';
 import type { WaitingOp } from './append-round.ts';
 import { type Claim, type Item, toClaim, toSeq } from './op-row.ts';
@@ -73,7 +73,7 @@ export class ClaimReader {
   async read(stream: string, keys: ReadonlySet<bigint>, options: SendOptions): Promise<Map<bigint, Claim | null>> {
     const claims = await this.#batch(stream, keys, options);
     const left = [...keys].filter((key) => !claims.has(key));
-    await inParallel(left, CALLS_MAX, async (key) => claims.set(key, await this.#table.claim(stream, key, options)));
+    await mapConcurrent(left, CALLS_MAX, async (key) => claims.set(key, await this.#table.claim(stream, key, options)));
     return claims;
   }
 
@@ -194,7 +194,7 @@ async function shownOf(
   options: SendOptions,
 ): Promise<ReadonlyMap<bigint, string | null>> {
   const shown = new Map<bigint, string | null>();
-  await inParallel(runsOf(seqs), CALLS_MAX, async ({ from, to }) => {
+  await mapConcurrent(runsOf(seqs), CALLS_MAX, async ({ from, to }) => {
     for (let at = from; at <= to;) {
       const { items, isLast } = await table.keysBetween(stream, at, to, ['op_id'], options);
       for (const item of items) shown.set(toSeq(item), item['op_id']?.S ?? null);

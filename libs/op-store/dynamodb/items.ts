@@ -11,12 +11,12 @@ import {
 import {
   cancellationReasons,
   type DynamoClient,
-  inParallel,
   mapError,
   mapWriteError,
   nameOf,
   PASSING_REASONS,
 } from '@tidemark/driver/dynamodb';
+import { mapConcurrent } from '@tidemark/kernel';
 import { decodeState, encodeState } from '../lifetime.ts';
 import type { Item } from './op-row.ts';
 
@@ -79,7 +79,7 @@ export class Items {
         throw mapError(thrown, this.#table);
       });
       const left = answer === null ? Keys : (answer.UnprocessedKeys?.[this.#table]?.Keys ?? []);
-      const singles = await inParallel(left, CALLS_MAX, (key) => this.get(key));
+      const singles = await mapConcurrent(left, CALLS_MAX, (key) => this.get(key));
       items.push(...(answer?.Responses?.[this.#table] ?? []), ...singles.filter((item) => item !== undefined));
     }
     return items;

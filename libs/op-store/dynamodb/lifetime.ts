@@ -1,5 +1,5 @@
-import { inParallel, patientClient } from '@tidemark/driver/dynamodb';
-import { Fault } from '@tidemark/kernel';
+import { patientClient } from '@tidemark/driver/dynamodb';
+import { Fault, mapConcurrent } from '@tidemark/kernel';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import {
   type ArchiveReader,
@@ -79,7 +79,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   }
 
   streams(streams: readonly string[]): Promise<StreamLifetime[]> {
-    return inParallel(streams, CALLS_MAX, (stream) => this.stream(stream));
+    return mapConcurrent(streams, CALLS_MAX, (stream) => this.stream(stream));
   }
 
   async #row(stream: string): Promise<StreamLifetime> {
@@ -125,7 +125,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   }
 
   segmentsAbove(places: readonly Omit<SeqRange, 'through'>[]): Promise<(Segment | null)[]> {
-    return inParallel(places, CALLS_MAX, ({ stream, after }) => this.segmentAbove(stream, after));
+    return mapConcurrent(places, CALLS_MAX, ({ stream, after }) => this.segmentAbove(stream, after));
   }
 
   async remove(stream: string, { floor, erasedThrough }: StreamLifetime, ops: readonly SequencedOp[]): Promise<void> {
@@ -155,7 +155,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   async #paced<T>(all: readonly T[], unitsOf: (one: T) => number, write: (one: T) => Promise<void>): Promise<void> {
     const { clock, sleeper } = this.#parts;
     let freeAtMs = clock.monotonic();
-    await inParallel(all, CALLS_MAX, async (one) => {
+    await mapConcurrent(all, CALLS_MAX, async (one) => {
       // Time that was lost to throttling is not made up for at the expense of appends.
       freeAtMs = Math.max(freeAtMs, clock.monotonic()) + (1000 * unitsOf(one)) / UNITS_PER_SEC;
       await sleeper.sleep(Math.max(0, freeAtMs - clock.monotonic()));

@@ -4,15 +4,8 @@ import {
   TransactWriteItemsCommand,
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb';
-import {
-  cancellationReasons,
-  inParallel,
-  mapError,
-  mapWriteError,
-  nameOf,
-  patientClient,
-} from '@tidemark/driver/dynamodb';
-import { asFault, compareUtf8, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
+import { cancellationReasons, mapError, mapWriteError, nameOf, patientClient } from '@tidemark/driver/dynamodb';
+import { asFault, compareUtf8, Fault, type Logger, mapConcurrent, type Random, type Sleeper } from '@tidemark/kernel';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import type { StreamEnd, StreamHead, StreamState } from '../port.ts';
 import { ROUND_UNITS, writeUnits } from './append-round.ts';
@@ -58,7 +51,7 @@ export async function ends(table: OpsTable, streams: readonly string[]): Promise
       return { stream, head: await table.top(stream), erasedThrough: 0n };
     }
   };
-  return inParallel(streams, CALLS_MAX, endOf);
+  return mapConcurrent(streams, CALLS_MAX, endOf);
 }
 
 /** Reads the whole stream. Ops that are erased meanwhile may be counted, later appends are not. */
@@ -83,11 +76,11 @@ export async function list({ table, log }: ListParts, after: string | null, limi
       (stream) =>
         (after === null || compareUtf8(stream, after) > 0) && (last === undefined || compareUtf8(stream, last) < 0),
     );
-    const tops = await inParallel(wanted, CALLS_MAX, (stream) => table.top(stream));
+    const tops = await mapConcurrent(wanted, CALLS_MAX, (stream) => table.top(stream));
     first.push(...wanted.filter((_, i) => (tops[i] as bigint) > 0n));
     first = first.sort(compareUtf8).slice(0, limit);
   }
-  return inParallel(first, CALLS_MAX, async (stream) => {
+  return mapConcurrent(first, CALLS_MAX, async (stream) => {
     const readable = head(table, stream).catch((thrown: unknown) => {
       if (!isCorrupt(thrown)) throw thrown;
       log.warn(

@@ -1,5 +1,4 @@
-import { inParallel } from '@tidemark/driver/dynamodb';
-import { type Clock, highest, lowest, LruMap } from '@tidemark/kernel';
+import { type Clock, highest, lowest, LruMap, mapConcurrent } from '@tidemark/kernel';
 import {
   type ArchiveReader,
   type Gap,
@@ -136,7 +135,7 @@ export class TornEnds {
     const table = new Items(this.#table.client, this.#table.name);
     const itemOf = (claim: Claim) => claimItem(stream, claim.opId, claim.opSeq);
     try {
-      await inParallel(claims.map(itemOf), CALLS_MAX, (item) =>
+      await mapConcurrent(claims.map(itemOf), CALLS_MAX, (item) =>
         table.put(item, {
           ConditionExpression: 'attribute_not_exists(stream_id) OR (op_id = :id AND op_seq < :seq)',
           ExpressionAttributeValues: { ':id': item['op_id']!, ':seq': item['op_seq']! },
@@ -146,7 +145,7 @@ export class TornEnds {
       // An erasure may have come and gone meanwhile.
       const { erasedThrough } = await this.#lifetime.stream(stream);
       const erased = claims.filter(({ opSeq }) => opSeq <= erasedThrough);
-      await inParallel(erased.map(itemOf), CALLS_MAX, (item) => table.remove(item, 'op_seq'));
+      await mapConcurrent(erased.map(itemOf), CALLS_MAX, (item) => table.remove(item, 'op_seq'));
     }
   }
 

@@ -1,6 +1,6 @@
 import { ScanCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb';
-import { inParallel, mapError, mapWriteError, nameOf } from '@tidemark/driver/dynamodb';
-import { Fault, highest } from '@tidemark/kernel';
+import { mapError, mapWriteError, nameOf } from '@tidemark/driver/dynamodb';
+import { Fault, highest, mapConcurrent } from '@tidemark/kernel';
 import { I64_MAX } from '@tidemark/wire';
 import { encodeState, untilSaved } from '../lifetime.ts';
 import {
@@ -103,7 +103,7 @@ export class DynamoTransfer implements LogTransfer {
     // A stream may have prefixes and no op yet.
     for await (const all of this.#registered()) {
       const streams = all.filter((stream) => stream !== OLDER_PROBE);
-      const heads = await inParallel(streams, CALLS_MAX, (stream) => head(table, stream));
+      const heads = await mapConcurrent(streams, CALLS_MAX, (stream) => head(table, stream));
       yield streams.filter((_, at) => heads[at] === 0n);
     }
   }

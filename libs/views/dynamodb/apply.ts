@@ -1,5 +1,4 @@
-import { inParallel } from '@tidemark/driver/dynamodb';
-import { Fault } from '@tidemark/kernel';
+import { Fault, mapConcurrent } from '@tidemark/kernel';
 import {
   KEPT_SEQS,
   assertWellFormed,
@@ -58,7 +57,7 @@ export async function apply(
   const documents = [...Map.groupBy(all, ({ kind, id }) => documentKey(epoch, kind, id))];
   const unfit = documents.flatMap(([sk, changes]) => unfitOf(stream, sk, changes));
   if (unfit.length > 0) throw new RefusedChanges(new Map(unfit), all);
-  const full = await inParallel(documents, callsMax, async ([sk, changes]) => {
+  const full = await mapConcurrent(documents, callsMax, async ([sk, changes]) => {
     const writer = new DocumentWriter(rows, sk);
     const refused = await writer.write(changes);
     return { refused: refused.map((change) => [change, tooLarge(change, writer.keptBytes)] as const), changes };
@@ -69,7 +68,7 @@ export async function apply(
     throw new RefusedChanges(new Map(refused), ofFull);
   }
   const toTidy = new Set(fieldsToTidy(all).map(({ kind, id }) => documentKey(epoch, kind, id)));
-  await inParallel([...toTidy], callsMax, async (sk) => forget(rows, sk, await table.get(stream, sk), KEPT_SEQS));
+  await mapConcurrent([...toTidy], callsMax, async (sk) => forget(rows, sk, await table.get(stream, sk), KEPT_SEQS));
 }
 
 type Refusal = readonly [change: ViewChange, why: Fault];

@@ -1,6 +1,6 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { connect, type DynamoClient, type DynamodbConfig, inParallel, type Waits } from '@tidemark/driver/dynamodb';
-import { Fault, type Random, type Sleeper } from '@tidemark/kernel';
+import { connect, type DynamoClient, type DynamodbConfig, type Waits } from '@tidemark/driver/dynamodb';
+import { Fault, mapConcurrent, type Random, type Sleeper } from '@tidemark/kernel';
 import type { Views } from '../port.ts';
 import { partOfDocument } from '../reading.ts';
 import { apply } from './apply.ts';
@@ -91,7 +91,7 @@ export function dynamoViews({ client, table: name, parallelMax = PARALLEL_MAX, w
     unpark: (...op) => open(() => unpark(table, ...op)),
     parkedCounts: (marks, countMax) =>
       open(() =>
-        inParallel(marks, parallelMax, async ({ stream, mark }) => {
+        mapConcurrent(marks, parallelMax, async ({ stream, mark }) => {
           const parked = await listParked(table, stream, mark.epoch, 0n, countMax);
           return parked.length;
         }),

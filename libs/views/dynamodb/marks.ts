@@ -1,6 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb';
-import { inParallel } from '@tidemark/driver/dynamodb';
-import { Fault } from '@tidemark/kernel';
+import { Fault, mapConcurrent } from '@tidemark/kernel';
 import {
   FIRST_EPOCH,
   type MarkNotes,
@@ -270,7 +269,7 @@ async function drop(
 ): Promise<number> {
   if (limit <= 0) return 0;
   const { items } = await table.query(stream, range, limit, undefined, 'sk');
-  await inParallel(items, callsMax, ({ sk }) => table.delete(stream, sk!.S!));
+  await mapConcurrent(items, callsMax, ({ sk }) => table.delete(stream, sk!.S!));
   return items.length;
 }
 

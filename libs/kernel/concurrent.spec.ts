@@ -1,4 +1,4 @@
-import { inParallel } from './in-parallel.ts';
+import { mapConcurrent } from './concurrent.ts';
 
 describe('calls in parallel', () => {
   it('RLY-5: answer in the order of their items, and never more at once than allowed', async () => {
@@ -10,9 +10,9 @@ describe('calls in parallel', () => {
       return n * 2;
     };
     const items = Array.from({ length: 40 }, (_, i) => i);
-    expect(await inParallel(items, 7, call)).toEqual(items.map((n) => n * 2));
+    expect(await mapConcurrent(items, 7, call)).toEqual(items.map((n) => n * 2));
     expect(most).toBe(7);
-    expect(await inParallel([], 7, call)).toEqual([]);
+    expect(await mapConcurrent([], 7, call)).toEqual([]);
   });
 
   it('OPS-6: end with the first that fails, and none begins after it', async () => {
@@ -22,7 +22,7 @@ describe('calls in parallel', () => {
       if (n === 1) throw new Error('one');
       for (let i = 0; i < 9; i++) await null;
     };
-    await expect(inParallel([0, 1, 2, 3, 4, 5], 2, call)).rejects.toThrow('one');
+    await expect(mapConcurrent([0, 1, 2, 3, 4, 5], 2, call)).rejects.toThrow('one');
     for (let i = 0; i < 99; i++) await null;
     expect(begun).toEqual([0, 1]);
   });

@@ -2,7 +2,7 @@
  * Results in the order of the items; at most `callsMax` at once. Rejects with the first failure, and begins none after
  * it.
  */
-export async function inParallel<T, R>(
+export async function mapConcurrent<T, R>(
   items: readonly T[],
   callsMax: number,
   call: (item: T) => Promise<R>,
