@@ -1,4 +1,4 @@
-import { mapConcurrent } from './concurrent.ts';
+import { forEachConcurrent, mapConcurrent } from './concurrent.ts';
 
 describe('calls in parallel', () => {
   it('RLY-5: answer in the order of their items, and never more at once than allowed', async () => {
@@ -26,4 +26,22 @@ describe('calls in parallel', () => {
     for (let i = 0; i < 99; i++) await null;
     expect(begun).toEqual([0, 1]);
   });
+});
+
+test('the first failure is reported only after the running calls have ended', async () => {
+  const slow = Promise.withResolvers<void>();
+  const calls = [() => slow.promise, () => Promise.reject(new Error('first'))];
+  const failure = mapConcurrent(calls, 2, (call) => call()).catch((thrown: Error) => thrown.message);
+  for (let i = 0; i < 99; i++) await null;
+  expect(await Promise.race([failure, 'waiting'])).toBe('waiting');
+  slow.reject(new Error('second'));
+  expect(await failure).toBe('first');
+});
+
+test('a source that fails is not taken for one that has ended', async () => {
+  async function* source(): AsyncGenerator<number> {
+    yield 1;
+    throw new Error('no page');
+  }
+  await expect(forEachConcurrent(source(), 3, async () => {})).rejects.toThrow('no page');
 });

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { Fault } from '@tidemark/kernel';
+import { Fault, mapConcurrent } from '@tidemark/kernel';
 import type { RegisterChange, Standing, StoredCell, StoredMark, ViewChange, Views } from '@tidemark/views';
 import { erasedThrough } from '../epochs/epoch-step.ts';
 
@@ -68,13 +68,9 @@ async function copyPage(options: MoveViewsOptions, page: readonly Standing[], co
   const found = await target.marksOf(page.map(({ stream }) => stream));
   const copies = new Map(found.map((copy) => [copy.stream, copy]));
   const parked = new Set([...(await withParked(source, page)), ...(await withParked(target, found))]);
-  const left = page.values();
-  const work = async (): Promise<void> => {
-    for (const standing of left)
-      await new StreamCopy(options, standing, counts).run(copies.get(standing.stream), parked.has(standing.stream));
-  };
-  const ends = await Promise.allSettled(Array.from({ length: STREAMS_AT_ONCE }, work));
-  for (const end of ends) if (end.status === 'rejected') throw end.reason;
+  await mapConcurrent(page, STREAMS_AT_ONCE, (standing) =>
+    new StreamCopy(options, standing, counts).run(copies.get(standing.stream), parked.has(standing.stream)),
+  );
 }
 
 async function withParked(views: Views, page: readonly Standing[]): Promise<string[]> {

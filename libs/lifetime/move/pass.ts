@@ -1,4 +1,4 @@
-import { asFault, Fault, isInputFault } from '@tidemark/kernel';
+import { asFault, Fault, forEachConcurrent, isInputFault } from '@tidemark/kernel';
 import { type Compared, compareStream, differs, NOT_COMPARED } from './compare-stream.ts';
 import { type CopyParts, copyStream } from './copy-stream.ts';
 import type { MoveEnd } from './ends.ts';
@@ -65,15 +65,9 @@ function assertNoOtherStream({ source, target, compared }: PassParts): Promise<v
   });
 }
 
-/** Visits several streams at once. After a failure it starts no new visit, and waits for those that are running. */
-async function eachStream({ transfer }: MoveEnd, visit: (stream: string) => Promise<void>): Promise<void> {
+function eachStream({ transfer }: MoveEnd, visit: (stream: string) => Promise<void>): Promise<void> {
   const streams = (async function* () {
     for await (const page of transfer.streams()) yield* page;
   })();
-  // All workers take from one generator, and the first that fails closes it for the others.
-  const work = async (): Promise<void> => {
-    for await (const stream of streams) await visit(stream);
-  };
-  const ends = await Promise.allSettled(Array.from({ length: STREAMS_AT_ONCE }, work));
-  for (const end of ends) if (end.status === 'rejected') throw end.reason;
+  return forEachConcurrent(streams, STREAMS_AT_ONCE, visit);
 }
