@@ -1,5 +1,5 @@
 import { ScanCommand } from '@aws-sdk/client-dynamodb';
-import { withRetries } from '@tidemark/driver/dynamodb';
+import { paginate, withRetries } from '@tidemark/driver/dynamodb';
 import { assert } from '@tidemark/kernel';
 import { storedKeyOf } from '../index.ts';
 import { type KnownId, knownId, type ListedIds, parseStoredKey } from '../transfer.ts';
@@ -22,19 +22,19 @@ export function dynamodbTransfer(parts: CommitParts): ListedIds {
 
 async function* list({ calls, clock, sleeper, random }: CommitParts): AsyncGenerator<readonly (KnownId | null)[]> {
   const rules = { sleeper, random, attemptsMax: ATTEMPTS_MAX, backoff: BACKOFF, isPassing: isThrottled };
-  let from: Item | undefined;
-  do {
+  const pages = paginate(async (from) => {
     const scan = new ScanCommand({ TableName: calls.table, ConsistentRead: true, ExclusiveStartKey: from });
     const answer = await withRetries(rules, undefined, () => calls.send('scan', scan, 'not-done'));
     assert(answer.kind === 'done', 'a scan has no condition');
-    const { Items = [], LastEvaluatedKey } = answer.output;
+    return answer.output;
+  });
+  for await (const { Items = [] } of pages) {
     const live = Items.filter((item) => item['st']?.N === COMMITTED.N && (endMsOf(item) ?? Infinity) > clock.now());
     yield live.map((item) => {
       const key = parseStoredKey(item['pk']!.S!);
       return key && knownId(key, fingerprintIn(item), occurrenceIn(item), endMsOf(item));
     });
-    from = LastEvaluatedKey;
-  } while (from !== undefined);
+  }
 }
 
 const endMsOf = ({ ex }: Item): number | null => (ex === undefined ? null : 1000 * Number(ex.N));

@@ -17,6 +17,7 @@ export {
   PASSING_REASONS,
   THROTTLED_REASONS,
 } from './errors.ts';
+export { paginate } from './paginate.ts';
 export { patientClient, type Waits } from './patient.ts';
 export {
   denial,

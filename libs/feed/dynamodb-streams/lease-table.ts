@@ -5,7 +5,7 @@ import {
   PutItemCommand,
   QueryCommand,
 } from '@aws-sdk/client-dynamodb';
-import { type DynamoClient, faultOf, nameOf } from '@tidemark/driver/dynamodb';
+import { type DynamoClient, faultOf, nameOf, paginate } from '@tidemark/driver/dynamodb';
 import { Fault } from '@tidemark/kernel';
 
 /** One row of the leases table. Its attributes have the names that Amazon's client library for streams uses. */
@@ -244,19 +244,18 @@ export class LeaseTable {
 
   async rows(): Promise<Map<string, LeaseRow>> {
     const rows = new Map<string, LeaseRow>();
-    let from: Record<string, AttributeValue> | undefined;
-    do {
-      const command: QueryCommand = new QueryCommand({
+    const pages = paginate((from) => {
+      const command = new QueryCommand({
         TableName: this.#table,
         KeyConditionExpression: 'fold = :fold',
         ExpressionAttributeValues: { ':fold': { S: this.#fold } },
         ConsistentRead: true,
-        ...(from === undefined ? {} : { ExclusiveStartKey: from }),
+        ExclusiveStartKey: from,
       });
-      const { Items = [], LastEvaluatedKey } = await this.#sent(this.#client.send(command, this.#options()));
+      return this.#sent(this.#client.send(command, this.#options()));
+    });
+    for await (const { Items = [] } of pages)
       for (const item of Items) rows.set(item['leaseKey']?.S ?? '', toRow(item));
-      from = LastEvaluatedKey;
-    } while (from !== undefined);
     return rows;
   }
 

@@ -14,6 +14,7 @@ import {
   mapError,
   mapWriteError,
   nameOf,
+  paginate,
   PASSING_REASONS,
 } from '@tidemark/driver/dynamodb';
 import { mapConcurrent } from '@tidemark/kernel';
@@ -87,8 +88,7 @@ export class Items {
 
   /** The items of the registry with sort keys from `from` to `to`, ascending, read `pageItems` at a time. */
   async *between(stream: string, from: string, to: string, pageItems = 1000): AsyncGenerator<Item, undefined> {
-    let start: Item | undefined;
-    do {
+    const pages = paginate((start) => {
       const command = new QueryCommand({
         TableName: this.#table,
         KeyConditionExpression: 'stream_id = :stream AND sk BETWEEN :a AND :b',
@@ -97,10 +97,9 @@ export class Items {
         Limit: pageItems,
         ExclusiveStartKey: start,
       });
-      const page = await this.#read(this.#client.send(command));
-      yield* page.Items ?? [];
-      start = page.LastEvaluatedKey;
-    } while (start !== undefined);
+      return this.#read(this.#client.send(command));
+    });
+    for await (const { Items = [] } of pages) yield* Items;
   }
 
   /** False if the condition has failed, and nothing was written. */

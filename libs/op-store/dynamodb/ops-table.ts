@@ -6,7 +6,7 @@ import {
   type QueryCommandInput,
   type QueryCommandOutput,
 } from '@aws-sdk/client-dynamodb';
-import { mapError, nameOf, type DynamoClient, type SendOptions } from '@tidemark/driver/dynamodb';
+import { type DynamoClient, mapError, nameOf, paginate, type SendOptions } from '@tidemark/driver/dynamodb';
 import {
   type Claim,
   type Counter,
@@ -132,13 +132,11 @@ export class OpsTable {
     let ops = 0n;
     if (to < 1n) return ops;
     const values = { ':a': { N: '1' }, ':b': { N: String(to) } };
-    for (let from: Item | undefined; ;) {
-      const rest = { Select: 'COUNT' as const, ...(from === undefined ? {} : { ExclusiveStartKey: from }) };
-      const answer = await this.#query(stream, 'seq BETWEEN :a AND :b', values, rest);
-      ops += BigInt(answer.Count ?? 0);
-      from = answer.LastEvaluatedKey;
-      if (from === undefined) return ops;
-    }
+    const pages = paginate((from) =>
+      this.#query(stream, 'seq BETWEEN :a AND :b', values, { Select: 'COUNT', ExclusiveStartKey: from }),
+    );
+    for await (const { Count = 0 } of pages) ops += BigInt(Count);
+    return ops;
   }
 
   async #counterItem(stream: string, options?: SendOptions): Promise<Item | undefined> {

@@ -13,6 +13,7 @@ import {
   type DynamoClient,
   mapError,
   mapWriteError,
+  paginate,
   PASSING_REASONS,
 } from '@tidemark/driver/dynamodb';
 import { backoffMs, type Clock, compareUtf8, Fault, type Random, type Sleeper } from '@tidemark/kernel';
@@ -214,21 +215,12 @@ export function dynamodbPresenceBoard({ client, table }: PresenceParts): Presenc
     async machines(stream, seenSinceSecs, limit) {
       if (!isStreamId(stream)) return { machines: [], truncated: false };
       const rows: Row[] = [];
-      let from: Item | undefined;
-      for (let pages = 0; pages < PAGES_MAX; pages++) {
-        const query = new QueryCommand({
-          TableName: table,
-          ...machinesSince(stream, seenSinceSecs),
-          ExclusiveStartKey: from,
-        });
-        const { Items = [], LastEvaluatedKey } = await client.send(query).catch((thrown: unknown) => {
-          throw mapError(thrown, table);
-        });
-        for (const item of Items) rows.push(toRow(item, table));
-        from = LastEvaluatedKey;
-        if (from === undefined) break;
+      let pages = 0;
+      for await (const page of queryPages({ client, table }, machinesSince(stream, seenSinceSecs))) {
+        for (const item of page.Items ?? []) rows.push(toRow(item, table));
+        if (++pages === PAGES_MAX) return listOf(rows, limit, page.LastEvaluatedKey !== undefined);
       }
-      return listOf(rows, limit, from !== undefined);
+      return listOf(rows, limit, false);
     },
 
     async clear(stream) {
@@ -238,25 +230,22 @@ export function dynamodbPresenceBoard({ client, table }: PresenceParts): Presenc
 }
 
 async function deleteMachines({ client, table }: PresenceParts, stream: string): Promise<void> {
-  let from: Item | undefined;
-  do {
-    const query = new QueryCommand({
-      TableName: table,
-      ...machinesSince(stream, 0n),
-      ProjectionExpression: 'stream_id, sk',
-      ConsistentRead: true,
-      ExclusiveStartKey: from,
-    });
-    const { Items = [], LastEvaluatedKey } = await client.send(query).catch((thrown: unknown) => {
-      throw mapError(thrown, table);
-    });
+  const query = { ...machinesSince(stream, 0n), ProjectionExpression: 'stream_id, sk', ConsistentRead: true };
+  for await (const { Items = [] } of queryPages({ client, table }, query)) {
     for (const Key of Items) {
       await client.send(new DeleteItemCommand({ TableName: table, Key })).catch((thrown: unknown) => {
         throw mapWriteError(thrown, table);
       });
     }
-    from = LastEvaluatedKey;
-  } while (from !== undefined);
+  }
+}
+
+function queryPages({ client, table }: PresenceParts, query: Omit<QueryCommand['input'], 'TableName'>) {
+  return paginate((from) =>
+    client.send(new QueryCommand({ TableName: table, ...query, ExclusiveStartKey: from })).catch((thrown: unknown) => {
+      throw mapError(thrown, table);
+    }),
+  );
 }
 
 const MACHINE = 'machine#';

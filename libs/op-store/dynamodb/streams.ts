@@ -4,7 +4,14 @@ import {
   TransactWriteItemsCommand,
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb';
-import { cancellationReasons, mapError, mapWriteError, nameOf, patientClient } from '@tidemark/driver/dynamodb';
+import {
+  cancellationReasons,
+  mapError,
+  mapWriteError,
+  nameOf,
+  paginate,
+  patientClient,
+} from '@tidemark/driver/dynamodb';
 import { asFault, compareUtf8, Fault, type Logger, mapConcurrent, type Random, type Sleeper } from '@tidemark/kernel';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import type { StreamEnd, StreamHead, StreamState } from '../port.ts';
@@ -95,22 +102,20 @@ export async function list({ table, log }: ListParts, after: string | null, limi
 
 /** The id of every stream that has an item, once; page by page. */
 export async function* streamsOf(table: OpsTable, pageItems?: number): AsyncGenerator<string[]> {
-  for (let from: Item | undefined; ;) {
-    const command: ScanCommand = new ScanCommand({
+  const pages = paginate((last) => {
+    const command = new ScanCommand({
       TableName: table.name,
       ProjectionExpression: 'stream_id, seq',
       ConsistentRead: true,
       Limit: pageItems,
-      ...(from === undefined ? {} : { ExclusiveStartKey: from }),
+      // The items of a stream are adjacent: the next page begins after the last one that the stream can have.
+      ExclusiveStartKey: last && itemKey(last['stream_id']?.S ?? '', I64_MAX),
     });
-    const { Items = [], LastEvaluatedKey } = await table.client.send(command).catch((thrown: unknown) => {
+    return table.client.send(command).catch((thrown: unknown) => {
       throw mapError(thrown, table.name);
     });
-    yield [...new Set(Items.map((item) => item['stream_id']?.S ?? ''))];
-    if (LastEvaluatedKey === undefined) return;
-    // The items of a stream are adjacent: the next page begins after the last one that the stream can have.
-    from = itemKey(LastEvaluatedKey['stream_id']?.S ?? '', I64_MAX);
-  }
+  });
+  for await (const { Items = [] } of pages) yield [...new Set(Items.map((item) => item['stream_id']?.S ?? ''))];
 }
 
 export interface EraseParts {

@@ -1,5 +1,5 @@
 import { ScanCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb';
-import { mapError, mapWriteError, nameOf } from '@tidemark/driver/dynamodb';
+import { mapError, mapWriteError, nameOf, paginate } from '@tidemark/driver/dynamodb';
 import { Fault, highest, mapConcurrent } from '@tidemark/kernel';
 import { I64_MAX } from '@tidemark/wire';
 import { encodeState, untilSaved } from '../lifetime.ts';
@@ -13,7 +13,7 @@ import {
 } from '../transfer.ts';
 import { DynamoFiller, type FillerParts } from './filler.ts';
 import { Items, OLDER_PROBE } from './items.ts';
-import { COUNTER_SEQ, isStreamId, type Item, itemKey, toClaim, toSeq, TRUNCATED_THROUGH } from './op-row.ts';
+import { COUNTER_SEQ, isStreamId, itemKey, toClaim, toSeq, TRUNCATED_THROUGH } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
 import { registryKey } from './replicas.ts';
 import { head, streamsOf } from './streams.ts';
@@ -110,8 +110,7 @@ export class DynamoTransfer implements LogTransfer {
 
   async *#registered(): AsyncGenerator<string[]> {
     const { table, registryTable: TableName } = this.#parts;
-    let from: Item | undefined;
-    do {
+    const pages = paginate(async (from) => {
       const asked = { TableName, ProjectionExpression: 'stream_id', ConsistentRead: true, Limit: PAGE_ITEMS };
       const page = await table.client.send(new ScanCommand({ ...asked, ExclusiveStartKey: from })).catch((thrown) => {
         throw mapError(thrown, TableName);
@@ -119,9 +118,9 @@ export class DynamoTransfer implements LogTransfer {
       const streams = new Set(page.Items?.map((item) => item['stream_id']!.S!));
       // The items of a stream are adjacent, so only the last one of the page before can come again.
       streams.delete(from?.['stream_id']?.S ?? '');
-      yield [...streams];
-      from = page.LastEvaluatedKey;
-    } while (from !== undefined);
+      return { ...page, streams };
+    });
+    for await (const { streams } of pages) yield [...streams];
   }
 
   async erasedThrough(stream: string): Promise<bigint> {

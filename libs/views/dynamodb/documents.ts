@@ -1,3 +1,4 @@
+import { paginate } from '@tidemark/driver/dynamodb';
 import { Fault, compareUtf8 } from '@tidemark/kernel';
 import {
   type CellPage,
@@ -11,9 +12,6 @@ import { type PageBounds, PageReader } from '../reading.ts';
 import { seen } from '../selection.ts';
 import { seqsIn, toCells, toDocument } from './cells.ts';
 import {
-  type Item,
-  MARK,
-  type ViewsTable,
   documentKey,
   epochKeys,
   fitsKey,
@@ -21,6 +19,8 @@ import {
   keyOf,
   kindKeys,
   kindOf,
+  MARK,
+  type ViewsTable,
 } from './views-table.ts';
 
 /** A switch of epochs during a read is rare. */
@@ -77,18 +77,16 @@ async function pageOf(
 ): Promise<DocumentPage> {
   const reader = new PageReader(bounds);
   const range = kindKeys(epoch, bounds.kind, after);
-  let from: Item | undefined;
-  do {
-    // One more shows whether there is a next page; and the range may include `after` itself.
-    const page = await table.query(stream, range, bounds.where.length > 0 ? FILTERED_ITEMS : reader.room + 2, from);
+  // One more shows whether there is a next page; and the range may include `after` itself.
+  const limit = (): number => (bounds.where.length > 0 ? FILTERED_ITEMS : reader.room + 2);
+  for await (const page of paginate((from) => table.query(stream, range, limit(), from))) {
     for (const item of page.items) {
       const document = toDocument(bounds.kind, item);
       if (after !== null && compareUtf8(document.id, after) <= 0) continue;
       if (reader.isFull) return reader.page(false);
       reader.add(document);
     }
-    from = page.next;
-  } while (from !== undefined);
+  }
   return reader.page(true);
 }
 
@@ -98,12 +96,8 @@ export async function hasRowsOf(
   epoch: number,
   { from, to }: SeqRange,
 ): Promise<boolean> {
-  let after: Item | undefined;
-  do {
-    const { items, next } = await table.query(stream, epochKeys(epoch, epoch), FILTERED_ITEMS, after);
+  for await (const { items } of paginate((key) => table.query(stream, epochKeys(epoch, epoch), FILTERED_ITEMS, key)))
     if (items.flatMap(seqsIn).some((seq) => from <= seq && seq <= to)) return true;
-    after = next;
-  } while (after !== undefined);
   return false;
 }
 
@@ -156,6 +150,6 @@ export async function readCells(
   after: string | null,
 ): Promise<CellPage> {
   const from = after === null ? undefined : keyOf(stream, after);
-  const { items, next } = await table.query(stream, epochKeys(epoch, epoch), CELL_ITEMS_MAX, from);
+  const { items, LastEvaluatedKey: next } = await table.query(stream, epochKeys(epoch, epoch), CELL_ITEMS_MAX, from);
   return { cells: items.flatMap((item) => toCells(kindOf(item['sk']!.S!), item)), next: next?.['sk']?.S ?? null };
 }

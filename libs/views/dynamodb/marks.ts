@@ -1,4 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb';
+import { paginate } from '@tidemark/driver/dynamodb';
 import { Fault, mapConcurrent } from '@tidemark/kernel';
 import {
   FIRST_EPOCH,
@@ -162,17 +163,11 @@ async function register(table: ViewsTable, stream: string): Promise<void> {
  */
 export async function listMarks(table: ViewsTable, after: string | null, limit: number): Promise<readonly Standing[]> {
   const marks: Standing[] = [];
-  let from: Item | undefined;
-  do {
-    const page = await table.query(REGISTRY, streamKeys(after), limit, from);
-    marks.push(
-      ...(await marksOf(
-        table,
-        page.items.map(({ sk }) => streamOf(sk!.S!)),
-      )),
-    );
-    from = page.next;
-  } while (from !== undefined && marks.length < limit + 1);
+  for await (const { items } of paginate((from) => table.query(REGISTRY, streamKeys(after), limit, from))) {
+    const streams = items.map(({ sk }) => streamOf(sk!.S!));
+    marks.push(...(await marksOf(table, streams)));
+    if (marks.length > limit) break;
+  }
   // The range includes `after` itself.
   return marks.filter(({ stream }) => stream !== after).slice(0, limit);
 }

@@ -1,16 +1,16 @@
+import { paginate } from '@tidemark/driver/dynamodb';
 import { isPassed } from '../changes.ts';
 import type { ParkedOp } from '../port.ts';
 import { parkedText, toParked } from '../rows.ts';
 import { epochOf, markOf } from './marks.ts';
 import {
-  type Item,
-  MARK,
-  type ViewsTable,
   assertStorableStream,
   isStream,
+  MARK,
   parkedKey,
   parkedKeys,
   parkedSeq,
+  type ViewsTable,
 } from './views-table.ts';
 
 export async function park(table: ViewsTable, stream: string, epoch: number, op: ParkedOp): Promise<void> {
@@ -32,12 +32,10 @@ export async function listParked(
   if (!isStream(stream)) return [];
   const range = { ...parkedKeys(epoch, epoch), from: parkedKey(epoch, after < 0n ? 0n : after + 1n) };
   const ops: ParkedOp[] = [];
-  let from: Item | undefined;
-  do {
-    const page = await table.query(stream, range, limit - ops.length, from);
+  for await (const page of paginate((from) => table.query(stream, range, limit - ops.length, from))) {
     for (const { sk, op } of page.items) ops.push(toParked({ seq: String(parkedSeq(sk!.S!)), op: op?.S ?? '' }));
-    from = page.next;
-  } while (from !== undefined && ops.length < limit);
+    if (ops.length >= limit) break;
+  }
   return ops;
 }
 

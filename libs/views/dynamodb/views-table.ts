@@ -48,7 +48,7 @@ export interface Update {
 
 export interface Page {
   readonly items: readonly Item[];
-  readonly next: Item | undefined;
+  readonly LastEvaluatedKey: Item | undefined;
 }
 
 /** Keys of one BatchGetItem. */
@@ -117,7 +117,7 @@ export class ViewsTable {
       ...part,
     };
     const { Items = [], LastEvaluatedKey } = await this.#read(() => this.#client.send(new QueryCommand(input)));
-    return { items: Items, next: LastEvaluatedKey };
+    return { items: Items, LastEvaluatedKey };
   }
 
   async update(stream: string, sk: string, { set, condition, names, values }: Update): Promise<Updated> {
