@@ -18,6 +18,7 @@ export { checkRetention } from './retention/check.ts';
 export { keepingAbove } from './retention/keeping.ts';
 export { Retention } from './retention/retention.ts';
 export { parseRules, type Rule, ruleFor } from './retention/rules.ts';
-export { type Verified, verifyStream } from './verify/verify.ts';
+export { verifyStream } from './verify/verify.ts';
 export { verifyShort } from './verify/verify-short.ts';
 export { archiveProblem } from './verify/verify-archive.ts';
+export type { Verified } from './verify/chain.ts';

@@ -1,15 +1,9 @@
-import {
-  CHAIN_START,
-  type SeenOp,
-  type Segment,
-  type StreamHead,
-  type StreamLifetime,
-  type TransactionalLifetimeStore,
-} from '@tidemark/op-store';
+import type { SeenOp, Segment, StreamHead, StreamLifetime, TransactionalLifetimeStore } from '@tidemark/op-store';
 import { goneThrough, livesOf, SHORT_BYTES_MAX, SHORT_OPS_MAX, shortLists, shortRanges } from '../pages.ts';
-import { chained, opIn } from '../read/segment.ts';
+import { opIn } from '../read/segment.ts';
 import { readSegment } from '../read/segment-cache.ts';
-import { lineOrFault, seqAfter, type Verified, type VerifyOptions } from './verify.ts';
+import { Chain, type Verified } from './chain.ts';
+import type { VerifyOptions } from './verify.ts';
 
 /** The number of ids that are collected for one lookup statement. */
 const IDS_MAX = 5000;
@@ -42,16 +36,26 @@ export async function verifyShort(
   const ids: PlacedId[] = [];
   for await (const { stream, through, ops } of shortRanges(options, ranges)) {
     const segments = lists.get(stream)!;
-    const chain = new Chain(stream, lives.get(stream)!, segments, bases);
+    const life = lives.get(stream)!;
+    let [isWhole, bytes] = [true, 0];
+    const chain = new Chain(bases, () => (isWhole = false));
+    const add = (more: readonly SeenOp[], last: bigint): void => {
+      bytes += chain.add(more);
+      isWhole &&= more.at(-1)?.seq === last;
+      for (const { seq, op } of more)
+        if (isWhole && seq > life.idsForgottenThrough) ids.push({ stream, opId: op!.opId, seq });
+    };
+    chain.skipGone(goneThrough(life), life, segments[0] ?? null);
     for (const segment of segments) {
       const text = await readSegment(archive, stream, segment).catch(() => null);
-      chain.addSegment(segment, text === null ? [] : Array.from(text.lines(segment.after), opIn));
+      add(text === null ? [] : Array.from(text.lines(segment.after), opIn), segment.last);
+      chain.endSegment(segment);
     }
-    chain.add(ops);
-    if (!chain.isWhole || ops.at(-1)?.seq !== through) continue;
-    verified.set(stream, { ops: chain.ops, through, chain: chain.value, provedThrough: segments.at(-1)?.last ?? 0n });
-    await options.checked(chain.ops, chain.bytes);
-    ids.push(...chain.ids);
+    add(ops, through);
+    if (isWhole) {
+      verified.set(stream, chain.verified);
+      await options.checked(chain.verified.ops, bytes);
+    }
     if (ids.length >= IDS_MAX) await dropMisplaced(lifetime, ids.splice(0), verified);
   }
   await dropMisplaced(lifetime, ids, verified);
@@ -67,49 +71,6 @@ function isShortAndCut(life: StreamLifetime, segments: readonly Segment[] | unde
   return (
     life.floor === end && life.listed === end && sumOf('ops') <= SHORT_OPS_MAX && sumOf('bytes') <= SHORT_BYTES_MAX
   );
-}
-
-/** Follows the ops of a stream from the first that is still served. */
-class Chain {
-  /** False if an op is missing, erased, unreadable or changed. */
-  isWhole = true;
-  value: string;
-  ops = 0;
-  bytes = 0;
-  /** The ids that the log must still know. */
-  readonly ids: PlacedId[] = [];
-  readonly #stream: string;
-  readonly #idsForgottenThrough: bigint;
-  readonly #bases: readonly bigint[];
-  #at: bigint;
-
-  constructor(stream: string, life: StreamLifetime, segments: readonly Segment[], bases: readonly bigint[]) {
-    this.#stream = stream;
-    this.#idsForgottenThrough = life.idsForgottenThrough;
-    this.#bases = bases;
-    this.#at = goneThrough(life);
-    this.value = this.#at === life.erasedThrough ? CHAIN_START : (segments[0]?.prev ?? life.chain);
-  }
-
-  addSegment({ last, chain }: Segment, ops: readonly SeenOp[]): void {
-    this.add(ops);
-    this.isWhole &&= this.#at === last && this.value === chain;
-  }
-
-  add(ops: readonly SeenOp[]): void {
-    for (const one of ops) {
-      const line = lineOrFault(one);
-      if (one.op === null || typeof line !== 'string' || one.seq !== seqAfter(this.#at, one, this.#bases)) {
-        this.isWhole = false;
-        return;
-      }
-      this.#at = one.seq;
-      this.value = chained(this.value, line);
-      this.ops += 1;
-      this.bytes += line.length;
-      if (one.seq > this.#idsForgottenThrough) this.ids.push({ stream: this.#stream, opId: one.op.opId, seq: one.seq });
-    }
-  }
 }
 
 /** Removes from `verified` each stream with an id that does not map to exactly its own op. */

@@ -1,24 +1,16 @@
-import { asFault, Fault, highest } from '@tidemark/kernel';
-import { CHAIN_START, type SeenOp, type Segment, type SequencedOp, type StreamLifetime } from '@tidemark/op-store';
+import { asFault, highest } from '@tidemark/kernel';
+import type { LogLifetime, SeenOp, Segment, SequencedOp, StreamLifetime } from '@tidemark/op-store';
 import { type LifetimeParts, provedPage } from '../parts.ts';
-import { chained, lineOf, opIn, type SegmentText } from '../read/segment.ts';
+import { lineOf, opIn, type SegmentText } from '../read/segment.ts';
 import { readSegment } from '../read/segment-cache.ts';
 import { givenUpAt } from '../retention/listed-files.ts';
+import { Chain, lineOrFault, type Verified } from './chain.ts';
 
 export interface VerifyOptions extends LifetimeParts {
   /** Called for each problem. */
   found(seq: bigint, problem: string): void;
   /** Called after each page. It may be slow, to throttle the check. */
   checked(ops: number, bytes: number): Promise<void>;
-}
-
-export interface Verified {
-  readonly ops: number;
-  /** The last op that was checked, and the hash chain there. Two logs with the same value have the same ops. */
-  readonly through: bigint;
-  readonly chain: string;
-  /** Ops up to this seq were checked against a stored chain. A change to a later op goes unnoticed. */
-  readonly provedThrough: bigint;
 }
 
 const PAGE_OPS = 500;
@@ -32,31 +24,28 @@ const STILL_THERE =
  * segments have their chain and equal the database, and each op is found under its id. Writes nothing, and may run
  * beside appends and cuts. Throws if it cannot check.
  */
-export function verifyStream(options: VerifyOptions, stream: string): Promise<Verified> {
-  return new StreamCheck(options, stream).run();
+export async function verifyStream(options: VerifyOptions, stream: string): Promise<Verified> {
+  const head = await options.database.head(stream);
+  return new StreamCheck(options, stream, await options.lifetime.log()).run(head);
 }
 
 class StreamCheck {
   readonly #options: VerifyOptions;
   readonly #stream: string;
-  #bases: readonly bigint[] = [];
-  #hasLifetime = false;
-  #at = 0n;
-  #chain = CHAIN_START;
-  #ops = 0;
-  #provedThrough = 0n;
+  readonly #bases: readonly bigint[];
+  readonly #hasLifetime: boolean;
+  readonly #chain: Chain;
 
-  constructor(options: VerifyOptions, stream: string) {
+  constructor(options: VerifyOptions, stream: string, log: LogLifetime | null) {
     this.#options = options;
     this.#stream = stream;
-  }
-
-  async run(): Promise<Verified> {
-    const { database, lifetime } = this.#options;
-    const head = await database.head(this.#stream);
-    const log = await lifetime.log();
     this.#hasLifetime = log !== null;
     this.#bases = log?.bases ?? [];
+    this.#chain = new Chain(this.#bases, options.found);
+  }
+
+  async run(head: bigint): Promise<Verified> {
+    const { lifetime } = this.#options;
     const { floor, listed, ...life } = await this.#life();
     // A restored table may be from before an erasure that the registry has only begun.
     const erased = this.#bases.some((base) => life.erasedThrough <= base) ? life.erasedThrough : life.listStart;
@@ -64,8 +53,8 @@ class StreamCheck {
     const stray = await lifetime.lastOp(this.#stream, lifetime.kind === 'two_phase' ? erased : floor);
     if (stray > erased) this.#options.found(stray, 'the database has an op below its floor, which no reader gets');
     else if (stray > 0n) this.#options.found(stray, STILL_THERE);
-    while (this.#at < highest(head, listed)) await this.#step(head);
-    return { ops: this.#ops, through: this.#at, chain: this.#chain, provedThrough: this.#provedThrough };
+    while (this.#chain.at < highest(head, listed)) await this.#step(head);
+    return this.#chain.verified;
   }
 
   async #life(): Promise<StreamLifetime> {
@@ -78,7 +67,7 @@ class StreamCheck {
   async #step(head: bigint): Promise<void> {
     const { lifetime } = this.#options;
     const life = await this.#life();
-    const from = highest(this.#at, life.erasedThrough, life.ruleDeletedThrough);
+    const from = highest(this.#chain.at, life.erasedThrough, life.ruleDeletedThrough);
     const segment = from < life.listed ? await lifetime.segmentAbove(this.#stream, from) : null;
     const page = segment?.digest ? [] : await this.#page(from);
     const now = await this.#life();
@@ -89,17 +78,16 @@ class StreamCheck {
       (!segment?.digest && now.floor > highest(from, life.floor))
     )
       return;
-    if (from > this.#at) this.#chain = from === life.erasedThrough ? CHAIN_START : (segment?.prev ?? life.chain);
-    this.#at = from;
+    this.#chain.skipGone(from, life, segment);
     if (segment?.digest) return this.#segment(segment);
     const end = segment?.last ?? head;
     const ops = page.filter(({ seq }) => seq <= end);
     await this.#check(ops);
     if (ops.length === 0 && from < highest(end, life.listed)) {
       this.#options.found(from + 1n, 'the op is missing');
-      this.#at = segment?.last ?? highest(end, life.listed);
+      this.#chain.at = segment?.last ?? highest(end, life.listed);
     }
-    if (segment?.last === this.#at) this.#endOf(segment);
+    if (segment?.last === this.#chain.at) this.#chain.endSegment(segment);
   }
 
   /** An op that is being appended may not be visible yet. */
@@ -123,28 +111,21 @@ class StreamCheck {
       const life = await this.#life();
       if (life.erasedThrough < segment.last && !givenUpAt(life, segment.after + 1n))
         found(segment.after + 1n, asFault(thrown).message);
-      [this.#at, this.#chain] = [segment.last, segment.chain];
-      return;
+      return this.#chain.skipSegment(segment);
     }
-    const ops = Array.from(text.lines(this.#at), opIn);
+    const ops = Array.from(text.lines(this.#chain.at), opIn);
     for (let at = 0; at < ops.length; at += PAGE_OPS) {
       await this.#compare(ops.slice(at, at + PAGE_OPS));
       await this.#check(ops.slice(at, at + PAGE_OPS));
     }
-    this.#endOf(segment);
-  }
-
-  #endOf({ last, chain }: Segment): void {
-    if (this.#chain !== chain) this.#options.found(last, 'the ops up to here do not give the stored hash chain');
-    else this.#provedThrough = last;
-    [this.#at, this.#chain] = [last, chain];
+    this.#chain.endSegment(segment);
   }
 
   /** Compares the ops of a segment that are not cut yet with the database. */
   async #compare(archived: readonly SequencedOp[]): Promise<void> {
     const { database, found } = this.#options;
     if ((await this.#life()).floor >= archived.at(-1)!.seq) return;
-    const page = await database.readAhead(this.#stream, this.#at, archived.length, 2 ** 26);
+    const page = await database.readAhead(this.#stream, this.#chain.at, archived.length, 2 ** 26);
     const stored = new Map(page.map((one) => [one.seq, lineOrFault(one)]));
     const { floor, erasedThrough } = await this.#life();
     for (const one of archived) {
@@ -158,15 +139,7 @@ class StreamCheck {
 
   async #check(page: readonly SeenOp[]): Promise<void> {
     const { lifetime, found, checked } = this.#options;
-    let bytes = 0;
-    for (const one of page) {
-      const expected = seqAfter(this.#at, one, this.#bases);
-      if (one.seq > expected) found(expected, `the ops from here to ${one.seq - 1n} are missing`);
-      const line = lineOrFault(one);
-      if (line instanceof Fault) found(one.seq, line.message);
-      else [this.#chain, bytes] = [chained(this.#chain, line), bytes + line.length];
-      this.#at = one.seq;
-    }
+    const bytes = this.#chain.add(page);
     const ops = page.filter((one) => one.op !== null);
     const places = await lifetime.seqsOf(
       this.#stream,
@@ -181,20 +154,6 @@ class StreamCheck {
         `its op id ${seqs.length === 0 ? 'is unknown: a repeat would be stored again' : `leads to seq ${seqs.join(' and ')}`}`,
       );
     }
-    this.#ops += page.length;
     await checked(page.length, bytes);
-  }
-}
-
-/** The seq that an op should have if it follows the seq `at`: the next one, or the first of its timeline. */
-export function seqAfter(at: bigint, { seq }: SeenOp, bases: readonly bigint[]): bigint {
-  return highest(at, ...bases.filter((base) => base < seq)) + 1n;
-}
-
-export function lineOrFault(seen: SeenOp): string | Fault {
-  try {
-    return seen.op === null ? new Fault('corrupt', seen.problem) : lineOf(seen);
-  } catch (thrown) {
-    return asFault(thrown);
   }
 }
