@@ -50,6 +50,24 @@ export function changeLog(
   });
 }
 
+/**
+ * Takes or extends the lease that retention and automatic recovery share. Returns it, or null if `name` does not have
+ * it. `decide` is that of `changeLog`, and also gets the lease to store, which is null while another relay holds it.
+ */
+export async function leaseWork(
+  { lifetime, clock }: LifetimeParts,
+  name: string,
+  leaseMs: number,
+  decide: (log: LogLifetime, lease: LogLifetime['worker']) => Partial<LogLifetime> | null,
+): Promise<LogLifetime['worker']> {
+  const nowMs = clock.now();
+  const { worker } = await changeLog(lifetime, (log) => {
+    const isTaken = log.worker !== null && log.worker.name !== name && log.worker.untilMs > nowMs;
+    return decide(log, isTaken ? null : { name, untilMs: nowMs + leaseMs });
+  });
+  return worker?.name === name ? worker : null;
+}
+
 /** Like `changeLog`, for the lifetime of one stream. */
 export function changeStream(
   lifetime: LifetimeStore,

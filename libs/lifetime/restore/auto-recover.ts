@@ -1,6 +1,6 @@
 /** RELAY_AUTO_RECOVER: a relay runs `recover` itself after a failover (LIF-26). */
 import { asFault } from '@tidemark/kernel';
-import { changeLog, enabledLog, type LifetimeParts } from '../parts.ts';
+import { changeLog, enabledLog, leaseWork, type LifetimeParts } from '../parts.ts';
 import { isOlder, readMarker } from '../retention/ownership.ts';
 import { recover } from './recover.ts';
 
@@ -74,13 +74,10 @@ export class AutoRecover {
    * claims.
    */
   async #lease(): Promise<boolean> {
-    const { lifetime, clock } = this.#parts;
-    const [name, nowMs] = [this.#name, clock.now()];
-    const { worker } = await changeLog(lifetime, ({ worker, unrecovered }) => {
-      const isTaken = worker !== null && worker.name !== name && worker.untilMs > nowMs;
-      return isTaken || unrecovered === null ? null : { worker: { name, untilMs: nowMs + LEASE_MS } };
-    });
-    return worker?.name === name;
+    const lease = await leaseWork(this.#parts, this.#name, LEASE_MS, ({ unrecovered }, worker) =>
+      worker === null || unrecovered === null ? null : { worker },
+    );
+    return lease !== null;
   }
 
   /**

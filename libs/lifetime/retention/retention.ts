@@ -2,7 +2,7 @@ import { asFault } from '@tidemark/kernel';
 import type { DueList, StreamHead, TransactionalLifetimeStore } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
 import { restingPagesOf } from '../pages.ts';
-import { changeLog, changeStream, enabledLog } from '../parts.ts';
+import { changeLog, changeStream, enabledLog, leaseWork } from '../parts.ts';
 import { type CutParts, type Held, StreamCut } from './cut.ts';
 import { purge } from './erasure.ts';
 import { type RuledStream, withoutIdle } from './idle-streams.ts';
@@ -202,16 +202,15 @@ export class Retention {
 
   /** Takes or extends the lease on the work. Returns false if another relay has it. */
   async #lease(): Promise<boolean> {
-    const { lifetime, clock, everyMs } = this.#options;
-    const [name, nowMs] = [this.#name, clock.now()];
+    const { clock, everyMs } = this.#options;
+    const nowMs = clock.now();
     // Only a run that extends its lease stores its length, so that a short run needs no write at its end.
     const worked = this.#work && { workedMs: this.#workedMs() };
-    const { worker } = await changeLog(lifetime, ({ worker, firstRunMs }) => {
-      if (worker !== null && worker.name !== name && worker.untilMs > nowMs)
-        return worked && { worker: { ...worker, ...worked } };
-      return { worker: { ...worker, ...worked, name, untilMs: nowMs + everyMs }, firstRunMs: firstRunMs ?? nowMs };
+    const worker = await leaseWork(this.#options, this.#name, everyMs, ({ worker, firstRunMs }, lease) => {
+      if (lease === null) return worked && { worker: { ...worker!, ...worked } };
+      return { worker: { ...worker, ...worked, ...lease }, firstRunMs: firstRunMs ?? nowMs };
     });
-    if (worker?.name !== name) return false;
+    if (worker === null) return false;
     const sinceMs = this.#work?.sinceMs ?? clock.monotonic() - (worker.workedMs ?? 0);
     this.#work = { sinceMs, isStored: worker.workedMs !== undefined };
     return true;
