@@ -35,7 +35,7 @@ const BACKLOG_PAGE_OPS_MAX = 1024;
 /** Opens the stores of the fold-worker and builds its flow on them. */
 export async function openFoldWorker(settings: FoldSettings, parts: ServiceContext): Promise<OpenService> {
   refuseForeignWal(opLogFile(settings, settings.FOLD_SQLITE_FILE), viewsFile(settings));
-  const { clock, sleeper, random, log, stopping, tracer } = parts;
+  const { sleeper, log } = parts;
   const { FOLD_REDUCERS: file, FOLD_UNDECLARED: undeclared } = settings;
   const {
     reducers,
@@ -54,57 +54,13 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceConte
     for (const one of opened) await one.close();
   };
   try {
-    const { opStore, store, timelines, loops } = await openWholeLog(settings, parts, keep);
-    const workerId = `${os.hostname()}-${randomBytes(4).toString('hex')}`;
-    const feed = keep(await openWorkerFeed(store, workerId, settings, parts, keep));
-    const views = keep(await openViews(settings, { indexes }, parts));
-    const metrics = foldMetrics(parts);
-    const usesDynamodb = [settings.FOLD_OP_STORE, settings.FOLD_VIEWS].includes('dynamodb');
-    const options = {
-      feed,
-      opStore,
-      timelines,
-      views,
-      reducers,
-      clock,
-      sleeper,
-      random,
-      log,
-      metrics,
-      tracer,
-      tables,
-      membership: await membershipOf(views, workerId, settings),
-      backlogPageOpsMax: usesDynamodb ? undefined : BACKLOG_PAGE_OPS_MAX,
-      legacyGraceMs: 1000 * settings.FOLD_ADD_ERA_GRACE_SECS,
-      sweepMs: 1000 * settings.FOLD_SWEEP_SECS,
-      followPollMs: settings.FOLD_WATCH_POLL_MS ?? (settings.FOLD_VIEWS === 'dynamodb' ? 1000 : 100),
-    };
+    const { options, loops } = await openStores({ reducers, indexes }, tables, settings, parts, keep);
+    const { opStore, feed, views, timelines } = options;
     const worker = new FoldWorker(options);
     watchStatus(worker, parts);
     const keeper = new IndexKeeper({ views, declared: indexes, tables, sleeper, log });
     return {
-      module: AppModule.create({
-        views,
-        wait: readWait({ worker, opStore, clock, stopping }),
-        totals: worker.totals,
-        queries: new Queries({ ...options, totals: worker.totals }),
-        operator: new FoldOperator({ ...options, worker }),
-        subscriptions: new Subscriptions({
-          ...options,
-          stopping,
-          metrics: subscriptionMetrics(parts),
-          readersMax: settings.FOLD_SUBSCRIBERS,
-          heartbeatMs: HEARTBEAT_MS,
-          slowMs: SLOW_MS,
-          totals: worker.totals,
-          follow: (stream, onMark) => worker.follow(stream, onMark),
-        }),
-        feed,
-        metrics: parts.metrics,
-        tableFiles: () => reportOf(tablesFolderOf(settings), tables),
-        scale: foldScale(worker, feed),
-        log,
-      }),
+      module: moduleOf(worker, options, settings, parts),
       checks: { op_store: () => opStore.ping(), feed: () => feed.ping(), views: () => views.ping() },
       uses: usesOf(settings, reducers, log),
       warnings: () => [
@@ -136,6 +92,71 @@ export async function checkFiles(settings: FoldSettings): Promise<void> {
   );
   const problems = [...ofReducers, ...(await problemsOfTables(tablesFolderOf(settings)))];
   if (problems.length > 0) throw new SettingsProblem(problems);
+}
+
+type WorkerOptions = Awaited<ReturnType<typeof openStores>>['options'];
+
+async function openStores(
+  { reducers, indexes }: Awaited<ReturnType<typeof openReducers>>,
+  tables: Awaited<ReturnType<typeof openTables>>,
+  settings: FoldSettings,
+  parts: ServiceContext,
+  keep: Keep,
+) {
+  const { clock, sleeper, random, log, tracer } = parts;
+  const { opStore, store, timelines, loops } = await openWholeLog(settings, parts, keep);
+  const workerId = `${os.hostname()}-${randomBytes(4).toString('hex')}`;
+  const feed = keep(await openWorkerFeed(store, workerId, settings, parts, keep));
+  const views = keep(await openViews(settings, { indexes }, parts));
+  const metrics = foldMetrics(parts);
+  const usesDynamodb = [settings.FOLD_OP_STORE, settings.FOLD_VIEWS].includes('dynamodb');
+  const options = {
+    feed,
+    opStore,
+    timelines,
+    views,
+    reducers,
+    clock,
+    sleeper,
+    random,
+    log,
+    metrics,
+    tracer,
+    tables,
+    membership: await membershipOf(views, workerId, settings),
+    backlogPageOpsMax: usesDynamodb ? undefined : BACKLOG_PAGE_OPS_MAX,
+    legacyGraceMs: 1000 * settings.FOLD_ADD_ERA_GRACE_SECS,
+    sweepMs: 1000 * settings.FOLD_SWEEP_SECS,
+    followPollMs: settings.FOLD_WATCH_POLL_MS ?? (settings.FOLD_VIEWS === 'dynamodb' ? 1000 : 100),
+  };
+  return { options, loops };
+}
+
+function moduleOf(worker: FoldWorker, options: WorkerOptions, settings: FoldSettings, parts: ServiceContext) {
+  const { opStore, feed, views, tables } = options;
+  const { clock, log, stopping } = parts;
+  return AppModule.create({
+    views,
+    wait: readWait({ worker, opStore, clock, stopping }),
+    totals: worker.totals,
+    queries: new Queries({ ...options, totals: worker.totals }),
+    operator: new FoldOperator({ ...options, worker }),
+    subscriptions: new Subscriptions({
+      ...options,
+      stopping,
+      metrics: subscriptionMetrics(parts),
+      readersMax: settings.FOLD_SUBSCRIBERS,
+      heartbeatMs: HEARTBEAT_MS,
+      slowMs: SLOW_MS,
+      totals: worker.totals,
+      follow: (stream, onMark) => worker.follow(stream, onMark),
+    }),
+    feed,
+    metrics: parts.metrics,
+    tableFiles: () => reportOf(tablesFolderOf(settings), tables),
+    scale: foldScale(worker, feed),
+    log,
+  });
 }
 
 /** Opens the log with its archive, and the loops that keep retention and the worker in step. */

@@ -50,6 +50,68 @@ import { openWebhooks } from './webhooks/open.ts';
 
 /** Opens the stores of the relay and builds its flows on them. */
 export async function openRelay(settings: RelaySettings, parts: ServiceContext): Promise<OpenService> {
+  const stores = await openStores(settings, parts);
+  const { store, broker, rows, life, cuts, announce } = stores;
+  const { opStore } = life;
+  const consumers = openConsumers(life);
+  watchConsumers(consumers, parts);
+  const wakeups = openWakeups(store, broker, settings, parts);
+  const sending = await openWebhooks(
+    settings.RELAY_WEBHOOKS_FILE,
+    { ...store, consumers: rows, opStore, rules: consumers, wakeups },
+    parts,
+  );
+  // A store with a limit splits a batch anyway, and the steps of a cut alternate with appends and would fall behind.
+  const batchSize = intakeBatchSize(parts.clock, store.transactionOps === undefined && !cuts);
+  const queues = settings.RELAY_INTAKE ? broker : null;
+  const logs = wrapLogs(stores, queues, wakeups, batchSize, parts);
+  const events = queues && (await openEvents(queues, logs, batchSize, settings, parts));
+  const forgetting = queues && (await forgetIdsOfRestores(queues, life.timelines, parts));
+  const module = AppModule.create({
+    opStore: logs.operated,
+    lifetime: life.parts,
+    retention: life.retention,
+    push: new PushService(opStore, openWriter(logs.pushed, store, settings, parts)),
+    pull: openPulls(opStore, life.timelines, wakeups, settings, parts),
+    consumers,
+    webhooks: sending?.webhooks ?? null,
+    registry: store.prefixRegistry,
+    presence: new PresenceService(store.presenceBoard, parts.clock),
+    events,
+    announceErasure: announce,
+    queues,
+    metrics: parts.metrics,
+    scale: relayScale(queues, settings),
+    stopping: parts.stopping,
+    log: parts.log,
+  });
+  return {
+    module,
+    checks: {
+      op_store: () => opStore.ping().then(() => life.timelines.assertWritable()),
+      ...(queues && { broker: () => queues.ping() }),
+    },
+    uses: usesOf(settings, parts.log),
+    warnings: () => [...life.warnings(), ...(sending?.warnings() ?? [])],
+    cors: settings.RELAY_CORS_ORIGINS,
+    background: [
+      (signal) => Promise.race([store.failed ?? aborted(signal), aborted(signal)]),
+      (signal) => wakeups.run(signal),
+      ...life.background,
+      ...(sending === null ? [] : [sending.run]),
+      ...(forgetting === null ? [] : [forgetting]),
+      ...(events === null ? [] : [(signal: AbortSignal) => events.intake.run(signal)]),
+    ],
+    close: async () => {
+      await events?.former?.close();
+      await stores.close();
+    },
+  };
+}
+
+type Stores = Awaited<ReturnType<typeof openStores>>;
+
+async function openStores(settings: RelaySettings, parts: ServiceContext) {
   refuseBackup(settings, parts.log);
   await refusePartOfBackup(settings);
   const cuts = (settings.RELAY_RETENTION_FILE ?? settings.TIDEMARK_ARCHIVE) !== undefined;
@@ -73,66 +135,36 @@ export async function openRelay(settings: RelaySettings, parts: ServiceContext):
     { ...parts, database, lifetime, consumers: rows, archive, announceErasure },
     parts.metrics,
   );
-  const { opStore } = life;
-  const consumers = openConsumers(life);
-  watchConsumers(consumers, parts);
-  const wakeups = openWakeups(store, broker, settings, parts);
-  const sending = await openWebhooks(
-    settings.RELAY_WEBHOOKS_FILE,
-    { ...store, consumers: rows, opStore, rules: consumers, wakeups },
-    parts,
-  );
-  const logs = { queued: wakingAppends(life.eventLog, wakeups), replayed: wakingAppends(life.replayLog, wakeups) };
-  // A store with a limit splits a batch anyway, and the steps of a cut alternate with appends and would fall behind.
-  const batchSize = intakeBatchSize(parts.clock, store.transactionOps === undefined && !cuts);
-  const events =
-    settings.RELAY_INTAKE && broker !== null ? await openEvents(broker, logs, batchSize, settings, parts) : null;
-  const forgetting = events && broker && (await forgetIdsOfRestores(broker, life.timelines, parts));
-  const guarded = events === null || broker === null ? opStore : guardingErasures(opStore, broker, parts.sleeper);
-  const module = AppModule.create({
-    opStore: overwritingAll(guarded, [database, broker], parts.sleeper),
-    lifetime: life.parts,
-    retention: life.retention,
-    push: new PushService(
-      opStore,
-      openWriter(notingPushes(wakingAppends(opStore, wakeups), batchSize), store, settings, parts),
-    ),
-    pull: openPulls(opStore, life.timelines, wakeups, settings, parts),
-    consumers,
-    webhooks: sending?.webhooks ?? null,
-    registry: store.prefixRegistry,
-    presence: new PresenceService(store.presenceBoard, parts.clock),
-    events,
-    announceErasure: announce,
-    queues: events === null ? null : broker,
-    metrics: parts.metrics,
-    scale: relayScale(events === null ? null : broker, settings),
-    stopping: parts.stopping,
-    log: parts.log,
-  });
+  const close = async (): Promise<void> => {
+    await broker?.close();
+    await archive?.close();
+    await store.close();
+  };
+  return { store, broker, rows, life, cuts, announce, close };
+}
+
+/**
+ * Each caller reaches the database through its own wrappers. `openLifetime` has built the inner ones.
+ *
+ *     pushes ───────── notingPushes ──── wakingAppends ─────┐
+ *     intake ───────── wakingAppends ─── eventLog ──────────┤
+ *     dead letters ─── wakingAppends ─── replayLog ─────────┼── wholeLog ── database and archive
+ *     operators ────── overwritingAll ── guardingErasures ──┤
+ *     pulls, webhooks ──────────────────────────────────────┘
+ */
+function wrapLogs(
+  { store, broker, life }: Stores,
+  queues: Broker | null,
+  wakeups: Wakeups,
+  batchSize: BatchSize,
+  { sleeper }: ServiceContext,
+): Record<'pushed' | 'queued' | 'replayed', EventLog> & { operated: OpStore } {
+  const guarded = queues === null ? life.opStore : guardingErasures(life.opStore, queues, sleeper);
   return {
-    module,
-    checks: {
-      op_store: () => opStore.ping().then(() => life.timelines.assertWritable()),
-      ...(events === null || broker === null ? {} : { broker: () => broker.ping() }),
-    },
-    uses: usesOf(settings, parts.log),
-    warnings: () => [...life.warnings(), ...(sending?.warnings() ?? [])],
-    cors: settings.RELAY_CORS_ORIGINS,
-    background: [
-      (signal) => Promise.race([store.failed ?? aborted(signal), aborted(signal)]),
-      (signal) => wakeups.run(signal),
-      ...life.background,
-      ...(sending === null ? [] : [sending.run]),
-      ...(forgetting === null ? [] : [forgetting]),
-      ...(events === null ? [] : [(signal: AbortSignal) => events.intake.run(signal)]),
-    ],
-    close: async () => {
-      await events?.former?.close();
-      await broker?.close();
-      await archive?.close();
-      await store.close();
-    },
+    pushed: notingPushes(wakingAppends(life.opStore, wakeups), batchSize),
+    queued: wakingAppends(life.eventLog, wakeups),
+    replayed: wakingAppends(life.replayLog, wakeups),
+    operated: overwritingAll(guarded, [store.opStore, broker], sleeper),
   };
 }
 
@@ -173,7 +205,7 @@ function needsBroker(store: OpLog, settings: RelaySettings): boolean {
   return settings.RELAY_INTAKE || (!store.notifies && reachesAllRelays(store, settings));
 }
 
-function openConsumers({ parts, timelines }: Awaited<ReturnType<typeof openLifetime>>): Consumers {
+function openConsumers({ parts, timelines }: Stores['life']): Consumers {
   return new Consumers({ ...parts, timelines, keeping: (...asked) => keepingAbove(parts, ...asked) });
 }
 
