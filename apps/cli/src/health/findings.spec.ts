@@ -1,3 +1,4 @@
+import { DISK_FULL, INTERNAL_ERROR, LOGIN_REFUSED, TIMELINE_BLOCKED } from '@tidemark/kernel';
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import { type Finding, judge, judgeDatabase } from './findings.ts';
 import { type Health, skewOf, type Survey } from './survey.ts';
@@ -43,6 +44,10 @@ test.each<[RegExp, Partial<Survey>]>([
   [/^error services: ingest: refused -> .*--ingest/, service({ error: 'refused' })],
   [/^error stores: .*dedupe.* -> .*INGEST_DEDUPE/, service({ checks: { dedupe: 'temporarily unavailable' } })],
   [/^error queues: .* -> .*queue misconfigured/, service({ checks: { queues: 'internal error' } })],
+  [/-> free space on the disk/, service({ checks: { dedupe: DISK_FULL } })],
+  [/-> check that the tables/, service({ checks: { dedupe: INTERNAL_ERROR } })],
+  [/password.* -> the log of ingest/, service({ checks: { dedupe: `Postgres ${LOGIN_REFUSED}` } })],
+  [/timeline.* -> the log of relay/, service({ service: 'relay', checks: { op_store: TIMELINE_BLOCKED } })],
   [/^warning clocks: ingest is 3 s ahead/, service({ skew_ms: 3000 })],
   [/^error clocks: ingest is 60 s behind .*NTP/, service({ skew_ms: -60_000 })],
   [/^warning queues: .* 90 % full .*INGEST_QUEUE_BYTES/, { queues: [{ ...queue, bytes: 90 }] }],
