@@ -120,10 +120,11 @@ resource "aws_dynamodb_table" "leases" {
 }
 
 resource "aws_dynamodb_table" "views" {
-  name         = "${var.prefix}_views"
-  billing_mode = "PAY_PER_REQUEST"
-  hash_key     = "stream_id"
-  range_key    = "sk"
+  name                        = "${var.prefix}_views"
+  billing_mode                = "PAY_PER_REQUEST"
+  hash_key                    = "stream_id"
+  range_key                   = "sk"
+  deletion_protection_enabled = true
 
   attribute {
     name = "stream_id"
@@ -133,6 +134,10 @@ resource "aws_dynamodb_table" "views" {
   attribute {
     name = "sk"
     type = "S"
+  }
+
+  point_in_time_recovery {
+    enabled = true
   }
 }
 
@@ -180,9 +185,17 @@ data "aws_iam_policy_document" "relay_operator" {
 
   statement {
     actions = [
+      "dynamodb:Scan",
       "dynamodb:DeleteItem",
     ]
     resources = [aws_dynamodb_table.registry.arn]
+  }
+
+  statement {
+    actions = [
+      "dynamodb:Scan",
+    ]
+    resources = [aws_dynamodb_table.dedupe.arn]
   }
 }
 

@@ -4,9 +4,10 @@ import style from '../../.oxfmtrc.json' with { type: 'json' };
 import { createAllTables } from '../../apps/cli/src/wiring.ts';
 
 /**
- * What a lost log costs cannot be made again: both tables of the relay can be restored, and are not deleted by mistake.
+ * These tables can be restored, and are not deleted by mistake. Once retention has deleted ops, the views have the only
+ * copy of their documents and totals.
  */
-const KEPT = ['ops', 'registry'];
+const KEPT = ['ops', 'registry', 'views'];
 
 /** The actions of each service on each table. DynamoDB authorises those inside a transaction one by one. */
 const RIGHTS = {
@@ -23,9 +24,8 @@ const RIGHTS = {
     ],
     registry: ['DescribeTable', 'Query', 'GetItem', 'BatchGetItem', 'PutItem', 'DescribeContinuousBackups'],
   },
-  // In addition, for a relay with retention or an archive, or one that operators ask for the list of streams or to
-  // erase one.
-  'relay-operator': { ops: ['Scan', 'DeleteItem'], registry: ['DeleteItem'] },
+  // For lists of streams, erasures and retention. Only `tidemark log move` scans the registry and the ids.
+  'relay-operator': { ops: ['Scan', 'DeleteItem'], registry: ['Scan', 'DeleteItem'], dedupe: ['Scan'] },
   ingest: { dedupe: ['DescribeTable', 'DescribeTimeToLive', 'PutItem', 'DeleteItem', 'BatchWriteItem'] },
   'fold-worker': {
     ops: ['DescribeTable', 'Query', 'GetItem', 'Scan'],
