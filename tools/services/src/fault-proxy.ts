@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import { Agent, type IncomingMessage, type ServerResponse, createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type Call, readCall } from './dynamodb-call.ts';
+import { deny } from './fault-rules.ts';
+import { deniedAction, rightFor } from './policies.ts';
 import { WriteUnits } from './write-units.ts';
 
 /** What a caller gets: an answer, or a connection that ends without one. */
@@ -35,21 +37,31 @@ export interface FaultProxy {
   clear(): void;
   /** Counts from now on; returns what was counted before. */
   traffic(): Traffic;
+  /** Takes what the policies have denied since the last call, such as `role-Relay: ops Scan`. */
+  denied(): string[];
+  /** Rejects if the test has not taken a denial, because background work and fallbacks can hide one. */
   close(): Promise<void>;
 }
+
+const endpoints = new Set<string>();
+
+export const isFaultProxy = (endpoint: string): boolean => endpoints.has(endpoint);
 
 /**
  * Stands before the DynamoDB stand-in, on the loopback interface, and does what the stand-in never does: refuse,
  * conflict, throttle, wait, and lose answers. The rules are in fault-rules.ts; without any it only counts.
+ * A caller with a `roleKey` gets only what its policies allow.
  */
 export async function startFaultProxy(target: string): Promise<FaultProxy> {
   const agent = new Agent({ keepAlive: true, maxSockets: 256 });
   const writes = new WriteUnits(keyNamesAt(target, agent));
   const rules: Rule[] = [];
+  const denials: string[] = [];
+  const denied = (): string[] => [...new Set(denials.splice(0))];
   let requests: Record<string, number> = {};
   let writeUnits: Record<string, number> = {};
 
-  const server = createServer((incoming, response) => {
+  const server = createServer({ keepAliveTimeout: 0 }, (incoming, response) => {
     void handle(incoming, response).catch(() => response.destroy());
   });
 
@@ -68,13 +80,16 @@ export async function startFaultProxy(target: string): Promise<FaultProxy> {
       return answer;
     };
     const all = rules.reduceRight<Forward>((next, rule) => (one) => rule(one, next), last);
-    reply(response, await all(costed));
+    reply(response, await authorising(incoming, denials)(costed, all));
   }
 
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  endpoints.add(endpoint);
   return {
-    endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    endpoint,
+    denied,
     add: (rule) => {
       rules.unshift(rule);
       return () => {
@@ -93,7 +108,18 @@ export async function startFaultProxy(target: string): Promise<FaultProxy> {
       server.close();
       await once(server, 'close');
       agent.destroy();
+      if (denials.length > 0) throw new Error(`the policies of docker/aws denied ${denied().join(', ')}`);
     },
+  };
+}
+
+function authorising({ headers }: IncomingMessage, denials: string[]): Rule {
+  const accessKey = /Credential=([^/]+)/.exec(headers.authorization ?? '')?.[1] ?? '';
+  return (call, forward) => {
+    const action = deniedAction(accessKey, call);
+    if (action === undefined) return forward(call);
+    denials.push(`${accessKey}: ${rightFor(action)}`);
+    return deny(action.name, action.table)(call, forward);
   };
 }
 

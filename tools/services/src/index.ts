@@ -13,6 +13,7 @@ export { type KubernetesApi } from './kubernetes.ts';
 export { NatsCluster, type NatsMember, takesThreeCopies } from './nats-cluster.ts';
 export { natsForClusters } from './nats.ts';
 export { OwnFolder } from './own-folder.ts';
+export { rightFor, rightsIn, roleKey } from './policies.ts';
 export { dumpAndRestore } from './postgres.ts';
 export { killTree } from './process-tree.ts';
 export { isThere, onPath, run } from './programs.ts';

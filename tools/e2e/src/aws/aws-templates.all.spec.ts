@@ -3,19 +3,16 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { type FaultProxy, type Rule, deny, startFaultProxy } from '@tidemark/tools-services';
+import { type FaultProxy, rightFor, rightsIn, startFaultProxy } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { createStack, rightsIn } from './aws-templates.ts';
+import { createStack } from './aws-templates.ts';
 import type { ServiceName } from '../testing/launcher.ts';
 import { jsonOf, pushOf } from '../testing/monitored-services.ts';
+import { POLICIES } from '../testing/roles.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const dynamodbTest = serverTests('dynamodb');
-const POLICIES: Readonly<Record<ServiceName, readonly string[]>> = {
-  relay: ['Relay', 'RelayOperator'],
-  ingest: ['Ingest'],
-  'fold-worker': ['FoldWorker'],
-};
+const ONLY_IN_A_MOVE = ['registry Scan', 'dedupe Scan'];
 
 const opened: { close(): Promise<unknown> }[] = [];
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-aws-'));
@@ -25,20 +22,14 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** A DynamoDB that grants what the policies of a service grant, and notes what it asked for. */
-async function granted(name: ServiceName, endpoint: string): Promise<{ proxy: FaultProxy; asked: Set<string> }> {
-  const rights = rightsIn(...POLICIES[name]);
+/** A DynamoDB that notes what a service asked for. */
+async function watched(endpoint: string): Promise<{ proxy: FaultProxy; asked: Set<string> }> {
   const asked = new Set<string>();
   const proxy = await startFaultProxy(endpoint);
-  const rule: Rule = async (call, forward) => {
-    for (const action of call.actions) {
-      const right = `${action.table.split('_')[1] ?? 'stream'} ${action.name}`;
-      asked.add(right);
-      if (!rights.has(right)) return deny(action.name, action.table)(call, forward);
-    }
+  proxy.add((call, forward) => {
+    for (const action of call.actions) asked.add(rightFor(action));
     return forward(call);
-  };
-  proxy.add(rule);
+  });
   opened.push(proxy);
   return { proxy, asked };
 }
@@ -56,7 +47,7 @@ dynamodbTest(
     client.destroy();
     const asked = new Map<ServiceName, Set<string>>();
     const start = async (name: ServiceName, env: Record<string, string>): Promise<string> => {
-      const access = await granted(name, endpoint);
+      const access = await watched(endpoint);
       asked.set(name, access.asked);
       const service = new ServiceProcess(name, {
         TIDEMARK_DATA: folder,
@@ -87,11 +78,10 @@ dynamodbTest(
       FOLD_VIEWS_TABLE: `${prefix}_views`,
     });
     await useEverything(relay, ingest, fold);
-    for (const [name, policies] of Object.entries(POLICIES))
-      expect([name, [...(asked.get(name as ServiceName) ?? [])].sort()]).toEqual([
-        name,
-        [...rightsIn(...policies)].sort(),
-      ]);
+    for (const [name, rights] of asked) {
+      const granted = [...rightsIn(...POLICIES[name]!)].filter((right) => !ONLY_IN_A_MOVE.includes(right));
+      expect([name, [...rights].sort()]).toEqual([name, granted.sort()]);
+    }
   },
   120_000,
 );

@@ -2,9 +2,9 @@ import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { DescribeTableCommand, DescribeTimeToLiveCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { type Rule, findTerraform, run, startFaultProxy } from '@tidemark/tools-services';
+import { type Rule, findTerraform, rightsIn, run, startFaultProxy } from '@tidemark/tools-services';
 import { serverTests, skipped } from '@tidemark/tools-services/testing';
-import { createStack, rightsIn, templateFolder } from './aws-templates.ts';
+import { createStack, templateFolder } from './aws-templates.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 const TITLE = 'Terraform creates the same tables and policies as CloudFormation';
@@ -120,7 +120,7 @@ dynamodbTest(
           name,
           await describe(client, `stack_${name}`),
         ]);
-      expect([...recoverable].sort()).toEqual(['tidemark_ops', 'tidemark_registry']);
+      expect([...recoverable].sort()).toEqual(['tidemark_ops', 'tidemark_registry', 'tidemark_views']);
       const policies = plan.planned_values.root_module.resources.filter(({ type }) => type === 'aws_iam_policy');
       expect(
         Object.fromEntries(policies.map(({ name, values }) => [name, rightsOf(JSON.parse(values.policy))])),

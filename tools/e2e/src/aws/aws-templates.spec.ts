@@ -3,7 +3,9 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { rightsIn, templateFolder } from './aws-templates.ts';
+import { rightsIn } from '@tidemark/tools-services';
+import { templateFolder } from './aws-templates.ts';
+import { POLICIES } from '../testing/roles.ts';
 import { root } from '../testing/root.ts';
 
 test('docker/aws has the tables that npm run tables creates', async () => {
@@ -17,10 +19,31 @@ test('docker/aws has the tables that npm run tables creates', async () => {
   expect(textsIn(templateFolder)).toEqual(made);
 });
 
+test.each(['Ops', 'Registry', 'Views'])('both templates protect the %s table and can restore it', (name) => {
+  const textOf = (file: string): string => readFileSync(path.join(templateFolder, file), 'utf8');
+  expect(JSON.parse(textOf('cloudformation.json')).Resources[`${name}Table`]).toMatchObject({
+    DeletionPolicy: 'Retain',
+    UpdateReplacePolicy: 'Retain',
+    Properties: {
+      DeletionProtectionEnabled: true,
+      PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: true },
+    },
+  });
+  const blocks = textOf('tidemark.tf').split('\n}\n');
+  const table = blocks.find((block) => block.includes(`"aws_dynamodb_table" "${name.toLowerCase()}"`));
+  expect(table).toMatch(/deletion_protection_enabled += true.*point_in_time_recovery \{\s+enabled = true/s);
+});
+
+test('the manual gives each service and command the policies under which it is tested', () => {
+  const page = readFileSync(path.join(root, 'docs/operating/dynamodb.md'), 'utf8');
+  const listed = [...page.matchAll(/^\| (.+) \| (`\w+Policy`.*) \|$/gm)].flatMap(([, programs = '', policies = '']) =>
+    programs.split(', ').map((program) => [program.replaceAll('`', ''), policies.match(/\w+(?=Policy)/g)]),
+  );
+  expect(Object.fromEntries(listed)).toEqual(POLICIES);
+});
+
 /** Only `npm run tables` and tests make tables. */
 const MAKING = ['CreateTable', 'UpdateTable', 'UpdateTimeToLive'];
-/** No service scans the ids. docs/operating/moving.md names the right that `tidemark log move` needs for it. */
-const ONLY_IN_A_MOVE = 'dedupe/dynamodb/transfer.ts';
 const TRANSACTED = {
   Put: 'PutItem',
   Update: 'UpdateItem',
@@ -33,8 +56,7 @@ const TRANSACTED = {
 function actionsIn(adapter: string): Set<string> {
   const folder = path.join(root, 'libs', adapter);
   const files = readdirSync(folder).filter((name) => name.endsWith('.ts') && !name.endsWith('.spec.ts'));
-  const ofServices = files.filter((name) => `${adapter}/${name}` !== ONLY_IN_A_MOVE);
-  const code = ofServices.map((name) => readFileSync(path.join(folder, name), 'utf8')).join('');
+  const code = files.map((name) => readFileSync(path.join(folder, name), 'utf8')).join('');
   const commands = [...code.matchAll(/\bnew (\w+)Command\(/g)].map(([, name = '']) => name);
   const parts = Object.entries(TRANSACTED).filter(([part]) => new RegExp(`\\b${part}: `).test(code));
   const named = commands.filter((name) => !name.startsWith('Transact') && !MAKING.includes(name));
@@ -44,7 +66,7 @@ function actionsIn(adapter: string): Set<string> {
 
 test.each([
   ['op-store/dynamodb', ['Relay', 'RelayOperator'], /./],
-  ['dedupe/dynamodb', ['Ingest'], /./],
+  ['dedupe/dynamodb', ['Ingest', 'RelayOperator'], /^dedupe /],
   ['feed/dynamodb-streams', ['FoldWorker'], /^(ops|stream|leases) /],
   ['views/dynamodb', ['FoldWorker'], /^views /],
 ])('the policies have the actions that libs/%s can ask for, and no others', (adapter, policies, places) => {

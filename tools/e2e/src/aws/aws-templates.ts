@@ -1,4 +1,4 @@
-/** What docker/aws/cloudformation.json makes of a prefix: tables, and what each service may do with them. */
+/** The tables of docker/aws/cloudformation.json. */
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import {
@@ -11,14 +11,6 @@ import {
 import { root } from '../testing/root.ts';
 
 type Sub = { readonly 'Fn::Sub': string };
-interface Statement {
-  readonly Action: readonly string[];
-  readonly Resource: Sub;
-}
-/** It counts only if its parameter is set. */
-interface OptionalStatement {
-  readonly 'Fn::If': readonly [condition: string, Statement, otherwise: unknown];
-}
 interface Template {
   readonly Resources: Readonly<
     Record<
@@ -30,12 +22,7 @@ interface Template {
             readonly TimeToLiveSpecification?: TimeToLiveSpecification;
           };
         }
-      | {
-          readonly Type: 'AWS::IAM::ManagedPolicy';
-          readonly Properties: {
-            readonly PolicyDocument: { readonly Statement: readonly (Statement | OptionalStatement)[] };
-          };
-        }
+      | { readonly Type: 'AWS::IAM::ManagedPolicy' }
     >
   >;
 }
@@ -56,20 +43,11 @@ export async function createStack(client: DynamoDBClient, prefix: string): Promi
   }
 }
 
-/**
- * The actions of some policies, such as `ops Query`; also `stream GetRecords`, `archive GetObject` and `kms:Decrypt`.
- */
-export function rightsIn(...policies: readonly string[]): ReadonlySet<string> {
-  return new Set(
-    policies.flatMap((name) => {
-      const policy = template.Resources[`${name}Policy`];
-      if (policy?.Type !== 'AWS::IAM::ManagedPolicy') throw new Error(`the template has no ${name}Policy`);
-      return policy.Properties.PolicyDocument.Statement.flatMap((statement) => {
-        const { Action, Resource } = 'Fn::If' in statement ? statement['Fn::If'][1] : statement;
-        const [, table = '', part] = /^\$\{(\w+)Table\.Arn\}(\/stream\/\*)?$/.exec(Resource['Fn::Sub']) ?? [];
-        const place = part === undefined ? table.toLowerCase() : 'stream';
-        return Action.map((action) => action.replace('dynamodb:', `${place} `).replace('s3:', 'archive '));
-      });
-    }),
-  );
-}
+/** The settings that name the tables of a stack, but for FOLD_OPS_TABLE. */
+export const tableSettings = (prefix: string): Record<string, string> => ({
+  RELAY_DYNAMODB_TABLE: `${prefix}_ops`,
+  RELAY_DYNAMODB_REGISTRY_TABLE: `${prefix}_registry`,
+  INGEST_DEDUPE_TABLE: `${prefix}_dedupe`,
+  FOLD_VIEWS_TABLE: `${prefix}_views`,
+  FOLD_LEASES_TABLE: `${prefix}_leases`,
+});

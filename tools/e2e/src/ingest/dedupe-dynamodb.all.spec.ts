@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { startServices } from '@tidemark/tools-services';
 import { skipped } from '@tidemark/tools-services/testing';
+import { underPolicies } from '../testing/relay-dynamodb.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 import { root } from '../testing/root.ts';
 
@@ -57,6 +58,7 @@ test('DDP-2, ING-2: two ingest services that share a table accept an event once,
   const script = path.join(root, 'tools/launcher/script.mjs');
   const made = spawnSync(process.execPath, [script, 'tables'], { env: { ...process.env, ...env }, encoding: 'utf8' });
   expect([made.status, made.stdout]).toEqual([0, expect.stringContaining('e2e_dedupe\n')]);
+  env.DYNAMODB_ENDPOINT = await underPolicies(env.DYNAMODB_ENDPOINT);
   const [one, other] = [await start(env), await start(env)];
   const ids = Array.from({ length: EVENTS }, (_, n) => n);
   expect(await send(one, ids.slice(0, EVENTS / 2))).toMatchObject({ succeeded: EVENTS / 2 });

@@ -11,6 +11,7 @@ import { newFolder, postgresPlace, sqlitePlace } from '../testing/lifetime-place
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { start } from '../upgrade/start-build.ts';
+import { underPolicies } from '../testing/relay-dynamodb.ts';
 
 type Store = 'sqlite' | 'postgres' | 'dynamodb';
 
@@ -27,13 +28,7 @@ async function placeOf(store: Store, postgres: string, dynamodb: string): Promis
   }
   const place = await dynamodbPlace(dynamodb);
   const tables = { RELAY_DYNAMODB_TABLE: place.opsTable, RELAY_DYNAMODB_REGISTRY_TABLE: place.registryTable };
-  const aws = {
-    AWS_REGION: 'us-east-1',
-    AWS_ACCESS_KEY_ID: 'e2e',
-    AWS_SECRET_ACCESS_KEY: 'e2e',
-    AWS_PROFILE: undefined,
-  };
-  return [place, { ...env, ...tables, ...aws, DYNAMODB_ENDPOINT: dynamodb }];
+  return [place, { ...env, ...tables, DYNAMODB_ENDPOINT: await underPolicies(dynamodb) }];
 }
 
 function moveTest(title: string, from: Store, to: Store, run: (rig: MoveRig, env: NodeJS.ProcessEnv) => Promise<void>) {

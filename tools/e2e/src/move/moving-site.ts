@@ -11,12 +11,15 @@ import { anOp, someOps } from '@tidemark/op-store/testing';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
 import { encodePush } from '@tidemark/wire';
 import pg from 'pg';
+import { tableSettings } from '../aws/aws-templates.ts';
 import { Follower } from '../fold/follower.ts';
 import { overridingEnvFile } from '../testing/env-file.ts';
 import type { ServiceName } from '../testing/launcher.ts';
 import { ask, eagerRetention, pullAll, start } from '../testing/lifetime-drill.ts';
 import { newDatabase, newFolder } from '../testing/lifetime-places.ts';
 import { operatorCommand, type Said } from '../testing/operator-command.ts';
+import { underPolicies } from '../testing/relay-dynamodb.ts';
+import { withRole } from '../testing/roles.ts';
 import { root } from '../testing/root.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
 
@@ -33,13 +36,6 @@ const TABLES = {
   stock: { entity: 'ware', retention: '1h' },
   secrets: {},
 };
-const DYNAMODB_TABLES = [
-  'RELAY_DYNAMODB_TABLE',
-  'RELAY_DYNAMODB_REGISTRY_TABLE',
-  'INGEST_DEDUPE_TABLE',
-  'FOLD_VIEWS_TABLE',
-  'FOLD_LEASES_TABLE',
-];
 const STOCK = { event_id: 'delivery-1', ware: 'flour' };
 
 /** An installation that begins on SQLite, with senders, a reader and a subscriber that outlive each move. */
@@ -67,15 +63,12 @@ export class MovingSite {
       writeFileSync(path.join(tables, `0/tables/${name}.json`), JSON.stringify(rules));
     const site = new MovingSite({
       ...eagerRetention(),
-      ...Object.fromEntries(DYNAMODB_TABLES.map((name) => [name, `move_${randomUUID()}`])),
+      ...tableSettings(randomUUID()),
       TIDEMARK_TABLES_DIR: tables,
       FOLD_REDUCERS: path.join(root, 'docs/examples/tasks.json'),
       INGEST_DEDUPE_TIMEOUT_MS: '20000',
       DATABASE_URL: await newDatabase(postgres),
-      DYNAMODB_ENDPOINT: dynamodb,
-      AWS_ACCESS_KEY_ID: 'e2e',
-      AWS_SECRET_ACCESS_KEY: 'e2e',
-      AWS_PROFILE: undefined,
+      DYNAMODB_ENDPOINT: await underPolicies(dynamodb),
     });
     await Promise.all([site.succeeds('tables'), site.#fill()]);
     return site;
@@ -199,7 +192,7 @@ export class MovingSite {
     await Promise.all([locker.connect(), watcher.connect()]);
     await locker.query('BEGIN; LOCK dedupe_ids');
     const args = [path.join(root, 'tools/launcher/tidemark.mjs'), 'log', 'move', to, '--finish'];
-    const env = overridingEnvFile({ ...process.env, ...this.env }, root);
+    const env = overridingEnvFile({ ...process.env, ...withRole(this.env, 'tidemark', 'log', 'move') }, root);
     const command = spawn(process.execPath, args, { env, stdio: ['ignore', 'ignore', 'inherit'] });
     const ended = once(command, 'exit');
     const waits = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE '%unnest%'`;

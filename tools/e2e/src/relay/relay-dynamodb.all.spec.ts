@@ -19,7 +19,7 @@ import {
   startFaultProxy,
 } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
-import { burnSeq, dynamodbEnv } from '../testing/relay-dynamodb.ts';
+import { burnSeq, dynamodbEnv, underPolicies } from '../testing/relay-dynamodb.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { wakeups } from '../testing/relay-tails.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
@@ -315,9 +315,11 @@ async function refusal(settings: Record<string, string>): Promise<string> {
 relayTest(
   'OPS-2: a relay without its tables, or without a right on them, does not start and says why',
   async ({ proxy }) => {
-    expect(await refusal({ ...env, RELAY_DYNAMODB_TABLE: 'none', RELAY_DYNAMODB_REGISTRY_TABLE: 'neither' })).toBe(
-      'relay: cannot start: RELAY_DYNAMODB_TABLE: there is no table "none"; ' +
-        'RELAY_DYNAMODB_REGISTRY_TABLE: there is no table "neither"\n',
+    expect(
+      await refusal({ ...env, RELAY_DYNAMODB_TABLE: 'no_ops', RELAY_DYNAMODB_REGISTRY_TABLE: 'no_registry' }),
+    ).toBe(
+      'relay: cannot start: RELAY_DYNAMODB_TABLE: there is no table "no_ops"; ' +
+        'RELAY_DYNAMODB_REGISTRY_TABLE: there is no table "no_registry"\n',
     );
     proxy.add(deny('ConditionCheckItem'));
     const { RELAY_DYNAMODB_TABLE: table } = env;
@@ -341,7 +343,7 @@ dynamodbTest(
     const started = await RelayProcess.start({
       TIDEMARK_DATA: folder,
       RELAY_STORE: 'dynamodb',
-      DYNAMODB_ENDPOINT: endpoint,
+      DYNAMODB_ENDPOINT: await underPolicies(endpoint),
       ...names,
     });
     await started.stop();

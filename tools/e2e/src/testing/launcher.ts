@@ -4,6 +4,7 @@ import { createServer } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { overridingEnvFile } from './env-file.ts';
+import { withRole } from './roles.ts';
 import { root } from './root.ts';
 
 const OURS = /^(TIDEMARK|RELAY|INGEST|FOLD)_/;
@@ -85,7 +86,8 @@ export class Launcher {
   #waiting: (() => void)[] = [];
 
   constructor(site: Site, args: readonly string[] = [], { command, cwd = root, stdin }: Program = NPM_START) {
-    const env = cwd === root ? overridingEnvFile(site.env, root) : site.env;
+    const settings = withRole(site.env, 'tidemark', ...command.slice(2), ...args);
+    const env = cwd === root ? overridingEnvFile(settings, root) : settings;
     this.#child = spawn(command[0], [...command.slice(1), ...args], { cwd, env });
     this.#child.stdin?.on('error', () => {}).end(stdin);
     this.#child.stdout?.on('data', (chunk) => this.#heard((this.#stdout += chunk)));

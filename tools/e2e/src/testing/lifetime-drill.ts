@@ -84,9 +84,6 @@ export async function onDynamodb(endpoint: string): Promise<Installation> {
   const env: NodeJS.ProcessEnv = {
     ...eagerRetention(),
     ...(await dynamodbFoldEnv(endpoint)),
-    AWS_ACCESS_KEY_ID: 'e2e',
-    AWS_SECRET_ACCESS_KEY: 'e2e',
-    AWS_PROFILE: undefined,
   };
   return {
     env,

@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import path from 'node:path';
 import { overridingEnvFile } from './env-file.ts';
+import { withRole } from './roles.ts';
 import { root } from './root.ts';
 
 export interface Said {
@@ -23,7 +24,7 @@ export const operatorCommand =
       execFile(
         process.execPath,
         [...entryOf(name, from), ...args],
-        { env: overridingEnvFile(env, root) },
+        { env: overridingEnvFile(withRole(env, name, ...args), root) },
         (error, stdout, stderr) => resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr }),
       ),
     );

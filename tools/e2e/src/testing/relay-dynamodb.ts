@@ -2,6 +2,18 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DynamoDBClient, UpdateItemCommand } from '@aws-sdk/client-dynamodb';
 import { createTables } from '@tidemark/op-store/dynamodb/tables';
+import { type FaultProxy, isFaultProxy, startFaultProxy } from '@tidemark/tools-services';
+
+const proxies = new Map<string, Promise<FaultProxy>>();
+afterAll(() => Promise.all([...proxies.values()].map(async (proxy) => (await proxy).close())));
+
+/** The endpoint for services and commands. If their policies deny them anything there, the spec file fails. */
+export async function underPolicies(endpoint: string): Promise<string> {
+  if (isFaultProxy(endpoint)) return endpoint;
+  const proxy = proxies.get(endpoint) ?? startFaultProxy(endpoint);
+  proxies.set(endpoint, proxy);
+  return (await proxy).endpoint;
+}
 
 const open = (endpoint: string) =>
   new DynamoDBClient({ endpoint, region: 'us-east-1', credentials: { accessKeyId: 'e2e', secretAccessKey: 'e2e' } });
@@ -15,7 +27,7 @@ export async function dynamodbEnv(endpoint: string, through = endpoint): Promise
   client.destroy();
   return {
     RELAY_STORE: 'dynamodb',
-    DYNAMODB_ENDPOINT: through,
+    DYNAMODB_ENDPOINT: await underPolicies(through),
     RELAY_DYNAMODB_TABLE: names.opsTable,
     RELAY_DYNAMODB_REGISTRY_TABLE: names.registryTable,
   };

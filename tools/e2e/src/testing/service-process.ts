@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import type { ServiceName } from './launcher.ts';
+import { withRole } from './roles.ts';
 import { root } from './root.ts';
 
 const IMAGE_FLAGS = JSON.parse(readFileSync(path.join(root, 'tools/launcher/node-flags.json'), 'utf8')) as string[];
@@ -37,7 +38,7 @@ export class ServiceProcess {
   constructor(name: ServiceName | 'console', env: NodeJS.ProcessEnv, args: readonly string[] = [], from = root) {
     const inherited = Object.entries(process.env).filter(([key]) => !OURS.test(key));
     this.#child = spawn(process.execPath, [...NODE_FLAGS, path.join(from, 'dist/apps', name, 'main.js'), ...args], {
-      env: { ...Object.fromEntries(inherited), TIDEMARK_DATA: NO_DATA, ...env },
+      env: { ...Object.fromEntries(inherited), TIDEMARK_DATA: NO_DATA, ...withRole(env, name) },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     this.#child.stdout?.on('data', (chunk) => this.#hear((this.#stdout += chunk)));
