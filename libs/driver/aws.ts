@@ -86,3 +86,8 @@ export function boundedCredentials(newSource: () => CredentialsSource, sleeper: 
     throw new NoCredentialsInTime(`the source of AWS credentials did not answer within ${CREDENTIALS_MS_MAX / 1000} s`);
   };
 }
+
+/** The IAM action that an error message of AWS names, without the account, role and resource around it. */
+export function deniedAction(message: string): string | undefined {
+  return /\b(?:dynamodb|kms|s3):[A-Z]\w+/.exec(message)?.[0];
+}

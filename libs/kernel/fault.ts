@@ -46,6 +46,8 @@ export interface FaultDetail {
   readonly retryAfterMs?: number;
   /** What `/readyz` says instead of the general text of the code. It names no address, file or user. */
   readonly summary?: string;
+  /** The permission that a store has denied, such as `dynamodb:Scan`. Clients see it. Default: that of the cause. */
+  readonly permission?: string | undefined;
   readonly cause?: unknown;
 }
 
@@ -55,6 +57,7 @@ export class Fault extends Error {
   readonly outcome: Outcome;
   readonly retryAfterMs: number | undefined;
   readonly summary: string | undefined;
+  readonly permission: string | undefined;
 
   constructor(code: FaultCode, message: string, detail: FaultDetail = {}) {
     super(message, detail.cause === undefined ? undefined : { cause: detail.cause });
@@ -62,6 +65,7 @@ export class Fault extends Error {
     this.outcome = detail.outcome ?? (code === 'unknown_outcome' || code === 'internal' ? 'unknown' : 'not-done');
     this.retryAfterMs = detail.retryAfterMs;
     this.summary = detail.summary;
+    this.permission = detail.permission ?? (detail.cause instanceof Fault ? detail.cause.permission : undefined);
   }
 }
 

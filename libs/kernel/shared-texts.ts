@@ -14,3 +14,6 @@ export const ENDED_IN_WAIT = 'the right to read this stream has ended';
 // `tidemark start` reads these from services of its own build.
 export const ADDRESS_IN_USE = 'is already in use by another process';
 export const STORE_UNREACHABLE = 'a store cannot be reached: the service is not ready, and tries again';
+
+/** Followed by the permission that a store has denied. */
+export const SERVICE_DENIED = 'the service is denied';

@@ -176,6 +176,12 @@ export interface OpStore {
   erase(stream: string): Promise<bigint>;
 
   /**
+   * Throws `misconfigured` if the store does not permit deletes, and changes nothing. Call it before an erasure, which
+   * raises the floor first. Missing where an erasure is one transaction.
+   */
+  assertErasable?(): Promise<void>;
+
+  /**
    * Overwrites what this store's files still have of removed ops (ERA-4). One attempt; resolves to null, or to why it
    * has to be tried again. Missing where a server has the files.
    */

@@ -7,7 +7,7 @@ import {
   S3Client,
   type S3ServiceException,
 } from '@aws-sdk/client-s3';
-import { agentSettings, type AwsCredentials, newSdkClient } from '@tidemark/driver/aws';
+import { agentSettings, type AwsCredentials, deniedAction, newSdkClient } from '@tidemark/driver/aws';
 import { Fault, type Random, type Sleeper } from '@tidemark/kernel';
 import { type Archive, ColdFile } from '../port.ts';
 
@@ -140,7 +140,8 @@ class S3Archive implements Archive {
       done.abort();
     }
     const what = refusal === undefined ? 'does not respond' : problemOf(refusal, action);
-    throw new Fault('unavailable', `${this.where} ${what}`, { cause: refusal });
+    const permission = refusal?.name === 'AccessDenied' ? (deniedAction(refusal.message) ?? `s3:${action}`) : undefined;
+    throw new Fault('unavailable', `${this.where} ${what}`, { cause: refusal, permission });
   }
 
   /**

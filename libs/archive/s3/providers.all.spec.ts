@@ -73,6 +73,13 @@ test.each<[Refusal, RegExp]>([
 });
 
 test.each([
+  ['Access Denied', 's3:PutObject'],
+  ['may not perform: kms:GenerateDataKey on key/1', 'kms:GenerateDataKey'],
+])('the denial "%s" names %s to clients', async (message, permission) => {
+  await expect((await refusing(403, 'AccessDenied', message)).put('a', FILE)).rejects.toMatchObject({ permission });
+});
+
+test.each([
   [301, 'PermanentRedirect'],
   [400, 'AuthorizationHeaderMalformed'],
 ])('a bucket that names its region in a %i is asked there from then on', async (status, code) => {

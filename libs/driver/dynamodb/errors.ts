@@ -1,5 +1,6 @@
 import type { CancellationReason } from '@aws-sdk/client-dynamodb';
 import { asFault, Fault, type FaultCode } from '@tidemark/kernel';
+import { deniedAction } from '../aws.ts';
 
 const RETRY_AFTER_MS = 1000;
 
@@ -26,6 +27,7 @@ export function faultOf(thrown: unknown, called: string): Fault {
   return new Fault(code, `${called} ${what} (${original})`, {
     cause: thrown,
     outcome: 'not-done',
+    permission: meaning === DENIED ? (deniedAction(original) ?? 'access to DynamoDB') : undefined,
     ...(code === 'unavailable' ? { retryAfterMs: RETRY_AFTER_MS } : {}),
   });
 }
@@ -34,8 +36,8 @@ export function faultOf(thrown: unknown, called: string): Fault {
 export function mapWriteError(thrown: unknown, table: string): Fault {
   const fault = mapError(thrown, table);
   if (thrown instanceof Fault || isCertain(thrown)) return fault;
-  const { code, message, retryAfterMs } = fault;
-  const detail = { cause: thrown, ...(retryAfterMs === undefined ? {} : { retryAfterMs }) };
+  const { code, message, retryAfterMs, permission } = fault;
+  const detail = { cause: thrown, permission, ...(retryAfterMs === undefined ? {} : { retryAfterMs }) };
   return new Fault(code, `${message}; the write may be stored`, { ...detail, outcome: 'unknown' });
 }
 

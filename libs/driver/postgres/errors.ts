@@ -33,6 +33,7 @@ export class WriteFailed extends Error {
 type Meaning = readonly [code: FaultCode, what: string];
 
 const READ_ONLY = '25006';
+const DENIED: Meaning = ['misconfigured', 'denied a permission'];
 
 /** The meaning of each SQLSTATE, or of its class (the first two characters). */
 const STATES: Readonly<Record<string, Meaning>> = {
@@ -52,7 +53,7 @@ const STATES: Readonly<Record<string, Meaning>> = {
   '3F': ['misconfigured', 'has no schema for the tables'],
   '40': ['unavailable', 'aborted a transaction that conflicted with another'],
   '40003': ['unknown_outcome', 'does not know whether a write was committed'],
-  '42501': ['misconfigured', 'denied a permission'],
+  '42501': DENIED,
   '42P01': ['misconfigured', 'lacks a table'],
   '42703': ['misconfigured', 'lacks a column'],
   '42883': ['misconfigured', 'lacks a function'],
@@ -113,7 +114,8 @@ export function mapError(thrown: unknown, where: string, use: PostgresUse): Faul
   if (meaning === null) return asFault(thrown);
   const [code, what] = meaning;
   const message = use.publicFaults.includes(code) ? `Postgres ${what}` : `${where} ${what} (${textOf(thrown)})`;
-  return new Fault(code, message, { cause: thrown });
+  const permission = meaning === DENIED ? 'a privilege in Postgres' : undefined;
+  return new Fault(code, message, { cause: thrown, permission });
 }
 
 function mapWrite({ cause, stage }: WriteFailed, where: string, use: PostgresUse): Fault {

@@ -9,6 +9,7 @@ import type { Claim } from './ownership.ts';
  */
 export async function erase(parts: LifetimeParts, claim: Claim, stream: string): Promise<bigint> {
   const { database, lifetime, archive } = parts;
+  await database.assertErasable?.();
   const log = await lifetime.log();
   if (log === null) return database.erase(stream);
   if (archive !== null) await claim(archive);

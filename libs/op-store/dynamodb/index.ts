@@ -17,7 +17,14 @@ import { OpsTable } from './ops-table.ts';
 import { burnedThrough, read, readAhead } from './read.ts';
 import { dynamodbPrefixRegistry, dynamodbPresenceBoard } from './replicas.ts';
 import { describe, ends, erase, head, list } from './streams.ts';
-import { probeRegistry, probeTables, probeToRead, type TableNames, warnWithoutRecovery } from './tables.ts';
+import {
+  probeDeletes,
+  probeRegistry,
+  probeTables,
+  probeToRead,
+  type TableNames,
+  warnWithoutRecovery,
+} from './tables.ts';
 import { DynamoTransfer, readMark } from './transfer.ts';
 
 export type { DynamoClient, DynamoCommand, SendOptions } from '@tidemark/driver/dynamodb';
@@ -72,7 +79,7 @@ export async function connectDynamodb(options: DynamodbOptions): Promise<Dynamod
     await warnWithoutRecovery(parts);
     const { opStore, lifetime } = dynamoLog({ ...parts, table: opsTable }, registryTable);
     return {
-      opStore,
+      opStore: { ...opStore, assertErasable: () => probeDeletes(parts) },
       lifetime,
       ...dynamoMoves({ ...parts, table: opsTable }, registryTable, lifetime),
       presenceBoard: dynamodbPresenceBoard({ ...parts, table: registryTable }),

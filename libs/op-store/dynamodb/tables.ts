@@ -8,6 +8,7 @@ import {
   TransactWriteItemsCommand,
   UpdateTimeToLiveCommand,
 } from '@aws-sdk/client-dynamodb';
+import { deniedAction } from '@tidemark/driver/aws';
 import {
   createTable,
   type DynamoClient,
@@ -19,7 +20,7 @@ import {
   type TableKey,
   tableDefinition,
 } from '@tidemark/driver/dynamodb';
-import type { Sleeper } from '@tidemark/kernel';
+import { Fault, type Sleeper } from '@tidemark/kernel';
 
 /** The two tables of a relay; any number of relays share them (RLY-18). */
 export interface TableNames {
@@ -63,7 +64,7 @@ export async function probeTables(parts: ProbeParts & TableNames & { readonly cu
   const ops = await probeTable(parts, {
     setting: 'RELAY_DYNAMODB_TABLE',
     definition: tableDefinition(parts.opsTable, OPS_KEY),
-    rights: [...OPS_RIGHTS, ...(parts.cuts ? [scan, remove({ seq: { N: '1' } })] : [])],
+    rights: [...OPS_RIGHTS, ...(parts.cuts ? [scan, remove(PROBED_SEQ)] : [])],
   });
   const registry = await probeTable(parts, {
     setting: 'RELAY_DYNAMODB_REGISTRY_TABLE',
@@ -71,6 +72,18 @@ export async function probeTables(parts: ProbeParts & TableNames & { readonly cu
     rights: [...REGISTRY_RIGHTS, ...(parts.cuts ? [remove(PROBED_SK)] : [])],
   });
   refuseProblems([...ops.problems, ...registry.problems]);
+}
+
+/** See OpStore.assertErasable. Only a relay that cuts has segments to delete from the registry. */
+export async function probeDeletes(parts: ProbeParts & TableNames & { readonly cuts?: boolean }): Promise<void> {
+  const probe = async (table: string, { actions, use }: Right): Promise<void> => {
+    const right = { actions, use: () => use(parts.client, table) };
+    const [problem] = await missingRights(parts, `the table "${table}"`, [right]);
+    if (problem === undefined) return;
+    throw new Fault('misconfigured', `nothing was erased: ${problem}`, { permission: deniedAction(problem) });
+  };
+  await probe(parts.opsTable, remove(PROBED_SEQ));
+  if (parts.cuts) await probe(parts.registryTable, remove(PROBED_SK));
 }
 
 /** Probes the ops table for a service that only reads it. `setting` is the setting that names the table. */
@@ -118,6 +131,7 @@ type Key = Readonly<Record<string, AttributeValue>>;
 
 /** No client writes this stream; and if one does, no condition below can hold. */
 const STREAM: AttributeValue = { S: 'tidemark probe' };
+const PROBED_SEQ: Key = { seq: { N: '1' } };
 const PROBED_SK: Key = { sk: { S: 'probe' } };
 const NEVER = 'attribute_exists(stream_id) AND attribute_not_exists(stream_id)';
 

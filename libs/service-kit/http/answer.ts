@@ -1,5 +1,5 @@
 import type { FastifyReply } from 'fastify';
-import { DISK_FULL, type Fault, type FaultCode, INTERNAL_ERROR } from '@tidemark/kernel';
+import { DISK_FULL, type Fault, type FaultCode, INTERNAL_ERROR, SERVICE_DENIED } from '@tidemark/kernel';
 
 /** An HTTP answer as a value. An empty body is sent as no body. */
 export interface Answer {
@@ -85,6 +85,8 @@ export function isWithheld({ code }: Fault): boolean {
 
 /** The text of a fault for clients. A text that is also its summary has nothing to withhold. */
 export function publicText(fault: Fault): string {
+  if (fault.permission !== undefined && isWithheld(fault))
+    return `${SERVICE_DENIED} ${fault.permission}: grant it to its role; its log names the resource`;
   return fault.summary === fault.message ? fault.message : (PUBLIC_TEXTS[fault.code] ?? fault.message);
 }
 

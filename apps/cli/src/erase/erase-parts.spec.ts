@@ -51,6 +51,15 @@ test('ERA-2: documents count as erased only when the fold-worker says that it is
   expect(fold.asked).toEqual(Array(3).fill('DELETE /v1/streams/notes?through=7'));
 });
 
+test('ERA-2: dead letters stay if the relay refuses to erase, and one that is replayed meanwhile is erased', async () => {
+  const listed = { dead_letters: [{ id: 4, table: 'rides' }], next: null };
+  const { api, asked } = scripted(listed, 500, listed, { erased: 7 }, 404, { erased: 1 });
+  const [deadLetters, ops] = partsOf({ relay: api, fold: null, hasIngest: true }, '0.rides');
+  await expect(deadLetters!.erase(() => {})).rejects.toThrow('500');
+  expect(asked.slice(1)).toEqual(['DELETE /v1/streams/0.rides']);
+  expect([await deadLetters!.erase(() => {}), await ops!.erase(() => {})]).toEqual([0n, 8n]);
+});
+
 const REJECT = { id: 'a'.repeat(64), error: 'missing id', text: '{}', bytes: 2 };
 const LOAN = { id: '7', error: 'no income', text: 'declined' };
 

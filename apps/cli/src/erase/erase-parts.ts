@@ -101,11 +101,12 @@ export function partsOf(holders: Holders, stream: string, onOldBytes: OnOldBytes
   const { relay, fold } = holders;
   const parts: Part[] = [];
   const isOfTable = topicOf(holders, stream) !== null;
-  if (isOfTable) parts.push({ name: 'dead letters', erase: () => dropDeadLetters(holders, stream) });
-  parts.push({
-    name: isOfTable ? 'ops and ids' : 'ops',
-    erase: (report) => eraseLog(relay, stream, report, onOldBytes),
-  });
+  let erasedOps = 0n;
+  const eraseOps = async (report: Progress, onLeft: OnOldBytes = () => {}): Promise<bigint> =>
+    (erasedOps += await eraseLog(relay, stream, report, onLeft));
+  if (isOfTable)
+    parts.push({ name: 'dead letters', erase: (report) => dropDeadLetters(holders, stream, () => eraseOps(report)) });
+  parts.push({ name: isOfTable ? 'ops and ids' : 'ops', erase: (report) => eraseOps(report, onOldBytes) });
   if (fold !== null)
     parts.push({
       name: 'documents, totals and parked ops',
@@ -171,9 +172,12 @@ async function deadLettersOf(holders: Holders, stream: string): Promise<string[]
   return routes;
 }
 
-async function dropDeadLetters(holders: Holders, stream: string): Promise<bigint> {
+async function dropDeadLetters(holders: Holders, stream: string, eraseOps: () => Promise<bigint>): Promise<bigint> {
+  const routes = await deadLettersOf(holders, stream);
+  // If the relay refuses to erase, the dead letters must stay. The next part erases any that are replayed meanwhile.
+  if (routes.length > 0) await eraseOps();
   let dropped = 0n;
-  for (const route of await deadLettersOf(holders, stream)) {
+  for (const route of routes) {
     const answer = await holders.relay.send('DELETE', route);
     if (answer.status === 204) dropped++;
     else if (answer.status !== 404) throw holders.relay.refusal(answer);

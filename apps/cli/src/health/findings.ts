@@ -1,4 +1,11 @@
-import { DISK_FULL, FOLDER_PROBLEM, INTERNAL_ERROR, LOGIN_REFUSED, TIMELINE_BLOCKED } from '@tidemark/kernel';
+import {
+  DISK_FULL,
+  FOLDER_PROBLEM,
+  INTERNAL_ERROR,
+  LOGIN_REFUSED,
+  SERVICE_DENIED,
+  TIMELINE_BLOCKED,
+} from '@tidemark/kernel';
 import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 import type { TablesReport } from '@tidemark/tables';
 import type { Queue, WorkerStatus } from '@tidemark/wire/responses';
@@ -101,7 +108,7 @@ function judgeCheck(app: string, name: string, result: string): Finding {
     return error('queues', `${app}: the configuration of a queue was changed in the broker`, cure);
   }
   // Such a result is a summary of the service, which says more than a general cure.
-  if (result.endsWith(LOGIN_REFUSED) || result === TIMELINE_BLOCKED)
+  if (result.endsWith(LOGIN_REFUSED) || result.startsWith(SERVICE_DENIED) || result === TIMELINE_BLOCKED)
     return error('stores', `${app}: ${name}: ${result}`, `the log of ${app} has the full reason, and the cure`);
   const store = `the store${name in PLACES ? ` (${PLACES[name]})` : ''}`;
   const cure =
