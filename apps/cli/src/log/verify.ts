@@ -27,6 +27,7 @@ import { NOT_CHECKED, Summary } from './verify-summary.ts';
 import { openLog, openScratchViews, openServiceViews } from '../wiring.ts';
 
 const SEQS_NAMED_MAX = 5;
+const VIEW_AHEAD = 'the watermark is at an op that the log lacks';
 
 export async function verify(call: Call): Promise<number> {
   const bytesPerMs = (Number(wholeOption(call, 'rate', 1n) ?? 16n) * 2 ** 20) / 1000;
@@ -212,8 +213,9 @@ class Verification {
     const timelines = new Timelines(this.#parts);
     await timelines.refresh();
     const opStore = timelines.reachingBase(wholeLog(this.#parts));
-    if (through > (await opStore.head(stream)) || (await timelines.lostAfter(stream, through)) !== null)
-      this.#found(stream, through, 'the watermark is at an op that the log lacks');
+    if (through > (await opStore.head(stream))) this.#found(stream, through, VIEW_AHEAD);
+    else if ((await timelines.lostAfter(stream, through)) !== null)
+      this.#viewHasLostOps(stream, through, await canRebuild(opStore, stream, mark));
     this.#sum.counts.watermarks++;
     if (reducers === null) return;
     if (!(await canRebuild(opStore, stream, mark))) {
@@ -253,6 +255,17 @@ class Verification {
     this.#sum.counts.repaired += this.#sum.counts.findings - findings;
     if (this.#call.json) sayJson({ stream, rebuilt: true });
     else say(`${stream}  repaired: readers see the rebuilt view`);
+  }
+
+  /** A restore expects this of views that were kept, unless it is a drill, whose views are copied before its log. */
+  #viewHasLostOps(stream: string, seq: bigint, isRebuildable: boolean): void {
+    const { flags, json } = this.#call;
+    const found = (advice: string): void => this.#found(stream, seq, `${VIEW_AHEAD}: ${advice}`);
+    if (!isRebuildable) found('ops were deleted or erased, so the view cannot be rebuilt; restore older views');
+    else if (flags.has('leave-archive')) found('start no fold-worker if these are the views of production');
+    else if (!flags.has('restored')) found('the fold-worker rebuilds the view; verify again afterwards');
+    else if (json) sayJson({ stream, will_be_rebuilt: true });
+    else say(`${stream}  its view is newer than the restored log, and will be rebuilt when the fold-worker starts`);
   }
 
   #found(stream: string, seq: bigint, problem: string): void {

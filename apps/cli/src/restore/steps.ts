@@ -53,7 +53,7 @@ export async function restoreAll(call: Call): Promise<number> {
       `when that is fixed, go on with: tidemark restore --in-place${drill}`,
     ]);
   }
-  const verifying = { ...call, args: [], values: { rate: VERIFY_MIB_PER_SEC } };
+  const verifying = { ...call, args: [], flags: new Set([...flags, 'restored']), values: { rate: VERIFY_MIB_PER_SEC } };
   const code = (await verify(verifying)) || (isClean ? EXIT.ok : EXIT.failed);
   if (!flags.has('leave-archive')) remindOfIds(settings);
   if (code !== EXIT.ok) complain('restored, but look at the lines above before you start the services');
