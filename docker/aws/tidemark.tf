@@ -228,6 +228,7 @@ data "aws_iam_policy_document" "fold_worker" {
       "dynamodb:DescribeTable",
       "dynamodb:Query",
       "dynamodb:GetItem",
+      "dynamodb:BatchGetItem",
       "dynamodb:Scan",
     ]
     resources = [aws_dynamodb_table.ops.arn]

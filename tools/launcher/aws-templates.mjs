@@ -28,7 +28,8 @@ const RIGHTS = {
   'relay-operator': { ops: ['Scan', 'DeleteItem'], registry: ['Scan', 'DeleteItem'], dedupe: ['Scan'] },
   ingest: { dedupe: ['DescribeTable', 'DescribeTimeToLive', 'PutItem', 'DeleteItem', 'BatchWriteItem'] },
   'fold-worker': {
-    ops: ['DescribeTable', 'Query', 'GetItem', 'Scan'],
+    // `tidemark log verify` reads the claims in batches.
+    ops: ['DescribeTable', 'Query', 'GetItem', 'BatchGetItem', 'Scan'],
     'ops/stream/*': ['DescribeStream', 'GetShardIterator', 'GetRecords'],
     registry: ['Query', 'GetItem', 'PutItem'],
     leases: ['DescribeTable', 'Query', 'GetItem', 'PutItem', 'DeleteItem'],

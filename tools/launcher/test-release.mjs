@@ -8,7 +8,12 @@ import { root } from './paths.mjs';
 import { Problem, duration, say } from './terminal.mjs';
 
 /** Which `*.release.spec.ts` belong to which part. All others belong to `variations`, so that none is forgotten. */
-const SPECS = { clusters: 'cluster\\.release', alerts: '/e2e/src/monitoring/', installs: '/e2e/src/packaging/' };
+const SPECS = {
+  clusters: 'cluster\\.release',
+  alerts: '/e2e/src/monitoring/',
+  installs: '/e2e/src/packaging/',
+  moto: '/moto\\.release',
+};
 
 const npm = (script, ...args) => ['npm', 'run', script, '--', ...args];
 const specs = (...args) => [npm('test', '--release', ...args)];
@@ -22,6 +27,7 @@ const PARTS = {
   ],
   clusters: ['three NATS servers that are killed in turn', () => specs(SPECS.clusters)],
   postgres: ['the conformance cases on the oldest and the newest Postgres', postgres],
+  moto: ['the whole product on a second DynamoDB, with the stack and policies of docker/aws', () => specs(SPECS.moto)],
   alerts: ['every alert and its runbook on a live Prometheus', () => specs(SPECS.alerts)],
   variations: [
     'further variations of cases that the gate has',

@@ -25,9 +25,9 @@ export async function condaProgram(name: CondaProgram, env: NodeJS.ProcessEnv): 
   return (await onPath(name, env)) ?? path.join(await condaFolder(PACKAGES[name], env), 'bin', name);
 }
 
-/** A folder with the files of such a package. */
+/** A folder with the files of such a package, or of several that are separated by spaces. */
 export async function condaFolder(packageName: string, env: NodeJS.ProcessEnv): Promise<string> {
-  const folder = path.join(cacheFolder(env), 'conda', packageName.replace('=', '-'));
+  const folder = path.join(cacheFolder(env), 'conda', packageName.replace(/[= ]/g, '-'));
   if (!(await isThere(folder))) await install(packageName, folder, env);
   return folder;
 }
@@ -54,7 +54,9 @@ export async function installCondaPackage(packageName: string, folder: string, e
     throw new ServerAbsent(`${packageName} is not on PATH, and there is no micromamba to install it with`);
   }
   const options = ['--yes', '--quiet', '--override-channels', '--channel', 'conda-forge'];
-  await run(micromamba, ['create', ...options, '--prefix', folder, packageName], { env }).catch((error: Error) => {
-    throw new ServerAbsent(`${packageName} is not on PATH and could not be installed: ${error.message}`);
-  });
+  await run(micromamba, ['create', ...options, '--prefix', folder, ...packageName.split(' ')], { env }).catch(
+    (error: Error) => {
+      throw new ServerAbsent(`${packageName} is not on PATH and could not be installed: ${error.message}`);
+    },
+  );
 }

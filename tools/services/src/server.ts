@@ -15,6 +15,8 @@ export interface ServerPlan {
   readonly folder: OwnFolder;
   readonly file: string;
   readonly args: readonly string[];
+  /** Default: that of this process. */
+  readonly env?: NodeJS.ProcessEnv;
   readonly owner?: { readonly uid: number; readonly gid: number } | undefined;
   /** Asks the server for a clean end. */
   readonly stopSignal: NodeJS.Signals;
@@ -111,12 +113,12 @@ export class Server {
   }
 
   #spawn(): Run {
-    const { file, args, folder, owner, dropSignal } = this.#plan;
+    const { file, args, env, folder, owner, dropSignal } = this.#plan;
     const log = openSync(this.#logFile, 'a');
     // Nothing is written to the pipe. Its end shows that all children are gone, also if their parent died before them.
     const stdio = ['ignore', log, log, 'pipe'] as const;
     // A session of its own, so that Ctrl-C in a terminal reaches us alone and we decide the order of things.
-    const child = spawn(file, args, { cwd: folder.path, detached: true, stdio: [...stdio], ...owner });
+    const child = spawn(file, args, { cwd: folder.path, env, detached: true, stdio: [...stdio], ...owner });
     closeSync(log);
     child.unref();
     (child.stdio[3] as Socket | null)?.unref();

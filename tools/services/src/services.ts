@@ -3,6 +3,7 @@ import path from 'node:path';
 import { ServerAbsent } from './absent.ts';
 import { type CondaProgram, condaFolder, condaProgram } from './conda.ts';
 import { dynamodbFolder, startDynamodb } from './dynamodb.ts';
+import { startMotoServer } from './moto.ts';
 import { NatsCluster } from './nats-cluster.ts';
 import { type KubernetesApi, startKubernetesApi } from './kubernetes.ts';
 import { startNats } from './nats.ts';
@@ -100,6 +101,11 @@ export async function startStandby(postgres: string, env: NodeJS.ProcessEnv = pr
 /** An S3-compatible server of our own. */
 export async function startS3(env: NodeJS.ProcessEnv = process.env): Promise<Service> {
   return orAbsent(env, () => startSeaweedfs(tmpdir(), env));
+}
+
+/** A moto of our own: a second implementation of DynamoDB, with CloudFormation. */
+export async function startMoto(env: NodeJS.ProcessEnv = process.env): Promise<Service> {
+  return orAbsent(env, () => startMotoServer(tmpdir(), env));
 }
 
 /** An nginx as a gateway. */

@@ -10,6 +10,7 @@ import {
   findPromtool,
   startCluster,
   startKubernetes,
+  startMoto,
   startPooler,
   startS3,
   startServices,
@@ -96,9 +97,14 @@ export function clusterTests() {
 }
 
 /** A spec file's own S3-compatible server with the bucket S3_BUCKET, as serverTests. */
-export function s3Tests() {
-  return testsOf<StartedService>('the S3 server', async () => {
-    const service = (await startS3()) as StartedService | Absent;
+export const s3Tests = () => ownServerTests('the S3 server', startS3);
+
+/** A spec file's own moto, as serverTests. */
+export const motoTests = () => ownServerTests('moto', startMoto);
+
+function ownServerTests(name: string, start: () => Promise<Service>) {
+  return testsOf<StartedService>(name, async () => {
+    const service = (await start()) as StartedService | Absent;
     return { service, stop: async () => void (service.kind === 'started' && (await service.server.stop())) };
   });
 }

@@ -12,7 +12,8 @@ import { POLICIES } from '../testing/roles.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const dynamodbTest = serverTests('dynamodb');
-const ONLY_IN_A_MOVE = ['registry Scan', 'dedupe Scan'];
+/** `log move` and `log verify` need these. */
+const FOR_COMMANDS = ['relay: registry Scan', 'relay: dedupe Scan', 'fold-worker: ops BatchGetItem'];
 
 const opened: { close(): Promise<unknown> }[] = [];
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-aws-'));
@@ -79,7 +80,7 @@ dynamodbTest(
     });
     await useEverything(relay, ingest, fold);
     for (const [name, rights] of asked) {
-      const granted = [...rightsIn(...POLICIES[name]!)].filter((right) => !ONLY_IN_A_MOVE.includes(right));
+      const granted = [...rightsIn(...POLICIES[name]!)].filter((right) => !FOR_COMMANDS.includes(`${name}: ${right}`));
       expect([name, [...rights].sort()]).toEqual([name, granted.sort()]);
     }
   },

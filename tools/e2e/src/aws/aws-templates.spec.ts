@@ -67,7 +67,8 @@ function actionsIn(adapter: string): Set<string> {
 test.each([
   ['op-store/dynamodb', ['Relay', 'RelayOperator'], /./],
   ['dedupe/dynamodb', ['Ingest', 'RelayOperator'], /^dedupe /],
-  ['feed/dynamodb-streams', ['FoldWorker'], /^(ops|stream|leases) /],
+  // The batches are those of `tidemark log verify`.
+  ['feed/dynamodb-streams', ['FoldWorker'], /^(ops (?!BatchGetItem)|stream |leases )/],
   ['views/dynamodb', ['FoldWorker'], /^views /],
 ])('the policies have the actions that libs/%s can ask for, and no others', (adapter, policies, places) => {
   const granted = [...rightsIn(...policies)].filter((right) => places.test(right)).map((right) => right.split(' ')[1]);
