@@ -102,3 +102,12 @@ describe('what DynamoDB, the SDK or the network said', () => {
     expect(faultOf(broken, 'the stream s').message).toMatch(/^the stream s does not answer \(/);
   });
 });
+
+test.each([
+  ['arn:aws:dynamodb:us-east-1:1:table/t: not authorized to perform: dynamodb:PutItem', 'dynamodb:PutItem'],
+  ['KMS key access denied: not authorized to perform: kms:Decrypt on resource', 'kms:Decrypt'],
+  ['denied by the endpoint', 'access to DynamoDB'],
+])('the denial "%s" names %s, also after a lost response and inside another fault', (message, permission) => {
+  const cause = mapWriteError(thrown('AccessDeniedException', { message, $metadata: { attempts: 2 } }), 't');
+  expect(new Fault(cause.code, 'partly erased', { cause }).permission).toBe(permission);
+});

@@ -31,6 +31,11 @@ describe('an error of Postgres', () => {
     expect(mapError(said(code), 'Postgres', USE)).toMatchObject({ code: fault, outcome });
   });
 
+  it('says that a privilege is missing only if one was denied', () => {
+    const permissions = ['42501', '42P01'].map((code) => mapError(said(code), 'Postgres', USE).permission);
+    expect(permissions).toEqual(['a privilege in Postgres', undefined]);
+  });
+
   it('OPS-6: a published table without a replica identity is named with its cure, and is not in use', () => {
     const unidentified = Object.assign(said('55000'), { routine: 'CheckCmdReplicaIdentity' });
     const message = expect.stringContaining('REPLICA IDENTITY FULL');

@@ -2,8 +2,7 @@ import { once } from 'node:events';
 import { Agent, type IncomingMessage, type ServerResponse, createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type Call, readCall } from './dynamodb-call.ts';
-import { deny } from './fault-rules.ts';
-import { deniedAction, rightFor } from './policies.ts';
+import { accessDenied, deniedAction, rightFor } from './policies.ts';
 import { WriteUnits } from './write-units.ts';
 
 /** What a caller gets: an answer, or a connection that ends without one. */
@@ -115,11 +114,11 @@ export async function startFaultProxy(target: string): Promise<FaultProxy> {
 
 function authorising({ headers }: IncomingMessage, denials: string[]): Rule {
   const accessKey = /Credential=([^/]+)/.exec(headers.authorization ?? '')?.[1] ?? '';
-  return (call, forward) => {
+  return async (call, forward) => {
     const action = deniedAction(accessKey, call);
     if (action === undefined) return forward(call);
     denials.push(`${accessKey}: ${rightFor(action)}`);
-    return deny(action.name, action.table)(call, forward);
+    return accessDenied(action);
   };
 }
 

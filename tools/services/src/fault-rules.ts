@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Call, callOf } from './dynamodb-call.ts';
 import type { Answer, Rule } from './fault-proxy.ts';
+import { accessDenied } from './policies.ts';
 
 export type Match = (call: Call) => boolean;
 
@@ -20,14 +21,7 @@ export function first(n: number, match: Match): Match {
 export function deny(action: string, table?: string): Rule {
   return async (call, forward) => {
     const denied = call.actions.find((one) => one.name === action && (table ?? one.table) === one.table);
-    if (denied === undefined) return forward(call);
-    const arn = `arn:aws:dynamodb:us-east-1:000000000000:table/${denied.table}`;
-    const right = `dynamodb:${action}`;
-    return failure('com.amazon.coral.service#AccessDeniedException', {
-      Message:
-        `User: arn:aws:iam::000000000000:user/relay is not authorized to perform: ${right} on resource: ${arn} ` +
-        `because no identity-based policy allows the ${right} action`,
-    });
+    return denied === undefined ? forward(call) : accessDenied(denied);
   };
 }
 

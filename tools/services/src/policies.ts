@@ -33,6 +33,16 @@ export function deniedAction(accessKey: string, call: Call): Action | undefined 
   return call.actions.find((action) => !rights.has(rightFor(action)));
 }
 
+/** The response of DynamoDB to a denied action. */
+export function accessDenied({ name, table }: Action) {
+  const arn = `arn:aws:dynamodb:us-east-1:000000000000:table/${table}`;
+  const Message =
+    `User: arn:aws:iam::000000000000:user/relay is not authorized to perform: dynamodb:${name} on resource: ${arn} ` +
+    `because no identity-based policy allows the dynamodb:${name} action`;
+  const body = Buffer.from(JSON.stringify({ __type: 'com.amazon.coral.service#AccessDeniedException', Message }));
+  return { kind: 'answer', status: 400, body } as const;
+}
+
 /** The permission that an action needs. A test's table stands for the template's table whose name it contains. */
 export function rightFor({ name, table }: Action): string {
   if (table === '') return `stream ${name}`;
