@@ -1,4 +1,4 @@
-// The JSON responses of the services, as their handlers return them: `bigint` for a 64-bit integer, and `number` for any
+// The JSON responses of the services, as their handlers return them: `bigint` for a 64-bit integer, `number` for any
 // other. The OpenAPI documents describe the fields. This entry point has only types, so the console's page can use it.
 export type * from '../total-query.ts';
 export type * from './fold.ts';
