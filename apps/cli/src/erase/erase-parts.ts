@@ -9,9 +9,9 @@ import type {
   Machines,
   PulledOps,
   StreamEnds,
-  TenantIntake,
 } from '@tidemark/wire/responses';
-import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
+import { type Api, segment, streamRoute } from '../kit/api.ts';
+import { Stall, waitForQueue } from '../kit/queue.ts';
 import { errorOfReject } from '../health/rejects.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 
@@ -50,10 +50,6 @@ export type OnOldBytes = (reason: string) => void;
 const POLL_MS = 100;
 /** Readers of the views may be in the way for a moment. */
 const OVERWRITES_MAX = 20;
-/** A wait ends when nothing has moved for this long. */
-const STALLED_MS = 60_000;
-/** The age of a queued event is only as exact as the clocks of the servers. */
-const SKEW_MS = 1000;
 
 /**
  * Finds out what a stream holds, and changes nothing. It asks every service that the erasure needs, so an unreachable
@@ -123,28 +119,9 @@ export function partsOf(holders: Holders, stream: string, onOldBytes: OnOldBytes
 export async function drainQueue(holders: Holders, stream: string, report: Progress): Promise<void> {
   const topic = topicOf(holders, stream);
   if (topic === null) return;
-  const startedMs = performance.now();
-  const stall = new Stall(`the queue of tenant ${topic.tenant} does not move: see tidemark doctor`);
-  for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
-    const askedMs = performance.now();
-    const queued = await queuedOf(holders.relay, topic.tenant);
-    const queuedAtMs = askedMs - queued.oldest_ms;
-    if (queued.pending === 0 || queuedAtMs > startedMs + SKEW_MS) return;
-    report(`waiting for ${queued.pending} queued events of tenant ${topic.tenant}`);
-    if (Number(queued.pending) >= fewest && queuedAtMs < earliestMs + SKEW_MS) stall.check();
-    else {
-      [fewest, earliestMs] = [Number(queued.pending), queuedAtMs];
-      stall.moved();
-    }
-  }
-}
-
-async function queuedOf(relay: Api, tenant: string): Promise<Read<TenantIntake>> {
-  const answer = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
-  if (answer.status === 200) return relay.jsonOf<TenantIntake>(answer);
-  if (answer.status !== 404) throw relay.refusal(answer);
+  if (await waitForQueue(holders.relay, topic.tenant, report)) return;
   throw new Problem([
-    `${relay.url} cannot erase queued events and ids: it runs with RELAY_INTAKE=off, or is an older version`,
+    `${holders.relay.url} cannot erase queued events and ids: it runs with RELAY_INTAKE=off, or is an older version`,
     'give another relay with --relay; if this deployment has no ingest, add --no-ingest',
   ]);
 }
@@ -219,22 +196,4 @@ async function eraseView(
 
 async function clearMachines(relay: Api, stream: string): Promise<void> {
   await relay.ask('DELETE', `${streamRoute(stream)}/machines`);
-}
-
-/** Ends a wait for something that has stopped moving. */
-class Stall {
-  readonly #message: string;
-  #movedMs = performance.now();
-
-  constructor(message: string) {
-    this.#message = message;
-  }
-
-  moved(): void {
-    this.#movedMs = performance.now();
-  }
-
-  check(): void {
-    if (performance.now() - this.#movedMs > STALLED_MS) throw new Problem(this.#message, EXIT.unavailable);
-  }
 }

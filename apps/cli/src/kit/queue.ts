@@ -1,0 +1,52 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { TenantIntake } from '@tidemark/wire/responses';
+import { type Api, segment } from './api.ts';
+import { EXIT, Problem, type Progress } from './terminal.ts';
+
+const POLL_MS = 100;
+/** A wait ends when nothing has moved for this long. */
+const STALLED_MS = 60_000;
+/** The age of a queued event is only as exact as the clocks of the servers. */
+const SKEW_MS = 1000;
+
+/**
+ * Waits until the events that the tenant had queued before the call are ops or dead letters. Returns false if this
+ * relay has no access to the queue.
+ */
+export async function waitForQueue(relay: Api, tenant: string, report: Progress): Promise<boolean> {
+  const startedMs = performance.now();
+  const stall = new Stall(`the queue of tenant ${tenant} does not move: see tidemark doctor`);
+  for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
+    const askedMs = performance.now();
+    const answer = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
+    if (answer.status === 404) return false;
+    if (answer.status !== 200) throw relay.refusal(answer);
+    const queued = relay.jsonOf<TenantIntake>(answer);
+    const queuedAtMs = askedMs - queued.oldest_ms;
+    if (queued.pending === 0 || queuedAtMs > startedMs + SKEW_MS) return true;
+    report(`waiting for ${queued.pending} queued events of tenant ${tenant}`);
+    if (Number(queued.pending) >= fewest && queuedAtMs < earliestMs + SKEW_MS) stall.check();
+    else {
+      [fewest, earliestMs] = [Number(queued.pending), queuedAtMs];
+      stall.moved();
+    }
+  }
+}
+
+/** Ends a wait for something that has stopped moving. */
+export class Stall {
+  readonly #message: string;
+  #movedMs = performance.now();
+
+  constructor(message: string) {
+    this.#message = message;
+  }
+
+  moved(): void {
+    this.#movedMs = performance.now();
+  }
+
+  check(): void {
+    if (performance.now() - this.#movedMs > STALLED_MS) throw new Problem(this.#message, EXIT.unavailable);
+  }
+}
