@@ -24,6 +24,8 @@ export interface QueryResponse<Exact> {
   readonly last_seq?: Exact;
   readonly folded_through?: Exact;
   readonly groups_read?: Exact;
+  /** The end of the range of arrival in UTC, if it has one. */
+  readonly cutoff?: string;
 }
 
 /**

@@ -131,9 +131,10 @@ export class Queries {
       return { text: `{${common}}`, warning: warnings.join('; ') || null };
     }
     const ofAll = mark === null ? [] : await totals.omissionsOf(stream, name, mark);
+    const cutoff = scan.cutoff === null ? '' : `,"cutoff":"${scan.cutoff}"`;
     const seqs = `"last_seq":${scan.lastSeq},"folded_through":${mark?.watermark.foldedThrough ?? 0n}`;
     return {
-      text: `{${common},${seqs},"groups_read":${scan.groupsRead}}`,
+      text: `{${common},${seqs},"groups_read":${scan.groupsRead}${cutoff}}`,
       warning: [...problems, ...ofAll, ...scan.doubts(), scan.nearMiss].filter(Boolean).join('; ') || null,
     };
   }

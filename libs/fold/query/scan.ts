@@ -36,6 +36,13 @@ export class Scan {
     });
   }
 
+  /** The end of the range of arrival, or null if later arrivals can change the rows. */
+  get cutoff(): string | null {
+    const { total, filters } = this.#plan;
+    const filter = filters[total.by.findIndex(({ field }) => field === null)];
+    return filter?.kind === 'range' && filter.toMs < Infinity ? new Date(filter.toMs).toISOString() : null;
+  }
+
   /** Calls `afterPage` between pages, which may throw to end the scan. */
   async read(views: Pick<Views, 'documents'>, stream: string, afterPage: () => Promise<void>): Promise<void> {
     const seeker = new Seeker(this.#plan);
