@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import { Members } from './answer-json.ts';
-import { documentIn, type FoldedDocument } from './folded-document.ts';
+import { documentIn, type FoldedDocument, warningIn } from './folded-document.ts';
 import { type CallOptions, queryOf, segment, type Service } from './service.ts';
 
 export interface ChangesOptions extends CallOptions {
@@ -37,6 +37,8 @@ export interface ChangesPage<Document = FoldedDocument> extends Deletions {
   readonly foldedThrough: bigint;
   /** `since` for the next page, to be stored once the effects of this page are. */
   readonly next: string;
+  /** Why the result may be wrong or incomplete, such as an outdated or misspelt total. */
+  readonly warning?: string;
 }
 
 const WAIT_SECS = 25;
@@ -59,7 +61,7 @@ export async function* changesOf(
     let page: ChangesPage;
     try {
       const request = { method: 'GET', path, signal, waitMs: waitSecs * 1000 } as const;
-      page = await service.call(request, ({ body }) => pageIn(Members.of(body)));
+      page = await service.call(request, (answer) => ({ ...pageIn(Members.of(answer.body)), ...warningIn(answer) }));
     } catch (thrown) {
       if (signal?.aborted) return;
       throw thrown;

@@ -144,3 +144,13 @@ test("a proxy's 504 is no answer of the fold-worker, and is asked past", async (
   const { fold, service } = foldOf((_, nth) => (nth === 1 ? answer(504, '<html>') : mark(1)));
   expect(await service.ended(fold.watermark('s'))).toMatchObject({ foldedThrough: 1n });
 });
+
+test('a list keeps the warning of an empty page that skipped documents for their type', async () => {
+  const skipped = 'where: documents were skipped only because "n" has another type';
+  const { fold } = foldOf((_, nth) =>
+    nth === 1
+      ? answer(200, '{"documents":[],"next":"1","folded_through":7}', { 'tidemark-warning': `old; ${skipped}` })
+      : answer(200, `{"documents":[${document}],"next":null,"folded_through":7}`, { 'tidemark-warning': 'old; new' }),
+  );
+  expect(await fold.documents('s', 'k')).toMatchObject({ warning: `old; ${skipped}; new` });
+});

@@ -1,8 +1,10 @@
-import { Fault } from '@tidemark/kernel';
+import { Fault, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
 import { JsonNumber, type JsonValue, parseInt64 } from '@tidemark/wire';
 import { Members } from './answer-json.ts';
 import { type ChangesOptions, changesOf, type ChangesPage, type Deletions, deletionsIn } from './changes.ts';
-import { documentIn, type FoldedDocument } from './folded-document.ts';
+import { documentIn, type FoldedDocument, warningIn } from './folded-document.ts';
+import { only } from './plain/values.ts';
+import { parametersOf, type Query, QUERY_OPTIONS, type QueryResult, resultIn } from './query.ts';
 import {
   type Answer,
   type CallOptions,
@@ -30,6 +32,8 @@ export interface ReadOptions extends CallOptions {
 export interface DocumentOptions extends ReadOptions {
   /** Called if the document is missing because it was deleted. A write needs a higher lamport to create it again. */
   readonly onDeleted?: (lamport: bigint) => void;
+  /** Gets the response's warning. Without it, the null of a misspelt total looks like no usage. */
+  readonly onWarning?: (warning: string) => void;
 }
 
 /** `late`: `minSeq` or `minOp` was not folded in time, and nothing was read. */
@@ -49,10 +53,7 @@ export interface DocumentsPage extends Deletions {
   /** `after` for the next page; null on the last one. */
   readonly next: string | null;
   readonly foldedThrough: bigint;
-  /**
-   * Says why `where` may have found nothing, such as a member that no document has. It is only set if there are no
-   * documents.
-   */
+  /** Why the result may be wrong or incomplete, such as an outdated or misspelt total. */
   readonly warning?: string;
 }
 
@@ -100,16 +101,20 @@ export class FoldClient {
     options: DocumentOptions = {},
   ): Promise<FoldedDocument | Late | null> {
     const path = `${documentsPath(stream, kind)}/${segment(id)}`;
-    return this.#read(path, {}, options, [404], (answer) => {
+    let warning: string | undefined;
+    const found = await this.#read(path, {}, options, [404], (answer) => {
       const isMissing = answer.status === 404;
       if (isMissing && !saysMissing(answer, kind, id)) throw refused(answer, this.#service.world.clock, MISROUTED);
       const members = Members.of(answer.body);
       if (members.has('deleted_lamport')) options.onDeleted?.(members.int64('deleted_lamport'));
+      warning = warningIn(answer).warning;
       if (isMissing) return null;
       // A gateway that decodes the path makes `a` of `/a`.
       if (members.text('id') !== id) throw new Fault('invalid', `it is another document${MISROUTED}`);
-      return documentIn(members, members.int64('folded_through'));
+      return { ...documentIn(members, members.int64('folded_through')), ...warningIn(answer) };
     });
+    if (warning !== undefined) options.onWarning?.(warning);
+    return found;
   }
 
   /**
@@ -143,6 +148,18 @@ export class FoldClient {
    */
   changes(stream: string, kind: string, options: ChangesOptions = {}): AsyncGenerator<ChangesPage, void, undefined> {
     return changesOf(this.#service, stream, kind, options);
+  }
+
+  /** Adds up the groups of a total. It does not wait for queued events, unless `minOp` names one. */
+  async query(
+    stream: string,
+    total: string,
+    options: Query & ReadOptions = {},
+  ): Promise<(QueryResult & { readonly kind: 'rows' }) | Late> {
+    const path = `/v1/streams/${segment(stream)}/totals/${segment(total)}`;
+    const parameters = parametersOf(only(options, `${QUERY_OPTIONS} waitSecs`));
+    const read = (answer: Answer) => ({ kind: 'rows' as const, ...resultIn(answer.body), ...warningIn(answer) });
+    return this.#read(path, parameters, options, [], read);
   }
 
   async watermark(stream: string, options: ReadOptions = {}): Promise<Watermark | Late> {
@@ -232,11 +249,10 @@ function whereText(value: unknown): string {
   return `{${members.join()}}`;
 }
 
-function pageIn({ body, headers }: Answer): DocumentsPage {
-  const members = Members.of(body);
+function pageIn(answer: Answer): DocumentsPage {
+  const members = Members.of(answer.body);
   const foldedThrough = members.int64('folded_through');
   const documents = members.list('documents').map((one) => documentIn(one, foldedThrough));
-  const warning = documents.length === 0 ? headers.get('tidemark-warning') : null;
   const next = members.textOrNull('next');
   return {
     kind: 'page',
@@ -244,18 +260,21 @@ function pageIn({ body, headers }: Answer): DocumentsPage {
     next,
     foldedThrough,
     ...deletionsIn(members),
-    ...(warning !== null && { warning }),
+    ...warningIn(answer),
   };
 }
 
 /** An empty page and the next one as one page. The earlier watermark holds for both. */
 function joined(empty: DocumentsPage, following: DocumentsPage): DocumentsPage {
-  const { foldedThrough, warning, deletedLamport = 0n } = empty;
+  const { foldedThrough, deletedLamport = 0n } = empty;
+  const stillApplies = following.documents.length === 0 || empty.warning?.includes(SKIPPED_FOR_TYPE);
+  const parts = (stillApplies ? [empty, following] : [following]).flatMap((page) => page.warning?.split('; ') ?? []);
+  const warning = [...new Set(parts)].join('; ');
   return {
     ...following,
     foldedThrough,
     ...(deletedLamport > (following.deletedLamport ?? 0n) && { deletedLamport }),
-    ...(warning !== undefined && following.documents.length === 0 && { warning }),
+    ...(warning !== '' && { warning }),
   };
 }
 

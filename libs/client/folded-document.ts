@@ -1,5 +1,6 @@
 import type { JsonValue } from '@tidemark/wire';
 import { Members } from './answer-json.ts';
+import type { Answer } from './service.ts';
 
 export interface FoldedDocument {
   readonly kind: 'document';
@@ -10,6 +11,8 @@ export interface FoldedDocument {
   readonly lamport: bigint;
   /** The document includes at least every op up to this seq. */
   readonly foldedThrough: bigint;
+  /** Why the result may be wrong or incomplete, such as an outdated or misspelt total. */
+  readonly warning?: string;
 }
 
 export function documentIn(members: Members, foldedThrough: bigint): FoldedDocument {
@@ -20,4 +23,9 @@ export function documentIn(members: Members, foldedThrough: bigint): FoldedDocum
     if (written > lamport) lamport = written;
   }
   return { kind: 'document', id: members.text('id'), fields, lamport, foldedThrough };
+}
+
+export function warningIn({ headers }: Answer): { readonly warning?: string } {
+  const warning = headers.get('tidemark-warning');
+  return warning === null ? {} : { warning };
 }

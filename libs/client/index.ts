@@ -8,6 +8,7 @@ export * from './ingest-client.ts';
 export type { Page, PullOptions, TailOptions } from './pull.ts';
 export type { PushOutcome } from './push.ts';
 export type { PushIfOutcome } from './push-if.ts';
+export type { Query, QueryResult, QueryRow } from './query.ts';
 export * from './relay-client.ts';
 export {
   type CallOptions,

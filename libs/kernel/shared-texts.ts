@@ -17,3 +17,6 @@ export const STORE_UNREACHABLE = 'a store cannot be reached: the service is not 
 
 /** Followed by the permission that a store has denied. */
 export const SERVICE_DENIED = 'the service is denied';
+
+/** A warning that concerns one page, so readers keep it when they skip that page as empty. */
+export const SKIPPED_FOR_TYPE = 'where: documents were skipped only because';

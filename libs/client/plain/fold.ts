@@ -1,6 +1,7 @@
 import type { ChangesOptions, ChangesPage as ExactPage, Deletions } from '../changes.ts';
 import { FoldClient as ExactClient, type Late, type ListOptions as ExactListOptions } from '../fold-client.ts';
 import type { FoldedDocument as ExactDocument } from '../folded-document.ts';
+import { type Query, QUERY_OPTIONS, type QueryResult as ExactResult } from '../query.ts';
 import type { CallOptions, ConnectOptions } from '../service.ts';
 import { bigintOf, CONNECT_OPTIONS, int64, type Int64, only, plainMembers, seq } from './values.ts';
 import type { Writer } from './writer.ts';
@@ -18,6 +19,8 @@ export interface ReadOptions extends CallOptions {
 export interface DocumentOptions extends ReadOptions {
   /** A writer whose next write is to win over what this read finds, also over a deletion. */
   readonly seenBy?: Pick<Writer, 'saw'>;
+  /** Gets the response's warning. Without it, the null of a misspelt total looks like no usage. */
+  readonly onWarning?: (warning: string) => void;
 }
 
 export interface ListOptions extends ReadOptions, Pick<ExactListOptions, 'after' | 'limit' | 'where'> {}
@@ -33,6 +36,8 @@ export interface FoldedDocument<Fields = Record<string, unknown>> {
   readonly lamport: Int64;
   /** The document includes at least every op up to this seq. */
   readonly foldedThrough: number;
+  /** Why the result may be wrong or incomplete, such as an outdated or misspelt total. */
+  readonly warning?: string;
 }
 
 export interface DocumentsPage<Fields = Record<string, unknown>> extends Deletions<Int64> {
@@ -40,10 +45,7 @@ export interface DocumentsPage<Fields = Record<string, unknown>> extends Deletio
   /** `after` for the next page; null on the last one. */
   readonly next: string | null;
   readonly foldedThrough: number;
-  /**
-   * Says why `where` may have found nothing, such as a member that no document has. It is only set if there are no
-   * documents.
-   */
+  /** Why the result may be wrong or incomplete, such as an outdated or misspelt total. */
   readonly warning?: string;
 }
 
@@ -51,6 +53,8 @@ export interface ChangesPage<Fields = Record<string, unknown>>
   extends Omit<ExactPage<FoldedDocument<Fields>>, 'foldedThrough' | 'deletedLamport'>, Deletions<Int64> {
   readonly foldedThrough: number;
 }
+
+export type QueryResult = ExactResult<number>;
 
 /** Sends nothing: an unreachable fold-worker shows at the first call. */
 export const connectFold = (options: ConnectOptions): FoldClient => new FoldClient(options);
@@ -73,10 +77,10 @@ export class FoldClient {
     id: string,
     options: DocumentOptions = {},
   ): Promise<FoldedDocument<Fields> | null> {
-    const { seenBy } = only(options, 'minSeq minOp seenBy signal');
+    const { seenBy, onWarning = () => {} } = only(options, 'minSeq minOp seenBy onWarning signal');
     const saw = (lamport: bigint) => seenBy?.saw([{ id, lamport: int64(lamport) }]);
     const found = await this.#folded(stream, options, (exact) =>
-      this.#exact.document(stream, kind, id, { ...exact, onDeleted: saw }),
+      this.#exact.document(stream, kind, id, { ...exact, onDeleted: saw, onWarning }),
     );
     if (found !== null) saw(found.lamport);
     return found === null ? null : plainDocument<Fields>(found);
@@ -113,6 +117,17 @@ export class FoldClient {
       yield { ...(page as Omit<ExactPage, 'deletedLamport'>), ...plainPage<Fields>(page) };
   }
 
+  /** Adds up the groups of a total. It does not wait for queued events, unless `minOp` names one. */
+  async query(stream: string, total: string, options: Query & ReadOptions = {}): Promise<QueryResult> {
+    const { minSeq: _seq, minOp: _op, ...query } = only(options, QUERY_OPTIONS);
+    const { kind: _kind, ...result } = await this.#folded(stream, options, (exact) =>
+      this.#exact.query(stream, total, { ...query, ...exact }),
+    );
+    const { undated, foldedThrough, lastSeq } = result;
+    const known = (value: bigint | null) => (value === null ? null : seq(value));
+    return { ...result, undated: seq(undated), foldedThrough: known(foldedThrough), lastSeq: known(lastSeq) };
+  }
+
   /** Reads once what the options ask for is folded. */
   async #folded<T extends { readonly kind: string } | null>(
     stream: string,
@@ -140,6 +155,12 @@ function plainPage<Fields>({
   };
 }
 
-function plainDocument<Fields>({ id, fields, lamport, foldedThrough }: ExactDocument): FoldedDocument<Fields> {
-  return { id, fields: plainMembers(fields) as Fields, lamport: int64(lamport), foldedThrough: seq(foldedThrough) };
+function plainDocument<Fields>({ id, fields, lamport, foldedThrough, warning }: ExactDocument): FoldedDocument<Fields> {
+  return {
+    id,
+    fields: plainMembers(fields) as Fields,
+    lamport: int64(lamport),
+    foldedThrough: seq(foldedThrough),
+    ...(warning !== undefined && { warning }),
+  };
 }

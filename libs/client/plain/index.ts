@@ -3,6 +3,7 @@ export type { Clock, Outcome, Random, Sleeper } from '@tidemark/kernel';
 export type { IngestOptions, PostOptions, PostOutcome, RecordOutcome } from '../ingest-client.ts';
 export type { PullOptions, TailOptions } from '../pull.ts';
 export type { ChangesOptions } from '../changes.ts';
+export type { Query, QueryRow } from '../query.ts';
 export type { TokenSource } from '../credentials.ts';
 export {
   type CallOptions,

@@ -1,4 +1,4 @@
-import { Fault, compareUtf8 } from '@tidemark/kernel';
+import { Fault, compareUtf8, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
 import {
   DELETION,
   type Document,
@@ -102,7 +102,8 @@ export async function findDocuments(
     where,
   );
   const texts = documents.map((document) => `{${membersOf(stream, document)}}`);
-  const findsNothing = where.length > 0 && after === null && documents.length === 0;
+  // Readers drop the explanation of an empty page if a later page finds something, but skipped documents still matter.
+  const findsNothing = where.length > 0 && after === null && documents.length === 0 && !(mistyped && next !== null);
   const isAll = where.length === 0 && after === null && next === null;
   const warnings = [
     await totals?.warningOf(stream, kind, mark, documents, isAll),
@@ -117,7 +118,7 @@ export async function findDocuments(
 }
 
 const mistypedText = (field: string): string =>
-  `where: documents were skipped only because ${JSON.stringify(field.slice(0, 60))} has another type, as "42" and 42 have`;
+  `${SKIPPED_FOR_TYPE} ${JSON.stringify(field.slice(0, 60))} has another type, as "42" and 42 have`;
 
 /** The last member of an answer that passed deletions; otherwise empty. */
 export const deletedMember = (lamport = 0n): string => (lamport > 0n ? `,"deleted_lamport":${lamport}` : '');
