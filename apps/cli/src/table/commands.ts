@@ -92,20 +92,35 @@ export async function total(call: Call): Promise<void> {
 }
 
 function ruleOf(call: Call, place: TablePlace, members: Members): Members {
-  const { by, every, time, zone, sum, min, max, where } = call.values;
+  const { by, every, time, zone, arrival, sum, min, max, latest, own, where } = call.values;
   if (every === undefined && (time ?? zone) !== undefined)
     throw usage(`--time and --zone have no effect without --every, which is one of ${PERIODS.join(', ')}`);
   const conditions = where === undefined ? undefined : conditionsOf(where);
-  const amounts = [sum, min, max].flatMap(listOf);
-  refuseUnlisted(call, place, members, [...listOf(by), ...listOf(time), ...amounts, ...Object.keys(conditions ?? {})]);
+  const amounts = [sum, min, max, latest].flatMap(listOf);
+  const first = call.values['first-by'];
+  const grouped = [first, time, by].flatMap(listOf);
+  refuseUnlisted(call, place, members, [...grouped, ...amounts, ...Object.keys(conditions ?? {})]);
   for (const amount of new Set(amounts)) warnOfType(members, amount);
   return {
     where: conditions,
-    by: [...(every === undefined ? [] : [{ field: time, every, zone }]), ...listOf(by)],
+    by: [
+      ...listOf(first),
+      ...(every === undefined ? [] : [{ field: time, every, zone }]),
+      ...listOf(by),
+      ...(arrival === undefined ? [] : [{ every: arrival }]),
+    ],
     sum: sum && listOf(sum),
     min: min && listOf(min),
     max: max && listOf(max),
+    latest: latest && listOf(latest),
+    own: own && Object.fromEntries(listOf(own).map(ownerOf)),
   };
+}
+
+function ownerOf(text: string): [field: string, { claim: string }] {
+  const [, field, claim] = /^(.+?)=(.+)$/.exec(text) ?? [];
+  if (field && claim) return [field, { claim }];
+  throw usage('--own: give a grouped member and a claim, such as customer=org; nothing was written');
 }
 
 function conditionsOf(text: string): Members {
@@ -136,7 +151,9 @@ function refuseUnlisted({ flags }: Call, place: TablePlace, members: Members, na
 }
 
 function warnOfType(members: Members, amount: string): void {
-  const types = [propertiesOf(members)?.[amount]?.type ?? 'number'].flat();
+  let schema = members.schema as { readonly type?: unknown } | undefined;
+  for (const step of parseField(amount)?.path ?? []) schema = propertiesOf({ schema })?.[step];
+  const types = [schema?.type ?? 'number'].flat();
   if (types.includes('number') || types.includes('integer')) return;
   const effect = 'a value that is not a plain decimal such as 1234.5 is not added, but counted as unreadable';
   complain(`the schema says that ${amount} is no number: ${effect}`);
@@ -160,6 +177,8 @@ export async function index(call: Call): Promise<void> {
   const file = writeTable(place, { ...members, indexed });
   if (call.json) sayJson({ stream: streamName(place.tenant, tableName), indexed, written: [file] });
   else say(`wrote ${file}: indexed are ${indexed.join(', ') || 'none'}`);
+  if (!removes && !call.json && Object.keys(members.totals ?? {}).length > 0)
+    complain('totals use no index: define a total with --first-by, and filter it with tidemark query --where');
 }
 
 export async function list(call: Call): Promise<number> {

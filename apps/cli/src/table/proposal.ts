@@ -135,8 +135,11 @@ function kindOfValue(value: JsonValue): Kind {
   return value === null ? 'null' : (typeof value as 'string' | 'boolean');
 }
 
-/** Phone numbers, codes such as 12E4, and numbers of cards and accounts, which readers in JavaScript would round. */
-const NO_AMOUNT = /^\+|e|\d{16}/i;
+/**
+ * Phone numbers, codes such as 12E4 and 7E-1234, and numbers of cards and accounts, which readers in JavaScript would
+ * round. Programs write an exponent with its sign, as in 8e-07.
+ */
+const NO_AMOUNT = /^\+|e(?![+-]\d\d?$|-[0-3]\d\d$)|\d{16}/i;
 
 /** A cell is a number only if that loses no information, so 007 is text. */
 function kindOfCell(text: string, decimal: Decimal): Kind {
