@@ -15,6 +15,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command | Group>>> = {
   pull: async () => (await import('./ops/ops.ts')).pull,
   tail: async () => (await import('./ops/ops.ts')).tail,
   documents: async () => (await import('./documents/documents.ts')).documents,
+  query: async () => (await import('./query/query.ts')).query,
   erase: async () => (await import('./erase/erase.ts')).erase,
   status: async () => (await import('./status/status.ts')).status,
   doctor: async () => (await import('./doctor/doctor.ts')).doctor,

@@ -108,6 +108,41 @@ describe('documents', () => {
     expect(failed).toMatchObject({ code: 3, stdout: '' });
   });
 
+  test('prints whole records into a pipe, and nothing else with --records', async () => {
+    const record = `{"id":1.10,"text":"${'x'.repeat(300)}"}`;
+    const routes = { '/rides': page([document('a', record)]) };
+    expect((await tidemark('documents 0.rides', routes)).stdout).toBe(`a  {"body":${record}}\n`);
+    expect((await tidemark('documents 0.rides --records', routes)).stdout).toBe(`${record}\n`);
+    const other = await tidemark('documents s k --records', { '/k': page(['{"id":"a","fields":{"title":1}}']) });
+    expect(other).toMatchObject({ code: 1, stderr: like(/a is not a record/) });
+  });
+
+  test('keeps the released columns of a total for programs, and spells them as the file does in a terminal', async () => {
+    const group = '{"/d/c":"a","missing":{"x":1},"count":2,"latest_at":{"n":[1,2]},"_missing":{"n":1}}';
+    const routes = { '/per': page([document('a', group)]) };
+    expect((await tidemark('documents 0.t per --csv', routes)).stdout).toBe(
+      'id,/~1d~1c,missing.x,count\r\na,a,1,2\r\n',
+    );
+    expect((await tidemark('documents 0.t per', routes)).stdout).toMatch(/^id +\/~1d~1c +missing.x +count\n/);
+    expect((await tidemark('documents 0.t per', routes, { terminal: true })).stdout).toMatch(/^id +\/d\/c /);
+  });
+
+  test('names the watermark of an export, and says if its pages are from different seqs', async () => {
+    const stderrOf = async (last: Answer) =>
+      (await tidemark('documents 0.rides --csv', { '/rides': [page([RIDE], 'R-1'), last] })).stderr;
+    expect(await stderrOf(page([]))).toMatch(/^1 documents\nfolded through seq 7; .* only included with --wait\n$/);
+    expect(await stderrOf(body({ documents: [], next: null, folded_through: 9 }))).toContain('from seq 7 to 9');
+    const ahead = '{"id":"z","fields":{"body":{}},"versions":{"body":{"seq":8}}}';
+    expect(await stderrOf(page([ahead]))).toContain('from seq 7 to 8');
+  });
+
+  test('warns of documents that an empty page skipped for their type', async () => {
+    const skipped = warning(page([], 'x'), 'where: documents were skipped only because "a" has another type');
+    expect((await tidemark('documents 0.rides', { '/rides': [skipped, page([RIDE])] })).stderr).toContain(
+      'another type',
+    );
+  });
+
   test('refuses CSV with more columns than a spreadsheet has, and options that exclude each other', async () => {
     const wide = document('a', JSON.stringify({ ...Array(16_384).fill(0) }));
     const refused = await tidemark('documents 0.rides --csv', { '/rides': page([wide]) });

@@ -1,12 +1,14 @@
+import { highest, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
 import { parseStreamName } from '@tidemark/wire';
 import { type Api, segment } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { sayCsv } from '../reading/csv.ts';
 import { Doubts, kindsOf, sayWhatExists, someOf } from '../reading/notes.ts';
-import { listRoute, type Page, pageOf, pageOfOne, type Source } from '../reading/pages.ts';
+import { listRoute, type Page, pageOf, pageOfOne, seqOf, type Source } from '../reading/pages.ts';
 import { printerOf } from '../reading/printer.ts';
-import { type Row, rowOf } from '../reading/rows.ts';
+import { type Row, shownRowOf } from '../reading/rows.ts';
+import { waitForEvents } from '../reading/wait.ts';
 import { complain, flush, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const documents: Command = {
@@ -16,11 +18,13 @@ export const documents: Command = {
     'where JSON': 'conditions on members or fields, such as {"shop":"corner","/size/cm":{"gte":2}}',
     follow: 'go on, and print each document that changes, until Ctrl-C',
     csv: 'print CSV, with a column for each member',
+    records: 'print only the JSON of each record, which tidemark ingest reads back',
     columns: 'print a table also into a pipe, and however wide it is',
     'after ID': 'begin after this id',
     'limit N': 'stop after this many documents',
     'min-seq SEQ': 'first wait up to 25 seconds until the stream is folded through this seq',
-    ...targetOptions('fold'),
+    wait: 'first wait until the queued events are folded; needs read and observe',
+    ...targetOptions('fold', 'relay'),
   },
   notes: [
     'The kind is the name of a total, or the target_kind of ops. Without it, the stream of a table shows its records.',
@@ -28,14 +32,17 @@ export const documents: Command = {
     'Examples:',
     `  tidemark documents 0.rides --where '{"customer":"Bo"}'`,
     '  tidemark documents 0.rides per_customer --follow',
-    '  tidemark documents 0.rides per_customer --csv > customers.csv',
+    '  tidemark documents 0.rides per_customer --wait --csv > customers.csv',
   ],
-  async run(call) {
-    const [stream, given, id] = call.args;
+  async run(typed) {
+    const [stream, given, id] = typed.args;
     if (stream === undefined) throw usage('documents: give a stream, such as 0.events; tidemark status lists them');
-    refuseConflicts(call);
-    const api = targetOf(call).api('fold');
+    refuseConflicts(typed);
+    const target = targetOf(typed);
+    const api = target.api('fold');
     const source = { api, stream, kind: given ?? parseStreamName(stream)?.table ?? (await askForKind(api, stream)) };
+    const waited = typed.flags.has('wait') && { 'min-seq': String(await waitForEvents(target, stream)) };
+    const call = { ...typed, values: { ...typed.values, ...waited } };
     if (call.flags.has('follow')) return (await import('../reading/follow.ts')).follow(call, source, id, waitOf(call));
     return id === undefined ? list(call, source) : show(call, source, id);
   },
@@ -46,6 +53,8 @@ const CONFLICTS = [
   ['csv', 'columns'],
   ['columns', 'json'],
   ['follow', 'after'],
+  ['wait', 'min-seq'],
+  ...['csv', 'json', 'columns', 'follow'].map((other) => ['records', other]),
 ] as const;
 
 function refuseConflicts({ args, flags, values }: Call): void {
@@ -64,6 +73,8 @@ async function askForKind(api: Api, stream: string): Promise<never> {
   throw usage(`documents: give a stream and a kind; ${hint}`);
 }
 
+const isExport = ({ flags }: Call): boolean => flags.has('csv') || flags.has('records');
+
 function waitOf(call: Call): URLSearchParams {
   const minSeq = wholeOption(call, 'min-seq');
   return new URLSearchParams(minSeq === undefined ? {} : { min_seq: String(minSeq), wait: '25' });
@@ -72,13 +83,14 @@ function waitOf(call: Call): URLSearchParams {
 async function show(call: Call, source: Source, id: string): Promise<void> {
   const { api, stream } = source;
   const answer = await api.send('GET', `${listRoute(source)}/${segment(id)}?${waitOf(call)}`);
+  const doubts = new Doubts(source, { hasWaited: call.flags.has('wait') });
+  doubts.warn(answer.headers.get('tidemark-warning'));
   if (answer.status === 404) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
   const page = pageOfOne(api, answer);
-  if (call.flags.has('csv')) await sayCsv([page.documents.map(rowOf)]);
-  else if (call.flags.has('columns')) printerOf(call, source)(page.documents);
+  if (call.flags.has('csv')) await sayCsv(rowsOf(source, [page]));
+  else if (call.flags.has('columns') || call.flags.has('records')) printerOf(call, source)(page.documents);
   else sayJson(api.verbatimOf(answer), call.json ? 0 : 2);
-  const doubts = new Doubts(source);
-  doubts.warn(page.warning);
+  if (isExport(call)) doubts.sayWatermark(page.foldedThrough);
   doubts.note(page.documents);
   doubts.sayUnreadable({ withCounts: true });
   await doubts.sayIncomplete(page.foldedThrough, false);
@@ -88,7 +100,7 @@ async function list(call: Call, source: Source): Promise<void> {
   const listing = new Listing(call, source);
   await withProgress(async (report) => {
     const pages = listing.pages((count) => report(`${count} documents`));
-    if (call.flags.has('csv')) return sayCsv(rowsOf(pages));
+    if (call.flags.has('csv')) return sayCsv(rowsOf(source, pages));
     const print = printerOf(call, source);
     for await (const page of pages) {
       print(page.documents);
@@ -105,8 +117,8 @@ async function list(call: Call, source: Source): Promise<void> {
   await listing.sayEnd();
 }
 
-async function* rowsOf(pages: AsyncIterable<Page>): AsyncGenerator<readonly Row[]> {
-  for await (const page of pages) yield page.documents.map(rowOf);
+async function* rowsOf(source: Source, pages: AsyncIterable<Page> | Iterable<Page>): AsyncGenerator<readonly Row[]> {
+  for await (const page of pages) yield page.documents.map((one) => shownRowOf(source, one));
 }
 
 /**
@@ -131,13 +143,15 @@ class Listing {
   #after: string | null;
   /** The watermark of the first page, which is the lowest. */
   #foldedThrough: bigint | undefined;
+  #lastSeq = 0n;
+  #pageCount = 0;
   /** Why a page found nothing. Another page may find something, so it waits for the end. */
   #whyEmpty: string | null = null;
 
   constructor(call: Call, source: Source) {
     this.#call = call;
     this.#source = source;
-    this.#doubts = new Doubts(source);
+    this.#doubts = new Doubts(source, { hasWaited: call.flags.has('wait') });
     this.#after = call.values.after ?? null;
   }
 
@@ -150,10 +164,12 @@ class Listing {
       query.set('limit', String(Math.min(PAGE, limit - this.count)));
       if (this.#after !== null) query.set('after', this.#after);
       const page = pageOf(api, await api.send('GET', `${listRoute(this.#source)}?${query}`));
-      if (page.documents.length > 0) this.#doubts.warn(page.warning);
+      if (page.documents.length > 0 || page.warning?.includes(SKIPPED_FOR_TYPE)) this.#doubts.warn(page.warning);
       else this.#whyEmpty ??= page.warning;
       this.#doubts.note(page.documents);
       this.#foldedThrough ??= page.foldedThrough;
+      for (const seq of [page.foldedThrough, ...page.documents.map(seqOf)]) this.#lastSeq = highest(this.#lastSeq, seq);
+      this.#pageCount++;
       this.#after = page.next;
       this.count += page.documents.length;
       yield page;
@@ -167,6 +183,8 @@ class Listing {
     const ofKind = isEmpty && args.length === 2 ? ` of the kind ${this.#source.kind}` : '';
     const rest = this.#after === null ? '' : `; continue with --after ${this.#after}`;
     if (!json) complain(`${this.count} documents${ofKind}${rest}`);
+    if (isExport(this.#call)) this.#doubts.sayWatermark(this.#foldedThrough ?? 0n);
+    if (isExport(this.#call) || this.#pageCount > 1) this.#doubts.sayMoved(this.#foldedThrough ?? 0n, this.#lastSeq);
     if (isEmpty) this.#doubts.warn(this.#whyEmpty);
     this.#doubts.sayUnreadable({ withCounts: true });
     if (this.#after === null && !('where' in values || 'after' in values)) this.#doubts.sayAbsent();

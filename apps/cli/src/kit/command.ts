@@ -17,6 +17,8 @@ export interface Command extends Described {
   readonly args?: string;
   /** The command watches `host.orphaned` itself, so that it can stop cleanly. */
   readonly stopsItself?: true;
+  /** An option that is given twice is an error. In other commands the last one wins. */
+  readonly refusesRepeats?: true;
   /** Resolves to the exit code, or to nothing for 0. Rejects with a Problem. */
   run(call: Call): Promise<number | void>;
 }
@@ -64,11 +66,14 @@ export async function runCommand(
   host: Host,
 ): Promise<number> {
   if ('commands' in chosen) return runGroup(title, chosen, args, host);
-  const { positionals, values, flags } = parse(title, args, chosen.options);
+  const { positionals, values, flags, tokens } = parse(title, args, chosen.options);
   if (flags.has('help')) return help(title, chosen);
   const argsMax = chosen.args?.includes('...') ? Infinity : (chosen.args?.split(' ').length ?? 0);
   if (positionals.length > argsMax)
     throw usage(`unknown arguments: ${positionals.slice(argsMax).join(' ')}; see ${title} --help`);
+  const names = tokens.flatMap((token) => (token.kind === 'option' ? token.name : []));
+  const repeated = chosen.refusesRepeats && names.find((name, at) => names.indexOf(name) < at);
+  if (repeated) throw usage(`--${repeated} is given twice: combine them into one`);
   if (host.orphaned.aborted) return EXIT.failed;
   if (!chosen.stopsItself) host.orphaned.addEventListener('abort', () => process.kill(process.pid, 'SIGTERM'));
   return (await chosen.run({ args: positionals, values, flags, json: flags.has('json'), host })) ?? EXIT.ok;

@@ -1,6 +1,6 @@
 import { JsonNumber, type JsonValue } from '@tidemark/wire';
 import { printable } from '../kit/terminal.ts';
-import { Columns, ID, type Row, textOf } from './rows.ts';
+import { Columns, ID, type Layout, type Row, textOf } from './rows.ts';
 
 const CELL_CHARS_MAX = 48;
 const BLOCK_CHARS_MAX = 200;
@@ -14,14 +14,17 @@ const GAP = '  ';
  */
 export class Grid {
   readonly #widthMax: number;
-  #columns = new Columns();
+  readonly #layout: Layout;
+  #columns: Columns;
   #widths = new Map<string, number>();
   /** The columns whose first value other than null was a number. */
   #isNumeric = new Map<string, boolean>();
   #header: string | null = null;
 
-  constructor(widthMax: number) {
+  constructor(widthMax: number, layout: Layout = 'documents') {
     this.#widthMax = widthMax;
+    this.#layout = layout;
+    this.#columns = new Columns([], layout);
   }
 
   linesOf(rows: readonly Row[]): string[] {
@@ -29,21 +32,21 @@ export class Grid {
     for (const row of rows) this.#measure(row);
     const width = [...this.#widths.values()].reduce((sum, one) => sum + GAP.length + one, -GAP.length);
     if (width > this.#widthMax || this.#widths.size > COLUMNS_MAX) {
-      [this.#columns, this.#widths, this.#isNumeric] = [new Columns(), new Map(), new Map()];
+      [this.#columns, this.#widths, this.#isNumeric] = [new Columns([], this.#layout), new Map(), new Map()];
       this.#header = '';
-      return rows.flatMap(blockOf);
+      return rows.flatMap((row) => blockOf(row, this.#layout));
     }
     const header = this.#lineOf((pointer) => printable(this.#columns.names.get(pointer)!));
     const above = header === this.#header ? [] : [...(this.#header ? [''] : []), header];
     this.#header = header;
-    return [...above, ...rows.map((row) => this.#lineOf((pointer) => cellOf(pointer, row.get(pointer))))];
+    return [...above, ...rows.map((row) => this.#lineOf((pointer) => cellOf(pointer, row.get(pointer), this.#layout)))];
   }
 
   #measure(row: Row): void {
     this.#columns.add(row);
     for (const [pointer, value] of row) {
       const before = this.#widths.get(pointer) ?? widthOf(printable(this.#columns.names.get(pointer)!));
-      this.#widths.set(pointer, Math.max(before, widthOf(cellOf(pointer, value))));
+      this.#widths.set(pointer, Math.max(before, widthOf(cellOf(pointer, value, this.#layout))));
       if (value !== null && !this.#isNumeric.has(pointer)) this.#isNumeric.set(pointer, value instanceof JsonNumber);
     }
   }
@@ -58,21 +61,22 @@ export class Grid {
   }
 }
 
-function blockOf(row: Row): string[] {
-  const names = [...new Columns([row]).names].map(([pointer, name]) => ({ pointer, name: printable(name) }));
+function blockOf(row: Row, layout: Layout): string[] {
+  const names = [...new Columns([row], layout).names].map(([pointer, name]) => ({ pointer, name: printable(name) }));
   const widest = names.reduce((most, { name }) => Math.max(most, widthOf(name)), 0);
   const lines = names.map(({ pointer, name }) => {
     const padding = ' '.repeat(Math.max(0, Math.min(widest, CELL_CHARS_MAX) - widthOf(name)));
-    return `${name}${padding}${GAP}${cellOf(pointer, row.get(pointer), BLOCK_CHARS_MAX)}`.trimEnd();
+    return `${name}${padding}${GAP}${cellOf(pointer, row.get(pointer), layout, BLOCK_CHARS_MAX)}`.trimEnd();
   });
   return [...lines, ''];
 }
 
 /** Numbers and ids are never shortened. */
-function cellOf(pointer: string, value: JsonValue | undefined, charsMax = CELL_CHARS_MAX): string {
+function cellOf(pointer: string, value: JsonValue | undefined, layout: Layout, charsMax = CELL_CHARS_MAX): string {
   if (value === undefined) return '';
   const text = textOf(value);
-  if (text.length <= charsMax || pointer === ID || value instanceof JsonNumber) return printable(text);
+  if (text.length <= charsMax || layout === 'total' || pointer === ID || value instanceof JsonNumber)
+    return printable(text);
   // A cut must not leave half a character.
   return `${printable(text.slice(0, charsMax - 3).replace(/[\ud800-\udbff]$/, ''))}...`;
 }

@@ -59,10 +59,13 @@ export class Doubts {
   readonly #warnings = new Set<string>();
   /** For each member that totals group by or measure, whether any total had a value for it. */
   readonly #hasValue = new Map<string, boolean>();
-  #hasTotals = false;
+  readonly #hasWaited: boolean;
+  #hasTotals: boolean;
 
-  constructor(source: Source) {
+  constructor(source: Source, { isTotal = false, hasWaited = false } = {}) {
     this.#source = source;
+    this.#hasTotals = isTotal;
+    this.#hasWaited = hasWaited;
   }
 
   /** Prints a `Tidemark-Warning`, unless it was printed before. */
@@ -103,6 +106,17 @@ export class Doubts {
         this.warn(`no event of ${this.#source.kind} has the member ${member}: check its name in the file of the table`);
   }
 
+  sayWatermark(foldedThrough: bigint): void {
+    const queued = this.#hasWaited ? '' : '; events that are still queued are only included with --wait';
+    complain(`folded through seq ${foldedThrough}${queued}`);
+  }
+
+  /** Parts that were read at different seqs need not add up. */
+  sayMoved(foldedThrough: bigint, lastSeq: bigint): void {
+    if (lastSeq > foldedThrough)
+      complain(`not a snapshot: the stream moved from seq ${foldedThrough} to ${lastSeq} during the read`);
+  }
+
   /** Asks how far the stream is folded. An empty answer and a total look complete even when they are not. */
   async sayIncomplete(foldedThrough: bigint, isEmpty: boolean): Promise<void> {
     if (!this.#hasTotals && !isEmpty) return;
@@ -111,7 +125,7 @@ export class Doubts {
       ifAnswered<Watermark>(api, `${streamRoute(stream)}/watermark`),
       ifAnswered<Lag>(api, `${streamRoute(stream)}/lag`),
     ]);
-    if (BigInt(lag?.lag_ops ?? 0) > 0n)
+    if (!this.#hasWaited && BigInt(lag?.lag_ops ?? 0) > 0n)
       this.warn(`${kind} is only complete through seq ${foldedThrough}: ${lag?.lag_ops} ops are not folded yet`);
     if (mark?.build) this.warn(`${stream} is being folded again: new and changed totals and reducers show after that`);
     if (this.#hasTotals && BigInt(mark?.floor ?? 0) > 0n)
@@ -127,6 +141,8 @@ export class Doubts {
 function namedIn(total: JsonObject['members']): (readonly [string, JsonValue])[] {
   return [...total].flatMap(([name, value]): (readonly [string, JsonValue])[] => {
     if (name === 'count' || name === 'unreadable') return [];
-    return ['sum', 'min', 'max'].includes(name) && value instanceof JsonObject ? [...value.members] : [[name, value]];
+    return ['sum', 'min', 'max', 'latest'].includes(name) && value instanceof JsonObject
+      ? [...value.members]
+      : [[name, value]];
   });
 }

@@ -1,4 +1,4 @@
-import { JsonNumber, JsonObject, type JsonValue, parseStreamName, readJson } from '@tidemark/wire';
+import { findIn, JsonNumber, JsonObject, type JsonValue, parseStreamName, readJson } from '@tidemark/wire';
 import { type Answer, type Api, segment, streamRoute } from '../kit/api.ts';
 
 /** The documents of one kind at a fold-worker. */
@@ -61,7 +61,7 @@ export function pageOfOne(api: Api, answer: Answer): Page {
   };
 }
 
-function bodyOf(api: Api, answer: Answer): JsonObject {
+export function bodyOf(api: Api, answer: Answer): JsonObject {
   if (answer.status >= 300) throw api.refusal(answer);
   try {
     const body = readJson(answer.text, { depthMax: Infinity, checkSurrogates: false });
@@ -77,6 +77,12 @@ function documentOf(api: Api, whole: JsonValue): Document {
   const [id, fields] = [whole.members.get('id'), whole.members.get('fields')];
   if (typeof id !== 'string' || !(fields instanceof JsonObject)) throw api.stranger();
   return { id, fields, whole };
+}
+
+/** The seq of the last event of a record or group. It can be above the watermark. */
+export function seqOf({ whole }: Document): bigint {
+  const found = findIn(whole, { text: 'seq', path: ['versions', 'body', 'seq'] });
+  return found.kind === 'value' && found.value instanceof JsonNumber ? BigInt(found.value.text) : 0n;
 }
 
 /** The value of a document whose only field is `body`, such as a record or a total. */

@@ -1,9 +1,9 @@
 import { writeJson } from '@tidemark/wire';
 import type { Call } from '../kit/command.ts';
-import { sayAll, shortened } from '../kit/terminal.ts';
+import { Problem, sayAll } from '../kit/terminal.ts';
 import { Grid } from './grid.ts';
-import { type Document, type Source, totalOf } from './pages.ts';
-import { rowOf } from './rows.ts';
+import { type Document, recordOf, type Source, totalOf } from './pages.ts';
+import { shownRowOf } from './rows.ts';
 
 /**
  * Whether output is laid out for people. A pipe keeps the lines that programs may parse, unless it asks for columns.
@@ -16,15 +16,26 @@ export const wantsColumns = ({ flags, json }: Call): boolean =>
  */
 export function printerOf(call: Call, source: Source): (documents: readonly Document[]) => void {
   const { isTTY, columns } = process.stdout;
-  const grid = new Grid(isTTY && !call.flags.has('columns') ? columns || 80 : Infinity);
+  const widthMax = isTTY && !call.flags.has('columns') ? columns || 80 : Infinity;
+  let grid: Grid | undefined;
   // Null means that the first document decides.
   let hasColumns: boolean | null = wantsColumns(call) || call.flags.has('follow') || null;
   return (documents) => {
     const [first] = documents;
     if (first === undefined) return;
-    hasColumns ??= totalOf(source, first) !== null;
-    if (call.json) sayAll(documents.map(({ whole }) => writeJson(whole)));
-    else if (hasColumns) sayAll(grid.linesOf(documents.map(rowOf)));
-    else sayAll(documents.map(({ id, fields }) => `${id}  ${shortened(writeJson(fields))}`));
+    const isTotal = totalOf(source, first) !== null;
+    hasColumns ??= isTotal;
+    // Programs may rely on the column names in a pipe.
+    grid ??= new Grid(widthMax, isTotal && isTTY ? 'total' : 'documents');
+    if (call.flags.has('records')) sayAll(documents.map(recordText));
+    else if (call.json) sayAll(documents.map(({ whole }) => writeJson(whole)));
+    else if (hasColumns) sayAll(grid.linesOf(documents.map((one) => shownRowOf(source, one))));
+    else sayAll(documents.map(({ id, fields }) => `${id}  ${writeJson(fields)}`));
   };
+}
+
+function recordText(document: Document): string {
+  const record = recordOf(document);
+  if (record !== undefined) return writeJson(record);
+  throw new Problem(`--records: the document ${document.id} is not a record, and the output ends early; use --json`);
 }

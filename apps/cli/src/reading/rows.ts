@@ -1,5 +1,5 @@
 import { JsonNumber, JsonObject, type JsonValue, writeJson } from '@tidemark/wire';
-import { type Document, recordOf } from './pages.ts';
+import { type Document, recordOf, type Source, totalOf } from './pages.ts';
 
 /** The values of a document by the JSON pointers of their members, which never clash as names may. */
 export type Row = ReadonlyMap<string, JsonValue>;
@@ -12,6 +12,21 @@ export function rowOf(document: Document): Row {
   const record = recordOf(document);
   const row = new Map<string, JsonValue>([[ID, document.id]]);
   addMembers(row, '', record instanceof JsonObject ? record : document.fields);
+  return row;
+}
+
+/** Like `rowOf`, without the parts of a total that 0.2.0 had no columns for. Warnings report missing amounts. */
+export function shownRowOf(source: Source, document: Document): Row {
+  const row = rowOf(document);
+  if (totalOf(source, document) === null) return row;
+  // Grouped fields come before the count, and may have any name.
+  const countAt = [...row.keys()].indexOf('/count');
+  return new Map([...row].filter(([pointer], at) => at < countAt || !/^\/_*(missing|latest_at)\//.test(pointer)));
+}
+
+export function cellsOf(object: JsonObject): Row {
+  const row = new Map<string, JsonValue>();
+  addMembers(row, '', object);
   return row;
 }
 
@@ -31,12 +46,18 @@ export function textOf(value: JsonValue): string {
   return value instanceof JsonNumber ? value.text : writeJson(value);
 }
 
+/** `total` spells nested fields as the table file does, needs no id, and shortens no value. */
+export type Layout = 'documents' | 'total';
+
 /** The columns of some rows, in the order in which they first appear. Each has a name of its own. */
 export class Columns {
-  readonly #names = new Map([[ID, 'id']]);
-  readonly #taken = new Set(['id']);
+  readonly #names = new Map<string, string>();
+  readonly #taken = new Set<string>();
+  readonly #layout: Layout;
 
-  constructor(rows: readonly Row[] = []) {
+  constructor(rows: readonly Row[] = [], layout: Layout = 'documents') {
+    this.#layout = layout;
+    if (layout === 'documents') this.add(new Map([[ID, null]]));
     for (const row of rows) this.add(row);
   }
 
@@ -51,8 +72,10 @@ export class Columns {
   add(row: Row): void {
     for (const pointer of row.keys()) {
       if (this.#names.has(pointer)) continue;
-      const dotted = pointer.slice(1).replaceAll('/', '.').replaceAll('~1', '/').replaceAll('~0', '~');
-      const name = dotted === '' || dotted.startsWith('/') || this.#taken.has(dotted) ? pointer : dotted;
+      const dotted = (pointer || '/id').slice(1).replaceAll('/', '.').replaceAll('~1', '/').replaceAll('~0', '~');
+      const isLikePointer = this.#layout === 'documents' && dotted.startsWith('/');
+      let name = dotted === '' || isLikePointer || this.#taken.has(dotted) ? pointer : dotted;
+      while (this.#taken.has(name)) name = `_${name}`;
       this.#names.set(pointer, name);
       this.#taken.add(name);
     }

@@ -1,0 +1,78 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseStreamName } from '@tidemark/wire';
+import type { DeadLetter, FoldedThrough } from '@tidemark/wire/responses';
+import type { Target } from '../context/contexts.ts';
+import { type Api, segment, streamRoute } from '../kit/api.ts';
+import { Stall, waitForQueue } from '../kit/queue.ts';
+import { complain, EXIT, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
+import { someOf } from './notes.ts';
+
+/** Ingest stamps an event before it queues it, and its clock may be behind. */
+const CUTOFF_AGE_MS = 60_000;
+const CUTOFF_WAIT_MS_MAX = 3_600_000;
+
+/**
+ * Waits until every event that was acknowledged before the call, or that arrived before `cutoff`, is folded or a dead
+ * letter. Warns of dead letters, and rejects if it cannot tell. Returns the seq that a read must ask for.
+ */
+export async function waitForEvents({ api, named }: Target, stream: string, cutoff?: string): Promise<bigint> {
+  // The relay of another deployment would have nothing to wait for.
+  if (named.includes('fold') !== named.includes('relay')) throw usage('--wait: give both --fold and --relay');
+  const [relay, topic] = [api('relay'), parseStreamName(stream)];
+  return withProgress(async (report) => {
+    if (topic !== null) {
+      if (cutoff !== undefined) await waitForCutoff(relay, topic.tenant, cutoff, report);
+      if (!(await waitForQueue(relay, topic.tenant, report)))
+        throw new Problem(`${relay.url} does not show its queue: give a relay with RELAY_INTAKE=on as --relay`);
+      // This comes before the head, so that a letter that is replayed meanwhile is either named or folded.
+      await warnOfDeadLetters(relay, topic.tenant, topic.table);
+    }
+    const head = await relay.head(stream);
+    await waitForFold(api('fold'), stream, head, report);
+    return head;
+  }).catch((error: unknown) => {
+    if (!(error instanceof Problem)) throw error;
+    throw new Problem([...error.lines, '--wait: events may be missing, so nothing was printed'], error.exitCode);
+  });
+}
+
+/** Uses the relay's clock, because this machine's may be ahead. */
+async function waitForCutoff(relay: Api, tenant: string, cutoff: string, report: Progress): Promise<void> {
+  for (; ; await sleep(1000)) {
+    const response = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
+    if (response.status !== 200 && response.status !== 404) throw relay.refusal(response);
+    const aheadMs = Date.parse(cutoff) - Date.parse(response.headers.get('date') ?? '');
+    if (Number.isNaN(aheadMs)) throw new Problem(`${relay.url} sends no Date header: let your gateway pass it on`);
+    if (aheadMs <= -CUTOFF_AGE_MS) return;
+    if (aheadMs > CUTOFF_WAIT_MS_MAX)
+      throw usage(`the cutoff ${cutoff} is more than an hour away: run this after it, or without --wait for a draft`);
+    report(`waiting ${Math.ceil((aheadMs + CUTOFF_AGE_MS) / 1000)} s until the cutoff is a minute old`);
+  }
+}
+
+async function warnOfDeadLetters(relay: Api, tenant: string, table: string): Promise<void> {
+  const ids: string[] = [];
+  try {
+    for await (const letter of relay.list<DeadLetter>(`/v1/dead-letters/${segment(tenant)}`, 'dead_letters'))
+      if (letter.table === table) ids.push(String(letter.id));
+  } catch (error) {
+    const hasNoQueue = error instanceof Problem && error.exitCode === EXIT.notFound;
+    if (!hasNoQueue) throw error;
+  }
+  if (ids.length === 0) return;
+  const fix = `a replay can change this result; see tidemark dlq list --tenant ${tenant}`;
+  complain(`warning: ${ids.length} dead letters of ${table} are not included (${someOf(ids)}): ${fix}`);
+}
+
+async function waitForFold(fold: Api, stream: string, head: bigint, report: Progress): Promise<void> {
+  const stall = new Stall(`the fold of ${stream} does not advance to seq ${head}: see tidemark fold status`);
+  for (let highest = 0n; ; stall.check()) {
+    const response = await fold.send('GET', `${streamRoute(stream)}/watermark?min_seq=${head}&wait=2`);
+    if (response.status === 200) return;
+    if (response.status !== 504) throw fold.refusal(response);
+    const through = BigInt(fold.jsonOf<FoldedThrough>(response).folded_through ?? 0);
+    report(`waiting for the fold: ${stream} is folded through ${through} of ${head}`);
+    if (through > highest) stall.moved();
+    highest = through;
+  }
+}
