@@ -16,7 +16,8 @@ import { freePorts, hardKill, newSite, type Site } from '../testing/launcher.ts'
 import { root } from '../testing/root.ts';
 import { buildServices } from '../testing/service-process.ts';
 
-const STEPS_MS_MAX = 120_000;
+/** The billing guide waits up to two minutes for its cutoff. */
+const STEPS_MS_MAX = 240_000;
 
 /** How the manual names each server. */
 const SERVERS: Readonly<Record<ServiceName, RegExp>> = {
