@@ -67,7 +67,7 @@ describe('what the fold worker answers', () => {
     expect(await ofStream('/totals/t?min_seq=99')).toBe(504);
     for (const query of ['form=2026-01-01', 'as_of_seq=1', 'limit=1&limit=2', 'by=x&min_seq=99&wait=55'])
       expect(await ofStream(`/totals/t?${query}`)).toBe(400);
-    expect(await ask('GET', '/v1/fold/totals')).toBe(200);
+    expect(await ask('GET', '/v1/fold/totals?limit=1000')).toBe(200);
   });
 
   test('FLD-6, FLD-7: to operators', async () => {

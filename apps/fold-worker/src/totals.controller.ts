@@ -5,7 +5,7 @@ import { claimAt, identityOf, mayDo, once, onlyParameters, requireRight, send, w
 import { QUERY_PARAMETERS, parseStreamName } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
 import { READ_WAIT, answerOf } from './documents.controller.ts';
-import type { ReadWait } from './query.ts';
+import { type ReadWait, limitOf } from './query.ts';
 
 export const QUERIES = Symbol('Queries');
 
@@ -52,7 +52,7 @@ export class TotalsController {
 
   @Get('fold/totals')
   async gaps(@Query() query: Record<string, unknown>): Promise<Paged<'streams', StreamGaps>> {
-    onlyParameters(query, ['after']);
-    return this.#queries.gaps(once(query, 'after') ?? null);
+    onlyParameters(query, ['after', 'limit']);
+    return this.#queries.gaps(once(query, 'after') ?? null, limitOf(query));
   }
 }

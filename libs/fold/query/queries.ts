@@ -75,16 +75,16 @@ export class Queries {
   }
 
   /** The gaps of the tables with totals, for a page of streams above `after`. */
-  async gaps(after: string | null): Promise<Paged<'streams', StreamGaps>> {
+  async gaps(after: string | null, limit = STREAMS_PER_PAGE): Promise<Paged<'streams', StreamGaps>> {
     const { views, tables } = this.#options;
     const all = [...(tables?.all() ?? [])].flatMap(([stream, { totals }]) => (totals.length > 0 ? [stream] : []));
     const left = all.filter((stream) => compareUtf8(stream, after ?? '') > 0).sort(compareUtf8);
     const streams: StreamGaps[] = [];
-    for (const stream of left.slice(0, STREAMS_PER_PAGE)) {
+    for (const stream of left.slice(0, Math.min(limit, STREAMS_PER_PAGE))) {
       const mark = await views.mark(stream);
       streams.push({ stream, gaps: mark === null ? [] : await readGaps(views, stream, mark) });
     }
-    return { streams, next: left.length > STREAMS_PER_PAGE ? streams.at(-1)!.stream : null };
+    return { streams, next: left.length > streams.length ? streams.at(-1)!.stream : null };
   }
 
   async #plan(query: TotalQuery): Promise<{ readonly mark: StoredMark | null; readonly plan: Plan }> {
