@@ -25,6 +25,7 @@ import {
   refuseSignature,
 } from './senders/admit.ts';
 import { readRecords } from './senders/formats.ts';
+import { RefusedSignatures } from './senders/refused-signatures.ts';
 import { Rejects, rejectsOf } from './senders/rejects.ts';
 import { verify } from './senders/signatures.ts';
 import type { Failure } from './settle.ts';
@@ -77,6 +78,7 @@ interface Arrival {
  * `Tidemark-Outcome` says what is known about the first.
  */
 export class IngestService {
+  readonly signatures: RefusedSignatures;
   readonly #parts: Required<IngestParts>;
   readonly #log: LimitedLog;
   readonly #erasures: Erasures;
@@ -94,6 +96,7 @@ export class IngestService {
       ...parts,
     };
     this.#log = new LimitedLog(this.#parts.log, parts.clock);
+    this.signatures = new RefusedSignatures(parts.tables, parts.clock);
     this.#erasures = new Erasures(parts.broker, parts.clock);
   }
 
@@ -162,6 +165,7 @@ export class IngestService {
     const { signature, sender, table } = admission;
     const forged = signature === null ? null : verify(signature, request.body, sender.keys);
     if (forged !== null) return this.#noted(request, refuseSignature(request, forged)).answer;
+    if (signature !== null) this.signatures.accepted(request);
     const { headers, body } = request;
     const decoded = await readRecords(sender.format, {
       headers,
@@ -225,6 +229,7 @@ export class IngestService {
   #noted({ tenant, table }: SenderHead, refusal: SenderRefusal): SenderRefusal {
     if (refusal.signature === undefined) return refusal;
     this.#parts.metrics.unsigned(refusal.signature.reason, tenant, table);
+    this.signatures.refused({ tenant, table }, refusal.signature.error);
     this.#log.warn({ tenant, table, reason: refusal.signature.error }, 'signature refused');
     return refusal;
   }

@@ -1,29 +1,9 @@
 import { createHash } from 'node:crypto';
 import { FOLDER_PROBLEM } from '@tidemark/kernel';
+import type { TablesReport } from '@tidemark/wire/responses';
 import type { FoldRules } from './fold-rules.ts';
 
-/**
- * What a service makes of its folder, as `GET /v1/table-files` shows it. Ingest and the fold-worker must agree on
- * `rules`.
- */
-export interface TablesReport {
-  /** Null if the service has no folder. */
-  readonly folder: string | null;
-  /** Each begins with its file, such as `acme/tables/orders.json: `. */
-  readonly problems: readonly string[];
-  /** A fingerprint of the rules in use for each table with totals or indexes, by stream. */
-  readonly rules: Readonly<Record<string, string>>;
-  /** The Stripe tables whose secret is still the one that `table add` wrote. Only ingest reports them. */
-  readonly placeholders?: readonly TableSecret[];
-  /** The tables with a signing key that is short enough to guess. Only ingest reports them. */
-  readonly short_keys?: readonly TableSecret[];
-}
-
-interface TableSecret {
-  readonly stream: string;
-  /** The name of the secret's file. */
-  readonly secret: string;
-}
+export type { TablesReport };
 
 export const WITHOUT_FOLDER: TablesReport = { folder: null, problems: [], rules: {} };
 

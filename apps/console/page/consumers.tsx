@@ -11,7 +11,7 @@ type Consumer = Read<ConsumerStatus>;
 
 type Parked = Read<ParkedBatch> & { readonly of: Consumer };
 
-const CONSUMERS = list<ConsumerStatus>('relay', '/v1/consumers', 'consumers', 'name');
+export const CONSUMERS = list<ConsumerStatus>('relay', '/v1/consumers', 'consumers', 'name');
 
 const placeOf = ({ stream, name }: Consumer): string => path`/v1/streams/${stream}/consumers/${name}`;
 const useAdmin = ({ stream }: Consumer): boolean => useRight('admin', topicOf(stream)?.tenant ?? null, stream);

@@ -1,7 +1,8 @@
 import type { ComponentChildren as Children } from 'preact';
 import type { Ready, Stats, StreamHead, WorkerStatus } from '@tidemark/wire/responses';
-import { type Page, SERVICES, type Service, get, list, path, whole } from './api.ts';
+import { type Page, SERVICES, type Service, get, list, whole } from './api.ts';
 import { Chart, type Point } from './chart.tsx';
+import { Findings } from './findings.tsx';
 import { isAfterRestore } from './log.ts';
 import { QUEUES } from './queues.tsx';
 import { RejectsNotice } from './rejects.tsx';
@@ -10,7 +11,7 @@ import { type Loading, paced, useLoad } from './state.ts';
 import { STREAM_COLUMNS, StripLegend } from './streams.tsx';
 import { PARKED_COUNT_MAX, type Summary, summaryOfAll } from './summary.ts';
 import { bytes, count, duration, percent, rate, sum } from './text.ts';
-import { Badge, Card, Facts, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
+import { Badge, Card, Facts, Heading, Loaded, Table } from './widgets.tsx';
 
 const SLOW_MS = 10_000;
 const HISTORY_SECS = 300;
@@ -38,14 +39,13 @@ function useService(name: Service) {
   // This is loaded rarely, but at once when the service stops or starts responding.
   const isAway = `${error !== undefined}`;
   const ready = useLoad(() => get<Ready>(name, '/readyz'), isAway, SLOW_MS);
-  const failed = Object.entries(ready.value?.checks ?? {}).filter(([, result]) => result !== 'ok');
+  const outage = ready.error && { what: `${name}: ${ready.error.message}`, cure: `read the log of ${name}` };
+  const { checks = {}, warnings = [] } = ready.value ?? {};
   return {
     name,
     ready,
     replicas: replicas?.length ?? 0,
-    problems: ready.error
-      ? [ready.error.message]
-      : [...failed.map((check) => check.join(': ')), ...(ready.value?.warnings ?? [])],
+    facts: { app: name, outage: outage ?? null, checks, warnings },
     total: (counter: string) => replicas && totalOf(replicas, counter),
     rate: (counter: string) => replicas && rateOf(replicas, counter),
   };
@@ -102,7 +102,13 @@ export function Overview() {
         </div>
       </div>
       <RejectsNotice streams={summary.value?.rejects ?? []} />
-      <Problems {...system} />
+      <Findings
+        services={SERVICES.map((name) => system[name].facts)}
+        queues={queues.value?.items ?? null}
+        worker={system.status.value ?? null}
+        different_duplicates={ingest.total('different') ?? null}
+        foremost={summary.value?.foremost ?? []}
+      />
       <EventPath {...system} />
       <div class="pair">
         <Card title="Events per second">
@@ -125,36 +131,6 @@ export function Overview() {
         </Loaded>
       </Card>
     </>
-  );
-}
-
-function Problems(system: System) {
-  const { feed_fault: feedFault, stuck = [] } = system.status.value ?? {};
-  const problems = [
-    ...SERVICES.flatMap((name) =>
-      system[name].problems.map((text) => (
-        <li>
-          <b>{name}</b>: <Text of={text} max={1000} />
-        </li>
-      )),
-    ),
-    ...(feedFault
-      ? [
-          <li>
-            <b>feed</b>: <Text of={feedFault} />
-          </li>,
-        ]
-      : []),
-    ...stuck.map(({ stream, message }) => (
-      <li>
-        <Link to={path`#/streams/${stream}`} text={stream} /> is stuck: <Text of={message} />
-      </li>
-    )),
-  ];
-  return problems.length === 0 ? null : (
-    <ul class="notice warn" aria-label="Problems">
-      {problems}
-    </ul>
   );
 }
 

@@ -25,7 +25,7 @@ function routes(...own: string[]): RegExp {
 
 /** The routes that the page uses. Nothing can be pushed, erased or rebuilt through the console. */
 const SERVICES = [
-  { name: 'ingest', setting: 'CONSOLE_INGEST_URL', routes: routes('GET /v1/tables', 'POST /v1/ingest') },
+  { name: 'ingest', setting: 'CONSOLE_INGEST_URL', routes: routes('GET /v1/(tables|table-files)', 'POST /v1/ingest') },
   {
     name: 'relay',
     setting: 'CONSOLE_RELAY_URL',
@@ -44,7 +44,8 @@ const SERVICES = [
     name: 'fold-worker',
     setting: 'CONSOLE_FOLD_URL',
     routes: routes(
-      'GET /v1/fold(/(streams|summary|parked|leases))?',
+      'GET /v1/fold(/(streams|summary|parked|leases|totals))?',
+      'GET /v1/table-files',
       'GET /v1/streams/*/(watermark|lag|parked|totals/*|documents(/*){0,2})',
       'POST /v1/streams/*/parked/\\d+/retry',
       'DELETE /v1/streams/*/parked/\\d+',

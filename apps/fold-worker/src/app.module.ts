@@ -65,7 +65,7 @@ export class AppModule {
         LeasesController,
         scaleController(scale),
         statsController(metrics, COUNTERS),
-        tableFilesController(tableFiles ?? (() => WITHOUT_FOLDER)),
+        tableFilesController(metrics, tableFiles ?? (() => WITHOUT_FOLDER)),
         openApiController(openApi),
       ],
       providers: [

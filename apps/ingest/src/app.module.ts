@@ -34,6 +34,15 @@ const COUNTERS = {
 @Module({})
 export class AppModule {
   static create({ service, clock, metrics, tableFiles }: IngestServices): DynamicModule {
+    metrics.gaugeOf(
+      'tidemark_ingest_tables_refusing_signatures',
+      'Tables that refused the signatures of their last 3 or more requests; `tidemark status` names them.',
+      () => service.signatures.list().length,
+    );
+    const report = (): TablesReport => {
+      const refused = service.signatures.list();
+      return { ...(tableFiles?.() ?? WITHOUT_FOLDER), ...(refused.length > 0 && { refused_signatures: refused }) };
+    };
     return {
       module: AppModule,
       controllers: [
@@ -43,7 +52,7 @@ export class AppModule {
         TablesController,
         scaleController(async () => SCALE),
         statsController(metrics, COUNTERS),
-        tableFilesController(tableFiles ?? (() => WITHOUT_FOLDER)),
+        tableFilesController(metrics, report),
         openApiController(openApi),
       ],
       providers: [

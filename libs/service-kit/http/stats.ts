@@ -1,8 +1,8 @@
-import { randomUUID } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { Controller, Get, Req, type Type } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { Identity, Stats } from '@tidemark/wire/responses';
+import type { Identity, Stats, TablesReport } from '@tidemark/wire/responses';
 import { ACTIONS } from '../auth/access.ts';
 import { identityOf } from '../auth/guard.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
@@ -43,11 +43,17 @@ export function statsController(metrics: Metrics, counters: Counters): Type {
 }
 
 /** `GET /v1/table-files`: what this process makes of the folder of tables. */
-export function tableFilesController(report: () => object): Type {
+export function tableFilesController(metrics: Metrics, report: () => TablesReport): Type {
+  metrics.gaugeOf(
+    'tidemark_tables_checksum',
+    'Checksum of the totals and indexes in use. Ingest and the fold-worker must agree; the relay has none.',
+    () => hash('sha256', Object.entries(report().rules).map(String).sort().join(), 'buffer').readUInt32BE(),
+  );
+
   @Controller('v1/table-files')
   class TableFilesController {
     @Get()
-    report(): object {
+    report(): TablesReport {
       return report();
     }
   }

@@ -164,6 +164,7 @@ async function start<S extends SettingsShape & typeof sharedSettings>(service: S
     listening(service.addressSetting, () => listenPlainly(address, (request) => wait.answer(request).then(closing))),
   );
   const warnings = open.warnings ?? (() => []);
+  metrics.gaugeOf('tidemark_warnings', 'Warnings in `/readyz`; `tidemark status` shows them.', () => warnings().length);
   const graceMs = 1000 * shared.TIDEMARK_STORE_GRACE_SECS;
   const readiness = new Readiness({ ...world, log, checks: open.checks, graceMs, report, warnings });
   const probes = { live, ready: async () => (lifecycle.draining ? DRAINING : readiness.answer()) };

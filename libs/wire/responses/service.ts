@@ -35,3 +35,31 @@ export interface ListedTable<Schema = unknown, Total = unknown> {
 
 export type TableList<Schema = unknown, Total = unknown> = { tables: readonly ListedTable<Schema, Total>[] };
 export type Ingested = { ok?: true; duplicate?: true };
+
+/**
+ * What a service makes of its folder, as `GET /v1/table-files` shows it. Ingest and the fold-worker must agree on
+ * `rules`.
+ */
+export interface TablesReport {
+  /** Null if the service has no folder. */
+  readonly folder: string | null;
+  /** Each begins with its file, such as `acme/tables/orders.json: `. */
+  readonly problems: readonly string[];
+  /** A fingerprint of the rules in use for each table with totals or indexes, by stream. */
+  readonly rules: Readonly<Record<string, string>>;
+  /** The Stripe tables whose secret is still the one that `table add` wrote. Only ingest reports them. */
+  readonly placeholders?: readonly TableSecret[];
+  /** The tables with a signing key that is short enough to guess. Only ingest reports them. */
+  readonly short_keys?: readonly TableSecret[];
+  /** The tables that refuse signatures and accept none. Only ingest reports them. */
+  readonly refused_signatures?: readonly SignatureFailure[];
+}
+
+interface TableSecret {
+  readonly stream: string;
+  /** The name of the secret's file. */
+  readonly secret: string;
+}
+
+/** `requests` were refused in a row, the last one because of `error`. */
+export type SignatureFailure = { readonly stream: string; readonly requests: number; readonly error: string };

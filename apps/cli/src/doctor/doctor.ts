@@ -4,6 +4,7 @@ import path from 'node:path';
 import { fileText, secretText } from '@tidemark/kernel';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { inspectDatabase } from '@tidemark/stores/maintenance';
+import { MEND_FILE } from '@tidemark/wire/checks';
 import type { Identity } from '@tidemark/wire/responses';
 import { ALL_SERVICES, type Service, SERVICES } from '../kit/addresses.ts';
 import type { Api } from '../kit/api.ts';
@@ -11,17 +12,7 @@ import type { Call, Command, Host } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
 import { deletedTotals, KEEP_THE_OPS } from '../health/deleted-totals.ts';
 import { checkRetention } from './doctor-retention.ts';
-import {
-  AREAS,
-  error,
-  type Finding,
-  judge,
-  judgeDatabase,
-  MEND_FILE,
-  ok,
-  skipped,
-  warning,
-} from '../health/findings.ts';
+import { AREAS, error, type Finding, judge, judgeDatabase, ok, skipped, warning } from '../health/findings.ts';
 import { otherLog } from '../start/start-rules.ts';
 import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { serviceEnv } from '../start/supervisor.ts';
@@ -30,7 +21,7 @@ import { EXIT, messageOf, sayAll, sayJson, sayTable, withProgress } from '../kit
 import { NOT_CHECKED } from '../log/verify-summary.ts';
 
 export const doctor: Command = {
-  summary: 'check stores, rights, clocks, settings, tables and queues of a deployment, and say what to do',
+  summary: 'check stores, rights, clocks, settings, tables, queues and webhooks, and say what to do',
   options: { strict: 'exit with 1 after warnings too, not only after errors', ...targetOptions(...ALL_SERVICES) },
   notes: [
     'It changes nothing. Without a context or addresses it also checks the settings in its own environment, the data folder',

@@ -91,14 +91,14 @@ test.each([WITHOUT_FOLDER, NO_FOLDER])('a fold-worker needs no folder while no t
   expect(problems(judge({ ...fine, ...tables({ rules: {} }, fold) }))).toEqual([]);
 });
 
-test('many findings of an area are counted, and hide no error', () => {
+test('many findings of a check are counted, and hide no error', () => {
   const found = problems(
     judge({ ...fine, streams: [...Array(30).fill({ ...stream, parked: 1 }), { ...stream, lag: -1n }] }),
   );
-  expect([found.length, found[0], found[10]]).toEqual([
-    11,
+  expect([found.length, found[0], found[11]]).toEqual([
+    12,
     expect.stringMatching(/^error/),
-    expect.stringMatching(/21 more/),
+    expect.stringMatching(/20 more/),
   ]);
 });
 

@@ -1,17 +1,9 @@
 import { tableOfRejects } from '@tidemark/tables';
 import { parseStreamName } from '@tidemark/wire';
+import type { Rejects } from '@tidemark/wire/checks';
 import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
 import { EXIT, Problem } from '../kit/terminal.ts';
-
-/** A stream with records that a table has refused, although their sender got a success. */
-export interface Rejects {
-  readonly stream: string;
-  /** Null if unknown, as after a restore, where seqs jump. */
-  readonly count: bigint | null;
-  /** Why the last one was refused. Null if the caller may not read the stream. */
-  readonly error: string | null;
-}
 
 /** A restore raises seqs to the microseconds since 1970. No stream gets this far by counting. */
 const JUMP_MIN = 10n ** 15n;

@@ -1,6 +1,8 @@
 import { compareUtf8, highest } from '@tidemark/kernel';
 import type { TablesReport } from '@tidemark/tables';
+import type { Rejects, StreamFacts } from '@tidemark/wire/checks';
 import type {
+  ConsumerStatus,
   FoldedStream,
   ParkedCount,
   Queue,
@@ -14,7 +16,7 @@ import type {
 import type { Service } from '../kit/addresses.ts';
 import type { Api, Int64, Read } from '../kit/api.ts';
 import { jumpsAt } from '../fold/fold.ts';
-import { type Rejects, rejectsIn } from './rejects.ts';
+import { rejectsIn } from './rejects.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 
 /**
@@ -33,6 +35,7 @@ export interface Survey {
   readonly total_gaps?: readonly Read<StreamGaps>[] | null;
   /** Duplicates with other content that the responding ingest has dropped since its start. */
   readonly different_duplicates?: number | null;
+  readonly consumers?: readonly Read<ConsumerStatus>[] | null;
   /** Why parts are missing although their service responds. */
   readonly gaps: readonly { readonly service: Service; readonly problem: Problem }[];
 }
@@ -49,14 +52,8 @@ export interface Health {
   readonly error: string | null;
 }
 
-export interface Stream {
-  readonly stream: string;
+export interface Stream extends StreamFacts {
   readonly head: bigint;
-  readonly folded_through: bigint | null;
-  /** Negative if the view is ahead of the relay's log. */
-  readonly lag: bigint | null;
-  /** The count stops at 1000. */
-  readonly parked: number | null;
 }
 
 const PROBE_MS_MAX = 10_000;
@@ -114,6 +111,7 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
     different_duplicates:
       (await part('ingest', (api) => api.ask<Stats>('GET', '/v1/stats')))?.counters.different ?? null,
   };
+  const consumers = await all<ConsumerStatus>('relay', '/v1/consumers', 'consumers');
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
   const table_files = { ingest: ofIngest, fold: ofFold };
   return {
@@ -124,6 +122,7 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
     rejects,
     table_files,
     ...unbilled,
+    consumers,
     gaps: missing,
   };
 }

@@ -3,7 +3,7 @@ import { streamName } from '@tidemark/wire';
 import { CONSOLE, type Listener, localUrl, SERVICES } from '../kit/addresses.ts';
 import type { Call } from '../kit/command.ts';
 import { ENV_FILE } from '../config.ts';
-import { quoted } from '../health/findings.ts';
+import { quoted } from '@tidemark/wire/checks';
 import { sayAll, sayJson, sayTable } from '../kit/terminal.ts';
 
 interface Table {

@@ -1,12 +1,12 @@
 import { ALL_SERVICES, SERVICES } from '../kit/addresses.ts';
 import { type Command, wholeOption } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
-import { judgeTables, notFolded } from '../health/findings.ts';
+import { flowFindings } from '../health/findings.ts';
 import { type Health, sum, type Survey, survey } from '../health/survey.ts';
 import { complain, EXIT, say, sayJson, sayTable, shortened, withProgress } from '../kit/terminal.ts';
 
 export const status: Command = {
-  summary: 'show services, rejects, queues and streams with head, lag and parked ops on one screen',
+  summary: 'show services, queues and streams, and whatever stops or drops data, on one screen',
   options: { 'rows N': 'rows of each table; default 10, and --json has all', ...targetOptions(...ALL_SERVICES) },
   notes: ['What needs attention comes first. With tokens it needs the right observe on all tenants and streams.'],
   async run(call) {
@@ -18,7 +18,7 @@ export const status: Command = {
       ...found.services.flatMap(({ error }) => error ?? []),
       ...gaps.map(({ service, problem }) => `${SERVICES[service].app}: ${problem.message}`),
     ];
-    if (call.json) sayJson({ totals: totalsOf(found), ...parts, errors });
+    if (call.json) sayJson({ totals: totalsOf(found), ...parts, findings: flowFindings(found), errors });
     else show(found, rows);
     errors.forEach(complain);
     return found.services.some((one) => stateOf(one) !== 'ready') ? EXIT.unavailable : gaps[0]?.problem.exitCode;
@@ -76,15 +76,10 @@ function show(found: Survey, rowsMax: number): void {
         ],
     ),
   );
-  if (found.different_duplicates)
-    [
-      '',
-      `duplicates with other content: ${found.different_duplicates} dropped since ingest started; its log names the tables`,
-    ].forEach(say);
-  const findings = [...judgeTables(found.table_files), ...(found.worker === null ? [] : notFolded(found.worker))];
-  const stuck = found.worker?.stuck.map(({ stream, message }) => `${stream} is stuck: ${message}`) ?? [];
-  const named = [...stuck, ...findings.filter(({ level }) => level !== 'ok').map(({ what }) => what)];
-  const others = found.services.flatMap(({ warnings }) => warnings).length;
-  const notes = named.length + others;
-  if (notes > 0) ['', ...named.slice(0, rowsMax), `${notes} warnings: run tidemark doctor`].forEach(say);
+  const findings = flowFindings(found);
+  const lines = findings.slice(0, rowsMax).map(({ what }) => what);
+  if (lines.length > 0) ['', ...lines].forEach(say);
+  if (findings.length > rowsMax) say(`... and ${findings.length - rowsMax} more (--rows)`);
+  const warnings = findings.filter(({ level }) => level !== 'note').length;
+  if (warnings > 0) say(`${warnings} warnings: run tidemark doctor`);
 }

@@ -15,7 +15,7 @@ test('every alert has a severity and a runbook, and every runbook an alert', () 
   const alerts = found(rules, /- alert: (\w+)/g);
   expect(found(textOf(RUNBOOKS), /^## (Tidemark\w+)$/gm).sort()).toEqual([...alerts].sort());
   expect(found(rules, /runbook_url: (.*)/g)).toEqual(alerts.map((alert) => `${RUNBOOKS}#${alert.toLowerCase()}`));
-  expect(found(rules, /severity: (critical|warning)$/gm)).toHaveLength(alerts.length);
+  expect(found(rules, /severity: (critical|warning|info)$/gm)).toHaveLength(alerts.length);
 });
 
 test('rules and dashboards use metrics that the services have', () => {
@@ -125,6 +125,56 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     series: { tidemark_consumer_stalled_seconds: '86400 0x8 86400x9' },
     quiet: 5,
     firing: 15,
+  },
+  { alert: 'TidemarkServiceWarning', series: { tidemark_warnings: '0 1x9' }, quiet: 5, firing: 6 },
+  {
+    alert: 'TidemarkSignaturesRefused',
+    series: { tidemark_ingest_tables_refusing_signatures: '0 1x9' },
+    quiet: 2,
+    firing: 3,
+  },
+  {
+    alert: 'TidemarkSettingsRefused',
+    series: { 'tidemark_ingest_settings_loads_total{result="unreadable"}': '1+12x5 61x20' },
+    quiet: 15,
+    firing: 4,
+  },
+  {
+    alert: 'TidemarkTablesDiffer',
+    series: {
+      'tidemark_tables_checksum{tidemark_service="ingest"}': '7x19 8x20',
+      'tidemark_tables_checksum{tidemark_service="fold-worker"}': '7x40',
+    },
+    quiet: 29,
+    firing: 30,
+  },
+  {
+    alert: 'TidemarkFoldIdle',
+    series: { tidemark_intake_appended_total: '0+1x50', tidemark_fold_ops_total: '0+1x20 20x30' },
+    quiet: 35,
+    firing: 41,
+  },
+  {
+    alert: 'TidemarkOpsNotFolded',
+    series: { 'tidemark_fold_ops_total{outcome="not_folded"}': '0 0 1x9' },
+    quiet: 1,
+    firing: 2,
+  },
+  ...['tidemark_fold_total_gaps_total', 'tidemark_ingest_records_total{event="different"}'].map((counter) => ({
+    alert: 'TidemarkEventsNotCounted',
+    series: { [counter]: '_x8 1x99' },
+    quiet: 69,
+    firing: 8,
+  })),
+  {
+    alert: 'TidemarkConsumerMisnamed',
+    series: {
+      'tidemark_consumer_cursor{stream="t"}': '0x20',
+      'tidemark_consumer_lag_ops{stream="t"}': '0x20',
+      'tidemark_ingest_records_total{event="stored",table="t"}': '_x8 1x20',
+    },
+    quiet: 12,
+    firing: 13,
   },
   { alert: 'TidemarkWebhookParked', series: { tidemark_consumer_parked_batches: '0 0 1x9' }, quiet: 1, firing: 2 },
   { alert: 'TidemarkRetentionBehind', series: { tidemark_retention_run_seconds: '7200+60x20' }, quiet: 15, firing: 16 },

@@ -89,3 +89,12 @@ groups:
         annotations:
           summary: '{{ $labels.tidemark_service }} refuses requests at its limit "{{ $labels.bound }}".'
           runbook_url: docs/operating/alerts.md#tidemarkatlimit
+
+      - alert: TidemarkServiceWarning
+        expr: max by (namespace, tidemark_service) (tidemark_warnings) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.tidemark_service }} has {{ $value }} warnings, which tidemark status shows.'
+          runbook_url: docs/operating/alerts.md#tidemarkservicewarning

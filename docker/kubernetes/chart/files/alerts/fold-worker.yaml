@@ -42,3 +42,37 @@ groups:
         annotations:
           summary: 'The fold-worker on {{ or $labels.pod $labels.instance }} reads changes that are {{ $value | humanizeDuration }} old. DynamoDB deletes them after 24 hours.'
           runbook_url: docs/operating/alerts.md#tidemarkfeedbehind
+
+      - alert: TidemarkTablesDiffer
+        expr: |
+          count_values by (namespace) ("checksum", tidemark_tables_checksum{tidemark_service="ingest"})
+            unless count_values by (namespace) ("checksum", tidemark_tables_checksum{tidemark_service="fold-worker"})
+            and on (namespace) tidemark_tables_checksum{tidemark_service="fold-worker"}
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'No fold-worker has the totals and indexes that ingest has.'
+          runbook_url: docs/operating/alerts.md#tidemarktablesdiffer
+
+      - alert: TidemarkFoldIdle
+        expr: |
+          sum by (namespace) (rate(tidemark_intake_appended_total[10m])) > 0
+            and sum by (namespace) (rate(tidemark_fold_ops_total[15m])) == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The relay appends events, and no fold-worker folds any.'
+          runbook_url: docs/operating/alerts.md#tidemarkfoldidle
+
+      - alert: TidemarkOpsNotFolded
+        expr: |
+          sum by (namespace) (
+            increase(tidemark_fold_ops_total{outcome="not_folded"}[60m]) > 0 or tidemark_fold_refused_streams > 0
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Ops became no document, because they have no reducer or their stream id is too long.'
+          runbook_url: docs/operating/alerts.md#tidemarkopsnotfolded

@@ -28,12 +28,14 @@ groups:
           runbook_url: docs/operating/alerts.md#tidemarkdeadletters
 
       - alert: TidemarkSettingsRefused
-        expr: max by (namespace, tenant) (tidemark_ingest_settings_stale) > 0
+        expr: |
+          max by (namespace, tenant) (tidemark_ingest_settings_stale) > 0
+            or sum by (namespace) (rate(tidemark_ingest_settings_loads_total{result="unreadable"}[5m])) > 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: 'The newest settings of tenant {{ $labels.tenant }} are not in use.'
+          summary: 'The newest settings of tenant {{ or $labels.tenant "*" }} are not in use.'
           runbook_url: docs/operating/alerts.md#tidemarksettingsrefused
 
       - alert: TidemarkRecordsRejected
@@ -61,3 +63,26 @@ groups:
         annotations:
           summary: 'Table {{ $labels.table }} of tenant {{ $labels.tenant }} has rejected records of its sender in the last hour (reason: {{ $labels.reason }}). The sender does not know.'
           runbook_url: docs/operating/alerts.md#tidemarkrejectskept
+
+      - alert: TidemarkSignaturesRefused
+        expr: max by (namespace) (tidemark_ingest_tables_refusing_signatures) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} tables refuse the signatures of their senders, and accept none.'
+          runbook_url: docs/operating/alerts.md#tidemarksignaturesrefused
+
+      - alert: TidemarkEventsNotCounted
+        expr: |
+          sum by (namespace, tenant, table, reason) (
+            increase(tidemark_fold_total_gaps_total[60m]) > 0
+            or tidemark_fold_total_gaps_total > 0 unless last_over_time(tidemark_fold_total_gaps_total[10m] offset 60m)
+            or increase(tidemark_ingest_records_total{event="different"}[60m]) > 0
+            or tidemark_ingest_records_total{event="different"} > 0 unless last_over_time(tidemark_ingest_records_total[10m] offset 60m)
+          )
+        labels:
+          severity: info
+        annotations:
+          summary: 'Totals may overlook events of the last hour ({{ or $labels.reason "other content under a known id" }}).'
+          runbook_url: docs/operating/alerts.md#tidemarkeventsnotcounted

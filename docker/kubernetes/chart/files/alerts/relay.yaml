@@ -76,3 +76,14 @@ groups:
         annotations:
           summary: 'The receiver of {{ $labels.consumer }} of {{ $labels.stream }} has refused {{ $value }} batches, which are parked.'
           runbook_url: docs/operating/alerts.md#tidemarkwebhookparked
+
+      - alert: TidemarkConsumerMisnamed
+        expr: |
+          max by (namespace, stream, consumer) (tidemark_consumer_cursor + tidemark_consumer_lag_ops) == 0
+            and on (namespace, stream) label_replace(tidemark_ingest_records_total{event="stored"}, "stream", "$1", "table", "(.*)")
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.consumer }} gets nothing: it names the table {{ $labels.stream }} instead of its stream.'
+          runbook_url: docs/operating/alerts.md#tidemarkconsumermisnamed

@@ -1,0 +1,69 @@
+import { checkFlow, type Facts, mayNameTable, type StreamFacts } from '@tidemark/wire/checks';
+import type { FoldedStream, StreamGaps, TablesReport } from '@tidemark/wire/responses';
+import { get, list, type List, type Page, whole } from './api.ts';
+import { CONSUMERS } from './consumers.tsx';
+import { type Loading, paced, useLoad } from './state.ts';
+import type { StreamRow } from './summary.ts';
+import { Text } from './widgets.tsx';
+
+/** What the overview has loaded anyway. */
+type Known = Pick<Facts, 'services' | 'queues' | 'worker' | 'different_duplicates'> & {
+  readonly foremost: readonly StreamRow[];
+};
+
+const EVERY_MS = 10_000;
+const TOTALS = list<StreamGaps>('fold-worker', '/v1/fold/totals', 'streams', 'stream');
+const STREAMS = list<FoldedStream>('fold-worker', '/v1/fold/streams', 'streams', 'stream');
+
+/** The findings of `tidemark status` and `doctor`. Rejects have their own notice. */
+export function Findings({ foremost, ...known }: Known) {
+  const ingest = useLoad(() => get<TablesReport>('ingest', '/v1/table-files'), '', EVERY_MS);
+  const fold = useLoad(() => get<TablesReport>('fold-worker', '/v1/table-files'), '', EVERY_MS);
+  const totals = useList(TOTALS);
+  const consumers = useList(CONSUMERS);
+  const streams = useList(consumers.value?.items.some(mayNameTable) ? STREAMS : null);
+  const rows = new Map([...(streams.value?.items ?? []), ...foremost].map((row) => [row.stream, row]));
+  const findings = checkFlow({
+    ...known,
+    nowMs: Date.now(),
+    table_files: { ingest: ingest.value ?? null, fold: fold.value ?? null },
+    rejects: null,
+    streams: Array.from(rows.values(), factsOf),
+    total_gaps: totals.value?.items ?? null,
+    consumers: consumers.value?.items ?? null,
+  });
+  const lines = (areNotes: boolean) =>
+    findings.filter(({ level }) => (level === 'note') === areNotes).map(({ what, cure }) => `${what} → ${cure}`);
+  const unread = Object.entries({ tables: ingest.error ? ingest : fold, totals, consumers, streams })
+    .filter(([, { value, error }]) => (error ? error.status !== 404 : value && 'next' in value && value.next !== null))
+    .map(([name]) => name);
+  const unchecked = unread.length === 0 ? [] : [`Not fully checked: ${unread.join(', ')} → run tidemark doctor`];
+  return (
+    <>
+      <Lines label="Problems" tone="warn" lines={lines(false)} />
+      <Lines label="Notes" tone="" lines={[...lines(true), ...unchecked]} />
+    </>
+  );
+}
+
+function useList<Item>(source: List<Item> | null): Loading<Page<Item>> {
+  const load = async () => (source === null ? { items: [], next: null } : whole(source));
+  return useLoad<Page<Item>>(load, `${source === null}`, ({ items }) => EVERY_MS + paced(items.length));
+}
+
+/** The page does not list the relay's heads, so it cannot compare watermarks with them. */
+function factsOf({ stream, parked }: StreamRow): StreamFacts {
+  return { stream, parked: Number(parked), folded_through: null, lag: null };
+}
+
+function Lines({ label, tone, lines }: { label: string; tone: string; lines: readonly string[] }) {
+  return lines.length === 0 ? null : (
+    <ul class={`notice ${tone}`} aria-label={label}>
+      {lines.map((line) => (
+        <li>
+          <Text of={line} max={1000} />
+        </li>
+      ))}
+    </ul>
+  );
+}

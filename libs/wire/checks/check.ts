@@ -1,0 +1,67 @@
+import type { ConsumerStatus, Parsed, Queue, StreamGaps, TablesReport, WorkerStatus } from '../responses/index.ts';
+
+/** The command and the console parse integers differently. */
+export type Int = number | string | bigint;
+export type Seen<T> = Parsed<T, Int, Int>;
+
+/** What the services report. A part is null or absent if it was not read. */
+export interface Facts {
+  readonly nowMs: number;
+  readonly services: readonly ServiceFacts[];
+  readonly table_files: Readonly<Record<'ingest' | 'fold', Seen<TablesReport> | null>>;
+  readonly rejects: readonly Rejects[] | null;
+  /** Duplicates with other content that ingest has dropped since its start. */
+  readonly different_duplicates?: Int | null;
+  readonly queues: readonly Seen<Queue>[] | null;
+  readonly streams: readonly StreamFacts[] | null;
+  readonly worker: Seen<WorkerStatus> | null;
+  readonly total_gaps?: readonly (Seen<StreamGaps> & { readonly problems?: readonly string[] })[] | null;
+  readonly consumers?: readonly Seen<ConsumerStatus>[] | null;
+}
+
+export interface ServiceFacts {
+  readonly app: string;
+  /** Null if the service is ready. The fix depends on how the caller reaches it. */
+  readonly outage: Pick<Trouble, 'what' | 'cure'> | null;
+  readonly checks: Readonly<Record<string, string>>;
+  readonly warnings: readonly string[];
+}
+
+/** A stream with records that a table has refused, although their sender got a success. */
+export interface Rejects {
+  readonly stream: string;
+  /** Null if unknown, as after a restore, where seqs jump. */
+  readonly count: bigint | null;
+  /** Why the last one was refused. Null if the caller may not read the stream. */
+  readonly error: string | null;
+}
+
+export interface StreamFacts {
+  readonly stream: string;
+  readonly folded_through: bigint | null;
+  /** Negative if the view is ahead of the relay's log. */
+  readonly lag: bigint | null;
+  /** The count stops at 1000. */
+  readonly parked: number | null;
+}
+
+export interface Trouble {
+  /** A healthy deployment can have a `note`, so it fails nothing. */
+  readonly level: 'error' | 'warning' | 'note';
+  readonly what: string;
+  readonly cure: string;
+}
+
+const at =
+  (level: Trouble['level']) =>
+  (what: string, cure: string): Trouble => ({ level, what, cure });
+export const [error, warning, note] = [at('error'), at('warning'), at('note')];
+
+export const WAITING_MS_MAX = 60_000;
+export const seconds = (ms: Int): string => `${Math.round(Number(ms) / 1000)} s`;
+
+/**
+ * Quotes a name for a shell. A suggested command may be pasted into one, and any writer can choose the name of a
+ * stream.
+ */
+export const quoted = (name: string): string => (/^[\w.-]+$/.test(name) ? name : `'${name.replaceAll("'", `'\\''`)}'`);

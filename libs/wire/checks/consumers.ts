@@ -1,0 +1,58 @@
+import type { ConsumerStatus } from '../responses/index.ts';
+import { type Facts, note, quoted, type Seen, type Trouble, warning } from './check.ts';
+
+type Consumer = Seen<ConsumerStatus>;
+
+const STALLED_MS = 15 * 60_000;
+
+export function* stalled({ consumers, nowMs }: Facts): Iterable<Trouble> {
+  for (const one of consumers ?? []) {
+    const { kind, lag, holder, failure, moved_at } = one;
+    // A failure stays in the row until the next attempt, even if its ops were erased meanwhile.
+    if (BigInt(lag) === 0n) continue;
+    const waits = `${titleOf(one)} has ${lag} ops waiting`;
+    const orRemove = `or remove it: ${command('remove', one)}`;
+    if (kind === 'webhook' && holder === null)
+      yield warning(`${waits}, and no relay sends them`, `list it in the relay's RELAY_WEBHOOKS_FILE, ${orRemove}`);
+    else if (failure !== null)
+      yield warning(
+        `${waits}, and attempt ${failure.attempts} failed: ${failure.reason}`,
+        'fix that: the relay retries',
+      );
+    else if (kind === 'consumer' && nowMs - Date.parse(moved_at) > STALLED_MS) {
+      const what = `${waits}, and has not moved since ${moved_at}`;
+      // A running worker may just have received the first op after a quiet time.
+      if (holder !== null) yield note(what, `if this lasts, read the log of its worker ${holder.worker}`);
+      else yield warning(what, `start its worker, ${orRemove}`);
+    }
+  }
+}
+
+export function* parkedBatches({ consumers }: Facts): Iterable<Trouble> {
+  for (const one of consumers ?? [])
+    if (one.parked.length > 0)
+      yield warning(
+        `${titleOf(one)} has ${one.parked.length} parked batches, which its receiver refused`,
+        `list them, then retry or drop them: ${command('show', one)}`,
+      );
+}
+
+/** True if the consumer's stream has never had an op. */
+export const mayNameTable = ({ head }: Consumer): boolean => BigInt(head) === 0n;
+
+export function* misnamed({ consumers, streams }: Facts): Iterable<Trouble> {
+  const byTable = new Map(streams?.map(({ stream }) => [/^[\w-]+\.(.+)/s.exec(stream)?.[1], stream]));
+  for (const one of consumers?.filter(mayNameTable) ?? []) {
+    const meant = byTable.get(one.stream);
+    if (meant !== undefined)
+      yield warning(
+        `${titleOf(one)} gets nothing: the events of the table ${one.stream} are in the stream ${meant}`,
+        `create it for that stream, from 0 to get the earlier events too; then: ${command('remove', one)}`,
+      );
+  }
+}
+
+const titleOf = ({ kind, name, stream }: Consumer): string => `the ${kind} ${name} of ${stream}`;
+
+const command = (action: string, { stream, name }: Consumer): string =>
+  `tidemark consumers ${action} ${quoted(stream)} ${name}`;

@@ -1,0 +1,58 @@
+import { error, type Facts, note, quoted, seconds, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
+
+const SAME_LOG = 'check that RELAY_STORE and FOLD_OP_STORE name the same log';
+
+export function* cutOffFromLog({ worker, streams }: Facts): Iterable<Trouble> {
+  if (worker === null) return;
+  if (worker.feed_fault !== null)
+    yield error(`the change feed fails: ${worker.feed_fault}`, 'restore the access of the fold-worker to the log');
+  for (const { stream, lag } of streams ?? [])
+    if (lag !== null && lag < 0n)
+      yield error(`${stream} is folded beyond its head`, `${SAME_LOG}; after a restore of the log, rebuild the views`);
+  if (streams?.length && Number(worker.pending) === 0 && streams.every(({ folded_through }) => folded_through === 0n))
+    yield warning('the relay has ops, but the fold-worker has folded none and is idle', `if this lasts, ${SAME_LOG}`);
+}
+
+export function* lagging({ worker }: Facts): Iterable<Trouble> {
+  if (worker === null) return;
+  const { stuck, pending, oldest_ms, lag_ops } = worker;
+  for (const { stream, kind, message } of stuck)
+    yield error(`${stream} is stuck (${kind}): ${message}`, 'fix that reason: the worker retries by itself');
+  if (Number(oldest_ms) > WAITING_MS_MAX && (Number(pending) > 0 || stuck.length === 0))
+    yield warning(`${lag_ops} ops wait, for up to ${seconds(oldest_ms)}`, 'see tidemark fold holes, or add workers');
+}
+
+/** Ops that became no document, as far as this worker has seen them since it started. */
+export function* notFolded({ worker }: Facts): Iterable<Trouble> {
+  const { refused = 0, not_folded = [] } = worker ?? {};
+  if (Number(refused) > 0)
+    yield warning(`the views cannot store the ids of ${refused} streams`, 'use shorter ids; the log names them');
+  for (const { stream, domain, ops, has_reducer } of not_folded) {
+    const why = has_reducer
+      ? `the reducer of the domain ${domain} does not declare them`
+      : `the domain ${domain} has no reducer`;
+    const cure = 'if they should be documents, declare them in FOLD_REDUCERS and raise the revision (docs/reducers.md)';
+    yield warning(`${ops} ops of ${stream} were not folded: ${why}`, cure);
+  }
+}
+
+export function* parkedOps({ streams }: Facts): Iterable<Trouble> {
+  const cure = 'read the reasons, then retry or drop them: tidemark fold parked';
+  for (const { stream, parked } of streams ?? [])
+    if (parked) yield warning(`${stream} has ${parked} parked ops`, `${cure} ${quoted(stream)}`);
+}
+
+/** `/readyz` has the same texts, but only for the streams that its worker has seen since it started. */
+export function* wrongTotals({ total_gaps }: Facts): Iterable<Trouble> {
+  for (const { stream, problems = [] } of total_gaps ?? [])
+    for (const problem of problems)
+      yield warning(`fold-worker: stream ${JSON.stringify(stream)}: ${problem}`, 'fix this before you use its totals');
+}
+
+/** These counts never fall, and a field may be optional, so they are only notes. */
+export function* totalGaps({ total_gaps }: Facts): Iterable<Trouble> {
+  const cure = 'if they should count, fix the total or the producer (docs/totals.md)';
+  for (const { stream, gaps } of total_gaps ?? [])
+    for (const { total, events, reason, field } of gaps ?? [])
+      yield note(`the total ${total} of ${stream} may overlook ${events} events (${field}: ${reason})`, cure);
+}

@@ -1,0 +1,92 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+import type { ConsumerStatus } from '../responses/index.ts';
+import { checkFlow, CHECKS, type Facts } from './index.ts';
+
+const NOW = '2026-03-01T12:00:00.000Z';
+const LONG_AGO = '2026-03-01T11:44:00.000Z';
+const healthy: Facts = {
+  nowMs: Date.parse(NOW),
+  services: [],
+  table_files: { ingest: null, fold: null },
+  rejects: [],
+  different_duplicates: 0n,
+  queues: [{ tenant: '0', messages: 0n, bytes: 0n, bytes_max: 9n, oldest_ms: 0n, dead_letters: 0n, lease_term: 1n }],
+  streams: [{ stream: 'acme.events', folded_through: 5n, lag: 0n, parked: 0 }],
+  worker: null,
+};
+const webhook: ConsumerStatus = {
+  stream: 'acme.events',
+  name: 'crm',
+  kind: 'webhook',
+  owner: null,
+  cursor: 2n,
+  head: 5n,
+  lag: 3n,
+  moved_at: NOW,
+  holder: { worker: 'w', until: NOW },
+  failure: null,
+  parked: [],
+};
+const failure = { at: NOW, reason: 'the receiver answered 500', attempts: 2 };
+const batch = { after: 0n, last: 1n, id: 'a', status: 422, at: NOW, retry: false };
+const row = (change: Partial<ConsumerStatus>) => ({ consumers: [{ ...webhook, ...change }] });
+const warns = (app: string, text: string) => ({ services: [{ app, outage: null, checks: {}, warnings: [text] }] });
+const wrongTotal = { total_gaps: [{ stream: '0.t', gaps: [], problems: ['counts erased ops'] }] };
+const refused_signatures = [{ stream: '0.t', requests: 30, error: 'no match' }];
+
+const found = (change: Partial<Facts>): string[] =>
+  checkFlow({ ...healthy, ...change }).map(({ level, alert, what, cure }) => `${level} ${alert}: ${what} -> ${cure}`);
+
+test.each<[RegExp, Partial<Facts>]>([
+  [/^warning TidemarkConsumerStalled: the webhook crm of acme.events has 3 ops .* 500/, row({ failure })],
+  [/^warning .* no relay sends them -> .*RELAY_WEBHOOKS_FILE/, row({ holder: null, failure })],
+  [/^warning TidemarkWebhookParked: .* 1 parked .*show acme.events crm$/, row({ lag: 0n, parked: [batch] })],
+  [/^warning TidemarkConsumerMisnamed: .* the stream acme.events/, row({ stream: 'events', head: 0n, lag: 0n })],
+  [/^warning .* -> start its worker/, row({ kind: 'consumer', holder: null, moved_at: LONG_AGO })],
+  [/^note .* has not moved since/, row({ kind: 'consumer', moved_at: LONG_AGO })],
+  [
+    /^warning TidemarkSignaturesRefused: 0.t .* 30 requests: no match/,
+    { table_files: { ingest: { folder: '/t', problems: [], rules: {}, refused_signatures }, fold: null } },
+  ],
+  [/^warning TidemarkServiceWarning: ingest: events are lost/, warns('ingest', 'events are lost')],
+  [/^warning .*"0.t": counts erased ops/, wrongTotal],
+  [/counts erased ops/, { ...wrongTotal, ...warns('fold-worker', 'stream "0.t": counts erased ops') }],
+  [/^note .*other content: 2 dropped/, { different_duplicates: 2 }],
+  [
+    /^note .* monthly of 0.t may overlook 4 events \(time: undated\)/,
+    { total_gaps: [{ stream: '0.t', gaps: [{ total: 'monthly', reason: 'undated', field: 'time', events: 4n }] }] },
+  ],
+])('one trouble gives one finding: %s', (expected, change) => {
+  expect(found(change)).toEqual([expect.stringMatching(expected)]);
+});
+
+test.each<[string, Partial<ConsumerStatus>]>([
+  ['a webhook that is sending after a quiet time', { moved_at: LONG_AGO }],
+  ['a failed webhook whose ops were erased', { failure, lag: 0n }],
+  ['a webhook without a holder and without lag', { holder: null, lag: 0n }],
+  ['a webhook that waits for the first op of its stream', { stream: 'notes', head: 0n, lag: 0n }],
+  ['a webhook of a used stream that is named like a table', { stream: 'events' }],
+  ['a consumer whose worker has just stopped', { kind: 'consumer', holder: null }],
+])('%s is healthy', (_, change) => {
+  expect(found(row(change))).toEqual([]);
+});
+
+/** Rates and events in a time window, which one look at the services cannot give. */
+const OVER_TIME =
+  'Gone Restarting Errors Unavailable Slow AtLimit Throttled RecordsRejected CursorsAboveHead FeedBehind ViewIncomplete';
+/** Old ops stay in the database, and new ones still flow. */
+const OF_RETENTION = 'ArchiveNotOwned RetentionFailing RetentionHeld RetentionBehind';
+
+test('every check has a shipped alert, and every alert a check or a reason to have none', () => {
+  const folder = path.join(__dirname, '../../../docker/kubernetes/chart/files/alerts');
+  const rules = readdirSync(folder).map((name) => readFileSync(path.join(folder, name), 'utf8'));
+  const withoutCheck = `${OVER_TIME} ${OF_RETENTION}`.split(' ').map((name) => `Tidemark${name}`);
+  const named = [...new Set(CHECKS.map(({ alert }) => alert)), ...withoutCheck];
+  expect(named.sort()).toEqual(
+    rules
+      .join('')
+      .match(/(?<=- alert: )\w+/g)
+      ?.sort(),
+  );
+});

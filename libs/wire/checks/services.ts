@@ -1,0 +1,41 @@
+import { DISK_FULL, INTERNAL_ERROR, LOGIN_REFUSED, SERVICE_DENIED, TIMELINE_BLOCKED } from '@tidemark/kernel/texts';
+import { error, type Facts, type Trouble, warning } from './check.ts';
+import { wrongTotals } from './fold.ts';
+
+export function* outages({ services }: Facts): Iterable<Trouble> {
+  for (const { outage } of services) if (outage !== null) yield error(outage.what, outage.cure);
+}
+
+export function* failingStores({ services }: Facts): Iterable<Trouble> {
+  for (const { app, checks } of services)
+    for (const [name, result] of Object.entries(checks))
+      if (result !== 'ok' && name !== 'queues') yield error(`${app}: ${name}: ${result}`, cureOf(app, name, result));
+}
+
+/** What a service has found by itself, such as a queue that lost events, or webhooks that are held after a restore. */
+export function* warnings(facts: Facts): Iterable<Trouble> {
+  const ofTotals = new Set(Array.from(wrongTotals(facts), ({ what }) => what));
+  for (const { app, warnings: texts } of facts.services)
+    for (const what of texts.map((text) => `${app}: ${text}`))
+      if (!ofTotals.has(what)) yield warning(what, `do as it says, and restart ${app} if you change a setting`);
+}
+
+/** The settings that locate the store of each health check. */
+const PLACES: Readonly<Record<string, string>> = {
+  op_store: 'RELAY_STORE and FOLD_OP_STORE',
+  broker: 'TIDEMARK_BROKER',
+  dedupe: 'INGEST_DEDUPE',
+  views: 'FOLD_VIEWS',
+};
+
+function cureOf(app: string, name: string, result: string): string {
+  const inLog = `the log of ${app} has the full reason`;
+  // Such a result is a summary of the service, which says more than a general cure.
+  if (result.endsWith(LOGIN_REFUSED) || result.startsWith(SERVICE_DENIED) || result === TIMELINE_BLOCKED)
+    return `${inLog}, and the cure`;
+  const store = `the store${name in PLACES ? ` (${PLACES[name]})` : ''}`;
+  if (result === DISK_FULL) return `free space on the disk of ${store}; ${inLog}`;
+  if (result === INTERNAL_ERROR)
+    return `check that the tables of ${store} exist and that ${app} may use them; ${inLog}`;
+  return `check that ${store} runs and that ${app} can connect to it; ${inLog}`;
+}

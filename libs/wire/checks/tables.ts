@@ -1,0 +1,67 @@
+import { FOLDER_PROBLEM } from '@tidemark/kernel/texts';
+import { error, type Facts, note, quoted, type Trouble, warning } from './check.ts';
+
+export const MEND_FILE = 'mend the file, which is read again by itself; until then its changes are not used';
+
+export function* invalidFiles({ table_files: { ingest, fold } }: Facts): Iterable<Trouble> {
+  const [ofIngest, ofFold] = [ingest?.problems ?? [], fold?.problems ?? []];
+  // A fold-worker may have the older setting without the folder. That matters only if tables have rules for it.
+  const hasRules = Object.keys({ ...ingest?.rules, ...fold?.rules }).length > 0;
+  for (const problem of new Set([...ofIngest, ...ofFold])) {
+    const who = [ofIngest.includes(problem) && 'ingest', ofFold.includes(problem) && 'fold-worker'].filter(Boolean);
+    const what = `${who.join(' and ')}: ${problem}`;
+    if (!problem.startsWith(FOLDER_PROBLEM)) yield error(`${what} (tenant ${problem.split('/')[0]})`, MEND_FILE);
+    else if (hasRules || ofIngest.includes(problem))
+      yield error(what, 'check TIDEMARK_TABLES_DIR, and that the service may read that folder');
+  }
+}
+
+export function* differentRules(facts: Facts): Iterable<Trouble> {
+  const { ingest, fold } = facts.table_files;
+  if (ingest === null || fold === null) return;
+  // Invalid files explain why the rules differ.
+  if (fold.folder !== null && [...invalidFiles(facts)].length > 0) return;
+  for (const stream of Object.keys({ ...ingest.rules, ...fold.rules })) {
+    if (ingest.rules[stream] === fold.rules[stream]) continue;
+    const what =
+      fold.folder === null
+        ? `${stream} has totals or indexes, but the fold-worker reads no folder of tables`
+        : `ingest (${ingest.folder ?? 'no folder'}) and the fold-worker (${fold.folder}) have different totals or indexes for ${stream}`;
+    yield error(
+      what,
+      'give both services the same TIDEMARK_TABLES_DIR; the events are in the log, and are counted then',
+    );
+  }
+}
+
+export function* refusedSignatures({ table_files: { ingest } }: Facts): Iterable<Trouble> {
+  for (const { stream, secret } of ingest?.placeholders ?? [])
+    yield warning(
+      `${stream} refuses every delivery of Stripe, because its secret is still a placeholder`,
+      `replace the line in the file ${secret} in INGEST_SECRETS_DIR (default: secrets) with the signing secret of the endpoint`,
+    );
+  for (const { stream, requests, error: reason } of ingest?.refused_signatures ?? [])
+    yield warning(
+      `${stream} has refused the signatures of its last ${requests} requests: ${reason}`,
+      "compare the table's secret and format with the sender's, then have the sender redeliver",
+    );
+}
+
+const REASON_CHARS_MAX = 200;
+
+export function* keptRejects({ rejects }: Facts): Iterable<Trouble> {
+  for (const { stream, count, error: reason } of rejects ?? []) {
+    const last = reason === null ? '' : `; the last: ${reason.slice(0, REASON_CHARS_MAX)}`;
+    const cure = `read them with tidemark documents ${quoted(stream)}, and erase that stream when they are dealt with`;
+    yield warning(`${stream} has ${count ?? 'some'} rejected records of a sender${last}`, cure);
+  }
+}
+
+/** The retries of some vendors differ from their first attempt, so this is only a note. */
+export function* differentDuplicates({ different_duplicates: count }: Facts): Iterable<Trouble> {
+  if (Number(count) > 0)
+    yield note(
+      `duplicates with other content: ${count} dropped since ingest started; its log names the tables`,
+      'if they are corrections or new events, send them again under new ids',
+    );
+}
