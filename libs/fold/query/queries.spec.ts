@@ -139,6 +139,17 @@ describe('a query', () => {
     ]);
   });
 
+  it('QRY-2: warns of a misspelt field in the table file, but not of a customer without usage', async () => {
+    const { ask, redefine } = await site(aTotal('usage', { by: ['customer', 'usr'] }), [use()]);
+    for (const parameters of [{ where: '{"usr":"u"}' }, { by: 'usr' }, { distinct: 'usr' }])
+      expect((await ask(parameters)).warning).toContain('all lack "usr"');
+    for (const parameters of [{ where: '{"customer":"none"}' }, { by: 'customer' }])
+      expect((await ask(parameters)).warning).toBeNull();
+    await redefine(2, { ...USAGE, where: '{"usr":"u"}' });
+    expect((await ask()).warning).toContain('no event has met the "where" of this total, on "usr"');
+    expect((await ask({}, { claimOf: () => 'acme' })).warning).toBeNull();
+  });
+
   it('QRY-2: may have 100,000 rows and no more', () => {
     const total = new Total(aTotal('t', { by: ['user'] }));
     const rows = new Rows(planQuery(total, { by: 'user' }));

@@ -3,6 +3,7 @@ import type { FoldTables } from '@tidemark/tables';
 import type { StoredMark, Views } from '@tidemark/views';
 import type { QueryParameters } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
+import { erasedThrough } from '../epochs/epoch-step.ts';
 import type { Found } from '../read/documents.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { readGaps } from '../totals/gaps.ts';
@@ -121,7 +122,7 @@ export class Queries {
 
   async #respond(query: TotalQuery, mark: StoredMark | null, scan: Scan, pause: () => Promise<void>): Promise<Found> {
     const { stream, name, claimOf } = query;
-    const { totals } = this.#options;
+    const { views, totals } = this.#options;
     const rows: string[] = [];
     for (const text of scan.rows.texts()) if (rows.push(text) % 1000 === 0) await pause();
     const common = `"rows":[${rows.join()}],"more":${scan.rows.hasMore},"undated":${scan.undated}`;
@@ -131,6 +132,8 @@ export class Queries {
       return { text: `{${common}}`, warning: warnings.join('; ') || null };
     }
     const ofAll = mark === null ? [] : await totals.omissionsOf(stream, name, mark);
+    if (mark !== null && mark.watermark.foldedThrough > erasedThrough(mark))
+      ofAll.push(...(await scan.definitionDoubts(views, stream)));
     const cutoff = scan.cutoff === null ? '' : `,"cutoff":"${scan.cutoff}"`;
     const seqs = `"last_seq":${scan.lastSeq},"folded_through":${mark?.watermark.foldedThrough ?? 0n}`;
     return {

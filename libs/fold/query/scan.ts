@@ -1,7 +1,14 @@
 import { Fault, highest } from '@tidemark/kernel';
 import type { Document, Views } from '@tidemark/views';
 import { shortestSpelling } from '../totals/decimal.ts';
-import { equalNumbersIn, equalNumbersText, figureDoubts, shortenedText } from '../totals/doubts.ts';
+import {
+  absentFieldDoubts,
+  doubtsAbout,
+  equalNumbersIn,
+  equalNumbersText,
+  figureDoubts,
+  shortenedText,
+} from '../totals/doubts.ts';
 import { isTooLong } from '../totals/group-id.ts';
 import { BODY } from '../totals/total.ts';
 import type { Key, Plan } from './plan.ts';
@@ -24,6 +31,8 @@ export class Scan {
   readonly #plan: Plan;
   /** For each filter, its values that are numbers, by their shortest spelling. */
   readonly #numbers: readonly ReadonlyMap<Key, string>[];
+  /** The positions in `by` at which a matching group has a value. */
+  readonly #present = new Set<number>();
   #matched = 0;
   #hasShortened = false;
 
@@ -72,6 +81,22 @@ export class Scan {
     return doubts;
   }
 
+  /**
+   * Signs of a misspelt field in the table file, which would look like no usage. It reads groups outside the query, so
+   * the result is not for customers.
+   */
+  async definitionDoubts(views: Pick<Views, 'documents'>, stream: string): Promise<string[]> {
+    const { total, filters, keys, distinct } = this.#plan;
+    const isEmpty = this.#matched === 0;
+    const unseen = [...total.by.keys()].filter((at) => {
+      const isUsed = isEmpty ? filters[at] !== null : keys.includes(at) || distinct.includes(at);
+      return isUsed && total.by[at]!.periods === null && !this.#present.has(at);
+    });
+    if (unseen.length === 0 && !(isEmpty && total.where.length > 0)) return [];
+    const { documents } = await views.documents(stream, total.rule.name, null, FIRST_PAGE);
+    return documents.length === 0 ? doubtsAbout(total, [], true) : absentFieldDoubts(total, documents, unseen);
+  }
+
   /** Returns whether the group matches. */
   #add({ id, fields }: Document): boolean {
     const { total, filters, window, keys: grouped, distinct } = this.#plan;
@@ -83,6 +108,7 @@ export class Scan {
         'invalid',
         `the query matches more than 1,000,000 groups: use a total with fewer fields or longer periods, or ${ASK_FOR_LESS}`,
       );
+    for (const [at, key] of keys.entries()) if (key !== null) this.#present.add(at);
     this.lastSeq = highest(this.lastSeq, version.seq);
     this.#hasShortened ||= isTooLong(id) && [...grouped, ...distinct].some((at) => isTooLong(`${keys[at]}…`));
     const needsTime = (at: number) => filters[at]?.kind === 'range' || (window !== null && at === total.timeAt);
