@@ -37,7 +37,7 @@ export interface ChangesPage<Document = FoldedDocument> extends Deletions {
   readonly foldedThrough: bigint;
   /** `since` for the next page, to be stored once the effects of this page are. */
   readonly next: string;
-  /** Why the result may be wrong or incomplete, such as an outdated or misspelt total. */
+  /** Why the result may be wrong or incomplete, such as an outdated or misspelt total. Only the first page has it. */
   readonly warning?: string;
 }
 

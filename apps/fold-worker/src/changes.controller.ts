@@ -1,6 +1,6 @@
 import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { Subscriptions } from '@tidemark/fold';
+import type { Subscriptions, TotalsNotices } from '@tidemark/fold';
 import {
   assertStillAllowed,
   lastEventId,
@@ -12,6 +12,9 @@ import {
   wantsEvents,
   whenGone,
 } from '@tidemark/service-kit';
+import type { Views } from '@tidemark/views';
+import { parseStreamName } from '@tidemark/wire';
+import { TOTALS, VIEWS, inAscii } from './documents.controller.ts';
 import { limitOf } from './query.ts';
 
 export const SUBSCRIPTIONS = Symbol('Subscriptions');
@@ -20,9 +23,17 @@ export const SUBSCRIPTIONS = Symbol('Subscriptions');
 @Controller('v1/streams/:stream/changes')
 export class ChangesController {
   readonly #subscriptions: Subscriptions;
+  readonly #views: Views;
+  readonly #totals: TotalsNotices;
 
-  constructor(@Inject(SUBSCRIPTIONS) subscriptions: Subscriptions) {
+  constructor(
+    @Inject(SUBSCRIPTIONS) subscriptions: Subscriptions,
+    @Inject(VIEWS) views: Views,
+    @Inject(TOTALS) totals: TotalsNotices,
+  ) {
     this.#subscriptions = subscriptions;
+    this.#views = views;
+    this.#totals = totals;
   }
 
   @Get(':kind')
@@ -37,6 +48,11 @@ export class ChangesController {
     const topic = { stream, kind, prefix: once(query, 'prefix') ?? '' };
     const since = once(query, 'since') || null;
     const [limit, wait, gone] = [limitOf(query), waitMs(query), whenGone(request, reply)];
+    // Subscribers share their reads of later pages, so only the first request reads the store for a warning.
+    if (since === null && parseStreamName(stream) !== null) {
+      const warning = await this.#totals.warningOf(stream, kind, await this.#views.mark(stream), [], false);
+      if (warning !== null) reply.header('tidemark-warning', inAscii(warning));
+    }
     if (wantsEvents(request)) {
       // A client that reconnects sends the URL of its first connection again.
       const events = await this.#subscriptions.follow(topic, lastEventId(request) ?? since, limit, gone);

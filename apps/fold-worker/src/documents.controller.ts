@@ -124,5 +124,5 @@ function whereOf(query: Record<string, unknown>): Where {
 }
 
 /** A header holds only ASCII. Other characters occur only within JSON strings, so they get JSON escapes. */
-const inAscii = (text: string): string =>
+export const inAscii = (text: string): string =>
   text.replaceAll(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);

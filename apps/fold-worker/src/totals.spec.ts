@@ -50,6 +50,11 @@ test('TOT-1: a member that no record has is named in a header', async () => {
   );
 });
 
+test('TOT-4: a subscriber of a misspelt total is warned', async () => {
+  expect((await get('changes/smus')).headers.get('tidemark-warning')).toContain('its totals are sums, typo');
+  expect((await get('changes/sums')).headers.get('tidemark-warning')).toBeNull();
+});
+
 test('TOT-4: a total that the view lacks is never an empty answer', async () => {
   const check = new OpenApiCheck(document);
   const statusOf = (place: string) => check.ask(fold.url, 'GET', `/v1/streams/${STREAM}/${place}`);
