@@ -1,12 +1,12 @@
 import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseWhere, recordMeets } from '@tidemark/views';
-import { writeJson } from '@tidemark/wire';
+import { type Condition, parseWhere, recordMeets, spellingOf } from '@tidemark/views';
+import { JsonObject, parseField, readJson, readTime, writeJson } from '@tidemark/wire';
 import { segment, streamRoute } from '../kit/api.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
 import { complain, EXIT, flush, messageOf, Problem, say, sayJson, usage } from '../kit/terminal.ts';
 import { Doubts, kindsOf, sayWhatExists } from './notes.ts';
-import { type Document, listRoute, type Page, pageOf, recordOf, type Source } from './pages.ts';
+import { type Document, listRoute, type Page, pageOf, recordOf, type Source, totalOf } from './pages.ts';
 import { printerOf } from './printer.ts';
 import { pointerTo } from './rows.ts';
 
@@ -19,7 +19,7 @@ const PAUSE_MS = 1000;
  */
 export async function follow(call: Call, source: Source, id: string | undefined, wait: URLSearchParams): Promise<void> {
   const { api, stream, kind } = source;
-  const meets = filterOf(call.values.where);
+  const meets = filterOf(source, call.values.where);
   const shown = new Shown((document) => (id === undefined || document.id === id) && meets(document));
   const [print, doubts] = [printerOf(call, source), new Doubts(source)];
   // Waits for --min-seq, reports a wrong address at once, and tells why a filter finds nothing.
@@ -49,18 +49,33 @@ export async function follow(call: Call, source: Source, id: string | undefined,
 }
 
 /** The route of changes has no filter, so the rules of a list are applied here. */
-function filterOf(text: string | undefined): (document: Document) => boolean {
+function filterOf(source: Source, text: string | undefined): (document: Document) => boolean {
   try {
     const where = text === undefined ? [] : parseWhere(text);
     // A field is named as it is, never by a pointer.
     const ofFields = where.map((condition) => ({ ...condition, field: pointerTo(condition.field) }));
     return (document) => {
       const record = recordOf(document);
-      return record === undefined ? recordMeets(document.fields, ofFields) : recordMeets(record, where);
+      if (record === undefined) return recordMeets(document.fields, ofFields);
+      const group = totalOf(source, document);
+      return recordMeets(record, group === null ? where : where.map((condition) => inGroup(condition, group)));
     };
   } catch (error) {
     throw usage(`--${messageOf(error)}`);
   }
+}
+
+/** Resolves names such as `/data/customer` and `sum.price`, as the fold-worker does for the list of a total. */
+function inGroup(condition: Condition, group: JsonObject['members']): Condition {
+  const { field, test, value } = condition;
+  if ((test === 'from' || test === 'to') && readTime(readJson(value))?.offsetMs === null)
+    throw usage(`--follow does not know the zone of a total: give "${test}" an offset, as in 2026-03-17T00:00+01:00`);
+  if (group.has(parseField(field)!.path[0]!)) return condition;
+  if (group.has(field)) return { ...condition, field: spellingOf([field]) };
+  const [result, ...rest] = field.split('.');
+  return group.get(result!) instanceof JsonObject
+    ? { ...condition, field: spellingOf([result!, rest.join('.')]) }
+    : condition;
 }
 
 /**
