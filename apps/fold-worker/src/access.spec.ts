@@ -23,7 +23,10 @@ const needOf = (method: string, route: string, stream: string) =>
 const OPERATOR = /\/(parked|rebuild|fold|scale|stats|table-files)(\/|$)/;
 
 test('SEC-1: every route of the fold worker needs the right to read its stream, to observe it, or to administer it', async () => {
-  const services = new Proxy({}, { get: () => ({}) }) as FoldServices;
+  const services = new Proxy(
+    {},
+    { get: (_, name) => (name === 'metrics' ? new Metrics('fold-worker') : {}) },
+  ) as FoldServices;
   const parts = { log: createLog('fold-worker', 'silent'), metrics: new Metrics('fold-worker'), clock: systemClock };
   const app = await createHttp(AppModule.create(services), foldWorker.http, {
     ...parts,

@@ -15,7 +15,10 @@ const needOf = (tenant: string | undefined, table: string | undefined, method = 
   });
 
 test('SEC-1: every route of ingest requires a right', async () => {
-  const services = new Proxy({}, { get: () => ({}) }) as IngestServices;
+  const services = new Proxy(
+    {},
+    { get: (_, name) => (name === 'metrics' ? new Metrics('ingest') : {}) },
+  ) as IngestServices;
   const parts = { log: createLog('ingest', 'silent'), metrics: new Metrics('ingest'), clock: systemClock };
   const app = await createHttp(AppModule.create(services), ingest.http, {
     ...parts,
