@@ -60,6 +60,11 @@ describe('RLY-20: an event after the pushes of a client', () => {
     };
   }
 
+  test('BRK-9: wins over earlier events when the queue has gone back to lower numbers', async () => {
+    const { event } = open();
+    expect([await event(100n), await event(90n), await event(91n)]).toEqual([100n, 101n, 102n]);
+  });
+
   test('wins over them, each time, and keeps its number while it is ahead', async () => {
     const { event, push } = open();
     expect(await event(100n)).toBe(100n);

@@ -181,6 +181,7 @@ export class StreamIntake {
       this.#end.hasOtherEvents ||= !hasOnlyPushes;
       if (this.#isFirstLook) this.#beginTerm(entries[0]!.op);
       if (this.#end.isAhead && events.some(({ lamport }) => lamport <= this.#end.pushed.highest)) this.#forgetLamport();
+      if (this.#end.isAhead && reusesNumbers(entries, this.#end.lamport ?? 0n)) this.#forgetLamport();
       const { opStore } = this.#options;
       const base = opStore.base?.() ?? 0n;
       const first = this.#end.passedBase === base ? -1 : events.findIndex((op) => followsRestore(opStore, op));
@@ -305,6 +306,11 @@ async function lastEventLamport(log: EventLog, stream: string, next: Pick<Op, 'w
   if (last > 0n || (await log.floor(stream)) === 0n) return last;
   const receivedMs = Date.parse(next.wallClock);
   return Number.isNaN(receivedMs) ? last : BigInt(receivedMs) * 1000n;
+}
+
+/** First deliveries come in the order of their numbers, unless the queue has gone back to an older state. */
+function reusesNumbers(entries: readonly Entry[], last: bigint): boolean {
+  return entries.some(({ delivery }) => delivery.attempt === 1 && delivery.seq <= last);
 }
 
 function followsRestore(log: EventLog, { wallClock }: Pick<Op, 'wallClock'>): boolean {

@@ -1,6 +1,6 @@
 import type { OpStore } from '@tidemark/op-store';
 import type { LifetimeParts } from '../parts.ts';
-import { appendQueued, appendRestored } from './restored-events.ts';
+import { appendEvents, appendQueued, appendRestored } from './restored-events.ts';
 import type { Timelines } from './timelines.ts';
 
 /** A log to which a relay appends events. */
@@ -16,13 +16,15 @@ export interface EventLogs {
   readonly replayLog: RestorableLog;
 }
 
-/** Wraps the whole log in the rules for appends after a restore. Before the first restore, appends pass unchanged. */
+/** Wraps the whole log in the rules for appends after a restore of the log or the queue. */
 export function eventLogs(parts: LifetimeParts, log: OpStore, timelines: Timelines): EventLogs {
   const { database, lifetime } = parts;
   const eventLog: RestorableLog = {
     ...log,
     append: (stream, ops) =>
-      timelines.base > 0n ? appendQueued(log, parts, stream, ops, timelines.base) : log.append(stream, ops),
+      timelines.base > 0n
+        ? appendQueued(log, parts, stream, ops, timelines.base)
+        : appendEvents(log, lifetime, stream, ops),
     base: () => timelines.base,
     // The intake only looks for the newest events, and must not wait for an unreachable archive.
     readAhead: (...asked) => log.readAhead(...asked).catch(() => database.readAhead(...asked)),
@@ -31,7 +33,7 @@ export function eventLogs(parts: LifetimeParts, log: OpStore, timelines: Timelin
   const replayLog: RestorableLog = {
     ...eventLog,
     append: (stream, ops) =>
-      timelines.base > 0n ? appendRestored(log, lifetime, stream, ops) : log.append(stream, ops),
+      timelines.base > 0n ? appendRestored(log, lifetime, stream, ops) : appendEvents(log, lifetime, stream, ops),
   };
   return { eventLog, replayLog };
 }

@@ -37,13 +37,24 @@ export async function appendRestored(
   stream: string,
   ops: readonly Op[],
 ): Promise<readonly AppendOutcome[]> {
-  const named = await withOwnIds(log, lifetime, stream, ops);
-  const outcomes = await log.append(stream, named);
+  return appendEvents(log, lifetime, stream, await withOwnIds(log, lifetime, stream, ops));
+}
+
+/**
+ * Appends events, and appends those again under a suffixed id that were taken for a repeat of another event (BRK-9).
+ * A queue that returns with an older disk reuses its numbers, even though the log was never restored.
+ */
+export async function appendEvents(
+  log: OpStore,
+  lifetime: LifetimeStore,
+  stream: string,
+  ops: readonly Op[],
+): Promise<readonly AppendOutcome[]> {
+  const outcomes = await log.append(stream, ops);
   if (outcomes.every(({ kind }) => kind === 'stored')) return outcomes;
-  // The other event may have been stored in the meantime.
-  const again = await withOwnIds(log, lifetime, stream, named);
-  if (again.every((op, at) => op === named[at])) return outcomes;
-  return (await log.append(stream, again)).map((outcome, at) => (again[at] === named[at] ? outcomes[at]! : outcome));
+  const again = await withOwnIds(log, lifetime, stream, ops);
+  if (again.every((op, at) => op === ops[at])) return outcomes;
+  return (await log.append(stream, again)).map((outcome, at) => (again[at] === ops[at] ? outcomes[at]! : outcome));
 }
 
 /**
