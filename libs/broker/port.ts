@@ -26,6 +26,10 @@ export interface Broker {
    * returns everything it found.
    */
   verifyQueues(): Promise<readonly QueueFinding[]>;
+  /** Risks in the server or its queues that do not stop them from working, as of the last check. Each names its fix. */
+  warnings?(): readonly string[];
+  /** The evidence of lost messages, for those tenants that have a queue (BRK-10). Calls must not overlap. */
+  continuityOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueContinuity>>;
   /** Tenants that have a queue, in UTF-8 order. */
   queues(): Promise<readonly string[]>;
 
@@ -88,10 +92,10 @@ export interface Broker {
   onNotify(topic: string, listener: (detail: string) => void): Promise<NotificationWatch>;
 
   /**
-   * Overwrites what this store's files still have of removed messages and dead letters (ERA-4). One attempt; resolves
-   * to null, or to why it has to be tried again. Missing where a server has the files.
+   * Gets rid of what the broker still has of the settled messages of an erased stream (ERA-4). One attempt; resolves
+   * to null, or to why it has to be tried again. Missing where they expire and cannot be delivered again.
    */
-  overwriteRemoved?(): Promise<string | null>;
+  overwriteRemoved?(stream?: string): Promise<string | null>;
 
   /** This is missing if no move can leave the broker's queues behind. */
   readonly seal?: QueueSeal;
@@ -133,6 +137,9 @@ export type PublishOutcome =
   | { readonly kind: 'stored' | 'duplicate'; readonly seq: bigint }
   | { readonly kind: 'full' | 'too_large' | 'sealed'; readonly detail: string }
   | { readonly kind: 'unavailable' | 'unknown'; readonly detail: string };
+
+/** The durable consumer through which relays turn events into ops. */
+export const INTAKE_CONSUMER = 'relay-intake';
 
 export interface ConsumerOptions {
   /**
@@ -197,7 +204,7 @@ export interface BacklogWatch {
 
 export interface Delivery {
   readonly topic: Topic;
-  /** Name of the queue that stored it; with `seq` it identifies the message forever (a seq is never reused). */
+  /** Name of the queue that stored it; with `seq` it identifies the message, unless the queue is an older copy. */
   readonly queue: string;
   readonly seq: bigint;
   readonly body: Uint8Array;
@@ -226,6 +233,13 @@ export interface QueueStats {
    * clocks.
    */
   readonly oldestAgeMs: number;
+}
+
+export interface QueueContinuity {
+  /** Differs for a queue that was deleted and created again. Null if the server cannot tell. */
+  readonly identity: string | null;
+  /** How often this process has seen the queue lose messages while it kept its identity. */
+  readonly losses: number;
 }
 
 /** A difference between how the queues are configured and how they must be. */

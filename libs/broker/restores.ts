@@ -1,9 +1,10 @@
 /**
  * How a relay tells ingest that the log was restored (LIF-16). The news is the name of the last owner of a lease that
  * nobody holds. It has the base of the timeline and not a count, because the queue may be restored too, and would give
- * the same count again.
+ * the same count again. Ingest announces a queue's loss of events in the same way (BRK-10).
  */
 import { Fault } from '@tidemark/kernel';
+import { escapeToken, unescapeToken } from '@tidemark/wire';
 import type { Broker } from './port.ts';
 
 export interface Restore {
@@ -11,6 +12,8 @@ export interface Restore {
   readonly base: bigint;
   /** When a relay announced it. */
   readonly atMs: number;
+  /** Names the tenants, if it is no restore of the log but a loss in their queues. `base` is then its microsecond. */
+  readonly lostBy?: string;
 }
 
 const LEASE = 'restored';
@@ -20,7 +23,11 @@ const RESTORES_MAX = 4;
 /** The last restores that were announced, the newest first. */
 export async function restoresOf(broker: Pick<Broker, 'leaseOwner'>): Promise<readonly Restore[]> {
   const news = (await broker.leaseOwner(LEASE)) ?? '';
-  return Array.from(news.matchAll(/(\d+)@(\d+)/g), ([, base, atMs]) => ({ base: BigInt(base!), atMs: Number(atMs) }));
+  return Array.from(news.matchAll(/(\d+)@(\d+)(?:!(\S+))?/g), ([, base, atMs, lostBy]) => ({
+    base: BigInt(base!),
+    atMs: Number(atMs),
+    ...(lostBy !== undefined && { lostBy: unescapeToken(lostBy) ?? lostBy }),
+  }));
 }
 
 /**
@@ -34,10 +41,16 @@ export async function announceRestore(
   const known = await restoresOf(broker);
   // A relay that has not yet seen the newest timeline must not bring back the ids of its own.
   if (known.some(({ base }) => base === restore.base)) return false;
-  const restores = [restore, ...known].slice(0, RESTORES_MAX);
-  const news = restores.map(({ base, atMs }) => `${base}@${Math.floor(atMs)}`).join(' ');
+  // Nor must one that repeats its news to a broker that has lost it.
+  const at = 1 + known.findLastIndex(({ base, lostBy }) => lostBy !== undefined && base > restore.base);
+  if (at === RESTORES_MAX) return false;
+  const news = known.toSpliced(at, 0, restore).slice(0, RESTORES_MAX).map(textOf).join(' ');
   const lease = await broker.acquireLease(LEASE, news, LEASE_MS);
   if (lease === null) throw new Fault('conflict', 'another relay is announcing a restore');
   await lease.release();
   return true;
+}
+
+function textOf({ base, atMs, lostBy }: Restore): string {
+  return `${base}@${Math.floor(atMs)}${lostBy === undefined ? '' : `!${escapeToken(lostBy)}`}`;
 }

@@ -185,7 +185,7 @@ export interface OpStore {
    * Overwrites what this store's files still have of removed ops (ERA-4). One attempt; resolves to null, or to why it
    * has to be tried again. Missing where a server has the files.
    */
-  overwriteRemoved?(): Promise<string | null>;
+  overwriteRemoved?(erased?: string): Promise<string | null>;
 
   /**
    * Lists the streams that hold an op, with their heads, in the UTF-8 order of their ids. The list begins above

@@ -1,4 +1,4 @@
-import type { BacklogWatch, Broker, ConsumerOptions } from '@tidemark/broker';
+import { type BacklogWatch, type Broker, type ConsumerOptions, INTAKE_CONSUMER } from '@tidemark/broker';
 import { asFault } from '@tidemark/kernel';
 import { HeldLease, QUEUE_LEASE_MS, Seat, queueLease } from './queue-leases.ts';
 import { type Shares, firstChoice, partOf } from './queue-shares.ts';
@@ -14,7 +14,7 @@ export interface SharedIntakeOptions extends TenantIntakeOptions {
  * The events that a dead replica held are due again before its lease has lapsed, so the next one need not wait for
  * them. A replica that is alive and slower than this loses nothing: its acks are valid whenever they come.
  */
-export const CONSUMER: ConsumerOptions = { name: 'relay-intake', ackWaitMs: 2000 };
+export const CONSUMER: ConsumerOptions = { name: INTAKE_CONSUMER, ackWaitMs: 2000 };
 export const ROUND_MS = 500;
 /** A queue without events is given up after this time, in which waiting has cost as much as a new term would. */
 const LINGER_MS = 2000;

@@ -94,7 +94,7 @@ export class StreamsController {
       const what = 'erased, but webhooks still count its parked batches: erase it again';
       throw new Fault(code, `${what}; ${message}`, { outcome: 'partly', cause: thrown });
     });
-    const obstacle = await this.#opStore.overwriteRemoved?.();
+    const obstacle = await this.#opStore.overwriteRemoved?.(stream);
     if (obstacle) this.#log.warn(call, `files still have bytes of the erased stream: ${obstacle}`);
     const head = await this.#opStore.head(stream).catch((thrown: unknown) => {
       const { code, message } = asFault(thrown);

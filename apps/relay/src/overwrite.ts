@@ -12,17 +12,17 @@ const PAUSE_MS = 50;
  * That call never rejects, because the erasure before it has succeeded.
  */
 export function overwritingAll(log: OpStore, stores: readonly (Store | null)[], sleeper: Sleeper): OpStore {
-  const overwrite = async (store: Store | null): Promise<string | null> => {
+  const overwrite = async (store: Store | null, erased?: string): Promise<string | null> => {
     for (let attempts = 1; ; attempts++) {
-      const obstacle = await store?.overwriteRemoved?.().catch((thrown: unknown) => asFault(thrown).message);
+      const obstacle = await store?.overwriteRemoved?.(erased).catch((thrown: unknown) => asFault(thrown).message);
       if (!obstacle || attempts === ATTEMPTS_MAX) return obstacle ?? null;
       await sleeper.sleep(PAUSE_MS);
     }
   };
   return {
     ...log,
-    async overwriteRemoved() {
-      const obstacles = await Promise.all(stores.map(overwrite));
+    async overwriteRemoved(erased) {
+      const obstacles = await Promise.all(stores.map((store) => overwrite(store, erased)));
       return obstacles.filter((one) => one !== null).join('; ') || null;
     },
   };

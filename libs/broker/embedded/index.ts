@@ -11,6 +11,7 @@ import {
   type NotificationWatch,
   type PublishOptions,
   type PublishOutcome,
+  type QueueContinuity,
   type QueueFinding,
   type QueueStats,
   type Topic,
@@ -111,6 +112,12 @@ class EmbeddedBroker implements Broker {
   async verifyQueues(): Promise<readonly QueueFinding[]> {
     this.#parts.file.read(() => {});
     return [];
+  }
+
+  async continuityOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueContinuity>> {
+    const { file, queues } = this.#parts;
+    const found = file.read(() => tenants.map((tenant) => [tenant, queues.look(tenant)] as const));
+    return new Map(found.flatMap(([tenant, queue]) => (queue ? [[tenant, { identity: queue.name, losses: 0 }]] : [])));
   }
 
   async queues(): Promise<readonly string[]> {

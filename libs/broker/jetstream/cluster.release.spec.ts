@@ -11,6 +11,7 @@ import {
   publish,
   storedIn,
 } from '../testing/jetstream/broker.ts';
+import { until } from '../testing/real-time.ts';
 
 const clusterTest = clusterTests();
 
@@ -37,16 +38,51 @@ clusterTest(
 );
 
 clusterTest(
+  'BRK-4: a process without a number of copies lowers none, and gives new queues as many',
+  async ({ endpoints }) => {
+    spec = new SpecBroker(endpoints, PERSISTENT);
+    await spec.start({ replicas: 3 }, 1_000_000n);
+    const unset = await spec.open();
+    for (const tenant of [TENANT, 'new']) await unset.openQueue(tenant, 2_000_000n);
+    expect([await unset.verifyQueues(), unset.warnings!()]).toEqual([[], []]);
+    await using operator = await operatorOf(endpoints);
+    for (const name of ['LEASES', `INGEST_${TENANT}`, `DLQ_${TENANT}`, 'INGEST_new', 'DLQ_new'])
+      expect((await operator.streams.info(`${spec.prefix}_${name}`)).config.num_replicas).toBe(3);
+  },
+  120_000,
+);
+
+clusterTest(
+  'BRK-4: one copy on a cluster, and a stream that does not sync, get a warning',
+  async ({ endpoints }) => {
+    spec = new SpecBroker(endpoints, PERSISTENT);
+    await using operator = await operatorOf(endpoints);
+    const name = `${spec.prefix}_INGEST_${TENANT}`;
+    await operator.streams.add({ name, persist_mode: 'async' } as never);
+    const { broker } = await spec.start({}, 1_000_000n);
+    expect(await broker.verifyQueues()).toEqual([]);
+    expect(broker.warnings!()).toEqual([
+      expect.stringMatching(/and 2 more: one copy .*TIDEMARK_NATS_REPLICAS=3/),
+      expect.stringContaining(`${name}: persist_mode "async"`),
+    ]);
+  },
+  120_000,
+);
+
+clusterTest(
   'BRK-4: after kill -9 of the leader under publishes every answered message is stored once',
   async (cluster) => {
     spec = new SpecBroker(cluster.endpoints, { ...PERSISTENT, replicas: 3 });
     const { broker } = await spec.start();
     const stream = `${spec.prefix}_INGEST_${TENANT}`;
     const leader = await cluster.leaderOf(stream);
+    const continuity = await broker.continuityOf([TENANT]);
     const publishing = new Publishing(broker).after(150, () => void leader.server.crash());
     await publishing.run(400);
     expect(await cluster.leaderOf(stream)).not.toBe(leader);
     expect(await publish(broker, '0', 'key 0')).toEqual({ kind: 'duplicate', seq: publishing.answered.get('key 0') });
+    await until(async () => (await broker.continuityOf([TENANT])).size > 0);
+    expect(await broker.continuityOf([TENANT])).toEqual(continuity);
     await leader.server.restart();
     await cluster.inStep(stream);
     expectOnce(await storedIn(cluster.endpoints, stream), publishing.answered);

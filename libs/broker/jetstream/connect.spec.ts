@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { makeCertificates, serverTests, startedHere } from '@tidemark/tools-services/testing';
 import { nkeys } from 'nats';
-import { checkVersion, warnOfOldCluster } from './connect.ts';
+import { checkVersion, versionWarnings } from './connect.ts';
 import type { JetStreamBrokerOptions } from './index.ts';
 import { LONG_MS, SpecBroker, TENANT, drain, publish } from '../testing/jetstream/broker.ts';
 import { until } from '../testing/real-time.ts';
@@ -205,39 +205,22 @@ describe('with the tokens of an operator', () => {
   });
 });
 
-function warnings(version: string, copies: number): string[] {
-  const messages: string[] = [];
-  checkVersion(version);
-  warnOfOldCluster(version, copies, { info: () => {}, warn: (_fields, message) => void messages.push(message) });
-  return messages;
-}
-
 test.each(['', '2.9.25', '2.10.6', '2.10.22', '1.20.0'])(
   'BRK-4: server %j, which can lose messages, is refused',
   (version) => {
-    expect(() => warnings(version, 1)).toThrow(expect.objectContaining({ code: 'misconfigured' }));
+    expect(() => checkVersion(version)).toThrow(expect.objectContaining({ code: 'misconfigured' }));
   },
 );
 
-test.each(['2.10.23', '2.10.100', '2.11.0-RC.1', '2.15.1', '3.0.0'])('server %j is accepted', (version) => {
-  expect(warnings(version, 1)).toEqual([]);
+test.each(['2.10.23', '2.10.100', '2.11.0-RC.1', '2.14.0'])('server %j is accepted with a warning', (version) => {
+  checkVersion(version);
+  expect(versionWarnings(version)).toEqual([expect.stringContaining('upgrade it to 2.15.1')]);
 });
 
-test('BRK-2: a warning is logged for a cluster that may store an event without an id twice', () => {
-  const counts = ['2.10.27', '2.11.0', '2.15.1'].map((version) => warningsOf('without an id twice', version));
-  expect(counts).toEqual([1, 0, 0]);
+test.each(['2.15.1', '2.100.0', '3.0.0'])('server %j is accepted without a warning', (version) => {
+  checkVersion(version);
+  expect(versionWarnings(version)).toEqual([]);
 });
-
-test('BRK-2: a warning is logged for a cluster that may use up the id of a refused event', () => {
-  const counts = ['2.10.27', '2.11.17', '2.12.9', '2.14.0', '2.15.1'].map((version) =>
-    warningsOf('a full queue', version),
-  );
-  expect(counts).toEqual([1, 1, 1, 0, 0]);
-});
-
-function warningsOf(words: string, version: string): number {
-  return warnings(version, 3).filter((message) => message.includes(words)).length;
-}
 
 type KeyPair = ReturnType<typeof nkeys.createUser>;
 

@@ -92,6 +92,8 @@ export class Link {
   readonly connection: NatsConnection;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
+  /** How often the connection was lost. The server may be in another state after each time. */
+  disconnects = 0;
   readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #requestPatienceMs: number;
   readonly #inFlight = new Set<(reason: Error) => void>();
@@ -201,6 +203,7 @@ export class Link {
   #disconnected(): void {
     if (this.#connected && !this.#closed) this.#log.warn({}, 'lost the connection to the broker, reconnecting');
     this.#connected = false;
+    this.disconnects++;
     for (const reject of [...this.#inFlight]) reject(new ConnectionLost('the connection was lost'));
   }
 
@@ -344,13 +347,11 @@ function read(file: string, parse = (text: string): string => text): string {
  * 2.10.20 to 2.10.22 can lose a whole stream when the server is killed; before 2.10.6 a smaller budget drops messages.
  */
 const OLDEST = '2.10.23';
-/** In older versions a new leader accepts publishes before it knows all ids. */
-const OLDEST_FOR_COPIES = '2.11.0';
 /**
- * In older versions a leader may record the id of a message that is then refused as full, and refuses that id from then
- * on. Before 2.12 it always does; 2.12 checks for room first, but its store may still disagree at the limit.
+ * The oldest version that is known to have none of these defects: a consumer that is ahead of its stream skips new
+ * messages, an updated stream gets a new creation time at a restart, and a cluster forgets or uses up message ids.
  */
-const OLDEST_FOR_FULL_COPIES = '2.14.0';
+const RECOMMENDED = '2.15.1';
 
 /** Refuses servers that are known to lose messages. */
 export function checkVersion(version: string): void {
@@ -361,19 +362,11 @@ export function checkVersion(version: string): void {
     );
 }
 
-/** Warns of each defect that this version has with replicated queues. */
-export function warnOfOldCluster(version: string, copies: number, log: Pick<Logger, 'info' | 'warn'>): void {
-  if (copies <= 1) return;
-  if (isBefore(version, OLDEST_FOR_COPIES))
-    log.warn(
-      { version },
-      `this broker version may store events without an id twice when its leader changes: upgrade to ${OLDEST_FOR_COPIES} or newer`,
-    );
-  if (isBefore(version, OLDEST_FOR_FULL_COPIES))
-    log.warn(
-      { version },
-      `this broker version may refuse an event for up to two minutes after it met a full queue: upgrade to ${OLDEST_FOR_FULL_COPIES} or newer`,
-    );
+/** The version is unknown while there is no connection. */
+export function versionWarnings(version: string | undefined): string[] {
+  if (version === undefined || !isBefore(version, RECOMMENDED)) return [];
+  const risk = 'may skip new events after it has lost writes, and store events without an id twice after a restart';
+  return [`nats-server ${version} ${risk}: upgrade it to ${RECOMMENDED} or newer`];
 }
 
 function isBefore(version: string, other: string): boolean {

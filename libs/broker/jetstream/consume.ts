@@ -6,7 +6,7 @@ import type { DeadLetters } from './dead-letters.ts';
 import type { Durable } from './durable.ts';
 import { throwFault } from './errors.ts';
 import { keyOf } from './publish.ts';
-import type { Names } from './topology.ts';
+import { FETCH_BYTES_MAX, type Names } from './topology.ts';
 import type { Trimmer } from './trim.ts';
 
 const NS_PER_MS = 1_000_000;
@@ -23,8 +23,6 @@ const RETRY_DELAY_MS = 100;
 const LATE_TRIES_MAX = 3;
 /** How long a consumer may take to learn of a stored message. */
 const LAG_MS_MAX = 64;
-/** Upper bound of one fetch, as the server counts; a single message is always returned. */
-const FETCH_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface ConsumerParts {
   readonly trimmer: Trimmer;
@@ -41,6 +39,7 @@ export class JetStreamConsumer implements Consumer {
   readonly #onClose: () => void;
   readonly #pulls: Pulls;
   readonly #closed = new AbortController();
+  #loggedRefusal = '';
 
   constructor(durable: Durable, session: Session, { trimmer, deadLetters, onClose }: ConsumerParts) {
     this.#durable = durable;
@@ -72,7 +71,8 @@ export class JetStreamConsumer implements Consumer {
 
   async ack(deliveries: readonly Delivery[]): Promise<void> {
     const own = this.#own(deliveries);
-    await Promise.all(own.map((delivery) => this.#settle(delivery, '+ACK')));
+    const check = this.#checkAfterDisconnect(own as AckableDelivery[]);
+    await Promise.all(own.map((delivery) => this.#settle(delivery, '+ACK', check)));
     const acks = own.map((delivery) => ({ seq: serverSeq(delivery), storedAtMs: storedAtMs(delivery) }));
     this.#trimmer.acked(this.#durable.acked, acks);
   }
@@ -138,8 +138,13 @@ export class JetStreamConsumer implements Consumer {
     const payload = link.connection.info?.max_payload ?? 0;
     const bytesMax = Math.max(FETCH_BYTES_MAX, 2 * payload);
     const abandon = expiresMs > AWAITED_MS_MAX ? stop : this.#closed.signal;
-    const { messages, end } = await this.#pulls.pull({ batch, expiresMs, bytesMax }, abandon);
-    return { deliveries: messages.map((message) => deliveryOf(message, this.#durable, names)), end };
+    const { disconnects } = link;
+    const { messages, end, refusal } = await this.#pulls.pull({ batch, expiresMs, bytesMax }, abandon);
+    if (refusal !== undefined && refusal !== this.#loggedRefusal) {
+      this.#loggedRefusal = refusal;
+      this.#session.log.warn({ tenant: this.#durable.tenant, refusal }, 'NATS refused a request for events');
+    }
+    return { deliveries: messages.map((message) => deliveryOf(message, this.#durable, names, disconnects)), end };
   }
 
   /** Whether the durable consumer exists, creating it again if necessary. Throws faults that waiting does not cure. */
@@ -156,13 +161,28 @@ export class JetStreamConsumer implements Consumer {
     }
   }
 
+  /**
+   * A server that has returned with an older disk reuses numbers, so the ack of an earlier delivery would settle a new
+   * message (BRK-9). The returned function checks the newest such delivery, once for each connection.
+   */
+  #checkAfterDisconnect(deliveries: readonly AckableDelivery[]): () => Promise<void> | undefined {
+    let checked: { readonly disconnects: number; readonly result: Promise<void> | undefined } | undefined;
+    return () => {
+      const { disconnects } = this.#session.link;
+      if (checked?.disconnects === disconnects) return checked.result;
+      const [newest] = deliveries.filter((one) => one[DISCONNECTS] < disconnects).sort((a, b) => Number(b.seq - a.seq));
+      checked = { disconnects, result: newest && this.#durable.checkStored(serverSeq(newest), storedAtMs(newest)) };
+      return checked.result;
+    };
+  }
+
   /** Safe to repeat: a second answer for a delivery has no effect. */
-  async #settle(delivery: Delivery, answer: string): Promise<void> {
+  async #settle(delivery: Delivery, answer: string, check?: () => Promise<void> | undefined): Promise<void> {
     const { link, timeoutMs, patienceMs } = this.#session;
     link.checkOpen();
     const subject = ackSubjectOf(delivery);
     const send = () => link.connection.request(subject, answer, { timeout: timeoutMs });
-    await link.retry(send, patienceMs).catch(throwFault);
+    await link.retry(() => check?.()?.then(send) ?? send(), patienceMs).catch(throwFault);
   }
 
   /** Drops the deliveries of a queue that has been deleted since, because there is nothing left to settle. */
@@ -194,6 +214,8 @@ type PullEnd =
 export interface Pulled {
   readonly messages: readonly Msg[];
   readonly end: PullEnd;
+  /** The server's status and words, if it refused the request. */
+  readonly refusal: string | undefined;
 }
 
 export interface PullRequest {
@@ -257,6 +279,7 @@ class Pull {
   readonly #inbox: string;
   readonly #subscription: Subscription;
   #messages: Msg[] = [];
+  #refusal: string | undefined;
   #batch = 0;
   #receivedAtMs = 0;
   #end: (end: PullEnd) => void = () => {};
@@ -281,7 +304,7 @@ class Pull {
     this.#link.connection.publish(this.#subject, request, { reply: this.#inbox });
     const end = await this.#untilEnded(ended.promise, expiresMs + GRACE_MS, signal);
     this.#end = () => {};
-    return { messages: this.#messages, end };
+    return { messages: this.#messages, end, refusal: this.#refusal };
   }
 
   close(): void {
@@ -313,7 +336,10 @@ class Pull {
     if (status > 0) {
       const description = message.headers?.description ?? '';
       this.batchMax = Number(TOO_MANY.exec(description)?.[1] ?? Infinity);
-      return COMPLETED.test(description) ? undefined : this.#end(endOf(status, description));
+      if (COMPLETED.test(description)) return;
+      const end = endOf(status, description);
+      if (end === 'lost') this.#refusal = `${status} ${description}`;
+      return this.#end(end);
     }
     this.#messages.push(message);
     if (this.#messages.length === this.#batch) this.#end('answered');
@@ -327,9 +353,11 @@ function endOf(status: number, description: string): PullEnd {
 
 /** The subject for the ack of a delivery. A symbol, so that copies of the delivery keep it. */
 const ACK_SUBJECT = Symbol('ack subject');
+const DISCONNECTS = Symbol('disconnects before the delivery');
 
 interface AckableDelivery extends Delivery {
   readonly [ACK_SUBJECT]: string;
+  readonly [DISCONNECTS]: number;
 }
 
 /**
@@ -339,7 +367,7 @@ interface AckableDelivery extends Delivery {
 const FROM_END = { attempt: 5, seq: 4, time: 2 };
 const NEW_FORM_LENGTH = 11;
 
-function deliveryOf(message: Msg, { tenant, queue }: Durable, names: Names): AckableDelivery {
+function deliveryOf(message: Msg, { tenant, queue }: Durable, names: Names, disconnects: number): AckableDelivery {
   const subject = message.reply ?? '';
   return {
     topic: { tenant, table: names.tableOf(message.subject) },
@@ -349,6 +377,7 @@ function deliveryOf(message: Msg, { tenant, queue }: Durable, names: Names): Ack
     idempotencyKey: keyOf(message.headers),
     attempt: Number(partOf(subject, FROM_END.attempt)),
     [ACK_SUBJECT]: subject,
+    [DISCONNECTS]: disconnects,
   };
 }
 

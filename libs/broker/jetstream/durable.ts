@@ -65,6 +65,12 @@ export class Durable {
     return (await this.#existing()).delivered.stream_seq < last;
   }
 
+  /** Throws unless the stream still has the message that it stored under this number at that time. */
+  async checkStored(number: bigint, storedAtMs: number): Promise<void> {
+    if ((await this.#queues.firstMessage(this.#stream, number))?.time.getTime() !== storedAtMs)
+      throw new Fault('unavailable', `${this.#stream} no longer has the delivered message ${number}`);
+  }
+
   async inFlight(): Promise<number> {
     return (await this.#existing()).num_ack_pending;
   }
@@ -82,11 +88,12 @@ export class Durable {
   async restore(): Promise<Position> {
     const queue = await this.#queues.get(this.tenant);
     const isNew = this.#queue.name !== queue.name;
-    if (isNew) this.#floor = 0n;
+    if (isNew || this.#floor > queue.info.state.last_seq) this.#floor = 0n;
     const info = (await this.#find()) ?? (await this.#create(queue));
     this.#queue = queue;
     this.#floor = floorOf(info);
     await this.#align(info);
+    this.#trimmer.trimIfIdle(this.tenant, queue);
     return {
       last: queue.base + BigInt(queue.info.state.last_seq),
       isBehind: info.num_pending + info.num_ack_pending > 0,

@@ -54,6 +54,7 @@ const NOT_ALLOWED = new Map<number, string>([
 ]);
 const CURES = new Map<number, string>([
   ...NOT_ALLOWED,
+  [10047, 'each tenant reserves 110 % of its budget; raise max_file_store of NATS, or lower INGEST_QUEUE_BYTES'],
   [
     10005,
     'each copy needs a server that has joined the cluster and has room; start or restart the missing one, or ask for fewer copies',

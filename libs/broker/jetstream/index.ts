@@ -1,4 +1,5 @@
 import { type Clock, DUPLICATE_WINDOW_MS, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
+import { parseStreamName } from '@tidemark/wire';
 import {
   BODY_BYTES_MAX_DEFAULT,
   type BacklogWatch,
@@ -10,6 +11,7 @@ import {
   type NotificationWatch,
   type PublishOptions,
   type PublishOutcome,
+  type QueueContinuity,
   type QueueFinding,
   type QueueStats,
   type Topic,
@@ -25,9 +27,10 @@ import {
   type Session,
   checkVersion,
   connectionOptions,
-  warnOfOldCluster,
+  versionWarnings,
 } from './connect.ts';
 import { JetStreamConsumer } from './consume.ts';
+import { Continuity } from './continuity.ts';
 import { DeadLetters } from './dead-letters.ts';
 import { Durable } from './durable.ts';
 import { throwFault } from './errors.ts';
@@ -53,8 +56,8 @@ export interface JetStreamBrokerOptions extends ConnectionSettings {
   readonly manageStreams?: boolean;
   /** What must exist at the start if an operator manages the streams. One fault reports everything that is wrong. */
   readonly expected?: { readonly tenants: readonly string[]; readonly consumers?: readonly string[] };
-  /** Copies of each stream, on as many servers. Default 1. */
-  readonly replicas?: number;
+  /** Copies of each stream, on as many servers. By default streams keep theirs, and new ones follow the leases. */
+  readonly replicas?: number | undefined;
   readonly bodyBytesMax?: number;
   readonly duplicateWindowMs?: number;
   /** The time limit of one attempt of a publish, an ack or a request. The default is 5 s. */
@@ -71,14 +74,13 @@ const PATIENCE_MS = 15_500;
 
 /** Opens this process's connection to the server or cluster. */
 export async function connectJetStreamBroker(options: JetStreamBrokerOptions): Promise<Broker> {
-  const { clock, sleeper, random, log, replicas = 1, manageStreams: managed = true } = options;
+  const { clock, sleeper, random, log, replicas, manageStreams: managed = true } = options;
   const { duplicateWindowMs = DUPLICATE_WINDOW_MS, timeoutMs = TIMEOUT_MS } = options;
   const names = new Names(options.prefix ?? PREFIX_DEFAULT);
   const linkParts = { clock, sleeper, log, requestPatienceMs: 2 * timeoutMs };
   const link = await Link.open(connectionOptions(options, names.prefix, random), linkParts);
   try {
-    const version = link.connection.info?.version ?? '';
-    checkVersion(version);
+    checkVersion(link.connection.info?.version ?? '');
     const session: Session = {
       link,
       names,
@@ -97,8 +99,6 @@ export async function connectJetStreamBroker(options: JetStreamBrokerOptions): P
     const { tenants = [], consumers = [] } = options.expected ?? {};
     if (managed) await queues.ensure(leaseStream(names, session.settings));
     else await queues.verifyExpected(tenants, consumers);
-    // The warning comes last, because a start that is retried again and again would bury its reason under it.
-    warnOfOldCluster(version, replicas, log);
     return new JetStreamBroker(session, queues, await Leases.open(session), bodyLimit(options, link));
   } catch (thrown) {
     await link.close();
@@ -121,6 +121,7 @@ class JetStreamBroker implements Broker {
   readonly #session: Session;
   readonly #queues: Queues;
   readonly #trimmer: Trimmer;
+  readonly #continuity: Continuity;
   readonly #publisher: Publisher;
   readonly #deadLetters: DeadLetters;
   readonly #leases: Leases;
@@ -138,6 +139,7 @@ class JetStreamBroker implements Broker {
     this.#session = session;
     this.#queues = queues;
     this.#trimmer = new Trimmer(session, queues);
+    this.#continuity = new Continuity(queues, this.#trimmer);
     this.#publisher = new Publisher(session, queues, this.#trimmer, bodyBytesMax);
     this.#deadLetters = new DeadLetters(session, queues);
     this.#leases = leases;
@@ -155,6 +157,15 @@ class JetStreamBroker implements Broker {
   async verifyQueues(): Promise<readonly QueueFinding[]> {
     this.#checkOpen();
     return this.#write(this.#queues.verify());
+  }
+
+  warnings(): readonly string[] {
+    return [...versionWarnings(this.#session.link.connection.info?.version), ...this.#queues.warnings()];
+  }
+
+  async continuityOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueContinuity>> {
+    this.#checkOpen();
+    return this.#continuity.of(tenants);
   }
 
   async queues(): Promise<readonly string[]> {
@@ -254,6 +265,13 @@ class JetStreamBroker implements Broker {
   async onNotify(topic: string, listener: (detail: string) => void): Promise<NotificationWatch> {
     this.#checkOpen();
     return this.#notifications.onNotify(topic, listener);
+  }
+
+  async overwriteRemoved(stream = ''): Promise<string | null> {
+    this.#checkOpen();
+    const topic = parseStreamName(stream);
+    if (topic === null || !(await this.#queues.list()).includes(topic.tenant)) return null;
+    return this.#trimmer.removeErased(topic);
   }
 
   async ping(): Promise<void> {

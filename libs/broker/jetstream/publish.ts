@@ -53,16 +53,17 @@ export class Publisher {
   }
 
   async #send(message: Message): Promise<PublishOutcome> {
+    const before = this.#queues.progressOf(message.tenant);
     let sends = 0;
     const attempt = () => {
       sends++;
       return this.#attempt(message);
     };
     try {
-      const { seq, duplicate } = await this.#session.link.retry(attempt, this.#session.patienceMs, message.earlier);
+      const ack = await this.#session.link.retry(attempt, this.#session.patienceMs, message.earlier);
       // A duplicate of a random id is a copy that we sent before.
-      const kind = duplicate && !message.id.random ? 'duplicate' : 'stored';
-      return { kind, seq: await this.#queues.seqOf(message.tenant, seq, duplicate) };
+      const kind = ack.duplicate && !message.id.random ? 'duplicate' : 'stored';
+      return { kind, seq: await this.#queues.seqOf(message.tenant, before, ack) };
     } catch (thrown) {
       if (thrown instanceof NoQueue) return { kind: 'full', detail: thrown.message };
       return outcomeOf(thrown, sends);

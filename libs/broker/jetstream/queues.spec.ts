@@ -1,4 +1,5 @@
 import { serverTests } from '@tidemark/tools-services/testing';
+import { INTAKE_CONSUMER } from '../port.ts';
 import { baseOf } from './queues.ts';
 import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish } from '../testing/jetstream/broker.ts';
 
@@ -190,6 +191,32 @@ natsTest('BRK-3: a budget above the storage limit of the server is disk_full', a
   const broker = await spec.open();
   await expect(broker.openQueue(TENANT, 1n << 60n)).rejects.toMatchObject({ code: 'disk_full', outcome: 'not-done' });
   expect(await broker.queues()).toEqual([]);
+});
+
+for (const [config, finding] of [
+  [{ headers_only: true }, 'headers_only is true, must be false'],
+  [{ max_bytes: 4096 }, 'max_bytes is 4096, must be unset or at least 16777216'],
+] as const)
+  natsTest(`ING-6: a consumer is refused if ${finding}`, async (nats) => {
+    spec = new SpecBroker(nats.endpoint);
+    const { broker: running } = await spec.start({}, 1000n);
+    const queue = `${spec.prefix}_INGEST_${TENANT}`;
+    await using operator = await operatorOf(nats.endpoint);
+    await operator.consumers.add(queue, { durable_name: INTAKE_CONSUMER, ack_policy: 'explicit' as never, ...config });
+    const detail = `${queue}, consumer relay-intake: ${finding}`;
+    expect(await running.verifyQueues()).toEqual([{ tenant: TENANT, detail, repaired: false }]);
+    const starting = await spec.open(OPERATED);
+    await expect(starting.openQueue(TENANT, 5n)).rejects.toThrow(detail);
+    await expect(starting.consume(TENANT, { name: INTAKE_CONSUMER, ackWaitMs: 1000 })).rejects.toThrow(detail);
+  });
+
+natsTest('BRK-5: a refused pull is logged with the words of the server', async (nats) => {
+  spec = new SpecBroker(nats.endpoint);
+  const { worker } = await spec.start({}, 1000n);
+  await using operator = await operatorOf(nats.endpoint);
+  await operator.consumers.update(`${spec.prefix}_INGEST_${TENANT}`, 'worker', { max_bytes: 4096 } as never);
+  await expect(worker.fetch(1, 0)).rejects.toThrow('max_bytes is 4096');
+  expect(spec.log).toMatchObject([{ fields: { tenant: TENANT, refusal: '409 Exceeded MaxRequestMaxBytes of 4096' } }]);
 });
 
 test.each([

@@ -1,6 +1,6 @@
 import { Fault, compareUtf8 } from '@tidemark/kernel';
-import type { ConsumerInfo, StreamInfo } from 'nats';
-import { type QueueFinding, checkTenant } from '../port.ts';
+import type { ConsumerInfo, PubAck, StoredMsg, StreamInfo } from 'nats';
+import { INTAKE_CONSUMER, type QueueFinding, checkTenant } from '../port.ts';
 import type { Session } from './connect.ts';
 import { REFUSED, refusalNumber, throwFault } from './errors.ts';
 import {
@@ -10,6 +10,7 @@ import {
   durableDifferences,
   leaseStream,
   queueStream,
+  risksOf,
   tenantStreams,
   withoutReplicas,
 } from './topology.ts';
@@ -24,6 +25,15 @@ export interface Queue {
   readonly info: StreamInfo;
 }
 
+/** How far an incarnation of a queue is known to have come. */
+export interface Progress {
+  readonly base: bigint;
+  /** The server's number of the newest message. */
+  readonly last: number;
+  /** How often the queue was found to have fewer messages than before. */
+  readonly setbacks: number;
+}
+
 const ROUNDS_MAX = 3;
 /**
  * The size of streams that have none configured, because some accounts require one. It holds the leases of 10,000
@@ -36,8 +46,9 @@ export class Queues {
   readonly #session: Session;
   /** Budgets that this process asked for. */
   readonly #budgets = new Map<string, bigint>();
-  /** Holds, for each tenant, the base of its current queue and the newest sequence number that a publish got. */
-  readonly #bases = new Map<string, { readonly base: bigint; last: number }>();
+  readonly #progress = new Map<string, Progress>();
+  /** The risks of each stream when it was last read. */
+  readonly #risks = new Map<string, readonly string[]>();
   /** The oldest message of each queue when it was last looked up, by queue name. */
   readonly #oldest = new Map<string, { readonly from: bigint; readonly storedAtMs: number }>();
 
@@ -52,7 +63,10 @@ export class Queues {
       const held = (await this.#info(names.deadLetterStream(tenant)))?.state.bytes ?? 0;
       await this.ensure(deadLetterStream(names, tenant, bytesMax, held, settings));
       await this.ensure(queueStream(names, tenant, bytesMax, settings));
-    } else refuse(await this.#findings(tenantStreams(names, tenant, settings)));
+    } else {
+      const ofStreams = await this.#findings(tenantStreams(names, tenant, settings));
+      refuse([...ofStreams, ...(await this.#durableFindings(tenant, INTAKE_CONSUMER, 'optional'))]);
+    }
     this.#budgets.set(tenant, bytesMax);
   }
 
@@ -70,7 +84,7 @@ export class Queues {
     const ofTenants = tenants.flatMap((tenant) => tenantStreams(names, tenant, settings));
     const findings = await this.#findings([leaseStream(names, settings), ...ofTenants]);
     for (const tenant of tenants)
-      for (const consumer of consumers) findings.push(...(await this.#durableFindings(tenant, consumer)));
+      for (const consumer of consumers) findings.push(...(await this.#durableFindings(tenant, consumer, 'required')));
     refuse(findings);
   }
 
@@ -85,8 +99,19 @@ export class Queues {
     for (const tenant of this.#budgets.keys()) {
       const wanted = tenantStreams(names, tenant, settings).map(withoutReplicas);
       found.push(...(await this.#verify(tenant, wanted, () => this.reopen(tenant))));
+      for (const detail of await this.#durableFindings(tenant, INTAKE_CONSUMER, 'optional'))
+        found.push({ tenant, detail, repaired: false });
     }
     return found;
+  }
+
+  /** One line for each risk, however many streams have it. */
+  warnings(): string[] {
+    const all = [...this.#risks].flatMap(([stream, risks]) => risks.map((risk) => ({ stream, risk })));
+    return [...Map.groupBy(all, ({ risk }) => risk)].map(
+      ([risk, [first, ...more]]) =>
+        `stream ${first!.stream}${more.length > 0 ? ` and ${more.length} more` : ''}: ${risk}`,
+    );
   }
 
   async list(): Promise<readonly string[]> {
@@ -107,10 +132,13 @@ export class Queues {
   async find(tenant: string): Promise<Queue | undefined> {
     checkTenant(tenant);
     const stream = this.#session.names.queueStream(tenant);
+    const before = this.progressOf(tenant);
     const info = await this.#info(stream);
     if (!info) return undefined;
     const base = baseOf(info.created);
-    if (this.#bases.get(tenant)?.base !== base) this.#bases.set(tenant, { base, last: 0 });
+    if (this.progressOf(tenant)?.base !== base)
+      this.#progress.set(tenant, { base, last: info.state.last_seq, setbacks: 0 });
+    else if (isOfLeader(info)) this.#noteEnd(tenant, before, info.state.last_seq);
     return { stream, name: `${stream} ${info.created}`, base, info };
   }
 
@@ -120,30 +148,46 @@ export class Queues {
     return queue;
   }
 
+  progressOf(tenant: string): Progress | undefined {
+    return this.#progress.get(tenant);
+  }
+
+  /** Records where a response says that the queue ends. `before` is the progress from before its request was sent. */
+  #noteEnd(tenant: string, before: Progress | undefined, last: number): void {
+    const now = this.progressOf(tenant);
+    if (!now || now.base !== before?.base || now.setbacks !== before.setbacks) return;
+    if (last < before.last) this.#progress.set(tenant, { ...now, last, setbacks: now.setbacks + 1 });
+    else if (last > now.last) this.#progress.set(tenant, { ...now, last });
+  }
+
   /**
-   * The seq of a published message. If the server's number is not above the last one, the queue was created again
-   * meanwhile.
+   * The seq of a published message. If the server's number is not above the last one before the publish, the queue was
+   * created again or has gone back.
    */
-  async seqOf(tenant: string, number: number, duplicate: boolean): Promise<bigint> {
-    const known = this.#bases.get(tenant);
-    if (known && (duplicate || number > known.last)) {
-      known.last = Math.max(known.last, number);
-      return known.base + BigInt(number);
-    }
-    return ((await this.find(tenant))?.base ?? 0n) + BigInt(number);
+  async seqOf(tenant: string, before: Progress | undefined, { seq, duplicate }: PubAck): Promise<bigint> {
+    if (!before || (!duplicate && seq <= before.last)) {
+      await this.find(tenant);
+      this.#noteEnd(tenant, before, seq - 1);
+    } else if (!duplicate) this.#noteEnd(tenant, before, seq);
+    return (this.progressOf(tenant)?.base ?? 0n) + BigInt(seq);
   }
 
   /** When the first message from that number on was stored, by the server's clock; undefined if there is none. */
   async storedAtMs({ stream, name }: Queue, from: bigint): Promise<number | undefined> {
-    const { link, manager } = this.#session;
     // The oldest message stays the same for as long as it waits.
     const known = this.#oldest.get(name);
     if (known?.from === from) return known.storedAtMs;
+    const storedAtMs = (await this.firstMessage(stream, from))?.time.getTime();
+    if (storedAtMs !== undefined) this.#oldest.set(name, { from, storedAtMs });
+    return storedAtMs;
+  }
+
+  /** The first message of the subject from that number on. */
+  async firstMessage(stream: string, from: bigint, subject = '>'): Promise<StoredMsg | undefined> {
+    const { link, manager } = this.#session;
+    const query = { seq: Number(from), next_by_subj: subject };
     try {
-      const query = { seq: Number(from), next_by_subj: '>' };
-      const { time } = await link.request(() => manager.streams.getMessage(stream, query));
-      this.#oldest.set(name, { from, storedAtMs: time.getTime() });
-      return time.getTime();
+      return await link.request(() => manager.streams.getMessage(stream, query));
     } catch (thrown) {
       if (refusalNumber(thrown) === REFUSED.noMessage) return undefined;
       return throwFault(thrown);
@@ -158,7 +202,7 @@ export class Queues {
       if (info && differences(info.config, wanted).length === 0) return;
       try {
         if (info) await link.request(() => manager.streams.update(wanted.name, { ...info.config, ...wanted }));
-        else await link.request(() => manager.streams.add({ max_bytes: BYTES_DEFAULT, ...wanted }));
+        else await this.#create(wanted);
         return;
       } catch (thrown) {
         // Somebody else may have created or deleted the stream in the meantime.
@@ -166,6 +210,13 @@ export class Queues {
         if (!raced || round === ROUNDS_MAX) throwFault(thrown);
       }
     }
+  }
+
+  /** Unless their number is set, it gets as many copies as the leases, which every installation has. */
+  async #create(wanted: WantedStream): Promise<void> {
+    const { link, manager, names } = this.#session;
+    const num_replicas = wanted.num_replicas ?? (await this.#info(names.leaseStream))?.config.num_replicas ?? 1;
+    await link.request(() => manager.streams.add({ max_bytes: BYTES_DEFAULT, ...wanted, num_replicas }));
   }
 
   async #verify(tenant: string | null, wanted: readonly WantedStream[], create: () => Promise<unknown>) {
@@ -197,7 +248,7 @@ export class Queues {
     return found;
   }
 
-  async #durableFindings(tenant: string, consumer: string): Promise<string[]> {
+  async #durableFindings(tenant: string, consumer: string, need: 'required' | 'optional'): Promise<string[]> {
     const { link, manager, names } = this.#session;
     const [stream, durable] = [names.queueStream(tenant), names.durable(consumer)];
     const info = await link
@@ -206,19 +257,26 @@ export class Queues {
         const absent = [REFUSED.consumerNotFound, REFUSED.streamNotFound].some((one) => one === refusalNumber(thrown));
         return absent ? undefined : throwFault(thrown);
       });
-    if (!info) return [`${stream}: durable consumer ${durable} does not exist`];
+    if (!info) return need === 'optional' ? [] : [`${stream}: durable consumer ${durable} does not exist`];
     return durableDifferences(info.config).map((finding) => `${stream}, consumer ${durable}: ${finding}`);
   }
 
   async #info(stream: string): Promise<StreamInfo | undefined> {
     const { link, manager } = this.#session;
     try {
-      return await link.request(() => manager.streams.info(stream));
+      const info = await link.request(() => manager.streams.info(stream));
+      this.#risks.set(stream, risksOf(info.config, Boolean(link.connection.info?.cluster)));
+      return info;
     } catch (thrown) {
       if (refusalNumber(thrown) === REFUSED.streamNotFound) return undefined;
       return throwFault(thrown);
     }
   }
+}
+
+/** While a stream or consumer has no leader, a server that is behind may respond for it. */
+export function isOfLeader({ cluster }: StreamInfo | ConsumerInfo): boolean {
+  return !cluster || Boolean(cluster.leader);
 }
 
 function refuse(findings: readonly string[]): void {

@@ -122,8 +122,8 @@ function checkLength(name: string, lengthMax: number): string {
 }
 
 export interface StreamSettings {
-  /** Copies of each stream. */
-  readonly replicas: number;
+  /** Copies of each stream, or undefined to leave them as they are. */
+  readonly replicas: number | undefined;
   readonly duplicateWindowMs: number;
 }
 
@@ -211,8 +211,18 @@ export function differences(actual: StreamConfig, wanted: WantedStream): string[
   });
 }
 
+/** Settings with which a stream works, but may lose acknowledged messages. */
+export function risksOf(config: StreamConfig & { readonly persist_mode?: string }, isCluster: boolean): string[] {
+  const risks: string[] = [];
+  if (isCluster && config.num_replicas === 1)
+    risks.push('one copy on a NATS cluster is lost with its server: set TIDEMARK_NATS_REPLICAS=3');
+  if (config.persist_mode === 'async')
+    risks.push('persist_mode "async" loses acknowledged events in a crash: drain the stream and create it without');
+  return risks;
+}
+
 function common({ replicas }: StreamSettings): Partial<StreamConfig> {
-  return { storage: StorageType.File, retention: RetentionPolicy.Limits, num_replicas: replicas };
+  return { storage: StorageType.File, retention: RetentionPolicy.Limits, ...(replicas && { num_replicas: replicas }) };
 }
 
 function toNumber(bytes: bigint): number {
@@ -223,6 +233,8 @@ function toNumber(bytes: bigint): number {
 const DURABLE = { ack_policy: AckPolicy.Explicit, replay_policy: ReplayPolicy.Instant, max_deliver: -1 } as const;
 /** Deliveries in flight of one durable name, over all processes. */
 const IN_FLIGHT_MAX = 10_000;
+/** Upper bound of one fetch, as the server counts; a single message is always returned. */
+export const FETCH_BYTES_MAX = 16 * 1024 * 1024;
 
 export function wantedDurable(name: string, ackWaitMs: number) {
   const ack_wait = Math.ceil(ackWaitMs) * NS_PER_MS;
@@ -235,6 +247,9 @@ export function durableDifferences(config: ConsumerConfig): string[] {
     const is = config[member as keyof ConsumerConfig];
     return is === value ? [] : [`${member} is ${JSON.stringify(is)}, must be ${JSON.stringify(value)}`];
   });
+  if (config.headers_only) findings.push('headers_only is true, must be false');
+  if (config.max_bytes && config.max_bytes < FETCH_BYTES_MAX)
+    findings.push(`max_bytes is ${config.max_bytes}, must be unset or at least ${FETCH_BYTES_MAX}`);
   const plain = !config.filter_subject && !config.filter_subjects && !config.deliver_subject;
   return plain ? findings : [...findings, 'must be a pull consumer without a filter'];
 }

@@ -1,5 +1,16 @@
 import { serverTests } from '@tidemark/tools-services/testing';
-import { LONG_MS, SpecBroker, TENANT, drain, publish, storedIn, textsOf } from '../testing/jetstream/broker.ts';
+import {
+  LONG_MS,
+  SpecBroker,
+  TENANT,
+  TOPIC,
+  drain,
+  operatorOf,
+  publish,
+  storedIn,
+  textsOf,
+} from '../testing/jetstream/broker.ts';
+import { until } from '../testing/real-time.ts';
 import { AckedRuns } from './trim.ts';
 
 const natsTest = serverTests('nats');
@@ -89,6 +100,40 @@ natsTest('BRK-5: a new durable name gets nothing that all others have acked', as
   await worker.ack(await worker.fetch(2, 0));
   const late = await (await spec.open()).consume(TENANT, { name: 'late', ackWaitMs: LONG_MS });
   expect(textsOf(await late.fetch(10, 0))).toEqual(['3']);
+});
+
+natsTest(
+  'ERA-4: an idle queue is trimmed by a process that has acked nothing, up to its unacked messages',
+  async (nats) => {
+    spec = new SpecBroker(nats.endpoint, SHORT);
+    const { broker, worker } = await spec.start();
+    for (const text of ['acked', 'waiting']) await publish(broker, text);
+    await worker.ack(await worker.fetch(1, 0));
+    await broker.close();
+    await using operator = await operatorOf(nats.endpoint);
+    const watch = (await spec.open()).watchBacklog({ name: 'worker', ackWaitMs: LONG_MS }, () => {});
+    await until(async () => {
+      await watch.waiting();
+      return (await operator.streams.info(`${spec.prefix}_INGEST_${TENANT}`)).state.messages < 2;
+    });
+    expect(await textsStored(nats.endpoint)).toEqual(['waiting']);
+  },
+);
+
+natsTest('ERA-4: an erasure removes the acked messages, or names the consumer that keeps them', async (nats) => {
+  spec = new SpecBroker(nats.endpoint);
+  const { broker, worker } = await spec.start();
+  const audit = await broker.consume(TENANT, { name: 'audit', ackWaitMs: LONG_MS });
+  await publish(broker, 'erased');
+  await drain(worker);
+  const [eraser, stream] = [await spec.open(), `${TENANT}.${TOPIC.table}`];
+  expect(await eraser.overwriteRemoved!(stream)).toMatch(/catch up: audit$/);
+  for (const other of [`${TENANT}.other`, 'nobody.events', 'pushed'])
+    expect(await eraser.overwriteRemoved!(other)).toBeNull();
+  await drain(audit);
+  await publish(broker, 'later');
+  expect(await eraser.overwriteRemoved!(stream)).toBeNull();
+  expect(await textsStored(nats.endpoint)).toEqual(['later']);
 });
 
 function runsOf(...seqs: readonly number[]): AckedRuns {

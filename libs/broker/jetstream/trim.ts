@@ -1,7 +1,8 @@
 import type { ConsumerInfo, Lister, StreamState } from 'nats';
+import type { Topic } from '../port.ts';
 import type { Session } from './connect.ts';
 import { NoAnswer, REFUSED, refusalNumber, throwFault } from './errors.ts';
-import type { Queues } from './queues.ts';
+import type { Queue, Queues } from './queues.ts';
 
 /** A queue that was found full is not checked again before that, unless this process acked something. */
 const FULL_RECHECK_MS = 250;
@@ -41,7 +42,7 @@ interface ConsumerPages extends Lister<ConsumerInfo> {
  *
  * A restarted server knows only the ids of the messages that it still holds. So an acked message stays for the
  * duplicate window, and its repeat is dropped even after a restart; it is removed earlier if a full queue needs the
- * room.
+ * room, or a table of its tenant is erased.
  *
  *     ┌─ acked, older than the window ─┬─ acked ─┬─ acked and not, mixed ─┬─ not delivered ─┐
  *     purged                           kept      ▲ one by one, when older than the window
@@ -68,10 +69,32 @@ export class Trimmer {
       runs.add(seq, storedAtMs);
       acked.serverNowMs = Math.max(acked.serverNowMs, storedAtMs);
     }
-    const nowMs = this.#session.clock.monotonic();
-    if (runs.lastStoredBefore(this.#agedMs(acked)) === 0n || nowMs < acked.agedTrimAtMs + AGED_TRIM_EVERY_MS) return;
-    acked.agedTrimAtMs = nowMs;
-    void this.#trim(tenant, 'aged');
+    if (runs.lastStoredBefore(this.#agedMs(acked)) > 0n) this.#trimAged(tenant);
+  }
+
+  /** Trims a queue whose newest message is older than the window, because no further ack will. */
+  trimIfIdle(tenant: string, { name, info: { state, ts = '' } }: Queue): void {
+    const idleMs = Date.parse(ts) - Date.parse(state.last_ts);
+    if (state.messages === 0 || !(idleMs > this.#session.settings.duplicateWindowMs)) return;
+    const acked = this.#of(tenant);
+    acked.useQueue(name);
+    acked.serverNowMs = Date.parse(ts);
+    this.#trimAged(tenant);
+  }
+
+  /**
+   * Removes the acked messages of the tenant, which a consumer that is created again would get. Returns null, or why
+   * some of the table are left.
+   */
+  async removeErased(topic: Topic): Promise<string | null> {
+    const { names } = this.#session;
+    const stream = names.queueStream(topic.tenant);
+    const durables = await this.durables(topic.tenant);
+    await this.#remove(topic.tenant, 'all');
+    const left = await this.#queues.firstMessage(stream, 1n, names.queueSubject(topic));
+    if (left === undefined || durables.every(({ delivered }) => delivered.stream_seq < left.seq)) return null;
+    const behind = durables.filter((one) => floorOf(one) < left.seq).map(({ name }) => name);
+    return `the NATS stream ${stream} keeps events of the table until these consumers catch up: ${behind.join(', ')}`;
   }
 
   /** Removes everything that may be removed from a full queue. Returns false if that was nothing. */
@@ -85,7 +108,7 @@ export class Trimmer {
 
   /** Where a new durable name starts: after what all others have acked. */
   async startOf(tenant: string): Promise<bigint> {
-    const durables = await this.#durables(tenant);
+    const durables = await this.durables(tenant);
     if (durables.length === 0) return 0n;
     const start = lowestFloor(durables) + 1n;
     await this.#removeMixed(tenant, durables, start, 'all');
@@ -94,7 +117,7 @@ export class Trimmer {
 
   /** Without a durable consumer every message is unsettled. */
   async unsettled(tenant: string, state: StreamState): Promise<Unsettled> {
-    const durables = await this.inStep(state, () => this.#durables(tenant));
+    const durables = await this.inStep(state, () => this.durables(tenant));
     const left = durables.map(({ num_pending, num_ack_pending }) => num_pending + num_ack_pending);
     const messages = durables.length === 0 ? state.messages : Math.min(state.messages, Math.max(...left));
     return { messages, from: lowestFloor(durables, 0n) + 1n };
@@ -114,6 +137,13 @@ export class Trimmer {
 
   async close(): Promise<void> {
     await Promise.all([...this.#tenants.values()].map(({ running }) => running));
+  }
+
+  #trimAged(tenant: string): void {
+    const [acked, nowMs] = [this.#of(tenant), this.#session.clock.monotonic()];
+    if (nowMs < acked.agedTrimAtMs + AGED_TRIM_EVERY_MS) return;
+    acked.agedTrimAtMs = nowMs;
+    void this.#trim(tenant, 'aged');
   }
 
   /** Only one trim runs at a time for each tenant, and concurrent callers share its result. */
@@ -137,12 +167,15 @@ export class Trimmer {
   async #remove(tenant: string, which: Which): Promise<boolean> {
     const acked = this.#of(tenant);
     const queue = await this.#queues.find(tenant);
-    const durables = queue ? await this.#durables(tenant) : [];
+    const durables = queue ? await this.durables(tenant) : [];
     if (!queue || durables.length === 0) return false;
     acked.useQueue(queue.name);
     const floor = lowestFloor(durables);
-    const bound = which === 'all' ? floor : least(floor, acked.lastStoredBefore(this.#agedMs(acked)));
-    const purged = bound >= BigInt(queue.info.state.first_seq) ? await this.#purge(tenant, bound) : 0;
+    const { first_seq, last_seq, last_ts } = queue.info.state;
+    const agedMs = this.#agedMs(acked);
+    const aged = Date.parse(last_ts) < agedMs ? BigInt(last_seq) : acked.lastStoredBefore(agedMs);
+    const bound = which === 'all' ? floor : least(floor, aged);
+    const purged = bound >= BigInt(first_seq) ? await this.#purge(tenant, bound) : 0;
     const mixed = await this.#removeMixed(tenant, durables, floor + 1n, which);
     acked.dropUpTo(bound);
     return purged + mixed > 0;
@@ -173,9 +206,12 @@ export class Trimmer {
     return removed;
   }
 
-  async #removeRun(tenant: string, { from, to }: Run): Promise<number> {
+  async #removeRun(tenant: string, { from, to, lastStoredAtMs }: Run): Promise<number> {
     const { link, manager, names } = this.#session;
     const stream = names.queueStream(tenant);
+    // A server that has returned with an older disk gives these numbers to new messages.
+    const last = await this.#queues.firstMessage(stream, to);
+    if (last?.time.getTime() !== lastStoredAtMs) return 0;
     const removeOne = (seq: bigint) =>
       link
         .request(() => manager.streams.deleteMessage(stream, Number(seq), false))
@@ -194,7 +230,7 @@ export class Trimmer {
    * Returns all durable consumers, or throws. What one of them has not acked must stay, even while it has no leader to
    * report its position.
    */
-  async #durables(tenant: string): Promise<readonly ConsumerInfo[]> {
+  async durables(tenant: string): Promise<readonly ConsumerInfo[]> {
     const { link, manager, names } = this.#session;
     const listAll = async () => {
       const pages = manager.consumers.list(names.queueStream(tenant)) as ConsumerPages;
@@ -260,6 +296,7 @@ export interface Run {
   to: bigint;
   /** When the server stored the first of them, in milliseconds. */
   readonly storedAtMs: number;
+  lastStoredAtMs: number;
 }
 
 /** A run covers at most this time, so that its age is known. */
@@ -279,8 +316,9 @@ export class AckedRuns {
     const at = this.#indexOf(seq);
     const before = this.#runs[at - 1];
     if (before && seq <= before.to) return;
-    if (before?.to === seq - 1n && storedAtMs - before.storedAtMs < RUN_MS_MAX) before.to = seq;
-    else this.#runs.splice(at, 0, { from: seq, to: seq, storedAtMs });
+    if (before?.to === seq - 1n && storedAtMs - before.storedAtMs < RUN_MS_MAX)
+      [before.to, before.lastStoredAtMs] = [seq, storedAtMs];
+    else this.#runs.splice(at, 0, { from: seq, to: seq, storedAtMs, lastStoredAtMs: storedAtMs });
     if (this.#runs.length > RUNS_MAX) this.#runs.shift();
   }
 

@@ -21,6 +21,7 @@ import {
   type NotificationWatch,
   type PublishOptions,
   type PublishOutcome,
+  type QueueContinuity,
   type QueueFinding,
   type QueueStats,
   type Topic,
@@ -134,6 +135,13 @@ class PostgresBroker implements PostgresQueues {
     checkTenant(tenant);
     checkBudget(bytesMax);
     await openQueue(this.#connection, this.#options.random, tenant, bytesMax);
+  }
+
+  async continuityOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueContinuity>> {
+    const text = 'SELECT tenant, name FROM queue_queues WHERE tenant = ANY($1::bytea[])';
+    const values = [tenants.map((tenant) => Buffer.from(tenant))];
+    const rows = await this.#connection.read<[Buffer, string]>({ text, values });
+    return new Map(rows.map(([tenant, identity]) => [tenant.toString(), { identity, losses: 0 }]));
   }
 
   /** The schema keeps what others can change of a queue elsewhere. */

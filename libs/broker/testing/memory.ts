@@ -56,6 +56,12 @@ export class MemoryBroker implements Broker {
   }
 
   /** Only its brokers can change these queues. */
+  /** A queue in memory is never replaced. */
+  async continuityOf(tenants: readonly string[]): ReturnType<Broker['continuityOf']> {
+    const found = (await this.queues()).filter((tenant) => tenants.includes(tenant));
+    return new Map(found.map((tenant) => [tenant, { identity: tenant, losses: 0 }]));
+  }
+
   async verifyQueues(): Promise<readonly QueueFinding[]> {
     this.#checkOpen();
     return [];

@@ -71,6 +71,10 @@ export class ScriptedBroker implements Broker {
     return this.#inner.openQueue(tenant, bytesMax);
   }
 
+  continuityOf(tenants: readonly string[]): ReturnType<Broker['continuityOf']> {
+    return this.#inner.continuityOf(tenants);
+  }
+
   verifyQueues(): Promise<readonly QueueFinding[]> {
     return this.#inner.verifyQueues();
   }

@@ -43,8 +43,10 @@ export const brokerSettings = {
     .int()
     .min(1)
     .max(5)
-    .default(1)
-    .describe('copies of each stream, each on its own server; 3 for a cluster'),
+    .optional()
+    .describe(
+      'copies of each stream; 3 for a cluster. If unset, an installation keeps its number, and a new one has 1',
+    ),
   TIDEMARK_NATS_CREDS_FILE: file().describe('NATS credentials file (JWT and seed)'),
   TIDEMARK_NATS_NKEY_FILE: file().describe('file with an nkey seed'),
   TIDEMARK_NATS_USER: z.string().min(1).optional().describe('NATS user; requires TIDEMARK_NATS_PASSWORD_FILE'),

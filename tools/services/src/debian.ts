@@ -6,7 +6,7 @@ import { OwnFolder } from './own-folder.ts';
 import { isThere, onPath, run } from './programs.ts';
 
 // A stable suite keeps its versions, and its Go programs run on older Debians as they are.
-const STABLE = 'trixie';
+export const STABLE = 'trixie';
 /**
  * The suite for a program that is too old in the stable suite. Its versions change, so only the release check may use
  * it.

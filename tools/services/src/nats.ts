@@ -45,20 +45,20 @@ export interface NatsProgram {
   readonly syncs: boolean;
 }
 
-const ofDebian = (env: NodeJS.ProcessEnv, suite?: string): Promise<string> =>
+export const natsOfDebian = (env: NodeJS.ProcessEnv, suite?: string): Promise<string> =>
   debianFile('nats-server', 'usr/sbin/nats-server', env, suite);
 
 /** 2.9 refuses a configuration that knows `sync_interval`. */
 const programOf = async (file: string): Promise<NatsProgram> => ({ file, syncs: await isAtLeast(file, 10) });
 
 export async function natsProgram(env: NodeJS.ProcessEnv): Promise<NatsProgram> {
-  return programOf((await onPath('nats-server', env)) ?? (await ofDebian(env)));
+  return programOf((await onPath('nats-server', env)) ?? (await natsOfDebian(env)));
 }
 
 /** A cluster needs 2.14. Debian's stable 2.10.27 may also start without sending to its Raft groups, and never join. */
 export async function natsForClusters(env: NodeJS.ProcessEnv): Promise<NatsProgram> {
   const own = await onPath('nats-server', env);
-  return programOf(own !== undefined && (await isAtLeast(own, 14)) ? own : await ofDebian(env, TESTING));
+  return programOf(own !== undefined && (await isAtLeast(own, 14)) ? own : await natsOfDebian(env, TESTING));
 }
 
 /** Whether its version is 2.`wanted` or newer. */

@@ -88,6 +88,11 @@ export class Server {
     await this.#end(this.#run, 'SIGKILL');
   }
 
+  /** A clean end that keeps its files, for a `restart()`. */
+  async shutDown(): Promise<void> {
+    await this.#end(this.#run, this.#plan.stopSignal);
+  }
+
   /** Starts the process on its port and data once the old processes are gone. Resolves when it is ready. */
   async restart(): Promise<void> {
     if (this.#run !== undefined) await this.crash();

@@ -27,6 +27,7 @@ export { AS_AURORA } from './postgres.ts';
 export { S3_BUCKET, S3_CREDENTIALS } from './s3.ts';
 export { skipped } from './skipped.ts';
 export { SmallDisk } from './small-disk.ts';
+export { snapshotOf } from './snapshot.ts';
 
 export type PresentService = Exclude<Service, { kind: 'absent' }>;
 export type StartedService = Extract<Service, { kind: 'started' }>;

@@ -1,0 +1,105 @@
+import { serverTests, snapshotOf, startedHere } from '@tidemark/tools-services/testing';
+import type { Broker } from '../port.ts';
+import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish, textsOf } from '../testing/jetstream/broker.ts';
+
+const natsTest = serverTests('nats');
+
+let spec: SpecBroker;
+afterEach(() => spec?.end());
+
+const stream = (): string => `${spec.prefix}_INGEST_${TENANT}`;
+const continuity = async (broker: Broker) => (await broker.continuityOf([TENANT, 'unknown'])).get(TENANT)!;
+
+async function publishAll(broker: Broker, ...texts: string[]): Promise<void> {
+  for (const text of texts) expect(await publish(broker, text)).toMatchObject({ kind: 'stored' });
+}
+
+for (const consumer of ['an old', 'a new', 'no'])
+  natsTest(`BRK-10: a purge of waiting messages is one loss, with ${consumer} consumer`, async (nats) => {
+    spec = new SpecBroker(nats.endpoint);
+    const broker = await spec.open();
+    await broker.openQueue(TENANT, 10_000n);
+    const consume = () => broker.consume(TENANT, { name: 'worker', ackWaitMs: LONG_MS });
+    if (consumer === 'an old') await consume();
+    const { identity } = await continuity(broker);
+    await publishAll(broker, 'a', 'b');
+    if (consumer !== 'no') await drain(await consume());
+    await publishAll(broker, 'lost');
+    await using operator = await operatorOf(nats.endpoint);
+    await operator.streams.purge(stream());
+    for (let checks = 0; checks < 2; checks++) expect(await continuity(broker)).toEqual({ identity, losses: 1 });
+  });
+
+natsTest('BRK-10: trims, a recreated consumer, resizes and restarts of the server are no loss', async (nats) => {
+  if (!startedHere('a restart', nats)) return;
+  spec = new SpecBroker(nats.endpoint);
+  const { broker, worker } = await spec.start();
+  const { identity } = await continuity(broker);
+  const deleteConsumer = async () => {
+    await using operator = await operatorOf(nats.endpoint);
+    await operator.consumers.delete(stream(), 'worker');
+  };
+  const restart = () => nats.server.shutDown().then(() => nats.server.restart());
+  for (const step of [deleteConsumer, restart, () => broker.openQueue(TENANT, 100_000n), restart, restart]) {
+    await Promise.all(Array.from({ length: 20 }, () => publishAll(broker, 'a')));
+    expect(await drain(worker)).toHaveLength(20);
+    await broker.overwriteRemoved!(`${TENANT}.other`);
+    await step();
+    const now = await continuity(broker);
+    expect([now.identity ?? identity, now.losses]).toEqual([identity, 0]);
+  }
+});
+
+for (const count of [0, 5])
+  natsTest(`BRK-10: an older disk is one loss, after ${count} new messages`, async (nats) => {
+    if (!startedHere('an older disk', nats)) return;
+    spec = new SpecBroker(nats.endpoint);
+    const { broker } = await spec.start();
+    const { identity } = await continuity(broker);
+    const goBack = await snapshotOf(nats.server, 'jetstream');
+    await publishAll(broker, 'lost');
+    await goBack();
+    await Promise.all(Array.from({ length: count }, () => publishAll(broker, 'new')));
+    for (let checks = 0; checks < 2; checks++) expect(await continuity(broker)).toEqual({ identity, losses: 1 });
+  });
+
+natsTest(
+  'BRK-9: acks from before an older disk neither settle nor remove new messages with their numbers',
+  async (nats) => {
+    if (!startedHere('an older disk', nats)) return;
+    spec = new SpecBroker(nats.endpoint);
+    const { broker, worker } = await spec.start();
+    const goBack = await snapshotOf(nats.server, 'jetstream');
+    await publishAll(broker, 'held', 'acked');
+    const [held, acked] = await worker.fetch(2, 0);
+    await worker.ack([acked!]);
+    await goBack();
+    await publishAll(broker, 'new 1', 'new 2');
+    await broker.overwriteRemoved!(`${TENANT}.other`);
+    expect(textsOf(await worker.fetch(2, 0))).toEqual(['new 1', 'new 2']);
+    await expect(worker.ack([held!])).rejects.toThrow('no longer has the delivered message 1');
+    expect(await worker.pending()).toBe(2n);
+  },
+);
+
+natsTest(
+  'BRK-10: new messages behind a consumer that is ahead are delivered, or count as a further loss',
+  async (nats) => {
+    if (!startedHere('an older disk', nats)) return;
+    spec = new SpecBroker(nats.endpoint);
+    const { broker, worker } = await spec.start();
+    await publishAll(broker, 'a');
+    await continuity(broker);
+    const goBack = await snapshotOf(nats.server, `jetstream/jetstream/$G/streams/${stream()}/msgs`);
+    await publishAll(broker, 'b', 'c');
+    await drain(worker);
+    await goBack();
+    expect((await continuity(broker)).losses).toBe(1);
+    await publishAll(broker, 'd', 'e', 'f');
+    const delivered = await drain(worker);
+    const isSkipping = !delivered.includes('d');
+    expect((await continuity(broker)).losses).toBe(isSkipping ? 2 : 1);
+    // Only a server that gets a warning may skip.
+    if (broker.warnings!().length === 0) expect(delivered.slice(-3)).toEqual(['d', 'e', 'f']);
+  },
+);
