@@ -8,3 +8,4 @@ export type { RejectReason } from './prepare.ts';
 export { loadSchemaCompiler, type SchemaCompiler } from './schema/load.ts';
 export { SIGNED_BODY_BYTES_MAX, type SenderHead } from './senders/admit.ts';
 export * from './tables.ts';
+export { QueueLosses } from './queue-losses.ts';

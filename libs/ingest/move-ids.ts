@@ -10,11 +10,12 @@ import {
   readJson,
   streamName,
 } from '@tidemark/wire';
+import { MARKER_TABLE } from './queue-losses.ts';
 
 /** The broker counts the erasures and restores that are part of each key. */
 export interface IdsEnd {
   readonly ids: IdTransfer;
-  readonly broker: Pick<Broker, 'acquireLease' | 'leaseTerm' | 'leaseOwner'>;
+  readonly broker: Pick<Broker, 'acquireLease' | 'leaseTerm' | 'leaseOwner' | 'queues'>;
 }
 
 export interface MoveIdsOptions {
@@ -40,12 +41,14 @@ export async function moveIds(options: MoveIdsOptions): Promise<MovedIds> {
   const { source, target, onProgress } = options;
   const restores = await restoresOf(source.broker);
   for (const restore of restores.toReversed()) await announceRestore(target.broker, restore);
-  const terms = new Terms(options, [0n, ...restores.map(({ base }) => base)]);
+  const bases = [0n, ...restores.map(({ base }) => base)];
+  const terms = new Terms(options, bases);
   const counts = { ids: 0, unnamed: 0 };
   const pages = source.ids.kind === 'listed' ? source.ids.list() : namedByOps(options, source.ids, terms);
   for await (const page of pages) {
     const moved: KnownId[] = [];
     for (const id of page) {
+      if (id?.key.table === MARKER_TABLE) continue;
       const erasures = id === null ? null : await terms.inTarget(id);
       if (id === null) counts.unnamed++;
       else if (erasures !== null) moved.push({ ...id, key: { ...id.key, erasures } });
@@ -54,8 +57,16 @@ export async function moveIds(options: MoveIdsOptions): Promise<MovedIds> {
     counts.ids += moved.length;
     onProgress?.(counts.ids);
   }
-  if (source.ids.kind === 'hashed') counts.unnamed = Math.max(0, (await source.ids.count()) - counts.ids);
-  return counts;
+  if (source.ids.kind === 'listed') return counts;
+  const markers = await countMarkers(source.ids, await source.broker.queues(), bases);
+  return { ...counts, unnamed: Math.max(0, (await source.ids.count()) - markers - counts.ids) };
+}
+
+/** The markers of QueueLosses are no ids. In the embedded id store, they are named after the kind of broker. */
+async function countMarkers(ids: HashedIds, tenants: readonly string[], bases: readonly bigint[]): Promise<number> {
+  const ofTenant = ['embedded', 'postgres', 'nats'].flatMap((id) => bases.map((erasures) => ({ id, erasures })));
+  const keys = tenants.flatMap((tenant) => ofTenant.map((key) => ({ ...key, tenant, table: MARKER_TABLE })));
+  return (await ids.find(keys)).filter((found) => found !== null).length;
 }
 
 /**

@@ -50,13 +50,17 @@ export interface TableSettings {
   readonly written: WrittenMembers;
 }
 
-/** `invalid`: the tenant exists, but its settings were never valid, so it is not served. */
+/** A tenant that exists is not served if its settings were never valid, or its queue could not be opened. */
 export type TenantLookup =
   | { readonly kind: 'served'; readonly tables: ReadonlyMap<string, TableSettings> }
-  | { readonly kind: 'unknown' | 'invalid' };
+  | { readonly kind: 'unknown' | 'invalid' | 'no_queue' };
 
 /** The HTTP status and the error for a tenant that is not served. */
-export function lookupRefusal(tenant: string, kind: 'unknown' | 'invalid'): [status: number, error: string] {
+export function lookupRefusal(
+  tenant: string,
+  kind: Exclude<TenantLookup['kind'], 'served'>,
+): [status: number, error: string] {
+  if (kind === 'no_queue') return [503, `the queue of tenant ${tenant} cannot be opened: tidemark doctor says why`];
   return kind === 'unknown' ? [404, `unknown tenant: ${tenant}`] : [503, 'tenant settings are invalid'];
 }
 

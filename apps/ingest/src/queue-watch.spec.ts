@@ -30,7 +30,13 @@ class Rig {
       },
     };
     const { metrics } = this;
-    this.watch = new QueueWatch({ broker, metrics, log: log as never, tenants: () => this.tenants });
+    this.watch = new QueueWatch({
+      broker,
+      losses: { check: async () => {} },
+      metrics,
+      log: log as never,
+      tenants: () => this.tenants,
+    });
   }
 
   async gauges(): Promise<Record<string, number>> {

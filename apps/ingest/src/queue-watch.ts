@@ -1,9 +1,11 @@
 import type { Broker, QueueFinding, QueueStats } from '@tidemark/broker';
+import type { QueueLosses } from '@tidemark/ingest';
 import { Fault, type Sleeper, asFault } from '@tidemark/kernel';
 import type { Metrics, ServiceContext } from '@tidemark/service-kit';
 
 interface QueueWatchParts extends Pick<ServiceContext, 'log' | 'metrics'> {
   readonly broker: Pick<Broker, 'verifyQueues' | 'statsOf'>;
+  readonly losses: Pick<QueueLosses, 'check'>;
   /** Returns the tenants whose queues are measured. */
   readonly tenants: () => readonly string[];
 }
@@ -43,6 +45,7 @@ export class QueueWatch {
   async look(): Promise<void> {
     try {
       this.#take(await this.#parts.broker.verifyQueues());
+      await this.checkLosses();
       await this.#measure();
       this.#failed = false;
     } catch (thrown) {
@@ -50,6 +53,14 @@ export class QueueWatch {
       if (!this.#failed) this.#parts.log.warn({ err: asFault(thrown) }, 'cannot check the queues');
       this.#failed = true;
     }
+  }
+
+  /** Never rejects: the queues are also measured while the id store is unreachable. */
+  async checkLosses(): Promise<void> {
+    const { losses, tenants, log } = this.#parts;
+    await losses.check(tenants()).catch((thrown: unknown) => {
+      log.warn({ err: asFault(thrown) }, 'cannot check the queues for lost events; will retry');
+    });
   }
 
   #take(findings: readonly QueueFinding[]): void {

@@ -1,6 +1,6 @@
 import path from 'node:path';
 import { refuseSealed } from '@tidemark/broker';
-import { type IngestParts, IngestService, defaultTables } from '@tidemark/ingest';
+import { type IngestParts, IngestService, QueueLosses, defaultTables } from '@tidemark/ingest';
 import type { Clock } from '@tidemark/kernel';
 import {
   type CorsOrigins,
@@ -41,7 +41,10 @@ export async function openIngest(settings: IngestSettings, parts: ServiceContext
   const deduplicator = await openDeduplicator(settings, dedupeUse, parts);
   noteBroker(settings, parts.log);
   const tables = await openTables(settings, broker, parts);
-  const watch = new QueueWatch({ broker, tenants: () => tables.tables.tenants(), ...parts });
+  const losses = new QueueLosses({ broker, deduplicator, clock: parts.clock, place: brokerPlace(settings) });
+  const watch = new QueueWatch({ broker, losses, tenants: () => tables.tables.tenants(), ...parts });
+  // Otherwise the first request could be told that a lost event is a duplicate.
+  await watch.checkLosses();
   // Joint publishing exists only on Postgres, where all stores of a service have the same database.
   const publishJointly = (deduplicator.committedIds && broker.jointlyWith?.(deduplicator.committedIds)) ?? null;
   const service = openService({ deduplicator, broker, publishJointly, tables: tables.tables, leaseMs }, parts);
@@ -54,6 +57,7 @@ export async function openIngest(settings: IngestSettings, parts: ServiceContext
       queues: watch.check,
     },
     uses: usesOf(settings),
+    warnings: () => [...losses.warnings(), ...tables.warnings(), ...(broker.warnings?.() ?? [])],
     background: [...tables.background, (signal) => watch.run(parts.sleeper, signal)],
     close: async () => {
       await deduplicator.close();
@@ -85,6 +89,12 @@ function openService(
     tracer,
     pause: () => sleeper.sleep(0),
   });
+}
+
+/** Hosts that share an id store may each have a broker, and their embedded queues may all have the same path. */
+function brokerPlace(settings: IngestSettings): string | null {
+  if (settings.INGEST_DEDUPE === 'embedded') return settings.TIDEMARK_BROKER;
+  return settings.TIDEMARK_BROKER === 'embedded' ? null : queuePlace(settings, '');
 }
 
 /** Returns what the service logs when it listens: where its ids, events and settings are. */

@@ -51,7 +51,7 @@ export function admitSender(head: SenderHead, tables: Tables): AdmittedSender | 
   if (unfit !== null) return unfit;
   const lookup = tables.tenant(tenant);
   // A sender that is told 401 may give up, although its events can be stored as soon as the settings are fixed.
-  if (lookup.kind === 'invalid') return refusal(...lookupRefusal(tenant, lookup.kind));
+  if (lookup.kind === 'invalid' || lookup.kind === 'no_queue') return refusal(...lookupRefusal(tenant, lookup.kind));
   const table = lookup.kind === 'served' ? lookup.tables.get(head.table) : undefined;
   const sender = table?.sender ?? null;
   if (table !== undefined && sender !== null && isSigned(sender.format)) {

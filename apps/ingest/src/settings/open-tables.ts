@@ -36,6 +36,7 @@ import { type IngestSettings, queueBytes } from '../config.ts';
 interface OpenTables {
   readonly tables: Tables;
   readonly report: () => TablesReport;
+  readonly warnings: () => readonly string[];
   /** Keeps the tables up to date. */
   readonly background: NonNullable<OpenService['background']>;
 }
@@ -53,10 +54,11 @@ export async function openTables(
     if (directory.tenants().length === 0)
       parts.log.warn({ folder: place.folder }, 'the settings folder has no tenants yet: all requests are refused');
     const report = () => directory.report(path.resolve(place.folder));
-    return { tables: directory, report, background: [(signal) => directory.watch(parts.sleeper, signal)] };
+    const warnings = () => directory.warnings();
+    return { tables: directory, report, warnings, background: [(signal) => directory.watch(parts.sleeper, signal)] };
   }
   for (const tenant of defaultTables.tenants()) await openQueue(tenant, null);
-  return { tables: defaultTables, report: () => WITHOUT_FOLDER, background: [] };
+  return { tables: defaultTables, report: () => WITHOUT_FOLDER, warnings: () => [], background: [] };
 }
 
 /** Rejects with the problems of all files in the folder. */
@@ -132,6 +134,8 @@ interface Tenant {
   readonly tables?: ReadonlyMap<string, TableFile<RecordSchema>>;
   /** The problems of the newest files. */
   readonly problems?: readonly string[];
+  /** Why the queue could not be opened or resized for the newest files. */
+  readonly queueFault?: Fault;
 }
 
 /**
@@ -148,11 +152,28 @@ export class SettingsDirectory implements Tables {
     this.#parts = parts;
   }
 
-  /** Rejects if the folder cannot be read, or if the queue of a valid tenant cannot be opened. */
+  /** Rejects if the folder cannot be read, if the broker does not respond, or if it refuses every queue. */
   static async open(parts: SettingsDirectoryParts): Promise<SettingsDirectory> {
     const directory = new SettingsDirectory(parts);
-    for (const [tenant, files] of await parts.folder.read()) await directory.#apply(tenant, files);
+    const refused = new Map<string, Fault>();
+    for (const [tenant, files] of await parts.folder.read()) {
+      const fault = await directory.#apply(tenant, files).catch(asFault);
+      if (fault?.outcome === 'unknown') throw fault;
+      if (fault) refused.set(tenant, fault);
+    }
+    const servesAny = directory.tenants().some((id) => directory.tenant(id).kind === 'served');
+    for (const [tenant, fault] of refused) {
+      if (!servesAny) throw fault;
+      parts.report.postponed(tenant, fault);
+    }
     return directory;
+  }
+
+  warnings(): string[] {
+    return [...this.#tenants].flatMap(([id, { lookup, queueFault }]) => {
+      const effect = lookup.kind === 'served' ? 'keeps its previous settings' : 'is not served';
+      return queueFault ? `tenant ${id} ${effect}, because its queue cannot be opened: ${queueFault.message}` : [];
+    });
   }
 
   tenants(): readonly string[] {
@@ -210,7 +231,7 @@ export class SettingsDirectory implements Tables {
   }
 
   /** Rejects if the queue cannot be opened; the tenant keeps its settings then. */
-  async #apply(tenant: string, files: TenantFiles): Promise<void> {
+  async #apply(tenant: string, files: TenantFiles): Promise<undefined> {
     const before = this.#tenants.get(tenant);
     if (before?.files != null && areSame(before.files, files)) return;
     const { parse, openQueue, report } = this.#parts;
@@ -218,11 +239,17 @@ export class SettingsDirectory implements Tables {
     if (parsed.kind === 'bad') {
       const kept: Tenant = before ? withSecretsOf(files, before) : { lookup: { kind: 'invalid' }, files };
       this.#tenants.set(tenant, { ...kept, files, problems: parsed.problems });
-      return report.refused(tenant, parsed.problems, kept.lookup.kind === 'served');
+      return void report.refused(tenant, parsed.problems, kept.lookup.kind === 'served');
     }
     const { budget, tables } = parsed.settings;
-    if (before === undefined) this.#tenants.set(tenant, { lookup: { kind: 'invalid' }, files: null });
-    if (before?.budget !== budget) await openQueue(tenant, budget);
+    const kept: Tenant = before?.lookup.kind === 'served' ? before : { lookup: { kind: 'no_queue' }, files: null };
+    if (before === undefined) this.#tenants.set(tenant, kept);
+    try {
+      if (before?.budget !== budget) await openQueue(tenant, budget);
+    } catch (thrown) {
+      this.#tenants.set(tenant, { ...kept, files: null, queueFault: asFault(thrown) });
+      throw thrown;
+    }
     this.#tenants.set(tenant, { lookup: { kind: 'served', tables }, files, budget, tables });
     report.loaded(tenant, tables.size);
   }

@@ -175,7 +175,7 @@ test('ING-9: settings whose queue cannot be opened are used when it can; until t
   write('b/tenant.json', {});
   queueFault = new Fault('unavailable', 'away');
   await directory.look();
-  expect([tablesOf(directory, 'a'), tablesOf(directory, 'b')]).toEqual([[], 'invalid']);
+  expect([tablesOf(directory, 'a'), tablesOf(directory, 'b')]).toEqual([[], 'no_queue']);
   expect(events.slice(1)).toEqual(['postponed a: away', 'postponed b: away']);
   queueFault = null;
   await directory.look();

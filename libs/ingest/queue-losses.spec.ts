@@ -1,0 +1,83 @@
+import { type QueueContinuity, announceRestore, restoresOf } from '@tidemark/broker';
+import { MemoryBroker, MemoryQueues } from '@tidemark/broker/testing';
+import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing';
+import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
+import { QueueLosses } from './queue-losses.ts';
+
+const TENANT = 'a 1@2';
+
+function open() {
+  const clock = new ManualTime();
+  const deduplicator = new MemoryDeduplicator(new MemoryDedupeStore({ clock, random: new SeededRandom(1) }));
+  const emptyLeases = () => new MemoryBroker({ clock, sleeper: clock }, new MemoryQueues(clock));
+  const server = { leases: emptyLeases(), queue: { identity: 'first', losses: 0 } as QueueContinuity };
+  const broker = {
+    continuityOf: async () => new Map([[TENANT, server.queue]]),
+    acquireLease: (name: string, owner: string, ttlMs: number) => server.leases.acquireLease(name, owner, ttlMs),
+    leaseOwner: (name: string) => server.leases.leaseOwner(name),
+  };
+  const ingest = (place: string | null = 'nats') => new QueueLosses({ broker, deduplicator, clock, place });
+  const loseVolume = () => Object.assign(server, { leases: emptyLeases(), queue: { identity: 'second', losses: 0 } });
+  return { clock, deduplicator, server, broker, ingest, loseVolume };
+}
+
+async function check(...ingests: QueueLosses[]): Promise<string[]> {
+  for (const ingest of ingests) await ingest.check([TENANT]);
+  return ingests.at(-1)!.warnings();
+}
+
+test.each([
+  ['replaced', { identity: 'second', losses: 0 }],
+  ['purged', { identity: 'first', losses: 1 }],
+])('BRK-10: a %s queue is announced once by two ingests, and both warn for a day', async (_, queue) => {
+  const { clock, server, broker, ingest } = open();
+  const both = [ingest(), ingest()];
+  expect(await check(...both)).toEqual([]);
+  server.queue = queue;
+  expect(await check(...both, ...both)).toEqual([expect.stringContaining(`tenant ${TENANT} was`)]);
+  expect(await restoresOf(broker)).toHaveLength(1);
+  await clock.advance(24 * 3_600_000);
+  expect(await check(...both)).toEqual([]);
+});
+
+test('BRK-10: the queue of another broker, and one of unknown identity, are no loss', async () => {
+  const { server, ingest, loseVolume } = open();
+  await check(ingest(), ingest(null));
+  loseVolume();
+  expect(await check(ingest('postgres'), ingest(null))).toEqual([]);
+  server.queue = { identity: null, losses: 0 };
+  expect(await check(ingest())).toEqual([]);
+});
+
+test('BRK-10: an unchanged queue costs the id store nothing after the first check', async () => {
+  const { deduplicator, ingest } = open();
+  const [one, reserve] = [ingest(), jest.spyOn(deduplicator, 'reserve')];
+  await check(one, one, one);
+  expect(reserve).toHaveBeenCalledTimes(1);
+});
+
+test('BRK-10: a loss that could not be announced is announced by the next check', async () => {
+  const { server, broker, ingest } = open();
+  const one = ingest();
+  await check(one);
+  server.queue = { identity: 'first', losses: 1 };
+  jest.spyOn(broker, 'acquireLease').mockRejectedValueOnce(new Error('away'));
+  await expect(check(one)).rejects.toThrow('away');
+  expect(await check(one)).toHaveLength(1);
+});
+
+test.each(['before', 'after'])(
+  'BRK-10: a restore that is announced again %s a loss brings no ids back',
+  async (when) => {
+    const { broker, ingest, loseVolume } = open();
+    const restore = { base: 5n, atMs: 0 };
+    await check(ingest());
+    await announceRestore(broker, restore);
+    await check(ingest());
+    loseVolume();
+    if (when === 'after') await check(ingest());
+    await announceRestore(broker, restore);
+    await check(ingest());
+    expect(await restoresOf(broker)).toMatchObject([{ lostBy: TENANT }, restore]);
+  },
+);

@@ -1,0 +1,45 @@
+import { serverTests } from '@tidemark/tools-services/testing';
+import { query } from '../testing/postgres-address.ts';
+import { buildServices } from '../testing/service-process.ts';
+import { QueueSite, expectNewEventsAfter, expectRepeatsAfter } from './queue-site.ts';
+
+const postgresTest = serverTests('postgres');
+const MS_MAX = 120_000;
+
+beforeAll(buildServices, MS_MAX);
+
+async function newDatabase(endpoint: string, name: string): Promise<string> {
+  await query(endpoint, `CREATE DATABASE ${name}`);
+  return Object.assign(new URL(endpoint), { pathname: name }).href;
+}
+
+postgresTest(
+  'BRK-10: repeats are stored after the tables of the queue were emptied',
+  async ({ endpoint }) => {
+    const url = await newDatabase(endpoint, 'emptied');
+    await using site = new QueueSite({ TIDEMARK_STORE: 'postgres', DATABASE_URL: url });
+    await expectRepeatsAfter(site, async () => {
+      await site.stop('ingest');
+      await query(url, 'TRUNCATE queue_queues, queue_batches, queue_consumers, queue_places, queue_leases');
+      await site.start('ingest');
+    });
+  },
+  MS_MAX,
+);
+
+postgresTest(
+  'BRK-9: new events without an id are stored once after the queue went back to a copy',
+  async ({ endpoint }) => {
+    await using site = new QueueSite({
+      TIDEMARK_BROKER: 'postgres',
+      DATABASE_URL: await newDatabase(endpoint, 'used'),
+    });
+    const replace = async (from: string, to: string): Promise<void> => {
+      await site.stop('ingest', 'relay', 'fold');
+      await query(endpoint, `DROP DATABASE IF EXISTS ${to}`, `CREATE DATABASE ${to} TEMPLATE ${from}`);
+      await site.start('ingest', 'relay', 'fold');
+    };
+    await expectNewEventsAfter(site, () => replace('used', 'older').then(() => () => replace('older', 'used')));
+  },
+  MS_MAX,
+);

@@ -1,0 +1,73 @@
+import { cpSync, rmSync } from 'node:fs';
+import path from 'node:path';
+import { serverTests } from '@tidemark/tools-services/testing';
+import { buildServices } from '../testing/service-process.ts';
+import { QueueSite, expectNewEventsAfter, expectRepeatsAfter, withIds } from './queue-site.ts';
+
+const natsTest = serverTests('nats');
+const MS_MAX = 120_000;
+
+beforeAll(buildServices, MS_MAX);
+
+test(
+  'BRK-10: the events of a deleted embedded queue are stored when they are sent again',
+  async () => {
+    await using site = new QueueSite();
+    await expectRepeatsAfter(site, async () => {
+      await site.stop('ingest');
+      rmSync(path.join(site.folder, 'queue'), { recursive: true });
+      await site.start('ingest');
+    });
+  },
+  MS_MAX,
+);
+
+test(
+  'BRK-9: new events without an id are stored once after the embedded queue went back to a copy',
+  async () => {
+    await using site = new QueueSite();
+    const replace = async (from: string, to: string): Promise<void> => {
+      await site.stop('ingest', 'relay', 'fold');
+      rmSync(path.join(site.folder, to), { recursive: true, force: true });
+      cpSync(path.join(site.folder, from), path.join(site.folder, to), { recursive: true });
+      await site.start('ingest', 'relay', 'fold');
+    };
+    await expectNewEventsAfter(site, () => replace('queue', 'copy').then(() => () => replace('copy', 'queue')));
+  },
+  MS_MAX,
+);
+
+natsTest(
+  'ERA-1, ERA-4: erased events leave NATS, and do not return with a new consumer',
+  async ({ endpoint }) => {
+    await using site = new QueueSite({ NATS_URL: endpoint });
+    await site.start('ingest', 'relay', 'fold');
+    await site.post(withIds('erased', 5));
+    expect(await site.tidemark('erase', 'usage', '--yes')).toMatchObject({ code: 0 });
+    expect(await site.natsApi('STREAM.INFO.QUEUE')).toMatchObject({ state: { messages: 0, last_seq: 5 } });
+    await site.stop('relay');
+    expect(await site.natsApi('CONSUMER.DELETE.QUEUE.relay-intake')).toMatchObject({ success: true });
+    await site.start('relay');
+    await site.post(withIds('later', 1));
+    expect([await site.stored(), await site.counted()]).toEqual([withIds('later', 1), 1]);
+  },
+  MS_MAX,
+);
+
+natsTest(
+  'ING-9: ingest starts and refuses only the tenant for which NATS has no room',
+  async ({ endpoint }) => {
+    await using site = new QueueSite({ NATS_URL: endpoint, INGEST_QUEUE_BYTES: String(40 * 2 ** 30) });
+    await site.start('ingest');
+    await site.stop('ingest');
+    site.addTenant('second');
+    await site.start('ingest');
+    expect(await site.post(withIds('a', 1))).toMatchObject({ status: 200, succeeded: 1 });
+    const error = expect.stringContaining('the queue of tenant second cannot be opened');
+    expect(await site.post(withIds('a', 1), 'second')).toMatchObject({ status: 503, error });
+    expect(await site.warnings()).toEqual([
+      expect.stringMatching(/^tenant second is not .*max_file_store.*INGEST_QUEUE_BYTES/),
+    ]);
+  },
+  MS_MAX,
+);
