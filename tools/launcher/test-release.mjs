@@ -13,6 +13,7 @@ const SPECS = {
   alerts: '/e2e/src/monitoring/',
   installs: '/e2e/src/packaging/',
   moto: '/moto\\.release',
+  nats: '/lost-nats\\.',
 };
 
 const npm = (script, ...args) => ['npm', 'run', script, '--', ...args];
@@ -26,6 +27,7 @@ const PARTS = {
     () => [[process.execPath, 'tools/launcher/test-anywhere.mjs']],
   ],
   clusters: ['three NATS servers that are killed in turn', () => specs(SPECS.clusters)],
+  nats: ['the services, with lost and older disks, on the oldest and the newest NATS', nats],
   postgres: ['the conformance cases on the oldest and the newest Postgres', postgres],
   moto: ['the whole product on a second DynamoDB, with the stack and policies of docker/aws', () => specs(SPECS.moto)],
   alerts: ['every alert and its runbook on a live Prometheus', () => specs(SPECS.alerts)],
@@ -56,6 +58,21 @@ ${Object.entries(PARTS)
   npm run test:release -- compose kubernetes --load-image 'kind load docker-image'
 
 A part that lacks a server, an engine or a cluster fails: it has checked nothing.`;
+
+/** The adapter, and the services from ingest to documents and totals. */
+const ON_EVERY_NATS = ['/broker/jetstream/', '/queue/(nats|lost-queue)', '/whole-way\\.'];
+
+async function nats() {
+  const { STABLE, TESTING } = await import('../services/src/debian.ts');
+  return [STABLE, TESTING].flatMap((suite) =>
+    [ON_EVERY_NATS, ['--release', SPECS.nats]].map((args) => [
+      process.execPath,
+      'tools/launcher/test-nats.mjs',
+      suite,
+      ...args,
+    ]),
+  );
+}
 
 /** The conformance cases of all ports, and the tests of SQL that differs between versions. */
 const ON_EVERY_POSTGRES = ['/postgres/(conformance|copies|connection)\\.', '/lifetime-stores\\.all'];
