@@ -68,7 +68,7 @@ test('a relay does not start on the embedded broker while NATS holds events, and
   await settle('ack');
   const asked: unknown[] = [];
   expect(await start({}, async (...place) => (asked.push(...place), openBroker()))).toBeNull();
-  expect(asked).toEqual([{ servers: 'nats://broker:4222', prefix: 'tidemark', manageStreams: true, replicas: 1 }]);
+  expect(asked).toEqual([{ servers: 'nats://broker:4222', prefix: 'tidemark', manageStreams: true }]);
   expect(existsSync(noteFile())).toBe(false);
 });
 

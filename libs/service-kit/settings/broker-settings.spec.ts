@@ -22,7 +22,6 @@ test('OPS-2: the embedded broker needs nothing, and NATS its address', () => {
     servers: 'nats://127.0.0.1:4222',
     prefix: 'tidemark',
     manageStreams: true,
-    replicas: 1,
   });
 });
 
