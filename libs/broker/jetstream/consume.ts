@@ -238,6 +238,8 @@ const CUT = /^Message Size Exceeds MaxBytes$/i;
 const COMPLETED = /^Batch Completed$/i;
 /** The consumer has a `max_batch`, of its own or from the server's `max_request_batch`. Nothing was sent. */
 const TOO_MANY = /^Exceeded MaxRequestBatch of ([1-9]\d*)$/i;
+/** These end a request in a healthy deployment too. */
+const ROUTINE = /^(Server Shutdown|Leadership Change)$/i;
 
 /** Requests for messages of one durable consumer. */
 export class Pulls {
@@ -338,7 +340,7 @@ class Pull {
       this.batchMax = Number(TOO_MANY.exec(description)?.[1] ?? Infinity);
       if (COMPLETED.test(description)) return;
       const end = endOf(status, description);
-      if (end === 'lost') this.#refusal = `${status} ${description}`;
+      if (end === 'lost' && !ROUTINE.test(description)) this.#refusal = `${status} ${description}`;
       return this.#end(end);
     }
     this.#messages.push(message);
