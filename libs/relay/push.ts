@@ -1,6 +1,6 @@
 import { type Clock, CONDITIONAL_OPS_MAX, Fault, type Sleeper, asFault, isInputFault } from '@tidemark/kernel';
 import type { AppendOutcome, ConditionalOutcome, ConditionFailed, OpStore } from '@tidemark/op-store';
-import { type Op, decodePush } from '@tidemark/wire';
+import { type Op, decodePush, encodeOp } from '@tidemark/wire';
 import { planRound } from './push-round.ts';
 
 export interface Pushed {
@@ -61,6 +61,7 @@ export class PushService {
         'too_large',
         `ops: a conditional push has at most ${CONDITIONAL_OPS_MAX} ops: nothing was stored`,
       );
+    refuseSharedIds(ops);
     const refused = ops.find((op) => this.#opStore.refusal(op) !== null);
     if (refused !== undefined) throw this.#refusalOf(refused, 'not-done');
     const outcome = await this.#writer.appendIf(stream, ops, head, body.length);
@@ -71,6 +72,18 @@ export class PushService {
 
   #refusalOf(op: Op, outcome: Fault['outcome']): Fault {
     return withOutcome(this.#opStore.refusal(op) as Fault, outcome);
+  }
+}
+
+/** The store keeps only the first op with an id, which would break "all or none". */
+function refuseSharedIds(ops: readonly Op[]): void {
+  for (const [at, op] of ops.entries()) {
+    const first = ops.findIndex(({ opId }) => opId === op.opId);
+    if (first < at && encodeOp(ops[first] as Op) !== encodeOp(op))
+      throw new Fault(
+        'invalid',
+        `ops[${at}].op_id: is also the id of ops[${first}], which differs: nothing was stored; give each op its own id`,
+      );
   }
 }
 

@@ -63,6 +63,9 @@ describe('what the relay answers', () => {
     expect(await push('?head=1', someOps(50))).toBe(413);
     expect(await push('?head=1', [b], { 'content-type': 'text/plain' })).toBe(415);
     expect(await push('?head=1', [])).toBe(422);
+    for (const other of [{ value: 'other' }, { targetId: 'other' }, { extra: '{"x":1}' }])
+      expect(await push('?head=1', [b, { ...b, ...other }])).toBe(422);
+    expect(await push('?head=0', [a, a])).toBe(200);
     for (const query of ['', '?head=', '?head=x', '?head=-1', '?head=1.0', '?head=1&head=1', `?head=${2n ** 63n}`])
       expect([query, await push(query, [b])]).toEqual([query, 400]);
     expect(await opStore.head('if')).toBe(1n);
