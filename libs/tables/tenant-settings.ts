@@ -16,7 +16,13 @@ interface TenantSettings<Compiled> {
 export type ParsedTenant<Compiled> =
   | { readonly kind: 'good'; readonly settings: TenantSettings<Compiled> }
   /** All problems, each with its file and its path in the file. */
-  | { readonly kind: 'bad'; readonly problems: readonly string[] };
+  | { readonly kind: 'bad'; readonly problems: readonly string[] }
+  /** Only secrets have problems. Their tables have no keys, and the others can be served. */
+  | {
+      readonly kind: 'lacks_secrets';
+      readonly settings: TenantSettings<Compiled>;
+      readonly problems: readonly string[];
+    };
 
 const tenantFile = z.strictObject({
   budget: z
@@ -33,6 +39,7 @@ export function parseTenant<Compiled>(
   rules: TableFileRules<Compiled>,
 ): ParsedTenant<Compiled> {
   const problems: string[] = [];
+  const ofSecrets: string[] = [];
   const tables = new Map<string, TableFile<Compiled>>();
   let budget: bigint | null = null;
   if (!isTenantId(tenant)) problems.push(`the folder: the name of a tenant can have only letters, digits, _ and -`);
@@ -47,13 +54,19 @@ export function parseTenant<Compiled>(
     else if (tableFileName(table) !== name) report(`must be named ${tableFileName(table)}`);
     else {
       const settings = parse((source) => tableFile(table, source, rules), content.text, report);
-      if (settings !== null) tables.set(table, withKeys(settings, files, report));
+      if (settings !== null)
+        tables.set(
+          table,
+          withKeys(settings, files, (problem) => ofSecrets.push(`${name}: ${problem}`)),
+        );
     }
   }
   for (const { name, sender } of tables.values())
     if (sender !== null && files.has(tableFileName(rejectsTable(name))))
       problems.push(`${tableFileName(rejectsTable(name))}: this table keeps the rejects of ${name}; rename the file`);
-  return problems.length === 0 ? { kind: 'good', settings: { budget, tables } } : { kind: 'bad', problems };
+  if (problems.length > 0) return { kind: 'bad', problems: [...problems, ...ofSecrets] };
+  const settings = { budget, tables };
+  return ofSecrets.length === 0 ? { kind: 'good', settings } : { kind: 'lacks_secrets', problems: ofSecrets, settings };
 }
 
 /** The problems of all tenants, each with the path of its file in the folder. */
@@ -63,7 +76,7 @@ export function problemsIn<Compiled>(
 ): string[] {
   return [...tenants].flatMap(([tenant, files]) => {
     const parsed = parseTenant(tenant, files, rules);
-    return parsed.kind === 'bad' ? parsed.problems.map((problem) => `${tenant}/${problem}`) : [];
+    return parsed.kind !== 'good' ? parsed.problems.map((problem) => `${tenant}/${problem}`) : [];
   });
 }
 

@@ -106,6 +106,8 @@ interface SettingsReport {
   loaded(tenant: string, tables: number): void;
   /** The new settings are invalid. The last valid ones are still used, or the tenant is not served. */
   refused(tenant: string, problems: readonly string[], served: boolean): void;
+  /** The new settings are used, but some tables have no usable secret. */
+  lacksSecrets(tenant: string, problems: readonly string[]): void;
   /**
    * The new settings are valid, but not used yet, because the queue of the tenant cannot be opened. The next check
    * tries again.
@@ -170,10 +172,11 @@ export class SettingsDirectory implements Tables {
   }
 
   warnings(): string[] {
-    return [...this.#tenants].flatMap(([id, { lookup, queueFault }]) => {
+    const ofQueues = [...this.#tenants].flatMap(([id, { lookup, queueFault }]) => {
       const effect = lookup.kind === 'served' ? 'keeps its previous settings' : 'is not served';
       return queueFault ? `tenant ${id} ${effect}, because its queue cannot be opened: ${queueFault.message}` : [];
     });
+    return [...this.#tenants.values()].some(refusesRequests) ? [...ofQueues, NOT_SERVED] : ofQueues;
   }
 
   tenants(): readonly string[] {
@@ -250,9 +253,20 @@ export class SettingsDirectory implements Tables {
       this.#tenants.set(tenant, { ...kept, files: null, queueFault: asFault(thrown) });
       throw thrown;
     }
-    this.#tenants.set(tenant, { lookup: { kind: 'served', tables }, files, budget, tables });
-    report.loaded(tenant, tables.size);
+    const problems = parsed.kind === 'lacks_secrets' ? parsed.problems : [];
+    this.#tenants.set(tenant, { lookup: { kind: 'served', tables }, files, budget, tables, problems });
+    if (problems.length > 0) report.lacksSecrets(tenant, problems);
+    else report.loaded(tenant, tables.size);
   }
+}
+
+/** Everybody may read `/readyz`, so this names no table. */
+const NOT_SERVED = 'some tables return 503, because a table file or secret is invalid: tidemark status names it';
+
+function refusesRequests({ lookup, tables, problems = [] }: Tenant): boolean {
+  if (problems.length === 0) return false;
+  const senders = Array.from(tables?.values() ?? [], ({ sender }) => sender);
+  return lookup.kind === 'invalid' || senders.some((sender) => sender?.secret != null && sender.keys.length === 0);
 }
 
 /** The last valid settings stay in use beside invalid files, but a secret that was removed must not (SND-4). */
@@ -298,6 +312,15 @@ function reportSettings({ log, metrics }: Pick<ServiceContext, 'log' | 'metrics'
       stale.set({ tenant }, 1);
       const effect = served ? 'the last valid ones are still used' : 'the tenant is not served';
       log.error({ tenant, problems: problems.slice(0, PROBLEMS_MAX) }, `tenant settings are invalid; ${effect}`);
+    },
+    lacksSecrets(tenant, problems) {
+      loads.inc({ result: 'refused' });
+      stale.set({ tenant }, 1);
+      const fields = { tenant, problems: problems.slice(0, PROBLEMS_MAX) };
+      log.error(
+        fields,
+        'tenant settings are invalid; tables without their secret return 503, and the others are served',
+      );
     },
     postponed(tenant, err) {
       loads.inc({ result: 'postponed' });

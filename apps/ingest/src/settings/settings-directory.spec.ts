@@ -44,6 +44,7 @@ const parts = (more: Partial<SettingsDirectoryParts> = {}): SettingsDirectoryPar
   report: {
     loaded: (tenant, tables) => say(`loaded ${tenant} ${tables}`),
     refused: (tenant, problems, served) => say(`refused ${tenant} ${served}: ${problems.join('; ')}`),
+    lacksSecrets: (tenant) => say(`lacks secrets ${tenant}`),
     postponed: (tenant, fault) => say(`postponed ${tenant}: ${fault.message}`),
     removed: (tenant) => say(`removed ${tenant}`),
     unreadable: () => say('unreadable'),
@@ -326,6 +327,21 @@ describe('secrets', () => {
     expect(await secretsInUse(directory)).toEqual(['new']);
     rmSync(path.join(root, '.secrets/live'));
     expect(await secretsInUse(directory)).toEqual([]);
+  });
+
+  test('a secret that is unusable at the start stops neither the other tables nor their changes', async () => {
+    write('acme/tables/missing.json', { sender: { format: 'github', secret: 'absent' } });
+    const directory = await openWithSecret('good');
+    await reported('lacks secrets acme');
+    write('acme/tables/later.json', {});
+    expect(await secretsInUse(directory)).toEqual(['good']);
+    expect([...tablesOf(directory, 'acme')].sort()).toEqual(['later', 'missing', 'pay']);
+    expect(directory.report('').problems).toEqual([expect.stringMatching(/missing\.json: .*ENOENT/)]);
+    expect(directory.warnings()).toEqual([expect.stringContaining('some tables return 503')]);
+    write('.secrets/absent', 'there');
+    await directory.look();
+    expect(directory.warnings()).toEqual([]);
+    expect(directory.report('').problems).toEqual([]);
   });
 
   test('SND-4: a secret is replaced also while the file of another table is invalid', async () => {
