@@ -178,7 +178,7 @@ export class IngestService {
     const rejects = this.#rejectsOf(admission, request);
     const tally = new Tally();
     const failure = await this.#store(decoded, tally, windows, rejects);
-    if (failure === null) return tally.batch();
+    if (failure === null) return rejects.refusal === null ? tally.batch() : refuse(413, rejects.refusal);
     const isPartly = failure.outcome === 'not-done' && (windows.hasQueued || rejects.hasQueued);
     return refuse(failure.status, failure.error, isPartly ? { ...failure, outcome: 'partly' } : failure);
   }
@@ -239,7 +239,7 @@ export class IngestService {
     // Each record has been counted in its own table. As `stored` it would look accepted.
     const uncounted = { ...metrics, count: noMetrics.count };
     const windows = this.#windowsOf({ tenant, table: rejectsOf(table), permit: EVERYTHING }, request, uncounted);
-    return new Rejects(windows, broker.bodyBytesMax, (reason) => metrics.kept(reason, tenant, table.name));
+    return new Rejects(table, windows, broker.bodyBytesMax, (reason) => metrics.kept(reason, tenant, table.name));
   }
 
   /**

@@ -1,5 +1,6 @@
 import type { DedupeKey } from '@tidemark/dedupe';
 import { Fault } from '@tidemark/kernel';
+import { overridesId } from '@tidemark/tables';
 import {
   type Field,
   type IdText,
@@ -44,6 +45,8 @@ export interface RecordId {
   readonly idempotencyKey: string;
   /** The fingerprint of the record as it is stored. */
   readonly fingerprint: bigint;
+  /** Set if `fingerprint` leaves out the id of a webhook's delivery. 0.2.0 stored this one, of the whole record. */
+  readonly wholeFingerprint?: bigint;
 }
 
 /** Why a record was rejected, as a metric label. */
@@ -53,6 +56,8 @@ export type RejectReason =
   /** The record is not an object. */
   | 'shape'
   | 'schema'
+  /** A sender's record has the id of another one. It is kept as a reject, but reported as a duplicate. */
+  | 'different'
   /** The grant of the sender does not allow a column, or a check of it failed. */
   | 'column'
   | 'check'
@@ -213,11 +218,16 @@ function tooLarge(bytes: number, { bodyBytesMax, bodyLimitCause }: PrepareContex
 }
 
 function recordId(id: string, stored: JsonValue, { tenant, table }: PrepareContext): RecordId {
-  return {
+  const whole = {
     key: { tenant, table: table.name, id },
     idempotencyKey: idempotencyKey(tenant, table.name, id),
     fingerprint: fingerprintOf(stored),
   };
+  const isDelivery = table.sender?.format === 'standard-webhooks' || table.sender?.format === 'github';
+  if (!isDelivery || !overridesId(table) || !(stored instanceof JsonObject)) return whole;
+  // Tables override the id of senders that repeat an event under a new one. Such a repeat has the same content.
+  const content = new JsonObject(new Map([...stored.members].filter(([name]) => name !== 'id')));
+  return { ...whole, fingerprint: fingerprintOf(content), wholeFingerprint: whole.fingerprint };
 }
 
 const named = ({ text }: Field): string => JSON.stringify(text);

@@ -126,14 +126,14 @@ export function endRecords(
   return records.map(({ prepared, id, isFirst }) => {
     if (prepared.kind === 'rejected') return { end: 'rejected', op: null, claim: null, rejected: prepared };
     if (id === null) return { end: nextEnd(), op: null, claim: null };
-    const content = contentOf(prepared.id?.fingerprint, id.fingerprint);
+    const content = contentOf(prepared.id, id.fingerprint);
     if (!isFirst) return { end: ENDS[id.end ?? 'unsent'].repeat, op: id.op, claim: null, content };
     id.end ??= nextEnd();
     return { end: id.end, op: id.op, claim: id.claim, content };
   });
 }
 
-function contentOf(own: bigint | undefined, first: bigint | undefined): Content {
+function contentOf(own: RecordId | null, first: bigint | undefined): Content {
   if (first === undefined) return 'unknown';
-  return own === first ? 'same' : 'different';
+  return own?.fingerprint === first || own?.wholeFingerprint === first ? 'same' : 'different';
 }

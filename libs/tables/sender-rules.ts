@@ -49,6 +49,17 @@ export const SENDER_ID_FIELDS: Readonly<Record<SenderFormat, IdField>> = {
   stripe: memberField('id'),
 };
 
+/** True if the table has a sender, and two of its records with different ids of the format can be duplicates. */
+export function overridesId({ sender, idField }: { sender?: SenderSettings | null; idField: IdField }): boolean {
+  if (sender == null) return false;
+  const members = pathsOf(idField).flatMap((path) => (path.length === 1 ? path : []));
+  return pathsOf(SENDER_ID_FIELDS[sender.format])
+    .flat()
+    .some((member) => !members.includes(member));
+}
+
+const pathsOf = (id: IdField): Field['path'][] => ('fields' in id ? id.fields : [id]).map(({ path }) => path);
+
 const REJECTED = '_rejected';
 
 /** The table that keeps what the sender of a table has sent and the table has refused. */

@@ -126,7 +126,8 @@ test('the headers of a signature are checked before the body is read', async () 
 
 test('a signed body has at most 1 MiB, also in chunks, and is not compressed', async () => {
   const body = `{"s":"${'x'.repeat(MIB - 8)}"}`;
-  expect(await post(open, '0/hook', body, githubHeaders('large', body))).toMatch(/^200/);
+  // This body is read and verified, but its event is larger than this queue allows.
+  expect(await post(open, '0/hook', body, githubHeaders('large', body))).toMatch(/^413 .*the queue's limit/);
   const chunked = (await begin(open, '0/hook', githubHeaders('larger', `${body} `))) as ClientRequest;
   const [answer] = (await once(chunked.end(`${body} `), 'response')) as [IncomingMessage];
   expect(answer.resume().statusCode).toBe(413);

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { encodeEvent } from '@tidemark/wire';
 import { fixedTables } from '../tables.ts';
-import { senderTable } from '../testing/index.ts';
+import { githubHeaders, senderTable } from '../testing/index.ts';
 import { IngestWorld, ndjson } from '../testing/world.ts';
 
 const DAY_MS = 86_400_000;
@@ -94,4 +94,64 @@ test('ING-14, SND-1: too many failed records end the request with a 400, and tho
   world = new IngestWorld({ tables, failedRecordsMax: 1, windowRecordsMax: 2 });
   expect(await sendLines('x\ny\nz')).toMatchObject({ status: 400, headers: { 'Tidemark-Outcome': 'partly' } });
   expect((await rejects()).map(({ text }) => text)).toEqual(['x', 'y']);
+});
+
+test('SND-1: a request fails if its only record cannot be kept whole, and the operator still sees a reject', async () => {
+  const record = (length: number) => `{"s":"${'x'.repeat(length)}"}`;
+  const refusal = { status: 413, body: { error: expect.stringMatching(/not stored.*missing dedupe id/) } };
+  for (const body of [record(400_000), `[${record(400_000)}]`]) expect(await send(body)).toMatchObject(refusal);
+  expect(await rejects()).toHaveLength(1);
+  expect((await send(record(280_000))).status).toBe(200);
+  expect(await send(`[${record(400_000)},{"event_id":"a"}]`)).toMatchObject({ status: 200, body: { succeeded: 1 } });
+});
+
+describe('a duplicate with other content', () => {
+  const tableBy = (...path: string[]) => ({
+    ...senderTable('t', 'github'),
+    idField: { text: `/${path.join('/')}`, path },
+  });
+  const deliver = (id: string, type: string) => {
+    const body = JSON.stringify({ order: 1, type });
+    return world.receive('t', body, githubHeaders(id, body));
+  };
+  const DUPLICATE = { status: 200, body: { duplicates: 1, failed: 0 } };
+
+  test('SND-1: is kept once if the table overrides the id, unless only the id of the delivery differs', async () => {
+    world = new IngestWorld({ tables: fixedTables({ '0': [tableBy('body', 'order')] }) });
+    await deliver('a', 'created');
+    for (const [id, type] of [
+      ['a', 'created'],
+      ['b', 'created'],
+      ['c', 'paid'],
+      ['c', 'paid'],
+    ] as const)
+      expect(await deliver(id, type)).toMatchObject(DUPLICATE);
+    expect(await rejects()).toMatchObject([
+      { text: expect.stringContaining('paid'), error: expect.stringContaining('/body/order') },
+    ]);
+  });
+
+  test('SND-1: is also kept if both are in one batch', async () => {
+    world = new IngestWorld({
+      tables: fixedTables({ '0': [{ ...senderTable('t', 'json'), idField: tableBy('n').idField }] }),
+    });
+    expect(await send('[{"n":1},{"n":1,"a":2}]')).toMatchObject(DUPLICATE);
+    expect(await rejects()).toMatchObject([{ text: '{"n":1,"a":2}' }]);
+  });
+
+  test("is a retry under the sender's own id, however the table spells it", async () => {
+    world = new IngestWorld({ tables: fixedTables({ '0': [tableBy('id')] }) });
+    await deliver('a', 'created');
+    expect(await deliver('a', 'paid')).toMatchObject(DUPLICATE);
+    expect(await rejects()).toEqual([]);
+  });
+
+  test('is not seen in a repeat whose id has the fingerprint of the whole record, as 0.2.0 stored it', async () => {
+    let now = fixedTables({ '0': [{ ...tableBy('body', 'order'), sender: null }] });
+    world = new IngestWorld({ tables: { ...now, tenant: (id) => now.tenant(id) } });
+    await world.post('{"id":"a","event":"push","body":{"order":1,"type":"created"}}', { table: 't' });
+    now = fixedTables({ '0': [tableBy('body', 'order')] });
+    expect(await deliver('a', 'created')).toMatchObject(DUPLICATE);
+    expect(await rejects()).toEqual([]);
+  });
 });

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { rejectsTable } from '@tidemark/tables';
+import { overridesId, rejectsTable } from '@tidemark/tables';
 import { quoteJson } from '@tidemark/wire';
 import { type EndedRecord, errorOf } from '../answer.ts';
 import type { RawRecord } from '../decode.ts';
@@ -25,12 +25,22 @@ const NOT_KEPT: Failure = {
 
 /** Keeps the records of one request that failed, because their senders read only the status (SND-1). */
 export class Rejects {
+  readonly #table: TableSettings;
   readonly #windows: RequestWindows;
   readonly #eventBytesMax: number;
   readonly #kept: (reason: RejectReason) => void;
+  #records = 0;
+  /** Why a record failed that could not be kept whole. */
+  #truncated: string | null = null;
 
   /** `windows` are those of the table of rejects. `kept` is called for each reject that is new. */
-  constructor(windows: RequestWindows, eventBytesMax: number, kept: (reason: RejectReason) => void) {
+  constructor(
+    table: TableSettings,
+    windows: RequestWindows,
+    eventBytesMax: number,
+    kept: (reason: RejectReason) => void,
+  ) {
+    this.#table = table;
     this.#windows = windows;
     this.#eventBytesMax = eventBytesMax;
     this.#kept = kept;
@@ -40,20 +50,43 @@ export class Rejects {
     return this.#windows.hasQueued;
   }
 
+  /**
+   * The error for a request whose only record could not be kept whole, so that its sender shows a failure and can
+   * redeliver. A batch gets none, because its sender would repeat it for ever or count its good records as lost.
+   */
+  get refusal(): string | null {
+    if (this.#records !== 1 || this.#truncated === null) return null;
+    return `the record was not stored, and is too large to keep as a reject: ${this.#truncated}`;
+  }
+
   /** Stores the failed records of a window as a window of their own. Null if all of them are in the queue then. */
   async keep(ended: readonly EndedRecord[], raw: readonly RawRecord[]): Promise<Failure | null> {
+    this.#records += ended.length;
     const failed = ended.flatMap((record, at) => {
-      const error = errorOf(record)?.error;
-      if (error === undefined) return [];
-      // A record that passed the rules fails alone only if the queue finds it too large.
-      const reason = record.rejected?.reason ?? 'too_large';
-      return [{ reason, reject: rejectRecord(raw[at]!, error, this.#eventBytesMax) }];
+      const problem = this.#problemOf(record);
+      if (problem === null) return [];
+      const { reject, isWhole } = rejectRecord(raw[at]!, problem.error, this.#eventBytesMax);
+      if (!isWhole) this.#truncated = problem.error;
+      return [{ reason: problem.reason, reject }];
     });
     if (failed.length === 0) return null;
     const closed = await this.#windows.close(await this.#windows.open(failed.map(({ reject }) => reject)));
     if (closed.kind === 'failed') return closed.failure;
     for (const [at, { end }] of closed.records.entries()) if (end === 'stored') this.#kept(failed[at]!.reason);
     return closed.records.some((record) => errorOf(record) !== undefined) ? NOT_KEPT : null;
+  }
+
+  #problemOf(record: EndedRecord): { readonly reason: RejectReason; readonly error: string } | null {
+    const error = errorOf(record)?.error;
+    // A record that passed the rules fails alone only if the queue finds it too large.
+    if (error !== undefined) return { reason: record.rejected?.reason ?? 'too_large', error };
+    // Under the sender's own id it is a retry, which may differ.
+    if (record.end !== 'duplicate' || record.content !== 'different' || !overridesId(this.#table)) return null;
+    const id = JSON.stringify(this.#table.idField.text);
+    return {
+      reason: 'different',
+      error: `a record with other content has the same ${id}: choose an id_field that is unique for each event`,
+    };
   }
 }
 
@@ -66,17 +99,21 @@ const ERROR_CHARS_MAX = 1000;
  * The record that keeps a refused one. Its id is the SHA-256 of the refused text, so a repeat is one reject. `bytes` is
  * the size of that text; `text` is cut so that the event stays below 300 KB, and below the limit of the queue.
  */
-function rejectRecord(refused: RawRecord, error: string, eventBytesMax: number): RawRecord {
+function rejectRecord(
+  refused: RawRecord,
+  error: string,
+  eventBytesMax: number,
+): { reject: RawRecord; isWhole: boolean } {
   const source = refused.kind === 'text' ? refused.text.trim() : refused.bytes;
-  const whole = typeof source === 'string' ? source : Buffer.from(source).toString();
-  const text = cut(withoutWriteKey(whole), Math.min(EVENT_BYTES_MAX, eventBytesMax) - REST_BYTES);
+  const whole = withoutWriteKey(typeof source === 'string' ? source : Buffer.from(source).toString());
+  const text = cut(whole, Math.min(EVENT_BYTES_MAX, eventBytesMax) - REST_BYTES);
   const record = {
     id: hash('sha256', source),
     error: error.slice(0, ERROR_CHARS_MAX).toWellFormed(),
     text,
     bytes: Buffer.byteLength(source),
   };
-  return { kind: 'text', text: JSON.stringify(record) };
+  return { reject: { kind: 'text', text: JSON.stringify(record) }, isWhole: text === whole };
 }
 
 /** A beginning of the text that has at most so many bytes as a JSON string. It never ends within a character. */
