@@ -12,6 +12,7 @@ import {
   type Part,
   partsOf,
 } from './erase-parts.ts';
+import { effectsOnReceivers } from './receivers.ts';
 import { complain, EXIT, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const erase: Command = {
@@ -46,6 +47,8 @@ async function run(call: Call): Promise<void> {
   };
   const candidates = candidatesOf(call, target.tenant);
   const found = await withProgress((report) => find(holders, candidates, report)).catch(adding('nothing was erased'));
+  const streams = found.map(({ stream }) => stream);
+  (await effectsOnReceivers(holders.relay, streams).catch(adding('nothing was erased'))).forEach(complain);
   if (!call.flags.has('yes')) await confirm(holders, found).catch(adding('nothing was erased'));
   await withProgress((report) => eraseAll(call, holders, found, report));
 }
