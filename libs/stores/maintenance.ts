@@ -1,13 +1,17 @@
 // What the command does to stores outside of their ports. Importing this file loads nothing else.
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import type { Sleeper } from '@tidemark/kernel';
-import type { DatabaseFacts, inspectPostgres } from '@tidemark/op-store/postgres/inspect';
+import type { DatabaseFacts, inspectPostgres, listeningSessions } from '@tidemark/op-store/postgres/inspect';
 import type { CommandSettings } from './settings/command.ts';
 
 export type { DatabaseFacts, DynamoDBClient };
 
 export const inspectDatabase: typeof inspectPostgres = async (...args) =>
   (await import('@tidemark/op-store/postgres/inspect')).inspectPostgres(...args);
+
+/** Names the sessions of services that use a log in Postgres. */
+export const serviceSessions: typeof listeningSessions = async (options) =>
+  (await import('@tidemark/op-store/postgres/inspect')).listeningSessions(options);
 
 /** Returns the SQL that makes a copy of an SQLite log begin a timeline. */
 export const markAsCopy = async (): Promise<string> => (await import('@tidemark/op-store/sqlite')).MARK_AS_COPY;

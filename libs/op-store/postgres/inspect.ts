@@ -1,4 +1,4 @@
-import { type DatabaseOptions, openPostgres } from '@tidemark/driver/postgres';
+import { channelOf, type DatabaseOptions, openPostgres } from '@tidemark/driver/postgres';
 import { IS_AURORA, IS_NEON } from './copies.ts';
 import { WRITER } from './index.ts';
 
@@ -45,5 +45,24 @@ export function inspectPostgres(options: DatabaseOptions, tables: readonly strin
     const [row] = await connection.read<[string]>({ text: FACTS, values: [tables.join()] });
     await connection.close();
     return JSON.parse(row?.[0] ?? '') as DatabaseFacts;
+  });
+}
+
+const LISTENERS = `
+  SELECT format('pid %s from %s', pid, coalesce(host(client_addr), 'a local socket')) FROM pg_stat_activity
+  WHERE datname = current_database() AND starts_with(query, 'LISTEN ' || $1) ORDER BY pid`;
+
+/**
+ * Names the sessions in which relays and fold-workers listen to this log, as far as the role may see them. Other
+ * sessions prove nothing: they may be idle ones of a pooler, or belong to an installation in another schema.
+ */
+export function listeningSessions(options: DatabaseOptions): Promise<string[]> {
+  return openPostgres(options, { ...WRITER, writes: false }, async (connection) => {
+    const rows = await connection.read<[string]>({
+      text: LISTENERS,
+      values: [await channelOf(connection, 'stream_ops')],
+    });
+    await connection.close();
+    return rows.map(([session]) => session);
   });
 }

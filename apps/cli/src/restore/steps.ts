@@ -7,7 +7,7 @@ import { allConsumers, type ConsumerStore } from '@tidemark/op-store';
 import { readBackupNote } from '@tidemark/stores/backup-note';
 import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
-import { backupStamps } from '@tidemark/stores/maintenance';
+import { backupStamps, serviceSessions } from '@tidemark/stores/maintenance';
 import { type CommandSettings, commandSettings } from '@tidemark/stores/settings';
 import type { Call } from '../kit/command.ts';
 import { verify } from '../log/verify.ts';
@@ -22,7 +22,7 @@ import {
   usage,
   withProgress,
 } from '../kit/terminal.ts';
-import { openLogToWrite } from '../wiring.ts';
+import { openLogToWrite, writerSettings } from '../wiring.ts';
 import { copyBackup, isOpenElsewhere } from './files.ts';
 
 /** No service runs yet, so `verify` need not spare the stores. */
@@ -36,7 +36,7 @@ export async function restoreAll(call: Call): Promise<number> {
   if (folder === undefined && flags.has('replace')) throw usage('--replace needs the folder of a backup; see --help');
   const settings = commandSettings(process.env);
   try {
-    if (folder === undefined) refuseInPlace(settings);
+    if (folder === undefined) await refuseInPlace(settings);
     else await copyBackup(path.resolve(folder), settings, call);
   } catch (error) {
     throw new Problem(`nothing was restored: ${messageOf(error)}`);
@@ -61,15 +61,28 @@ export async function restoreAll(call: Call): Promise<number> {
   return code;
 }
 
-function refuseInPlace(settings: CommandSettings): void {
+async function refuseInPlace(settings: CommandSettings): Promise<void> {
   const file = opLogFile(settings, settings.RELAY_SQLITE_FILE);
   refuseForeignWal(file, queueFile(settings), viewsFile(settings));
+  if (settings.RELAY_STORE === 'postgres') await refuseRunningServices();
   if (settings.RELAY_STORE !== 'sqlite') return;
   if (!existsSync(file)) throw new Error(`found no ${file}: set TIDEMARK_DATA or TIDEMARK_STORE as for the relay`);
   const folder = path.dirname(realpathSync(file));
   if (readBackupNote(folder)?.folder === folder)
     throw new Error(`${folder} is a backup: run tidemark restore ${folder} with another TIDEMARK_DATA`);
   if (isOpenElsewhere(file)) throw new Error(`${file} is in use: stop the services`);
+}
+
+async function refuseRunningServices(): Promise<void> {
+  const { DATABASE_URL: url, RELAY_PG_CA_FILE: caFile } = writerSettings(process.env);
+  if (url === undefined) throw new Error('DATABASE_URL is not set');
+  // Opening the log prints the same warnings.
+  const sessions = await serviceSessions({ url, caFile, warn() {} });
+  if (sessions.length > 0)
+    throw new Error(
+      `the log is in use by sessions in Postgres (${sessions.join(', ')}): stop the services; ` +
+        'if their host is gone, end the sessions with pg_terminate_backend(pid)',
+    );
 }
 
 /**

@@ -47,6 +47,23 @@ postgresTest(`${TITLE}: Postgres`, async ({ endpoint }) => restoreInPlace(await 
 dynamodbTest(`${TITLE}: DynamoDB`, async ({ endpoint }) => restoreInPlace(await onDynamodb(endpoint)), CASE_MS);
 
 postgresTest(
+  'LIF-24: a restore in place is refused while a relay or a fold-worker uses Postgres',
+  async ({ endpoint }) => {
+    const { env } = await onPostgres(endpoint);
+    for (const name of ['relay', 'fold-worker'] as const) {
+      const running = await start(name, env);
+      const said = await operatorCommand('tidemark', { ...process.env, ...env })('restore', '--in-place');
+      expect(said).toMatchObject({
+        code: 1,
+        stderr: expect.stringMatching(/^nothing was restored: .*stop the services/),
+      });
+      await running.close();
+    }
+  },
+  CASE_MS,
+);
+
+postgresTest(
   'LIF-26: with RELAY_AUTO_RECOVER the relays of a successor erase without a person, and without it they refuse',
   async ({ endpoint }) => {
     const { env, copy } = await onPostgres(endpoint);
