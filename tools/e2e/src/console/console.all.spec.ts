@@ -263,6 +263,8 @@ browserTest('every view shows hostile strings as text, and fits into 400 px', as
   const views = [
     ['shards', 'p', 'no shards'],
     ['', '.pair ~ .card td', HOSTILE],
+    ['', '[aria-label=Problems]', 'parked batches, which its receiver refused'],
+    ['', '[aria-label=Problems]', '3 parked ops'],
     ['queues', 'td', 'GiB'],
     ['streams?q=script', 'td', HOSTILE],
     [`streams/${ODD}/ops`, 'code', `${HOSTILE}\\u202e`],

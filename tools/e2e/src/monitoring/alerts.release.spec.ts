@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { type ClientRequest, request } from 'node:http';
 import path from 'node:path';
 import { promisify } from 'node:util';
@@ -223,6 +223,69 @@ fault('the fold-worker is killed again and again', ['TidemarkRestarting'], {
     },
   });
 }
+
+{
+  const consumer = () => `${services.embedded.site.urls.relay}/v1/streams/events/consumers/billing`;
+  fault('a consumer names a table', ['TidemarkConsumerMisnamed'], {
+    at: 'embedded',
+    begin: () => post(consumer(), { ...jsonOf('{"from":0}'), method: 'PUT' }),
+    end: () => post(consumer(), { method: 'DELETE' }),
+  });
+}
+
+fault('a sender does not sign', ['TidemarkSignaturesRefused'], {
+  at: 'embedded',
+  begin: async () => {
+    const { site } = services.embedded;
+    mkdirSync(path.join(site.folder, 'secrets'));
+    writeFileSync(path.join(site.folder, 'secrets', 'hook'), 'a-secret-of-the-test');
+    writeTable(site, '{"sender":{"format":"github","secret":"hook"},"id_field":"event_id"}');
+  },
+  meanwhile: () => post(`${services.embedded.site.urls.ingest}/v1/in/0/events`, jsonOf('{}')),
+  end: async () => writeTable(services.embedded.site, '{}'),
+});
+
+fault('a correction has the old id', ['TidemarkEventsNotCounted'], {
+  at: 'embedded',
+  begin: () => post(events(services.embedded), jsonOf('[{"event_id":"c","n":1},{"event_id":"c","n":2}]')),
+});
+
+async function restartFold(installation: Installation, settings: NodeJS.ProcessEnv = {}): Promise<void> {
+  await installation.stop('fold-worker');
+  await installation.start('fold-worker', settings);
+}
+
+fault('the fold-worker has other tables', ['TidemarkTablesDiffer'], {
+  at: 'embedded',
+  begin: async () => {
+    await restartFold(services.embedded, { INGEST_SETTINGS_DIR: undefined });
+    writeTable(services.embedded.site, '{"totals":{"of_all":{"by":[]}}}');
+  },
+  end: async () => {
+    writeTable(services.embedded.site, '{}');
+    await restartFold(services.embedded);
+  },
+});
+
+{
+  let n = 0;
+  fault('the fold-worker lacks reducers', ['TidemarkOpsNotFolded', 'TidemarkServiceWarning'], {
+    at: 'embedded',
+    begin: () => restartFold(services.embedded, { FOLD_UNDECLARED: 'off' }),
+    meanwhile: () => post(`${services.embedded.site.urls.relay}/streams/odd/ops`, pushOf(`${++n}`, { domain: 'odd' })),
+    end: () => restartFold(services.embedded),
+  });
+}
+
+fault('the only fold-worker reads another log', ['TidemarkFoldIdle'], {
+  at: 'embedded',
+  begin: async () => {
+    await services.aws.stop('fold-worker');
+    const TIDEMARK_DATA = path.join(services.embedded.site.folder, 'other');
+    await restartFold(services.embedded, { TIDEMARK_DATA, TIDEMARK_ARCHIVE: undefined });
+  },
+  end: () => Promise.all([services.aws.start('fold-worker'), restartFold(services.embedded)]),
+});
 
 fault('a reader has a cursor that the log has lost', ['TidemarkCursorsAboveHead'], {
   at: 'embedded',
