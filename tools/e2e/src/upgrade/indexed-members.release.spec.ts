@@ -75,7 +75,7 @@ async function runOn(stores: NodeJS.ProcessEnv): Promise<void> {
   expect(await firstPage(first.url)).toEqual(['y']);
   expect(await first.service.stop()).toMatchObject({ code: 0 });
 
-  await foldByRelease(relay.url, stores, [['z', 'Bo']]);
+  await foldByRelease(relay.url, withTables, [['z', 'Bo']]);
   const second = await start('fold-worker', withTables, current);
   expect(await firstPage(second.url)).toEqual(['y', 'z']);
 }

@@ -96,7 +96,7 @@ test(
 );
 
 test(
-  'TOT-4: after a rollback, totals that this build began stand still until the views are deleted',
+  'TOT-4: after a rollback, totals that this build began are refused until the views are deleted',
   async () => {
     const [env, released] = [withTotals(), await buildRelease(LAST_RELEASE)];
     const next = await startWorker(current, env);
@@ -108,7 +108,7 @@ test(
     const old = await startWorker(released, env);
     await old.worker.logs(({ message }) => String(message).startsWith('this worker does not fold the stream'));
     const answer = await fetch(`${old.url}/v1/streams/${RIDES}/documents/per_customer`);
-    expect(checkedList('per_customer', await answer.text()).through).toBe(5);
+    expect([answer.status, await answer.text()]).toEqual([503, expect.stringContaining('still being computed')]);
     await old.worker.stop();
 
     for (const file of globSync('views.sqlite*', { cwd: folder })) rmSync(path.join(folder, file));

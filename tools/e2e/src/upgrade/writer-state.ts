@@ -15,12 +15,14 @@ const RELEASED_WRITER = `
   await relay.push('s', me.unpushed);
   me.saw([{ lamport: '9007199254740993' }]);
   ops.push(me.set('note', 'c', 'tags', ['Grüße 🌊', 1]), me.setText('note', 'c', 'text', null), me.delete('note', 'a'));
-  console.log(JSON.stringify({ state: me.state, ops }));`;
+  console.log(JSON.stringify({ state: me.state, ops }));
+  await me.push(connectRelay({ url: process.argv[2] }), 's');`;
 
 /** This client pushes the ops that the writer of a release has left in its state, each once. */
 export async function handOverWriterState(released: string): Promise<void> {
-  const { url } = await start('relay', { TIDEMARK_DATA: newFolder(), RELAY_ADDR: '127.0.0.1:0' });
-  const printed = await runWithClient(released, RELEASED_WRITER, url);
+  const startRelay = () => start('relay', { TIDEMARK_DATA: newFolder(), RELAY_ADDR: '127.0.0.1:0' });
+  const [{ url }, other] = await Promise.all([startRelay(), startRelay()]);
+  const printed = await runWithClient(released, RELEASED_WRITER, url, other.url);
   const { state, ops } = JSON.parse(printed) as { state: Record<string, string>; ops: Op[] };
   const relay = connectRelay({ url });
   const me = writer({ state, stream: 's' });
@@ -28,7 +30,9 @@ export async function handOverWriterState(released: string): Promise<void> {
   expect(me.pending(0)).toEqual(ops);
   expect(await me.push(relay, 's')).toEqual({ stored: 4, repeated: 1, highestSeq: 5, refused: [], error: null });
   expect(await writer({ state }).push(relay, 's')).toMatchObject({ stored: 0, error: null });
-  expect((await relay.pull('s', 0)).ops).toEqual(ops);
+  // Since 0.2.0 a writer renumbers ops that are far ahead, so compare with what the release sent to the other relay.
+  const sent = (await connectRelay({ url: other.url }).pull('s', 0)).ops;
+  expect((await relay.pull('s', 0)).ops).toEqual([ops[0], ...sent]);
   expect(me.pending(5)).toEqual([]);
-  expect(isLater(me.set('note', 'a', 'title', 'again'), ops.at(-1)!)).toBe(true);
+  expect(isLater(me.set('note', 'a', 'title', 'again'), sent.at(-1)!)).toBe(true);
 }
