@@ -66,8 +66,9 @@ export async function restoreFeatures({ from, to }: HandOver, { env, copy }: Ins
 
   const restored = { ...stores, ...site.files };
   await tidemark(to, restored, 'restore', isEmbedded ? backup : '--in-place');
-  await tidemark(to, restored, 'log', 'resume-webhooks');
-  await expectToContinue(await startAll(to, restored), written, site);
+  const next = await startAll(to, restored);
+  await tidemark(to, restored, 'log', 'resume-webhooks', '--relay', next.relay.url);
+  await expectToContinue(next, written, site);
   await tidemark(to, restored, 'log', 'verify', '--views');
 }
 
