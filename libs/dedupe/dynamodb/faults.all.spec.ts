@@ -116,16 +116,18 @@ describe('a reserve', () => {
   });
 
   proxiedTest(
-    'DDP-6: a put that is answered too late is unavailable; what it left lapses with its lease',
+    'DDP-6: a put that is answered too late three times is unavailable; what it left lapses with its lease',
     async (scene) => {
       const { proxy, store, table } = scene;
-      const held = hold(puts);
-      proxy.add(held.rule);
+      const attempts = Array.from({ length: 3 }, () => hold(first(1, puts)));
+      for (const { rule } of attempts.toReversed()) proxy.add(rule);
       const reserving = store.reserve([keyOf('a')], LEASE_MS);
-      await held.arrived;
-      table.time.advance(250);
+      for (const { arrived } of attempts) {
+        await arrived;
+        table.time.advance(250);
+      }
       await expect(reserving).rejects.toMatchObject({ ...UNAVAILABLE, cause: { name: 'DeadlinePassed' } });
-      held.release();
+      attempts[0]!.release();
       while ((await table.items()).length === 0) await setImmediate();
       expect(statuses(await store.reserve([keyOf('a')], LEASE_MS))).toEqual(['in_flight']);
       table.time.advance(LEASE_MS + 1000);
