@@ -17,6 +17,7 @@ export { rightFor, rightsIn, roleKey } from './policies.ts';
 export { dumpAndRestore } from './postgres.ts';
 export { killTree } from './process-tree.ts';
 export { isThere, onPath, run } from './programs.ts';
+export { countReadUnits } from './read-units.ts';
 export * from './releases.ts';
 export { Server, startOnFreePort } from './server.ts';
 export * from './services.ts';
