@@ -28,3 +28,4 @@ export type { Membership } from './worker/team.ts';
 export type { TotalsNotices } from './totals/notices.ts';
 export { repairView, wrongDocuments } from './operator/verify-view.ts';
 export type { ViewDifference } from './operator/view-difference.ts';
+export { STREAM_REST_MS } from './worker/sweep.ts';

@@ -21,6 +21,8 @@ export interface LogLifetime {
    * its work.
    */
   readonly worker: { readonly name: string; readonly untilMs: number; readonly workedMs?: number } | null;
+  /** Retention's latest scan of all streams, in a store with a due list. */
+  readonly scan?: RetentionScan;
   /** Names of the registered folds. */
   readonly folds: readonly string[];
   /** The bases of all timelines but the first, in ascending order. New ops get seqs above the last one. */
@@ -38,6 +40,16 @@ export interface LogLifetime {
   readonly restored: readonly string[];
   /** Base of the last timeline that was declared to be production. In a later one webhooks send nothing. */
   readonly webhooksBase?: bigint;
+}
+
+export interface RetentionScan {
+  /** A digest of the rules that it applies. */
+  readonly rules: string;
+  readonly beganAtMs: number;
+  readonly endedAtMs: number | null;
+  /** The last stream that it has visited, and how many it has. */
+  readonly after: string | null;
+  readonly streams: number;
 }
 
 /** A seq that a stream, or its floor, had reached at a time. */
@@ -264,8 +276,8 @@ export interface DueList {
   put(stream: string, atMs: number): Promise<void>;
   /** Streams whose time has come. Each is taken off the list before it is yielded. */
   take(nowMs: number): AsyncIterable<string>;
-  /** Every stream, in no order; also some without ops. */
-  all(): AsyncIterable<string>;
+  /** Every stream behind `after`, in the store's own order; also some without ops. */
+  all(after?: string | null): AsyncIterable<string>;
 }
 
 export const NEW_LOG: LogLifetime = {

@@ -189,9 +189,10 @@ export interface OpStore {
 
   /**
    * Lists the streams that hold an op, with their heads, in the UTF-8 order of their ids. The list begins above
-   * `after`, or at the start if that is null.
+   * `after`, or at the start if that is null. With `store`, the order is any fixed one in which the cost of a page does
+   * not depend on the number of streams. Walks should use it: on DynamoDB each sorted page scans the table.
    */
-  streams(after: string | null, limit: number): Promise<readonly StreamHead[]>;
+  streams(after: string | null, limit: number, order?: StreamOrder): Promise<readonly StreamHead[]>;
 
   /**
    * Calls `onAppend` with the stream of appends by any process, soon after they commit. Best effort: a call may be
@@ -222,6 +223,8 @@ export function failedCondition(known: readonly boolean[], head: bigint, expecte
   if (known.includes(true)) return known.includes(false) ? { kind: 'partly_known' } : null;
   return head === expected ? null : { kind: 'head_differs', head };
 }
+
+export type StreamOrder = 'id' | 'store';
 
 /** Which streams changed. */
 export interface ChangeIndex {

@@ -54,12 +54,9 @@ function useService(name: Service) {
 /** What the log holds. `at` is when the relay was asked, and is missing if the numbers are live. */
 type Log = Pick<Summary, 'streams' | 'heads' | 'next'> & { readonly at?: string };
 
-/**
- * The relay's list scans the whole table on DynamoDB. So it is read only while the fold-worker is unreachable, and only
- * once.
- */
+/** On DynamoDB the relay's list costs reads for each stream. So it is read once, while the fold-worker is away. */
 async function askRelay(): Promise<Log> {
-  const streams = list<StreamHead>('relay', '/v1/streams', 'streams', 'stream');
+  const streams = list<StreamHead>('relay', '/v1/streams', 'streams', 'stream', { order: 'store' });
   const { items, next } = await streams.page(null, 10_000);
   const at = new Date().toLocaleTimeString('en-GB');
   return { streams: BigInt(items.length), heads: sum(items, ({ head }) => head), next, at };

@@ -33,9 +33,15 @@ export const foldSettings = {
     .regex(/^[\w.-]{1,64}$/, 'must be 1 to 64 letters, digits, or one of . _ -')
     .default('fold')
     .describe('name of this fold; use different names to fold one log into different views'),
-  FOLD_SWEEP_SECS: integer({ min: 10, max: 604_800, default: 600 }).describe(
-    'seconds between two comparisons of every watermark with the head of its stream',
-  ),
+  FOLD_SWEEP_SECS: z.coerce
+    .number()
+    .int()
+    .min(10)
+    .max(604_800)
+    .optional()
+    .describe(
+      'seconds between two comparisons of every watermark with the head of its stream; unset: 600, on DynamoDB at least 1 for every 4 streams',
+    ),
   FOLD_SUBSCRIBERS: integer({ min: 1, max: 1_000_000, default: 8000 }).describe(
     'maximum number of readers that wait for changes of documents; beyond it a reader gets a 503',
   ),

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import os from 'node:os';
 import type { Feed } from '@tidemark/feed';
-import { FoldOperator, FoldWorker, type Membership, Queries, Subscriptions } from '@tidemark/fold';
+import { FoldOperator, FoldWorker, type Membership, Queries, STREAM_REST_MS, Subscriptions } from '@tidemark/fold';
 import { asFault } from '@tidemark/kernel';
 import { FoldReporter, type LifetimeParts, Timelines, wholeLog } from '@tidemark/lifetime';
 import { type OpenService, type ServiceContext, SettingsProblem, tablesFolderOf } from '@tidemark/service-kit';
@@ -31,6 +31,7 @@ const SLOW_MS = 30_000;
  * pages.
  */
 const BACKLOG_PAGE_OPS_MAX = 1024;
+const SWEEP_SECS = 600;
 
 /** Opens the stores of the fold-worker and builds its flow on them. */
 export async function openFoldWorker(settings: FoldSettings, parts: ServiceContext): Promise<OpenService> {
@@ -74,7 +75,7 @@ export async function openFoldWorker(settings: FoldSettings, parts: ServiceConte
         (signal) => worker.run(signal),
         (signal) => tables.run(sleeper, signal),
         (signal) => keeper.run(signal),
-        ...loops(worker, views),
+        ...loops(worker),
       ],
       close,
     };
@@ -104,12 +105,19 @@ async function openStores(
   keep: Keep,
 ) {
   const { clock, sleeper, random, log, tracer } = parts;
-  const { opStore, store, timelines, loops } = await openWholeLog(settings, parts, keep);
+  const { opStore, store, timelines, whole } = await openWholeLog(settings, parts, keep);
   const workerId = `${os.hostname()}-${randomBytes(4).toString('hex')}`;
   const feed = keep(await openWorkerFeed(store, workerId, settings, parts, keep));
   const views = keep(await openViews(settings, { indexes }, parts));
   const metrics = foldMetrics(parts);
   const usesDynamodb = [settings.FOLD_OP_STORE, settings.FOLD_VIEWS].includes('dynamodb');
+  const sweepMs = 1000 * (settings.FOLD_SWEEP_SECS ?? SWEEP_SECS);
+  const streamRestMs = usesDynamodb ? STREAM_REST_MS : 0;
+  const reporter = new FoldReporter(whole, settings.FOLD_NAME, views, streamRestMs);
+  const loops = (worker: FoldWorker) => [
+    (signal: AbortSignal) => reporter.run(Math.min(sweepMs, 1000 * SWEEP_SECS), signal),
+    (signal: AbortSignal) => timelines.watch(signal, () => worker.sweepNow()),
+  ];
   const options = {
     feed,
     opStore,
@@ -126,7 +134,9 @@ async function openStores(
     membership: await membershipOf(views, workerId, settings),
     backlogPageOpsMax: usesDynamodb ? undefined : BACKLOG_PAGE_OPS_MAX,
     legacyGraceMs: 1000 * settings.FOLD_ADD_ERA_GRACE_SECS,
-    sweepMs: 1000 * settings.FOLD_SWEEP_SECS,
+    sweepMs,
+    streamRestMs: settings.FOLD_SWEEP_SECS === undefined ? streamRestMs : 0,
+    onProgress: (stream: string) => reporter.folded(stream),
     followPollMs: settings.FOLD_WATCH_POLL_MS ?? (settings.FOLD_VIEWS === 'dynamodb' ? 1000 : 100),
   };
   return { options, loops };
@@ -159,7 +169,7 @@ function moduleOf(worker: FoldWorker, options: WorkerOptions, settings: FoldSett
   });
 }
 
-/** Opens the log with its archive, and the loops that keep retention and the worker in step. */
+/** Opens the log with its archive. */
 async function openWholeLog(settings: FoldSettings, parts: ServiceContext, keep: Keep) {
   // The worker reads holes again by itself, so a read does not wait at one.
   const config = readerConfig(settings, { registers: true, patienceMs: 0 });
@@ -170,12 +180,7 @@ async function openWholeLog(settings: FoldSettings, parts: ServiceContext, keep:
   const whole: LifetimeParts = { ...parts, database, lifetime, archive: archive && keep(archive) };
   const timelines = new Timelines(whole);
   await timelines.refresh();
-  const reportMs = 1000 * Math.min(settings.FOLD_SWEEP_SECS, 600);
-  const loops = (worker: FoldWorker, views: Views) => [
-    (signal: AbortSignal) => new FoldReporter(whole, settings.FOLD_NAME, views).run(reportMs, signal),
-    (signal: AbortSignal) => timelines.watch(signal, () => worker.sweepNow()),
-  ];
-  return { opStore: timelines.reachingBase(wholeLog(whole)), store, timelines, loops };
+  return { opStore: timelines.reachingBase(wholeLog(whole)), store, timelines, whole };
 }
 
 type Keep = <T extends { close(): Promise<void> }>(one: T) => T;

@@ -109,7 +109,7 @@ async function isLeftBehind(place: Place, doubt: string, options: FormerLogOptio
  * long ago has usually continued with the same streams.
  */
 async function hasStreamOf(former: Log, current: Log): Promise<boolean> {
-  for (const { stream } of await former.opStore.streams(null, SAMPLED_STREAMS))
+  for (const { stream } of await former.opStore.streams(null, SAMPLED_STREAMS, 'store'))
     if ((await current.opStore.head(stream)) > 0n) return true;
   return false;
 }
@@ -117,7 +117,7 @@ async function hasStreamOf(former: Log, current: Log): Promise<boolean> {
 async function isUsed({ opStore, lifetime }: Log): Promise<boolean> {
   if (lifetime.kind === 'transactional')
     return (await opStore.streams(null, 1)).length > 0 || (await lifetime.erased()).length > 0;
-  // A list of the streams would scan the whole table.
+  // The list of streams would leave out erased ones.
   for await (const stream of lifetime.due.all()) if ((await opStore.head(stream)) > 0n) return true;
   return false;
 }

@@ -87,7 +87,7 @@ test('LIF-4, LIF-6: readers hold ops, and below deleted ones they get a 410', as
   expect([await ask('PUT', reader, lease), await ask('PUT', '/v1/streams/none/readers/r', lease)]).toEqual([200, 404]);
   for (const wrong of [{ through: -1 }, { through: '1' }, { lease_secs: 2_592_001 }])
     expect(await ask('PUT', reader, { ...lease, ...wrong })).toBe(422);
-  await new FoldReporter(parts, 'f', { marks: async () => [] }).report();
+  await new FoldReporter(parts, 'f', { marks: async () => [], marksOf: async () => [] }).report();
   expect([await ask('GET', '/v1/log/readers'), await ask('POST', '/v1/log/recover')]).toEqual([200, 409]);
   for (const status of [204, 404])
     expect([await ask('DELETE', reader), await ask('DELETE', '/v1/log/folds/f')]).toEqual([204, status]);

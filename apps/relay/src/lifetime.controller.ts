@@ -16,7 +16,7 @@ import {
 import { type Answer, bodyOf, once, serialize } from '@tidemark/service-kit';
 import { decodeUtf8, I64_MAX, JsonNumber, JsonObject, parseInt64, parseListLimit, readJson } from '@tidemark/wire';
 import type { HeldStreams, LostFiles, LostOps, Reader, RecoveryStep, RetentionCheck } from '@tidemark/wire/responses';
-import { callOf, LIFETIME } from './operator.controller.ts';
+import { callOf, LIFETIME, orderOf } from './operator.controller.ts';
 
 export const RETENTION = Symbol('Retention');
 
@@ -63,7 +63,11 @@ export class LifetimeController {
   @Get('log/readers')
   async list(@Query() query: Record<string, unknown>): Promise<HeldStreams> {
     const limit = Math.min(parseListLimit(once(query, 'limit')), 1000);
-    const { folds, streams, next } = await new Readers(this.#parts).list(once(query, 'after') ?? null, limit);
+    const { folds, streams, next } = await new Readers(this.#parts).list(
+      once(query, 'after') ?? null,
+      limit,
+      orderOf(query),
+    );
     const rows = streams.map(({ stream, head, floor, holders }) => {
       return { stream, head, floor, readers: holders.map(readerOf) };
     });

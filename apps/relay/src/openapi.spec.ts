@@ -117,6 +117,8 @@ describe('what the relay answers', () => {
       expect(await ask('GET', url)).toBe(200);
     expect(await ask('DELETE', '/v1/streams/a%2Fb')).toBe(200);
     expect(await ask('GET', '/v1/streams?limit=x')).toBe(400);
+    expect(await ask('GET', '/v1/streams?order=store')).toBe(200);
+    expect(await ask('GET', '/v1/streams?order=x')).toBe(400);
     for (const url of ['/v1/intake?wait=x', '/v1/scale?lag_per_replica=0', '/v1/scale?lag=1'])
       expect(await ask('GET', url)).toBe(400);
   });

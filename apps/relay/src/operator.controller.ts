@@ -3,7 +3,7 @@ import type { FastifyRequest } from 'fastify';
 import type { DeadLetter as Letter, Topic } from '@tidemark/broker';
 import { Fault, asFault } from '@tidemark/kernel';
 import type { LifetimeParts } from '@tidemark/lifetime';
-import type { OpStore } from '@tidemark/op-store';
+import type { OpStore, StreamOrder } from '@tidemark/op-store';
 import type { Consumers, DeadLetters, EventIntake } from '@tidemark/relay';
 import { type Logger, callerOf, once, waitMs } from '@tidemark/service-kit';
 import { parseListLimit, parseStreamName } from '@tidemark/wire';
@@ -34,6 +34,12 @@ export const LOG = Symbol('Logger');
  */
 export type AnnounceErasure = ((topic: Topic) => Promise<void>) | null;
 
+export function orderOf(query: Record<string, unknown>): StreamOrder {
+  const order = once(query, 'order') ?? 'id';
+  if (order !== 'id' && order !== 'store') throw new Fault('malformed', 'order: must be id or store');
+  return order;
+}
+
 /** The operator's routes for the streams of the log (RLY-19). Each erasure is logged with its caller. */
 @Controller('v1/streams')
 export class StreamsController {
@@ -60,7 +66,7 @@ export class StreamsController {
   @Get()
   async list(@Query() query: Record<string, unknown>): Promise<Paged<'streams', StreamHead>> {
     const limit = parseListLimit(once(query, 'limit'));
-    const page = await this.#opStore.streams(once(query, 'after') ?? null, limit);
+    const page = await this.#opStore.streams(once(query, 'after') ?? null, limit, orderOf(query));
     const next = page.length < limit ? null : (page.at(-1)?.stream ?? null);
     return { streams: page, next };
   }

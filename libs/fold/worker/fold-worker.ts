@@ -73,6 +73,10 @@ export interface FoldWorkerOptions {
   readonly legacyGraceMs?: number;
   /** How often every mark is compared with the head of its stream. The default is 10 minutes, and 0 means never. */
   readonly sweepMs?: number;
+  /** A walk over all streams rests at least this long for each of them, which bounds its average reads. Default 0. */
+  readonly streamRestMs?: number;
+  /** Called when this worker has saved a stream's mark, and for each step of its rebuild. */
+  readonly onProgress?: (stream: string) => void;
   /** How often the mark of a followed stream is read, in case another worker saves it. Default 100 ms. */
   readonly followPollMs?: number;
 }
@@ -173,6 +177,7 @@ export class FoldWorker {
       metrics,
       onSaved: (stream, mark) => {
         this.#watch.saved(stream, mark);
+        options.onProgress?.(stream);
         onRead(stream, mark);
       },
       onRead,
@@ -468,6 +473,7 @@ export class FoldWorker {
 
   #addBuild(stream: string): void {
     this.#chores.add(`build ${stream}`, async (signal) => {
+      this.#options.onProgress?.(stream);
       const { kind, due } = await this.#projector.foldBuild(stream, signal).catch((thrown: unknown) => {
         const { attempt = 0, sinceMs = this.#options.clock.monotonic() } = this.#stuckBuilds.get(stream) ?? {};
         const message = `its rebuild fails: ${asFault(thrown).message}`;

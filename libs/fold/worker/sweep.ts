@@ -28,6 +28,7 @@ export interface SweepOptions {
   readonly log: Pick<Logger, 'warn'>;
   /** The pause between two walks over the marks. With 0 they happen only on request. */
   readonly sweepMs: number;
+  readonly streamRestMs?: number;
   readonly onRead: (stream: string, mark: StoredMark) => void;
   /**
    * Called for streams that may have rows of a retired epoch: a worker that was paused may have written to it again.
@@ -44,7 +45,7 @@ interface Walk {
   readonly restMs: (tookMs: number) => number;
   dueAtMs: number;
   /** Null while the walk pauses. */
-  round: { after: string | null; readonly beganAtMs: number; readonly asked: number } | null;
+  round: { after: string | null; streams: number; readonly beganAtMs: number; readonly asked: number } | null;
   /** Requests so far, and how many of them a whole round has followed. */
   asked: number;
   answered: number;
@@ -53,6 +54,9 @@ interface Walk {
 interface Compared extends StreamHead {
   readonly standing: Standing | undefined;
 }
+
+/** The `streamRestMs` for DynamoDB, where a sweep and a report to retention each cost 3 read units for a stream. */
+export const STREAM_REST_MS = 250;
 
 const PAGE_STREAMS = 500;
 /** The page size for a log that is not listed, where each head costs a request. */
@@ -153,11 +157,12 @@ export class Sweep {
   }
 
   async #advance(walk: Walk): Promise<'more' | 'done'> {
-    const { clock } = this.#options;
-    const round = (walk.round ??= { after: null, beganAtMs: clock.monotonic(), asked: walk.asked });
+    const { clock, streamRestMs = 0 } = this.#options;
+    const round = (walk.round ??= { after: null, streams: 0, beganAtMs: clock.monotonic(), asked: walk.asked });
     const limit = this.#pass.asked > 0 ? PAGE_STREAMS : SMALL_PAGE_STREAMS;
     const page = await walk.page(round.after, limit);
     for (const compared of page) this.#judge(compared);
+    round.streams += page.length;
     if (page.length === limit) {
       round.after = page.at(-1)!.stream;
       return 'more';
@@ -165,13 +170,14 @@ export class Sweep {
     walk.round = null;
     walk.answered = round.asked;
     const nowMs = clock.monotonic();
-    if (walk.answered === walk.asked) walk.dueAtMs = nowMs + walk.restMs(nowMs - round.beganAtMs);
+    const restMs = Math.max(walk.restMs(nowMs - round.beganAtMs), streamRestMs * round.streams);
+    if (walk.answered === walk.asked) walk.dueAtMs = nowMs + restMs;
     return 'done';
   }
 
   async #pageOfLog(after: string | null, limit: number): Promise<readonly Compared[]> {
     const { opStore, views, timelines } = this.#options;
-    const heads = await opStore.streams(after, limit);
+    const heads = await opStore.streams(after, limit, 'store');
     const standings = await standingsOf(views, heads);
     // After a restore every mark goes on to the base of the timeline.
     const base = timelines?.base ?? 0n;

@@ -67,7 +67,7 @@ async function compareWith(parts: LifetimeParts, archive: Archive): Promise<bool
     return false;
   }
   // An empty log with a used archive most likely replaces a lost database.
-  const isReplacement = before.id === '' && (await database.streams(null, 1)).length === 0;
+  const isReplacement = before.id === '' && (await database.streams(null, 1, 'store')).length === 0;
   const hasBegun = await lifetime.beginTimeline((log) =>
     isReplacement && log.unrecovered === null ? {} : timelineBeside(log, marker),
   );

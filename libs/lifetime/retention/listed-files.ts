@@ -22,11 +22,11 @@ export interface Glance {
 }
 
 /**
- * Yields a quick check of each stream that has ops, in stream order. A page of streams takes a fixed number of
+ * Yields a quick check of each stream that has ops, in the store's order. A page of streams takes a fixed number of
  * statements.
  */
 export async function* glances(parts: LifetimeParts, archive: Archive, after: string | null): AsyncGenerator<Glance> {
-  for await (const page of pagesOf((last, limit) => parts.database.streams(last, limit), after)) {
+  for await (const page of pagesOf((last, limit) => parts.database.streams(last, limit, 'store'), after)) {
     const streams = page.map(({ stream }) => stream);
     const lists = await shortLists(parts, await livesOf(parts, streams));
     for (const stream of streams) {

@@ -1,5 +1,5 @@
 import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
-import type { StreamLifetime } from '@tidemark/op-store';
+import type { StreamLifetime, StreamOrder } from '@tidemark/op-store';
 import type { Standing, Views } from '@tidemark/views';
 import { changeEach, livesOf, restingPagesOf } from '../pages.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeParts } from '../parts.ts';
@@ -63,10 +63,10 @@ export class Readers {
    * Lists the registered folds and, from a page of `limit` streams, those that have a rule or a reader. `next` is null
    * on the last page.
    */
-  async list(after: string | null, limit: number) {
+  async list(after: string | null, limit: number, order?: StreamOrder) {
     const { database, lifetime, clock } = this.#parts;
     const { folds } = await enabledLog(lifetime);
-    const page = await database.streams(after, limit);
+    const page = await database.streams(after, limit, order);
     const streams: StreamHolders[] = [];
     const lives = await lifetime.streams(page.map(({ stream }) => stream));
     for (const [nth, { stream, head }] of page.entries()) {
@@ -80,12 +80,23 @@ export class Readers {
 
 /** How soon a fold notices that a relay has turned retention on, and tries again after a fault. */
 const REGISTER_POLL_MS = 10_000;
+/** Retention needs up to two runs to give a new stream a lifetime. A stream without a rule never gets one. */
+const FOLDED_REPORTS = 3;
+/** Further streams wait for the next full report. */
+const FOLDED_MAX = 100_000;
+const PAGE_STREAMS = 100;
 
 /** Registers a fold, and tells the log how far it has folded. */
 export class FoldReporter {
   readonly #parts: LifetimeParts;
   readonly #name: string;
-  readonly #views: Pick<Views, 'marks'>;
+  readonly #views: Pick<Views, 'marks' | 'marksOf'>;
+  readonly #streamRestMs: number;
+  /** Streams that this worker has folded, with the number of reports that will still include them. */
+  readonly #folded = new Map<string, number>();
+  #fullReportAtMs = -Infinity;
+  /** The rules of the last scan that retention has finished. */
+  #scannedRules = '';
   /**
    * The watermarks of the previous pass that are not reported yet. Only these are reported, because a power cut or a
    * failover may still undo the newest ones.
@@ -95,10 +106,18 @@ export class FoldReporter {
   /** Whether the fold has tried to register. Without retention its log may be read-only, so it tries only once. */
   #hasTried = false;
 
-  constructor(parts: LifetimeParts, name: string, views: Pick<Views, 'marks'>) {
+  /** After a report of all streams, only changed ones are reported for `streamRestMs` times their number. */
+  constructor(parts: LifetimeParts, name: string, views: Pick<Views, 'marks' | 'marksOf'>, streamRestMs = 0) {
     this.#parts = parts;
     this.#name = name;
     this.#views = views;
+    this.#streamRestMs = streamRestMs;
+  }
+
+  /** Includes the stream in the next reports. */
+  folded(stream: string): void {
+    if (this.#isNeeded && this.#streamRestMs > 0 && this.#folded.size < FOLDED_MAX)
+      this.#folded.set(stream, FOLDED_REPORTS);
   }
 
   async run(everyMs: number, signal: AbortSignal): Promise<void> {
@@ -130,9 +149,32 @@ export class FoldReporter {
       await changeLog(lifetime, ({ folds }) => (folds.includes(name) ? null : { folds: [...folds, name] }));
     }
     if (!this.#isNeeded) return false;
-    for await (const page of restingPagesOf(this.#parts, (after, limit) => this.#views.marks(after, limit), signal))
-      await this.#reportPage(page);
+    if (log.scan && log.scan.endedAtMs !== null && log.scan.rules !== this.#scannedRules) {
+      // New rules have given idle streams a lifetime, and this fold holds their ops until it reports them.
+      this.#scannedRules = log.scan.rules;
+      this.#fullReportAtMs = -Infinity;
+    }
+    if (this.#parts.clock.monotonic() >= this.#fullReportAtMs) await this.#reportAll(signal);
+    else await this.#reportChanged(signal);
+    for (const [stream, reports] of this.#folded) {
+      if (reports > 1) this.#folded.set(stream, reports - 1);
+      else this.#folded.delete(stream);
+    }
     return true;
+  }
+
+  async #reportAll(signal: AbortSignal | undefined): Promise<void> {
+    this.#fullReportAtMs = this.#parts.clock.monotonic();
+    for await (const page of restingPagesOf(this.#parts, (after, limit) => this.#views.marks(after, limit), signal)) {
+      this.#fullReportAtMs += this.#streamRestMs * page.length;
+      await this.#reportPage(page);
+    }
+  }
+
+  async #reportChanged(signal: AbortSignal | undefined): Promise<void> {
+    const streams = [...new Set([...this.#folded.keys(), ...this.#before.keys()])];
+    for (let at = 0; at < streams.length && !signal?.aborted; at += PAGE_STREAMS)
+      await this.#reportPage(await this.#views.marksOf(streams.slice(at, at + PAGE_STREAMS)));
   }
 
   async #reportPage(page: readonly Standing[]): Promise<void> {

@@ -1,5 +1,5 @@
 import { asFault } from '@tidemark/kernel';
-import type { DueList, StreamHead, TransactionalLifetimeStore } from '@tidemark/op-store';
+import type { DueList, RetentionScan, StreamHead, TransactionalLifetimeStore } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
 import { restingPagesOf } from '../pages.ts';
 import { changeLog, changeStream, enabledLog, leaseWork } from '../parts.ts';
@@ -8,6 +8,7 @@ import { purge } from './erasure.ts';
 import { type RuledStream, withoutIdle } from './idle-streams.ts';
 import { assertOwner, claimArchive } from './ownership.ts';
 import { type Rule, ruleFor } from './rules.ts';
+import { dueScan, SCAN_MS } from './scan.ts';
 
 export interface RetentionOptions extends CutParts {
   /**
@@ -37,8 +38,6 @@ interface Run {
   hasWrittenFiles: boolean;
 }
 
-/** How often all streams of a store with a due list are visited. */
-const SCAN_MS = 86_400_000;
 /** Nothing is deleted for at least this long after the first run, so that running folds can register. */
 const REGISTER_MS = 60_000;
 /** How often a long run rechecks its rules, its lease and the owner of the archive. */
@@ -53,8 +52,7 @@ export class Retention {
   status = newStatus();
   readonly #options: RetentionOptions;
   readonly #name: string;
-  /** The last finished scan of all streams. */
-  #scan: { readonly atMs: number; readonly rules: string } | null = null;
+  #hasScanned = false;
   /**
    * The current run, or null if this relay has none. `sinceMs` is its start, moved back by the length of interrupted
    * runs. `isStored` says whether the lease records its length.
@@ -115,7 +113,7 @@ export class Retention {
       mayPurge: archive !== null || log.run === 0,
       mayDelete: clock.now() - log.firstRunMs! >= Math.max(everyMs, REGISTER_MS),
     };
-    if (lifetime.kind === 'two_phase') await this.#visitDue(run, lifetime.due);
+    if (lifetime.kind === 'two_phase') await this.#visitDue(run, lifetime.due, log.scan);
     else await this.#visitAll(run, lifetime, signal);
     // A copy of the archive that was made during this run lacks files, so it must not have the newest marker.
     if (archive !== null && run.hasWrittenFiles) await claimArchive(options, archive);
@@ -161,21 +159,47 @@ export class Retention {
    * Visits the streams that are due. An occasional full scan finds what the due list misses: streams of new rules, of
    * other writers, and of a relay that died before it listed them.
    */
-  async #visitDue(run: Run, due: DueList): Promise<void> {
-    const { lifetime, clock } = this.#options;
-    const now = { atMs: clock.now(), rules: JSON.stringify(run.rules) };
-    const scans = this.#scan?.rules !== now.rules || now.atMs - this.#scan.atMs >= SCAN_MS;
-    for await (const stream of scans ? due.all() : due.take(now.atMs)) {
-      let restMs = 0;
-      await this.#guard(run.status, stream, async () => {
-        const [life, newest] = await Promise.all([lifetime.stream(stream), lifetime.lastOp(stream, I64_MAX)]);
-        if (run.mayPurge && life.erasedThrough > life.cleanedUpThrough) await this.#purge(stream);
-        restMs = newest > 0n ? await this.#cut(run, stream, newest) : Infinity;
-      });
-      if (restMs < SCAN_MS) await due.put(stream, now.atMs + restMs);
+  async #visitDue(run: Run, due: DueList, lastScan: RetentionScan | undefined): Promise<void> {
+    const nowMs = this.#options.clock.now();
+    const visited = new Set<string>();
+    for await (const stream of due.take(nowMs)) {
+      visited.add(stream);
+      await this.#visit(run, due, stream);
       if (!(await run.mayGoOn())) return;
     }
-    if (scans) this.#scan = now;
+    const scan = dueScan(lastScan, run.rules, nowMs, !this.#hasScanned);
+    if (scan !== null) await this.#scanSlice(run, due, scan, visited);
+  }
+
+  /** Continues the scan for one interval, and stores its position for the next run of any relay. */
+  async #scanSlice(run: Run, due: DueList, from: RetentionScan, visited: ReadonlySet<string>): Promise<void> {
+    const { lifetime, clock, everyMs } = this.#options;
+    const endsAtMs = clock.monotonic() + everyMs;
+    let scan = from;
+    try {
+      for await (const stream of due.all(from.after)) {
+        if (!visited.has(stream)) await this.#visit(run, due, stream);
+        if (!(await run.mayGoOn())) return;
+        scan = { ...scan, after: stream, streams: scan.streams + 1 };
+        if (clock.monotonic() >= endsAtMs) return;
+      }
+      scan = { ...scan, after: null, endedAtMs: clock.now() };
+    } finally {
+      const { worker } = await changeLog(lifetime, (log) => (log.worker?.name === this.#name ? { scan } : null));
+      this.#hasScanned ||= worker?.name === this.#name;
+    }
+  }
+
+  async #visit(run: Run, due: DueList, stream: string): Promise<void> {
+    const { lifetime, clock } = this.#options;
+    const nowMs = clock.now();
+    let restMs = 0;
+    await this.#guard(run.status, stream, async () => {
+      const [life, newest] = await Promise.all([lifetime.stream(stream), lifetime.lastOp(stream, I64_MAX)]);
+      if (run.mayPurge && life.erasedThrough > life.cleanedUpThrough) await this.#purge(stream);
+      restMs = newest > 0n ? await this.#cut(run, stream, newest) : Infinity;
+    });
+    if (restMs < SCAN_MS) await due.put(stream, nowMs + restMs);
   }
 
   async #purge(stream: string): Promise<void> {

@@ -104,7 +104,7 @@ export const sqlPageCases: readonly LifetimeCase[] = [
       const standing = { mark: { watermark: { foldedThrough: 1n } }, build: null } as Standing;
       const marks = async (after: string | null, limit: number) =>
         (await list(after, limit)).map(({ stream }) => ({ ...standing, stream }));
-      await new FoldReporter(rig.parts, 'f', { marks }).report();
+      await new FoldReporter(rig.parts, 'f', { marks, marksOf: async () => [] }).report();
       expect(rests).toEqual([120, 200, 0]);
     },
   },

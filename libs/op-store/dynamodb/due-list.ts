@@ -2,15 +2,11 @@ import { hash } from 'node:crypto';
 import type { DueList } from '../lifetime.ts';
 import { keyOf, LOG, OLDER_PROBE } from './items.ts';
 import type { OpsTable } from './ops-table.ts';
-import { streamsOf } from './streams.ts';
+import { SCAN_ITEMS, streamsOf } from './streams.ts';
 import type { LogState } from './timelines.ts';
 
 /** Further streams wait for the next scan. */
 const WRITTEN_MAX = 100_000;
-/**
- * A page ends within a long stream, and the next one begins behind it: so a stream costs this many items, not its size.
- */
-const SCAN_ITEMS = 40;
 
 export class DynamoDueList implements DueList {
   readonly #table: OpsTable;
@@ -46,7 +42,8 @@ export class DynamoDueList implements DueList {
     }
   }
 
-  async *all(): AsyncGenerator<string> {
-    for await (const streams of streamsOf(this.#table, SCAN_ITEMS)) yield* streams.filter((one) => one !== OLDER_PROBE);
+  async *all(after?: string | null): AsyncGenerator<string> {
+    for await (const streams of streamsOf(this.#table, SCAN_ITEMS, after))
+      yield* streams.filter((one) => one !== OLDER_PROBE);
   }
 }

@@ -16,7 +16,7 @@ import { isStreamId, refusalOf } from './op-row.ts';
 import { OpsTable } from './ops-table.ts';
 import { burnedThrough, read, readAhead } from './read.ts';
 import { dynamodbPrefixRegistry, dynamodbPresenceBoard } from './replicas.ts';
-import { describe, ends, erase, head, list } from './streams.ts';
+import { describe, ends, erase, head, list, listAsStored } from './streams.ts';
 import {
   probeDeletes,
   probeRegistry,
@@ -233,7 +233,7 @@ export function dynamoOpStore(options: DynamoOpStoreOptions, lifetime?: DynamoLi
         const top = await table.top(stream);
         return lifetime?.erase(stream, top) ?? erase(parts, stream, top);
       }),
-    streams: (after, limit) => open(() => list(parts, after, limit)),
+    streams: (after, limit, order) => open(() => (order === 'store' ? listAsStored : list)(parts, after, limit)),
     watch: () => open(async () => null),
     ping: () => open(async () => void (await table.counter(PROBED_STREAM))),
     close: async () => {

@@ -12,7 +12,16 @@ import {
   paginate,
   patientClient,
 } from '@tidemark/driver/dynamodb';
-import { asFault, compareUtf8, Fault, type Logger, mapConcurrent, type Random, type Sleeper } from '@tidemark/kernel';
+import {
+  asFault,
+  compareUtf8,
+  Fault,
+  highest,
+  type Logger,
+  mapConcurrent,
+  type Random,
+  type Sleeper,
+} from '@tidemark/kernel';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import type { StreamEnd, StreamHead, StreamState } from '../port.ts';
 import { ROUND_UNITS, writeUnits } from './append-round.ts';
@@ -87,29 +96,53 @@ export async function list({ table, log }: ListParts, after: string | null, limi
     first.push(...wanted.filter((_, i) => (tops[i] as bigint) > 0n));
     first = first.sort(compareUtf8).slice(0, limit);
   }
-  return mapConcurrent(first, CALLS_MAX, async (stream) => {
-    const readable = head(table, stream).catch((thrown: unknown) => {
-      if (!isCorrupt(thrown)) throw thrown;
-      log.warn(
-        { stream, problem: thrown.message },
-        'the counter of a stream cannot be read: it is listed with its newest op as the head',
-      );
-      return table.top(stream);
-    });
-    return { stream, head: await readable };
-  });
+  return mapConcurrent(first, CALLS_MAX, async (stream) => listed({ table, log }, stream, await table.top(stream)));
 }
 
-/** The id of every stream that has an item, once; page by page. */
-export async function* streamsOf(table: OpsTable, pageItems?: number): AsyncGenerator<string[]> {
+/**
+ * A page ends within a long stream, and the next one begins behind it: so a stream costs this many items, not its size.
+ */
+export const SCAN_ITEMS = 40;
+
+/** Like `list`, but in the table's own order, so the scan begins behind `after` and stops at the limit. */
+export async function listAsStored(parts: ListParts, after: string | null, limit: number): Promise<StreamHead[]> {
+  if (after && !isStreamId(after)) throw new Fault('malformed', 'after: must be the `next` of the previous page');
+  const page: StreamHead[] = [];
+  for await (const streams of streamsOf(parts.table, SCAN_ITEMS, after)) {
+    while (streams.length > 0 && page.length < limit) {
+      const found = await mapConcurrent(streams.splice(0, limit - page.length), CALLS_MAX, async (stream) => {
+        const top = await parts.table.top(stream);
+        return top > 0n ? [await listed(parts, stream, top)] : [];
+      });
+      page.push(...found.flat());
+    }
+    if (page.length >= limit) break;
+  }
+  return page;
+}
+
+async function listed({ table, log }: ListParts, stream: string, top: bigint): Promise<StreamHead> {
+  try {
+    return { stream, head: highest((await table.counter(stream)).next, top) };
+  } catch (thrown) {
+    if (!isCorrupt(thrown)) throw thrown;
+    const fields = { stream, problem: thrown.message };
+    log.warn(fields, 'the counter of a stream cannot be read: it is listed with its newest op as the head');
+    return { stream, head: top };
+  }
+}
+
+/** The id of every stream that has an item and lies behind `after`, once; page by page. */
+export async function* streamsOf(table: OpsTable, pageItems?: number, after?: string | null): AsyncGenerator<string[]> {
   const pages = paginate((last) => {
+    const behind = last?.['stream_id']?.S ?? after;
     const command = new ScanCommand({
       TableName: table.name,
       ProjectionExpression: 'stream_id, seq',
       ConsistentRead: true,
       Limit: pageItems,
       // The items of a stream are adjacent: the next page begins after the last one that the stream can have.
-      ExclusiveStartKey: last && itemKey(last['stream_id']?.S ?? '', I64_MAX),
+      ExclusiveStartKey: behind ? itemKey(behind, I64_MAX) : undefined,
     });
     return table.client.send(command).catch((thrown: unknown) => {
       throw mapError(thrown, table.name);

@@ -163,13 +163,13 @@ async function register(table: ViewsTable, stream: string): Promise<void> {
  */
 export async function listMarks(table: ViewsTable, after: string | null, limit: number): Promise<readonly Standing[]> {
   const marks: Standing[] = [];
-  for await (const { items } of paginate((from) => table.query(REGISTRY, streamKeys(after), limit, from))) {
-    const streams = items.map(({ sk }) => streamOf(sk!.S!));
-    marks.push(...(await marksOf(table, streams)));
-    if (marks.length > limit) break;
-  }
   // The range includes `after` itself.
-  return marks.filter(({ stream }) => stream !== after).slice(0, limit);
+  for await (const { items } of paginate((from) => table.query(REGISTRY, streamKeys(after), limit + 1, from))) {
+    const streams = items.map(({ sk }) => streamOf(sk!.S!)).filter((stream) => stream !== after);
+    marks.push(...(await marksOf(table, streams)));
+    if (marks.length >= limit) break;
+  }
+  return marks.slice(0, limit);
 }
 
 export async function marksOf(table: ViewsTable, streams: readonly string[]): Promise<Standing[]> {

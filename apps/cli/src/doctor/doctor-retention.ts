@@ -5,9 +5,9 @@ import type { Progress } from '../kit/terminal.ts';
 
 /**
  * Checks the retention of the relay that responds. It finds nothing for a log that has neither an archive nor
- * retention.
+ * retention. With `stopsEarly` it looks for segments for only a few seconds.
  */
-export async function checkRetention(relay: Api, report: Progress): Promise<Finding[]> {
+export async function checkRetention(relay: Api, report: Progress, stopsEarly = false): Promise<Finding[]> {
   const answer = await relay.send('GET', '/v1/log/retention');
   if (answer.status === 401 || answer.status === 403)
     return [skipped('stores', 'relay does not show you its archive', 'use a token with the right observe')];
@@ -18,12 +18,12 @@ export async function checkRetention(relay: Api, report: Progress): Promise<Find
   const { archive, rules, problems } = relay.jsonOf<RetentionCheck>(answer);
   if (problems.length > 0) return problems.map((problem) => error('stores', `relay: ${problem}`, CURES));
   return [
-    ...(archive ? await checkSegments(relay, report) : []),
+    ...(archive ? await checkSegments(relay, report, stopsEarly) : []),
     ...(archive || rules ? [ok('stores', rules ? 'relay reports no failure of retention' : 'retention is off')] : []),
   ];
 }
 
-async function checkSegments(relay: Api, report: Progress): Promise<Finding[]> {
+async function checkSegments(relay: Api, report: Progress, stopsEarly = false): Promise<Finding[]> {
   const findings: Finding[] = [];
   let after: string | null = null;
   do {
@@ -39,8 +39,8 @@ async function checkSegments(relay: Api, report: Progress): Promise<Finding[]> {
     const step: LostFiles = relay.jsonOf<LostFiles>(answer);
     findings.push(...step.problems.map((problem) => error('stores', `relay: ${problem}`, CURES)));
     after = step.next;
-  } while (after !== null);
-  if (findings.length > 0) return findings;
+  } while (after !== null && !stopsEarly);
+  if (findings.length > 0 || after !== null) return findings;
   return [ok('stores', 'relay owns its archive, and no reader lacks a file there; tidemark log verify reads them')];
 }
 

@@ -12,7 +12,17 @@ import type { Call, Command, Host } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
 import { deletedTotals, KEEP_THE_OPS } from '../health/deleted-totals.ts';
 import { checkRetention } from './doctor-retention.ts';
-import { AREAS, error, type Finding, judge, judgeDatabase, ok, skipped, warning } from '../health/findings.ts';
+import {
+  AREAS,
+  error,
+  type Finding,
+  judge,
+  judgeDatabase,
+  ok,
+  skipped,
+  warning,
+  unreadStreams,
+} from '../health/findings.ts';
 import { otherLog } from '../start/start-rules.ts';
 import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { serviceEnv } from '../start/supervisor.ts';
@@ -22,7 +32,11 @@ import { NOT_CHECKED } from '../log/verify-summary.ts';
 
 export const doctor: Command = {
   summary: 'check stores, rights, clocks, settings, tables, queues and webhooks, and say what to do',
-  options: { strict: 'exit with 1 after warnings too, not only after errors', ...targetOptions(...ALL_SERVICES) },
+  options: {
+    all: 'check every stream, as --json does; default: the first 5,000',
+    strict: 'exit with 1 after warnings too, not only after errors',
+    ...targetOptions(...ALL_SERVICES),
+  },
   notes: [
     'It changes nothing. Without a context or addresses it also checks the settings in its own environment, the data folder',
     'and Postgres, even if no service runs. In an image it checks the service of that image.',
@@ -36,11 +50,13 @@ async function run(call: Call): Promise<number> {
   const services = apis.map(({ service }) => service);
   const notAsked = [...(isLocal ? [] : [ELSEWHERE]), ...leftOut(services)];
   const findings = await withProgress(async (report) => {
-    const found = await survey(apis, report);
+    const found = await survey(apis, report, call.json || call.flags.has('all'));
+    if (found.has_more_streams)
+      notAsked.push(skipped('fold', unreadStreams(found), 'add --all to check every stream and its archived files'));
     const ready = apis.filter((_, at) => found.services[at]?.status === 'ok');
     const rights = await Promise.all(ready.map((api) => checkRights(api, isLocal)));
     const relay = ready.find(({ service }) => service === 'relay');
-    const retention = relay === undefined ? [] : await checkRetention(relay, report);
+    const retention = relay === undefined ? [] : await checkRetention(relay, report, found.has_more_streams);
     report('checking the settings');
     const local = isLocal ? await checkEnvironment(services, call.host) : [];
     return withoutRepeats([...judge(found), ...rights, ...retention, ...local, ...notAsked]);

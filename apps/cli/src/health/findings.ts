@@ -125,3 +125,6 @@ export function* judgeDatabase(facts: DatabaseFacts, fromMs: number, untilMs: nu
   else yield ok('rights', `the role ${role} may ${tables === 0 ? 'create' : 'read and write'} the tables in Postgres`);
   yield judgeClock('Postgres', skewOf(facts.nowMs, fromMs, untilMs) ?? 0);
 }
+
+export const unreadStreams = ({ streams }: Survey): string =>
+  `only the first ${streams?.length ?? 0} streams were read: others may lag, or have parked ops or rejects`;

@@ -27,6 +27,8 @@ export interface Survey {
   readonly services: readonly Health[];
   readonly queues: readonly Read<Queue>[] | null;
   readonly streams: readonly Stream[] | null;
+  /** Set if there are more streams than were read. `streams` and `rejects` are then incomplete. */
+  readonly has_more_streams?: true;
   readonly worker: Read<WorkerStatus> | null;
   readonly rejects: readonly Rejects[] | null;
   /** What each service makes of the folder of tables. */
@@ -56,12 +58,16 @@ export interface Stream extends StreamFacts {
   readonly head: bigint;
 }
 
+/** On DynamoDB each stream costs several read units. */
+const STREAMS_MAX = 5000;
+/** The streams that a page covers. The fold-worker's lists may leave some of them out. */
+const PAGE_STREAMS = { relay: 500, fold: 100 };
 const PROBE_MS_MAX = 10_000;
 /** A check that only this service has. */
 const OWN_CHECK: Readonly<Record<string, Service>> = { dedupe: 'ingest', views: 'fold' };
 
 /** Surveys the services, and changes nothing. A service that fails does not hide the others. */
-export async function survey(apis: readonly Api[], report: Progress): Promise<Survey> {
+export async function survey(apis: readonly Api[], report: Progress, readsAll: boolean): Promise<Survey> {
   report('asking the services');
   const services = await Promise.all(apis.map((api) => healthOf(api)));
   const gaps = new Map<Service, Problem>();
@@ -79,31 +85,25 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
   const counted = <T>(row: T): T => (report(`reading streams and queues: ${++rows} rows`), row);
   const all = <T>(service: Service, route: string, member = 'streams') =>
     part(service, (api) => Array.fromAsync(api.list<T>(route, member), counted));
+  let hasMore = false;
+  const some = <T>(service: 'relay' | 'fold', route: string) => {
+    const pagesMax = readsAll ? Infinity : STREAMS_MAX / PAGE_STREAMS[service];
+    const onMore = () => (hasMore = true);
+    return part(service, (api) => Array.fromAsync(firstPages<T>(api, route, pagesMax, onMore), counted));
+  };
   const tableFiles = (api: Api) => api.ask<TablesReport>('GET', '/v1/table-files');
   const [queues, worker, marks, parked, ofIngest, ofFold] = await Promise.all([
     all<Queue>('relay', '/v1/queues', 'queues'),
     part('fold', (api) => api.ask<WorkerStatus>('GET', '/v1/fold')),
-    all<FoldedStream>('fold', '/v1/fold/streams'),
-    all<ParkedCount>('fold', '/v1/fold/parked'),
+    some<FoldedStream>('fold', '/v1/fold/streams'),
+    some<ParkedCount>('fold', '/v1/fold/parked'),
     part('ingest', tableFiles),
     part('fold', tableFiles),
   ]);
   // Heads are read after the watermarks, so that only a restore can put a watermark above its head.
-  const heads = (await all<StreamHead>('relay', '/v1/streams')) ?? marks;
-  const [markOf, parkedOf] = [marks && byStream(marks), parked && byStream(parked)];
-  const isInDoubt = markOf && heads?.some(({ stream, head }) => needsBases(BigInt(head), markOf.get(stream)));
-  const bases = isInDoubt ? await part('fold', basesOf) : [];
-  const streams = heads?.map(({ stream, head }): Stream => {
-    const folded = markOf && BigInt(markOf.get(stream)?.folded_through ?? 0);
-    const lag = markOf && lagOf(BigInt(head), markOf.get(stream), bases);
-    return {
-      stream,
-      head: BigInt(head),
-      folded_through: folded,
-      lag,
-      parked: parkedOf && (parkedOf.get(stream)?.parked ?? 0),
-    };
-  });
+  // The relay lists in another order, so its first streams would not be those of the first watermarks.
+  const heads = (hasMore ? null : await some<StreamHead>('relay', '/v1/streams?order=store')) ?? marks;
+  const streams = heads && (await streamsOf(heads, marks, parked, () => part('fold', basesOf)));
   const observed = () => all<StreamEnds>('fold', '/v1/fold/summary', 'rejects');
   const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads, observed)));
   const unbilled = {
@@ -118,13 +118,41 @@ export async function survey(apis: readonly Api[], report: Progress): Promise<Su
     services,
     queues,
     worker,
-    streams: streams?.sort(byUrgency) ?? null,
+    streams,
+    ...(hasMore ? { has_more_streams: true } : {}),
     rejects,
     table_files,
     ...unbilled,
     consumers,
     gaps: missing,
   };
+}
+
+async function* firstPages<T>(api: Api, route: string, pagesMax: number, onMore: () => void): AsyncGenerator<Read<T>> {
+  let pages = 0;
+  for await (const page of api.pages<Record<string, T[]>>(route)) {
+    yield* page['streams'] ?? [];
+    if (++pages === pagesMax && page.next !== null) return onMore();
+  }
+}
+
+async function streamsOf(
+  heads: readonly Read<StreamHead>[],
+  marks: readonly Read<FoldedStream>[] | null,
+  parked: readonly Read<ParkedCount>[] | null,
+  readBases: () => Promise<bigint[] | null>,
+): Promise<Stream[]> {
+  const [markOf, parkedOf] = [marks && byStream(marks), parked && byStream(parked)];
+  const isInDoubt = markOf && heads.some(({ stream, head }) => needsBases(BigInt(head), markOf.get(stream)));
+  const bases = isInDoubt ? await readBases() : [];
+  const streams = heads.map(({ stream, head }): Stream => ({
+    stream,
+    head: BigInt(head),
+    folded_through: markOf && BigInt(markOf.get(stream)?.folded_through ?? 0),
+    lag: markOf && lagOf(BigInt(head), markOf.get(stream), bases),
+    parked: parkedOf && (parkedOf.get(stream)?.parked ?? 0),
+  }));
+  return streams.sort(byUrgency);
 }
 
 const needsBases = (head: bigint, mark: Read<FoldedStream> | undefined): boolean =>

@@ -68,7 +68,10 @@ export class Api {
   /** The pages of a route with `after` and `next`. An empty page is not always the last. */
   async *pages<Page>(route: string, method = 'GET'): AsyncGenerator<Read<Page> & { readonly next: Int64 | null }> {
     for (let after = ''; ;) {
-      const page = (await this.ask(method, `${route}?limit=${PAGE}${after}`)) as Read<Page> & { next: Int64 | null };
+      const page = (await this.ask(
+        method,
+        `${route}${route.includes('?') ? '&' : '?'}limit=${PAGE}${after}`,
+      )) as Read<Page> & { next: Int64 | null };
       if (page.next === undefined) throw this.stranger();
       yield page;
       if (page.next === null) return;

@@ -55,13 +55,15 @@ export const log: Group = {
   },
 };
 
+const READERS = '/v1/log/readers?order=store';
+
 async function readers(call: Call): Promise<void> {
   const { json, values } = call;
   const { remove, stream } = values;
   const api = targetOf(call).api('relay');
   if (remove !== undefined) {
     // The route is idempotent, and would hide a mistyped name.
-    if (stream !== undefined && !(await hasReader(api.list<HeldStream>('/v1/log/readers', 'streams'), stream, remove)))
+    if (stream !== undefined && !(await hasReader(api.list<HeldStream>(READERS, 'streams'), stream, remove)))
       throw new Problem(`${stream} has no reader ${remove}: nothing was removed; tidemark log readers lists them`);
     await api.ask(
       'DELETE',
@@ -70,10 +72,10 @@ async function readers(call: Call): Promise<void> {
     return json ? sayJson({ removed: remove }) : say(`${remove} holds no ops any more`);
   }
   if (stream !== undefined) throw usage('--stream: needs --remove NAME');
-  const { folds } = await api.ask<HeldStreams>('GET', '/v1/log/readers?limit=1');
+  const { folds } = await api.ask<HeldStreams>('GET', `${READERS}&limit=1`);
   if (json) sayJson({ folds });
   else say(`registered folds: ${folds.join(', ') || 'none'}`);
-  await sayEach(api.list<HeldStream>('/v1/log/readers', 'streams'), { json, plural: 'streams' }, (held) => {
+  await sayEach(api.list<HeldStream>(READERS, 'streams'), { json, plural: 'streams' }, (held) => {
     const holds = held.readers.map(
       ({ kind, name, through, until }) => `${kind} ${name} above ${through}${until ? ` until ${until}` : ''}`,
     );

@@ -120,7 +120,7 @@ class Verification {
   async *#loggedStreams(): AsyncGenerator<{ readonly stream: string }> {
     const { database, lifetime } = this.#parts;
     if (lifetime.kind === 'two_phase') {
-      // On DynamoDB each page of the sorted list would cost a scan of the table.
+      // Unlike the list of streams, this also finds one that has lost all its ops.
       for await (const stream of lifetime.due.all()) if ((await database.head(stream)) > 0n) yield { stream };
       return;
     }

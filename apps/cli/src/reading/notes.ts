@@ -27,8 +27,8 @@ export function someOf(names: readonly string[]): string {
 
 /** Names streams that the fold-worker or the relay has, first those that are most like the one that was asked for. */
 export async function otherStreams(api: Api, asked: string): Promise<string> {
-  const route = api.service === 'fold' ? '/v1/fold/streams' : '/v1/streams';
-  const page = await ifAnswered<Paged<'streams', StreamHead>>(api, `${route}?limit=100`);
+  const route = api.service === 'fold' ? '/v1/fold/streams?limit=100' : '/v1/streams?limit=100&order=store';
+  const page = await ifAnswered<Paged<'streams', StreamHead>>(api, route);
   const table = parseStreamName(asked) === null ? `; the stream of a table is TENANT.TABLE, such as 0.${asked}` : '';
   if (page?.streams === undefined) return `check its name${table}`;
   const names = page.streams.map(({ stream }) => stream).filter((stream) => stream !== asked);

@@ -99,7 +99,7 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
     if (archive === null && !leavesArchive && log !== null && log.run > 0)
       throw new Error('this log has an archive: set TIDEMARK_ARCHIVE, or add --leave-archive to do without it');
     // Most likely the settings name another database than the one that was restored.
-    if (call.flags.has('in-place') && archive === null && (await database.streams(null, 1)).length === 0)
+    if (call.flags.has('in-place') && archive === null && (await database.streams(null, 1, 'store')).length === 0)
       throw new Error('the log has no ops: restore the database first, and set the stores as for the relay');
     report('beginning a timeline');
     // This acts like a new value of RELAY_RESTORED, because a snapshot or base backup does not look like a copy.

@@ -1,18 +1,22 @@
 import { ALL_SERVICES, SERVICES } from '../kit/addresses.ts';
 import { type Command, wholeOption } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
-import { flowFindings } from '../health/findings.ts';
+import { flowFindings, unreadStreams } from '../health/findings.ts';
 import { type Health, sum, type Survey, survey } from '../health/survey.ts';
 import { complain, EXIT, say, sayJson, sayTable, shortened, withProgress } from '../kit/terminal.ts';
 
 export const status: Command = {
   summary: 'show services, queues and streams, and whatever stops or drops data, on one screen',
-  options: { 'rows N': 'rows of each table; default 10, and --json has all', ...targetOptions(...ALL_SERVICES) },
+  options: {
+    'rows N': 'rows of each table; default 10, and --json has all',
+    all: 'read every stream, as --json does; default: the first 5,000',
+    ...targetOptions(...ALL_SERVICES),
+  },
   notes: ['What needs attention comes first. With tokens it needs the right observe on all tenants and streams.'],
   async run(call) {
     const rows = Number(wholeOption(call, 'rows') ?? 10n);
     const { apis } = apisOf(call);
-    const found = await withProgress((report) => survey(apis, report));
+    const found = await withProgress((report) => survey(apis, report, call.json || call.flags.has('all')));
     const { gaps, ...parts } = found;
     const errors = [
       ...found.services.flatMap(({ error }) => error ?? []),
@@ -53,6 +57,7 @@ function show(found: Survey, rowsMax: number): void {
   sayTable(found.services.map((one) => [SERVICES[one.service].app, one.url, stateOf(one)]));
   const totals = Object.entries(totalsOf(found)).map(([name, count]) => `${name.replace('_', ' ')} ${count ?? '?'}`);
   ['', totals.join(', ')].forEach(say);
+  if (found.has_more_streams) say(`${unreadStreams(found)} (--all)`);
   table(
     ['REJECTED RECORDS', 'COUNT', 'LAST REASON'],
     found.rejects?.map((one) => [one.stream, one.count ?? '?', shortened(one.error ?? '? (needs the right read)')]),

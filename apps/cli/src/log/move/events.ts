@@ -95,7 +95,7 @@ export async function moveIdsOf(source: Site, target: Site, movesQueue: boolean,
 
 async function* eventsOf(site: Site) {
   const log = wholeLog(await site.lifetimeParts());
-  for await (const { stream } of byStream((after, limit) => log.streams(after, limit))) {
+  for await (const { stream } of byStream((after, limit) => log.streams(after, limit, 'store'))) {
     const topic = parseStreamName(stream);
     if (topic === null) continue;
     let page = await log.readAhead(stream, 0n, OPS_PAGE);

@@ -21,11 +21,14 @@ export function progressText({ phase, streams, copiedOps, comparedOps }: MovePro
   return `log${phase === 'rest' ? ', the rest' : ''}: ${streams} streams, ${copiedOps} ops copied, ${comparedOps} compared`;
 }
 
+const DYNAMODB_CEILING = 'on DynamoDB one table or stream takes at most 245 events a second, or 122 of 2 KB';
+
 export function sayPlan({ moves }: Plan, source: Site, target: Site): void {
   for (const part of ['log', 'documents', 'ids', 'queue'] as const) {
     const [from, to] = [source.place(part), target.place(part)];
     say(part === 'log' || moves[part] ? `${part}: from ${from} to ${to}` : `${part}: left in ${from}`);
   }
+  if (target.settings.RELAY_STORE === 'dynamodb') say(DYNAMODB_CEILING);
 }
 
 export function sayResult(moved: Moved, along: MovedAlong, { changes }: Plan, json: boolean): void {
