@@ -95,6 +95,8 @@ export class FoldReporter {
   /** Streams that this worker has folded, with the number of reports that will still include them. */
   readonly #folded = new Map<string, number>();
   #fullReportAtMs = -Infinity;
+  /** Where a full report that has failed continues. */
+  #resumeAfter: string | null = null;
   /** The rules of the last scan that retention has finished. */
   #scannedRules = '';
   /**
@@ -153,6 +155,7 @@ export class FoldReporter {
       // New rules have given idle streams a lifetime, and this fold holds their ops until it reports them.
       this.#scannedRules = log.scan.rules;
       this.#fullReportAtMs = -Infinity;
+      this.#resumeAfter = null;
     }
     if (this.#parts.clock.monotonic() >= this.#fullReportAtMs) await this.#reportAll(signal);
     else await this.#reportChanged(signal);
@@ -165,10 +168,16 @@ export class FoldReporter {
 
   async #reportAll(signal: AbortSignal | undefined): Promise<void> {
     this.#fullReportAtMs = this.#parts.clock.monotonic();
-    for await (const page of restingPagesOf(this.#parts, (after, limit) => this.#views.marks(after, limit), signal)) {
+    const from = this.#resumeAfter;
+    // A page that fails twice must not hold up the streams before it.
+    this.#resumeAfter = null;
+    const list = (after: string | null, limit: number) => this.#views.marks(after ?? from, limit);
+    for await (const page of restingPagesOf(this.#parts, list, signal)) {
       this.#fullReportAtMs += this.#streamRestMs * page.length;
       await this.#reportPage(page);
+      this.#resumeAfter = page.at(-1)!.stream;
     }
+    this.#resumeAfter = null;
   }
 
   async #reportChanged(signal: AbortSignal | undefined): Promise<void> {

@@ -1,0 +1,38 @@
+import type { Standing } from '@tidemark/views';
+import { HOUR, Rig } from '../testing/rig.ts';
+import { sqlitePlace } from '../testing/sqlite-place.ts';
+import { FoldReporter } from './readers.ts';
+
+/** A fold with the streams a, b and c, one on each page. `report` returns those that it has read. */
+async function open() {
+  const rig = await new Rig(sqlitePlace()).open();
+  await rig.retain({});
+  const standing = { mark: { watermark: { foldedThrough: 1n } }, build: null } as Standing;
+  let read = '';
+  let failing = '';
+  const marks = async (after: string | null) => {
+    const stream = ['a', 'b', 'c'].find((one) => one > (after ?? ''));
+    if (stream === undefined) return [];
+    if (stream === failing) throw new Error('throttled');
+    read += stream;
+    return [{ ...standing, stream }];
+  };
+  const reporter = new FoldReporter(rig.parts, 'f', { marks, marksOf: async () => [] }, 250);
+  return async (failsAt = '') => {
+    [read, failing] = ['', failsAt];
+    rig.time.advance(HOUR);
+    if (failsAt) await expect(reporter.report()).rejects.toThrow('throttled');
+    else await reporter.report();
+    return read;
+  };
+}
+
+test('LIF-4: a full report that has failed continues behind its last page', async () => {
+  const report = await open();
+  expect([await report('b'), await report('c'), await report(), await report()]).toEqual(['a', 'b', 'c', 'abc']);
+});
+
+test('LIF-4: a page that always fails does not end the reports of the pages before it', async () => {
+  const report = await open();
+  expect([await report('b'), await report('b'), await report('b')]).toEqual(['a', '', 'a']);
+});
