@@ -3,7 +3,8 @@ import { type Api, forEach, sayEach, segment, streamRoute, type Read } from '../
 import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { seqsIn } from '../fold/fold.ts';
-import { say, sayJson, sayTable, usage } from '../kit/terminal.ts';
+import { say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
+import { cursorAt, timeIn } from './cursor-at.ts';
 
 const LIST = { summary: 'list consumers and webhooks with cursor, lag, holder, failure and parked batches', run: list };
 
@@ -13,9 +14,11 @@ export const consumers: Group = {
   bare: { ...LIST, options: targetOptions('relay') },
   notes: [
     'A cursor is the seq of the last op that is done. A parked batch is named by its last seq.',
+    'A move to a TIME reads the stream from its start, and stops before the first op of that time or later.',
     'Examples:',
     '  tidemark consumers create acme.orders billing --from 0',
     '  tidemark consumers move acme.orders billing head',
+    '  tidemark consumers move acme.orders billing 2026-03-01T14:00+01:00',
     '  tidemark consumers retry acme.orders crm all',
   ],
   commands: {
@@ -32,7 +35,7 @@ export const consumers: Group = {
     },
     move: {
       summary: 'set the cursor and end the lease: back repeats ops, forward skips them',
-      args: 'STREAM NAME SEQ|head',
+      args: 'STREAM NAME SEQ|head|TIME',
       run: move,
     },
     retry: {
@@ -132,11 +135,24 @@ const positionOf = ({ cursor, lag }: Consumer): string => `cursor ${cursor}, lag
 
 async function move(call: Call): Promise<void> {
   const { api, stream, name, route, rest } = named(call);
+  if (!/^(\d+|head)$/.test(rest[0] ?? '')) return moveToTime(call, timeIn(rest[0] ?? ''));
   const to = cursorIn(rest[0], 'move');
   const cursor = to === 'head' ? await api.head(stream) : to;
   const consumer = await api.ask<ConsumerStatus>('POST', `${route}/move`, withJson(`{"cursor":${cursor}}`));
   if (call.json) sayJson(consumer);
   else say(`${name} was moved: ${positionOf(consumer)}`);
+}
+
+async function moveToTime(call: Call, timeMs: number): Promise<void> {
+  const { api, stream, name, route } = named(call);
+  // A mistyped name fails here, before the long read.
+  const before = await api.ask<ConsumerStatus>('GET', route);
+  const { cursor, notes } = await cursorAt(api, stream, timeMs);
+  const consumer = await api.ask<ConsumerStatus>('POST', `${route}/move`, withJson(`{"cursor":${cursor}}`));
+  if (cursor > BigInt(before.cursor))
+    notes.push(`it moved forward from cursor ${before.cursor}, and skips the ops between`);
+  if (call.json) sayJson({ ...consumer, notes });
+  else sayAll([`${name} was moved to ${new Date(timeMs).toISOString()}: ${positionOf(consumer)}`, ...notes]);
 }
 
 async function retry(call: Call): Promise<number> {

@@ -1,0 +1,73 @@
+import { readTime } from '@tidemark/wire';
+import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
+import { type Api, segment, streamRoute } from '../kit/api.ts';
+import { Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
+
+const PAGE_OPS = 10_000;
+
+/** Parses the time of a move. It needs a zone, because a wrong guess would skip hours of events. */
+export function timeIn(text: string): number {
+  const timeMs = instantOf(text);
+  if (timeMs === null)
+    throw usage('move: give a seq, 0 for all ops, head, or a time with Z or an offset, such as 2026-03-01T14:00+01:00');
+  if (timeMs > Date.now())
+    throw usage(
+      `move: ${text} is in the future, and nothing was moved: check its offset, or give head to skip all ops`,
+    );
+  return timeMs;
+}
+
+/** The cursor before the first op of that time or later, with notes on what could not be checked. */
+export async function cursorAt(api: Api, stream: string, timeMs: number): Promise<{ cursor: bigint; notes: string[] }> {
+  const { cursor, floor, earlier, untimed, isFound } = await withProgress((report) =>
+    scan(api, stream, timeMs, report),
+  );
+  if (earlier === 0 && floor > 0n)
+    throw new Problem(
+      `nothing was moved: the ops through seq ${floor} are deleted, and some may have arrived after that time; ` +
+        `give ${floor} instead of the time for all that remain`,
+    );
+  if (earlier === 0 && untimed > 0)
+    throw new Problem(`nothing was moved: the first ${untimed} ops have no time in wall_clock; give a seq instead`);
+  const notes: string[] = [];
+  if (!isFound) notes.push('the stream has no op of that time or later');
+  if (untimed > 0) notes.push(`${untimed} ops before the cursor have no time in wall_clock`);
+  if (floor > 0n) notes.push(`the ops through seq ${floor} are deleted, so their times were not checked`);
+  return { cursor, notes };
+}
+
+/**
+ * Reads every op up to the first match. A binary search could skip events, because replayed dead letters, recovered ops
+ * and pushes put any number of old times after new ones.
+ */
+async function scan(api: Api, stream: string, timeMs: number, report: Progress) {
+  const ends = await api.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const startAt = (floor: bigint) => ({ floor, cursor: floor, earlier: 0, untimed: 0, isFound: false });
+  let state = startAt(BigInt(ends.floor));
+  for (let limit = PAGE_OPS; state.cursor < BigInt(ends.head);) {
+    const answer = await api.send('GET', `/streams/${segment(stream)}/ops?since=${state.cursor}&limit=${limit}`);
+    const floor = BigInt(answer.headers.get('tidemark-floor') ?? 0);
+    if (answer.status === 410 && floor > state.cursor) {
+      state = startAt(floor);
+      continue;
+    }
+    if (answer.status !== 200) throw api.refusal(answer);
+    const { ops, next } = api.jsonOf<PulledOps>(answer);
+    const times = ops.map((op) => instantOf(op.wall_clock));
+    const first = times.findIndex((ms) => ms !== null && ms >= timeMs);
+    if (first === 0) return { ...state, isFound: true };
+    if (BigInt(next) === state.cursor) break;
+    // Seqs have gaps and a page names only its last one, so the ops before a match are read again without it.
+    limit = first > 0 ? first : PAGE_OPS;
+    if (first > 0) continue;
+    for (const ms of times) state[ms === null ? 'untimed' : 'earlier']++;
+    state.cursor = BigInt(next);
+    report(`searching for the time: seq ${next} of ${ends.head}`);
+  }
+  return state;
+}
+
+function instantOf(text: string): number | null {
+  const time = readTime(text);
+  return time === null || time.offsetMs === null ? null : time.wallMs - time.offsetMs;
+}
