@@ -27,7 +27,8 @@ import {
 import { readRecords } from './senders/formats.ts';
 import { RefusedSignatures } from './senders/refused-signatures.ts';
 import { Rejects, rejectsOf } from './senders/rejects.ts';
-import { verify } from './senders/signatures.ts';
+import { checkBodyTime, verify } from './senders/signatures.ts';
+import { answerChallenge } from './senders/slack.ts';
 import type { Failure } from './settle.ts';
 import type { Tables } from './tables.ts';
 import { type OpenedWindow, RequestWindows, mayStore } from './window.ts';
@@ -163,10 +164,13 @@ export class IngestService {
     const admission = this.admitSender(request);
     if (admission.kind === 'refused') return admission.answer;
     const { signature, sender, table } = admission;
-    const forged = signature === null ? null : verify(signature, request.body, sender.keys);
+    const { headers, body, receivedMs } = request;
+    const forged =
+      signature && (verify(signature, body, sender.keys) ?? checkBodyTime(sender.format, body, receivedMs));
     if (forged !== null) return this.#noted(request, refuseSignature(request, forged)).answer;
     if (signature !== null) this.signatures.accepted(request);
-    const { headers, body } = request;
+    const challenge = sender.format === 'slack' ? answerChallenge(body) : null;
+    if (challenge !== null) return challenge;
     const decoded = await readRecords(sender.format, {
       headers,
       body,

@@ -1,6 +1,6 @@
 import type { DedupeKey } from '@tidemark/dedupe';
 import { Fault } from '@tidemark/kernel';
-import { overridesId } from '@tidemark/tables';
+import { WRAPPED_FORMATS, overridesId } from '@tidemark/tables';
 import {
   type Field,
   type IdText,
@@ -223,7 +223,7 @@ function recordId(id: string, stored: JsonValue, { tenant, table }: PrepareConte
     idempotencyKey: idempotencyKey(tenant, table.name, id),
     fingerprint: fingerprintOf(stored),
   };
-  const isDelivery = table.sender?.format === 'standard-webhooks' || table.sender?.format === 'github';
+  const isDelivery = WRAPPED_FORMATS.some((format) => format === table.sender?.format);
   if (!isDelivery || !overridesId(table) || !(stored instanceof JsonObject)) return whole;
   // Tables override the id of senders that repeat an event under a new one. Such a repeat has the same content.
   const content = new JsonObject(new Map([...stored.members].filter(([name]) => name !== 'id')));

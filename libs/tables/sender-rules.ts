@@ -2,7 +2,15 @@ import type { KeyObject } from 'node:crypto';
 import { type Field, memberField } from '@tidemark/wire';
 
 /** The formats whose requests carry a signature instead of a token. */
-export const SIGNED_FORMATS = ['standard-webhooks', 'github', 'stripe'] as const;
+export const SIGNED_FORMATS = [
+  'standard-webhooks',
+  'github',
+  'stripe',
+  'shopify',
+  'slack',
+  'paddle',
+  'linear',
+] as const;
 export const SENDER_FORMATS = ['json', 'cloudevents', 'segment', ...SIGNED_FORMATS] as const;
 
 export type SignedFormat = (typeof SIGNED_FORMATS)[number];
@@ -47,7 +55,14 @@ export const SENDER_ID_FIELDS: Readonly<Record<SenderFormat, IdField>> = {
   'standard-webhooks': memberField('id'),
   github: memberField('id'),
   stripe: memberField('id'),
+  shopify: memberField('id'),
+  slack: memberField('event_id'),
+  paddle: memberField('event_id'),
+  linear: memberField('id'),
 };
+
+/** The formats whose records wrap the body, and take their `id` from a header. */
+export const WRAPPED_FORMATS: readonly SenderFormat[] = ['standard-webhooks', 'github', 'shopify', 'linear'];
 
 /** True if the table has a sender, and two of its records with different ids of the format can be duplicates. */
 export function overridesId({ sender, idField }: { sender?: SenderSettings | null; idField: IdField }): boolean {
@@ -69,8 +84,8 @@ export const rejectsTable = (table: string): string => table + REJECTED;
 export const tableOfRejects = (table: string): string | null =>
   table.endsWith(REJECTED) ? table.slice(0, -REJECTED.length) : null;
 
-/** Only Stripe chooses its secrets. Until the user has one, the file holds a random secret that begins like this. */
-export const STRIPE_PLACEHOLDER = 'whsec_REPLACE_THIS_LINE_WITH_THE_SECRET_FROM_STRIPE_';
+/** Most vendors choose the secret. Until the user has it, the file holds a random secret that begins like this. */
+export const SECRET_PLACEHOLDER = 'whsec_REPLACE_THIS_LINE_WITH_THE_SECRET_FROM_';
 
 export const hasOnlyPlaceholder = ({ keys }: SenderSettings): boolean =>
-  keys.length > 0 && keys.every((key) => key.export().toString().startsWith(STRIPE_PLACEHOLDER));
+  keys.length > 0 && keys.every((key) => key.export().toString().startsWith(SECRET_PLACEHOLDER));

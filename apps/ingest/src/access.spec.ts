@@ -34,6 +34,7 @@ test('SEC-1: every route of ingest requires a right', async () => {
     'GET /v1/stats',
     'GET /v1/table-files',
     'GET /v1/tables',
+    'OPTIONS /v1/in/:tenant/:table',
     'POST /v1/in/:tenant/:table',
     'POST /v1/in/:tenant/:table/api/v1/events',
     'POST /v1/in/:tenant/:table/v1/batch',

@@ -13,7 +13,8 @@ export const SENDER_ROUTES: readonly string[] = ['', '/v1/batch', '/api/v1/event
  * shows only the tables that the caller can write to.
  */
 export const ingestAccess: Access = ({ method, route, params, query, headers }) => {
-  if (method === 'POST' && SENDER_ROUTES.includes(route)) return toWrite(params['tenant'] ?? '', params['table'] ?? '');
+  if (['POST', 'OPTIONS'].includes(method) && SENDER_ROUTES.includes(route))
+    return toWrite(params['tenant'] ?? '', params['table'] ?? '');
   if (method === 'GET' && ['/v1/scale', '/v1/stats', '/v1/table-files'].includes(route))
     return { action: 'observe', tenant: null, stream: null };
   const lists = method === 'GET' && route === '/v1/tables';

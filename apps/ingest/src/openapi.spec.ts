@@ -70,6 +70,7 @@ describe('what ingest answers', () => {
     expect(await ask('POST', '/v1/in/0/ce/v1/batch', init)).toBe(200);
     expect(await ask('POST', '/v1/in/0/ce/api/v1/events', init)).toBe(200);
     expect(await ask('POST', '/v1/in/0/ce', { ...init, body: '[' })).toBe(400);
+    expect(await ask('OPTIONS', '/v1/in/0/ce', { headers: { 'webhook-request-origin': 'a.example' } })).toBe(200);
     expect(await ask('POST', '/v1/in/0/hook', init)).toBe(401);
     expect(await ask('POST', '/v1/in/0/events', init)).toBe(404);
     expect(await ask('POST', '/v1/in/0/ce', { body: '{}' })).toBe(415);

@@ -1,4 +1,4 @@
-import { Controller, Inject, Post, Req, Res } from '@nestjs/common';
+import { Controller, Inject, Options, Post, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import {
   type IngestAnswer,
@@ -22,6 +22,15 @@ import {
 import { SENDER_ROUTES } from './access.ts';
 import { CLOCK, INGEST } from './ingest.controller.ts';
 
+const CONSENT: Answer = {
+  status: 200,
+  body: '{}',
+  headers: { allow: 'OPTIONS, POST', 'webhook-allowed-origin': '*', 'webhook-allowed-rate': '*' },
+};
+
+/** Senders of CloudEvents 1.0 put their DNS name into `Origin`. A browser sends a scheme too, or `null`. */
+const DNS_NAME = /^[\w-]+(\.[\w-]+)+$/;
+
 @Controller()
 export class SendersController {
   readonly #ingest: IngestService;
@@ -37,6 +46,19 @@ export class SendersController {
     const events = { ...headOf(request, this.#clock), body: bodyOf(request), traceparent: traceparentFor(request) };
     return send(reply, await this.#ingest.receive(events));
   }
+
+  /** The validation handshake of CloudEvents webhooks. It grants no permission, and never calls a callback URL. */
+  @Options('/v1/in/:tenant/:table')
+  handshake(@Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+    const head = headOf(request, this.#clock);
+    // A sender may omit its token here. It then gets the same response for every name, which reveals no table.
+    if (head.refuseStranger !== undefined && request.headers.authorization === undefined) return send(reply, CONSENT);
+    const admission = this.#ingest.admitSender(head);
+    if (admission.kind === 'refused') return send(reply, admission.answer);
+    const { format } = admission.sender;
+    if (format === 'cloudevents') return send(reply, CONSENT);
+    return send(reply, refuse(400, `the table takes ${format}, not cloudevents: change its sender.format`));
+  }
 }
 
 /** Returns a check that refuses a request, where possible, before its body has arrived. */
@@ -49,13 +71,21 @@ export function admitSenders(
     if (!SENDER_ROUTES.includes(request.routeOptions.url ?? '')) return undefined;
     // Some formats take any Content-Type, so a browser would send the request of any page without asking first.
     const { origin } = request.headers;
-    if (origin !== undefined && !isAllowedOrigin(origins, origin))
+    if (origin !== undefined && !DNS_NAME.test(origin) && !isAllowedOrigin(origins, origin))
       return refuse(403, 'forbidden: TIDEMARK_CORS_ORIGINS does not list the Origin of the request');
+    if (request.method === 'OPTIONS') return refuseHandshake(request);
     const admission = service.admitSender(headOf(request, clock));
     if (admission.kind === 'refused') return admission.answer;
     if (admission.signature !== null) limitUnproven(request, SIGNED_BODY_BYTES_MAX);
     return undefined;
   };
+}
+
+function refuseHandshake({ headers }: FastifyRequest): Answer | undefined {
+  // Anyone can reach this route, so no body is read.
+  const hasBody = Number(headers['content-length'] ?? 0) > 0 || headers['transfer-encoding'] !== undefined;
+  if (headers['webhook-request-origin'] && !hasBody) return undefined;
+  return refuse(400, 'OPTIONS is the handshake of CloudEvents: send the header WebHook-Request-Origin, and no body');
 }
 
 function headOf(request: FastifyRequest, clock: Clock): SenderHead {

@@ -164,6 +164,40 @@ test('the page of a foreign origin is refused, and so is another tenant in the h
   expect(await post(open, '0/seg', body, { origin: 'https://app.example', 'x-tenant-id': '0' })).toMatch(/^200/);
 });
 
+test('the handshake of CloudEvents checks the table for a known caller, and reveals none to others', async () => {
+  const shake = async ({ url }: Ingest, table: string, given: Given = {}, body: string | null = null) => {
+    const headers = { 'webhook-request-origin': 'grid.example', ...given };
+    const answer = await fetch(`${url}/v1/in/0/${table}`, { method: 'OPTIONS', headers, body });
+    await answer.text();
+    return [
+      answer.status,
+      ...['origin', 'rate'].flatMap((name) => answer.headers.get(`webhook-allowed-${name}`) ?? []),
+    ].join(' ');
+  };
+  expect(await shake(open, 'ce', { origin: 'grid.example', 'content-type': 'application/json' })).toBe('200 * *');
+  expect(await shake(closed, 'ce', token('0'))).toBe('200 * *');
+  for (const table of ['ce', 'hook', 'nothing']) {
+    expect(await shake(closed, table)).toBe('200 * *');
+    expect(await shake(closed, table, token('bad'))).toBe('401');
+    expect(await shake(closed, table, token('other'))).toBe('403');
+  }
+  expect(await shake(closed, 'nothing', token('0'))).toBe('404');
+  expect(await shake(open, 'plain')).toBe('400');
+  expect(await shake(open, 'ce', { 'webhook-request-origin': '' })).toBe('400');
+  expect(await shake(closed, 'ce', {}, '{}')).toBe('400');
+  expect(await shake(open, 'ce', { origin: 'https://app.example', 'access-control-request-method': 'POST' })).toBe(
+    '204',
+  );
+});
+
+test('a sender of CloudEvents may name itself in Origin, and still needs a token', async () => {
+  const headers = { 'content-type': 'application/cloudevents+json', origin: 'grid.example' };
+  const event = '{"source":"grid","id":"1"}';
+  expect(await post(closed, '0/ce', event, headers)).toMatch(/^401/);
+  expect(await post(closed, '0/ce', event, { ...headers, ...token('0') })).toMatch(/^200 .*"succeeded":1/);
+  expect(await post(open, '0/ce', event, { ...headers, origin: 'null' })).toMatch(/^403/);
+});
+
 test('an id in flight is a 503 and no 409, which would make senders drop the batch', async () => {
   await open.deduplicator.reserve([{ tenant: '0', table: 'plain', id: 'held' }], 30_000, 0);
   expect(await post(open, '0/plain', '{}', { 'idempotency-key': 'held' })).toMatch(/^503 .*in flight/);

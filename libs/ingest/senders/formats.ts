@@ -10,6 +10,7 @@ import { withIdempotencyKey } from './idempotency-key.ts';
 import { jsonProblem, refusedRecord } from './record-text.ts';
 import { isEnvelope, segmentEvents } from './segment.ts';
 import { signedAs } from './signatures.ts';
+import { withoutSlackToken } from './slack.ts';
 
 /** The records of a request, or why it has none in this format. */
 export async function readRecords(format: SenderFormat, request: FormatRequest): Promise<Decoded> {
@@ -48,12 +49,25 @@ const FORMATS: Readonly<Record<SenderFormat, Format>> = {
       event: requiredHeader(headers, 'X-GitHub-Event'),
     }),
   stripe: ({ headers, body }) => webhook(headers, body, null),
+  shopify: ({ headers, body }) =>
+    webhook(headers, body, {
+      // X-Shopify-Event-Id is optional, and all deliveries that one action causes share it.
+      id: requiredHeader(headers, 'X-Shopify-Webhook-Id'),
+      topic: requiredHeader(headers, 'X-Shopify-Topic'),
+      shop: requiredHeader(headers, 'X-Shopify-Shop-Domain'),
+    }),
+  slack: ({ headers, body }) => webhook(headers, withoutSlackToken(body), null),
+  paddle: ({ headers, body }) => webhook(headers, body, null),
+  linear: ({ headers, body }) => webhook(headers, body, { id: requiredHeader(headers, 'Linear-Delivery') }),
 };
+
+/** Release 0.2.0 accepts these senders in a `json` table, with a token in the URL, so that must keep working. */
+const ALSO_AS_JSON: readonly SenderFormat[] = ['shopify', 'slack', 'paddle', 'linear'];
 
 /** The requests of the other formats are refused: as plain JSON they would lose their ids, or store a write key. */
 async function json({ headers, body, idField, pause }: FormatRequest): Promise<Records> {
   const other = isBinary(headers) || isStructured(headers) ? 'cloudevents' : signedAs(headers);
-  if (other !== null) throw otherFormat(other);
+  if (other !== null && !ALSO_AS_JSON.includes(other)) throw otherFormat(other);
   const type = readContentType(headers['content-type']);
   if (type.kind === 'unsupported') throw new Fault('unsupported', type.error);
   const records = recordsOf(type.format, body);

@@ -1,7 +1,9 @@
 import { type KeyObject, createHmac, timingSafeEqual } from 'node:crypto';
 import { Fault } from '@tidemark/kernel';
-import { SIGNED_FORMATS, type SignedFormat } from '@tidemark/tables';
+import { SIGNED_FORMATS, type SenderFormat, type SignedFormat } from '@tidemark/tables';
+import { JsonNumber } from '@tidemark/wire';
 import { type Headers, requiredHeader, webhookHeader } from './headers.ts';
+import { objectOrNull } from './record-text.ts';
 
 /** What the headers of a request say about its body. */
 export interface Signature {
@@ -25,10 +27,7 @@ const TIME_OFF_SECS_MAX = 300;
 export function readSignature(format: SignedFormat, headers: Headers, nowMs: number): Signature | BadSignature {
   try {
     const { prefix, digests, seconds } = SCHEMES[format].read(headers);
-    if (seconds === null || Math.abs(nowMs / 1000 - seconds) <= TIME_OFF_SECS_MAX)
-      return { kind: 'signature', prefix, digests };
-    const error = 'the time of the signature is more than 5 minutes from the clock of the service';
-    return { kind: 'bad', reason: 'time', error };
+    return (seconds === null ? null : checkTime(seconds, nowMs)) ?? { kind: 'signature', prefix, digests };
   } catch (thrown) {
     if (!(thrown instanceof Fault)) throw thrown;
     return { kind: 'bad', reason: 'header', error: `${thrown.message}; the table takes the format ${format}` };
@@ -45,6 +44,14 @@ export function verify(signature: Signature, body: Uint8Array, keys: readonly Ke
   return { kind: 'bad', reason: 'mismatch', error };
 }
 
+/** Checks the time of a format that has it in the body. This parses the body, so call it after `verify`. */
+export function checkBodyTime(format: SenderFormat, body: Uint8Array, nowMs: number): BadSignature | null {
+  if (format !== 'linear') return null;
+  const ms = objectOrNull(Buffer.from(body).toString())?.members.get('webhookTimestamp');
+  if (ms instanceof JsonNumber) return checkTime(Number(ms.text) / 1000, nowMs);
+  return { kind: 'bad', reason: 'time', error: 'the body has no webhookTimestamp; the table takes the format linear' };
+}
+
 /** The format whose signature header the request has; null if it has none. */
 export function signedAs(headers: Headers): SignedFormat | null {
   return SIGNED_FORMATS.find((format) => SCHEMES[format].headers.some((name) => headers[name] !== undefined)) ?? null;
@@ -53,7 +60,7 @@ export function signedAs(headers: Headers): SignedFormat | null {
 interface Scheme {
   /** The names under which the signature may come. */
   readonly headers: readonly string[];
-  /** Throws a Fault for a header that is missing or malformed. `seconds` is null if no time is signed. */
+  /** Throws a Fault for a header that is missing or malformed. `seconds` is null if no header has a signed time. */
   read(headers: Headers): Omit<Signature, 'kind'> & { readonly seconds: number | null };
 }
 
@@ -85,7 +92,48 @@ const SCHEMES: Readonly<Record<SignedFormat, Scheme>> = {
       return { prefix: `${time}.`, digests, seconds: secondsOf(time, 'Stripe-Signature has no t=<seconds>') };
     },
   },
+  shopify: {
+    headers: ['x-shopify-hmac-sha256'],
+    read(headers) {
+      const entries = [requiredHeader(headers, 'X-Shopify-Hmac-Sha256')];
+      const digests = digestsIn(entries, /^([A-Za-z0-9+/]{43}=)$/, 'base64', 'X-Shopify-Hmac-Sha256 is not <base64>');
+      return { prefix: '', digests, seconds: null };
+    },
+  },
+  slack: {
+    headers: ['x-slack-signature'],
+    read(headers) {
+      const entries = [requiredHeader(headers, 'X-Slack-Signature')];
+      const digests = digestsIn(entries, /^v0=([0-9a-f]{64})$/i, 'hex', 'X-Slack-Signature is not v0=<hex>');
+      const time = requiredHeader(headers, 'X-Slack-Request-Timestamp');
+      const seconds = secondsOf(time, 'X-Slack-Request-Timestamp is not a number of seconds');
+      return { prefix: `v0:${time}:`, digests, seconds };
+    },
+  },
+  paddle: {
+    headers: ['paddle-signature'],
+    read(headers) {
+      const entries = requiredHeader(headers, 'Paddle-Signature').split(';');
+      const digests = digestsIn(entries, /^h1=([0-9a-f]{64})$/i, 'hex', 'Paddle-Signature has no h1=<hex>');
+      const time = entries.find((entry) => entry.startsWith('ts='))?.slice(3) ?? '';
+      return { prefix: `${time}:`, digests, seconds: secondsOf(time, 'Paddle-Signature has no ts=<seconds>') };
+    },
+  },
+  linear: {
+    headers: ['linear-signature'],
+    read(headers) {
+      const entries = [requiredHeader(headers, 'Linear-Signature')];
+      const digests = digestsIn(entries, /^([0-9a-f]{64})$/i, 'hex', 'Linear-Signature is not <hex>');
+      return { prefix: '', digests, seconds: null };
+    },
+  },
 };
+
+function checkTime(seconds: number, nowMs: number): BadSignature | null {
+  if (Math.abs(nowMs / 1000 - seconds) <= TIME_OFF_SECS_MAX) return null;
+  const error = 'the time of the signature is more than 5 minutes from the clock of the service';
+  return { kind: 'bad', reason: 'time', error };
+}
 
 /** Entries of another form are skipped: they belong to other versions of the scheme. */
 function digestsIn(entries: readonly string[], form: RegExp, encoding: 'hex' | 'base64', lack: string): Buffer[] {

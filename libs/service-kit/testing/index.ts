@@ -14,7 +14,7 @@ interface Operation {
 
 /** Formats that are hints for people and code generators, and are not checked. */
 const FORMATS = { int64: true, 'date-time': true } as const;
-const METHODS = ['get', 'post', 'put', 'patch', 'delete'];
+const METHODS = ['get', 'post', 'put', 'patch', 'delete', 'options'];
 
 /**
  * Compares a running service with its OpenAPI document: its routes, and every answer to a request made through `ask`.

@@ -37,7 +37,7 @@ export function* differentRules(facts: Facts): Iterable<Trouble> {
 export function* refusedSignatures({ table_files: { ingest } }: Facts): Iterable<Trouble> {
   for (const { stream, secret } of ingest?.placeholders ?? [])
     yield warning(
-      `${stream} refuses every delivery of Stripe, because its secret is still a placeholder`,
+      `${stream} refuses every delivery, because its secret is still a placeholder`,
       `replace the line in the file ${secret} in INGEST_SECRETS_DIR (default: secrets) with the signing secret of the endpoint`,
     );
   for (const { stream, requests, error: reason } of ingest?.refused_signatures ?? [])

@@ -47,7 +47,7 @@ export interface TablesReport {
   readonly problems: readonly string[];
   /** A fingerprint of the rules in use for each table with totals or indexes, by stream. */
   readonly rules: Readonly<Record<string, string>>;
-  /** The Stripe tables whose secret is still the one that `table add` wrote. Only ingest reports them. */
+  /** The tables whose secret is still the placeholder that `table add` wrote. Only ingest reports them. */
   readonly placeholders?: readonly TableSecret[];
   /** The tables with a signing key that is short enough to guess. Only ingest reports them. */
   readonly short_keys?: readonly TableSecret[];

@@ -64,7 +64,7 @@ test.each<[RegExp, Partial<Survey>]>([
   [/^error tables: ingest and fold-worker: acme\/tables\/t\.json: .*tenant acme.* -> mend/, tables(COMMA, COMMA)],
   [/^error tables: fold-worker: acme\/tables\/t\.json: /, tables({}, { ...COMMA, rules: {} })],
   [
-    /^warning tables: 0\.pay refuses every delivery of Stripe.* -> replace the line in the file live /,
+    /^warning tables: 0\.pay refuses every delivery.* -> replace the line in the file live /,
     tables({ placeholders: [{ stream: '0.pay', secret: 'live' }] }, {}),
   ],
   [

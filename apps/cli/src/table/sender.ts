@@ -4,10 +4,10 @@ import path from 'node:path';
 import {
   isSigned,
   rejectsTable,
+  SECRET_PLACEHOLDER,
   SENDER_FORMATS,
   SENDER_ID_FIELDS,
   type SenderFormat,
-  STRIPE_PLACEHOLDER,
   tableOfRejects,
   writtenIdField,
 } from '@tidemark/tables';
@@ -75,7 +75,8 @@ export function ensureSecret({ format, secretFile: file }: NewSender): string[] 
     keepOutOfGit(file, isNewFolder);
     // The mode below holds only for a new file.
     if (existsSync(file)) chmodSync(file, 0o600);
-    const prefix = format === 'stripe' ? STRIPE_PLACEHOLDER : 'whsec_';
+    const isOurChoice = format === 'standard-webhooks' || format === 'github';
+    const prefix = isOurChoice ? 'whsec_' : `${SECRET_PLACEHOLDER}${format.toUpperCase()}_`;
     writeFileSync(file, `${prefix}${randomBytes(24).toString('base64')}\n`, { mode: 0o600, flush: true });
     return [shown(file)];
   } catch (error) {
@@ -104,14 +105,22 @@ export function nextSteps(sender: NewSender, { tenant, table }: TablePlace): str
 
 const TOKEN = 'with authentication on, the sender needs a token with the right write (tidemark token)';
 
+const chosenBy =
+  (vendor: string, secret: string) =>
+  (file: string): string =>
+    `secret: replace the line in ${file} with ${secret}; until then ${vendor} is refused`;
+
 const PROOFS: Readonly<Record<SenderFormat, (file: string) => string>> = {
   json: () => TOKEN,
   cloudevents: () => TOKEN,
   segment: () => `${TOKEN} as its write key`,
   'standard-webhooks': (file) => `secret: give the sender the line in ${file}, or replace it with the sender's own`,
   github: (file) => `secret: give GitHub the line in ${file}, and choose the content type application/json`,
-  stripe: (file) =>
-    `secret: replace the line in ${file} with the signing secret of the endpoint (whsec_...); until then Stripe is refused`,
+  stripe: chosenBy('Stripe', 'the signing secret of the endpoint (whsec_...)'),
+  shopify: chosenBy('Shopify', "the app's client secret, or the key on the store's webhooks page"),
+  slack: chosenBy('Slack', "the app's signing secret"),
+  paddle: chosenBy('Paddle', 'the secret key of the notification destination'),
+  linear: chosenBy('Linear', "the webhook's signing secret"),
 };
 
 function shown(file: string): string {

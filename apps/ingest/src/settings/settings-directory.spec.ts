@@ -5,7 +5,7 @@ import { type SchemaCompiler, loadSchemaCompiler } from '@tidemark/ingest';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { systemSleeper } from '@tidemark/service-kit';
-import { STRIPE_PLACEHOLDER } from '@tidemark/tables';
+import { SECRET_PLACEHOLDER } from '@tidemark/tables';
 import { type SettingsFolder, parseTenant, settingsFolder } from '@tidemark/tables/files';
 import { SettingsDirectory, type SettingsDirectoryParts } from './open-tables.ts';
 
@@ -368,9 +368,9 @@ describe('secrets', () => {
   });
 
   test('the report names a table of Stripe until it has a real secret', async () => {
-    const directory = await openWithSecret(`${STRIPE_PLACEHOLDER}abc`);
+    const directory = await openWithSecret(`${SECRET_PLACEHOLDER}abc`);
     expect(directory.report('').placeholders).toEqual([{ stream: 'acme.pay', secret: 'live' }]);
-    write('.secrets/live', `${STRIPE_PLACEHOLDER}abc\nwhsec_real`);
+    write('.secrets/live', `${SECRET_PLACEHOLDER}abc\nwhsec_real`);
     await directory.look();
     expect(directory.report('').placeholders).toBeUndefined();
   });

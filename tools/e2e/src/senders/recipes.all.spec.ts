@@ -54,7 +54,7 @@ test('SND-3: the command loads history with an id of several fields, and knows w
 
 test('status says that the secret of Stripe is a placeholder', async () => {
   const status = await shell(site, 'TIDEMARK_TOKEN=$TOKEN tidemark status');
-  expect(status).toContain('0.payments refuses every delivery of Stripe');
+  expect(status).toContain('0.payments refuses every delivery');
 });
 
 test('status shows rejects with their reason, until they are erased', async () => {
