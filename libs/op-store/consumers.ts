@@ -43,6 +43,14 @@ export interface WebhookState {
   readonly parked: readonly ParkedBatch[];
   /** Null if the last attempt has not failed. */
   readonly failure: DeliveryFailure | null;
+  readonly filter?: FilterState | null;
+}
+
+/** What the events have shown about the `where` with this digest. */
+export interface FilterState {
+  readonly digest: string;
+  /** A field for whose lack events above `after` were skipped. Null once an event has had all fields. */
+  readonly missing: { readonly field: string; readonly after: bigint } | null;
 }
 
 /** The ops above `after`, up to `last`, which the receiver has refused. Operators name it by `last`. */

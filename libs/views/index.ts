@@ -1,4 +1,4 @@
-export { mistypedInRecord, recordMeets } from './conditions.ts';
+export { mistypedInRecord, placeOf, recordMeets, storedJson, valuesInRecord } from './conditions.ts';
 export * from './port.ts';
 export { readInParts } from './reading.ts';
 export { oldestFirst, sumOf } from './selection.ts';

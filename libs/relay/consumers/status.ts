@@ -31,6 +31,7 @@ export function statusOf(
     moved_at: timeOf(movedAtMs),
     holder: lease !== null && untilMs > nowMs ? { worker: lease.worker, until: timeOf(untilMs) } : null,
     failure: failure && { at: timeOf(failure.atMs), reason: failure.reason, attempts: failure.attempts },
+    ...(webhook?.filter?.missing && { missing_field: webhook.filter.missing }),
     parked: unerasedBatches(consumer, facts.erasedThrough).map(({ after, last, id, status, atMs, wantsRetry }) => {
       return { after, last, id, status, at: timeOf(atMs), retry: wantsRetry };
     }),

@@ -3,6 +3,7 @@ import { createHmac, hash, type KeyObject } from 'node:crypto';
 import { Fault } from '@tidemark/kernel';
 import type { OpStore, SequencedOp } from '@tidemark/op-store';
 import { encodeOp, quoteJson } from '@tidemark/wire';
+import { type Content, type Payload, payloadOf } from './payload.ts';
 
 /** The seqs above `after`, up to `last`. */
 export interface Range {
@@ -10,14 +11,18 @@ export interface Range {
   readonly last: bigint;
 }
 
+export interface Page extends Range {
+  readonly ops: readonly SequencedOp[];
+}
+
 export interface Batch extends Range {
   readonly ops: number;
-  readonly body: Buffer;
+  readonly content: Content;
 }
 
 export interface BatchLimits {
   readonly ops: number;
-  /** A batch has at least one op, however large that is. */
+  /** The size of the body. A batch has at least one op, however large that is. */
   readonly bytes: number;
 }
 
@@ -25,17 +30,20 @@ export type BatchLog = Pick<OpStore, 'read' | 'burnedThrough'>;
 
 export const BATCH_OPS_MAX = 1000;
 
+/** How long ops that were read ahead may be used. They may have been erased since. */
+export const AHEAD_MS = 1000;
+
 /** The ops that follow a seq. If there are none yet, it ends where it begins. Throws the faults of the log. */
-export async function cutBatch(log: BatchLog, stream: string, after: bigint, limits: BatchLimits): Promise<Batch> {
+export async function readPage(log: BatchLog, stream: string, after: bigint, limits: BatchLimits): Promise<Page> {
   const { ops, next } = await log.read(stream, after, limits.ops, limits.bytes);
-  return batchOf(stream, { after, last: next }, ops);
+  return { after, last: next, ops };
 }
 
 /**
  * Reads all ops of a range that are not erased, whatever the limits of a batch are by now. Throws the faults of the
  * log.
  */
-export async function readBatch(log: BatchLog, stream: string, range: Range): Promise<Batch> {
+export async function readRange(log: BatchLog, stream: string, range: Range): Promise<SequencedOp[]> {
   const ops: SequencedOp[] = [];
   for (let at = range.after; at < range.last;) {
     const page = await log.read(stream, at, Math.min(Number(range.last - at), BATCH_OPS_MAX));
@@ -47,16 +55,34 @@ export async function readBatch(log: BatchLog, stream: string, range: Range): Pr
     }
     at = next;
   }
-  return batchOf(stream, range, ops);
+  return ops;
 }
 
-function batchOf(stream: string, { after, last }: Range, ops: readonly SequencedOp[]): Batch {
-  const entries = ops.map(({ seq, op }) => `{"seq":${seq},"op":${encodeOp(op)}}`);
-  const body = Buffer.from(`{"stream":${quoteJson(stream)},"ops":[${entries.join(',')}]}`);
-  return { after, last, ops: ops.length, body };
+/** Makes a batch of as many ops of the page as the limits allow. */
+export function batchOf(
+  { stream, payload }: { readonly stream: string; readonly payload?: Payload | undefined },
+  { after, last, ops }: Page,
+  limits: BatchLimits = { ops: Infinity, bytes: Infinity },
+): Batch {
+  const endOf = (count: number): bigint => (count < ops.length ? ops[count - 1]!.seq : last);
+  const ofFirst = (count: number, content: Content): Batch => ({ after, last: endOf(count), ops: count, content });
+  const allowed = ops.slice(0, limits.ops);
+  if (payload && allowed.length === 1) return ofFirst(1, payloadOf(allowed[0]!, payload));
+  if (payload && allowed.length > 1)
+    return ofFirst(allowed.length, { kind: 'unfit', problem: 'the batch was cut before "payload" was set' });
+  const start = `{"stream":${quoteJson(stream)},"ops":[`;
+  const entries: string[] = [];
+  let bytes = Buffer.byteLength(start) + 1;
+  for (const { seq, op } of allowed) {
+    const entry = `{"seq":${seq},"op":${encodeOp(op)}}`;
+    bytes += Buffer.byteLength(entry) + 1;
+    if (bytes > limits.bytes && entries.length > 0) break;
+    entries.push(entry);
+  }
+  return ofFirst(entries.length, { kind: 'ready', body: Buffer.from(`${start}${entries.join(',')}]}`) });
 }
 
-/** The `webhook-id`. Both ends are in it, so two batches with the same id have the same ops. */
+/** The `webhook-id`. Both ends are in it, so two batches with the same id cover the same seqs. */
 export function batchId(generation: string, { after, last }: Range): string {
   return `msg_${hash('sha256', `${generation} ${after} ${last}`).slice(0, 32)}`;
 }

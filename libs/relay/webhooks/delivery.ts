@@ -1,5 +1,6 @@
 import type { KeyObject } from 'node:crypto';
-import { asFault, type Clock, type Logger, type Random, type Sleeper, WaitQueue } from '@tidemark/kernel';
+import { isDeepStrictEqual } from 'node:util';
+import { asFault, type Clock, Fault, type Logger, type Random, type Sleeper, WaitQueue } from '@tidemark/kernel';
 import {
   changeConsumer,
   type Consumer,
@@ -9,8 +10,33 @@ import {
   randomToken,
   type WebhookState,
 } from '@tidemark/op-store';
-import { type Batch, batchId, type BatchLimits, type BatchLog, cutBatch, readBatch, signedHeaders } from './batch.ts';
-import { askedPauseMs, pauseMs, type Reply, type Verdict, verdictOf, withParked } from './settle.ts';
+import type { Where } from '@tidemark/views';
+import {
+  AHEAD_MS,
+  type Batch,
+  batchId,
+  type BatchLimits,
+  type BatchLog,
+  batchOf,
+  type Range,
+  readPage,
+  readRange,
+  signedHeaders,
+} from './batch.ts';
+import { Filter } from './filter.ts';
+import { type Payload, svixHeaders } from './payload.ts';
+import {
+  askedPauseMs,
+  fixOf,
+  isTooLarge,
+  isUnsent,
+  mayBeApplied,
+  pauseMs,
+  type Reply,
+  type Verdict,
+  verdictOf,
+  withParked,
+} from './settle.ts';
 
 /** An entry of the operator's file. */
 export interface Webhook extends ConsumerKey {
@@ -20,6 +46,9 @@ export interface Webhook extends ConsumerKey {
   readonly from: bigint | 'head';
   readonly limits: BatchLimits;
   readonly parkOn: readonly number[];
+  /** If set, `limits.ops` is 1. */
+  readonly payload?: Payload | undefined;
+  readonly where?: Where | undefined;
 }
 
 export interface WebhookRequest {
@@ -52,8 +81,8 @@ export interface WebhookRow extends Consumer {
 /** An idle webhook is woken; it need not look by itself. */
 const IDLE_MS = 86_400_000;
 
-/** How long ops that were read ahead may be used. They may have been erased since. */
-const AHEAD_MS = 1000;
+/** While its filter matches nothing, a webhook saves its cursor at most this often. */
+const SKIP_SAVE_MS = 1000;
 
 type Changes = Partial<Consumer> | null;
 
@@ -69,6 +98,8 @@ type Wait = 'none' | 'idle' | number;
  *                                       └──────── read the ops up to `sending` again ─────┘
  *
  * The end of a batch is in the row before the receiver can see it, so whoever takes over repeats exactly that batch.
+ * Only the delivery that saved `sending` knows of all attempts. If none can have been applied, it may withdraw the
+ * batch, and cut another.
  */
 export class Delivery {
   readonly #parts: DeliveryParts;
@@ -84,6 +115,16 @@ export class Delivery {
    * The batch that was cut last, until its first request. A repeat reads its ops again, and so leaves erased ones out.
    */
   #cut: Batch | null = null;
+  /** The start of the batch that this delivery has cut, for as long as the receiver cannot have applied it. */
+  #unapplied: bigint | null = null;
+  /** A write that failed may still take effect, so nothing is sent until the withdrawal is saved. */
+  #isWithdrawing = false;
+  /** Half of the last body that got a 413. */
+  #bytesMax = Infinity;
+  #filter: Filter | undefined;
+  /** How far the filter has found no match, which the cursor may not show yet. */
+  #skipped = 0n;
+  #skipSavedMs = -Infinity;
   #knownHead = 0n;
   #faults = 0;
 
@@ -92,6 +133,11 @@ export class Delivery {
     this.#webhook = webhook;
     this.#row = row;
     this.#token = row.lease?.token;
+    this.#filter = webhook.where && new Filter(parts, webhook.where, row.webhook.filter ?? null);
+  }
+
+  get missesField(): boolean {
+    return Boolean(this.#row.webhook.filter?.missing);
   }
 
   get key(): ConsumerKey {
@@ -109,7 +155,8 @@ export class Delivery {
     for (let wait: Wait = 'none'; !signal.aborted;) {
       const [news, interruptions] = [this.#news.wakes, this.#interruptions.wakes];
       wait = await this.#step(wait !== 'none').catch((thrown: unknown) => this.#afterFault(thrown));
-      if (wait === 'idle') await this.#news.wait(sleeper, IDLE_MS, signal, news);
+      const idleMs = this.#skipped > this.#row.cursor ? SKIP_SAVE_MS : IDLE_MS;
+      if (wait === 'idle') await this.#news.wait(sleeper, idleMs, signal, news);
       else if (wait !== 'none') await this.#interruptions.wait(sleeper, wait, signal, interruptions);
     }
   }
@@ -132,7 +179,9 @@ export class Delivery {
 
   /** Takes in its entry, its row and the head of its stream, as they were a moment ago. */
   notice(webhook: Webhook, row: WebhookRow, head: bigint): void {
-    const isChanged = webhook.url !== this.#webhook.url || `${webhook.parkOn}` !== `${this.#webhook.parkOn}`;
+    const differs = (key: keyof Webhook): boolean => !isDeepStrictEqual(webhook[key], this.#webhook[key]);
+    const isChanged = (['url', 'parkOn', 'payload', 'where'] as const).some(differs);
+    if (differs('where')) this.#filter = webhook.where && new Filter(this.#parts, webhook.where, null);
     const { parked } = row.webhook;
     const isAsked = parked.some((one) => one.wantsRetry) || parked.length < this.#row.webhook.parked.length;
     this.#webhook = webhook;
@@ -142,9 +191,10 @@ export class Delivery {
   }
 
   async #step(hasWaited: boolean): Promise<Wait> {
-    const { consumers, opStore } = this.#parts;
+    const { consumers } = this.#parts;
     const { stream, name } = this.#row;
     if (hasWaited && !this.#adopt(await consumers.get(stream, name))) return 'none';
+    if (this.#isWithdrawing) return this.#withdraw();
     const { cursor, webhook } = this.#row;
     const retried = webhook.parked.find((one) => one.wantsRetry);
     if (retried !== undefined) return this.#retry(retried);
@@ -152,38 +202,74 @@ export class Delivery {
     const cut = this.#cut;
     this.#cut = null;
     if (cut?.after === cursor && cut.last === webhook.sending) return this.#send(cut);
-    return this.#send(await readBatch(opStore, stream, { after: cursor, last: webhook.sending }));
+    return this.#send(await this.#readAgain({ after: cursor, last: webhook.sending }));
+  }
+
+  async #cutAfter(after: bigint): Promise<Batch> {
+    const webhook = this.#webhook;
+    const limits = { ops: webhook.limits.ops, bytes: Math.min(webhook.limits.bytes, this.#bytesMax) };
+    const matches = this.#filter?.next(webhook.stream, after, webhook.limits.bytes);
+    return batchOf(webhook, await (matches ?? readPage(this.#parts.opStore, webhook.stream, after, limits)), limits);
+  }
+
+  /** A changed filter applies under the old id, because a new id could have an op applied twice. */
+  async #readAgain(range: Range | ParkedBatch): Promise<Batch> {
+    const all = await readRange(this.#parts.opStore, this.#row.stream, range);
+    const ops = all.filter((one) => this.#filter?.meets(one) ?? true);
+    if ('id' in range && ops.length === 0 && all.length > 0)
+      throw new Fault('conflict', '"where" no longer matches any of its events: change that, or drop the batch');
+    return batchOf(this.#webhook, { ...range, ops });
   }
 
   /** Cuts the batch after the cursor, and saves its end. */
   async #begin(): Promise<Wait> {
     const { opStore } = this.#parts;
     const { stream, cursor } = this.#row;
-    const batch = await cutBatch(opStore, stream, cursor, this.#webhook.limits);
+    const batch = await this.#cutAfter(cursor);
+    if (this.#filter && batch.ops === 0 && batch.last > cursor) return this.#skip(batch.last);
     // A read does not pass erased seqs that no op follows.
     const mayBeErased = batch.last === cursor && cursor < this.#knownHead;
     const last = mayBeErased ? await opStore.burnedThrough(stream, cursor) : batch.last;
     if (last === cursor) {
       if (this.#faults > 0) await this.#change(({ webhook }) => ({ webhook: { ...webhook, failure: null } }));
+      if (this.missesField && !this.#filter?.state) await this.#change(() => ({}));
       this.#faults = 0;
       return 'idle';
     }
     this.#cut = batch;
-    await this.#change(({ cursor: now, webhook }) =>
-      now === cursor && webhook.sending === null ? { webhook: { ...webhook, sending: last } } : null,
-    );
+    const moved = batch.after > cursor && { cursor: batch.after, movedAtMs: this.#parts.clock.now() };
+    await this.#change(({ cursor: now, webhook }) => {
+      this.#unapplied = now === cursor && webhook.sending === null ? batch.after : null;
+      return this.#unapplied === null ? null : { ...moved, webhook: { ...webhook, sending: last } };
+    });
+    return 'none';
+  }
+
+  /** Passes ops that the filter does not match. After a crash, those above the saved cursor are only read again. */
+  async #skip(last: bigint): Promise<Wait> {
+    const { clock, sleeper } = this.#parts;
+    const isAtEnd = last === this.#skipped;
+    this.#skipped = last;
+    if (clock.monotonic() - this.#skipSavedMs >= SKIP_SAVE_MS) {
+      await this.#change(({ cursor, webhook }) => {
+        if (cursor >= last || webhook.sending !== null) return null;
+        return { cursor: last, movedAtMs: clock.now(), webhook: { ...webhook, failure: null } };
+      });
+      this.#skipSavedMs = clock.monotonic();
+    }
+    if (isAtEnd) return 'idle';
+    // SQLite reads on this thread, so a long scan would block the relay's requests.
+    await sleeper.sleep(0);
     return 'none';
   }
 
   async #send(batch: Batch): Promise<Wait> {
-    const { clock, random, log } = this.#parts;
+    const { clock, log } = this.#parts;
     const id = batchId(this.#row.webhook.generation, batch);
     const following = this.#readAhead(batch);
     const { reply, verdict } = await this.#post(id, batch, this.#row.webhook.parked.length);
-    if (verdict.kind === 'failed') {
-      const attempts = await this.#noteFailure(verdict.reason);
-      return askedPauseMs(reply, clock.now()) ?? pauseMs(attempts, random);
-    }
+    if (mayBeApplied(reply)) this.#unapplied = null;
+    if (verdict.kind === 'failed') return this.#afterFailure(batch, reply, verdict.reason);
     const { after, last } = batch;
     if (verdict.kind === 'accepted') {
       if (this.#row.webhook.failure !== null) log.info(this.#fields, 'the webhook delivers again');
@@ -196,14 +282,38 @@ export class Delivery {
     return 'none';
   }
 
+  async #afterFailure(batch: Batch, reply: Reply, reason: string): Promise<Wait> {
+    const { clock, random, log } = this.#parts;
+    const { after, ops, content } = batch;
+    const wouldPark = reply.kind === 'answered' && this.#webhook.parkOn.includes(reply.status);
+    const mayWithdraw = this.#unapplied === after && !wouldPark;
+    if (mayWithdraw && ops > 1 && content.kind === 'unfit') return this.#withdraw();
+    if (mayWithdraw && ops > 1 && content.kind === 'ready' && isTooLarge(reply)) {
+      this.#bytesMax = Math.floor(content.body.length / 2);
+      log.info({ ...this.#fields, bytes: this.#bytesMax }, 'the receiver answered 413, so batches are now smaller');
+      return this.#withdraw();
+    }
+    // A backlog grows while the receiver is down. A relay that takes over must be free to cut it to size.
+    if (mayWithdraw && isUnsent(reply)) await this.#withdraw();
+    const attempts = await this.#noteFailure(wouldPark ? reason : reason + fixOf(reply, batch, this.#row));
+    return askedPauseMs(reply, clock.now()) ?? pauseMs(attempts, random);
+  }
+
+  async #withdraw(): Promise<Wait> {
+    this.#isWithdrawing = true;
+    await this.#change(({ webhook }) => ({ webhook: { ...webhook, sending: null } }));
+    this.#isWithdrawing = false;
+    return 'none';
+  }
+
   /**
    * Returns how to get the batch after this one. With a backlog, that is read while the receiver works. Null if the
    * read has failed, and the next step meets the fault again, when the cursor is saved.
    */
   #readAhead({ last, ops }: Batch): () => Promise<Batch | null> {
-    const { opStore, clock, sleeper } = this.#parts;
-    const { stream, limits } = this.#webhook;
-    const read = () => cutBatch(opStore, stream, last, limits).catch(() => null);
+    const { clock, sleeper } = this.#parts;
+    const { limits } = this.#webhook;
+    const read = () => this.#cutAfter(last).catch(() => null);
     if (ops < limits.ops || this.#row.webhook.failure !== null) return read;
     const untilMs = clock.monotonic() + AHEAD_MS;
     // SQLite reads on this thread, so the request leaves first.
@@ -214,24 +324,28 @@ export class Delivery {
   /** One write moves the cursor past the batch, parks it if need be, and begins the next. */
   async #pass({ after, last }: Batch, next: Batch | null, parked: ParkedBatch | null): Promise<void> {
     const { clock } = this.#parts;
-    const sending = next !== null && next.last > last ? next.last : null;
+    const begun = next !== null && next.last > last && (next.ops > 0 || !this.#filter) ? next : null;
     this.#cut = next;
     await this.#change(({ cursor, webhook }) => {
+      this.#unapplied = null;
       if (cursor !== after || webhook.sending !== last) return null;
+      this.#unapplied = begun?.after ?? null;
       const allParked = parked === null ? webhook.parked : withParked(webhook, parked);
-      const state = { ...webhook, sending, parked: allParked, failure: null };
-      return { cursor: last, movedAtMs: clock.now(), webhook: state };
+      const state = { ...webhook, sending: begun?.last ?? null, parked: allParked, failure: null };
+      return { cursor: begun?.after ?? last, movedAtMs: clock.now(), webhook: state };
     });
     this.#faults = 0;
   }
 
   /** Sends a parked batch once, under its old id. The cursor stays where it is. */
   async #retry(parked: ParkedBatch): Promise<Wait> {
-    const { opStore, clock, random } = this.#parts;
+    const { clock, random } = this.#parts;
     this.#cut = null;
-    const { reply, verdict } = await readBatch(opStore, this.#row.stream, parked).then(
-      (batch) => this.#post(parked.id, batch, 0),
-      (thrown: unknown) => ({ reply: null, verdict: { kind: 'failed', reason: reasonOf(thrown) } as const }),
+    const failed = (reason: string) => ({ reply: null, verdict: { kind: 'failed', reason } as const });
+    const { reply, verdict } = await this.#readAgain(parked).then(
+      async (batch) =>
+        batch.content.kind === 'unfit' ? failed(batch.content.problem) : this.#post(parked.id, batch, 0),
+      (thrown: unknown) => failed(reasonOf(thrown)),
     );
     if (reply?.kind === 'withheld') return pauseMs(await this.#noteFailure(reply.reason), random);
     if (verdict.kind === 'failed')
@@ -248,24 +362,27 @@ export class Delivery {
 
   /** A batch whose ops are all erased counts as accepted, without a request. */
   async #post(id: string, batch: Batch, parked: number): Promise<{ reply: Reply; verdict: Verdict }> {
-    const reply: Reply = batch.ops === 0 ? { kind: 'answered', status: 204 } : await this.#request(id, batch.body);
+    const reply: Reply = batch.ops === 0 ? { kind: 'answered', status: 204 } : await this.#request(id, batch);
     const verdict = verdictOf(reply, this.#webhook.parkOn, parked);
     if (batch.ops > 0 && reply.kind !== 'withheld') this.#parts.metrics.posted(verdict.kind, batch.ops);
     return { reply, verdict };
   }
 
-  async #request(id: string, body: Buffer): Promise<Reply> {
+  async #request(id: string, { content }: Batch): Promise<Reply> {
     const { hold, clock } = this.#parts;
     const { url, secretFile } = this.#webhook;
-    if (hold.reason !== null) return { kind: 'withheld', reason: hold.reason };
+    if (content.kind === 'unfit') return { kind: 'withheld', reason: content.problem, cause: 'unsent' };
+    if (hold.reason !== null) return { kind: 'withheld', reason: hold.reason, cause: 'unsent' };
     let keys: readonly KeyObject[];
     try {
       keys = await this.#parts.keysIn(secretFile);
     } catch (thrown) {
-      return { kind: 'withheld', reason: asFault(thrown).message };
+      return { kind: 'withheld', reason: asFault(thrown).message, cause: 'unsent' };
     }
     const { signal } = this.#ended;
-    const reply = await this.#parts.post({ url, headers: signedHeaders(id, body, keys, clock.now()), body }, signal);
+    const signed = signedHeaders(id, content.body, keys, clock.now());
+    const headers = content.headers ? { ...content.headers, ...signed, ...svixHeaders(signed) } : signed;
+    const reply = await this.#parts.post({ url, headers, body: content.body }, signal);
     return signal.aborted && reply.kind === 'unanswered' ? { kind: 'withheld', reason: 'the relay stops' } : reply;
   }
 
@@ -288,9 +405,17 @@ export class Delivery {
     return pauseMs(Math.min(++this.#faults, 4), this.#parts.random);
   }
 
-  /** Saves what `decide` returns, unless the lease is lost. It may be asked again, and then meet its own changes. */
-  async #change(decide: (row: WebhookRow) => Changes): Promise<void> {
+  /**
+   * Saves what `change` returns and the state of the filter, unless the lease is lost. It may be asked again, and then
+   * meet its own changes.
+   */
+  async #change(change: (row: WebhookRow) => Changes): Promise<void> {
     const { consumers, random } = this.#parts;
+    const decide = (row: WebhookRow): Changes => {
+      const [made, filter] = [change(row), this.#filter?.state ?? null];
+      if (made === null || !(filter || row.webhook.filter)) return made;
+      return { ...made, webhook: { ...(made.webhook ?? row.webhook), filter } };
+    };
     const changes = decide(this.#row);
     if (changes === null) return;
     const next = { ...this.#row, ...changes, version: randomToken(random) };

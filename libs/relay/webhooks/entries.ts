@@ -1,6 +1,7 @@
 /** The format of the webhooks file, which the relay reads and the command writes. */
 import path from 'node:path';
-import { Fault, fileText, problemsOf } from '@tidemark/kernel';
+import { asFault, Fault, fileText, problemsOf } from '@tidemark/kernel';
+import { parseWhere } from '@tidemark/views';
 import {
   CONSUMER_NAME,
   CONSUMER_NAME_RULE,
@@ -8,8 +9,10 @@ import {
   JsonNumber,
   JsonObject,
   type JsonValue,
+  parseField,
   parseInt64,
   readJson,
+  writeJson,
 } from '@tidemark/wire';
 import { z } from 'zod';
 import { BATCH_OPS_MAX } from './batch.ts';
@@ -35,6 +38,23 @@ const NO_SECRET = 'must be the path of a file, not the secret itself';
 /** Rejects a secret that is given in place of a path, because a missing path would be logged. */
 const isNoSecret = (given: string): boolean => !/^whsec_[A-Za-z0-9+/]{24,}={0,2}$/.test(given);
 
+const FIELD = 'must be the name of a field, a JSON pointer such as "/body", or "" for the whole record';
+const HEADERS = 'must map header names that begin with X- to fields, such as {"X-GitHub-Event":"event"}';
+
+const fieldSchema = z
+  .string({ error: FIELD })
+  .refine((given) => given === '' || parseField(given) !== null, FIELD)
+  .transform((given) => parseField(given) ?? { text: '', path: [] });
+
+const whereSchema = z.string().transform((given, context) => {
+  try {
+    return parseWhere(given);
+  } catch (thrown) {
+    context.addIssue(asFault(thrown).message.replace(/^where: /, ''));
+    return z.NEVER;
+  }
+});
+
 const entrySchema = z.strictObject(
   {
     name: text(CONSUMER_NAME, CONSUMER_NAME_RULE),
@@ -42,7 +62,10 @@ const entrySchema = z.strictObject(
     url: z.string({ error: URL_FORM }).refine(isWebhookUrl, { error: URL_FORM }),
     secret_file: text(/./, 'must be the path of the file with the signing secret').refine(isNoSecret, NO_SECRET),
     from: z.union([z.literal('head'), integer(0n, I64_MAX, FROM)], { error: FROM }).default('head'),
-    batch: integer(1n, BigInt(BATCH_OPS_MAX)).default(100n),
+    batch: integer(1n, BigInt(BATCH_OPS_MAX)).optional(),
+    payload: fieldSchema.optional(),
+    headers: z.record(z.string().regex(/^x-[\w-]+$/i), fieldSchema, { error: HEADERS }).optional(),
+    where: whereSchema.optional(),
     park_on: z.array(integer(400n, 599n), { error: 'must be a list of HTTP statuses, such as [422]' }).default([]),
   },
   { error: 'must be an object' },
@@ -62,29 +85,34 @@ function isWebhookUrl(given: string): boolean {
   return url !== null && /^https?:$/.test(url.protocol) && url.username === '' && url.password === '';
 }
 
-/** Throws for invalid JSON and for a name that is given twice. */
+/** Throws for invalid JSON and for members that contradict each other. */
 export function parseWebhooks(bytes: Uint8Array, folder: string): Webhook[] | { problems: readonly string[] } {
   const parsed = fileSchema.safeParse(plain(readJson(fileText(bytes))));
   if (!parsed.success) return { problems: problemsOf(parsed.error) };
   const entries = parsed.data.webhooks;
   const bytesMax = Math.min(BATCH_BYTES_MAX, Math.floor(ALL_BATCHES_BYTES / entries.length));
   const names = new Set<string>();
-  return entries.map(({ name, stream, url, secret_file, from, batch, park_on }, at) => {
-    if (names.has(`${name}/${stream}`))
-      throw new Fault('misconfigured', `webhooks[${at}].name: an earlier webhook of this stream has this name`);
+  return entries.map(({ name, stream, url, secret_file, from, batch, park_on, payload: field, headers, where }, at) => {
+    const refusal = (what: string): Fault => new Fault('misconfigured', `webhooks[${at}].${what}`);
+    if (names.has(`${name}/${stream}`)) throw refusal('name: an earlier webhook of this stream has this name');
+    if (field && (batch ?? 1n) > 1n) throw refusal('batch: remove it, because "payload" sends one event per request');
+    if (headers && !field) throw refusal('headers: needs "payload", because a batch has several events');
+    const payload = field && { field, headers: headers ?? {} };
     names.add(`${name}/${stream}`);
-    const limits = { ops: Number(batch), bytes: bytesMax };
+    const limits = { ops: payload ? 1 : Number(batch ?? 100n), bytes: bytesMax };
     const secretFile = path.resolve(folder, secret_file);
-    return { name, stream, url, secretFile, from, limits, parkOn: park_on.map(Number) };
+    return { name, stream, url, secretFile, from, limits, parkOn: park_on.map(Number), payload, where };
   });
 }
 
-/** Converts JSON to plain values for the schema, with integers as bigints. */
+/** Converts JSON to plain values for the schema, with integers as bigints and a filter as its text. */
 function plain(value: JsonValue): unknown {
   if (value instanceof JsonNumber) return parseInt64(value.text) ?? NaN;
   if (Array.isArray(value)) return value.map(plain);
   if (!(value instanceof JsonObject)) return value;
   const [twice] = value.repeated;
   if (twice !== undefined) throw new Fault('misconfigured', `the member ${JSON.stringify(twice)} is given twice`);
-  return Object.fromEntries([...value.members].map(([name, member]) => [name, plain(member)]));
+  const members = Object.fromEntries([...value.members].map(([name, member]) => [name, plain(member)]));
+  const where = value.members.get('where');
+  return where === undefined ? members : { ...members, where: writeJson(where) };
 }

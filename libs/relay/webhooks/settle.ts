@@ -1,6 +1,8 @@
 /** What the end of a request means for the row of its webhook. Pure. */
 import type { Random } from '@tidemark/kernel';
-import type { ParkedBatch, WebhookState } from '@tidemark/op-store';
+import type { ConsumerKey, ParkedBatch, WebhookState } from '@tidemark/op-store';
+import { quoted } from '@tidemark/wire/checks';
+import type { Batch } from './batch.ts';
 
 export interface Answered {
   readonly kind: 'answered';
@@ -9,8 +11,15 @@ export interface Answered {
   readonly retryAfter?: string | undefined;
 }
 
-/** `unanswered`: the receiver may have got the request. `withheld`: none was made. */
-export type Reply = Answered | { readonly kind: 'unanswered' | 'withheld'; readonly reason: string };
+interface NoResponse {
+  /** `withheld`: the relay did not make the request, or gave it up. */
+  readonly kind: 'unanswered' | 'withheld';
+  readonly reason: string;
+  /** Unless this is `unsent`, the receiver may have got the request. */
+  readonly cause?: 'unsent' | 'timeout' | undefined;
+}
+
+export type Reply = Answered | NoResponse;
 
 export type Verdict =
   | { readonly kind: 'accepted' }
@@ -32,6 +41,30 @@ export function verdictOf(reply: Reply, parkOn: readonly number[], parked: numbe
   if (!parkOn.includes(status)) return { kind: 'failed', reason: answered };
   if (parked < PARKED_MAX) return { kind: 'parked', status };
   return { kind: 'failed', reason: `${answered}, and ${PARKED_MAX} batches are parked already: retry or drop some` };
+}
+
+export const isUnsent = (reply: Reply): boolean => reply.kind !== 'answered' && reply.cause === 'unsent';
+export const isTooLarge = (reply: Reply): boolean => reply.kind === 'answered' && reply.status === 413;
+
+/** Statuses that refuse a request before it is handled. Any other may follow a commit, such as a proxy's 502. */
+const REFUSALS: ReadonlySet<number> = new Set([401, 403, 404, 405, 413, 429]);
+
+export const mayBeApplied = (reply: Reply): boolean =>
+  reply.kind === 'answered' ? !REFUSALS.has(reply.status) : !isUnsent(reply);
+
+/** What to append to the reason of a failure that retries alone may never end. */
+export function fixOf(reply: Reply, { after, last, ops, content }: Batch, { stream, name }: ConsumerKey): string {
+  const move = `tidemark consumers move ${quoted(stream)} ${name}`;
+  const skip = `or skip it with \`${move} ${last}\``;
+  const recut = `cut it again with \`${move} ${after}\`, which repeats its ops under new ids`;
+  if (content.kind === 'unfit') return ops > 1 ? `: ${recut}` : `: fix the webhooks file, ${skip}`;
+  if (isTooLarge(reply)) {
+    const size = `of ${content.body.length} bytes`;
+    if (ops === 1) return ` to one op ${size}: raise its size limit, add 413 to park_on, ${skip}`;
+    return ` to a batch ${size} that it may have applied before: raise its size limit, or ${recut}`;
+  }
+  const isSlow = reply.kind === 'unanswered' && reply.cause === 'timeout' && ops > 1;
+  return isSlow ? `: if a batch of ${ops} ops takes it too long, lower "batch" and ${recut}` : '';
 }
 
 /** Operators name a batch by its last seq. After a move two may end there, and the one that has all their ops stays. */

@@ -3,6 +3,7 @@ import { setImmediate as quiet } from 'node:timers/promises';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryConsumerStore, MemoryOpStore, someOps } from '@tidemark/op-store/testing';
+import { parseWhere, placeOf } from '@tidemark/views';
 import { Consumers } from '../consumers/consumers.ts';
 import type { Webhook } from './delivery.ts';
 import { askedPauseMs, pauseMs, type Reply } from './settle.ts';
@@ -19,7 +20,7 @@ class Site {
   readonly log = new MemoryOpStore();
   readonly store = new MemoryConsumerStore();
   readonly hold = { reason: null as string | null, refresh: async () => {} };
-  readonly requests: { url: string; id: string; seqs: number[] }[] = [];
+  readonly requests: { url: string; id: string; seqs: number[]; body: string; headers: string[] }[] = [];
   readonly logged: string[] = [];
   readonly rules = new Consumers({
     consumers: this.store,
@@ -39,8 +40,10 @@ class Site {
       opStore: this.#counted(this.log),
       create: async (one) => (await this.rules.create(one, { from: one.from, owner: null }, 'webhook')).consumer,
       post: async ({ url, headers, body }) => {
-        const seqs = (JSON.parse(body.toString()) as { ops: { seq: number }[] }).ops.map(({ seq }) => seq);
-        this.requests.push({ url, id: headers['webhook-id']!, seqs });
+        const { ops, n } = JSON.parse(body.toString()) as { ops?: { seq: number }[]; n: number };
+        const seqs = ops?.map(({ seq }) => seq) ?? [n];
+        const others = Object.entries(headers).flatMap((one) => (one[0].startsWith('webhook-') ? [] : one.join(': ')));
+        this.requests.push({ url, id: headers['webhook-id']!, seqs, body: String(body), headers: others });
         return this.reply(seqs, url);
       },
       keysIn: () => this.keysIn(),
@@ -61,6 +64,12 @@ class Site {
   /** No relay is notified. */
   async push(count: number, stream = 's'): Promise<void> {
     await this.log.append(stream, someOps(count, `push-${++this.#pushes}`));
+  }
+
+  async events(...records: (object | string)[]): Promise<void> {
+    const texts = records.map((one) => (typeof one === 'string' ? one : JSON.stringify(one)));
+    const ops = someOps(texts.length, `push-${++this.#pushes}`).map((op, at) => ({ ...op, value: texts[at]! }));
+    await this.log.append('s', ops);
   }
 
   async pass(secs: number): Promise<void> {
@@ -260,4 +269,171 @@ test('1,000 idle webhooks cost the statements of one, and receivers that hang de
   await site.push(3);
   await quiet(many.relay.appended('s'));
   expect(site.sent()).toEqual([[1, 2], [3]]);
+});
+
+interface Members {
+  readonly name?: string;
+  readonly batch?: number;
+  readonly park_on?: number[];
+  readonly payload?: string;
+  readonly headers?: { 'X-Topic': string };
+  readonly where?: object;
+}
+
+function entry({ name = 'crm', batch = 100, park_on = [], payload, headers, where }: Members = {}): Webhook {
+  const plain = { ...CRM, name, parkOn: park_on, where: where && parseWhere(JSON.stringify(where)) };
+  if (payload === undefined) return { ...plain, limits: { ...LIMITS, ops: batch } };
+  const field = payload === '' ? { text: '', path: [] } : placeOf(payload);
+  const fields = headers ? { 'X-Topic': placeOf(headers['X-Topic']) } : {};
+  return { ...plain, limits: { ...LIMITS, ops: 1 }, payload: { field, headers: fields } };
+}
+
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
+const failing = (reason: RegExp) => ({ failure: { reason: expect.stringMatching(reason) } });
+const LOST: Reply = { kind: 'unanswered', reason: 'lost' };
+const DOWN: Reply = { kind: 'unanswered', reason: 'down', cause: 'unsent' };
+
+describe('a size limit', () => {
+  const limited = (seqs: number[]): Reply => status(seqs.length > 30 ? 413 : 204);
+
+  test('makes batches smaller, also if the relay was replaced while the receiver was down', async () => {
+    const site = await withOps(150);
+    site.reply = () => DOWN;
+    await (await site.start(entry())).stop();
+    site.sent();
+    site.reply = limited;
+    await site.start(entry());
+    expect(site.sent().slice(2).flat()).toEqual(upTo(150));
+    expect(await site.row()).toMatchObject({ cursor: 150n, failure: null });
+  });
+
+  test.each([
+    ['a lost response', LOST, false],
+    ['a 502', status(502), false],
+    ['an attempt of another relay', LOST, true],
+  ])('CON-5: does not cut a batch again after %s, and the failure names the fix', async (_, first, isReplaced) => {
+    const site = await withOps(50);
+    const replies = [first, DOWN];
+    site.reply = (seqs) => replies.shift() ?? limited(seqs);
+    const relay = await site.start(entry());
+    if (isReplaced) await relay.stop().then(() => site.start(entry()));
+    await site.pass(20);
+    expect(new Set(site.requests.map(({ id }) => id)).size).toBe(1);
+    expect(await site.row()).toMatchObject(failing(/413 .* may have applied .* move s crm 0`/));
+    await site.rules.move(CRM, 0n);
+    await site.pass(10);
+    expect(await site.row()).toMatchObject({ cursor: 50n, failure: null });
+  });
+
+  test('stops at a single op that is too large, and park_on parks whole batches', async () => {
+    const site = await withOps(3);
+    site.reply = (seqs) => status(seqs.includes(2) ? 413 : 204);
+    await site.start(entry(), entry({ name: 'parks', park_on: [413] }));
+    expect(await site.row()).toMatchObject({ cursor: 1n, ...failing(/one op of \d+ bytes.* move s crm 2`/) });
+    expect((await site.store.get('s', 'parks'))?.webhook?.parked).toMatchObject([{ after: 0n, last: 3n }]);
+  });
+
+  test('counts the body as it is sent, and a timeout names the fix', async () => {
+    const site = new Site();
+    await site.events(...upTo(100).map(() => ({ text: '"é'.repeat(2400) })));
+    site.reply = () => ({ kind: 'unanswered', reason: 'late', cause: 'timeout' });
+    await site.start(entry());
+    const spare = 1024 * 1024 - Buffer.byteLength(site.requests[0]!.body);
+    expect([spare >= 0, spare < 15_000]).toEqual([true, true]);
+    expect(await site.row()).toMatchObject(failing(/lower "batch" .* move s crm 0`/));
+  });
+});
+
+describe('payload and where', () => {
+  test('a payload keeps its text, and a field can be a header', async () => {
+    const site = new Site();
+    const body = '{ "n":1, "id":9007199254740993, "x":1.0, "s":"\\u00e9é" }';
+    await site.events(`{"topic":"paid","body":${body}}`);
+    await site.start(entry({ payload: '/body', headers: { 'X-Topic': 'topic' } }));
+    const headers = expect.arrayContaining(['X-Topic: paid', `svix-id: ${site.requests[0]?.id}`]);
+    await site.start(entry({ name: 'batches' }));
+    expect(site.requests).toMatchObject([{ body, headers }, { headers: [] }]);
+  });
+
+  test.each([{ payload: '' }, { batch: 7 }])(
+    'CON-5: with %j each match is applied once and in order through takeovers, outages and lost responses',
+    async (members) => {
+      const site = new Site();
+      const records = upTo(5000).map((n) => ({ n, paid: n < 20 || n % 1300 < 9 }));
+      const applied = new Map<string, number[]>();
+      site.reply = (seqs) => {
+        if (site.random.fraction() < 0.2) return DOWN;
+        const { id } = site.requests.at(-1)!;
+        if (!applied.has(id)) applied.set(id, seqs);
+        return site.random.fraction() < 0.4 ? LOST : status(204);
+      };
+      for (let round = 0; round < 60; round++) {
+        if (round < 10) await site.events(...records.slice(500 * round, 500 * (round + 1)));
+        const relay = await site.start(entry({ ...members, where: { paid: true } }));
+        await site.pass(2);
+        await relay.stop();
+      }
+      expect([...applied.values()].flat()).toEqual(records.filter(({ paid }) => paid).map(({ n }) => n));
+      expect((await site.row()).lag).toBe(0n);
+    },
+  );
+
+  test('events that do not match cost no write each, and do not delay a match', async () => {
+    const site = new Site();
+    const relay = await site.start(entry({ payload: '', where: { n: 50 } }));
+    const save = jest.spyOn(site.store, 'save');
+    for (const n of upTo(100)) await site.events({ n }).then(() => quiet(relay.appended('s')));
+    expect(site.sent()).toEqual([[50]]);
+    await site.pass(1);
+    expect([(await site.row()).cursor, save.mock.calls.length, relay.warnings()]).toEqual([100n, 4, []]);
+  });
+
+  test.each([
+    ['{"t":"a"}', /event 1 lacks the "payload" field body.* move s crm 1`/],
+    ['{"body":1,"body":2}', /event 1 repeats/],
+    ['text', /event 1 has no JSON value/],
+    ['{"body":{},"t":"a\\nb"}', /in t, for the header X-Topic/],
+  ])('CON-3: the event %s stops the webhook until a filter excludes it', async (record, reason) => {
+    const site = new Site();
+    const members = { payload: 'body', headers: { 'X-Topic': 't' } };
+    await site.events(record, { t: 'b', body: { n: 2 } });
+    const relay = await site.start(entry(members));
+    expect([site.sent(), await site.row()]).toMatchObject([[], { cursor: 0n, ...failing(reason) }]);
+    await quiet(relay.configure([entry({ ...members, where: { t: 'b' } })]));
+    expect([site.sent(), await site.row()]).toMatchObject([[[2]], { cursor: 2n, failure: null }]);
+  });
+
+  test('a batch from before payload is neither split nor sent, and a parked one is not lost to a filter', async () => {
+    const site = new Site();
+    await site.events(...upTo(4).map((n) => ({ n })));
+    site.reply = ([first]) => status(first === 1 ? 422 : 500);
+    const relay = await site.start(entry({ batch: 2, park_on: [422] }));
+    site.sent();
+    for (const where of [{}, { n: { gt: 2 } }]) {
+      await site.rules.retryParked(CRM, 2n);
+      await quiet(relay.configure([entry({ payload: '', where })]));
+      const row = { parked: [{ retry: false }], ...failing(/before "payload" was set.* move s crm 2`/) };
+      expect([site.sent(), await site.row()]).toMatchObject([[], row]);
+    }
+  });
+
+  test.each([{ m: 1 }, { n: '1' }])('the filter %j is reported until it is removed or an event fits', async (where) => {
+    const site = new Site();
+    await site.events({ n: 1 }, { n: 2 });
+    await (await site.start(entry({ where }))).stop();
+    const relay = await site.start(entry({ where }));
+    const seen = async () => [(await site.row()).missing_field, relay.warnings().length];
+    expect(await seen()).toEqual([{ field: Object.keys(where)[0], after: 0n }, 1]);
+    if ('m' in where) await site.events({ m: 2 });
+    else relay.configure([entry()]);
+    await site.pass(10);
+    expect(await seen()).toEqual([undefined, 0]);
+  });
+
+  test('a field that only the awaited type of event has is not reported', async () => {
+    const site = new Site();
+    await site.events({ type: 'paid' });
+    const relay = await site.start(entry({ where: { type: 'refund', amount: { gt: 0.5 } } }));
+    expect([(await site.row()).cursor, relay.warnings()]).toEqual([1n, []]);
+  });
 });

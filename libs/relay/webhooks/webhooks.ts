@@ -23,6 +23,7 @@ const FORGET_RELAY_MS = 86_400_000;
 /** The number of concurrent writes of a sweep, which must leave connections for the appends. */
 const WRITES_AT_ONCE = 4;
 const NOT_RUNNING = 'some webhooks do not run: the log of the relay says which, and why';
+const MISSING_FIELD = 'a webhook filters on a field that no event has: tidemark status names it';
 
 const keyOf = ({ stream, name }: ConsumerKey): string => `${name}/${stream}`;
 const isWebhook = (row: Consumer): row is WebhookRow => row.webhook !== null;
@@ -67,7 +68,8 @@ export class Webhooks {
   warnings(): string[] {
     const { reason } = this.#options.hold;
     const held = reason !== null && this.#entries.size > 0 ? [reason] : [];
-    return this.#problems.size > 0 ? [...held, NOT_RUNNING] : held;
+    const skipping = this.#deliveries().some((delivery) => delivery.missesField) ? [MISSING_FIELD] : [];
+    return [...held, ...skipping, ...(this.#problems.size > 0 ? [NOT_RUNNING] : [])];
   }
 
   /** Call it before the relay takes appends, so that a webhook that begins at the head misses none of them. */

@@ -37,6 +37,15 @@ export function* parkedBatches({ consumers }: Facts): Iterable<Trouble> {
       );
 }
 
+export function* missingFields({ consumers }: Facts): Iterable<Trouble> {
+  for (const { missing_field: missing, ...one } of consumers ?? [])
+    if (missing !== undefined)
+      yield warning(
+        `${titleOf(one)} skips all events: none has the field ${missing.field} with the type that its "where" compares`,
+        `fix "where" in the webhooks file, then replay them: ${command('move', one)} ${missing.after}`,
+      );
+}
+
 /** True if the consumer's stream has never had an op. */
 export const mayNameTable = ({ head }: Consumer): boolean => BigInt(head) === 0n;
 

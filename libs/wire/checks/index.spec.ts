@@ -43,6 +43,7 @@ test.each<[RegExp, Partial<Facts>]>([
   [/^warning .* no relay sends them -> .*RELAY_WEBHOOKS_FILE/, row({ holder: null, failure })],
   [/^warning TidemarkWebhookParked: .* 1 parked .*show acme.events crm$/, row({ lag: 0n, parked: [batch] })],
   [/^warning TidemarkConsumerMisnamed: .* the stream acme.events/, row({ stream: 'events', head: 0n, lag: 0n })],
+  [/^warning .* field typ .*move acme.events crm 2$/, row({ lag: 0n, missing_field: { field: 'typ', after: 2n } })],
   [/^warning .* -> start its worker/, row({ kind: 'consumer', holder: null, moved_at: LONG_AGO })],
   [/^note .* has not moved since/, row({ kind: 'consumer', moved_at: LONG_AGO })],
   [

@@ -40,6 +40,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'consumers', alert: 'TidemarkConsumerStalled', find: consumers.stalled },
   { area: 'consumers', alert: 'TidemarkWebhookParked', find: consumers.parkedBatches },
   { area: 'consumers', alert: 'TidemarkConsumerMisnamed', find: consumers.misnamed },
+  { area: 'consumers', alert: 'TidemarkServiceWarning', find: consumers.missingFields },
 ];
 
 export type FlowFinding = Trouble & Pick<Check, 'area' | 'alert'>;

@@ -61,6 +61,8 @@ export interface ConsumerStatus {
   /** Null if no lease is running. */
   holder: { worker: string; until: string } | null;
   failure: { at: string; reason: string; attempts: number } | null;
+  /** A field of the webhook's `where` that no event has had. Events above `after` were skipped for that. */
+  missing_field?: { field: string; after: bigint };
   parked: readonly ParkedBatch[];
 }
 

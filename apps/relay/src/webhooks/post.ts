@@ -16,6 +16,8 @@ export interface PosterOptions {
 const BODY_BYTES_MAX = 64 * 1024;
 /** This is below the 5 s after which many servers close an idle connection. */
 const IDLE_MS = 4000;
+/** The codes of errors that occur before any byte of the request is sent. */
+const NOT_CONNECTED = /^(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|UNABLE_TO_VERIFY_LEAF_SIGNATURE)$|CERT/;
 
 /** Makes the requests of webhooks. It follows no redirect, and reads a response only to use its connection again. */
 export class Poster {
@@ -47,10 +49,14 @@ export class Poster {
     };
     let reply: Reply | undefined;
     let timer = setTimeout(() => {
-      reply = { kind: 'unanswered', reason: `${address.host} gave no response within ${answerMs / 1000} s` };
+      const reason = `${address.host} gave no response within ${answerMs / 1000} s`;
+      reply = { kind: 'unanswered', reason, cause: request.socket?.connecting ? 'unsent' : 'timeout' };
       giveUp();
     }, answerMs);
-    request.on('error', (error) => (reply ??= { kind: 'unanswered', reason: reasonOf(error, address) }));
+    request.on('error', (error: NodeJS.ErrnoException) => {
+      const cause = NOT_CONNECTED.test(error.code ?? '') ? 'unsent' : undefined;
+      reply ??= { kind: 'unanswered', reason: reasonOf(error, address), cause };
+    });
     request.on('response', (response) => {
       reply = { kind: 'answered', status: response.statusCode!, retryAfter: response.headers['retry-after'] };
       clearTimeout(timer);

@@ -41,6 +41,12 @@ describe('the file', () => {
     expect(many[0]?.limits.bytes).toBe(512 * 1024);
   });
 
+  test('makes a webhook with a payload send single events, and keeps the fractions of a filter', async () => {
+    const [one] = await read(fileWith({ ...CRM, payload: '', headers: { 'X-A': '/a/b' }, where: { n: 0.5 } }));
+    const payload = { field: { path: [] }, headers: { 'X-A': { path: ['a', 'b'] } } };
+    expect(one).toMatchObject({ limits: { ops: 1 }, payload, where: [{ field: 'n', test: 'eq', value: '0.5' }] });
+  });
+
   test('takes long secrets on lines of their own, with a byte order mark and CRLF', async () => {
     const secrets = path.join(folder, 'two');
     writeFileSync(secrets, `\ufeffwhsec_${'A'.repeat(64)}\r\nwhsec_${'B'.repeat(88)}\r\n`);
@@ -64,6 +70,12 @@ describe('the file', () => {
     [fileWith({ ...CRM, secret_file: `whsec_${'A'.repeat(43)}=` }), 'webhooks[0].secret_file: must be the path of a'],
     [fileWith({ ...CRM, secret_file: 'wide' }), `webhooks[0].secret_file: ${folder}/wide is UTF-16`],
     [fileWith({ ...CRM, secret_file: 'wrapped' }), `webhooks[0].secret_file: ${folder}/wrapped has a secret that goes`],
+    [fileWith({ ...CRM, payload: '/~' }), 'webhooks[0].payload: must be the name of a field'],
+    [fileWith({ ...CRM, payload: '', batch: 2 }), 'webhooks[0].batch: remove it'],
+    [fileWith({ ...CRM, headers: { 'X-A': 'a' } }), 'webhooks[0].headers: needs "payload"'],
+    [fileWith({ ...CRM, payload: '', headers: { host: 'a' } }), 'webhooks[0].headers.host: must map header names'],
+    [fileWith({ ...CRM, where: 'paid' }), 'webhooks[0].where: expected a JSON object'],
+    [fileWith({ ...CRM, where: { n: { gt: 2, lt: 1 } } }), 'webhooks[0].where: the conditions on "n" can never'],
     [fileWith(CRM, CRM), 'webhooks[1].name: an earlier webhook of this stream has this name'],
     [fileWith({ ...CRM, secret_file: 'none' }), `webhooks[0].secret_file: ${folder}/none is missing`],
     [
@@ -147,6 +159,6 @@ describe('a request', () => {
     const poster = new Poster({ onEndless() {}, lookup: (_host, _options, done) => setImmediate(done, failure, []) });
     const reply = await poster.post({ url: 'https://crm.invalid/in', headers: {}, body }, new AbortController().signal);
     const reason = expect.stringContaining('the name crm.invalid does not resolve (ENOTFOUND): check url');
-    expect(reply).toEqual({ kind: 'unanswered', reason });
+    expect(reply).toEqual({ kind: 'unanswered', reason, cause: 'unsent' });
   });
 });

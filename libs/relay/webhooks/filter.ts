@@ -1,0 +1,75 @@
+import { hash } from 'node:crypto';
+import type { Clock } from '@tidemark/kernel';
+import type { FilterState, SequencedOp } from '@tidemark/op-store';
+import { placeOf, recordMeets, storedJson, valuesInRecord, type Where } from '@tidemark/views';
+import type { JsonValue } from '@tidemark/wire';
+import { AHEAD_MS, BATCH_OPS_MAX, type BatchLog, type Page, type Range } from './batch.ts';
+
+interface Scanned extends Range {
+  /** `before` is the seq of the op before the match. */
+  readonly matches: readonly (SequencedOp & { readonly before: bigint })[];
+  readonly untilMs: number;
+}
+
+/** Finds the ops that meet the `where` of one webhook, and notices a field that no event has. */
+export class Filter {
+  readonly #parts: { readonly opStore: BatchLog; readonly clock: Clock };
+  readonly #where: Where;
+  readonly #digest: string;
+  #scanned: Scanned | null = null;
+  #state: FilterState | null;
+
+  constructor(parts: { opStore: BatchLog; clock: Clock }, where: Where, stored: FilterState | null) {
+    this.#parts = parts;
+    this.#where = where;
+    this.#digest = hash('sha256', JSON.stringify(where)).slice(0, 16);
+    this.#state = stored?.digest === this.#digest ? stored : null;
+  }
+
+  /** Null until an event has shown whether the fields exist. */
+  get state(): FilterState | null {
+    return this.#state;
+  }
+
+  /**
+   * Returns the next matches, in a range from the first to the last. It reads at most one page of the log, so
+   * there may be none yet: the next call continues where this one ended.
+   */
+  async next(stream: string, after: bigint, bytesMax: number): Promise<Page> {
+    const cached = this.#scanned;
+    const known = cached !== null && cached.after <= after && after <= cached.last ? cached : null;
+    let matches = known?.matches.filter(({ seq }) => seq > after) ?? [];
+    let last = known?.last ?? after;
+    const nowMs = this.#parts.clock.monotonic();
+    if (known === null || matches.length === 0 || nowMs >= known.untilMs) {
+      const from = matches[0]?.before ?? last;
+      const { ops, next } = await this.#parts.opStore.read(stream, from, BATCH_OPS_MAX, bytesMax);
+      matches = ops.flatMap((one, at) => (this.meets(one) ? { ...one, before: ops[at - 1]?.seq ?? from } : []));
+      last = next;
+      this.#scanned = { after, last, matches, untilMs: nowMs + AHEAD_MS };
+    }
+    return { after: matches[0]?.before ?? after, last: matches.at(-1)?.seq ?? last, ops: matches };
+  }
+
+  meets({ seq, op }: SequencedOp): boolean {
+    const record = storedJson(op.value ?? 'null');
+    if (this.#state?.missing !== null) this.#checkFields(record, seq);
+    return recordMeets(record, this.#where);
+  }
+
+  /** An event that fails another condition proves nothing, because events of different types have different fields. */
+  #checkFields(record: JsonValue, seq: bigint): void {
+    const usable = this.#where.filter((condition) => hasField(record, condition));
+    const lacking = this.#where.find((condition) => !usable.includes(condition));
+    if (lacking === undefined) this.#state = { digest: this.#digest, missing: null };
+    else if (this.#state === null && recordMeets(record, usable))
+      this.#state = { digest: this.#digest, missing: { field: lacking.field, after: seq - 1n } };
+  }
+}
+
+/** True if the record has the field, with a type that the condition can match. A time may have either type. */
+function hasField(record: JsonValue, { field, test, value }: Where[number]): boolean {
+  const type = storedJson(value)?.constructor;
+  const values = valuesInRecord(record, placeOf(field)).flat();
+  return values.some((one) => test === 'from' || test === 'to' || one?.constructor === type);
+}
