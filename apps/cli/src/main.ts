@@ -8,6 +8,7 @@ import { complain, EXIT, flush, Problem, say, sayTable, usage } from './kit/term
 const COMMANDS: Readonly<Record<string, () => Promise<Command | Group>>> = {
   init: async () => (await import('./init/init.ts')).init,
   table: async () => (await import('./table/table.ts')).table,
+  webhook: async () => (await import('./webhook/webhook.ts')).webhook,
   start: async () => (await import('./start/start.ts')).start,
   demo: async () => (await import('./start/start.ts')).demo,
   ingest: async () => (await import('./ingest/ingest.ts')).ingest,

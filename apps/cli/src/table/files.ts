@@ -1,4 +1,14 @@
-import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
 import { fileText } from '@tidemark/kernel';
 import { LENIENT_RULES, parseTenant, readSettingsText, tableFileName } from '@tidemark/tables/files';
@@ -51,16 +61,20 @@ export function refuseInvalid(place: TablePlace, members: Members): void {
   if (problems.length > 0) throw new Problem([...problems, 'nothing was written'], EXIT.usage);
 }
 
-/** Replaces the file in one step, so that no service reads half of it; a link to it stays a link. Returns its path. */
 export function writeTable(place: TablePlace, members: Members): string {
   refuseInvalid(place, members);
-  const file = fileOf(place);
+  return writeMembers(fileOf(place), members);
+}
+
+/** Replaces the file in one step, so that no service reads half of it. Links and its mode stay. Returns its path. */
+export function writeMembers(file: string, members: Members): string {
   const target = existsSync(file) ? realpathSync(file) : file;
   // The services ignore names that begin with a dot.
   const fresh = path.join(path.dirname(target), `.${process.pid}.json`);
   try {
     mkdirSync(path.dirname(target), { recursive: true });
     writeFileSync(fresh, `${laidOut(members)}\n`, { flush: true });
+    if (existsSync(target)) chmodSync(fresh, statSync(target).mode);
     renameSync(fresh, target);
     return file;
   } catch (error) {

@@ -64,7 +64,7 @@ export function refuseNameOfRejects(place: TablePlace, hasSender: boolean): void
  * Writes a random secret unless there is one, because without it the settings of the whole tenant would be invalid.
  * Returns the files that it wrote.
  */
-export function ensureSecret({ format, secretFile: file }: NewSender): string[] {
+export function ensureSecret({ format, secretFile: file }: Omit<NewSender, 'address'>): string[] {
   try {
     if (file === null) return [];
     const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
@@ -80,7 +80,7 @@ export function ensureSecret({ format, secretFile: file }: NewSender): string[] 
     writeFileSync(file, `${prefix}${randomBytes(24).toString('base64')}\n`, { mode: 0o600, flush: true });
     return [shown(file)];
   } catch (error) {
-    throw new Problem(`the table was not added, because its secret cannot be written: ${messageOf(error)}`);
+    throw new Problem(`nothing was added, because the secret cannot be written: ${messageOf(error)}`);
   }
 }
 

@@ -1,0 +1,78 @@
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+import { fileText } from '@tidemark/kernel';
+import { parseWebhooks } from '@tidemark/relay';
+import { checkJson } from '@tidemark/wire';
+import { ENV_FILE } from '../config.ts';
+import { type Call, wholeOption } from '../kit/command.ts';
+import { EXIT, messageOf, Problem, sayAll, sayJson, usage } from '../kit/terminal.ts';
+import { type Members, parseExactly, writeMembers } from '../table/files.ts';
+import { ensureSecret } from '../table/sender.ts';
+
+export function add(call: Call): void {
+  const [stream, name, url] = call.args;
+  if (!stream || !name || !url) throw usage('add: give the stream, a name and the URL; see tidemark webhook --help');
+  const named = process.env['RELAY_WEBHOOKS_FILE'];
+  const file = named || './webhooks.json';
+  const others = existsSync(file) ? entriesIn(() => fileText(readFileSync(file)), `${file}: `, EXIT.failed) : [];
+  if (others.some((one) => one.stream === stream && one.name === name))
+    throw new Problem(`the webhook ${name} of ${stream} exists, and was not changed: edit ${file}`);
+  const secret = `webhook-secrets/${name}@${encodeURIComponent(stream)}`;
+  const entry = entryText(call, { name, stream, url, secret_file: secret });
+  const all = [...others.map((one) => JSON.stringify(one)), entry];
+  const webhooks = entriesIn(() => `{"webhooks":[${all.join()}]}`, '', EXIT.usage);
+  const secretFile = path.join(path.dirname(file), secret);
+  const written = [
+    // The secret comes first, because a relay refuses a file that names a missing one.
+    ...ensureSecret({ format: 'standard-webhooks', secretFile }),
+    writeMembers(file, { webhooks }),
+    ...(named ? [] : [addSetting(`RELAY_WEBHOOKS_FILE=${file}`)]),
+  ];
+  if (call.json) return sayJson({ stream, name, secret_file: secretFile, written });
+  sayAll([
+    ...written.map((one) => `wrote ${one}`),
+    `secret: give the receiver the line in ${secretFile}`,
+    ...(stream.includes('.') ? [] : [`if ${stream} is a table, change the stream to TENANT.${stream} in ${file}`]),
+    ...(named ? [] : ['if tidemark start is running, restart it once: it has no webhooks file yet']),
+  ]);
+}
+
+/** Refuses what a relay would refuse. */
+function entriesIn(read: () => string, place: string, exitCode: number): Members[] {
+  let problems: readonly string[];
+  try {
+    const text = read();
+    const parsed = parseWebhooks(Buffer.from(text), '.');
+    if (!('problems' in parsed)) return (parseExactly(text) as { webhooks: Members[] }).webhooks;
+    problems = parsed.problems;
+  } catch (error) {
+    problems = [messageOf(error)];
+  }
+  throw new Problem([...problems.map((problem) => place + problem), 'nothing was written'], exitCode);
+}
+
+/** The JSON options stay text, because parsing would hide a condition that is given twice. */
+function entryText(call: Call, required: Members): string {
+  const { payload, headers, where } = call.values;
+  const from = call.values.from === 'head' ? undefined : wholeOption(call, 'from');
+  const options = Object.entries({ headers, where, from, batch: wholeOption(call, 'batch') });
+  const members = [JSON.stringify({ ...required, payload }).slice(1, -1)];
+  for (const [option, value] of options.filter(([, given]) => given !== undefined)) {
+    try {
+      checkJson(String(value));
+    } catch (error) {
+      throw usage(`--${option}: ${messageOf(error)}; nothing was written`);
+    }
+    members.push(`"${option}":${value}`);
+  }
+  return `{${members.join()}}`;
+}
+
+function addSetting(line: string): string {
+  try {
+    appendFileSync(ENV_FILE, `\n${line}\n`, { mode: 0o600 });
+    return ENV_FILE;
+  } catch (error) {
+    throw new Problem(`the webhook was added, but ${ENV_FILE} was not written (${messageOf(error)}): set ${line}`);
+  }
+}
