@@ -1,6 +1,7 @@
 // What consumers, webhooks and conditional pushes cost, each beside its yardstick, in turns. Every run checks what
 // arrived.
-//   node tools/bench/src/consumers.ts [read] [webhook] [push] [idle] [hang] [--quick]
+//   node tools/bench/src/consumers.ts [read] [webhook] [single] [filter] [push] [idle] [hang] [--quick]
+import { filteredEvents, singleEvents } from './consumers/events.ts';
 import { hangingReceivers } from './consumers/hanging.ts';
 import { idleConsumers } from './consumers/idle.ts';
 import { type Finding, type Part, stopPostgres } from './consumers/site.ts';
@@ -10,6 +11,8 @@ import { figure, machineLine, printJson, printMarkdown } from './measure/report.
 const PARTS: Readonly<Record<string, Part>> = {
   read: consumerReads,
   webhook: webhookPosts,
+  single: singleEvents,
+  filter: filteredEvents,
   push: conditionalPushes,
   idle: idleConsumers,
   hang: hangingReceivers,

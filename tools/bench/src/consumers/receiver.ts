@@ -6,13 +6,25 @@ import { Worker } from 'node:worker_threads';
 
 /** Posts the bodies one after the other with Node's own client, as the relay does, and tells when it is done. */
 const BARE_LOOP = `
-  const { parentPort, workerData: { url, bodies } } = require('node:worker_threads');
+  const { parentPort, workerData: { url, bodies, cursorFile } } = require('node:worker_threads');
   const http = require('node:http');
+  const fs = require('node:fs');
+  const cursor = cursorFile && fs.openSync(cursorFile, 'w');
   const options = { method: 'POST', agent: new http.Agent({ keepAlive: true }), headers: { 'content-type': 'application/json' } };
   parentPort.on('message', async () => {
-    for (const body of bodies)
+    for (const [at, body] of bodies.entries()) {
       await new Promise((resolve) => http.request(url, options, (response) => response.resume().on('end', resolve)).end(body));
+      if (!cursorFile) continue;
+      fs.writeSync(cursor, String(at).padStart(20), 0);
+      fs.fdatasyncSync(cursor);
+    }
   });`;
+
+/** The op ids of a batch, or the id of a single event. */
+function idsIn(body: Buffer): string[] {
+  const { ops, id } = JSON.parse(String(body)) as { ops?: { op: { op_id: string } }[]; id: string };
+  return ops?.map(({ op }) => op.op_id) ?? [id];
+}
 
 /** A receiver on loopback. `/hang` never answers; any other path keeps the body, and parses it only after the run. */
 export class Receiver {
@@ -39,18 +51,13 @@ export class Receiver {
     const received = new Promise<number>((resolve) => (this.#wanted = { requests, resolve }));
     await begin();
     const ms = await received;
-    const ops = this.#bodies.flatMap((body) => (JSON.parse(String(body)) as { ops: { op: { op_id: string } }[] }).ops);
-    assert.equal(
-      ops.map(({ op }) => op.op_id).join(),
-      ids.join(),
-      'the receiver has not got each op once and in order',
-    );
+    assert.equal(this.#bodies.flatMap(idsIn).join(), ids.join(), 'the receiver has not got each op once and in order');
     return ms;
   }
 
-  /** A thread that posts the bodies of the last run again whenever it gets a message. */
-  bareLoop(): Worker {
-    const workerData = { url: this.url, bodies: this.#bodies };
+  /** A thread that posts the bodies of the last run again whenever it gets a message, and may sync a cursor. */
+  bareLoop(cursorFile?: string): Worker {
+    const workerData = { url: this.url, bodies: this.#bodies, cursorFile };
     return new Worker(BARE_LOOP, { eval: true, workerData, execArgv: ['--input-type=commonjs'] });
   }
 

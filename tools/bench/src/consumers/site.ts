@@ -47,6 +47,8 @@ export interface WebhookEntry {
   readonly name: string;
   readonly stream: string;
   readonly url: string;
+  readonly payload?: string;
+  readonly where?: object;
 }
 
 export interface Status {
@@ -69,7 +71,7 @@ export async function withSite<T>(
   );
   const relay = await IdleProcess.relay({ ...settings, ...(webhooks.length > 0 && { RELAY_WEBHOOKS_FILE: file }) });
   try {
-    return await work(new Site(relay));
+    return await work(new Site(relay, folder));
   } finally {
     await relay.stop();
     rmSync(folder, { recursive: true });
@@ -78,17 +80,27 @@ export async function withSite<T>(
 
 export class Site {
   readonly relay: IdleProcess;
+  readonly folder: string;
 
-  constructor(relay: IdleProcess) {
+  constructor(relay: IdleProcess, folder: string) {
+    this.folder = folder;
     this.relay = relay;
   }
 
-  /** Returns the ids of the ops, in their order. */
-  async fill(stream: string, count: number, valueBytes = 60): Promise<string[]> {
+  /** Returns the ids of the ops, in their order. `value` is the size of each value, or makes it. */
+  async fill(
+    stream: string,
+    count: number,
+    value: number | ((id: string, at: number) => string) = 60,
+  ): Promise<string[]> {
+    const valueOf = typeof value === 'number' ? () => 'v'.repeat(value) : value;
     const pusher = new Pusher(this.relay.url);
     const ids: string[] = [];
     while (ids.length < count) {
-      const ops = freshOps(Math.min(500, count - ids.length)).map((op) => ({ ...op, value: 'v'.repeat(valueBytes) }));
+      const ops = freshOps(Math.min(500, count - ids.length)).map((op, at) => ({
+        ...op,
+        value: valueOf(op.opId, ids.length + at),
+      }));
       await pusher.push(stream, encodePush(ops));
       ids.push(...ops.map(({ opId }) => opId));
     }

@@ -22,7 +22,7 @@ import {
 const PAGE_OPS = 500;
 const BATCH_OPS = 100;
 
-const ratesOf = (ops: number, { workMs, yardstickMs }: Compared): string =>
+export const ratesOf = (ops: number, { workMs, yardstickMs }: Compared): string =>
   `${figure((1000 * ops) / workMs)} and ${figure((1000 * ops) / yardstickMs)} ops/s`;
 
 /** `relay.consume`, which commits each page, beside `relay.pages` of the same client. */
