@@ -9,6 +9,7 @@ import { root } from '../testing/root.ts';
 import type { Preparation, Prepared } from './run-steps.ts';
 
 export const PREPARATIONS: Readonly<Record<string, Preparation>> = {
+  'docs/handlers.md': expressAndSvix,
   'docs/operating/buckets.md': bucket,
   'docs/operating/migrating.md': logOfAnotherRelay,
   'docs/tutorial.md': checkoutAndVite,
@@ -27,6 +28,11 @@ const OTHER_LOG = `
   INSERT INTO stream_ops VALUES
     ('notes', 1, 1, 'a', 1, 42, 'task', 'item', 'flour', 'title', 'set', '"Order 1 kg"', 'mira', ''),
     ('notes', 2, 1, 'b', 2, 42, 'task', 'item', 'flour', 'title', 'set', '"Order 2 kg"', 'mira', '');`;
+
+async function expressAndSvix(folder: string): Promise<Prepared> {
+  symlinkSync(await onDemand('express', 'svix'), path.join(folder, 'node_modules'));
+  return {};
+}
 
 async function bucket(): Promise<Prepared> {
   const s3 = await startS3();

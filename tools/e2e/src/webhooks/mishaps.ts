@@ -1,3 +1,5 @@
+import { connectSqlite } from '@tidemark/op-store/sqlite';
+import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
 import { type Relay, secretOf, until, type WebhookSite } from './webhook-site.ts';
 
 /**
@@ -35,4 +37,12 @@ export async function deliverThroughMishaps(
   site.write('secret', secretOf('newest'));
   await site.expectAllOnce(second);
   return second;
+}
+
+/** Ends the leases of killed relays, in place of a wait of 30 seconds. */
+export async function endLeases(file: string): Promise<void> {
+  const world = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: { info() {}, warn() {} } };
+  const { opStore, consumers } = await connectSqlite({ ...world, file });
+  for (const worker of (await consumers.relays()).keys()) await consumers.renewRelay(worker, Date.now(), 0);
+  await opStore.close();
 }

@@ -1,21 +1,11 @@
 import path from 'node:path';
-import { connectSqlite } from '@tidemark/op-store/sqlite';
-import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
 import { makeCertificates } from '@tidemark/tools-services/testing';
 import { SenderSite } from '../senders/sender-site.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { deliverThroughMishaps } from './mishaps.ts';
+import { deliverThroughMishaps, endLeases } from './mishaps.ts';
 import { Receiver, secretOf, STREAM, until, WebhookSite } from './webhook-site.ts';
 
 beforeAll(buildServices, 60_000);
-
-/** In place of the 30 seconds that the release check waits. */
-async function endLeases(file: string): Promise<void> {
-  const world = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: { info() {}, warn() {} } };
-  const { opStore, consumers } = await connectSqlite({ ...world, file });
-  for (const worker of (await consumers.relays()).keys()) await consumers.renewRelay(worker, Date.now(), 0);
-  await opStore.close();
-}
 
 test('CON-3, CON-5: a receiver gets each op once and in order through a kill, lost responses and new secrets, and so does a second installation', async () => {
   const other = await SenderSite.create();
