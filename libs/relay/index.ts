@@ -9,7 +9,6 @@ export { type HeadDiffers, type Pushed, PushService, StreamWriter, type StreamWr
 export { type EventLog, withAppend } from './stream-intake.ts';
 export { Wakeups, type WakeupsOptions, wakingAppends } from './wakeups.ts';
 export type { Webhook, WebhookRequest } from './webhooks/delivery.ts';
-export { parseWebhooks, WEBHOOKS_MAX } from './webhooks/entries.ts';
 export type { Reply } from './webhooks/settle.ts';
 export { Webhooks, type WebhooksOptions } from './webhooks/webhooks.ts';
 export { QUEUE_LEASE_MS, queueLease } from './queue-leases.ts';

@@ -1,7 +1,7 @@
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileText } from '@tidemark/kernel';
-import { parseWebhooks } from '@tidemark/relay';
+import { parseWebhooks } from '@tidemark/stores/webhooks';
 import { checkJson } from '@tidemark/wire';
 import { ENV_FILE } from '../config.ts';
 import { type Call, wholeOption } from '../kit/command.ts';

@@ -3,9 +3,10 @@ import type { KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { asFault, type Clock, Fault, isUtf16, LruMap } from '@tidemark/kernel';
-import { parseWebhooks, type Webhook, WEBHOOKS_MAX } from '@tidemark/relay';
+import type { Webhook } from '@tidemark/relay';
 import { SettingsProblem } from '@tidemark/service-kit';
 import { hasShortKey, keysIn } from '@tidemark/tables/secrets';
+import { parseWebhooks, WEBHOOKS_MAX } from '@tidemark/stores/webhooks';
 
 /** How long the keys of a secret file are used before it is read again. */
 const KEYS_MS = 1000;

@@ -15,10 +15,9 @@ import {
   writeJson,
 } from '@tidemark/wire';
 import { z } from 'zod';
-import { BATCH_OPS_MAX } from './batch.ts';
-import type { Webhook } from './delivery.ts';
 
 export const WEBHOOKS_MAX = 10_000;
+const BATCH_OPS_MAX = 1000n;
 const BATCH_BYTES_MAX = 1024 * 1024;
 /**
  * The memory for one batch of every webhook together. Shares are fixed, so that a receiver that hangs takes nothing
@@ -62,7 +61,7 @@ const entrySchema = z.strictObject(
     url: z.string({ error: URL_FORM }).refine(isWebhookUrl, { error: URL_FORM }),
     secret_file: text(/./, 'must be the path of the file with the signing secret').refine(isNoSecret, NO_SECRET),
     from: z.union([z.literal('head'), integer(0n, I64_MAX, FROM)], { error: FROM }).default('head'),
-    batch: integer(1n, BigInt(BATCH_OPS_MAX)).optional(),
+    batch: integer(1n, BATCH_OPS_MAX).optional(),
     payload: fieldSchema.optional(),
     headers: z.record(z.string().regex(/^x-[\w-]+$/i), fieldSchema, { error: HEADERS }).optional(),
     where: whereSchema.optional(),
@@ -85,8 +84,8 @@ function isWebhookUrl(given: string): boolean {
   return url !== null && /^https?:$/.test(url.protocol) && url.username === '' && url.password === '';
 }
 
-/** Throws for invalid JSON and for members that contradict each other. */
-export function parseWebhooks(bytes: Uint8Array, folder: string): Webhook[] | { problems: readonly string[] } {
+/** Returns the webhooks, or `problems`. Throws for invalid JSON and for members that contradict each other. */
+export function parseWebhooks(bytes: Uint8Array, folder: string) {
   const parsed = fileSchema.safeParse(plain(readJson(fileText(bytes))));
   if (!parsed.success) return { problems: problemsOf(parsed.error) };
   const entries = parsed.data.webhooks;
