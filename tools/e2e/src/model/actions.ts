@@ -1,0 +1,298 @@
+import { strict as assert } from 'node:assert';
+import path from 'node:path';
+import { Webhook } from 'standardwebhooks';
+import { root } from '../testing/root.ts';
+import { check, endsOf, pull, routeOf } from './check.ts';
+import { type Deployment, SERVICES, until } from './deployment.ts';
+import * as rules from './model.ts';
+import { type Entry, type Model, type Reader, STORES, STREAMS, type StreamName } from './model.ts';
+import { SECRET } from './receiver.ts';
+import { copyStores, createStore, settingsOf } from './stores.ts';
+
+/** Picks one option by the numbers that were drawn for the step. */
+export type Pick = <T>(options: readonly T[]) => T;
+
+export interface Action {
+  /** How often it is drawn. Default 1. */
+  readonly weight?: number;
+  /** Its result does not depend on whether earlier work has arrived, so it may begin before that. */
+  readonly isConcurrent?: true;
+  isPossible?(model: Model): boolean;
+  run(model: Model, site: Deployment, pick: Pick): Promise<unknown>;
+}
+
+const usedStreams = ({ streams }: Model): StreamName[] => STREAMS.filter((name) => streams[name].entries.length > 0);
+const hasEntries = (model: Model): boolean => usedStreams(model).length > 0;
+
+const sending = (stream: StreamName, weight: number): Action => ({
+  weight,
+  isConcurrent: true,
+  run: (model, site, pick) => send(site, stream, rules.addEntries(model, stream, pick([2, 1, 5]))),
+});
+
+const repeating = (change: Partial<Entry>): Action => ({
+  isConcurrent: true,
+  isPossible: hasEntries,
+  run(model, site, pick) {
+    const stream = pick(usedStreams(model));
+    return send(site, stream, [{ ...pick(model.streams[stream].entries), ...change }]);
+  },
+});
+
+const adding = (kind: Reader['kind'], weight: number): Action => ({
+  weight,
+  async run(model, site, pick) {
+    const stream = pick(['0.sales', ...STREAMS] as const);
+    const { entries, deleted } = model.streams[stream];
+    const from = deleted > 0 ? 'head' : pick(['head', 0] as const);
+    const reader = { name: `${kind}-${++model.serial}`, kind, stream, from, cursor: from === 0 ? 0 : entries.length };
+    model.readers.push(reader);
+    if (kind === 'consumer') return site.tidemark('consumers', 'create', stream, reader.name, '--from', String(from));
+    writeWebhooks(model, site);
+    return until(() => site.get('relay', routeOf(reader)));
+  },
+});
+
+/** A stream keeps one kind of rule. The newest op always stays, and a failing webhook keeps ops from being deleted. */
+function cutting(then: 'archive' | 'delete', weight: number): Action {
+  const [own, other] = then === 'archive' ? (['archived', 'deleted'] as const) : (['deleted', 'archived'] as const);
+  const due = ({ streams }: Model) =>
+    STREAMS.filter((name) => streams[name][other] === 0 && streams[name][own] < streams[name].entries.length - 1);
+  return {
+    weight,
+    isPossible: (model) => due(model).length > 0 && (then === 'archive' || model.isReceiverUp),
+    async run(model, site, pick) {
+      const name = pick(due(model));
+      const count = model.streams[name].entries.length - 1;
+      const seq = await seqAfter(model, site, name, count);
+      site.write('retention.json', { rules: [{ streams: [name], age: '1s', ['then' as string]: then }] });
+      const consumers = model.readers.filter(({ kind, stream }) => kind === 'consumer' && stream === name);
+      if (then === 'delete') for (const reader of consumers) await consume(model, site, reader);
+      site.steps.push(`# wait until tidemark log readers shows the floor ${seq}`);
+      await until(async () => {
+        const { streams } = await site.get<{ streams: { stream: string; floor: number }[] }>(
+          'relay',
+          '/v1/log/readers',
+        );
+        assert.ok(
+          streams.some(({ stream, floor }) => stream === name && floor >= seq),
+          `retention does not reach ${seq}: ${JSON.stringify(streams)}`,
+        );
+      });
+      site.write('retention.json', { rules: [] });
+      model.streams[name][own] = count;
+    },
+  };
+}
+
+export const ACTIONS: Readonly<Record<string, Action>> = {
+  post: sending('0.sales', 4),
+  'send a signed webhook': sending('0.hooks', 1),
+  push: sending('notes', 1),
+  repeat: repeating({}),
+  'post other content': repeating({ amount: 1_000_000 }),
+  'change the total': {
+    isConcurrent: true,
+    async run(model, site) {
+      model.fileRevision++;
+      writeTable(model, site);
+      rules.applyTableFile(model);
+    },
+  },
+  'add a consumer': adding('consumer', 1),
+  'add a webhook': adding('webhook', 2),
+  'move a cursor': {
+    isPossible: ({ readers }) => readers.length > 0,
+    async run(model, site, pick) {
+      const reader = pick(model.readers);
+      const { entries, deleted } = model.streams[reader.stream];
+      reader.cursor = pick([...entries.keys(), entries.length].slice(deleted));
+      const seq = await seqAfter(model, site, reader.stream, reader.cursor);
+      await site.tidemark('consumers', 'move', reader.stream, reader.name, String(seq));
+    },
+  },
+  'stop or start the receiver': {
+    async run(model, site) {
+      site.receiver.isUp = model.isReceiverUp = !model.isReceiverUp;
+      site.steps.push(`# the receiver now responds with ${model.isReceiverUp ? 204 : 503}`);
+      // A new URL ends the backoff.
+      model.serial++;
+      writeWebhooks(model, site);
+    },
+  },
+  archive: cutting('archive', 2),
+  delete: cutting('delete', 1),
+  erase: {
+    weight: 2,
+    isPossible: hasEntries,
+    async run(model, site, pick) {
+      const stream = pick(usedStreams(model));
+      await site.tidemark('erase', '--stream', stream, '--yes');
+      rules.erase(model, stream);
+    },
+  },
+  'back up': {
+    weight: 2,
+    async run(model, site) {
+      site.putBack = await copyStores(site);
+      rules.backUp(model);
+    },
+  },
+  restore: { weight: 3, isPossible: canRestore, run: restore },
+  'move to another store': { isConcurrent: true, isPossible: ({ stores }) => stores.length < STORES.length, run: move },
+  rebuild: {
+    isPossible: hasEntries,
+    async run(model, site, pick) {
+      const stream = pick(usedStreams(model));
+      if (model.streams[stream].deleted === 0) return site.tidemark('fold', 'rebuild', stream);
+      return assert.rejects(site.tidemark('fold', 'rebuild', stream), /cannot be rebuilt/);
+    },
+  },
+  kill: {
+    isConcurrent: true,
+    async run(model, site, pick) {
+      const [name, stream] = [pick(SERVICES), pick(STREAMS)];
+      await send(site, stream, rules.addEntries(model, stream, 2));
+      await Promise.all([
+        send(site, stream, rules.addEntries(model, stream, 1)),
+        site.kill(name).then(() => site.start([name])),
+      ]);
+    },
+  },
+  upgrade: {
+    weight: 3,
+    isConcurrent: true,
+    isPossible: ({ isUpgraded }) => !isUpgraded,
+    async run(model, site) {
+      await site.stop();
+      [site.build, model.isUpgraded] = [root, true];
+      await site.start();
+    },
+  },
+};
+
+export async function install(model: Model, site: Deployment): Promise<void> {
+  const { folder, receiver, servers } = site;
+  await receiver.listen();
+  site.set({
+    ...settingsOf(model.stores[0]!, servers),
+    TIDEMARK_DATA: `${folder}/data`,
+    TIDEMARK_TABLES_DIR: `${folder}/tables`,
+    TIDEMARK_ARCHIVE: `file://${folder}/archive`,
+    TIDEMARK_NATS_PREFIX: `m${Buffer.from(path.basename(folder).slice(-6)).toString('hex')}`,
+    RELAY_RETENTION_FILE: `${folder}/retention.json`,
+    RELAY_WEBHOOKS_FILE: `${folder}/webhooks.json`,
+    RELAY_RETENTION_SECS: '1',
+    INGEST_QUEUE_BYTES: '67108864',
+    INGEST_DEDUPE_LEASE_SECS: '5',
+    FOLD_SWEEP_SECS: '10',
+    FOLD_LEASE_SECS: '3',
+  });
+  await createStore(site, model.stores[0]!);
+  site.write('secrets/key', SECRET);
+  site.write('tables/0/tables/hooks.json', { ordered: true, sender: { format: 'standard-webhooks', secret: 'key' } });
+  site.write('retention.json', { rules: [] });
+  writeTable(model, site);
+  writeWebhooks(model, site);
+  await site.start();
+}
+
+function writeTable({ fileRevision: revision }: Model, site: Deployment): void {
+  const revenue = { by: ['customer'], sum: ['amount'], where: { amount: { gte: revision } } };
+  site.write('tables/0/tables/sales.json', { ordered: true, revision, totals: { revenue } });
+}
+
+function writeWebhooks({ readers, serial }: Model, site: Deployment): void {
+  const webhooks = readers
+    .filter(({ kind }) => kind === 'webhook')
+    .map(({ name, stream, from }) => {
+      return {
+        name,
+        stream,
+        from,
+        batch: 3,
+        url: `${site.receiver.url}/${name}/${serial}`,
+        secret_file: 'secrets/key',
+      };
+    });
+  site.write('webhooks.json', { webhooks });
+}
+
+async function send(site: Deployment, stream: StreamName, entries: readonly Entry[]): Promise<void> {
+  if (entries.length === 0) return;
+  if (stream === '0.sales') return site.post('ingest', '/v1/ingest?table=sales', { body: entries });
+  if (stream === 'notes') return site.post('relay', '/streams/notes/ops', { body: { ops: entries.map(opOf) } });
+  for (const body of entries) {
+    const [id, now] = [body.event_id, new Date()];
+    const signature = new Webhook(SECRET).sign(id, now, JSON.stringify(body));
+    const headers = {
+      'webhook-id': id,
+      'webhook-timestamp': `${Math.floor(+now / 1000)}`,
+      'webhook-signature': signature,
+    };
+    await site.post('ingest', '/v1/in/0/hooks', { body, headers });
+  }
+}
+
+function opOf(entry: Entry): object {
+  const target = { domain: 'notes', target_kind: 'notes', target_id: entry.event_id, field: 'body', op_type: 'set' };
+  const origin = {
+    envelope_version: 1,
+    op_id: entry.event_id,
+    lamport: entry.amount,
+    site: 1,
+    author: '',
+    wall_clock: '',
+  };
+  return { ...origin, ...target, value: JSON.stringify(entry) };
+}
+
+/** The cursor of a reader that has handled so many entries. */
+async function seqAfter(model: Model, site: Deployment, stream: StreamName, count: number): Promise<number> {
+  return (await pull(site, stream, (await endsOf(site, stream)).floor, count - model.streams[stream].deleted)).cursor;
+}
+
+async function consume(model: Model, site: Deployment, reader: Reader): Promise<void> {
+  const claim = await site.post<{ lease: string; cursor: number }>('relay', `${routeOf(reader)}/claim`, {
+    body: { worker: 'w' },
+  });
+  const { entries, cursor } = await pull(site, reader.stream, claim.cursor);
+  assert.deepEqual(entries, rules.unread(model, reader));
+  await site.post('relay', `${routeOf(reader)}/commit`, { body: { lease: claim.lease, cursor, release: true } });
+  reader.cursor += entries.length;
+}
+
+/** The previous release cannot be fixed any more, so it restores only a backup after which nothing has changed. */
+function canRestore({ backup, isUpgraded, streams, readers, revision }: Model): boolean {
+  const isUnchanged = JSON.stringify(backup) === JSON.stringify({ streams, readers, revision });
+  return backup !== null && (isUpgraded || (isUnchanged && streams['0.sales'].entries.length > 0));
+}
+
+async function restore(model: Model, site: Deployment, pick: Pick): Promise<void> {
+  const canRebuild = STREAMS.every((name) => model.streams[name].deleted === 0);
+  const [sendsAgain, keepsViews] = [pick([false, true, true]), pick([false, canRebuild])];
+  await site.stop();
+  await site.tidemark('restore', ...(await site.putBack!(keepsViews)));
+  const lost = rules.restore(model, model.backup!);
+  site.receiver.expectRepeats();
+  await site.start();
+  await site.tidemark('log', 'resume-webhooks');
+  if (!sendsAgain) return;
+  if (pick([false, true])) await check(model, site);
+  for (const [stream, entries] of lost) {
+    model.streams[stream].entries.push(...entries);
+    await send(site, stream, model.streams[stream].entries);
+  }
+}
+
+async function move(model: Model, site: Deployment, pick: Pick): Promise<void> {
+  const store = pick(STORES.filter((one) => !model.stores.includes(one)));
+  await createStore(site, store);
+  if (pick([false, true])) await site.tidemark('log', 'move', store);
+  await site.stop();
+  const printed = await site.tidemark('log', 'move', store, '--finish', '--forget-ids', '--json');
+  site.set(JSON.parse(printed.trim().split('\n').at(-1)!).settings);
+  model.stores.push(store);
+  model.backup = null;
+  await site.start();
+}

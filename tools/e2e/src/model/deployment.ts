@@ -1,0 +1,156 @@
+import { strict as assert } from 'node:assert';
+import { execFile } from 'node:child_process';
+import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import type { ServiceName } from '../testing/launcher.ts';
+import { withRole } from '../testing/roles.ts';
+import { ServiceProcess } from '../testing/service-process.ts';
+import { Receiver } from './receiver.ts';
+import type { PutBack, Servers } from './stores.ts';
+
+export const SERVICES = ['relay', 'ingest', 'fold-worker'] as const;
+const ADDRESSES = { relay: 'RELAY_ADDR', ingest: 'INGEST_ADDR', 'fold-worker': 'FOLD_ADDR' };
+/** Longer than any lease that a killed service holds. It only ends hangs. */
+const PATIENCE_MS = 150_000;
+
+/** Polls until `look` stops throwing, and returns its result. */
+export async function until<T>(look: () => Promise<T>): Promise<T> {
+  for (const startMs = Date.now(); ; await pause(Math.min(500, 20 + (Date.now() - startMs) / 5))) {
+    try {
+      return await look();
+    } catch (error) {
+      if (Date.now() - startMs > PATIENCE_MS) throw error;
+    }
+  }
+}
+
+interface Request {
+  readonly body?: unknown;
+  readonly headers?: Record<string, string>;
+}
+
+/** Real services, reached only as a user can: by settings, files, HTTP and the command. */
+export class Deployment {
+  readonly folder: string = mkdtempSync(path.join(os.tmpdir(), 'tidemark-model-'));
+  readonly env: NodeJS.ProcessEnv = {};
+  readonly receiver: Receiver = new Receiver();
+  readonly servers: Servers;
+  /** What was done, as lines for a shell. */
+  readonly steps: string[] = [];
+  /** The folder of the build that runs. */
+  build: string;
+  putBack: PutBack | null = null;
+  readonly #running = new Map<ServiceName, ServiceProcess>();
+
+  constructor(servers: Servers, build: string) {
+    this.servers = servers;
+    this.build = build;
+  }
+
+  set(settings: NodeJS.ProcessEnv): void {
+    Object.assign(this.env, settings);
+    const pairs = Object.entries(settings).map(([name, value]) => `${name}=${value!.replace(this.folder, '$PWD')}`);
+    this.steps.push(`export ${pairs.join(' ')}`);
+  }
+
+  write(name: string, content: string | object): void {
+    const [file, text] = [
+      path.join(this.folder, name),
+      typeof content === 'string' ? content : JSON.stringify(content),
+    ];
+    this.steps.push(`mkdir -p ${path.dirname(name)} && echo '${text}' > ${name}`);
+    mkdirSync(path.dirname(file), { recursive: true });
+    writeFileSync(`${file}~`, text);
+    renameSync(`${file}~`, file);
+  }
+
+  async start(names: readonly ServiceName[] = SERVICES): Promise<void> {
+    this.steps.push(`# start ${names.join(', ')}`);
+    const starts = names.map(async (name) => {
+      const service = new ServiceProcess(name, { ...this.env, [ADDRESSES[name]]: '127.0.0.1:0' }, [], this.build);
+      this.#running.set(name, service);
+      this.env[ADDRESSES[name]] = new URL((await service.listening()).url).host;
+      await until(() => this.get(name, '/readyz'));
+    });
+    await Promise.all(starts);
+  }
+
+  async stop(): Promise<void> {
+    this.steps.push('# stop all services');
+    await Promise.all([...this.#running.values()].map((service) => service.stop()));
+  }
+
+  async kill(name: ServiceName): Promise<void> {
+    this.steps.push(`# kill -9 ${name}`);
+    await this.#running.get(name)!.destroy();
+  }
+
+  /** Runs the built command, and returns its exit code and output. */
+  run(...args: string[]): Promise<{ code: number; stdout: string; stderr: string }> {
+    const app = JSON.stringify(pathToFileURL(path.join(this.build, 'dist/apps/cli/app.js')));
+    const main = `process.exit(await (await import(${app})).main(process.argv.slice(2)))`;
+    writeFileSync(path.join(this.folder, 'tidemark.mjs'), main);
+    const { PATH, NODE_COMPILE_CACHE } = process.env;
+    const env = withRole({ PATH, NODE_COMPILE_CACHE, HOME: this.folder, ...this.env }, 'tidemark', ...args);
+    return new Promise((resolve) =>
+      execFile(
+        process.execPath,
+        ['tidemark.mjs', ...args],
+        { env, cwd: this.folder, timeout: PATIENCE_MS },
+        (error, stdout, stderr) => resolve({ code: error === null ? 0 : Number(error.code ?? -1), stdout, stderr }),
+      ),
+    );
+  }
+
+  /** Runs a command that must succeed. */
+  async tidemark(...args: string[]): Promise<string> {
+    this.steps.push(`tidemark ${args.join(' ')}`);
+    const { code, stdout, stderr } = await this.run(...args);
+    assert.equal(code, 0, `tidemark ${args.join(' ')} failed:\n${stdout}${stderr}`);
+    return stdout;
+  }
+
+  fetch(name: ServiceName, route: string, { body, headers }: Request = {}): Promise<Response> {
+    const post = {
+      method: 'POST',
+      body: JSON.stringify(body),
+      headers: { 'content-type': 'application/json', ...headers },
+    };
+    return fetch(`http://${this.env[ADDRESSES[name]]}${route}`, body === undefined ? {} : post);
+  }
+
+  async get<T>(name: ServiceName, route: string): Promise<T & { warning: string | null }> {
+    const response = await this.fetch(name, route);
+    const text = await response.text();
+    assert.equal(response.status, 200, `GET ${route}: ${response.status} ${text}`);
+    return { ...JSON.parse(text), warning: response.headers.get('tidemark-warning') };
+  }
+
+  /** Retries like a sender: after a 503 or a lost response. */
+  async post<T>(name: ServiceName, route: string, request: Request): Promise<T> {
+    const headers = Object.entries(request.headers ?? {}).map(([header, value]) => ` -H '${header}: ${value}'`);
+    this.steps.push(`curl "$${ADDRESSES[name]}${route}"${headers.join('')} --json '${JSON.stringify(request.body)}'`);
+    const [status, text] = await until(async () => {
+      const response = await this.fetch(name, route, request);
+      const body = await response.text();
+      assert.notEqual(response.status, 503, `POST ${route}: ${body}`);
+      return [response.status, body] as const;
+    });
+    assert.equal(status, 200, `POST ${route}: ${status} ${text}`);
+    return JSON.parse(text);
+  }
+
+  /** The last warnings in the logs of the services. */
+  warnings(): string[] {
+    return [...this.#running.values()].flatMap((service) => service.warnings().slice(-4));
+  }
+
+  async remove(): Promise<void> {
+    await Promise.all([...this.#running.values()].map((service) => service.destroy()));
+    this.receiver.close();
+    rmSync(this.folder, { recursive: true });
+  }
+}
