@@ -96,6 +96,8 @@ export interface StreamLifetime {
    * too.
    */
   readonly erasedAtMs: number;
+  /** Where that erasure ends. Fold-workers repeat it in their views, which were restored too. */
+  readonly erasedAgainThrough?: bigint | undefined;
   /** Why that erasure may be incomplete, until `recover` has told the operator. */
   readonly erasureWarning: string | null;
   /** The last erasure of which retention has found no files and ids left. */

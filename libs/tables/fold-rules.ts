@@ -40,6 +40,8 @@ export type Grouping =
 export interface FoldTables {
   /** Returns null if the stream belongs to no table that has a file, and `invalid` if its file has never been valid. */
   rulesOf(stream: string): FoldRules | null | 'invalid';
+  /** True if the table keeps its last valid rules, because its file has become invalid. */
+  isStale?(stream: string): boolean;
   /** Returns the rules by stream. */
   all(): ReadonlyMap<string, FoldRules>;
   /** Calls `changed` after each reload, with the streams whose rules differ. */

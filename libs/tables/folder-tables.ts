@@ -41,6 +41,10 @@ export class FolderTables implements FoldTables {
     return this.#closed.size > 0 && this.#closed.has(parseStreamName(stream)?.tenant ?? '') ? 'invalid' : null;
   }
 
+  isStale(stream: string): boolean {
+    return (this.#tables.get(stream)?.problems.length ?? 0) > 0;
+  }
+
   all(): ReadonlyMap<string, FoldRules> {
     const valid = new Map<string, FoldRules>();
     for (const [stream, { rules }] of this.#tables) if (rules !== 'invalid') valid.set(stream, rules);

@@ -26,6 +26,8 @@ export interface QueryResponse<Exact> {
   readonly groups_read?: Exact;
   /** The end of the range of arrival in UTC, if it has one. */
   readonly cutoff?: string;
+  /** A rebuild is about to replace these figures. */
+  readonly rebuilding?: true;
 }
 
 /**
@@ -52,4 +54,9 @@ export interface TotalGap {
 }
 
 /** An item of `GET /v1/fold/totals`. `gaps` is null for totals that 0.2.0 began, which do not count them. */
-export type StreamGaps = { readonly stream: string; readonly gaps: readonly TotalGap[] | null };
+export type StreamGaps = {
+  readonly stream: string;
+  readonly gaps: readonly TotalGap[] | null;
+  /** Why its totals lack events, or count erased ones. */
+  readonly problems?: readonly string[];
+};

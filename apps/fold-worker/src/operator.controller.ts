@@ -112,7 +112,8 @@ export class OperatorController {
     @Res({ passthrough: true }) reply: FastifyReply,
   ): Promise<ErasedView> {
     const given = once(query, 'through');
-    const erasure = await this.#operator.erase(stream, given === undefined ? null : seqOf('through', given));
+    const asked = given === undefined || given === 'last' ? given : seqOf('through', given);
+    const erasure = await this.#operator.erase(stream, asked ?? null);
     const { through, rows, isDone, notOverwritten } = erasure;
     const left = notOverwritten ? { not_overwritten: notOverwritten } : {};
     const fields = { ...callOf(request), stream, through: String(through), rows };

@@ -1,4 +1,4 @@
-import type { Gap, OpStore } from '@tidemark/op-store';
+import type { Gap, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import type { MarkSaver } from '../project/mark-saver.ts';
@@ -13,6 +13,8 @@ export interface FoldTimelines {
   jumps(stream: string, after: bigint): Promise<readonly Gap[]>;
   /** Further seqs that lost ops may have had, before the last op below a jump. */
   holes?(stream: string, last: bigint): Promise<readonly Gap[]>;
+  /** Tells an erasure from a deletion by retention. Both raise the floor. */
+  erasure?(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough' | 'erasedAgainThrough'>>;
 }
 
 export interface RestoreParts {

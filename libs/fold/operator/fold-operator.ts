@@ -215,8 +215,10 @@ export class FoldOperator {
     return { streams, next };
   }
 
-  /** Deletes what the erased ops of the stream have left in the views; see eraseView. */
-  erase(stream: string, through: bigint | null): Promise<ViewErasure> {
+  /** Deletes what the erased ops of the stream have left in the views; see eraseView. `last`: of its last erasure. */
+  async erase(stream: string, asked: bigint | 'last' | null): Promise<ViewErasure> {
+    const through =
+      asked === 'last' ? ((await this.#options.timelines?.erasure?.(stream))?.erasedThrough ?? 0n) : asked;
     return eraseView({ ...this.#options, rebuilds: this.#rebuilds }, stream, through);
   }
 

@@ -1,6 +1,6 @@
 import { BatchSize, type Clock, Fault, type Logger, LruMap, type Tracer } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import { FIRST_EPOCH, type Revisions, type StoredMark, type Views } from '@tidemark/views';
+import { FIRST_EPOCH, type Revisions, type StoredMark, type Views, startOfEpoch } from '@tidemark/views';
 import { BuildProjector, type BuildProgress } from '../epochs/build-projector.ts';
 import { EpochProjector, type EpochTurn } from './epoch-projector.ts';
 import { HoleProjector, type StepCounts, someSkipped } from './holes.ts';
@@ -8,6 +8,7 @@ import { MarkSaver, withNotes } from './mark-saver.ts';
 import { OpProjector } from './op-projector.ts';
 import { PausedRuns } from './page-run.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
+import { missedErasure } from '../epochs/missed-erasure.ts';
 import { Rebuilds, canRebuild } from '../epochs/rebuilds.ts';
 import { ANY_DOMAIN, type Reducers } from '../reducers/reducer.ts';
 import type { FoldMetrics } from '../worker/report.ts';
@@ -159,6 +160,8 @@ export class StreamProjector {
     const recent = (await this.#remembered(stream, turn.head)) ?? (await this.#load(stream, due).catch(faultOfInvalid));
     if (recent instanceof Fault) return this.#refuse(stream, recent);
     const { mark } = recent;
+    if (this.#options.timelines?.base && (await this.#repeatErasure(stream, recent)))
+      return { kind: 'more', mark, ops: 0, reason: '' };
     const step = await this.rebuilds.plan(stream, mark);
     if (step.kind === 'fold' && step.keepsTotals) due.kept = mark;
     if (step.kind === 'fold' || (step.kind === 'start' && step.why === 'wrong'))
@@ -169,6 +172,15 @@ export class StreamProjector {
     const progress = step.kind === 'leave' ? null : await this.#rebuild(stream, mark, turn, due);
     if (progress === null) return this.#leaveToOthers(stream, mark, isServed);
     return isServed ? { ...progress, kind: 'served' } : progress;
+  }
+
+  /** Erases in the views what a restore has erased again in the log. Returns true once another epoch is shown. */
+  async #repeatErasure(stream: string, { mark, checkAtMs }: RecentStream): Promise<boolean> {
+    if (this.#options.clock.monotonic() < checkAtMs) return false;
+    const missed = await missedErasure(this.#options, stream, mark);
+    if (!missed?.isDue || !(await this.rebuilds.erase(stream, missed.through))) return false;
+    this.#recent.delete(stream);
+    return true;
   }
 
   /**
@@ -243,16 +255,16 @@ export class StreamProjector {
 
   /**
    * A new stream's mark is stored before any row, so that only workers with the same reducer revisions fold its first
-   * epoch.
+   * epoch. That epoch begins after the last erasure, since nobody misses erased ops.
    */
   async #createMark(stream: string): Promise<StoredMark> {
     const { opStore, views, wanted } = this.#options;
     const revisions = wanted.next(stream);
-    const watermark = emptyWatermark();
     // The change may name a stream that was deleted.
-    if ((await opStore.head(stream)) === 0n) return { watermark, epoch: FIRST_EPOCH, version: 0, revisions };
-    const saved = await views.saveMark(stream, FIRST_EPOCH, watermark, 0, revisions);
-    if (saved === 'saved') return { watermark, epoch: FIRST_EPOCH, version: 1, revisions };
+    if ((await opStore.head(stream)) === 0n) return { ...startOfEpoch(), epoch: FIRST_EPOCH, version: 0, revisions };
+    const start = startOfEpoch((await missedErasure(this.#options, stream, null))?.through);
+    const saved = await views.saveMark(stream, FIRST_EPOCH, start.watermark, 0, revisions, start.notes);
+    if (saved === 'saved') return { ...start, epoch: FIRST_EPOCH, version: 1, revisions };
     const mark = await views.mark(stream);
     if (mark !== null) return mark;
     throw new Fault('unavailable', `the watermark of stream ${JSON.stringify(stream)} disappeared while it was read`);

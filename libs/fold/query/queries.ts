@@ -77,13 +77,15 @@ export class Queries {
 
   /** The gaps of the tables with totals, for a page of streams above `after`. */
   async gaps(after: string | null, limit = STREAMS_PER_PAGE): Promise<Paged<'streams', StreamGaps>> {
-    const { views, tables } = this.#options;
+    const { views, tables, totals: notices } = this.#options;
     const all = [...(tables?.all() ?? [])].flatMap(([stream, { totals }]) => (totals.length > 0 ? [stream] : []));
     const left = all.filter((stream) => compareUtf8(stream, after ?? '') > 0).sort(compareUtf8);
     const streams: StreamGaps[] = [];
     for (const stream of left.slice(0, Math.min(limit, STREAMS_PER_PAGE))) {
       const mark = await views.mark(stream);
-      streams.push({ stream, gaps: mark === null ? [] : await readGaps(views, stream, mark) });
+      const [gaps, problems] =
+        mark === null ? [[], []] : await Promise.all([readGaps(views, stream, mark), notices.miscounts(stream, mark)]);
+      streams.push({ stream, gaps, ...(problems.length > 0 && { problems }) });
     }
     return { streams, next: left.length > streams.length ? streams.at(-1)!.stream : null };
   }
@@ -135,9 +137,10 @@ export class Queries {
     if (mark !== null && mark.watermark.foldedThrough > erasedThrough(mark))
       ofAll.push(...(await scan.definitionDoubts(views, stream)));
     const cutoff = scan.cutoff === null ? '' : `,"cutoff":"${scan.cutoff}"`;
+    const rebuilding = problems.length > 0 && (await totals.isReplaced(stream, mark!)) ? ',"rebuilding":true' : '';
     const seqs = `"last_seq":${scan.lastSeq},"folded_through":${mark?.watermark.foldedThrough ?? 0n}`;
     return {
-      text: `{${common},${seqs},"groups_read":${scan.groupsRead}${cutoff}}`,
+      text: `{${common},${seqs},"groups_read":${scan.groupsRead}${cutoff}${rebuilding}}`,
       warning: [...problems, ...ofAll, ...scan.doubts(), scan.nearMiss].filter(Boolean).join('; ') || null,
     };
   }

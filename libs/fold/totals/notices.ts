@@ -1,8 +1,9 @@
 import { Fault, LruMap, type Sleeper } from '@tidemark/kernel';
-import type { OpStore } from '@tidemark/op-store';
 import type { FoldRules, FoldTables, TotalRule } from '@tidemark/tables';
 import { type Document, type StoredMark, type Views, textTimeWarningOf } from '@tidemark/views';
 import { parseStreamName } from '@tidemark/wire';
+import { erasedThrough } from '../epochs/epoch-step.ts';
+import { type ErasureParts, missedErasure } from '../epochs/missed-erasure.ts';
 import { canRebuild } from '../epochs/rebuilds.ts';
 import { doubtsAbout, gapDoubts } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
@@ -10,9 +11,8 @@ import { readGaps } from './gaps.ts';
 import { definitionOf, definitionText, entryIn, inCurrentFormat, replaces } from './revisions.ts';
 import type { Total } from './total.ts';
 
-export interface TotalsNoticesOptions {
-  readonly tables?: Pick<FoldTables, 'rulesOf'> | undefined;
-  readonly opStore: Pick<OpStore, 'floor'>;
+export interface TotalsNoticesOptions extends ErasureParts {
+  readonly tables?: Pick<FoldTables, 'rulesOf' | 'isStale'> | undefined;
   readonly views: Pick<Views, 'mark' | 'parked' | 'documents' | 'kinds'>;
   readonly sleeper: Sleeper;
   readonly totalWaitMs?: number;
@@ -22,6 +22,7 @@ export interface TotalsNoticesOptions {
 
 const WAIT_MS = 10_000;
 const POLL_MS = 200;
+const LOG_WAIT_MS = 1000;
 const STREAMS_MAX = 10_000;
 const PARKED_MAX = 100;
 const WARNINGS_MAX = 10;
@@ -34,6 +35,8 @@ export class TotalsNotices {
   readonly #options: TotalsNoticesOptions;
   /** Streams that have totals or should have, the least recently seen first. */
   readonly #seen = new Map<string, { readonly mark: StoredMark; readonly isKept: boolean }>();
+  /** The end of the last erasure that a shown epoch was found to have missed. */
+  readonly #erasures = new LruMap<string, bigint>(STREAMS_MAX);
 
   constructor(options: TotalsNoticesOptions) {
     this.#options = options;
@@ -55,7 +58,9 @@ export class TotalsNotices {
   warnings(): string[] {
     const warnings: string[] = [];
     for (const [stream, { mark, isKept }] of this.#seen) {
-      const problems = [this.#disagreement(stream, mark, isKept), lackOf(mark)].filter((one) => one !== null);
+      const problems = [this.#disagreement(stream, mark, isKept), this.#miscount(stream, mark)].filter(
+        (one) => one !== null,
+      );
       warnings.push(...problems.map((problem) => `stream ${JSON.stringify(stream)}: ${problem}`));
       if (warnings.length >= WARNINGS_MAX) break;
     }
@@ -120,8 +125,38 @@ export class TotalsNotices {
 
   /** Why a total of the epoch lacks ops, or is not the one in the table's file. */
   async problemsOf(stream: string, name: string, mark: StoredMark): Promise<string[]> {
-    const problems = [lackOf(mark), await this.#unreadOp(stream, mark), await this.#outdated(stream, name, mark)];
-    return problems.filter((one) => one !== null);
+    return [...(await this.miscounts(stream, mark)), await this.#outdated(stream, name, mark)].filter(
+      (one) => one !== null,
+    );
+  }
+
+  /** Why the totals of the epoch lack ops, or count erased ones. */
+  async miscounts(stream: string, mark: StoredMark): Promise<string[]> {
+    const [unread] = await Promise.all([this.#unreadOp(stream, mark), this.#lookForErasure(stream, mark)]);
+    return [this.#miscount(stream, mark), unread].filter((one) => one !== null);
+  }
+
+  /** Whether a rebuild is about to replace the totals of the epoch. */
+  async isReplaced(stream: string, mark: StoredMark): Promise<boolean> {
+    const rules = this.#rulesOf(stream);
+    const isDue = mark.notes?.needsRebuild || (rules !== null && replaces(rules, entryIn(mark.revisions)));
+    return isDue && !(await this.#isKept(stream, mark));
+  }
+
+  /** Totals stay readable while the log is down, so this waits only briefly, and keeps what it found last. */
+  async #lookForErasure(stream: string, mark: StoredMark): Promise<void> {
+    const ended = new AbortController();
+    const look = missedErasure(this.#options, stream, mark).then((missed) =>
+      missed === null ? this.#erasures.delete(stream) : this.#erasures.set(stream, missed.through),
+    );
+    await Promise.race([look.catch(() => {}), this.#options.sleeper.sleep(LOG_WAIT_MS, ended.signal)]);
+    ended.abort();
+  }
+
+  #miscount(stream: string, mark: StoredMark): string | null {
+    const through = this.#erasures.get(stream) ?? 0n;
+    if (through <= erasedThrough(mark) || mark.watermark.floor > through) return lackOf(mark);
+    return `the totals may count events up to seq ${through}, which were erased from the log; remove them with tidemark erase ${stream} --documents-only`;
   }
 
   /** Which events a total of the epoch may have left out of the groups that a reader asks for. */
@@ -168,8 +203,10 @@ export class TotalsNotices {
 
   /** Returns null if the file defines the total as the epoch does, or there is no file to compare with. */
   async #outdated(stream: string, kind: string, mark: StoredMark): Promise<string | null> {
-    const rules = this.#rulesOf(stream);
+    const rules = this.#options.tables?.rulesOf(stream) ?? null;
     if (rules === null) return null;
+    if (rules === 'invalid' || this.#options.tables?.isStale?.(stream))
+      return 'the file of the table has a mistake, so this is its earlier total: run tidemark doctor';
     const alone = ({ table, totals }: Pick<FoldRules, 'table' | 'totals'>) =>
       definitionText({ table, totals: totals.filter(({ name }) => name === kind) });
     const entry = entryIn(mark.revisions)!;

@@ -128,6 +128,8 @@ export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, eras
       await changeStream(lifetime, stream, () => ({ erasedAtMs: atMs }));
     return;
   }
+  // Saved first, because a retry after a crash may find the ops erased, and return above.
+  await changeStream(lifetime, stream, () => ({ erasedAgainThrough: end }));
   await lifetime.eraseThrough(stream, end);
   await lifetime.forgetIds(stream, end);
   let erasureWarning: string | null = null;

@@ -3,7 +3,7 @@
  * began (LIF-11).
  */
 import { asFault, Fault, highest, TIMELINE_BLOCKED } from '@tidemark/kernel';
-import { type Gap, headsOf, type LifetimeStore, type OpStore } from '@tidemark/op-store';
+import { type Gap, headsOf, type LifetimeStore, type OpStore, type StreamLifetime } from '@tidemark/op-store';
 import { changeLog, type LifetimeParts } from '../parts.ts';
 import { NO_ARCHIVE } from '../retention/ownership.ts';
 
@@ -86,6 +86,23 @@ export class Timelines {
       await this.refresh()
         .then(look)
         .catch(() => {});
+  }
+
+  erasure(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough' | 'erasedAgainThrough'>> {
+    return this.#parts.lifetime.stream(stream);
+  }
+
+  /**
+   * Returns the stream's last seq before the first restore since `sinceMs` that nobody has declared to be production,
+   * or null if there is none. It is never below the ops that are left.
+   */
+  async headBeforeRestore(stream: string, sinceMs: number): Promise<bigint | null> {
+    const { lifetime } = this.#parts;
+    const log = await lifetime.log();
+    const base = log?.bases.find((one) => one > (log.webhooksBase ?? 0n) && one / 1000n >= sinceMs);
+    if (base === undefined) return null;
+    const { erasedThrough, ruleDeletedThrough } = await lifetime.stream(stream);
+    return highest(await lastBefore(lifetime, stream, base), erasedThrough, ruleDeletedThrough);
   }
 
   /** Returns the stream's jumps that end above `after`. It costs nothing if there are none. */

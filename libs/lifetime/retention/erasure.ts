@@ -22,8 +22,9 @@ export interface Erasure {
  */
 export async function purge({ lifetime, archive }: LifetimeParts, stream: string): Promise<bigint> {
   const { listStart } = await changeStream(lifetime, stream, (life) => {
-    const { version, listStart, erasedThrough, erasedAtMs, erasureWarning, folds, readers, jumps } = life;
-    const kept = { version, erasedThrough, erasedAtMs, erasureWarning, folds, readers, jumps };
+    const { version, listStart, erasedThrough, erasedAtMs, erasedAgainThrough, erasureWarning, folds, readers, jumps } =
+      life;
+    const kept = { version, erasedThrough, erasedAtMs, erasedAgainThrough, erasureWarning, folds, readers, jumps };
     return listStart === erasedThrough
       ? null
       : { ...NO_LIFETIME, ...kept, listStart: erasedThrough, floor: erasedThrough, listed: erasedThrough };

@@ -22,9 +22,14 @@ export interface ConsumersOptions {
   /** Runs a write that sets a cursor, while retention deletes no op above it (CON-6). Throws `gone`. */
   readonly keeping: <T>(stream: string, cursor: bigint, write: () => Promise<T>) => Promise<T>;
   /** Where the log was restored, if its store can tell. */
-  readonly timelines?: { jumps(stream: string, after: bigint): Promise<readonly Gap[]> } | undefined;
+  readonly timelines?: ConsumerTimelines | undefined;
   readonly clock: Clock;
   readonly random: Random;
+}
+
+interface ConsumerTimelines {
+  jumps(stream: string, after: bigint): Promise<readonly Gap[]>;
+  headBeforeRestore?(stream: string, sinceMs: number): Promise<bigint | null>;
 }
 
 export interface Created {
@@ -34,6 +39,8 @@ export interface Created {
 }
 
 const NAMES_MAX = 100;
+/** A deployment without webhooks never resumes them, so for its consumers a restore ends after a day. */
+const RESTORE_MS = 86_400_000;
 
 /**
  * Named cursors with leases (CON-1, CON-2). Each change is one compare-and-set of the row. `caller` is null without
@@ -48,19 +55,26 @@ export class Consumers {
 
   /** An existing one is left as it is, whatever its kind. */
   create(key: ConsumerKey, { from, owner }: NewConsumer, kind: ConsumerStatus['kind'] = 'consumer'): Promise<Created> {
-    const { consumers, database, keeping, clock, random } = this.#options;
+    const { consumers, keeping, clock, random } = this.#options;
     const { stream, name } = key;
     return untilSaved(async () => {
       const all = await consumers.ofStream(stream);
       const existing = all.find((one) => one.name === name);
       if (existing !== undefined) return { consumer: existing, isNew: false };
       if (all.length >= NAMES_MAX) throw new Fault('conflict', `the stream has ${NAMES_MAX} consumers: remove one`);
-      const cursor = from === 'head' ? await database.head(stream) : await this.#upToHead(stream, from);
+      const cursor = from === 'head' ? await this.#headFor(stream, kind) : await this.#upToHead(stream, from);
       const [version, generation] = [randomToken(random), randomToken(random)];
       const webhook = kind === 'webhook' ? { generation, sending: null, parked: [], failure: null } : null;
       const consumer = { stream, name, version, owner, cursor, movedAtMs: clock.now(), lease: null, webhook };
       return (await keeping(stream, cursor, () => consumers.save(consumer, null))) && { consumer, isNew: true };
     });
+  }
+
+  /** A restore loses the consumers that are newer than its backup. Created again, they must get the recovered ops. */
+  async #headFor(stream: string, kind: ConsumerStatus['kind']): Promise<bigint> {
+    const { database, timelines, clock } = this.#options;
+    const sinceMs = kind === 'webhook' ? 0 : clock.now() - RESTORE_MS;
+    return (await timelines?.headBeforeRestore?.(stream, sinceMs)) ?? database.head(stream);
   }
 
   /** Returns the token of the lease, and the cursor to read from. */

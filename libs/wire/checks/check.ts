@@ -15,7 +15,7 @@ export interface Facts {
   readonly queues: readonly Seen<Queue>[] | null;
   readonly streams: readonly StreamFacts[] | null;
   readonly worker: Seen<WorkerStatus> | null;
-  readonly total_gaps?: readonly (Seen<StreamGaps> & { readonly problems?: readonly string[] })[] | null;
+  readonly total_gaps?: readonly Seen<StreamGaps>[] | null;
   readonly consumers?: readonly Seen<ConsumerStatus>[] | null;
 }
 

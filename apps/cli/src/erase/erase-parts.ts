@@ -106,7 +106,7 @@ export function partsOf(holders: Holders, stream: string, onOldBytes: OnOldBytes
   if (fold !== null)
     parts.push({
       name: 'documents, totals and parked ops',
-      erase: (report) => eraseView(relay, fold, stream, report, onOldBytes),
+      erase: async (report) => eraseView(fold, stream, (await endsOf(relay, stream)).floor, report, onOldBytes),
     });
   parts.push({ name: 'presence', erase: () => clearMachines(relay, stream) });
   return parts;
@@ -171,14 +171,15 @@ async function eraseLog(relay: Api, stream: string, report: Progress, onOldBytes
   return BigInt(answer.erased);
 }
 
-async function eraseView(
-  relay: Api,
+/** Erases what the ops up to a seq have left in the views. `last` is the end of the log's last erasure. */
+export async function eraseView(
   fold: Api,
   stream: string,
+  through: bigint | 'last',
   report: Progress,
   onOldBytes: OnOldBytes,
 ): Promise<void> {
-  const route = `${streamRoute(stream)}?through=${(await endsOf(relay, stream)).floor}`;
+  const route = `${streamRoute(stream)}?through=${through}`;
   const stall = new Stall(
     'the fold-worker has not folded the ops that came after the erasure: see tidemark fold status',
   );

@@ -5,6 +5,7 @@ import type { Call, Command } from '../kit/command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import {
   drainQueue,
+  eraseView,
   hasOwnRecords,
   type Holders,
   type Holdings,
@@ -24,6 +25,7 @@ export const erase: Command = {
     yes: 'do not ask; needed without a terminal',
     'no-ingest': 'this deployment takes no events: skip queues, dead letters and rejects',
     'no-fold': 'this deployment has no fold-worker: skip documents',
+    'documents-only': 'finish an earlier erasure in documents and totals; later events stay',
     ...TENANT_OPTION,
     ...targetOptions('relay', 'fold'),
   },
@@ -47,10 +49,21 @@ async function run(call: Call): Promise<void> {
   };
   const candidates = candidatesOf(call, target.tenant);
   const found = await withProgress((report) => find(holders, candidates, report)).catch(adding('nothing was erased'));
+  if (call.flags.has('documents-only')) return eraseDocuments(call, holders, found[0].stream);
   const streams = found.map(({ stream }) => stream);
   (await effectsOnReceivers(holders.relay, streams).catch(adding('nothing was erased'))).forEach(complain);
   if (!call.flags.has('yes')) await confirm(holders, found).catch(adding('nothing was erased'));
   await withProgress((report) => eraseAll(call, holders, found, report));
+}
+
+async function eraseDocuments({ json }: Call, { fold }: Holders, stream: string): Promise<void> {
+  if (fold === null) throw usage('give either --documents-only or --no-fold');
+  const onOldBytes = (reason: string): never => {
+    throw new Problem(`erased, but a file still has the old bytes: ${reason}; run the command again`);
+  };
+  await withProgress((report) => eraseView(fold, stream, 'last', report, onOldBytes));
+  if (json) sayJson({ stream, erased: 'documents, totals and parked ops' });
+  else say(`${stream}: its documents and totals have nothing of erased ops`);
 }
 
 /** The streams that the name may mean. */

@@ -62,6 +62,13 @@ describe('QRY-5: --wait', () => {
     '/lag': [json('{"lag_ops":3}')],
   });
 
+  test('waits for the rebuild of a changed total', async () => {
+    const old = json('{"rows":[{"count":9}],"rebuilding":true}');
+    const marks = [json('{}'), json('{"build":{"folded_through":2}}'), json('{"build":null}')];
+    const routes = { ...healthy(), '/usage': [old, old, result(5)], '/watermark': marks };
+    expect(await query('--wait --json', routes)).toMatchObject({ code: 0, stdout: '{"count":5}\n' });
+  });
+
   test("waits for the cutoff on the relay's clock, then for the queue, and then for the fold", async () => {
     const intake = [queue('04:00:59'), queue('04:01:00'), queue('04:01:00', 4), queue('04:01:00')];
     const { seen, stdout, stderr } = await query('--wait --json', { ...healthy(), '/intake/0': intake });

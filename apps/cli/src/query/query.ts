@@ -9,7 +9,8 @@ import { Grid } from '../reading/grid.ts';
 import { Doubts } from '../reading/notes.ts';
 import { bodyOf, type Source } from '../reading/pages.ts';
 import { cellsOf, Columns } from '../reading/rows.ts';
-import { waitForEvents } from '../reading/wait.ts';
+import { Stall } from '../kit/queue.ts';
+import { waitForEvents, waitForRebuild } from '../reading/wait.ts';
 
 export const query: Command = {
   summary: 'add up a total: over a range, by window or field, with top N and distinct counts',
@@ -55,7 +56,13 @@ async function run(call: Call): Promise<void> {
   let response = await request(call, source);
   if (waits) {
     const head = await waitForEvents(target, stream, api.jsonOf<QueryResponse<bigint>>(response).cutoff);
-    response = await request(call, source, { min_seq: String(head), wait: '25' });
+    const stall = new Stall(
+      `the rebuild of ${stream} does not advance, so nothing was printed: see tidemark fold status`,
+    );
+    for (; ; await waitForRebuild(api, stream, stall)) {
+      response = await request(call, source, { min_seq: String(head), wait: '25' });
+      if (!api.jsonOf<QueryResponse<bigint>>(response).rebuilding) break;
+    }
   }
   const rows = bodyOf(api, response).members.get('rows');
   if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.stranger();

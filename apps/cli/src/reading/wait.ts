@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseStreamName } from '@tidemark/wire';
-import type { DeadLetter, FoldedThrough } from '@tidemark/wire/responses';
+import type { DeadLetter, FoldedThrough, Watermark } from '@tidemark/wire/responses';
 import type { Target } from '../context/contexts.ts';
 import { type Api, segment, streamRoute } from '../kit/api.ts';
 import { Stall, waitForQueue } from '../kit/queue.ts';
@@ -10,6 +10,7 @@ import { someOf } from './notes.ts';
 /** Ingest stamps an event before it queues it, and its clock may be behind. */
 const CUTOFF_AGE_MS = 60_000;
 const CUTOFF_WAIT_MS_MAX = 3_600_000;
+const REBUILD_POLL_MS = 200;
 
 /**
  * Waits until every event that was acknowledged before the call, or that arrived before `cutoff`, is folded or a dead
@@ -33,6 +34,21 @@ export async function waitForEvents({ api, named }: Target, stream: string, cuto
   }).catch((error: unknown) => {
     if (!(error instanceof Problem)) throw error;
     throw new Problem([...error.lines, '--wait: events may be missing, so nothing was printed'], error.exitCode);
+  });
+}
+
+/** Pauses briefly, and then for as long as a rebuild of the stream runs. */
+export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise<void> {
+  return withProgress(async (report) => {
+    for (let highest = 0n; ;) {
+      stall.check();
+      await sleep(REBUILD_POLL_MS);
+      const { build } = await fold.ask<Watermark>('GET', `${streamRoute(stream)}/watermark`);
+      if (!build) return;
+      report(`waiting for the rebuild: ${stream} is counted through ${build.folded_through}`);
+      if (BigInt(build.folded_through) > highest) stall.moved();
+      highest = BigInt(build.folded_through);
+    }
   });
 }
 

@@ -1,0 +1,56 @@
+import { FoldOperator } from '../operator/fold-operator.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
+import { Rig } from '../testing/rig.ts';
+import { MemoryTables, PER_CUSTOMER, bodyOfRides, rest, ride, shownTotals } from '../testing/totals.ts';
+
+const S = '0.events';
+
+/** Rides 1 and 2 are erased from the log alone, and ride 3 follows. */
+async function erased({ isFolded = true, erasure = {} }) {
+  const [rig, tables] = [new Rig(), new MemoryTables().set(S, 1, PER_CUSTOMER)];
+  await ride(rig, S, 1, 2);
+  if (isFolded) await rest(rig.worker({ tables }));
+  await rig.opStore.erase(S);
+  await ride(rig, S, 3);
+  const timelines = {
+    base: 1n,
+    refresh: async () => {},
+    jumps: async () => [],
+    erasure: async () => ({ erasedThrough: 2n, ...erasure }),
+  };
+  const worker = rig.worker({ tables, timelines });
+  await worker.look(S).then(() => rest(worker));
+  const read = async () => [
+    (await shownTotals(rig.views, S)).Bo,
+    await worker.totals.warningOf(S, PER_CUSTOMER.name, await rig.views.mark(S), [], false),
+  ];
+  const { opStore, views, time: clock } = rig;
+  const operator = new FoldOperator({ opStore, views, worker, timelines, tables, reducers: [eventReducer], clock });
+  return { rig, worker, operator, read };
+}
+
+const WARNING = expect.stringMatching(/up to seq 2, which were erased .* tidemark erase 0.events --documents-only$/);
+
+test('ERA-1: a total that counts erased events warns until they are removed, and keeps the later ones', async () => {
+  const { worker, operator, read } = await erased({});
+  expect(await read()).toEqual([bodyOfRides([1, 2, 3]), WARNING]);
+  expect(worker.totals.warnings()).toEqual([WARNING]);
+  await operator.erase(S, 'last').then(() => rest(worker));
+  expect(await read()).toEqual([bodyOfRides([3]), null]);
+  expect(worker.totals.warnings()).toEqual([]);
+});
+
+test('the total and its warning stay readable while the log is down', async () => {
+  const { rig, read } = await erased({});
+  await read();
+  jest.spyOn(rig.opStore, 'floor').mockRejectedValue(new Error('down'));
+  expect(await read()).toEqual([bodyOfRides([1, 2, 3]), WARNING]);
+});
+
+test.each([
+  ['LIF-10: an erasure that a restore has repeated', { erasure: { erasedAgainThrough: 2n } }, [3]],
+  ['new views of an erased stream', { isFolded: false }, [3]],
+  ['ops that retention has deleted', { erasure: { erasedThrough: 0n } }, [1, 2, 3]],
+])('%s: the total is right, without a warning', async (_, given, rides) => {
+  expect(await (await erased(given)).read()).toEqual([bodyOfRides(rides), null]);
+});
