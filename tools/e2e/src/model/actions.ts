@@ -2,7 +2,7 @@ import { strict as assert } from 'node:assert';
 import path from 'node:path';
 import { Webhook } from 'standardwebhooks';
 import { root } from '../testing/root.ts';
-import { check, endsOf, pull, routeOf } from './check.ts';
+import { TOTAL, check, endsOf, pull, routeOf } from './check.ts';
 import { type Deployment, SERVICES, until } from './deployment.ts';
 import * as rules from './model.ts';
 import { type Entry, type Model, type Reader, STORES, STREAMS, type StreamName } from './model.ts';
@@ -47,7 +47,7 @@ const adding = (kind: Reader['kind'], weight: number): Action => ({
     const from = deleted > 0 ? 'head' : pick(['head', 0] as const);
     const reader = { name: `${kind}-${++model.serial}`, kind, stream, from, cursor: from === 0 ? 0 : entries.length };
     model.readers.push(reader);
-    if (kind === 'consumer') return site.tidemark('consumers', 'create', stream, reader.name, '--from', String(from));
+    if (kind === 'consumer') return createConsumer(site, reader);
     writeWebhooks(model, site);
     return until(() => site.get('relay', routeOf(reader)));
   },
@@ -127,8 +127,13 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
     isPossible: hasEntries,
     async run(model, site, pick) {
       const stream = pick(usedStreams(model));
-      await site.tidemark('erase', '--stream', stream, '--yes');
+      const forgetsFold = pick([false, false, model.isUpgraded]);
+      await site.tidemark('erase', '--stream', stream, '--yes', ...(forgetsFold ? ['--no-fold'] : []));
       rules.erase(model, stream);
+      if (!forgetsFold) return;
+      await send(site, stream, rules.addEntries(model, stream, 2));
+      if (stream === '0.sales') assert.match(`${(await site.get('fold-worker', TOTAL)).warning}`, /--documents-only/);
+      await site.tidemark('erase', '--stream', stream, '--documents-only');
     },
   },
   'back up': {
@@ -252,6 +257,10 @@ async function seqAfter(model: Model, site: Deployment, stream: StreamName, coun
   return (await pull(site, stream, (await endsOf(site, stream)).floor, count - model.streams[stream].deleted)).cursor;
 }
 
+function createConsumer(site: Deployment, { stream, name, from }: Reader): Promise<string> {
+  return site.tidemark('consumers', 'create', stream, name, '--from', String(from));
+}
+
 async function consume(model: Model, site: Deployment, reader: Reader): Promise<void> {
   const claim = await site.post<{ lease: string; cursor: number }>('relay', `${routeOf(reader)}/claim`, {
     body: { worker: 'w' },
@@ -276,6 +285,9 @@ async function restore(model: Model, site: Deployment, pick: Pick): Promise<void
   const lost = rules.restore(model, model.backup!);
   site.receiver.expectRepeats();
   await site.start();
+  const saved = model.backup!.readers.map(({ name }) => name);
+  for (const reader of model.readers)
+    if (reader.kind === 'consumer' && !saved.includes(reader.name)) await createConsumer(site, reader);
   await site.tidemark('log', 'resume-webhooks');
   if (!sendsAgain) return;
   if (pick([false, true])) await check(model, site);

@@ -7,7 +7,7 @@ type Ends = { head: number; floor: number; bases?: number[] };
 type Consumer = { cursor: number; lag: number; failure: object | null };
 type Documents = { documents: { fields: { body: object } }[] };
 
-const TOTAL = '/v1/streams/0.sales/documents/revenue';
+export const TOTAL = '/v1/streams/0.sales/documents/revenue';
 
 /** The record of a signed webhook has its payload in `body`. */
 const entryOf = (record: object): Entry => ('body' in record ? record.body : record) as Entry;

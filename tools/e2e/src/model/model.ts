@@ -89,12 +89,11 @@ export function restore(model: Model, backup: Stored): Map<StreamName, Entry[]> 
     lost.set(name, stream.entries.splice(Math.max(saved(name).entries.length, stream.archived)));
     stream.deleted = saved(name).deleted;
   }
-  // A consumer is only in the log, but a webhook is created again from its file.
-  model.readers = model.readers.flatMap((reader) => {
+  // A reader that is newer than the backup is created again, by its worker or from its file.
+  model.readers = model.readers.map((reader) => {
     const old = backup.readers.find(({ name }) => name === reader.name);
-    if (old === undefined && reader.kind === 'consumer') return [];
     const cursor = old?.cursor ?? (reader.from === 0 ? 0 : saved(reader.stream).entries.length);
-    return [{ ...reader, cursor: isErased(reader.stream) ? 0 : cursor }];
+    return { ...reader, cursor: isErased(reader.stream) ? 0 : cursor };
   });
   model.revision = backup.revision;
   applyTableFile(model);
