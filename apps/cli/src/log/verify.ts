@@ -109,11 +109,17 @@ class Verification {
     this.#isLogDoubted = isLogFileDoubted;
     await this.#log();
     await this.#each(this.#loggedStreams(), (stream) => this.#ops(stream));
-    if (args.length === 0 && this.#proved.size + this.#doubted.size === 0)
+    if (args.length === 0 && this.#proved.size + this.#doubted.size === 0 && !(await this.#hasErasedStreams()))
       this.#sum.notChecked('the log', 'it has no streams; if it should, check the settings or restore a backup');
     if (views === null) return;
     const reducers = flags.has('views') ? await reducersOf(process.env) : null;
     await this.#each(this.#viewedStreams(views, reducers !== null), (stream) => this.#view(views, reducers, stream));
+  }
+
+  /** SQL stores do not list them. */
+  async #hasErasedStreams(): Promise<boolean> {
+    const { lifetime } = this.#parts;
+    return lifetime.kind === 'transactional' && (await lifetime.erased()).length > 0;
   }
 
   /** The short streams of a page are checked at once, and their results wait for their turn. */

@@ -23,6 +23,8 @@ export interface Action {
 
 const usedStreams = ({ streams }: Model): StreamName[] => STREAMS.filter((name) => streams[name].entries.length > 0);
 const hasEntries = (model: Model): boolean => usedStreams(model).length > 0;
+/** Moves and restores take a log that never had an op for a mistake in the settings. */
+const hasLog = (model: Model): boolean => hasEntries(model) || STREAMS.some((name) => model.streams[name].erasures > 0);
 
 const sending = (stream: StreamName, weight: number): Action => ({
   weight,
@@ -138,13 +140,18 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
   },
   'back up': {
     weight: 2,
+    isPossible: hasLog,
     async run(model, site) {
       site.putBack = await copyStores(site);
       rules.backUp(model);
     },
   },
   restore: { weight: 3, isPossible: canRestore, run: restore },
-  'move to another store': { isConcurrent: true, isPossible: ({ stores }) => stores.length < STORES.length, run: move },
+  'move to another store': {
+    isConcurrent: true,
+    isPossible: (model) => hasLog(model) && model.stores.length < STORES.length,
+    run: move,
+  },
   rebuild: {
     isPossible: hasEntries,
     async run(model, site, pick) {

@@ -8,6 +8,8 @@ type Consumer = { cursor: number; lag: number; failure: object | null };
 type Documents = { documents: { fields: { body: object } }[] };
 
 export const TOTAL = '/v1/streams/0.sales/documents/revenue';
+/** This warning is true of the server in Debian's stable suite. */
+const OLD_NATS = /nats-server 2\.10\.\d+ may skip/;
 
 /** The record of a signed webhook has its payload in `body`. */
 const entryOf = (record: object): Entry => ('body' in record ? record.body : record) as Entry;
@@ -102,10 +104,12 @@ async function checkTotal(model: Model, site: Deployment): Promise<void> {
   const matchesNothing = expected.length === 0 && model.streams['0.sales'].entries.length > 0;
   same(listed.warning !== null, isOutdated || matchesNothing, `whether the total warns: ${listed.warning}`);
   if (!model.isUpgraded) return;
-  const { rows, warning } = await site.get<{ rows: object[] }>(
+  const { rows, warning } = await site.get<{ rows: { missing?: object | null }[] }>(
     'fold-worker',
     '/v1/streams/0.sales/totals/revenue?by=customer',
   );
+  // A total that the previous release began says that it does not count missing values.
+  for (const row of rows) if (model.beganOnRelease && row.missing === null) delete row.missing;
   same([rows, warning !== null], [expected, isOutdated], `the query, and whether it warns: ${warning}`);
 }
 
@@ -134,10 +138,15 @@ async function checkReader(model: Model, site: Deployment, reader: Reader): Prom
 export async function checkHealth(model: Model, site: Deployment): Promise<void> {
   if (!model.isUpgraded) return;
   const warningsOf = async (name: (typeof SERVICES)[number]) =>
-    (await site.get<{ warnings?: string[] }>(name, '/readyz')).warnings ?? [];
+    ((await site.get<{ warnings?: string[] }>(name, '/readyz')).warnings ?? []).filter((one) => !OLD_NATS.test(one));
   if (isHealthy(model))
     for (const name of SERVICES) await until(async () => same(await warningsOf(name), [], `the warnings of ${name}`));
   site.steps.push('tidemark doctor --strict');
   const { code, stdout } = await site.run('doctor', '--strict');
-  same(code === 0, isHealthy(model), `whether doctor is content:\n${stdout.replaceAll(/^ok .*\n/gm, '')}`);
+  const found = stdout.split('\n').filter((line) => /^(warning|error) /i.test(line) && !OLD_NATS.test(line));
+  same(
+    [found.length === 0, code === 0],
+    [isHealthy(model), isHealthy(model) && !OLD_NATS.test(stdout)],
+    `whether doctor is content:\n${stdout.replaceAll(/^ok .*\n/gm, '')}`,
+  );
 }

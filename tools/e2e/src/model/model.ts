@@ -43,6 +43,7 @@ export interface Model extends Stored {
   /** The stores that it has used; the last is the current one. */
   stores: Store[];
   isUpgraded: boolean;
+  readonly beganOnRelease: boolean;
   isReceiverUp: boolean;
   fileRevision: number;
   backup: Stored | null;
@@ -54,7 +55,16 @@ const emptyStream = (erasures = 0): Stream => ({ entries: [], archived: 0, delet
 export function newModel(store: Store, isUpgraded: boolean): Model {
   const streams = { '0.sales': emptyStream(), '0.hooks': emptyStream(), notes: emptyStream() };
   const stored = { streams, readers: [], revision: 1 };
-  return { ...stored, stores: [store], isUpgraded, isReceiverUp: true, fileRevision: 1, backup: null, serial: 0 };
+  return {
+    ...stored,
+    stores: [store],
+    isUpgraded,
+    beganOnRelease: !isUpgraded,
+    isReceiverUp: true,
+    fileRevision: 1,
+    backup: null,
+    serial: 0,
+  };
 }
 
 export function addEntries(model: Model, name: StreamName, count: number): Entry[] {
