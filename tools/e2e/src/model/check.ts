@@ -110,7 +110,11 @@ async function checkTotal(model: Model, site: Deployment): Promise<void> {
   );
   // A total that the previous release began says that it does not count missing values.
   for (const row of rows) if (model.beganOnRelease && row.missing === null) delete row.missing;
-  same([rows, warning !== null], [expected, isOutdated], `the query, and whether it warns: ${warning}`);
+  same(
+    [rows, warning !== null],
+    [expected, isOutdated || matchesNothing],
+    `the query, and whether it warns: ${warning}`,
+  );
 }
 
 async function checkReader(model: Model, site: Deployment, reader: Reader): Promise<void> {
