@@ -107,6 +107,8 @@ export interface StreamLifetime {
   /** A retention rule has deleted the ops up to here for good. Their readers are referred to `snapshot`. */
   readonly ruleDeletedThrough: bigint;
   readonly snapshot: string | null;
+  /** No event without an id that was deleted up to this seq arrived after this time. Older builds do not raise it. */
+  readonly deletedEvents?: Note;
   /** Seqs below the floor whose files are missing, and which an operator has given up. Ascending. */
   readonly givenUp?: readonly Gap[];
   /** The ids of ops up to here may be forgotten, so that a repeat is stored again. */
@@ -136,6 +138,8 @@ export interface Segment {
   readonly after: bigint;
   readonly last: bigint;
   readonly ops: number;
+  /** When the newest of its events without an id arrived, or 0. Only a segment that is to be deleted has it. */
+  readonly newestEventMs?: number;
   /** The size of the segment's op lines. */
   readonly bytes: number;
   /** The hash chain at `after` and at `last`. */

@@ -46,6 +46,8 @@ export function chained(chain: string, line: string): string {
  * slices.
  */
 export class SegmentDraft {
+  /** See Segment. */
+  newestEventMs: number = 0;
   readonly after: bigint;
   readonly prev: string;
   readonly burned: Gap[] = [];

@@ -1,4 +1,4 @@
-import type { AppendOutcome, LifetimeStore, OpStore } from '@tidemark/op-store';
+import type { AppendOutcome, LifetimeStore, Note, OpStore, Segment, StreamLifetime } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
 import type { LifetimeParts } from '../parts.ts';
 
@@ -57,6 +57,16 @@ export async function appendEvents(
   return (await log.append(stream, again)).map((outcome, at) => (again[at] === ops[at] ? outcomes[at]! : outcome));
 }
 
+/** Returns when an event without an id arrived, and 0 for any other op. */
+export const arrivalWithoutId = (op: Op): number => (namesOf(op).length > 0 && Date.parse(op.wallClock)) || 0;
+
+/** The `deletedEvents` after the segment is deleted. Where an arrival was not noted, the present is a safe bound. */
+export function deletedEventsWith(life: StreamLifetime, segment: Segment, nowMs: number): Note {
+  const { deletedEvents, floor, erasedThrough } = life;
+  const earlierMs = floor <= erasedThrough ? 0 : deletedEvents?.seq === floor ? deletedEvents.atMs : nowMs;
+  return { seq: segment.last, atMs: Math.max(earlierMs, segment.newestEventMs ?? nowMs) };
+}
+
 /**
  * Returns both op ids that an event without an id of its own can have, whichever it has now. Returns none for any other
  * op.
@@ -77,14 +87,19 @@ async function withOwnIds(
   const ids = ops.flatMap(namesOf);
   if (ids.length === 0) return ops;
   const places = await lifetime.seqsOf(stream, ids);
+  let life: StreamLifetime | undefined;
   const idOf = async (op: Op): Promise<string> => {
     const [plain, suffixed] = namesOf(op);
     if (plain === undefined || suffixed === undefined) return op.opId;
     if (places.get(suffixed)?.length) return suffixed;
     const [seq] = places.get(plain) ?? [];
-    const [stored] = seq === undefined ? [] : await log.readAhead(stream, seq - 1n, 1);
-    if (stored?.op?.opId !== plain) return op.opId;
-    return stored.op.wallClock === op.wallClock ? plain : suffixed;
+    if (seq === undefined) return op.opId;
+    const [stored] = await log.readAhead(stream, seq - 1n, 1);
+    if (stored?.op?.opId === plain) return stored.op.wallClock === op.wallClock ? plain : suffixed;
+    // The op is gone, but an event that is newer than all deleted ones cannot be its repeat.
+    if (life === undefined || life.ruleDeletedThrough < seq) life = await lifetime.stream(stream);
+    const { deletedEvents: deleted } = life;
+    return deleted !== undefined && seq <= deleted.seq && arrivalWithoutId(op) > deleted.atMs ? suffixed : op.opId;
   };
   const named: Op[] = [];
   for (const op of ops) {

@@ -10,6 +10,7 @@ import {
 } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
 import { changeStream, enabledLog, type LifetimeParts, provedPage } from '../parts.ts';
+import { arrivalWithoutId, deletedEventsWith } from '../restore/restored-events.ts';
 import { chained, fileOf, lineOf, SegmentDraft } from '../read/segment.ts';
 import { checkSegment, readSegment } from '../read/segment-cache.ts';
 import { type Compared, type CutStep, holderOf, isFull, nextStep, type Readings, SEGMENT_BYTES } from './cut-step.ts';
@@ -258,7 +259,14 @@ export class StreamCut {
       if (chain !== segment.chain) return this.#unlist(life, segment, 'the restored database differs');
     }
     const snapshot = this.#rule.snapshot?.replaceAll('{stream}', encodeURIComponent(this.#stream)) ?? null;
-    const next = { ...raised(life, segment, segment.last), ruleDeletedThrough: segment.last, snapshot, archivedOps: 0 };
+    const deletedEvents = deletedEventsWith(life, segment, this.#parts.clock.now());
+    const next = {
+      ...raised(life, segment, segment.last),
+      ruleDeletedThrough: segment.last,
+      deletedEvents,
+      snapshot,
+      archivedOps: 0,
+    };
     if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('deleted', segment.ops);
   }
 
@@ -266,6 +274,7 @@ export class StreamCut {
     const draft = (this.#drafted = new SegmentDraft(life.listed, life.chain, this.#drafted));
     await this.#eachOp(life.listed, through, (op) => {
       draft.add(op.seq, lineOf(op));
+      if (this.#rule.deletes) draft.newestEventMs = Math.max(draft.newestEventMs, arrivalWithoutId(op.op));
       return !isFull(draft, opsMax);
     }).catch((thrown: unknown) => {
       if (asFault(thrown).code !== 'corrupt') throw thrown;
@@ -283,7 +292,10 @@ export class StreamCut {
       burned: draft.burned,
       ...(deletes && { prints: draft.lines().map(printOf) }),
     };
-    const segment = { ...(deletes ? draft.withoutFile() : await this.#writeFile(draft)), ...content };
+    const segment = {
+      ...(deletes ? { ...draft.withoutFile(), newestEventMs: draft.newestEventMs } : await this.#writeFile(draft)),
+      ...content,
+    };
     const { bases } = await enabledLog(lifetime);
     const jumps = draft.burned.filter(([from, to]) => bases.some((base) => from <= base && base <= to));
     for (;;) {

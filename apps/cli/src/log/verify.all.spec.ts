@@ -128,6 +128,11 @@ describe('LIF-17: verify does not pass', () => {
     expect(await tidemark('log verify')).toEqual([1, saying('seq 1: the ops from here to 1 are missing')]);
   });
 
+  it('but not a log whose streams were all erased', async () => {
+    await opStore.erase('s');
+    expect(await tidemark('log verify')).toEqual([0, saying('not checked: 0')]);
+  });
+
   it('a log without streams', async () => {
     change('relay.sqlite', 'DELETE FROM stream_ops');
     change('views.sqlite', 'DELETE FROM marks');
