@@ -21,6 +21,9 @@ export interface Action {
   run(model: Model, site: Deployment, pick: Pick): Promise<unknown>;
 }
 
+/** Features meet more often if most actions choose the same stream. */
+const BUSY = ['0.sales', '0.sales', '0.sales', ...STREAMS] as const;
+
 const usedStreams = ({ streams }: Model): StreamName[] => STREAMS.filter((name) => streams[name].entries.length > 0);
 const hasEntries = (model: Model): boolean => usedStreams(model).length > 0;
 /** Moves and restores take a log that never had an op for a mistake in the settings. */
@@ -44,9 +47,9 @@ const repeating = (change: Partial<Entry>): Action => ({
 const adding = (kind: Reader['kind'], weight: number): Action => ({
   weight,
   async run(model, site, pick) {
-    const stream = pick(['0.sales', ...STREAMS] as const);
+    const stream = pick(BUSY);
     const { entries, deleted } = model.streams[stream];
-    const from = deleted > 0 ? 'head' : pick(['head', 0] as const);
+    const from = deleted > 0 ? 'head' : pick(['head', 0, 'head'] as const);
     const reader = { name: `${kind}-${++model.serial}`, kind, stream, from, cursor: from === 0 ? 0 : entries.length };
     model.readers.push(reader);
     if (kind === 'consumer') return createConsumer(site, reader);
@@ -59,12 +62,14 @@ const adding = (kind: Reader['kind'], weight: number): Action => ({
 function cutting(then: 'archive' | 'delete', weight: number): Action {
   const [own, other] = then === 'archive' ? (['archived', 'deleted'] as const) : (['deleted', 'archived'] as const);
   const due = ({ streams }: Model) =>
-    STREAMS.filter((name) => streams[name][other] === 0 && streams[name][own] < streams[name].entries.length - 1);
+    (then === 'archive' ? BUSY : STREAMS).filter((name) => streams[name][other] === 0);
   return {
     weight,
     isPossible: (model) => due(model).length > 0 && (then === 'archive' || model.isReceiverUp),
     async run(model, site, pick) {
       const name = pick(due(model));
+      await send(site, name, rules.addEntries(model, name, 2));
+      await check(model, site);
       const count = model.streams[name].entries.length - 1;
       const seq = await seqAfter(model, site, name, count);
       site.write('retention.json', { rules: [{ streams: [name], age: '1s', ['then' as string]: then }] });

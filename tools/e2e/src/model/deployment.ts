@@ -9,7 +9,7 @@ import type { ServiceName } from '../testing/launcher.ts';
 import { withRole } from '../testing/roles.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
 import { Receiver } from './receiver.ts';
-import type { PutBack, Servers } from './stores.ts';
+import type { Servers } from './servers.ts';
 
 export const SERVICES = ['relay', 'ingest', 'fold-worker'] as const;
 const ADDRESSES = { relay: 'RELAY_ADDR', ingest: 'INGEST_ADDR', 'fold-worker': 'FOLD_ADDR' };
@@ -26,6 +26,9 @@ export async function until<T>(look: () => Promise<T>): Promise<T> {
     }
   }
 }
+
+/** Puts the stores of a backup back, and returns the arguments of `tidemark restore`. */
+export type PutBack = (keepsViews: boolean) => Promise<string[]>;
 
 interface Request {
   readonly body?: unknown;

@@ -4,7 +4,7 @@ import { ACTIONS, type Pick, install } from './actions.ts';
 import { check, checkHealth } from './check.ts';
 import { Deployment } from './deployment.ts';
 import { type Model, STORES, newModel } from './model.ts';
-import type { Servers } from './stores.ts';
+import type { Servers } from './servers.ts';
 
 export interface SequenceOptions {
   readonly servers: Servers;

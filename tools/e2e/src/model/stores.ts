@@ -1,35 +1,13 @@
-// The servers of a run, and what an operator does with their own tools: create, dump and restore databases.
+// What an operator does with the tools of the stores: create, dump and restore databases.
 import { randomBytes } from 'node:crypto';
-import { DynamoDBClient, PutItemCommand, paginateScan } from '@aws-sdk/client-dynamodb';
-import { dumpAndRestore, startFaultProxy, startServices } from '@tidemark/tools-services';
+import { PutItemCommand, paginateScan } from '@aws-sdk/client-dynamodb';
+import { dumpAndRestore } from '@tidemark/tools-services';
 import pg from 'pg';
-import type { Deployment } from './deployment.ts';
+import type { Deployment, PutBack } from './deployment.ts';
 import type { Store } from './model.ts';
-
-export type Servers = Awaited<ReturnType<typeof startServers>>;
-
-/** Puts the stores of a backup back, and returns the arguments of `tidemark restore`. */
-export type PutBack = (keepsViews: boolean) => Promise<string[]>;
+import type { Servers } from './servers.ts';
 
 const newName = (): string => `m${randomBytes(5).toString('hex')}`;
-
-export async function startServers() {
-  const { postgres, dynamodb, nats, stop } = await startServices({ postgres: true, dynamodb: true, nats: true });
-  if (postgres.kind === 'absent' || dynamodb.kind === 'absent' || nats.kind === 'absent') {
-    await stop();
-    throw new Error(
-      `a server is missing: ${[postgres, dynamodb, nats].flatMap((one) => ('reason' in one ? one.reason : []))}`,
-    );
-  }
-  const proxy = await startFaultProxy(dynamodb.endpoint);
-  const credentials = { accessKeyId: 'e2e', secretAccessKey: 'e2e' };
-  const client = new DynamoDBClient({ endpoint: dynamodb.endpoint, region: 'us-east-1', credentials });
-  const end = async (): Promise<void> => {
-    client.destroy();
-    await proxy.close().finally(stop);
-  };
-  return { postgres: postgres.endpoint, nats: nats.endpoint, dynamodb: proxy.endpoint, client, stop: end };
-}
 
 /** The settings that choose a store for everything. */
 export function settingsOf(store: Store, { nats }: Servers): NodeJS.ProcessEnv {
