@@ -26,7 +26,7 @@ async function erased({ isFolded = true, erasure = {} }) {
   ];
   const { opStore, views, time: clock } = rig;
   const operator = new FoldOperator({ opStore, views, worker, timelines, tables, reducers: [eventReducer], clock });
-  return { rig, worker, operator, read };
+  return { rig, worker, operator, timelines, read };
 }
 
 const WARNING = expect.stringMatching(/up to seq 2, which were erased .* tidemark erase 0.events --documents-only$/);
@@ -53,4 +53,12 @@ test.each([
   ['ops that retention has deleted', { erasure: { erasedThrough: 0n } }, [1, 2, 3]],
 ])('%s: the total is right, without a warning', async (_, given, rides) => {
   expect(await (await erased(given)).read()).toEqual([bodyOfRides(rides), null]);
+});
+
+test('a watermark that has only crossed the jump of a restore has passed no op', async () => {
+  const { rig, worker, timelines } = await erased({ isFolded: false });
+  const mark = (await rig.views.mark(S))!;
+  expect(await worker.totals.hasOps(S, mark)).toBe(true);
+  Object.assign(timelines, { jumps: async () => [[3n, 3n]] });
+  expect(await worker.totals.hasOps(S, mark)).toBe(false);
 });

@@ -3,7 +3,6 @@ import type { FoldTables } from '@tidemark/tables';
 import type { StoredMark, Views } from '@tidemark/views';
 import type { QueryParameters } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
-import { erasedThrough } from '../epochs/epoch-step.ts';
 import type { Found } from '../read/documents.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { readGaps } from '../totals/gaps.ts';
@@ -134,8 +133,8 @@ export class Queries {
       return { text: `{${common}}`, warning: warnings.join('; ') || null };
     }
     const ofAll = mark === null ? [] : await totals.omissionsOf(stream, name, mark);
-    if (mark !== null && mark.watermark.foldedThrough > erasedThrough(mark))
-      ofAll.push(...(await scan.definitionDoubts(views, stream)));
+    const doubts = mark === null ? [] : await scan.definitionDoubts(views, stream);
+    if (doubts.length > 0 && (await totals.hasOps(stream, mark!))) ofAll.push(...doubts);
     const cutoff = scan.cutoff === null ? '' : `,"cutoff":"${scan.cutoff}"`;
     const rebuilding = problems.length > 0 && (await totals.isReplaced(stream, mark!)) ? ',"rebuilding":true' : '';
     const seqs = `"last_seq":${scan.lastSeq},"folded_through":${mark?.watermark.foldedThrough ?? 0n}`;

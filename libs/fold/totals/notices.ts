@@ -114,10 +114,10 @@ export class TotalsNotices {
         (documents.length === 0 ? await this.#unknownKind(stream, kind, mark) : null) ?? (floor > 0n ? lack : null)
       );
     }
-    const hasEvents = mark.watermark.foldedThrough > (mark.notes?.erasedThrough ?? 0n);
+    const doubts = doubtsAbout(total, documents, isAll);
     const warnings = [
       ...(await this.problemsOf(stream, kind, mark)),
-      ...(hasEvents ? doubtsAbout(total, documents, isAll) : []),
+      ...(doubts.length > 0 && (documents.length > 0 || (await this.hasOps(stream, mark))) ? doubts : []),
       ...(await this.omissionsOf(stream, kind, mark)),
     ];
     return warnings.join('; ') || null;
@@ -134,6 +134,14 @@ export class TotalsNotices {
   async miscounts(stream: string, mark: StoredMark): Promise<string[]> {
     const [unread] = await Promise.all([this.#unreadOp(stream, mark), this.#lookForErasure(stream, mark)]);
     return [this.#miscount(stream, mark), unread].filter((one) => one !== null);
+  }
+
+  /** Whether the epoch has passed an op. After a restore its watermark rises without any. */
+  async hasOps(stream: string, mark: StoredMark): Promise<boolean> {
+    let passed = erasedThrough(mark);
+    const jumps = await this.#options.timelines?.jumps(stream, passed).catch(() => []);
+    for (const [from, to] of jumps ?? []) if (from <= passed + 1n) passed = to;
+    return mark.watermark.foldedThrough > passed;
   }
 
   /** Whether a rebuild is about to replace the totals of the epoch. */
