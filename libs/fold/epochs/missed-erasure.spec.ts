@@ -62,3 +62,8 @@ test('a watermark that has only crossed the jump of a restore has passed no op',
   Object.assign(timelines, { jumps: async () => [[3n, 3n]] });
   expect(await worker.totals.hasOps(S, mark)).toBe(false);
 });
+
+test('once later ops are deleted too, the refusal says what a full erasure would cost', async () => {
+  const { operator } = await erased({ erasure: { erasedThrough: 1n } });
+  await expect(operator.erase(S, 'last')).rejects.toThrow(/seq 2, not 1; .* all later events/);
+});

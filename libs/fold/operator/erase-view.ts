@@ -65,7 +65,9 @@ async function erasureOfLog({ opStore, views }: EraseViewParts, stream: string, 
   const shown = await views.mark(stream);
   const floor = await opStore.floor(stream);
   if (asked !== null && asked !== floor)
-    throw refusal(`its log is erased through seq ${floor}, not ${asked}; run tidemark erase`);
+    throw refusal(
+      `its log is erased through seq ${floor}, not ${asked}; run tidemark erase without --documents-only, which also erases all later events`,
+    );
   if ((asked === null || floor === 0n) && (await opStore.readAhead(stream, floor, 1)).length > 0)
     throw refusal('its log has ops; erase the log first, or run tidemark erase, which does both');
   if (shown === null) return floor;

@@ -73,7 +73,15 @@ test.each<[what: string, inLog: object[], inDocuments: object[], isOwn: boolean]
   const relay = scripted({ head: 9, floor: 7 }, { ops: inLog.map((record) => ({ value: JSON.stringify(record) })) });
   const fold = scripted({ documents: shown.map((body) => ({ fields: { body } })) }).api;
   const stream = '0.loans_rejected';
-  const holdings = { stream, ops: 2n, deadLetters: 0, machines: 0, kinds: ['loans_rejected'], isKnown: true };
+  const holdings = {
+    stream,
+    floor: 0n,
+    ops: 2n,
+    deadLetters: 0,
+    machines: 0,
+    kinds: ['loans_rejected'],
+    isKnown: true,
+  };
   expect(await hasOwnRecords({ relay: relay.api, fold, hasIngest: true }, holdings)).toBe(isOwn);
   expect(relay.asked[1]).toBe(`GET /streams/${stream}/ops?since=7&limit=1`);
 });

@@ -27,6 +27,7 @@ export interface Holders {
 /** What a stream holds now. */
 export interface Holdings {
   readonly stream: string;
+  readonly floor: bigint;
   /** The number of seqs that were assigned since the last erasure or deletion. */
   readonly ops: bigint;
   readonly deadLetters: number;
@@ -64,7 +65,7 @@ export async function holdingsOf(holders: Holders, stream: string): Promise<Hold
     kinds: [],
   };
   const isKnown = head > 0n || deadLetters + machines.length + kinds.length > 0;
-  return { stream, ops: head - floor, deadLetters, machines: machines.length, kinds, isKnown };
+  return { stream, floor, ops: head - floor, deadLetters, machines: machines.length, kinds, isKnown };
 }
 
 /**

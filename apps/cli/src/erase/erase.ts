@@ -49,21 +49,23 @@ async function run(call: Call): Promise<void> {
   };
   const candidates = candidatesOf(call, target.tenant);
   const found = await withProgress((report) => find(holders, candidates, report)).catch(adding('nothing was erased'));
-  if (call.flags.has('documents-only')) return eraseDocuments(call, holders, found[0].stream);
+  if (call.flags.has('documents-only')) return eraseDocuments(call, holders, found);
   const streams = found.map(({ stream }) => stream);
   (await effectsOnReceivers(holders.relay, streams).catch(adding('nothing was erased'))).forEach(complain);
   if (!call.flags.has('yes')) await confirm(holders, found).catch(adding('nothing was erased'));
   await withProgress((report) => eraseAll(call, holders, found, report));
 }
 
-async function eraseDocuments({ json }: Call, { fold }: Holders, stream: string): Promise<void> {
+async function eraseDocuments({ json }: Call, { fold }: Holders, [named, ...rejects]: Found): Promise<void> {
   if (fold === null) throw usage('give either --documents-only or --no-fold');
   const onOldBytes = (reason: string): never => {
     throw new Problem(`erased, but a file still has the old bytes: ${reason}; run the command again`);
   };
-  await withProgress((report) => eraseView(fold, stream, 'last', report, onOldBytes));
-  if (json) sayJson({ stream, erased: 'documents, totals and parked ops' });
-  else say(`${stream}: its documents and totals have nothing of erased ops`);
+  for (const { stream } of [named, ...rejects.filter(({ floor }) => floor > 0n)]) {
+    await withProgress((report) => eraseView(fold, stream, 'last', report, onOldBytes));
+    if (json) sayJson({ stream, erased: 'documents, totals and parked ops' });
+    else say(`${stream}: its documents and totals have nothing of erased ops`);
+  }
 }
 
 /** The streams that the name may mean. */
