@@ -168,15 +168,16 @@ export class IngestService {
     const forged =
       signature && (verify(signature, body, sender.keys) ?? checkBodyTime(sender.format, body, receivedMs));
     if (forged !== null) return this.#noted(request, refuseSignature(request, forged)).answer;
-    if (signature !== null) this.signatures.accepted(request);
-    const challenge = sender.format === 'slack' ? answerChallenge(body) : null;
-    if (challenge !== null) return challenge;
     const decoded = await readRecords(sender.format, {
       headers,
       body,
       idField: table.idField,
       pause: this.#parts.pause,
     });
+    if (signature !== null && decoded.kind === 'refused') this.signatures.refused(request, decoded.error);
+    else if (signature !== null) this.signatures.accepted(request);
+    const challenge = sender.format === 'slack' ? answerChallenge(body) : null;
+    if (challenge !== null) return challenge;
     if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
     const windows = this.#windowsOf(admission, request);
     const rejects = this.#rejectsOf(admission, request);

@@ -36,7 +36,7 @@ export class AppModule {
   static create({ service, clock, metrics, tableFiles }: IngestServices): DynamicModule {
     metrics.gaugeOf(
       'tidemark_ingest_tables_refusing_signatures',
-      'Tables that refused the signatures of their last 3 or more requests; `tidemark status` names them.',
+      'Signed tables that refused their last 3 or more requests; `tidemark status` names them.',
       () => service.signatures.list().length,
     );
     const report = (): TablesReport => {

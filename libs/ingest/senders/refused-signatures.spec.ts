@@ -24,3 +24,12 @@ test.each<[string, () => unknown]>([
   await send('wrong');
   expect(signatures.list()).toEqual([]);
 });
+
+test('a table is named if its sender signs correctly but posts forms', async () => {
+  world = new IngestWorld({ tables });
+  const headers = { ...githubHeaders('d', 'payload=1'), 'content-type': 'application/x-www-form-urlencoded' };
+  for (let sent = 0; sent < 3; sent++) expect((await world.receive('t', 'payload=1', headers)).status).toBe(415);
+  expect(world.service.signatures.list()).toMatchObject([{ error: expect.stringContaining('the body is a form') }]);
+  await send();
+  expect(world.service.signatures.list()).toEqual([]);
+});

@@ -12,8 +12,8 @@ const IN_A_ROW_MIN = 3;
 const FORGET_MS = 24 * 3_600_000;
 
 /**
- * Finds the tables that refuse signatures and accept none. A run of refusals ends with an accepted signature, a change
- * of the tenant's settings or secrets, or a day without a request.
+ * Finds the signed tables that refuse every request, for its signature or its format. A run of refusals ends with an
+ * accepted request, a change of the tenant's settings or secrets, or a day without a request.
  */
 export class RefusedSignatures {
   readonly #tables: Tables;

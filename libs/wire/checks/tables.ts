@@ -42,7 +42,7 @@ export function* refusedSignatures({ table_files: { ingest } }: Facts): Iterable
     );
   for (const { stream, requests, error: reason } of ingest?.refused_signatures ?? [])
     yield warning(
-      `${stream} has refused the signatures of its last ${requests} requests: ${reason}`,
+      `${stream} has refused its last ${requests} requests: ${reason}`,
       "compare the table's secret and format with the sender's, then have the sender redeliver",
     );
 }

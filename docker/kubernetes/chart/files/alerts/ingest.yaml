@@ -70,7 +70,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} tables refuse the signatures of their senders, and accept none.'
+          summary: '{{ $value }} tables refuse the signed requests of their senders, and accept none.'
           runbook_url: docs/operating/alerts.md#tidemarksignaturesrefused
 
       - alert: TidemarkEventsNotCounted
