@@ -295,7 +295,7 @@ export class Delivery {
     }
     // A backlog grows while the receiver is down. A relay that takes over must be free to cut it to size.
     if (mayWithdraw && isUnsent(reply)) await this.#withdraw();
-    const attempts = await this.#noteFailure(wouldPark ? reason : reason + fixOf(reply, batch, this.#row));
+    const attempts = await this.#noteFailure(wouldPark ? reason : reason + fixOf(reply, batch, this.#webhook));
     return askedPauseMs(reply, clock.now()) ?? pauseMs(attempts, random);
   }
 

@@ -5,9 +5,11 @@ import { placeOf, recordMeets, storedJson, valuesInRecord, type Where } from '@t
 import type { JsonValue } from '@tidemark/wire';
 import { AHEAD_MS, BATCH_OPS_MAX, type BatchLog, type Page, type Range } from './batch.ts';
 
+/** `before` is the seq of the op before the match. */
+type Match = SequencedOp & { readonly before: bigint };
+
 interface Scanned extends Range {
-  /** `before` is the seq of the op before the match. */
-  readonly matches: readonly (SequencedOp & { readonly before: bigint })[];
+  readonly matches: readonly Match[];
   readonly untilMs: number;
 }
 
@@ -41,7 +43,7 @@ export class Filter {
     let matches = known?.matches.filter(({ seq }) => seq > after) ?? [];
     let last = known?.last ?? after;
     const nowMs = this.#parts.clock.monotonic();
-    if (known === null || matches.length === 0 || nowMs >= known.untilMs) {
+    if (known === null || nowMs >= known.untilMs || !(await this.#isInLog(stream, matches[0]))) {
       const from = matches[0]?.before ?? last;
       const { ops, next } = await this.#parts.opStore.read(stream, from, BATCH_OPS_MAX, bytesMax);
       matches = ops.flatMap((one, at) => (this.meets(one) ? { ...one, before: ops[at - 1]?.seq ?? from } : []));
@@ -49,6 +51,11 @@ export class Filter {
       this.#scanned = { after, last, matches, untilMs: nowMs + AHEAD_MS };
     }
     return { after: matches[0]?.before ?? after, last: matches.at(-1)?.seq ?? last, ops: matches };
+  }
+
+  /** An erasure removes the start of a stream, so if one cached match is left, all later ones are. */
+  async #isInLog(stream: string, match: Match | undefined): Promise<boolean> {
+    return match !== undefined && (await this.#parts.opStore.read(stream, match.before, 1)).ops[0]?.seq === match.seq;
   }
 
   meets({ seq, op }: SequencedOp): boolean {

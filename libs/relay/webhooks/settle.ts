@@ -2,7 +2,7 @@
 import type { Random } from '@tidemark/kernel';
 import type { ConsumerKey, ParkedBatch, WebhookState } from '@tidemark/op-store';
 import { quoted } from '@tidemark/wire/checks';
-import type { Batch } from './batch.ts';
+import type { Batch, BatchLimits } from './batch.ts';
 
 export interface Answered {
   readonly kind: 'answered';
@@ -53,7 +53,11 @@ export const mayBeApplied = (reply: Reply): boolean =>
   reply.kind === 'answered' ? !REFUSALS.has(reply.status) : !isUnsent(reply);
 
 /** What to append to the reason of a failure that retries alone may never end. */
-export function fixOf(reply: Reply, { after, last, ops, content }: Batch, { stream, name }: ConsumerKey): string {
+export function fixOf(
+  reply: Reply,
+  { after, last, ops, content }: Batch,
+  { stream, name, limits }: ConsumerKey & { readonly limits: BatchLimits },
+): string {
   const move = `tidemark consumers move ${quoted(stream)} ${name}`;
   const skip = `or skip it with \`${move} ${last}\``;
   const recut = `cut it again with \`${move} ${after}\`, which repeats its ops under new ids`;
@@ -63,6 +67,9 @@ export function fixOf(reply: Reply, { after, last, ops, content }: Batch, { stre
     if (ops === 1) return ` to one op ${size}: raise its size limit, add 413 to park_on, ${skip}`;
     return ` to a batch ${size} that it may have applied before: raise its size limit, or ${recut}`;
   }
+  // A size limit can also show as a 400, a 500 or a closed connection.
+  if (ops > limits.ops && mayBeApplied(reply))
+    return `; this batch of ${ops} ops was cut before "batch" was lowered: if it is too large, ${recut}`;
   const isSlow = reply.kind === 'unanswered' && reply.cause === 'timeout' && ops > 1;
   return isSlow ? `: if a batch of ${ops} ops takes it too long, lower "batch" and ${recut}` : '';
 }

@@ -325,6 +325,14 @@ describe('a size limit', () => {
     expect(await site.row()).toMatchObject({ cursor: 50n, failure: null });
   });
 
+  test.each([status(500), LOST])('that shows as %j names the move once "batch" is lowered', async (reply) => {
+    const site = await withOps(50);
+    site.reply = () => reply;
+    (await site.start(entry())).configure([entry({ batch: 5 })]);
+    await site.pass(10);
+    expect(await site.row()).toMatchObject(failing(/50 ops was cut before "batch" was lowered.* move s crm 0`/));
+  });
+
   test('stops at a single op that is too large, and park_on parks whole batches', async () => {
     const site = await withOps(3);
     site.reply = (seqs) => status(seqs.includes(2) ? 413 : 204);
@@ -377,6 +385,20 @@ describe('payload and where', () => {
       expect((await site.row()).lag).toBe(0n);
     },
   );
+
+  test('matches that the filter has cached are not sent after an erasure, and later events are', async () => {
+    const site = new Site();
+    await site.events(...upTo(50).map((n) => ({ n })));
+    site.reply = async ([n]) => {
+      await quiet();
+      if (n === 2) await site.log.erase('s').then(() => site.events({ n: 51 }));
+      return status(204);
+    };
+    await site.start(entry({ payload: '', where: { n: { gt: 0 } } }));
+    for (let turns = 0; turns < 20; turns++) await quiet();
+    // One request was read ahead, as without a filter.
+    expect(site.sent().flat()).toEqual([1, 2, 3, 51]);
+  });
 
   test('events that do not match cost no write each, and do not delay a match', async () => {
     const site = new Site();

@@ -8,6 +8,7 @@ import {
   type OpStore,
   randomToken,
 } from '@tidemark/op-store';
+import { MISSING_FIELD } from '@tidemark/wire/checks';
 import { Delivery, type DeliveryParts, type Webhook, type WebhookRow } from './delivery.ts';
 
 export interface WebhooksOptions extends DeliveryParts {
@@ -23,7 +24,6 @@ const FORGET_RELAY_MS = 86_400_000;
 /** The number of concurrent writes of a sweep, which must leave connections for the appends. */
 const WRITES_AT_ONCE = 4;
 const NOT_RUNNING = 'some webhooks do not run: the log of the relay says which, and why';
-const MISSING_FIELD = 'a webhook filters on a field that no event has: tidemark status names it';
 
 const keyOf = ({ stream, name }: ConsumerKey): string => `${name}/${stream}`;
 const isWebhook = (row: Consumer): row is WebhookRow => row.webhook !== null;

@@ -37,6 +37,9 @@ export function* parkedBatches({ consumers }: Facts): Iterable<Trouble> {
       );
 }
 
+/** What `/readyz` says instead of `missingFields`, because everybody may read it. */
+export const MISSING_FIELD = 'a webhook filters on a field that no event has: tidemark status names it';
+
 export function* missingFields({ consumers }: Facts): Iterable<Trouble> {
   for (const { missing_field: missing, ...one } of consumers ?? [])
     if (missing !== undefined)

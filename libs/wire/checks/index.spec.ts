@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import type { ConsumerStatus } from '../responses/index.ts';
-import { checkFlow, CHECKS, type Facts } from './index.ts';
+import { checkFlow, CHECKS, type Facts, MISSING_FIELD } from './index.ts';
 
 const NOW = '2026-03-01T12:00:00.000Z';
 const LONG_AGO = '2026-03-01T11:44:00.000Z';
@@ -44,6 +44,8 @@ test.each<[RegExp, Partial<Facts>]>([
   [/^warning TidemarkWebhookParked: .* 1 parked .*show acme.events crm$/, row({ lag: 0n, parked: [batch] })],
   [/^warning TidemarkConsumerMisnamed: .* the stream acme.events/, row({ stream: 'events', head: 0n, lag: 0n })],
   [/^warning .* field typ .*move acme.events crm 2$/, row({ lag: 0n, missing_field: { field: 'typ', after: 2n } })],
+  [/field typ/, { ...row({ missing_field: { field: 'typ', after: 2n } }), ...warns('relay', MISSING_FIELD) }],
+  [/a field that no event has/, warns('relay', MISSING_FIELD)],
   [/^warning .* -> start its worker/, row({ kind: 'consumer', holder: null, moved_at: LONG_AGO })],
   [/^note .* has not moved since/, row({ kind: 'consumer', moved_at: LONG_AGO })],
   [

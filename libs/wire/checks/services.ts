@@ -1,5 +1,6 @@
 import { DISK_FULL, INTERNAL_ERROR, LOGIN_REFUSED, SERVICE_DENIED, TIMELINE_BLOCKED } from '@tidemark/kernel/texts';
 import { error, type Facts, type Trouble, warning } from './check.ts';
+import { MISSING_FIELD } from './consumers.ts';
 import { wrongTotals } from './fold.ts';
 
 export function* outages({ services }: Facts): Iterable<Trouble> {
@@ -14,10 +15,11 @@ export function* failingStores({ services }: Facts): Iterable<Trouble> {
 
 /** What a service has found by itself, such as a queue that lost events, or webhooks that are held after a restore. */
 export function* warnings(facts: Facts): Iterable<Trouble> {
-  const ofTotals = new Set(Array.from(wrongTotals(facts), ({ what }) => what));
+  const covered = new Set(Array.from(wrongTotals(facts), ({ what }) => what));
+  if (facts.consumers?.some((one) => one.missing_field)) covered.add(`relay: ${MISSING_FIELD}`);
   for (const { app, warnings: texts } of facts.services)
     for (const what of texts.map((text) => `${app}: ${text}`))
-      if (!ofTotals.has(what)) yield warning(what, `do as it says, and restart ${app} if you change a setting`);
+      if (!covered.has(what)) yield warning(what, `do as it says, and restart ${app} if you change a setting`);
 }
 
 /** The settings that locate the store of each health check. */
