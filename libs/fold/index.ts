@@ -7,17 +7,16 @@ export {
   findDocument,
   findDocuments,
   listKinds,
-  readDocument,
   readWatermark,
 } from './read/documents.ts';
 export { FoldOperator } from './operator/fold-operator.ts';
-export { FoldWorker, type FoldWorkerOptions } from './worker/fold-worker.ts';
+export { FoldWorker } from './worker/fold-worker.ts';
 export { type OpWaited, waitForOp } from './read/mark-watch.ts';
 export { ReducedRules } from './move/cell-rules.ts';
 export { moveViews } from './move/move-views.ts';
 export { Queries } from './query/queries.ts';
 export { canRebuild } from './epochs/rebuilds.ts';
-export type { IndexedField, LoadedReducers } from './reducers/compile.ts';
+export type { LoadedReducers } from './reducers/compile.ts';
 export type { Declaration } from './reducers/declaration.ts';
 export { eventReducer } from './reducers/event-reducer.ts';
 export { loadReducers } from './reducers/load.ts';

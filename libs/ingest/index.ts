@@ -1,10 +1,8 @@
-export { type Admitted, type Refusal, type RequestHead, type TablesRequest, admit, readTenant } from './admit.ts';
-export { type IngestAnswer, type RefusalDetail, refuse } from './answer.ts';
-export type { Scalar } from './field.ts';
-export { type IngestParts, type IngestRequest, IngestService } from './ingest-service.ts';
-export type { IngestMetrics, RecordEvent } from './observe.ts';
+export { type RequestHead, readTenant } from './admit.ts';
+export { type IngestAnswer, refuse } from './answer.ts';
+export { type IngestParts, IngestService } from './ingest-service.ts';
+export type { IngestMetrics } from './observe.ts';
 export type { Sender } from './permission.ts';
-export type { RejectReason } from './prepare.ts';
 export { loadSchemaCompiler, type SchemaCompiler } from './schema/load.ts';
 export { SIGNED_BODY_BYTES_MAX, type SenderHead } from './senders/admit.ts';
 export * from './tables.ts';

@@ -1,6 +1,6 @@
 export { untilSealed } from './move/consumers.ts';
 export type { MoveEnd } from './move/ends.ts';
-export { type Moved, moveLog, type MoveOptions, type MoveProgress } from './move/move.ts';
+export { type Moved, moveLog, type MoveProgress } from './move/move.ts';
 export { unsealLog } from './move/marks.ts';
 export { byStream, pagesOf } from './pages.ts';
 export type { LifetimeParts } from './parts.ts';
@@ -8,7 +8,7 @@ export { Gone, wholeLog } from './read/whole-log.ts';
 export { AutoRecover, leaveArchive } from './restore/auto-recover.ts';
 export { recogniseCopy } from './restore/copy.ts';
 export { eventLogs } from './restore/event-logs.ts';
-export { findLost, type GivenUp, giveUp } from './restore/missing-files.ts';
+export { findLost, giveUp } from './restore/missing-files.ts';
 export { recover } from './restore/recover.ts';
 export { Timelines } from './restore/timelines.ts';
 export { resumeWebhooks, WebhookHold, WEBHOOKS_HELD } from './restore/webhook-hold.ts';

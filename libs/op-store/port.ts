@@ -252,7 +252,7 @@ export const PREFIX_CANDIDATES_MAX = 100_000;
 /**
  * Assigns replica prefixes per stream. Rules and test vectors: docs/protocol/relay.md, "Prefixes" (RLY-15). In short: a
  * replica that owns a prefix gets that one; otherwise the one it asks for, if free; otherwise its first free
- * `prefixCandidate`. Claims are never released.
+ * `prefixCandidates`. Claims are never released.
  */
 export interface PrefixRegistry {
   /**

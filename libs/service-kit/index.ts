@@ -15,12 +15,11 @@ export { Metrics } from './telemetry/metrics.ts';
 export { openApiController, ProbesModule } from './http/probes.ts';
 export { once, onlyParameters, queryParametersOf, waitMs, whenGone } from './http/requests.ts';
 export { type OpenService, runService, type ServiceDefinition, type ServiceContext } from './process/run-service.ts';
-export { type Backlog, type Scale, scaleController, scaleOf, type ScaleSource } from './http/scale.ts';
+export { scaleController, scaleOf, type ScaleSource } from './http/scale.ts';
 export {
   address,
   oneOf,
   parseSettings,
-  secret,
   type Settings,
   SettingsProblem,
   type SettingsRule,

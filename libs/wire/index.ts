@@ -8,11 +8,9 @@ export {
   jsonEnd,
   JsonNumber,
   JsonObject,
-  type JsonSpan,
   jsonSpan,
   type JsonValue,
   readJson,
-  type ReadJsonOptions,
   splitJsonArray,
   splitJsonMember,
 } from './json-read.ts';
@@ -23,14 +21,12 @@ export {
   claimSeq,
   escapeToken,
   fnv1a32,
-  fnv1a64,
   idempotencyKey,
   type IdText,
   idText,
   occurrenceKey,
   opIdOf,
   parseStreamName,
-  prefixCandidate,
   prefixCandidates,
   queueKey,
   storedKey,
@@ -38,9 +34,9 @@ export {
   unescapeToken,
 } from './keys.ts';
 export * from './op.ts';
-export { decodePage, decodePush, type OpPage } from './op-decode.ts';
-export { canonicalOpBytes, encodeOp, encodePage, encodePush, OP_FRAME_BYTES, opTextBytes } from './op-encode.ts';
-export { isTraceparent, opTraceparent, tracedExtra, traceparentsOf } from './op-extra.ts';
+export { decodePage, decodePush } from './op-decode.ts';
+export { encodeOp, encodePage, encodePush, OP_FRAME_BYTES, opTextBytes } from './op-encode.ts';
+export { opTraceparent, tracedExtra, traceparentsOf } from './op-extra.ts';
 export {
   type Announcement,
   announcementProblem,
@@ -49,7 +45,6 @@ export {
   parseCursor,
   parseLimit,
   parseListLimit,
-  type RegisterRequest,
 } from './relay-requests.ts';
 export { type Field, findIn, memberField, parseField } from './record-field.ts';
 export { readOffset, readTime, readTimeBound, type RecordTime } from './time.ts';

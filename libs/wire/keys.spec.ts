@@ -10,7 +10,6 @@ import {
   occurrenceKey,
   opIdOf,
   parseStreamName,
-  prefixCandidate,
   prefixCandidates,
   queueKey,
   storedKey,
@@ -166,7 +165,7 @@ describe('claimSeq', () => {
 
 const NO_UTF8 = 'invalid: the text contains a lone surrogate, which has no UTF-8 form';
 
-describe('prefixCandidate', () => {
+describe('prefixCandidates', () => {
   test.each([
     ['uuid-A', '4e8r njq3 6q6f qvnt'],
     ['uuid-B', 'd7rm w299 fgpb yb70'],
@@ -174,7 +173,7 @@ describe('prefixCandidate', () => {
     ['', 'nz4w 4vng q83k 64m7'],
     ['λ🔑', 'gcya 1hdp jnw1 3tbd'],
   ])('RLY-15: the first candidates of %j', (uuid, candidates) => {
-    expect([0, 1, 2, 3].map((n) => prefixCandidate(uuid, n)).join(' ')).toBe(candidates);
+    expect([0, 1, 2, 3].map((n) => prefixCandidates(uuid)(n)).join(' ')).toBe(candidates);
   });
 
   test('RLY-15, OPS-4: many candidates of a uuid, which may be as long as a body, take one pass over it', () => {
@@ -186,7 +185,7 @@ describe('prefixCandidate', () => {
   });
 
   test('RLY-15: a uuid without a UTF-8 form is refused', () => {
-    expect(refusal(() => prefixCandidate(LONE, 0))).toBe(NO_UTF8);
+    expect(refusal(() => prefixCandidates(LONE)(0))).toBe(NO_UTF8);
   });
 });
 

@@ -109,7 +109,7 @@ export const APPENDED_TOPIC = 'appended';
  * UTF-8 bytes of the text. Throws `invalid` for a lone surrogate: encoders replace it by U+FFFD, which would make
  * different ids equal. Request bodies with lone surrogates are refused before.
  */
-export function utf8Bytes(text: string): Uint8Array {
+function utf8Bytes(text: string): Uint8Array {
   if (!text.isWellFormed()) throw loneSurrogate();
   return Buffer.from(text, 'utf8');
 }
@@ -123,16 +123,8 @@ function sha256(text: string): string {
 const CROCKFORD = '0123456789abcdefghjkmnpqrstvwxyz';
 
 /**
- * The nth prefix to try for a replica whose own choice is taken. All backends try the same candidates in the same
- * order.
- */
-export function prefixCandidate(replicaUuid: string, n: number): string {
-  return prefixCandidates(replicaUuid)(n);
-}
-
-/**
- * Returns a function that gives the nth candidate. The uuid, which may be as long as a request body, is hashed only
- * once (OPS-4).
+ * Returns a function that gives the nth prefix to try for a replica whose own choice is taken. All backends try the
+ * same candidates in the same order. The uuid, which may be as long as a request body, is hashed only once (OPS-4).
  */
 export function prefixCandidates(replicaUuid: string): (n: number) => string {
   const begun = fnv1a64(utf8Bytes(replicaUuid));

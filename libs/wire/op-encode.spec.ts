@@ -1,7 +1,6 @@
-import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { anyOp, refusal } from './testing/values.ts';
-import { canonicalOpBytes, encodeOp, encodePage, encodePush, opTextBytes, Utf8Bytes } from './op-encode.ts';
+import { encodeOp, encodePage, encodePush, opTextBytes, Utf8Bytes } from './op-encode.ts';
 import { I64_MAX, type Op } from './op.ts';
 
 const OP: Op = {
@@ -107,54 +106,4 @@ test('texts added one by one have the bytes of the whole text, with any expected
       expect(bytes.taken()).toEqual(Buffer.from(texts.join('')));
     }),
   );
-});
-
-const LONE = '\ud800';
-const NO_UTF8 = 'invalid: the text contains a lone surrogate, which has no UTF-8 form';
-
-describe('canonicalOpBytes', () => {
-  const op: Op = {
-    envelopeVersion: 1,
-    opId: '01HFAKE0000000000000000001',
-    lamport: 7n,
-    site: 42n,
-    domain: 'task',
-    targetKind: 'item',
-    targetId: 'ab12.7x3k',
-    field: 'title',
-    opType: 'set',
-    value: 'hello',
-    author: 'alice',
-    wallClock: '',
-    extra: '{}',
-  };
-  const hash = (of: Op) => createHash('sha256').update(canonicalOpBytes(of)).digest('hex');
-
-  test('RLY-2: the golden op, with a value and without', () => {
-    expect(canonicalOpBytes(op)).toHaveLength(174);
-    expect(hash(op)).toBe('0e466b5887c44ddf7b4fb5671a14d5b3c4e64e4b1002f5c9eb3b52a1bff87fcd');
-    const without = { ...op, value: null };
-    expect(canonicalOpBytes(without)).toHaveLength(161);
-    expect(hash(without)).toBe('936d8f6ed3965d2355736d8f296d8abad550dc347840739b8933621d776131e5');
-  });
-
-  test('RLY-2: every covered field changes the bytes; version and extra do not', () => {
-    const changed = (change: Partial<Op>) => hash({ ...op, ...change }) !== hash(op);
-    for (const name of [
-      'opId',
-      'domain',
-      'targetKind',
-      'targetId',
-      'field',
-      'opType',
-      'value',
-      'author',
-      'wallClock',
-    ]) {
-      expect([name, changed({ [name]: 'é😀' })]).toEqual([name, true]);
-    }
-    expect(changed({ lamport: -7n }) && changed({ site: -(2n ** 63n) }) && changed({ value: '' })).toBe(true);
-    expect(changed({ envelopeVersion: 999 }) || changed({ extra: '{"sig":1}' })).toBe(false);
-    expect(refusal(() => canonicalOpBytes({ ...op, author: LONE }))).toBe(NO_UTF8);
-  });
 });

@@ -1,5 +1,4 @@
 import { quoteJson } from './json-write.ts';
-import { utf8Bytes } from './keys.ts';
 import { extraMembers } from './op-extra.ts';
 import type { Op } from './op.ts';
 
@@ -54,40 +53,6 @@ export function opTextBytes(op: Op): number {
     Buffer.byteLength(op.wallClock) +
     Buffer.byteLength(op.extra)
   );
-}
-
-const TAG = 'nxs-op/2';
-
-/**
- * The bytes that a client's signature covers: every field except envelope_version and extra, each after its length, so
- * no two ops have the same bytes. The relay does not compute them; it preserves ops so that clients can. Fault
- * 'invalid' for a lone surrogate.
- */
-export function canonicalOpBytes(op: Op): Uint8Array {
-  return Buffer.concat([
-    utf8Bytes(TAG),
-    ...text(op.opId),
-    ...prefixed(int64(op.lamport)),
-    ...prefixed(int64(op.site)),
-    ...[op.domain, op.targetKind, op.targetId, op.field, op.opType].flatMap(text),
-    ...(op.value === null ? [Uint8Array.of(0)] : [Uint8Array.of(1), ...text(op.value)]),
-    ...text(op.author),
-    ...text(op.wallClock),
-  ]);
-}
-
-function text(value: string): Uint8Array[] {
-  return prefixed(utf8Bytes(value));
-}
-
-function prefixed(bytes: Uint8Array): Uint8Array[] {
-  return [int64(BigInt(bytes.length)), bytes];
-}
-
-function int64(value: bigint): Uint8Array {
-  const bytes = Buffer.alloc(8);
-  bytes.writeBigInt64BE(value);
-  return bytes;
 }
 
 const encoder = /* @__PURE__ */ new TextEncoder();

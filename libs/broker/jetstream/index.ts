@@ -41,8 +41,6 @@ import { type Queue, Queues } from './queues.ts';
 import { Names, leaseStream } from './topology.ts';
 import { Trimmer, type Unsettled } from './trim.ts';
 
-export type { JetStreamAuth, JetStreamTls } from './connect.ts';
-
 export interface JetStreamBrokerOptions extends ConnectionSettings {
   readonly clock: Clock;
   readonly sleeper: Sleeper;

@@ -27,7 +27,7 @@ import { ReserveBreaker, reserveDistinct, type ReserveParts } from './reserve.ts
 import { committedItem, fingerprintValue, retentionEndMs } from './table.ts';
 import { dynamodbTransfer } from './transfer.ts';
 
-export type { DynamodbDedupeMetrics, RequestOutcome, TableOperation } from './calls.ts';
+export type { DynamodbDedupeMetrics } from './calls.ts';
 
 export interface DynamodbDedupeOptions extends DynamodbConfig, Omit<DynamodbDedupeParts, 'client'> {}
 

@@ -18,7 +18,7 @@ import { StoredIds } from './stored-ids.ts';
 import { type SweepReport, Sweeper } from './sweep.ts';
 import { embeddedTransfer } from './transfer.ts';
 
-export type { SweepReport, Swept } from './sweep.ts';
+export type { SweepReport } from './sweep.ts';
 
 export interface EmbeddedDedupeOptions {
   /**

@@ -1,16 +1,9 @@
 /** How adapters reach Postgres: connections, transactions, migrations, and what its errors mean. */
-export {
-  type Ask,
-  NEW_DATABASE,
-  PostgresConnection,
-  setTimeouts,
-  type Statement,
-  type WriteOptions,
-} from './connection.ts';
+export { NEW_DATABASE, PostgresConnection, setTimeouts, type Statement, type WriteOptions } from './connection.ts';
 export { mapError, type PostgresUse, stateOf } from './errors.ts';
 export type { KeyedRows } from './keyed-rows.ts';
 export { changeIfPossible, changeOnce, migrate, type PostgresSchema } from './migrate.ts';
 export { type DatabaseOptions, openPostgres } from './open.ts';
 export { type PostgresPool, sessionOf } from './pool.ts';
 export { uuidArray, uuidsIn } from './uuid-array.ts';
-export { channelOf, type ListenOptions, Notifier, PostgresListener } from './listener.ts';
+export { channelOf, Notifier, PostgresListener } from './listener.ts';

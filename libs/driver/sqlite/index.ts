@@ -6,7 +6,6 @@ export {
   migrations,
   openSqlite,
   prepareTransaction,
-  type SqliteOptions,
   type SqliteSchema,
   type Transaction,
 } from './open.ts';

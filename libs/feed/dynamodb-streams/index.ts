@@ -21,10 +21,9 @@ import { NO_METRICS, SILENT_LOG, type StreamsMetrics } from './report.ts';
 import { ShardReader, type Step, type StreamsClient } from './shard.ts';
 import { probe } from './tables.ts';
 
-export type { DynamoClient } from '@tidemark/driver/dynamodb';
 export * from './report.ts';
 export type { StreamsClient } from './shard.ts';
-export { createLeasesTable, enableStream, LEASES_KEY, leasesTable } from './tables.ts';
+export { createLeasesTable, enableStream, LEASES_KEY } from './tables.ts';
 
 /** The endpoint is one for tables and streams. */
 export interface DynamodbStreamsOptions extends DynamodbConfig, Omit<DynamodbStreamsFeedOptions, 'client' | 'streams'> {

@@ -3,7 +3,7 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import type { ViewChange } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
-import { listDocuments } from '../read/documents.ts';
+import { findDocuments } from '../read/documents.ts';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
 import { MarkSaver } from '../project/mark-saver.ts';
@@ -97,7 +97,7 @@ class World extends Rig {
 
   /** What readers of the documents see, by id. */
   async shown(kind: string, prefix: string): Promise<Map<string, object>> {
-    const { documents } = JSON.parse(await listDocuments(this.views, S, kind, null, 1000)) as {
+    const { documents } = JSON.parse((await findDocuments(this.views, S, kind, null, 1000, [])).text) as {
       documents: { id: string; fields: object }[];
     };
     return new Map(documents.filter(({ id }) => id.startsWith(prefix)).map(({ id, fields }) => [id, fields]));

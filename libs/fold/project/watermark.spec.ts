@@ -1,10 +1,10 @@
 import type { SeqRange, WatermarkState } from '@tidemark/views';
 import * as fc from 'fast-check';
+import { countOf } from './seq-ranges.ts';
 import {
   cover,
   coverAll,
   emptyWatermark,
-  heldSeqs,
   isCovered,
   knows,
   knowsSeqs,
@@ -91,7 +91,7 @@ describe('cover', () => {
           const inHole = known.holes.some(({ from, to }) => from <= seq && seq <= to);
           expect(inHole).toBe(!isCovered(known, { from: seq, to: seq }));
         }
-        expect(heldSeqs(known)).toBe(known.holes.reduce((sum, { from, to }) => sum + to - from + 1n, 0n));
+        expect(countOf(known.holes)).toBe(known.holes.reduce((sum, { from, to }) => sum + to - from + 1n, 0n));
       }),
     );
   });

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { assert } from '@tidemark/kernel';
 import type { Hole, SeqRange, WatermarkState } from '@tidemark/views';
-import { countOf, holds, joined, without } from './seq-ranges.ts';
+import { holds, joined, without } from './seq-ranges.ts';
 
 /** Ranges above holes that one worker adds to a mark. Each range costs stored bytes and one comparison per page. */
 export const RANGES_MAX = 1000;
@@ -133,11 +133,6 @@ export function unknownOf<One extends { readonly seq: bigint }>(
 /** The highest seq that is not unknown. */
 export function topOf({ ahead, foldedThrough }: WatermarkState): bigint {
   return ahead.at(-1)?.to ?? foldedThrough;
-}
-
-/** How many seqs are in holes. */
-export function heldSeqs(state: WatermarkState): bigint {
-  return countOf(state.holes);
 }
 
 interface Parts {

@@ -1,7 +1,7 @@
 import type { Field, FieldShape, Member } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
 import * as fc from 'fast-check';
-import { listDocuments, readDocument, readWatermark, renderField } from './documents.ts';
+import { findDocuments, findDocument, readWatermark, renderField } from './documents.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { Reducers } from '../reducers/reducer.ts';
 import { anEvent } from '../testing/rig.ts';
@@ -25,7 +25,7 @@ describe('reading a document', () => {
     const views = await viewsOf(
       anEvent('e1', 2n ** 62n, { site: -(2n ** 63n), value: '{ "n": 9007199254740993.10 }' }),
     );
-    expect(await readDocument(views, STREAM, 'events', 'e1')).toBe(
+    expect((await findDocument(views, STREAM, 'events', 'e1'))?.text).toBe(
       '{"stream":"0.events","kind":"events","id":"e1","fields":{"body":{ "n": 9007199254740993.10 }},' +
         '"versions":{"body":{"lamport":4611686018427387904,"site":-9223372036854775808,"seq":1}},"folded_through":1}',
     );
@@ -33,8 +33,8 @@ describe('reading a document', () => {
 
   it('FLD-8: returns null for an unknown document and an unknown stream', async () => {
     const views = await viewsOf();
-    expect(await readDocument(views, STREAM, 'events', 'e1')).toBeNull();
-    expect(await readDocument(views, 'unknown', 'events', 'e1')).toBeNull();
+    expect(await findDocument(views, STREAM, 'events', 'e1')).toBeNull();
+    expect(await findDocument(views, 'unknown', 'events', 'e1')).toBeNull();
   });
 
   it('FLD-1: promises no more than its rows hold, even if a fold runs between the two reads', async () => {
@@ -60,14 +60,14 @@ describe('reading a document', () => {
       },
     ]);
     await views.saveMark(STREAM, 1, { ...emptyWatermark(), foldedThrough: 1n }, 0, new Map());
-    expect(JSON.parse((await readDocument(views, STREAM, 'events', 'e1'))!).folded_through).toBe(1);
+    expect(JSON.parse((await findDocument(views, STREAM, 'events', 'e1'))!.text).folded_through).toBe(1);
   });
 });
 
 describe('listing documents', () => {
   it('FLD-8: returns pages by `next`, which is null on the last page', async () => {
     const views = await viewsOf(anEvent('a', 1), anEvent('b', 2), anEvent('c', 3));
-    const first = JSON.parse(await listDocuments(views, STREAM, 'events', null, 2));
+    const first = JSON.parse((await findDocuments(views, STREAM, 'events', null, 2, [])).text);
     expect(first).toEqual({
       documents: [
         {
@@ -88,16 +88,16 @@ describe('listing documents', () => {
       next: 'b',
       folded_through: 3,
     });
-    const last = JSON.parse(await listDocuments(views, STREAM, 'events', 'b', 2));
+    const last = JSON.parse((await findDocuments(views, STREAM, 'events', 'b', 2, [])).text);
     expect([last.documents.length, last.documents[0].id, last.next]).toEqual([1, 'c', null]);
   });
 
   it('FLD-8: returns an empty page for an unknown stream or kind', async () => {
     const views = await viewsOf();
-    expect(await listDocuments(views, 'unknown', 'events', null, 2)).toBe(
+    expect((await findDocuments(views, 'unknown', 'events', null, 2, [])).text).toBe(
       '{"documents":[],"next":null,"folded_through":0}',
     );
-    expect(await listDocuments(views, STREAM, 'unknown', null, 2)).toBe(
+    expect((await findDocuments(views, STREAM, 'unknown', null, 2, [])).text).toBe(
       '{"documents":[],"next":null,"folded_through":0}',
     );
   });
@@ -118,8 +118,8 @@ describe('every answer', () => {
     await fc.assert(
       fc.asyncProperty(text, text, value, async (kind, id, written) => {
         const views = await viewsOf(anEvent(id, 1, { targetKind: kind, value: written }));
-        const one = await readDocument(views, STREAM, kind, id);
-        const { documents } = JSON.parse(await listDocuments(views, STREAM, kind, null, 5));
+        const one = (await findDocument(views, STREAM, kind, id))?.text ?? null;
+        const { documents } = JSON.parse((await findDocuments(views, STREAM, kind, null, 5, [])).text);
         expect(documents).toHaveLength(one === null ? 0 : 1);
         if (one === null) return;
         const { folded_through: _, ...document } = JSON.parse(one);

@@ -24,11 +24,6 @@ import { emptyWatermark } from '../project/watermark.ts';
 // The mark is read before the documents, so `folded_through` never promises more than the documents next to it hold
 // (FLD-1).
 
-/** Returns null if there is no such document, or its stream has no mark. */
-export async function readDocument(views: Views, stream: string, kind: string, id: string): Promise<string | null> {
-  return (await findDocument(views, stream, kind, id))?.text ?? null;
-}
-
 /** An answer, and what its reader should know. */
 export interface Found {
   readonly text: string;
@@ -63,17 +58,6 @@ export async function deletedLamportOf(
   if (mark === null) return 0n;
   const deletions = await views.registers(stream, mark.epoch, kind, DELETION.field, [id], DELETION.member);
   return deletions.get(id)?.version.lamport ?? 0n;
-}
-
-/** A page of documents, and the `after` of the next page. Empty if there is no such stream or kind. */
-export async function listDocuments(
-  views: Views,
-  stream: string,
-  kind: string,
-  after: string | null,
-  limit: number,
-): Promise<string> {
-  return (await findDocuments(views, stream, kind, after, limit, [])).text;
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { Op } from '@tidemark/wire';
 import { OpDigests } from '../changes/op-digests.ts';
 import { Writes } from '../changes/writes.ts';
-import { listDocuments } from '../read/documents.ts';
+import { findDocuments } from '../read/documents.ts';
 import { Rig, anEvent, settle } from '../testing/rig.ts';
 import { compileDeclaration } from './compile.ts';
 import { type DomainDeclaration, digestOf } from './declaration.ts';
@@ -107,7 +107,7 @@ describe('a reducer of the domain event', () => {
     const restarted = await fold(rig, withBuiltIn(reducers), ride('newer'));
     while ((await rig.views.mark(S))?.epoch === 1) await restarted.tick();
     expect([await idsOf(rig, 'rides'), restarted.status().changed]).toEqual([['new', 'newer', 'old'], []]);
-    expect(await listDocuments(rig.views, S, 'customer', null, 10)).toContain('"id":"Bo"');
+    expect((await findDocuments(rig.views, S, 'customer', null, 10, [])).text).toContain('"id":"Bo"');
   });
 });
 

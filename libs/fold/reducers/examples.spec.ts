@@ -4,7 +4,7 @@ import { anOp } from '@tidemark/op-store/testing';
 import { MemoryViews } from '@tidemark/views/testing';
 import type { Op } from '@tidemark/wire';
 import * as fc from 'fast-check';
-import { readDocument } from '../read/documents.ts';
+import { findDocument } from '../read/documents.ts';
 import { eventReducer } from './event-reducer.ts';
 import { Reducers } from './reducer.ts';
 import { emptyWatermark } from '../project/watermark.ts';
@@ -28,7 +28,7 @@ async function fieldsAfter(loaded: LoadedReducers, kind: string, id: string, ...
     await views.apply('s', 1, reduced.changes);
   }
   await views.saveMark('s', 1, emptyWatermark(), 0, new Map());
-  return JSON.parse((await readDocument(views, 's', kind, id)) ?? '{}').fields;
+  return JSON.parse((await findDocument(views, 's', kind, id))?.text ?? '{}').fields;
 }
 
 describe('docs/examples/shop.ts', () => {

@@ -1,6 +1,6 @@
 import { anOp } from '@tidemark/op-store/testing';
 import type { Op } from '@tidemark/wire';
-import { readDocument } from '../read/documents.ts';
+import { findDocument } from '../read/documents.ts';
 import { Rig, anEvent, settle } from '../testing/rig.ts';
 import { compileDeclaration } from './compile.ts';
 import { eventReducer } from './event-reducer.ts';
@@ -23,8 +23,8 @@ const aSet = (id: string, field: string, value: string | null, lamport: number, 
   });
 
 async function fieldsOf(rig: Rig, id: string, kind = 'item'): Promise<unknown> {
-  const text = await readDocument(rig.views, S, kind, id);
-  return text && JSON.parse(text).fields;
+  const found = await findDocument(rig.views, S, kind, id);
+  return found && JSON.parse(found.text).fields;
 }
 
 async function folded(rig: Rig, reducers: readonly Reducer[], ...ops: Op[]) {

@@ -27,9 +27,9 @@ import {
 } from './tables.ts';
 import { DynamoTransfer, readMark } from './transfer.ts';
 
-export type { DynamoClient, DynamoCommand, SendOptions } from '@tidemark/driver/dynamodb';
+export type { DynamoClient } from '@tidemark/driver/dynamodb';
 export { dynamodbConsumers };
-export type { DynamoMetrics, HoleEnd, RoundEnd } from './report.ts';
+export type { DynamoMetrics } from './report.ts';
 
 type StoreOptions = Omit<DynamoOpStoreOptions, 'client' | 'table'> &
   DynamodbConfig & {

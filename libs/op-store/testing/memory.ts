@@ -1,5 +1,5 @@
 import { compareUtf8, Fault, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
-import { type Op, opTextBytes, prefixCandidate } from '@tidemark/wire';
+import { type Op, opTextBytes, prefixCandidates } from '@tidemark/wire';
 import {
   type Announcement,
   type AppendOutcome,
@@ -307,7 +307,7 @@ export class MemoryPrefixRegistry implements PrefixRegistry {
 
   protected firstFreeCandidate(stream: string, replicaUuid: string): string {
     for (let n = 0; n < PREFIX_CANDIDATES_MAX; n++) {
-      const candidate = prefixCandidate(replicaUuid, n);
+      const candidate = prefixCandidates(replicaUuid)(n);
       if (this.isFree(stream, candidate)) return candidate;
     }
     throw new Fault('unavailable', 'prefix space exhausted');

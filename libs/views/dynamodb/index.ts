@@ -12,7 +12,7 @@ import { probeViewsTable } from './tables.ts';
 import { ViewsTable } from './views-table.ts';
 
 export type { DynamoClient } from '@tidemark/driver/dynamodb';
-export { createViewsTable, viewsTable } from './tables.ts';
+export { createViewsTable } from './tables.ts';
 
 export interface DynamodbViewsOptions extends DynamodbConfig {
   /** The views table, which the deployment makes. */

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { SequencedOp } from '@tidemark/op-store';
 import { MemoryViews } from '@tidemark/views/testing';
-import { listDocuments } from '../../read/documents.ts';
+import { findDocuments } from '../../read/documents.ts';
 import { Reducers } from '../../reducers/reducer.ts';
 import { compileDeclaration } from '../../reducers/compile.ts';
 import { parseDeclaration } from '../../reducers/declaration.ts';
@@ -28,7 +28,7 @@ export async function fold(views: MemoryViews, ops: readonly SequencedOp[]): Pro
 /** What readers get, to the byte. */
 export async function textsOf(views: MemoryViews): Promise<string[]> {
   await views.saveMark('s', 1, emptyWatermark(), 0, new Map());
-  return Promise.all(KINDS.map((kind) => listDocuments(views, 's', kind, null, 1000)));
+  return Promise.all(KINDS.map(async (kind) => (await findDocuments(views, 's', kind, null, 1000, [])).text));
 }
 
 export function parsed(texts: readonly string[]): Folded {

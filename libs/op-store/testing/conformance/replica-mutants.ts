@@ -1,5 +1,5 @@
 import { compareUtf8 } from '@tidemark/kernel';
-import { prefixCandidate } from '@tidemark/wire';
+import { prefixCandidates } from '@tidemark/wire';
 import { type MemoryClaims, MemoryPrefixRegistry, MemoryPresenceBoard, type MemoryRows } from '../memory.ts';
 import type { Announcement, PresentMachine, PresentMachines, Registration } from '../../port.ts';
 import type { PrefixRegistryHarness, PresenceBoardHarness } from './harness.ts';
@@ -23,12 +23,12 @@ export const prefixRegistryMutants: Readonly<Record<string, new (claims: MemoryC
   'starts-at-the-second-candidate': class extends MemoryPrefixRegistry {
     protected override firstFreeCandidate(stream: string, replicaUuid: string): string {
       const first = super.firstFreeCandidate(stream, replicaUuid);
-      return first === prefixCandidate(replicaUuid, 0) ? prefixCandidate(replicaUuid, 1) : first;
+      return first === prefixCandidates(replicaUuid)(0) ? prefixCandidates(replicaUuid)(1) : first;
     }
   },
   'tries-one-candidate': class extends MemoryPrefixRegistry {
     protected override firstFreeCandidate(_stream: string, replicaUuid: string): string {
-      return prefixCandidate(replicaUuid, 0);
+      return prefixCandidates(replicaUuid)(0);
     }
   },
   'claims-again-on-a-repeat': class extends MemoryPrefixRegistry {
