@@ -151,6 +151,11 @@ export function claimedOf(claims: readonly Claim[]): ClaimedKey[] {
   return claims.filter((claim) => claim.status === 'claimed');
 }
 
+export interface ReserveTerms {
+  readonly leaseMs: number;
+  readonly retentionMs: number;
+}
+
 /** A lease that is not positive means the default lease, never a claim that has already lapsed. */
 export function leaseOrDefault(leaseMs: number): number {
   return leaseMs > 0 ? leaseMs : LEASE_MS_DEFAULT;

@@ -1,5 +1,5 @@
 import { Fault } from '@tidemark/kernel';
-import { type Op, prefixCandidates } from '@tidemark/wire';
+import { type Announcement, type Op, prefixCandidates } from '@tidemark/wire';
 
 /** An op at its place. Seqs are dense from 1 on streams that only Tidemark writes (RLY-4). */
 export interface SequencedOp {
@@ -280,12 +280,6 @@ export function prefixesExhausted(candidatesMax: number): Fault {
 /** The answer to a replica that asked for one prefix and owns this one. */
 export function registration(asked: string, owned: string): Registration {
   return asked === owned ? { outcome: 'registered' } : { outcome: 'reassigned', newPrefix: owned };
-}
-
-export interface Announcement {
-  readonly machineId: string;
-  readonly name: string;
-  readonly intervalSecs: bigint;
 }
 
 export interface PresentMachine extends Announcement {

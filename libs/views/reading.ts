@@ -12,6 +12,7 @@ import {
   type Member,
   type MemberName,
   type NamedMember,
+  type RegisterVersion,
   type Views,
   type Where,
 } from './port.ts';
@@ -20,12 +21,8 @@ import { isLater, seen, withDeletion } from './selection.ts';
 // How the members that a store reads become documents, parts and pages of a bounded size (FLD-10).
 
 /** A member of a document in a table. */
-export interface CellRow extends Omit<NamedMember, 'version'> {
+export interface CellRow extends Omit<NamedMember, 'version'>, RegisterVersion {
   readonly id: string;
-  readonly rank: bigint;
-  readonly lamport: bigint;
-  readonly site: bigint;
-  readonly seq: bigint;
 }
 
 /**

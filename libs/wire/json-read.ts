@@ -9,6 +9,7 @@ import {
   OPEN_BRACKET,
   QUOTE,
   refuseJson,
+  type ScannerOptions,
 } from './json-scanner.ts';
 
 /** A lossless JSON document: numbers keep their digits, objects keep every key in a Map. */
@@ -36,13 +37,6 @@ export class JsonObject {
   }
 }
 
-export interface ReadJsonOptions {
-  /** Deepest nesting accepted; default JSON_DEPTH_MAX. */
-  readonly depthMax?: number;
-  /** False accepts strings with half of a surrogate pair. Default true. */
-  readonly checkSurrogates?: boolean;
-}
-
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /** The text of the bytes, without a leading byte order mark. Throws `malformed` when they are not UTF-8. */
@@ -55,7 +49,7 @@ export function decodeUtf8(bytes: Uint8Array): string {
 }
 
 /** The whole text as one JSON document, strictly RFC 8259. Throws `malformed` with the offset. */
-export function readJson(text: string, options: ReadJsonOptions = {}): JsonValue {
+export function readJson(text: string, options: ScannerOptions = {}): JsonValue {
   const scan = new JsonScanner(text, options);
   const value = readValue(scan);
   scan.end();
@@ -70,7 +64,7 @@ export function checkJson(text: string): void {
 }
 
 /** Validates the first JSON value of the text and returns the offset after it. What follows is not checked. */
-export function jsonEnd(text: string, options: ReadJsonOptions = {}): number {
+export function jsonEnd(text: string, options: ScannerOptions = {}): number {
   const scan = new JsonScanner(text, options);
   scan.skip();
   return scan.at;

@@ -10,9 +10,10 @@ const CLOSE_BRACE = 0x7d;
 /** What peek answers at the end of the text. */
 const END = -1;
 
-interface ScannerOptions {
+export interface ScannerOptions {
+  /** Deepest nesting accepted; default JSON_DEPTH_MAX. */
   readonly depthMax?: number;
-  /** False accepts lone surrogates, for a caller that only cuts the text and checks each piece later. */
+  /** False accepts lone surrogates, for a caller that only cuts the text and checks each piece later. Default true. */
   readonly checkSurrogates?: boolean;
 }
 

@@ -1,5 +1,5 @@
 import { emptyWriteAheadLog } from '@tidemark/driver/sqlite';
-import { type Clock, DUPLICATE_WINDOW_MS, Fault, type Random, type Sleeper } from '@tidemark/kernel';
+import { DUPLICATE_WINDOW_MS, Fault, type Random } from '@tidemark/kernel';
 import {
   BODY_BYTES_MAX_DEFAULT,
   type BacklogWatch,
@@ -33,29 +33,14 @@ import { Leases } from './leases.ts';
 import { Notifications } from './notify.ts';
 import { KeyLog, Publisher, outcomeOf } from './publish.ts';
 import { type QueueRow, Queues } from './queues.ts';
-import { QueueFile } from './schema.ts';
+import { QueueFile, type QueueFileOptions } from './schema.ts';
 import { embeddedSeal } from './seal.ts';
 import { JoinedWrites, QueueClock } from './writes.ts';
 
-export interface EmbeddedBrokerOptions {
-  /**
-   * Holds `queue.sqlite` with its write-ahead log, and sockets in `notify`; created if it does not exist. Shared by the
-   * processes of one host; not on a network file system.
-   */
-  readonly folder: string;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
+export interface EmbeddedBrokerOptions extends QueueFileOptions {
   readonly bodyBytesMax?: number;
   /** This must be the same in every process that shares the file. */
   readonly duplicateWindowMs?: number;
-  /** This process only listens for notifications, so the folder may belong to another user. Default false. */
-  readonly readsOnly?: boolean;
-  /**
-   * Maximum size of the file without its write-ahead log; beyond it publishes are `full`, as on a full disk. Default:
-   * no limit.
-   */
-  readonly fileBytesMax?: number;
 }
 
 /** A key of the window takes about 30 bytes of memory in each process that publishes. */

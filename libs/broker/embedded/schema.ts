@@ -85,8 +85,17 @@ const OPEN_BACKOFF: BackoffShape = { baseMs: 10, ceilingMs: 50 };
 const LOG_BYTES_KEPT = 64 * 1024 * 1024;
 
 export interface QueueFileOptions {
+  /**
+   * Holds `queue.sqlite` with its write-ahead log, and sockets in `notify`; created if it does not exist. Shared by the
+   * processes of one host; not on a network file system.
+   */
   readonly folder: string;
+  /** This process only listens for notifications, so the folder may belong to another user. Default false. */
   readonly readsOnly?: boolean | undefined;
+  /**
+   * Maximum size of the file without its write-ahead log; beyond it publishes are `full`, as on a full disk. Default:
+   * no limit.
+   */
   readonly fileBytesMax?: number | undefined;
   readonly clock: Clock;
   readonly sleeper: Sleeper;

@@ -1,13 +1,8 @@
-import { Notifier, type PostgresConnection, PostgresListener } from '@tidemark/driver/postgres';
-import { Fault, type Random, type Sleeper, WaitQueue } from '@tidemark/kernel';
+import { type ListenOptions, Notifier, PostgresListener } from '@tidemark/driver/postgres';
+import { Fault, WaitQueue } from '@tidemark/kernel';
 import { type NotificationWatch, canNotify } from '../port.ts';
 
-export interface NotificationOptions {
-  readonly connection: PostgresConnection;
-  readonly channel: string;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
-}
+export type NotificationOptions = Omit<ListenOptions, 'onPayload' | 'onReconnect'>;
 
 type Listener = (detail: string) => void;
 

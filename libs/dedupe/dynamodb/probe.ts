@@ -5,18 +5,14 @@ import {
   DescribeTimeToLiveCommand,
   PutItemCommand,
 } from '@aws-sdk/client-dynamodb';
-import { denial, keyText, missingCredentials, nameOf } from '@tidemark/driver/dynamodb';
-import { asFault, backoffMs, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
+import { denial, keyText, missingCredentials, nameOf, type ProbeWaits } from '@tidemark/driver/dynamodb';
+import { asFault, backoffMs, Fault, type Logger } from '@tidemark/kernel';
 import { gravestOf, type TableCalls } from './calls.ts';
 import { dedupeTableDefinition, TTL_ATTRIBUTE } from './table.ts';
 
-export interface ProbeParts {
+export interface ProbeParts extends ProbeWaits {
   /** Makes the probe's own calls. */
   readonly calls: TableCalls;
-  /** A source of credentials that may start late. Without it missing credentials are `misconfigured`. */
-  readonly credentialsSource?: string | undefined;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly log: Pick<Logger, 'info' | 'warn'>;
 }
 

@@ -1,6 +1,7 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb';
 import { asFault, type Clock, Fault, type Random, type Semaphore } from '@tidemark/kernel';
 import { type Claim, duplicateOf, occurrenceAt, type StoredId } from '../index.ts';
+import type { ReserveTerms } from '../port.ts';
 import { gravestOf, type TableCalls } from './calls.ts';
 import { type Held, releaseAll, type ReleaseParts } from './commit.ts';
 import {
@@ -21,11 +22,6 @@ export interface ReserveParts extends ReleaseParts {
   readonly putSlots: Semaphore;
   readonly clock: Clock;
   readonly random: Random;
-}
-
-export interface ReserveTerms {
-  readonly leaseMs: number;
-  readonly retentionMs: number;
 }
 
 /** A put that was sent, with its answer or its fault. `inTheWay`: the item that failed its condition. */

@@ -1,6 +1,7 @@
 import type { Clock, Random } from '@tidemark/kernel';
 import { type Claim, type StoredId, duplicateOf, occurrenceAt } from '../index.ts';
 import type { JoinedWrites } from '../joined-writes.ts';
+import type { ReserveTerms } from '../port.ts';
 import {
   type StoredEvent,
   encodeEvent,
@@ -19,11 +20,6 @@ export interface ReserveParts {
   readonly stored: StoredIds;
   readonly pending: PendingClaims;
   readonly clock: Clock;
-}
-
-interface ReserveTerms {
-  readonly leaseMs: number;
-  readonly retentionMs: number;
 }
 
 /** An id that this reserve has taken and must decide. */

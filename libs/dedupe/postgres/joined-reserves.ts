@@ -1,5 +1,4 @@
-import type { Claim, StoredId } from '../port.ts';
-import type { ReserveTerms } from './reserve.ts';
+import type { Claim, ReserveTerms, StoredId } from '../port.ts';
 
 type ReserveDistinct = (ids: readonly StoredId[], terms: ReserveTerms) => Promise<Claim[]>;
 

@@ -1,6 +1,6 @@
 import { type PostgresConnection, type WriteOptions, uuidArray } from '@tidemark/driver/postgres';
 import { type Clock, type Random, asFault } from '@tidemark/kernel';
-import { type Claim, type StoredId, duplicateOf } from '../port.ts';
+import { type Claim, type ReserveTerms, type StoredId, duplicateOf } from '../port.ts';
 import { idKey } from './id-key.ts';
 import type { Statements } from './statements.ts';
 
@@ -9,11 +9,6 @@ export interface StoreParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly statements: () => Statements;
-}
-
-export interface ReserveTerms {
-  readonly leaseMs: number;
-  readonly retentionMs: number;
 }
 
 /** An id that has no answer yet. */

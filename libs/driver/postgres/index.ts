@@ -6,4 +6,4 @@ export { changeIfPossible, changeOnce, migrate, type PostgresSchema } from './mi
 export { type DatabaseOptions, openPostgres } from './open.ts';
 export { type PostgresPool, sessionOf } from './pool.ts';
 export { uuidArray, uuidsIn } from './uuid-array.ts';
-export { channelOf, Notifier, PostgresListener } from './listener.ts';
+export { channelOf, Notifier, PostgresListener, type ListenOptions } from './listener.ts';

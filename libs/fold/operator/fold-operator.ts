@@ -1,16 +1,15 @@
-import { type Clock, compareUtf8, Fault, highest, type Logger } from '@tidemark/kernel';
-import { type Gap, type OpStore, headsOf } from '@tidemark/op-store';
-import type { FoldTables } from '@tidemark/tables';
-import type { ParkedOp, Revisions, Standing, StoredMark, StreamMark, Views } from '@tidemark/views';
+import { compareUtf8, Fault, highest, type Logger } from '@tidemark/kernel';
+import { type Gap, headsOf } from '@tidemark/op-store';
+import type { ParkedOp, Revisions, Standing, StoredMark, StreamMark } from '@tidemark/views';
 import type { FoldSummary, FoldedStream, Paged, ParkedCount, StreamHoles } from '@tidemark/wire/responses';
 import { type ViewErasure, eraseView } from './erase-view.ts';
-import type { FoldWorker } from '../worker/fold-worker.ts';
+import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
 import { MarkSaver } from '../project/mark-saver.ts';
 import { OpProjector } from '../project/op-projector.ts';
 import { Rebuilds } from '../epochs/rebuilds.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
-import { type FoldMetrics, type FoldStatus, NO_METRICS, SILENT_LOG } from '../worker/report.ts';
-import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
+import { type FoldStatus, NO_METRICS, SILENT_LOG } from '../worker/report.ts';
+import { jumpedAbove } from '../epochs/restores.ts';
 import { countOf } from '../project/seq-ranges.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
@@ -18,18 +17,14 @@ import { TotalsProjector } from '../totals/totals-projector.ts';
 import { holesOf, progressOf } from '../read/documents.ts';
 import { summarise } from './summary.ts';
 
-export interface FoldOperatorOptions {
+export interface FoldOperatorOptions extends Pick<
+  FoldWorkerOptions,
+  'opStore' | 'timelines' | 'views' | 'tables' | 'clock' | 'log' | 'metrics'
+> {
   /** The worker of this process. */
   readonly worker: Pick<FoldWorker, 'status' | 'look'>;
-  readonly opStore: OpStore;
-  readonly timelines?: FoldTimelines | undefined;
-  readonly views: Views;
   /** These must be the same as the worker's. */
   readonly reducers: readonly Reducer[];
-  readonly tables?: FoldTables | undefined;
-  readonly clock: Clock;
-  readonly log?: Pick<Logger, 'info' | 'warn'>;
-  readonly metrics?: FoldMetrics;
 }
 
 export type Retried = { readonly kind: 'folded' } | { readonly kind: 'parked'; readonly reason: string };

@@ -47,12 +47,7 @@ export interface StreamProjectorOptions {
   readonly giveWay?: () => Promise<void>;
 }
 
-export interface StreamTurn {
-  readonly head: bigint;
-  /** See EpochTurn. */
-  readonly holes: { readonly attempt: number } | null;
-  readonly signal: AbortSignal | undefined;
-}
+export type StreamTurn = Pick<EpochTurn, 'head' | 'holes' | 'signal'>;
 
 /**
  * `served`: folded through the given head, or refused for good. `more`: the turn's pages are used up. `held`: something

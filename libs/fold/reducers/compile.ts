@@ -1,5 +1,5 @@
 import type { SequencedOp } from '@tidemark/op-store';
-import type { ViewChange } from '@tidemark/views';
+import type { FieldIndex, ViewChange } from '@tidemark/views';
 import { type DomainDeclaration, type Merge, Spot, digestOf } from './declaration.ts';
 import { checkCounts, isRecordsKind, reshapedTables } from './event-domain.ts';
 import { eventReducer } from './event-reducer.ts';
@@ -8,15 +8,9 @@ import { type Reduced, type Reducer, WRITTEN_TWICE, writesTwice } from './reduce
 import { type Frame, Names, Scope, isOpField, overlap } from './template.ts';
 import { type Documents, MERGES, compileWrite } from './write.ts';
 
-/** A field that documents of a kind are searched by. A store may keep an index of it. */
-export interface IndexedField {
-  readonly kind: string;
-  readonly field: string;
-}
-
 export interface LoadedReducers {
   readonly reducers: readonly Reducer[];
-  readonly indexes: readonly IndexedField[];
+  readonly indexes: readonly FieldIndex[];
   /** What works, but may not be meant. */
   readonly warnings?: readonly string[];
 }
@@ -43,7 +37,7 @@ export function compileDeclaration(declaration: unknown, file: string): LoadedRe
 interface CompiledDomain {
   readonly reducer: Reducer;
   readonly kinds: readonly { readonly kind: string; readonly spot: Spot }[];
-  readonly indexes: readonly IndexedField[];
+  readonly indexes: readonly FieldIndex[];
   readonly warnings: readonly string[];
 }
 
@@ -55,7 +49,7 @@ const WITH_RECORDS = 'with records';
 
 function compileDomain(domain: string, spot: Spot): CompiledDomain {
   const { revision, documents, ops } = spot.members(['revision', 'documents', 'ops']);
-  const indexes: IndexedField[] = [];
+  const indexes: FieldIndex[] = [];
   const isOfEvents = domain === eventReducer.domain;
   const records = documents.entries().find(([kind, fields]) => isOfEvents && isRecordsKind(kind, fields));
   const kinds = documents.entries().filter(([kind]) => kind !== records?.[0]);
@@ -87,7 +81,7 @@ function compileDomain(domain: string, spot: Spot): CompiledDomain {
 /** Merges whose value can be read from a single cell. */
 const INDEXABLE: readonly Merge[] = ['last', 'first', 'set', 'grow_only'];
 
-function fieldsOf(kind: string, spot: Spot, indexes: IndexedField[]): Names<Merge> {
+function fieldsOf(kind: string, spot: Spot, indexes: FieldIndex[]): Names<Merge> {
   return new Names(
     spot.entries().map(([field, place]) => {
       if (!place.isObject()) return [field, place, place.oneOf(MERGES)];

@@ -1,5 +1,4 @@
-import type { Op } from '@tidemark/wire';
-import { quoteJson } from '@tidemark/wire';
+import { type Op, quoteJson } from '@tidemark/wire';
 import type { Spot } from './declaration.ts';
 
 /** `json`: text that is one JSON value. `list`: non-empty texts. */

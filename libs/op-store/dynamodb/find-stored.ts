@@ -2,6 +2,7 @@ import type { SendOptions } from '@tidemark/driver/dynamodb';
 import { backoffMs, type Clock, Fault, type Logger, mapConcurrent, type Random, type Sleeper } from '@tidemark/kernel';
 import { claimSeq } from '@tidemark/wire';
 import type { WaitingOp } from './append-round.ts';
+import type { SeqRange } from './holes.ts';
 import { type Claim, type Item, toClaim, toSeq } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
 import type { LogState } from './timelines.ts';
@@ -206,13 +207,8 @@ async function shownOf(
   return shown;
 }
 
-interface Run {
-  readonly from: bigint;
-  readonly to: bigint;
-}
-
-function runsOf(seqs: readonly bigint[]): Run[] {
-  const runs: Run[] = [];
+function runsOf(seqs: readonly bigint[]): SeqRange[] {
+  const runs: SeqRange[] = [];
   for (const seq of seqs.toSorted((a, b) => (a < b ? -1 : 1))) {
     const last = runs.at(-1);
     if (last !== undefined && seq - last.to <= NEAR) runs[runs.length - 1] = { from: last.from, to: seq };

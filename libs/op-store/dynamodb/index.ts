@@ -1,9 +1,9 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { connect, type DynamoClient, type DynamodbConfig, patientClient } from '@tidemark/driver/dynamodb';
 import { type Clock, Fault, PULL_PAGE_BYTES_MAX, type Random, type Sleeper } from '@tidemark/kernel';
-import type { ConsumerStore } from '../consumers.ts';
 import type { TwoPhaseLifetimeStore } from '../lifetime.ts';
-import type { OpStore, PrefixRegistry, PresenceBoard } from '../port.ts';
+import type { OpStore } from '../port.ts';
+import type { WriterStores } from '../stores.ts';
 import type { LogTransfer } from '../transfer.ts';
 import { appender } from './append.ts';
 import { ROUND_OPS_MAX } from './append-round.ts';
@@ -55,11 +55,7 @@ export interface DynamodbLog {
   readonly lifetime: TwoPhaseLifetimeStore;
 }
 
-export interface DynamodbStores extends DynamodbLog {
-  readonly transfer: LogTransfer;
-  readonly prefixRegistry: PrefixRegistry;
-  readonly presenceBoard: PresenceBoard;
-  readonly consumers: ConsumerStore;
+export interface DynamodbStores extends DynamodbLog, WriterStores {
   /** Closes the connections that all of them share; opStore.close() does the same. */
   close(): Promise<void>;
 }

@@ -1,5 +1,4 @@
-import { type PostgresConnection, PostgresListener } from '@tidemark/driver/postgres';
-import type { Random, Sleeper } from '@tidemark/kernel';
+import { type ListenOptions, type PostgresConnection, PostgresListener } from '@tidemark/driver/postgres';
 import type { AppendWatch, ChangePage } from '../port.ts';
 import { HEAD } from './streams.ts';
 
@@ -78,11 +77,7 @@ function parse(text: string): Position {
 /** Begins the notification of an append; the stream's id follows. Relays of version 0.1.0 send and expect it too. */
 export const APPENDED = '=';
 
-export interface WatchOptions {
-  readonly connection: PostgresConnection;
-  readonly channel: string;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
+export interface WatchOptions extends Omit<ListenOptions, 'onPayload' | 'onReconnect'> {
   warn(message: string): void;
 }
 

@@ -9,10 +9,9 @@ import {
   type PostgresUse,
 } from '@tidemark/driver/postgres';
 import { type Clock, PULL_PAGE_BYTES_MAX, type Random, type Sleeper } from '@tidemark/kernel';
-import type { ConsumerStore } from '../consumers.ts';
 import type { TransactionalLifetimeStore } from '../lifetime.ts';
-import type { IndexedOpStore, PrefixRegistry, PresenceBoard } from '../port.ts';
-import type { LogTransfer } from '../transfer.ts';
+import type { IndexedOpStore } from '../port.ts';
+import type { WriterStores } from '../stores.ts';
 import { appendIf, appendWithLifetime, tryAppendIf } from './append.ts';
 import { APPENDED, changes, position, watchAppends } from './changes.ts';
 import { postgresConsumers } from './consumers.ts';
@@ -37,13 +36,9 @@ export interface PostgresOptions extends DatabaseOptions {
   readonly poolMax?: number | undefined;
 }
 
-export interface PostgresStores {
+export interface PostgresStores extends WriterStores {
   readonly opStore: IndexedOpStore;
   readonly lifetime: TransactionalLifetimeStore;
-  readonly transfer: LogTransfer;
-  readonly prefixRegistry: PrefixRegistry;
-  readonly presenceBoard: PresenceBoard;
-  readonly consumers: ConsumerStore;
   /** The pool, which another adapter of this process may share. */
   readonly pool: PostgresPool;
   /** Closes the pool that they share, as opStore.close() does. */

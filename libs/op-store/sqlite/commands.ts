@@ -1,5 +1,6 @@
 /** What this thread and the writer's thread send each other: plain data, which takes less time to send than objects. */
 import { Fault, type FaultCode, type Outcome as WorkOutcome } from '@tidemark/kernel';
+import type { Announcement } from '@tidemark/wire';
 import type { Cell } from '../op-columns.ts';
 import type { ConditionFailed } from '../port.ts';
 import type { Sql } from '../sql-lifetime.ts';
@@ -46,12 +47,9 @@ export interface Claim {
   readonly replicaUuid: string;
 }
 
-export interface Announce {
+export interface Announce extends Announcement {
   readonly kind: 'announce';
   readonly stream: string;
-  readonly machineId: string;
-  readonly name: string;
-  readonly intervalSecs: bigint;
   readonly nowSecs: bigint;
   readonly forgetBeforeSecs: bigint;
 }

@@ -25,13 +25,24 @@ import {
 } from './commands.ts';
 import { SCHEMA } from './schema.ts';
 
-export interface ConnectionOptions {
+export interface SqliteOptions {
+  /**
+   * The file, which is created with its folder if it is missing. Any number of processes of one host may share it
+   * (RLY-18), relays of other programs too.
+   */
   readonly file: string;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
-  readonly busyTimeoutMs: number;
-  readonly readsOnly?: boolean | undefined;
+  /**
+   * How long writes wait together while another process writes; this thread goes on meanwhile. Then they are
+   * `unavailable`, and each later one is tried once, until one succeeds or none is left waiting. Default 5000.
+   */
+  readonly busyTimeoutMs?: number;
+  /** Nothing will be written, so it may be another user's file. Default false. */
+  readonly readsOnly?: boolean;
 }
+
+type ConnectionOptions = SqliteOptions & { readonly busyTimeoutMs: number };
 
 /**
  * SQLite itself waits this long for a lock, blocking the whole process. Longer waits are spent asleep between attempts.

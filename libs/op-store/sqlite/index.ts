@@ -1,11 +1,10 @@
-import { type Clock, PULL_PAGE_BYTES_MAX, type Sleeper } from '@tidemark/kernel';
-import type { ConsumerStore } from '../consumers.ts';
+import { type Clock, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
 import type { TransactionalLifetimeStore } from '../lifetime.ts';
-import type { IndexedOpStore, PrefixRegistry, PresenceBoard } from '../port.ts';
-import type { LogTransfer } from '../transfer.ts';
+import type { IndexedOpStore } from '../port.ts';
+import type { WriterStores } from '../stores.ts';
 import { append, appendIf } from './append.ts';
 import { prepareChanges } from './changes.ts';
-import { SqliteConnection } from './connection.ts';
+import { SqliteConnection, type SqliteOptions } from './connection.ts';
 import { sqliteConsumers } from './consumers.ts';
 import { sqliteLifetime } from './lifetime.ts';
 import { inEitherFormat } from './raised-format.ts';
@@ -16,32 +15,12 @@ import { erase, prepareDescribe, prepareEnds, prepareHead, prepareList } from '.
 import { sqliteTransfer } from './transfer.ts';
 
 export { type LogAndQueue, removeStamps, stampProblem, writeStamp } from './backup-stamp.ts';
+export type { SqliteOptions } from './connection.ts';
 export { MARK_AS_COPY } from './lifetime.ts';
 
-export interface SqliteOptions {
-  /**
-   * The file, which is created with its folder if it is missing. Any number of processes of one host may share it
-   * (RLY-18), relays of other programs too.
-   */
-  readonly file: string;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  /**
-   * How long writes wait together while another process writes; this thread goes on meanwhile. Then they are
-   * `unavailable`, and each later one is tried once, until one succeeds or none is left waiting. Default 5000.
-   */
-  readonly busyTimeoutMs?: number;
-  /** Nothing will be written, so it may be another user's file. Default false. */
-  readonly readsOnly?: boolean;
-}
-
-export interface SqliteStores {
+export interface SqliteStores extends WriterStores {
   readonly opStore: IndexedOpStore;
   readonly lifetime: TransactionalLifetimeStore;
-  readonly transfer: LogTransfer;
-  readonly prefixRegistry: PrefixRegistry;
-  readonly presenceBoard: PresenceBoard;
-  readonly consumers: ConsumerStore;
   /** Rejects, with a fault that says why, when nothing can be written any more: the process should end. Reads go on. */
   readonly failed: Promise<never>;
   /**

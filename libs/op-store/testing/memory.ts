@@ -1,7 +1,6 @@
 import { compareUtf8, Fault, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
-import { type Op, opTextBytes, prefixCandidates } from '@tidemark/wire';
+import { type Announcement, type Op, opTextBytes, prefixCandidates } from '@tidemark/wire';
 import {
-  type Announcement,
   type AppendOutcome,
   type AppendWatch,
   type ChangePage,

@@ -1,7 +1,7 @@
 import { compareUtf8 } from '@tidemark/kernel';
-import { prefixCandidates } from '@tidemark/wire';
+import { type Announcement, prefixCandidates } from '@tidemark/wire';
 import { type MemoryClaims, MemoryPrefixRegistry, MemoryPresenceBoard, type MemoryRows } from '../memory.ts';
-import type { Announcement, PresentMachine, PresentMachines, Registration } from '../../port.ts';
+import type { PresentMachine, PresentMachines, Registration } from '../../port.ts';
 import type { PrefixRegistryHarness, PresenceBoardHarness } from './harness.ts';
 
 export function memoryPrefixRegistry(
