@@ -204,7 +204,8 @@ export const archiveCases: readonly LifetimeCase[] = [
       const log = await rig.parts.lifetime.log();
       let isAsking = false;
       const lifetime = { ...rig.parts.lifetime, log: async () => (isAsking ? log : rig.parts.lifetime.log()) };
-      const { erase } = wholeLog({ ...rig.parts, lifetime });
+      const database = { ...rig.parts.database, assertErasable: async () => {} };
+      const { erase } = wholeLog({ ...rig.parts, database, lifetime });
       const put = rig.archive.put.bind(rig.archive);
       let markers = 0;
       let others: Promise<bigint>[] = [];
@@ -212,6 +213,7 @@ export const archiveCases: readonly LifetimeCase[] = [
         if (name !== MARKER || ++markers > 1) return put(name, bytes);
         isAsking = true;
         others = streams.slice(1).map((stream) => erase(stream));
+        await database.head('a');
         isAsking = false;
         throw new Fault('unavailable', 'throttled');
       };
