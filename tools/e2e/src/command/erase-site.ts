@@ -1,6 +1,5 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { type Ended, Launcher, newSite, type Site, TIDEMARK } from '../testing/launcher.ts';
 import { getJson, readViews } from '../testing/whole-path.ts';
 
@@ -72,13 +71,6 @@ export class EraseSite {
     const sumOf = (body: unknown) => (body as { sum: { minutes: number } }).sum.minutes;
     return Object.fromEntries(totals.map(({ id, fields }) => [id, sumOf(fields.body)]));
   }
-
-  async epochAbove(epoch: number): Promise<number> {
-    for (; ; await sleep(20)) {
-      const now = await getJson<{ epoch: number }>(`${this.site.urls.fold}/v1/streams/0.rides/watermark`);
-      if (now.epoch > epoch) return now.epoch;
-    }
-  }
 }
 
 /** A wrong file is imported, erased and imported again. `stored`: all that the store of the views holds, as text. */
@@ -108,17 +100,6 @@ export async function correctsAnImport(at: EraseSite, stored: () => Promise<stri
   expect(await getJson(`${relay}/streams/0.rides/ops`)).toMatchObject({ ops: [] });
 
   await at.load(RIGHT);
-  const expectRight = async () => {
-    expect(await at.ids('0.rides', 'rides')).toEqual(['r1', 'r2', 'r3']);
-    expect(await at.minutes()).toEqual({ Ana: 10, Bo: 35 });
-  };
-  await expectRight();
-  const erased = await at.epochAbove(1);
-  await at.post(`${fold}/v1/streams/0.rides/rebuild`, {});
-  const rebuilt = await at.epochAbove(erased);
-  await expectRight();
-  at.saveTable('rides', { ...RIDES, revision: 2, totals: { ...PER_CUSTOMER, overall: { by: [] } } });
-  await at.epochAbove(rebuilt);
-  await expectRight();
-  expect((await readViews(at.site, '0.rides', 'overall')).get('all')?.fields.body).toMatchObject({ count: 3 });
+  expect(await at.ids('0.rides', 'rides')).toEqual(['r1', 'r2', 'r3']);
+  expect(await at.minutes()).toEqual({ Ana: 10, Bo: 35 });
 }

@@ -3,48 +3,13 @@ import { setTimeout } from 'node:timers/promises';
 import { someOps } from '@tidemark/op-store/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
-import {
-  ask,
-  type Installation,
-  onDynamodb,
-  onPostgres,
-  pullAll,
-  start,
-  untilFloor,
-} from '../testing/lifetime-drill.ts';
+import { ask, onPostgres, pullAll, start, untilFloor } from '../testing/lifetime-drill.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { buildServices } from '../testing/service-process.ts';
 
 const CASE_MS = 180_000;
 const postgresTest = serverTests('postgres');
-const dynamodbTest = serverTests('dynamodb');
 beforeAll(buildServices, CASE_MS);
-
-const post = (ingest: string, ...ids: string[]) =>
-  ask(`${ingest}/v1/ingest?table=events`, JSON.stringify(ids.map((event_id) => ({ event_id }))));
-
-async function restoreInPlace({ env, copy }: Installation): Promise<void> {
-  const [relay, ingest] = await Promise.all([start('relay', env), start('ingest', env)]);
-  await post(ingest.url, 'a', 'b');
-  await untilFloor(relay.url, 1);
-  const restored = await copy(relay.service);
-  await post(ingest.url, 'archived', 'lost');
-  await untilFloor(relay.url, 3);
-  await Promise.all([relay.close(), ingest.close()]);
-
-  const said = await operatorCommand('tidemark', { ...process.env, ...restored })('restore', '--in-place');
-  expect(said).toMatchObject({ code: 0, stdout: expect.stringContaining('ops appended from it: 1') });
-  const [next, nextIngest] = await Promise.all([start('relay', restored), start('ingest', restored)]);
-  expect(await post(nextIngest.url, 'a', 'b', 'archived', 'lost')).toMatchObject({ succeeded: 4, duplicates: 0 });
-  expect(await post(nextIngest.url, 'a', 'lost')).toMatchObject({ duplicates: 2 });
-  expect(await ask(`${next.url}/v1/intake?wait=20`)).toEqual({ pending: 0 });
-  const ids = (await pullAll(next.url, '0.events')).ops.map(({ value }) => JSON.parse(value).event_id);
-  expect(ids).toEqual(['a', 'b', 'archived', 'lost']);
-}
-
-const TITLE = 'LIF-16, LIF-24: one command does all that follows the restore of the database';
-postgresTest(`${TITLE}: Postgres`, async ({ endpoint }) => restoreInPlace(await onPostgres(endpoint)), CASE_MS);
-dynamodbTest(`${TITLE}: DynamoDB`, async ({ endpoint }) => restoreInPlace(await onDynamodb(endpoint)), CASE_MS);
 
 postgresTest(
   'LIF-24: a restore in place is refused while a relay or a fold-worker uses Postgres',

@@ -50,7 +50,16 @@ const adding = (kind: Reader['kind'], weight: number): Action => ({
     const stream = pick(BUSY);
     const { entries, deleted } = model.streams[stream];
     const from = deleted > 0 ? 'head' : pick(['head', 0, 'head'] as const);
-    const reader = { name: `${kind}-${++model.serial}`, kind, stream, from, cursor: from === 0 ? 0 : entries.length };
+    const hasOptions = kind === 'webhook' && model.isUpgraded;
+    const options = { isSingle: pick([false, hasOptions]), customer: pick([false, hasOptions]) ? 'c1' : null };
+    const reader = {
+      ...options,
+      name: `${kind}-${++model.serial}`,
+      kind,
+      stream,
+      from,
+      cursor: from === 0 ? 0 : entries.length,
+    };
     model.readers.push(reader);
     if (kind === 'consumer') return createConsumer(site, reader);
     writeWebhooks(model, site);
@@ -114,6 +123,8 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
       const reader = pick(model.readers);
       const { entries, deleted } = model.streams[reader.stream];
       reader.cursor = pick([...entries.keys(), entries.length].slice(deleted));
+      const hasTime = model.isUpgraded && reader.stream !== 'notes' && reader.cursor < entries.length;
+      if (pick([false, hasTime]) && (await moveByTime(model, site, reader))) return;
       const seq = await seqAfter(model, site, reader.stream, reader.cursor);
       await site.tidemark('consumers', 'move', reader.stream, reader.name, String(seq));
     },
@@ -222,12 +233,14 @@ function writeTable({ fileRevision: revision }: Model, site: Deployment): void {
 function writeWebhooks({ readers, serial }: Model, site: Deployment): void {
   const webhooks = readers
     .filter(({ kind }) => kind === 'webhook')
-    .map(({ name, stream, from }) => {
+    .map(({ name, stream, from, isSingle, customer }) => {
+      const payload = stream === '0.hooks' ? '/body' : '';
       return {
         name,
         stream,
         from,
-        batch: 3,
+        ...(isSingle ? { payload } : { batch: 3 }),
+        ...(customer !== null && { where: { [`${payload}/customer`]: customer } }),
         url: `${site.receiver.url}/${name}/${serial}`,
         secret_file: 'secrets/key',
       };
@@ -267,6 +280,18 @@ function opOf(entry: Entry): object {
 /** The cursor of a reader that has handled so many entries. */
 async function seqAfter(model: Model, site: Deployment, stream: StreamName, count: number): Promise<number> {
   return (await pull(site, stream, (await endsOf(site, stream)).floor, count - model.streams[stream].deleted)).cursor;
+}
+
+/** Moves to the arrival of the reader's next entry. Returns false if removed ops may be as new, which is refused. */
+async function moveByTime(model: Model, site: Deployment, reader: Reader): Promise<boolean> {
+  const [{ deleted }, { floor }] = [model.streams[reader.stream], await endsOf(site, reader.stream)];
+  const { times } = await pull(site, reader.stream, floor);
+  const time = times[reader.cursor - deleted]!;
+  const first = times.findIndex((one) => Date.parse(one) >= Date.parse(time));
+  const moved = site.tidemark('consumers', 'move', reader.stream, reader.name, time);
+  if (first === 0 && floor > 0) return assert.rejects(moved, /nothing was moved/).then(() => false);
+  reader.cursor = deleted + first;
+  return moved.then(() => true);
 }
 
 function createConsumer(site: Deployment, { stream, name, from }: Reader): Promise<string> {

@@ -1,10 +1,21 @@
 // The rule: once the services report that they have caught up, every read equals the model at the first attempt.
 import { strict as assert } from 'node:assert';
 import { type Deployment, SERVICES, until } from './deployment.ts';
-import { type Entry, type Model, type Reader, STREAMS, type StreamName, isHealthy, totalOf, unread } from './model.ts';
+import {
+  type Entry,
+  type Model,
+  type Reader,
+  STREAMS,
+  type StreamName,
+  isHealthy,
+  totalOf,
+  unread,
+  wantedBy,
+} from './model.ts';
 
 type Ends = { head: number; floor: number; bases?: number[] };
 type Consumer = { cursor: number; lag: number; failure: object | null };
+type Batch = { ops: { op: { value: string } }[] };
 type Documents = { documents: { fields: { body: object } }[] };
 
 export const TOTAL = '/v1/streams/0.sales/documents/revenue';
@@ -18,21 +29,25 @@ export const routeOf = ({ stream, name }: Reader): string => `/v1/streams/${stre
 export const endsOf = (site: Deployment, stream: StreamName): Promise<Ends> =>
   site.get<Ends>('relay', `/v1/streams/${stream}/head`);
 
-/** Returns up to `limit` entries after a cursor, and the cursor that follows them. */
+/** Returns up to `limit` entries after a cursor, their times of arrival, and the cursor that follows them. */
 export async function pull(
   site: Deployment,
   stream: StreamName,
   since: number,
   limit = 1000,
-): Promise<{ entries: Entry[]; cursor: number }> {
-  if (limit === 0) return { entries: [], cursor: since };
-  const { ops, next } = await site.get<{ ops: { value: string }[]; next: number }>(
+): Promise<{ entries: Entry[]; times: string[]; cursor: number }> {
+  if (limit === 0) return { entries: [], times: [], cursor: since };
+  const { ops, next } = await site.get<{ ops: { value: string; wall_clock: string }[]; next: number }>(
     'relay',
     `/streams/${stream}/ops?since=${since}&limit=${limit}`,
   );
-  if (next === since) return { entries: [], cursor: since };
+  if (next === since) return { entries: [], times: [], cursor: since };
   const rest = await pull(site, stream, next, limit - ops.length);
-  return { ...rest, entries: [...ops.map(({ value }) => entryOf(JSON.parse(value))), ...rest.entries] };
+  return {
+    ...rest,
+    times: [...ops.map((op) => op.wall_clock), ...rest.times],
+    entries: [...ops.map(({ value }) => entryOf(JSON.parse(value))), ...rest.entries],
+  };
 }
 
 function same(actual: unknown, expected: unknown, what: string): void {
@@ -121,19 +136,19 @@ async function checkReader(model: Model, site: Deployment, reader: Reader): Prom
   const { name, kind, stream } = reader;
   if (kind === 'webhook' && model.isReceiverUp) {
     const bodies = site.receiver.applied.get(name)?.splice(0) ?? [];
-    const ops = bodies.flatMap((body) => (JSON.parse(body) as { ops: { op: { value: string } }[] }).ops);
+    const inBatch = (body: string) => (JSON.parse(body) as Batch).ops.map(({ op }) => entryOf(JSON.parse(op.value)));
     same(
-      ops.map(({ op }) => entryOf(JSON.parse(op.value))),
+      bodies.flatMap((body) => (reader.isSingle ? JSON.parse(body) : inBatch(body))),
       unread(model, reader),
       `what ${name} has delivered`,
     );
     reader.cursor = model.streams[stream].entries.length;
   }
   const { cursor, lag } = await site.get<Consumer>('relay', routeOf(reader));
-  const due = unread(model, reader);
+  const { entries } = await pull(site, stream, cursor);
   same(
-    [(await pull(site, stream, cursor)).entries, lag],
-    [due, due.length],
+    [wantedBy(reader, entries), lag],
+    [unread(model, reader), entries.length],
     `what ${name} has yet to get, and its lag`,
   );
 }

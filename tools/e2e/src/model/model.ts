@@ -28,6 +28,10 @@ export interface Reader {
   readonly kind: 'consumer' | 'webhook';
   readonly stream: StreamName;
   readonly from: 0 | 'head';
+  /** It gets one entry per request, as it was sent. */
+  readonly isSingle: boolean;
+  /** It gets only the entries of this customer. */
+  readonly customer: string | null;
   /** How many entries it has handled. */
   cursor: number;
 }
@@ -119,8 +123,11 @@ export function totalOf({ streams, revision }: Model): object[] {
   }));
 }
 
-export const unread = ({ streams }: Model, { stream, cursor }: Reader): Entry[] =>
-  streams[stream].entries.slice(cursor);
+export const wantedBy = ({ customer }: Reader, entries: Entry[]): Entry[] =>
+  entries.filter((entry) => customer === null || entry.customer === customer);
+
+export const unread = ({ streams }: Model, reader: Reader): Entry[] =>
+  wantedBy(reader, streams[reader.stream].entries.slice(reader.cursor));
 
 export function isHealthy(model: Model): boolean {
   const isStuck = (reader: Reader) => reader.kind === 'webhook' && unread(model, reader).length > 0;
