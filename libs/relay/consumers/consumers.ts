@@ -39,8 +39,8 @@ export interface Created {
 }
 
 const NAMES_MAX = 100;
-/** A deployment without webhooks never resumes them, so for its consumers a restore ends after a day. */
-const RESTORE_MS = 86_400_000;
+/** How long a restore affects `head`. A deployment without webhooks never resumes them, which would end it. */
+const RESTORE_MS = { consumer: 86_400_000, webhook: 7 * 86_400_000 };
 
 /**
  * Named cursors with leases (CON-1, CON-2). Each change is one compare-and-set of the row. `caller` is null without
@@ -73,7 +73,7 @@ export class Consumers {
   /** A restore loses the consumers that are newer than its backup. Created again, they must get the recovered ops. */
   async #headFor(stream: string, kind: ConsumerStatus['kind']): Promise<bigint> {
     const { database, timelines, clock } = this.#options;
-    const sinceMs = kind === 'webhook' ? 0 : clock.now() - RESTORE_MS;
+    const sinceMs = clock.now() - RESTORE_MS[kind];
     return (await timelines?.headBeforeRestore?.(stream, sinceMs)) ?? database.head(stream);
   }
 
