@@ -232,6 +232,11 @@ export class IngestService {
 
   /** A stranger is not told why his signature was refused, so the operator is. */
   #noted({ tenant, table }: SenderHead, refusal: SenderRefusal): SenderRefusal {
+    if (refusal.unfit !== undefined) {
+      this.#parts.metrics.count('rejected', tenant, table, 1);
+      this.signatures.refused({ tenant, table }, refusal.unfit);
+      this.#log.warn({ tenant, table, reason: refusal.unfit }, 'signed body refused');
+    }
     if (refusal.signature === undefined) return refusal;
     this.#parts.metrics.unsigned(refusal.signature.reason, tenant, table);
     this.signatures.refused({ tenant, table }, refusal.signature.error);

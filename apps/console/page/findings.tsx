@@ -7,7 +7,10 @@ import type { StreamRow } from './summary.ts';
 import { Text } from './widgets.tsx';
 
 /** What the overview has loaded anyway. */
-type Known = Pick<Facts, 'services' | 'queues' | 'worker' | 'different_duplicates'> & {
+type Known = Pick<
+  Facts,
+  'services' | 'queues' | 'worker' | 'different_duplicates' | 'rejected_records' | 'truncated_seqs'
+> & {
   readonly foremost: readonly StreamRow[];
 };
 

@@ -104,6 +104,8 @@ export function Overview() {
         queues={queues.value?.items ?? null}
         worker={system.status.value ?? null}
         different_duplicates={ingest.total('different') ?? null}
+        rejected_records={ingest.total('rejected') ?? null}
+        truncated_seqs={system['fold-worker'].total('truncated') ?? null}
         foremost={summary.value?.foremost ?? []}
       />
       <EventPath {...system} />

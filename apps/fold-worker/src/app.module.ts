@@ -37,6 +37,7 @@ const COUNTERS = {
   folded: ['tidemark_fold_ops_total', { outcome: 'folded' }],
   not_folded: ['tidemark_fold_ops_total', { outcome: 'not_folded' }],
   parked: ['tidemark_fold_ops_total', { outcome: 'parked' }],
+  truncated: ['tidemark_fold_seqs_total', { end: 'truncated' }],
 } as const;
 
 @Module({})

@@ -39,6 +39,8 @@ export interface SenderRefusal {
   readonly answer: IngestAnswer;
   /** Set if the signature was the cause. */
   readonly signature?: BadSignature;
+  /** Set if a signed body was refused before it could be verified. */
+  readonly unfit?: string;
 }
 
 /** Checks what can be checked before the body is read. It asks no store. */
@@ -77,10 +79,11 @@ export function refuseSignature({ refuseStranger }: SenderHead, signature: BadSi
 
 /** Refuses a signed body that is compressed or too large. */
 function unfitBody(headers: Headers): SenderRefusal | null {
+  const unfit = (status: number, error: string): SenderRefusal => ({ ...refusal(status, error), unfit: error });
   if (headers['content-encoding']?.some((coding) => coding.toLowerCase() !== 'identity'))
-    return refusal(415, 'a signed body cannot have a Content-Encoding: send it uncompressed');
+    return unfit(415, 'a signed body cannot have a Content-Encoding: send it uncompressed');
   if (Number(headers['content-length']?.[0] ?? 0) > SIGNED_BODY_BYTES_MAX)
-    return refusal(413, `request body exceeded ${SIGNED_BODY_BYTES_MAX} bytes`);
+    return unfit(413, `request body exceeded ${SIGNED_BODY_BYTES_MAX} bytes`);
   return null;
 }
 

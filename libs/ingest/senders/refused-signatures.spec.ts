@@ -33,3 +33,10 @@ test('a table is named if its sender signs correctly but posts forms', async () 
   await send();
   expect(world.service.signatures.list()).toEqual([]);
 });
+
+test('a table is named if its signed bodies are too large', async () => {
+  world = new IngestWorld({ tables });
+  const headers = { ...githubHeaders('d', '{}'), 'content-length': '2000000' };
+  for (let sent = 0; sent < 3; sent++) expect((await world.receive('t', '{}', headers)).status).toBe(413);
+  expect(world.service.signatures.list()).toMatchObject([{ requests: 3, error: expect.stringContaining('exceeded') }]);
+});

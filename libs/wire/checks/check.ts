@@ -12,6 +12,9 @@ export interface Facts {
   readonly rejects: readonly Rejects[] | null;
   /** Duplicates with other content that ingest has dropped since its start. */
   readonly different_duplicates?: Int | null;
+  /** Records that ingest has rejected, and seqs that were removed before they were folded, since each started. */
+  readonly rejected_records?: Int | null;
+  readonly truncated_seqs?: Int | null;
   readonly queues: readonly Seen<Queue>[] | null;
   readonly streams: readonly StreamFacts[] | null;
   readonly worker: Seen<WorkerStatus> | null;

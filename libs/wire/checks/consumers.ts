@@ -52,7 +52,7 @@ export function* missingFields({ consumers }: Facts): Iterable<Trouble> {
 /** True if the consumer's stream has never had an op. */
 export const mayNameTable = ({ head }: Consumer): boolean => BigInt(head) === 0n;
 
-export function* misnamed({ consumers, streams }: Facts): Iterable<Trouble> {
+export function* misnamed({ consumers, streams, nowMs }: Facts): Iterable<Trouble> {
   const byTable = new Map(streams?.map(({ stream }) => [/^[\w-]+\.(.+)/s.exec(stream)?.[1], stream]));
   for (const one of consumers?.filter(mayNameTable) ?? []) {
     const meant = byTable.get(one.stream);
@@ -61,6 +61,8 @@ export function* misnamed({ consumers, streams }: Facts): Iterable<Trouble> {
         `${titleOf(one)} gets nothing: the events of the table ${one.stream} are in the stream ${meant}`,
         `create it for that stream, from 0 to get the earlier events too; then: ${command('remove', one)}`,
       );
+    else if (nowMs - Date.parse(one.moved_at) > STALLED_MS)
+      yield note(`${titleOf(one)} waits for the first op of its stream`, 'check that the stream is spelt right');
   }
 }
 

@@ -56,3 +56,12 @@ export function* totalGaps({ total_gaps }: Facts): Iterable<Trouble> {
     for (const { total, events, reason, field } of gaps ?? [])
       yield note(`the total ${total} of ${stream} may overlook ${events} events (${field}: ${reason})`, cure);
 }
+
+/** This is expected if a stream is erased while the worker is behind, so it is only a note. Reads of the view warn. */
+export function* truncatedViews({ truncated_seqs: count }: Facts): Iterable<Trouble> {
+  if (Number(count) > 0)
+    yield note(
+      `since the fold-worker started, up to ${count} ops were removed from the log before they were folded`,
+      'unless they were erased on purpose, restore the views; tidemark log verify --views names the streams',
+    );
+}

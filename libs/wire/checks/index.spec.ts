@@ -55,6 +55,9 @@ test.each<[RegExp, Partial<Facts>]>([
   [/^warning TidemarkServiceWarning: ingest: events are lost/, warns('ingest', 'events are lost')],
   [/^warning .*"0.t": counts erased ops/, wrongTotal],
   [/counts erased ops/, { ...wrongTotal, ...warns('fold-worker', 'stream "0.t": counts erased ops') }],
+  [/^note TidemarkRecordsRejected: .* 7 records/, { rejected_records: 7 }],
+  [/^note TidemarkViewIncomplete: .* 4 ops/, { truncated_seqs: 4 }],
+  [/^note .* waits for the first op/, row({ stream: 'acme.evnts', head: 0n, lag: 0n, moved_at: LONG_AGO })],
   [/^note .*other content: 2 dropped/, { different_duplicates: 2 }],
   [
     /^note .* monthly of 0.t may overlook 4 events \(time: undated\)/,
@@ -76,8 +79,7 @@ test.each<[string, Partial<ConsumerStatus>]>([
 });
 
 /** Rates and events in a time window, which one look at the services cannot give. */
-const OVER_TIME =
-  'Gone Restarting Errors Unavailable Slow AtLimit Throttled RecordsRejected CursorsAboveHead FeedBehind ViewIncomplete';
+const OVER_TIME = 'Gone Restarting Errors Unavailable Slow AtLimit Throttled CursorsAboveHead FeedBehind';
 /** Old ops stay in the database, and new ones still flow. */
 const OF_RETENTION = 'ArchiveNotOwned RetentionFailing RetentionHeld RetentionBehind';
 

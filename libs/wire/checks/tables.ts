@@ -65,3 +65,12 @@ export function* differentDuplicates({ different_duplicates: count }: Facts): It
       'if they are corrections or new events, send them again under new ids',
     );
 }
+
+/** Their senders were told, and the count never falls, so this is only a note. */
+export function* rejectedRecords({ rejected_records: count }: Facts): Iterable<Trouble> {
+  if (Number(count) > 0)
+    yield note(
+      `ingest has rejected ${count} records since it started`,
+      'its responses give the reasons, and tidemark_ingest_records_total the tables',
+    );
+}

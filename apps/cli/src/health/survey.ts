@@ -37,6 +37,8 @@ export interface Survey {
   readonly total_gaps?: readonly Read<StreamGaps>[] | null;
   /** Duplicates with other content that the responding ingest has dropped since its start. */
   readonly different_duplicates?: number | null;
+  readonly rejected_records?: number | null;
+  readonly truncated_seqs?: number | null;
   readonly consumers?: readonly Read<ConsumerStatus>[] | null;
   /** Why parts are missing although their service responds. */
   readonly gaps: readonly { readonly service: Service; readonly problem: Problem }[];
@@ -106,10 +108,13 @@ export async function survey(apis: readonly Api[], report: Progress, readsAll: b
   const streams = heads && (await streamsOf(heads, marks, parked, () => part('fold', basesOf)));
   const observed = () => all<StreamEnds>('fold', '/v1/fold/summary', 'rejects');
   const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads, observed)));
+  const countersOf = async (api: Api) => (await api.ask<Stats>('GET', '/v1/stats')).counters;
+  const [ingested, folded] = await Promise.all([part('ingest', countersOf), part('fold', countersOf)]);
   const unbilled = {
     total_gaps: await all<StreamGaps>('fold', '/v1/fold/totals'),
-    different_duplicates:
-      (await part('ingest', (api) => api.ask<Stats>('GET', '/v1/stats')))?.counters.different ?? null,
+    different_duplicates: ingested?.different ?? null,
+    rejected_records: ingested?.rejected ?? null,
+    truncated_seqs: folded?.truncated ?? null,
   };
   const consumers = await all<ConsumerStatus>('relay', '/v1/consumers', 'consumers');
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
