@@ -95,6 +95,9 @@ fault('a stream is erased while the fold-worker is down', ['TidemarkViewIncomple
   begin: async () => {
     const { embedded } = services;
     const stream = `${embedded.site.urls.relay}/streams/erased/ops`;
+    // A view that begins after the erasure would lack nothing.
+    await post(stream, pushOf('folded'));
+    await post(`${embedded.site.urls.fold}/v1/streams/erased/watermark?min_seq=1&wait=50`, {});
     await embedded.stop('fold-worker');
     await post(stream, pushOf('first'));
     await fetch(path.dirname(stream).replace('/streams/', '/v1/streams/'), { method: 'DELETE' });
