@@ -193,7 +193,7 @@ browserTest('the numbers on the page are those of the services, and follow them'
   await showsFacts(page, { Ingest: 1003, Duplicates: Number(duplicates), 'Dedupe hit rate': '20%' });
   await page.waitForSelector('[aria-label="Folded through 1000 of 1000, 0 holes"]');
   expect((await ask(`${relay}/v1/stats`)).counters).toMatchObject({ dead_letters: 2, pushes: 2 });
-  expect((await ask(`${fold}/v1/stats`)).counters).toEqual({ folded: 1004, not_folded: 1, parked: 3 });
+  expect((await ask(`${fold}/v1/stats`)).counters).toEqual({ folded: 1004, not_folded: 1, parked: 3, truncated: 0 });
   await page.click('text="Streams"');
   await find(page, '0.r');
   await shows(page, '.card:has-text("begin with 0.r") footer', '1 found in 1 searched');
