@@ -129,7 +129,9 @@ describe('LIF-17: verify does not pass', () => {
   });
 
   it('but not a log whose streams were all erased', async () => {
-    await opStore.erase('s');
+    const ofRelay = await connectSqliteInline(path.join(folder, 'relay.sqlite'), new ManualTime());
+    await ofRelay.lifetime.enable();
+    await ofRelay.opStore.erase('s').finally(() => ofRelay.opStore.close());
     expect(await tidemark('log verify')).toEqual([0, saying('not checked: 0')]);
   });
 

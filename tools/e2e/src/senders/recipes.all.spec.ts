@@ -64,7 +64,7 @@ test('status shows rejects with their reason, until they are erased', async () =
   const status = 'TIDEMARK_TOKEN=$TOKEN tidemark status';
   expect(await shell(site, status)).toMatch(/^0\.usage_rejected +2 +missing dedupe id field "id"$/m);
   await shell(site, 'TIDEMARK_TOKEN=$TOKEN tidemark erase 0.usage_rejected --yes');
-  expect(await shell(site, status)).not.toMatch(/reject/i);
+  expect((await shell(site, status)).match(/.*reject.*/gi)).toEqual(['ingest has rejected 2 records since it started']);
   expect(await postWithToken(site.address('usage'), [1], type)).toBe(200);
   expect(await site.ops('0.usage_rejected')).toHaveLength(1);
 });
