@@ -4,6 +4,7 @@
  */
 import { asFault, Fault, highest, TIMELINE_BLOCKED } from '@tidemark/kernel';
 import { type Gap, headsOf, type LifetimeStore, type OpStore, type StreamLifetime } from '@tidemark/op-store';
+import { goneThrough } from '../pages.ts';
 import { changeLog, type LifetimeParts } from '../parts.ts';
 import { NO_ARCHIVE } from '../retention/ownership.ts';
 
@@ -101,8 +102,8 @@ export class Timelines {
     const log = await lifetime.log();
     const base = log?.bases.find((one) => one > (log.webhooksBase ?? 0n) && one / 1000n >= sinceMs);
     if (base === undefined) return null;
-    const { erasedThrough, ruleDeletedThrough } = await lifetime.stream(stream);
-    return highest(await lastBefore(lifetime, stream, base), erasedThrough, ruleDeletedThrough);
+    const gone = goneThrough(await lifetime.stream(stream));
+    return highest(await lastBefore(lifetime, stream, base), gone);
   }
 
   /** Returns the stream's jumps that end above `after`. It costs nothing if there are none. */
