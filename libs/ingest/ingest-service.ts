@@ -183,7 +183,9 @@ export class IngestService {
     const rejects = this.#rejectsOf(admission, request);
     const tally = new Tally();
     const failure = await this.#store(decoded, tally, windows, rejects);
-    if (failure === null) return rejects.refusal === null ? tally.batch() : refuse(413, rejects.refusal);
+    if (failure === null && rejects.refusal !== null)
+      return refuse(413, rejects.refusal, { retryAfterMs: null, outcome: windows.hasQueued ? 'partly' : 'not-done' });
+    if (failure === null) return tally.batch();
     const isPartly = failure.outcome === 'not-done' && (windows.hasQueued || rejects.hasQueued);
     return refuse(failure.status, failure.error, isPartly ? { ...failure, outcome: 'partly' } : failure);
   }

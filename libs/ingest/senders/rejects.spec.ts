@@ -96,13 +96,17 @@ test('ING-14, SND-1: too many failed records end the request with a 400, and tho
   expect((await rejects()).map(({ text }) => text)).toEqual(['x', 'y']);
 });
 
-test('SND-1: a request fails if its only record cannot be kept whole, and the operator still sees a reject', async () => {
+test('SND-1: a request fails if a record cannot be kept whole, and the operator still sees a reject', async () => {
   const record = (length: number) => `{"s":"${'x'.repeat(length)}"}`;
   const refusal = { status: 413, body: { error: expect.stringMatching(/not stored.*missing dedupe id/) } };
   for (const body of [record(400_000), `[${record(400_000)}]`]) expect(await send(body)).toMatchObject(refusal);
   expect(await rejects()).toHaveLength(1);
   expect((await send(record(280_000))).status).toBe(200);
-  expect(await send(`[${record(400_000)},{"event_id":"a"}]`)).toMatchObject({ status: 200, body: { succeeded: 1 } });
+  expect(await send(`[${record(400_000)},{"event_id":"a"}]`)).toMatchObject({
+    ...refusal,
+    headers: { 'Tidemark-Outcome': 'partly' },
+  });
+  expect(await eventsOf('t')).toHaveLength(1);
 });
 
 describe('a duplicate with other content', () => {

@@ -50,13 +50,11 @@ export class Rejects {
     return this.#windows.hasQueued;
   }
 
-  /**
-   * The error for a request whose only record could not be kept whole, so that its sender shows a failure and can
-   * redeliver. A batch gets none, because its sender would repeat it for ever or count its good records as lost.
-   */
+  /** The error for a request with a record that could not be kept whole, so that its sender can redeliver. */
   get refusal(): string | null {
-    if (this.#records !== 1 || this.#truncated === null) return null;
-    return `the record was not stored, and is too large to keep as a reject: ${this.#truncated}`;
+    if (this.#truncated === null) return null;
+    const others = this.#records === 1 ? '' : '; the other records were processed';
+    return `a record was not stored, and is too large to keep as a reject: ${this.#truncated}${others}`;
   }
 
   /** Stores the failed records of a window as a window of their own. Null if all of them are in the queue then. */
