@@ -1,3 +1,4 @@
+import { CursorWatch } from './cursor-watch.ts';
 import { never, World } from './testing/readers.ts';
 
 test.each([false, true])(
@@ -34,4 +35,14 @@ test('LIF-25: readers that poll at the head cost one look at it a minute, whose 
   head.mockRejectedValueOnce(new Error('away'));
   await pollThrice();
   expect(head).toHaveBeenCalledTimes(2);
+});
+
+test('LIF-25: the relay warns while readers come with a cursor above the head', async () => {
+  const { time } = new World();
+  const watch = new CursorWatch({ clock: time, log: { warn() {} }, metrics: { aboveHead() {} } });
+  expect(watch.warnings()).toEqual([]);
+  watch.aboveHead('s', 3n, 2n);
+  expect(watch.warnings()).toEqual([expect.stringContaining('restore --in-place')]);
+  await time.advance(60_000);
+  expect(watch.warnings()).toEqual([]);
 });

@@ -10,6 +10,9 @@ export interface CursorWatchOptions {
 const TRUSTED_MS = 60_000;
 const STREAMS_MAX = 5000;
 const WARN_EVERY_MS = 60_000;
+const ABOVE_HEAD =
+  'a cursor is above the head: if the log was restored, its readers miss ops; ' +
+  'stop the services, and run `tidemark restore --in-place` or set a new RELAY_RESTORED';
 
 /**
  * Reports cursors above the head, the only sign of a restore that nobody told the relay of (LIF-25). It remembers which
@@ -19,6 +22,7 @@ export class CursorWatch {
   readonly #options: CursorWatchOptions;
   readonly #right = new LruMap<string, { readonly through: bigint; readonly untilMs: number }>(STREAMS_MAX);
   readonly #limiter: LogLimiter;
+  #aboveHeadAtMs = -Infinity;
 
   constructor(options: CursorWatchOptions) {
     this.#options = options;
@@ -39,11 +43,13 @@ export class CursorWatch {
   aboveHead(stream: string, cursor: bigint, head: bigint): void {
     const { log, metrics } = this.#options;
     metrics.aboveHead();
+    this.#aboveHeadAtMs = this.#options.clock.monotonic();
     const suppressed = this.#limiter.admit();
     if (suppressed === null) return;
-    log.warn(
-      { stream, cursor: String(cursor), head: String(head), suppressed },
-      'a cursor is above the head: if the log was restored, its readers miss ops; stop the services, and run `tidemark restore --in-place` or set a new RELAY_RESTORED',
-    );
+    log.warn({ stream, cursor: String(cursor), head: String(head), suppressed }, ABOVE_HEAD);
+  }
+
+  warnings(): string[] {
+    return this.#options.clock.monotonic() - this.#aboveHeadAtMs < WARN_EVERY_MS ? [ABOVE_HEAD] : [];
   }
 }

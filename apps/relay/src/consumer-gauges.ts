@@ -143,5 +143,6 @@ function seenAt(consumer: ConsumerStatus, nowMs: number): Seen {
 
 function worstOf(all: readonly Seen[]): Seen[] {
   const top = (by: (one: Seen) => number): Seen[] => all.toSorted((a, b) => by(b) - by(a)).slice(0, SHOWN_MAX);
-  return [...new Set([...top(({ stalledMs }) => stalledMs), ...top(({ parked }) => parked.length)])];
+  const withoutOps = all.filter(({ head }) => head === 0n).slice(0, SHOWN_MAX);
+  return [...new Set([...top(({ stalledMs }) => stalledMs), ...top(({ parked }) => parked.length), ...withoutOps])];
 }

@@ -12,6 +12,7 @@ import { answerBeforeBody, askForBody, countBodies, readBodiesAsBytes, refuseEnc
 import { SlowBody } from './body-pace.ts';
 import { allowOrigin, type CorsOrigins, preflightAnswer } from './cors.ts';
 import { retryLater, wantsEvents } from './events.ts';
+import type { FailingWrites } from './failing-writes.ts';
 import { bodyTooLarge, HttpLoad, isRead } from './http-load.ts';
 import { clientErrorHandler, HTTP_BOUNDS, type HttpBounds } from './http-server.ts';
 import { type Logger, NestLog } from '../telemetry/log.ts';
@@ -72,6 +73,7 @@ interface HttpParts {
   readonly sleeper?: Sleeper;
   /** Default: no CORS, no authentication, no spans. */
   readonly gate?: Gate;
+  readonly writes?: FailingWrites;
 }
 
 /** What a request passes before its route sees it. */
@@ -316,6 +318,7 @@ function requestObserver(parts: HttpParts): (request: FastifyRequest, route: str
   return (request, route, status) => {
     const ms = clock.monotonic() - (request.startedMs ?? clock.monotonic());
     duration.observe({ method: request.method, route, status: String(status) }, ms / 1000);
+    if (request.method === 'POST') parts.writes?.observe(route, status);
     if (log.isLevelEnabled('debug')) {
       log.debug({ ...logFieldsOf(request), method: request.method, route, status, ms }, 'request');
     }

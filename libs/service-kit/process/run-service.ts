@@ -8,6 +8,7 @@ import { authRule, openAuthenticator, openDoorRule } from '../auth/settings.ts';
 import { brokerFilesRule } from '../settings/broker-settings.ts';
 import type { CorsOrigins } from '../http/cors.ts';
 import { createHttp, type HttpOptions, loadOf } from '../http/http.ts';
+import { FailingWrites } from '../http/failing-writes.ts';
 import { boot, Lifecycle, listening } from './lifecycle.ts';
 import { createLog, type Logger } from '../telemetry/log.ts';
 import { listenForMetrics, Metrics } from '../telemetry/metrics.ts';
@@ -163,7 +164,8 @@ async function start<S extends SettingsShape & typeof sharedSettings>(service: S
   const { open, meanwhile } = await openStores(service.open(settings, parts), wait, log, () =>
     listening(service.addressSetting, () => listenPlainly(address, (request) => wait.answer(request).then(closing))),
   );
-  const warnings = open.warnings ?? (() => []);
+  const writes = new FailingWrites(systemClock);
+  const warnings: Warnings = () => [...(open.warnings?.() ?? []), ...writes.warnings()];
   metrics.gaugeOf('tidemark_warnings', 'Warnings in `/readyz`; `tidemark status` shows them.', () => warnings().length);
   const graceMs = 1000 * shared.TIDEMARK_STORE_GRACE_SECS;
   const readiness = new Readiness({ ...world, log, checks: open.checks, graceMs, report, warnings });
@@ -174,6 +176,7 @@ async function start<S extends SettingsShape & typeof sharedSettings>(service: S
     { ...service.http, ...(open.admit && { admit: open.admit }), bounds: boundsOf(shared) },
     {
       ...parts,
+      writes,
       leaving: lifecycle.leaving,
       gate: { guard, cors: open.cors ?? shared.TIDEMARK_CORS_ORIGINS ?? null, tracing },
     },

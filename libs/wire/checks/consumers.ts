@@ -52,18 +52,27 @@ export function* missingFields({ consumers }: Facts): Iterable<Trouble> {
 /** True if the consumer's stream has never had an op. */
 export const mayNameTable = ({ head }: Consumer): boolean => BigInt(head) === 0n;
 
-export function* misnamed({ consumers, streams, nowMs }: Facts): Iterable<Trouble> {
-  const byTable = new Map(streams?.map(({ stream }) => [/^[\w-]+\.(.+)/s.exec(stream)?.[1], stream]));
-  for (const one of consumers?.filter(mayNameTable) ?? []) {
+/** The stream of each table. */
+const streamsByTable = ({ streams }: Facts): Map<string | undefined, string> =>
+  new Map(streams?.map(({ stream }) => [/^[\w-]+\.(.+)/s.exec(stream)?.[1], stream]));
+
+export function* misnamed(facts: Facts): Iterable<Trouble> {
+  const byTable = streamsByTable(facts);
+  for (const one of facts.consumers?.filter(mayNameTable) ?? []) {
     const meant = byTable.get(one.stream);
     if (meant !== undefined)
       yield warning(
         `${titleOf(one)} gets nothing: the events of the table ${one.stream} are in the stream ${meant}`,
         `create it for that stream, from 0 to get the earlier events too; then: ${command('remove', one)}`,
       );
-    else if (nowMs - Date.parse(one.moved_at) > STALLED_MS)
-      yield note(`${titleOf(one)} waits for the first op of its stream`, 'check that the stream is spelt right');
   }
+}
+
+export function* withoutOps(facts: Facts): Iterable<Trouble> {
+  const byTable = streamsByTable(facts);
+  for (const one of facts.consumers?.filter(mayNameTable) ?? [])
+    if (!byTable.has(one.stream) && facts.nowMs - Date.parse(one.moved_at) > STALLED_MS)
+      yield note(`${titleOf(one)} waits for the first op of its stream`, 'check that the stream is spelt right');
 }
 
 const titleOf = ({ kind, name, stream }: Consumer): string => `the ${kind} ${name} of ${stream}`;

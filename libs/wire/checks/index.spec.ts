@@ -78,7 +78,7 @@ test.each<[string, Partial<ConsumerStatus>]>([
   expect(found(row(change))).toEqual([]);
 });
 
-/** Rates and events in a time window, which one look at the services cannot give. */
+/** Rates and events in a time window. Failing writes and cursors above the head are also warnings of their service. */
 const OVER_TIME = 'Gone Restarting Errors Unavailable Slow AtLimit Throttled CursorsAboveHead FeedBehind';
 /** Old ops stay in the database, and new ones still flow. */
 const OF_RETENTION = 'ArchiveNotOwned RetentionFailing RetentionHeld RetentionBehind';

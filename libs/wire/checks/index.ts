@@ -42,6 +42,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'consumers', alert: 'TidemarkConsumerStalled', find: consumers.stalled },
   { area: 'consumers', alert: 'TidemarkWebhookParked', find: consumers.parkedBatches },
   { area: 'consumers', alert: 'TidemarkConsumerMisnamed', find: consumers.misnamed },
+  { area: 'consumers', alert: 'TidemarkConsumerWithoutOps', find: consumers.withoutOps },
   { area: 'consumers', alert: 'TidemarkServiceWarning', find: consumers.missingFields },
 ];
 

@@ -176,6 +176,12 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 12,
     firing: 13,
   },
+  {
+    alert: 'TidemarkConsumerWithoutOps',
+    series: { 'tidemark_consumer_cursor{stream="t"}': '0x20', 'tidemark_consumer_lag_ops{stream="t"}': '0x15 1x5' },
+    quiet: 16,
+    firing: 15,
+  },
   { alert: 'TidemarkWebhookParked', series: { tidemark_consumer_parked_batches: '0 0 1x9' }, quiet: 1, firing: 2 },
   { alert: 'TidemarkRetentionBehind', series: { tidemark_retention_run_seconds: '7200+60x20' }, quiet: 15, firing: 16 },
   {

@@ -229,7 +229,7 @@ fault('the fold-worker is killed again and again', ['TidemarkRestarting'], {
 
 {
   const consumer = () => `${services.embedded.site.urls.relay}/v1/streams/events/consumers/billing`;
-  fault('a consumer names a table', ['TidemarkConsumerMisnamed'], {
+  fault('a consumer names a table', ['TidemarkConsumerMisnamed', 'TidemarkConsumerWithoutOps'], {
     at: 'embedded',
     begin: () => post(consumer(), { ...jsonOf('{"from":0}'), method: 'PUT' }),
     end: () => post(consumer(), { method: 'DELETE' }),

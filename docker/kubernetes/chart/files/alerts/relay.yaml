@@ -87,3 +87,11 @@ groups:
         annotations:
           summary: '{{ $labels.consumer }} gets nothing: it names the table {{ $labels.stream }} instead of its stream.'
           runbook_url: docs/operating/alerts.md#tidemarkconsumermisnamed
+      - alert: TidemarkConsumerWithoutOps
+        expr: max by (namespace, stream, consumer) (tidemark_consumer_cursor + tidemark_consumer_lag_ops) == 0
+        for: 15m
+        labels:
+          severity: info
+        annotations:
+          summary: '{{ $labels.consumer }} waits for {{ $labels.stream }}, which has never had an op.'
+          runbook_url: docs/operating/alerts.md#tidemarkconsumerwithoutops
