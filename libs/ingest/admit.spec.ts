@@ -25,6 +25,7 @@ test('ING-9: without settings there is tenant 0 with one open table events, whos
       requireId: false,
       retentionMs: 0,
       ordered: false,
+      partitions: 0,
       schema: null,
       sender: null,
       grants: null,

@@ -36,6 +36,8 @@ export interface TableSettings {
   readonly retentionMs: number;
   /** If true, events are published one by one. Otherwise, when one is refused, a later one can already be stored. */
   readonly ordered: boolean;
+  /** The number of the table's own queues, or 0 if it uses the tenant's. The layout decides about its streams. */
+  readonly partitions: number;
   /** If null, any object is accepted. */
   readonly schema: RecordSchema | null;
   /**
@@ -78,6 +80,7 @@ export const openTable = (name: string): TableSettings => ({
   requireId: false,
   retentionMs: 0,
   ordered: false,
+  partitions: 0,
   schema: null,
   grants: null,
   timestamps: [],

@@ -16,6 +16,7 @@ export {
   presenceBoardMutants,
 } from './conformance/replica-mutants.ts';
 export { prefixRegistryConformance, presenceBoardConformance } from './conformance/replicas.ts';
+export * from './layout.ts';
 export * from './memory.ts';
 export * from './memory-consumers.ts';
 

@@ -38,6 +38,7 @@ test('ING-9: an empty table file is an open table, an empty tenant file the usua
     requireId: false,
     retentionMs: 0,
     ordered: false,
+    partitions: 0,
     schema: null,
     grants: null,
     timestamps: [],
@@ -68,6 +69,7 @@ test('ING-9: every setting of a table is read', () => {
     requireId: true,
     retentionMs: 7 * 86_400_000,
     ordered: true,
+    partitions: 0,
     timestamps: [
       { path: ['at'], epoch: null },
       { path: ['meta', 'ts'], epoch: 'ms' },

@@ -1,0 +1,57 @@
+import {
+  type Layout,
+  LAYOUT_OP_ID,
+  layoutIn,
+  layoutName,
+  parseLayoutName,
+  parsePartitionName,
+  parseStreamName,
+  partitionNames,
+} from '@tidemark/wire';
+import type { OpStore } from './port.ts';
+
+/**
+ * Reads which tables have partitions. A layout is final, so it is cached until a timeline begins. Its absence is never
+ * cached, and costs one read. Names that cannot belong to a table cost nothing. Throws the faults of OpStore.
+ */
+export class Layouts {
+  readonly #log: Pick<OpStore, 'seqOf' | 'read'>;
+  readonly #base: () => bigint;
+  readonly #known = new Map<string, { readonly layout: Layout; readonly base: bigint }>();
+
+  /** `base` returns that of the log's newest timeline. A short-lived reader needs none. */
+  constructor(log: Pick<OpStore, 'seqOf' | 'read'>, base: () => bigint = () => 0n) {
+    this.#log = log;
+    this.#base = base;
+  }
+
+  /** Returns null unless the stream is a table that has been split. */
+  async of(table: string): Promise<Layout | null> {
+    const [known, base] = [this.#known.get(table), this.#base()];
+    if (known?.base === base) return known.layout;
+    if (parseStreamName(table) === null) return null;
+    const seq = await this.#log.seqOf(layoutName(table), LAYOUT_OP_ID);
+    if (seq === null) return null;
+    const [stored] = (await this.#log.read(layoutName(table), seq - 1n, 1)).ops;
+    const layout = stored === undefined ? null : layoutIn(stored.op);
+    if (layout !== null) this.#known.set(table, { layout, base });
+    return layout;
+  }
+
+  /** Returns the stream itself, followed by its partitions if it has any. */
+  async streamsOf(stream: string): Promise<string[]> {
+    return [stream, ...partitionNames(stream, (await this.of(stream))?.partitions ?? 0)];
+  }
+
+  /** Returns the table if the stream is one of its partitions, else null. */
+  async tableOfPartition(stream: string): Promise<string | null> {
+    const name = parsePartitionName(stream);
+    return name !== null && (await this.of(name.table))?.partitions === name.partitions ? name.table : null;
+  }
+
+  /** Returns the table if the stream holds its layout, else null. */
+  async tableOfLayout(stream: string): Promise<string | null> {
+    const table = parseLayoutName(stream);
+    return table !== null && (await this.of(table)) !== null ? table : null;
+  }
+}
