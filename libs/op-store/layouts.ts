@@ -10,17 +10,19 @@ import {
 } from '@tidemark/wire';
 import type { OpStore } from './port.ts';
 
+type LayoutLog = Pick<OpStore, 'seqOf' | 'read'> & Partial<Pick<OpStore, 'ends'>>;
+
 /**
  * Reads which tables have partitions. A layout is final, so it is cached until a timeline begins. Its absence is never
  * cached, and costs one read. Names that cannot belong to a table cost nothing. Throws the faults of OpStore.
  */
 export class Layouts {
-  readonly #log: Pick<OpStore, 'seqOf' | 'read'>;
+  readonly #log: LayoutLog;
   readonly #base: () => bigint;
   readonly #known = new Map<string, { readonly layout: Layout; readonly base: bigint }>();
 
   /** `base` returns that of the log's newest timeline. A short-lived reader needs none. */
-  constructor(log: Pick<OpStore, 'seqOf' | 'read'>, base: () => bigint = () => 0n) {
+  constructor(log: LayoutLog, base: () => bigint = () => 0n) {
     this.#log = log;
     this.#base = base;
   }
@@ -41,6 +43,16 @@ export class Layouts {
   /** Returns the stream itself, followed by its partitions if it has any. */
   async streamsOf(stream: string): Promise<string[]> {
     return [stream, ...partitionNames(stream, (await this.of(stream))?.partitions ?? 0)];
+  }
+
+  /** Returns `streamsOf` for the split tables among the streams. All others together cost one call of `ends`. */
+  async among(streams: readonly string[]): Promise<Map<string, string[]>> {
+    const tables = [...new Set(streams)].filter((stream) => parseStreamName(stream) !== null);
+    const ends = tables.length > 0 ? await this.#log.ends?.(tables.map(layoutName)) : [];
+    const split = new Map<string, string[]>();
+    for (const [at, table] of tables.entries())
+      if (ends?.[at]?.head !== 0n && (await this.of(table)) !== null) split.set(table, await this.streamsOf(table));
+    return split;
   }
 
   /** Returns the table if the stream is one of its partitions, else null. */

@@ -1,8 +1,10 @@
 export { Consumers, type ConsumersOptions } from './consumers/consumers.ts';
+export { TableConsumers } from './consumers/table-consumers.ts';
 export { CursorWatch } from './cursor-watch.ts';
 export { DeadLetters } from './dead-letters.ts';
 export { eventOp } from './event-op.ts';
 export { type EventIntake, Intake, intakeBatchSize, type IntakeOptions, MigratingIntake } from './intake.ts';
+export { guardingPartitions, Partitioned, refuseIfSplit } from './partitioned.ts';
 export { PresenceService } from './presence.ts';
 export { type AboveHead, type Loss, PullService } from './pull.ts';
 export { type HeadDiffers, type Pushed, PushService, StreamWriter, type StreamWriterOptions } from './push.ts';

@@ -1,13 +1,15 @@
-import { type Clock, Fault, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
+import { type Clock, Fault, LruMap, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
 import { type Events, LiveTail, type LiveTailOptions, type TailPage, type WaitingReader } from '@tidemark/kernel/tail';
-import type { OpStore } from '@tidemark/op-store';
-import { encodePage } from '@tidemark/wire';
+import type { Layouts, OpStore } from '@tidemark/op-store';
+import { encodePage, type Layout, parseLayoutName } from '@tidemark/wire';
 import type { CursorWatch } from './cursor-watch.ts';
+import { Partitioned } from './partitioned.ts';
 import type { Wakeups } from './wakeups.ts';
 
 export interface PullServiceOptions extends LiveTailOptions {
   readonly opStore: Pick<OpStore, 'read' | 'readEncoded' | 'head'>;
-  readonly wakeups: Pick<Wakeups, 'wait' | 'generation'>;
+  readonly wakeups: Pick<Wakeups, 'wait' | 'generation' | 'listen'>;
+  readonly layouts: Pick<Layouts, 'of'>;
   readonly clock: Clock;
   /** Whether pulls too answer `above_head`, as event streams always do. */
   readonly strictCursor: boolean;
@@ -40,18 +42,25 @@ export interface Loss {
 export type Pulled = ({ readonly kind: 'page'; readonly page: Page } & Loss) | AboveHead;
 export type Followed = ({ readonly kind: 'events'; readonly events: Events } & Loss) | AboveHead;
 
+/** While a reader only goes on waiting, an answer of this age about the layout will do. */
+const LAYOUT_MS = 10_000;
+const LAYOUTS_MAX = 5000;
+
 /**
  * Serves the ops after a cursor: at once, as soon as there are some (long poll), or as they come (server-sent events).
+ * Where a split table's old stream ends, it throws {@link Partitioned} instead of returning an empty page.
  */
 export class PullService {
   readonly #options: PullServiceOptions;
   readonly #pages: Pages;
   readonly #liveTail: LiveTail;
+  readonly #layouts = new LruMap<string, { layout: Promise<Layout | null>; untilMs: number }>(LAYOUTS_MAX);
 
   constructor(options: PullServiceOptions) {
     this.#options = options;
     this.#pages = new Pages(options.opStore, () => options.wakeups.generation);
     this.#liveTail = new LiveTail(options);
+    options.wakeups.listen((stream) => this.#layouts.delete(parseLayoutName(stream) ?? ''));
   }
 
   /**
@@ -61,7 +70,31 @@ export class PullService {
    */
   async pull(stream: string, since: bigint, limit: number, waitMs: number, gone: AbortSignal): Promise<Pulled> {
     const pulled = await this.#pull(stream, since, limit, waitMs, gone);
-    return pulled.kind === 'page' ? { ...pulled, ...(await this.#lossOf(stream, since, pulled.page, limit)) } : pulled;
+    if (pulled.kind !== 'page') return pulled;
+    const isAtEnd = limit > 0 && pulled.page.next === since;
+    const page = (isAtEnd && (await this.#lastBeforeSplit(stream, since, limit))) || pulled.page;
+    return { kind: 'page', page, ...(await this.#lossOf(stream, since, page, limit)) };
+  }
+
+  /** Call it after an empty page. Returns null without a split, or else the ops that have arrived just before it. */
+  async #lastBeforeSplit(stream: string, since: bigint, limit: number): Promise<Page | null> {
+    const layout = await this.#options.layouts.of(stream);
+    if (layout === null) return null;
+    const page = await this.#pages.read(stream, since, limit);
+    if (page.next !== since) return page;
+    const loss = await this.#lossOf(stream, since, page, limit);
+    throw new Partitioned(stream, layout.partitions, 'its old stream ends here; pull each of them from 0', loss);
+  }
+
+  /** Only ends waits early, so it may be late, and ignores failures. */
+  async #seemsSplit(stream: string): Promise<boolean> {
+    const { layouts, clock } = this.#options;
+    let known = this.#layouts.get(stream);
+    if (known === undefined || known.untilMs <= clock.monotonic()) {
+      known = { layout: layouts.of(stream).catch(() => null), untilMs: clock.monotonic() + LAYOUT_MS };
+      this.#layouts.set(stream, known);
+    }
+    return (await known.layout) !== null;
   }
 
   async #pull(stream: string, since: bigint, limit: number, waitMs: number, gone: AbortSignal): Promise<Pulled> {
@@ -105,7 +138,7 @@ export class PullService {
         this.#options.cursors?.right(stream, page.next);
       }
       const leftMs = endsAtMs - this.#options.clock.monotonic();
-      if (page.next !== since || leftMs <= 0 || reader.hasEnded) return page;
+      if (page.next !== since || leftMs <= 0 || reader.hasEnded || (await this.#seemsSplit(stream))) return page;
       await reader.next(seen, leftMs);
     }
   }
@@ -116,6 +149,7 @@ export class PullService {
     try {
       const page = await this.#pages.read(stream, since, 1);
       const above = page.next === since ? await this.#aboveHead(stream, since) : null;
+      if (page.next === since && above === null) await this.#lastBeforeSplit(stream, since, 1);
       const loss = await this.#lossOf(stream, since, page, 1);
       if (above === null)
         return { kind: 'events', events: this.#eventsOf(reader, stream, since, limit, loss), ...loss };
@@ -131,6 +165,8 @@ export class PullService {
     reader.cursor = since;
     const read = async (after: bigint, bytesMax: number) => {
       const page = await this.#pages.shared(stream, after, limit, bytesMax);
+      // The client reconnects, and gets the 409.
+      if (page.next === after && (await this.#seemsSplit(stream))) reader.end();
       const isTold = after === since && told.lostAfter !== undefined;
       if (isTold || (await this.#lossOf(stream, after, page, limit)).lostAfter === undefined) return page;
       // Only the headers of a response could report this, so the stream of events ends.

@@ -2,7 +2,7 @@ import type { Broker } from '@tidemark/broker';
 import { type BackoffShape, type Logger, type Random, asFault, backoffMs } from '@tidemark/kernel';
 import { Readers, type ReadersOptions, type WaitingReader } from '@tidemark/kernel/tail';
 import type { ChangeIndex, OpStore } from '@tidemark/op-store';
-import { APPENDED_TOPIC } from '@tidemark/wire';
+import { APPENDED_TOPIC, parseLayoutName } from '@tidemark/wire';
 import { type EventLog, withAppend } from './stream-intake.ts';
 
 /** How the relay learned of an append: its own, a notification of the store or the broker, or a poll of the store. */
@@ -130,6 +130,8 @@ export class Wakeups {
     for (const onAppend of this.#listeners) onAppend(stream);
     const isWoken = this.#waiting.wake(stream, (cursor) => head === undefined || head > cursor);
     if (isWoken) this.#options.metrics.woken(source);
+    const splitTable = parseLayoutName(stream);
+    if (splitTable !== null) this.#waiting.wake(splitTable, () => true);
   }
 
   /** Resolves when polls will find every append that resolves from now on. Throws the faults of the store. */

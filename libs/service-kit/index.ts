@@ -2,7 +2,15 @@ export { type Answer, faultAnswer, json, send, sendJson, serialize, publicText }
 export { archivePlace, archiveRule } from './settings/archive-settings.ts';
 export { type Access, type Action, type Caller, mayDo, type Need, SOME_STREAM, SOME_TENANT } from './auth/access.ts';
 export { claimAt } from './auth/rules.ts';
-export { assertStillAllowed, callerOf, guardOf, identityOf, requireRight, withheldRefusal } from './auth/guard.ts';
+export {
+  assertStillAllowed,
+  callerOf,
+  guardOf,
+  identityOf,
+  onTable,
+  requireRight,
+  withheldRefusal,
+} from './auth/guard.ts';
 export { openJwt, readJwtKey } from './auth/jwt.ts';
 export { bodyOf } from './http/bodies.ts';
 export { brokerNote, brokerRule, natsSettings, noteBroker, queuePlace } from './settings/broker-settings.ts';

@@ -20,6 +20,12 @@ export interface CommitRequest {
   readonly release: boolean;
 }
 
+export interface MoveRequest {
+  readonly cursor: bigint;
+  /** The caller knows that the table is split, and that this moves no partition. */
+  readonly isOfOldStream: boolean;
+}
+
 /**
  * The valid names of consumers, webhooks and workers. Clients remove the segments `.` and `..` from a URL, so they
  * could not name those.
@@ -58,14 +64,20 @@ export function decodeClaim(body: Uint8Array): ClaimRequest {
 
 export function decodeCommit(body: Uint8Array): CommitRequest {
   const fields = readFields(body, ['lease', 'cursor', 'release']);
-  const release = fields.get('release') ?? 'false';
-  if (release !== 'true' && release !== 'false') throw new Fault('invalid', 'release: must be true or false');
+  const release = flagField(fields, 'release');
   const cursor = wholeField(fields, 'cursor', 0n, I64_MAX);
-  return { lease: textField(fields, 'lease'), cursor, release: release === 'true' };
+  return { lease: textField(fields, 'lease'), cursor, release };
 }
 
-export function decodeMove(body: Uint8Array): bigint {
-  return wholeField(readFields(body, ['cursor']), 'cursor', 0n, I64_MAX);
+export function decodeMove(body: Uint8Array): MoveRequest {
+  const fields = readFields(body, ['cursor', 'old_stream']);
+  return { cursor: wholeField(fields, 'cursor', 0n, I64_MAX), isOfOldStream: flagField(fields, 'old_stream') };
+}
+
+function flagField(fields: Fields, name: string): boolean {
+  const text = fields.get(name) ?? 'false';
+  if (text !== 'true' && text !== 'false') throw new Fault('invalid', `${name}: must be true or false`);
+  return text === 'true';
 }
 
 function wholeField(fields: Fields, name: string, min: bigint, max: bigint, other = ''): bigint {

@@ -1,7 +1,14 @@
 import { type DynamicModule, Module } from '@nestjs/common';
 import type { LifetimeParts, Retention } from '@tidemark/lifetime';
-import type { OpStore, PrefixRegistry } from '@tidemark/op-store';
-import type { Consumers, DeadLetters, EventIntake, PresenceService, PullService, PushService } from '@tidemark/relay';
+import type { Layouts, OpStore, PrefixRegistry } from '@tidemark/op-store';
+import type {
+  DeadLetters,
+  EventIntake,
+  PresenceService,
+  PullService,
+  PushService,
+  TableConsumers,
+} from '@tidemark/relay';
 import {
   type Logger,
   type ScaleSource,
@@ -21,6 +28,7 @@ import {
   DeadLettersController,
   INTAKE,
   IntakeController,
+  LAYOUTS,
   LIFETIME,
   LOG,
   OP_STORE,
@@ -40,7 +48,8 @@ export interface RelayServices {
   readonly retention?: Retention | null;
   readonly push: PushService;
   readonly pull: PullService;
-  readonly consumers: Consumers;
+  readonly consumers: TableConsumers;
+  readonly layouts: Layouts;
   readonly webhooks?: RunningWebhooks;
   readonly registry: PrefixRegistry;
   /** If null, the presence routes return 404, which clients read as a relay of an older version. */
@@ -87,6 +96,7 @@ export class AppModule {
       providers: [
         { provide: RETENTION, useValue: services.retention ?? null },
         { provide: OP_STORE, useValue: services.opStore },
+        { provide: LAYOUTS, useValue: services.layouts },
         { provide: LIFETIME, useValue: services.lifetime },
         { provide: PUSH, useValue: services.push },
         { provide: PULL, useValue: services.pull },

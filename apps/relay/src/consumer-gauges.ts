@@ -94,7 +94,9 @@ class ConsumerGauges {
       const { consumers, next } = await this.#consumers.list(after, CONSUMER_PAGE_MAX);
       const nowMs = this.#parts.clock.now();
       for (const { kind } of consumers) counts[kind]++;
-      shown = worstOf([...shown, ...consumers.map((one) => seenAt(one, nowMs))]);
+      // A series of zeros means a misspelt stream, but a split table may well have empty ones.
+      const watched = consumers.filter(({ head, partitions }) => head > 0n || partitions === undefined);
+      shown = worstOf([...shown, ...watched.map((one) => seenAt(one, nowMs))]);
       after = next;
     } while (after !== null);
     for (const [kind, count] of Object.entries(counts)) this.#count.set({ kind }, count);

@@ -2,7 +2,7 @@ import { Controller, Delete, Get, HttpCode, Inject, Post, Put, Query, Req, Res }
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { asFault, Fault } from '@tidemark/kernel';
 import { type Consumer, CONSUMER_PAGE_MAX, type ConsumerKey } from '@tidemark/op-store';
-import type { Consumers } from '@tidemark/relay';
+import type { TableConsumers } from '@tidemark/relay';
 import { bodyOf, callerOf, type Logger, once } from '@tidemark/service-kit';
 import {
   decodeClaim,
@@ -26,12 +26,12 @@ export const CONSUMER_BODY_ROUTES = ['', '/claim', '/commit', '/move'].map((end)
 /** Named cursors with leases. What an operator changes is logged with its caller. */
 @Controller('v1')
 export class ConsumersController {
-  readonly #consumers: Consumers;
+  readonly #consumers: TableConsumers;
   readonly #webhooks: RunningWebhooks;
   readonly #log: Pick<Logger, 'warn'>;
 
   constructor(
-    @Inject(CONSUMERS) consumers: Consumers,
+    @Inject(CONSUMERS) consumers: TableConsumers,
     @Inject(WEBHOOKS) webhooks: RunningWebhooks,
     @Inject(LOG) log: Pick<Logger, 'warn'>,
   ) {
@@ -58,7 +58,7 @@ export class ConsumersController {
 
   @Get(ONE)
   async show(@Req() request: Request): Promise<ConsumerStatus> {
-    return this.#consumers.status(await this.#consumers.find(keyOf(request)));
+    return this.#consumers.status(await this.#consumers.rows.find(keyOf(request)));
   }
 
   @Delete(ONE)
@@ -82,7 +82,7 @@ export class ConsumersController {
   @Post(`${ONE}/commit`)
   @HttpCode(200)
   async commit(@Req() request: Request): Promise<Committed> {
-    const cursor = await this.#consumers.commit(keyOf(request), callerOf(request), decodeCommit(bodyOf(request)));
+    const cursor = await this.#consumers.rows.commit(keyOf(request), callerOf(request), decodeCommit(bodyOf(request)));
     return { cursor };
   }
 
@@ -99,7 +99,7 @@ export class ConsumersController {
   @HttpCode(200)
   async retry(@Req() request: Request): Promise<ConsumerStatus> {
     const { seq } = request.params;
-    const consumer = await this.#consumers.retryParked(keyOf(request), parseParkedSeq(seq));
+    const consumer = await this.#consumers.rows.retryParked(keyOf(request), parseParkedSeq(seq));
     this.#webhooks?.sweepSoon();
     this.#note(request, 'parked batch is sent again', { seq });
     return this.#changed(consumer);
@@ -109,7 +109,7 @@ export class ConsumersController {
   @HttpCode(204)
   async drop(@Req() request: Request): Promise<void> {
     const { seq } = request.params;
-    await this.#consumers.dropParked(keyOf(request), parseParkedSeq(seq));
+    await this.#consumers.rows.dropParked(keyOf(request), parseParkedSeq(seq));
     this.#webhooks?.sweepSoon();
     this.#note(request, 'parked batch dropped', { seq });
   }

@@ -13,10 +13,12 @@ import {
   recover,
   type Retention,
 } from '@tidemark/lifetime';
+import type { Layouts } from '@tidemark/op-store';
+import { refuseIfSplit } from '@tidemark/relay';
 import { type Answer, bodyOf, once, serialize } from '@tidemark/service-kit';
 import { decodeUtf8, I64_MAX, JsonNumber, JsonObject, parseInt64, parseListLimit, readJson } from '@tidemark/wire';
 import type { HeldStreams, LostFiles, LostOps, Reader, RecoveryStep, RetentionCheck } from '@tidemark/wire/responses';
-import { callOf, LIFETIME, orderOf } from './operator.controller.ts';
+import { callOf, LAYOUTS, LIFETIME, orderOf } from './operator.controller.ts';
 
 export const RETENTION = Symbol('Retention');
 
@@ -28,8 +30,14 @@ export const RETENTION = Symbol('Retention');
 export class LifetimeController {
   readonly #lifetime: LifetimeParts | null;
   readonly #retention: Retention | null;
+  readonly #layouts: Layouts;
 
-  constructor(@Inject(LIFETIME) lifetime: LifetimeParts | null, @Inject(RETENTION) retention: Retention | null) {
+  constructor(
+    @Inject(LIFETIME) lifetime: LifetimeParts | null,
+    @Inject(RETENTION) retention: Retention | null,
+    @Inject(LAYOUTS) layouts: Layouts,
+  ) {
+    this.#layouts = layouts;
     this.#retention = retention;
     this.#lifetime = lifetime;
   }
@@ -50,6 +58,9 @@ export class LifetimeController {
     const body = readJson(decodeUtf8(bodyOf(request)));
     const through = wholeIn(body, 'through', 0n, I64_MAX);
     const leaseMs = 1000 * Number(wholeIn(body, 'lease_secs', 1n, BigInt(LEASE_SECS_MAX)));
+    // Otherwise the lease in the old stream holds the partitions too.
+    if ((await this.#parts.database.head(stream)) === 0n)
+      await refuseIfSplit(this.#layouts, stream, 'nothing is held; take a lease on each of them');
     const untilMs = await new Readers(this.#parts).hold(stream, name, through, leaseMs);
     return readerOf({ kind: 'reader', name, through, untilMs });
   }
@@ -57,7 +68,7 @@ export class LifetimeController {
   @Delete('streams/:stream/readers/:name')
   @HttpCode(204)
   async release(@Param('stream') stream: string, @Param('name') name: string): Promise<void> {
-    await new Readers(this.#parts).release(stream, name);
+    for (const one of await this.#layouts.streamsOf(stream)) await new Readers(this.#parts).release(one, name);
   }
 
   @Get('log/readers')
@@ -105,15 +116,24 @@ export class LifetimeController {
 
   @Get('streams/:stream/lost')
   async lost(@Param('stream') stream: string): Promise<LostOps> {
+    await this.#refuseLostPartitions(stream);
     return { stream, ...(await giveUp(this.#parts, stream, { isDryRun: true })) };
   }
 
   @Delete('streams/:stream/lost')
   async giveUp(@Param('stream') stream: string, @Req() request: FastifyRequest): Promise<LostOps> {
+    await this.#refuseLostPartitions(stream);
     const given = await giveUp(this.#parts, stream);
     const fields = { ...callOf(request), stream, seqs: given.ranges.map((range) => range.join('-')).join() };
     if (given.ops > 0) this.#parts.log.warn(fields, 'lost ops given up');
     return { stream, ...given };
+  }
+
+  /** Seqs belong to one stream, so the table's response is complete only if no partition has lost ops. */
+  async #refuseLostPartitions(stream: string): Promise<void> {
+    for (const partition of (await this.#layouts.streamsOf(stream)).slice(1))
+      if ((await giveUp(this.#parts, partition, { isDryRun: true })).ops > 0)
+        await refuseIfSplit(this.#layouts, stream, `nothing was given up; begin with ${partition}, which has lost ops`);
   }
 }
 

@@ -11,7 +11,7 @@ import {
   Timelines,
   wholeLog,
 } from '@tidemark/lifetime';
-import type { ConsumerStore } from '@tidemark/op-store';
+import { type ConsumerStore, Layouts } from '@tidemark/op-store';
 import { type Metrics, SettingsProblem } from '@tidemark/service-kit';
 import type { RelaySettings } from './config.ts';
 
@@ -34,6 +34,7 @@ export async function openLifetime(settings: RelaySettings, parts: RelayLifetime
   const timelines = new Timelines(parts);
   await timelines.refresh();
   const opStore = wholeLog(parts);
+  const layouts = new Layouts(opStore, () => timelines.base);
   const { eventLog, replayLog } = eventLogs(parts, opStore, timelines);
   const background = [
     (signal: AbortSignal) => timelines.keep(signal),
@@ -42,7 +43,7 @@ export async function openLifetime(settings: RelaySettings, parts: RelayLifetime
   if (settings.RELAY_AUTO_RECOVER && archive !== null && retention !== null)
     background.push((signal) => recoverByItself(parts, retention, signal));
   const warnings = (): string[] => [...unrecognised, ...timelines.warnings()];
-  return { parts, retention, opStore, eventLog, replayLog, timelines, warnings, background };
+  return { parts, retention, opStore, eventLog, replayLog, timelines, layouts, warnings, background };
 }
 
 /** A retention run that was refused meanwhile is repeated at once, or its alert would fire before the next one. */

@@ -2,10 +2,12 @@ import { PassThrough } from 'node:stream';
 import { Controller, Inject, Post, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { asFault, type Fault } from '@tidemark/kernel';
+import type { Layouts } from '@tidemark/op-store';
 import type { PushService } from '@tidemark/relay';
-import { bodyOf, endPart, faultAnswer, publicText, requireRight } from '@tidemark/service-kit';
+import { bodyOf, endPart, faultAnswer, type Need, onTable, publicText, requireRight } from '@tidemark/service-kit';
 import { splitPushes, streamOfPush } from '@tidemark/wire';
 import { needOfStream } from './access.ts';
+import { LAYOUTS } from './operator.controller.ts';
 import { PUSH } from './ops.controller.ts';
 
 export const NDJSON = 'application/x-ndjson';
@@ -17,28 +19,34 @@ const COUNTED_AS = '/streams/:stream/ops';
  */
 const WHOLE_WITHIN_MS = 50;
 
+type Needs = Map<string, Promise<Need>>;
+
 /** Accepts several pushes in one request. Each is authorised, limited and answered by itself (RLY-23). */
 @Controller('v1/pushes')
 export class PushesController {
   readonly #push: PushService;
+  readonly #layouts: Layouts;
 
-  constructor(@Inject(PUSH) push: PushService) {
+  constructor(@Inject(PUSH) push: PushService, @Inject(LAYOUTS) layouts: Layouts) {
+    this.#layouts = layouts;
     this.#push = push;
   }
 
   @Post()
   async push(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    const answers = splitPushes(bodyOf(request)).map((line, at) => this.#answer(request, line, at + 1));
+    const needs: Needs = new Map();
+    const answers = splitPushes(bodyOf(request)).map((line, at) => this.#answer(request, line, at + 1, needs));
     const whole = await allWithin(answers, WHOLE_WITHIN_MS);
     reply.code(200).headers({ 'content-type': NDJSON, 'x-accel-buffering': 'no' });
     void reply.send(whole === null ? asTheyEnd(answers) : Buffer.from(whole.join('')));
   }
 
-  /** Never rejects. It awaits nothing before the push is queued, so those of a stream keep the order of their lines. */
-  async #answer(request: FastifyRequest, line: Uint8Array, number: number): Promise<string> {
+  /** Never rejects. The pushes of a stream await the same promise, so they keep the order of their lines. */
+  async #answer(request: FastifyRequest, line: Uint8Array, number: number, needs: Needs): Promise<string> {
     try {
       const stream = streamOfPush(line);
-      requireRight(request, needOfStream('write', stream));
+      if (!needs.has(stream)) needs.set(stream, onTable(needOfStream('write', stream), this.#layouts));
+      requireRight(request, await needs.get(stream)!);
       const { appended, highestSeq, repeated } = await this.#push.push(stream, line);
       endPart(request, COUNTED_AS, null);
       return `{"line":${number},"status":200,"appended":${appended},"seq":${highestSeq},"repeated":${repeated}}\n`;

@@ -1,5 +1,6 @@
 import { Fault, JOINED_BODY_BYTES_MAX, PRESENCE_BODY_BYTES_MAX, PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
 import { Gone } from '@tidemark/lifetime';
+import { Partitioned } from '@tidemark/relay';
 import {
   type Answer,
   type ServiceDefinition,
@@ -83,6 +84,10 @@ const TEXT = 'text/plain; charset=utf-8';
 function relayFault(fault: Fault, { url }: Pick<FastifyRequest, 'url'>): Answer {
   if (fault instanceof Gone) return goneAnswer(fault);
   const answer = faultAnswer(fault);
+  if (fault instanceof Partitioned) {
+    const loss = fault.lostAfter !== undefined && { 'tidemark-lost-after': String(fault.lostAfter) };
+    return { ...answer, headers: { ...answer.headers, ...loss, 'tidemark-partitions': String(fault.partitions) } };
+  }
   if (url.startsWith('/v1/')) return answer;
   if (answer.status === 404 || answer.status === 500) return { ...answer, body: '' };
   return { ...answer, body: publicText(fault), contentType: TEXT };

@@ -151,12 +151,16 @@ export class Consumers {
     });
   }
 
+  get({ stream, name }: ConsumerKey): Promise<Consumer | null> {
+    return this.#options.consumers.get(stream, name);
+  }
+
   async find(key: ConsumerKey): Promise<Consumer> {
-    return (await this.#options.consumers.get(key.stream, key.name)) ?? notFound(key);
+    return (await this.get(key)) ?? notFound(key);
   }
 
   async status(consumer: Consumer): Promise<ConsumerStatus> {
-    return (await this.#statuses([consumer]))[0]!;
+    return (await this.statuses([consumer]))[0]!;
   }
 
   /**
@@ -164,10 +168,10 @@ export class Consumers {
    */
   async list(after: string | null, limit: number): Promise<Paged<'consumers', ConsumerStatus>> {
     const { consumers, next } = await this.#options.consumers.list(after, limit);
-    return { consumers: await this.#statuses(consumers), next };
+    return { consumers: await this.statuses(consumers), next };
   }
 
-  async #statuses(rows: readonly Consumer[]): Promise<ConsumerStatus[]> {
+  async statuses(rows: readonly Consumer[]): Promise<ConsumerStatus[]> {
     const { consumers, database, timelines, clock } = this.#options;
     const relays = rows.some(({ webhook }) => webhook !== null) ? await consumers.relays() : new Map<string, number>();
     const ends = await database.ends(rows.map(({ stream }) => stream));

@@ -3,6 +3,7 @@ import type { Broker } from '@tidemark/broker';
 import { MemoryBroker, MemoryQueues } from '@tidemark/broker/testing';
 import type { EventSink } from '@tidemark/kernel/tail';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
+import { Layouts } from '@tidemark/op-store';
 import { MemoryOpLog, MemoryOpStore, anOp } from '@tidemark/op-store/testing';
 import { CursorWatch } from '../cursor-watch.ts';
 import { type Page, PullService } from '../pull.ts';
@@ -81,7 +82,15 @@ export class World {
     const wakeups = new Wakeups({ ...parts, ...bounds, changes: indexed ? store : null, broker, metrics });
     const live = { heartbeatMs: HEARTBEAT_MS, slowMs: SLOW_MS };
     const cursors = new CursorWatch({ ...parts, metrics });
-    const pulls = new PullService({ ...parts, ...live, wakeups, metrics, cursors, strictCursor });
+    const pulls = new PullService({
+      ...parts,
+      ...live,
+      layouts: new Layouts(parts.opStore),
+      wakeups,
+      metrics,
+      cursors,
+      strictCursor,
+    });
     const appends = wakingAppends(store, wakeups);
     const append = (stream: string, ...ids: string[]) =>
       appends.append(

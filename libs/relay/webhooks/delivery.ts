@@ -40,6 +40,8 @@ import {
 
 /** An entry of the operator's file. */
 export interface Webhook extends ConsumerKey {
+  /** The stream that the entry names, if this is its copy for a partition. */
+  readonly table?: string;
   readonly url: string;
   readonly secretFile: string;
   /** The cursor of its row, when that is created. */

@@ -2,9 +2,11 @@ import { createSecretKey } from 'node:crypto';
 import { setImmediate as quiet } from 'node:timers/promises';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { MemoryConsumerStore, MemoryOpStore, someOps } from '@tidemark/op-store/testing';
+import { Layouts } from '@tidemark/op-store';
+import { MemoryConsumerStore, MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
 import { parseWhere, placeOf } from '@tidemark/views';
 import { Consumers } from '../consumers/consumers.ts';
+import { TableConsumers } from '../consumers/table-consumers.ts';
 import type { Webhook } from './delivery.ts';
 import { askedPauseMs, pauseMs, type Reply } from './settle.ts';
 import { Webhooks } from './webhooks.ts';
@@ -35,10 +37,13 @@ class Site {
   #pushes = 0;
 
   async start(...entries: Webhook[]) {
+    const layouts = new Layouts(this.#counted(this.log));
+    const rules = new TableConsumers(this.rules, layouts);
     const relay = new Webhooks({
+      layouts,
       consumers: this.#counted(this.store),
       opStore: this.#counted(this.log),
-      create: async (one) => (await this.rules.create(one, { from: one.from, owner: null }, 'webhook')).consumer,
+      create: async (one) => (await rules.create(one, { from: one.from, owner: null }, 'webhook')).consumer,
       post: async ({ url, headers, body }) => {
         const { ops, n } = JSON.parse(body.toString()) as { ops?: { seq: number }[]; n: number };
         const seqs = ops?.map(({ seq }) => seq) ?? [n];
@@ -458,4 +463,20 @@ describe('payload and where', () => {
     const relay = await site.start(entry({ where: { type: 'refund', amount: { gt: 0.5 } } }));
     expect([(await site.row()).cursor, relay.warnings()]).toEqual([1n, []]);
   });
+});
+
+test('PAR-7: the webhook of a table continues in its partitions, and a later one begins at their heads', async () => {
+  const site = new Site();
+  const early: Webhook = { ...CRM, stream: '0.calls', from: 'head' };
+  const relay = await site.start(early);
+  await site.push(1, '0.calls');
+  for (const partition of await writeLayout(site.log, '0.calls', 2)) await site.push(2, partition);
+  await quiet(relay.appended('0.calls~layout'));
+  expect(new Set(site.requests.map(({ id }) => id)).size).toBe(3);
+  expect(site.sent().sort()).toEqual([[1], [1, 2], [1, 2]]);
+  await quiet(relay.configure([early, { ...early, name: 'late' }]));
+  await site.push(1, '0.calls~2of2');
+  await site.pass(11);
+  expect([site.sent(), relay.warnings()]).toEqual([[[3], [3]], []]);
+  await relay.stop();
 });

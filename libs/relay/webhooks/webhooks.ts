@@ -4,16 +4,19 @@ import {
   type Consumer,
   type ConsumerKey,
   type ConsumerLease,
+  type Layouts,
   leaseEndMs,
   type OpStore,
   randomToken,
 } from '@tidemark/op-store';
+import { parseLayoutName } from '@tidemark/wire';
 import { MISSING_FIELD } from '@tidemark/wire/checks';
 import { Delivery, type DeliveryParts, type Webhook, type WebhookRow } from './delivery.ts';
 
 export interface WebhooksOptions extends DeliveryParts {
   readonly opStore: DeliveryParts['opStore'] & Pick<OpStore, 'ends'>;
   readonly hold: DeliveryParts['hold'] & { refresh(): Promise<void> };
+  readonly layouts?: Pick<Layouts, 'among'>;
   /** Creates the row unless there is one, and returns it. */
   create(webhook: Webhook): Promise<Consumer>;
 }
@@ -62,6 +65,7 @@ export class Webhooks {
   /** The stream may have new ops. */
   appended(stream: string): void {
     for (const delivery of this.#running.get(stream)?.values() ?? []) delivery.wake();
+    if (this.#running.has(parseLayoutName(stream) ?? '')) this.sweepSoon();
   }
 
   /** Returns the warnings for `/readyz`, which everybody may read. The failures of requests are in the rows. */
@@ -106,10 +110,14 @@ export class Webhooks {
     const problems: string[] = [];
     try {
       await this.#refreshHold();
-      const entries = this.#entries;
+      const entries = await this.#withPartitions(this.#entries);
       const rows = await this.#rows(entries);
+      const create = async (one: Webhook) => void rows.set(keyOf(one), await this.#create(one));
       const missing = [...entries.values()].filter((webhook) => !rows.has(keyOf(webhook)));
-      await each(missing, problems, running, async (one) => void rows.set(keyOf(one), await this.#create(one)));
+      const listed = missing.filter(({ table }) => table === undefined);
+      await each(listed, problems, running, create);
+      const inherited = missing.filter(({ table, name }) => table && rows.has(keyOf({ stream: table, name })));
+      await each(inherited, problems, running, create);
       for (const [key, row] of rows)
         if (entries.has(key) && !isWebhook(row))
           problems.push(problemOf(row, 'a consumer has this name: rename the webhook, or remove the consumer'));
@@ -120,6 +128,16 @@ export class Webhooks {
     for (const reason of problems)
       if (!this.#problems.has(reason)) this.#options.log.warn({ reason }, 'a webhook does not run');
     this.#problems = new Set(problems);
+  }
+
+  /** The webhook of a split table also runs on each partition (PAR-7). */
+  async #withPartitions(entries: ReadonlyMap<string, Webhook>): Promise<Map<string, Webhook>> {
+    const split = await this.#options.layouts?.among([...entries.values()].map(({ stream }) => stream));
+    const all = new Map(entries);
+    for (const webhook of entries.values())
+      for (const stream of split?.get(webhook.stream)?.slice(1) ?? [])
+        all.set(keyOf({ ...webhook, stream }), { ...webhook, stream, table: webhook.stream });
+    return all;
   }
 
   async #refreshHold(): Promise<void> {

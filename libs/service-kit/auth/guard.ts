@@ -1,5 +1,6 @@
 import { type Clock, ENDED_IN_WAIT, Fault } from '@tidemark/kernel';
 import type { FastifyRequest } from 'fastify';
+import { parseStreamName } from '@tidemark/wire';
 import { hasEmptySegment } from '../http/requests.ts';
 import type { Answer } from '../http/answer.ts';
 import {
@@ -18,9 +19,15 @@ import type { Metrics } from '../telemetry/metrics.ts';
 /** Checks a request before its body is read. An answer refuses it. */
 export type Guard = (request: FastifyRequest, toResponse: (fault: Fault) => Answer) => Promise<Answer | undefined>;
 
+/** Knows which streams are partitions. */
+export interface Partitions {
+  tableOfPartition(stream: string): Promise<string | null>;
+}
+
 interface GuardParts {
   readonly authenticator: Authenticator;
   readonly access: Access;
+  readonly layouts?: Partitions | undefined;
   /**
    * Routes on which a signature can replace the token. The guard refuses nobody there: the route must ask for
    * `withheldRefusal`, and answer with it unless the request proves itself.
@@ -78,6 +85,12 @@ export function requireRight(request: FastifyRequest, need: Need): void {
   if (judged !== undefined && !mayDo(judged.caller.grants, need)) throw judged.deny(request, noGrantFor(need));
 }
 
+/** The permissions on a partition are those on its table (PAR-8). Pass its result to `mayDo` or `requireRight`. */
+export async function onTable(need: Need, layouts: Partitions | undefined): Promise<Need> {
+  const table = typeof need.stream === 'string' && (await layouts?.tableOfPartition(need.stream));
+  return table ? { ...need, tenant: parseStreamName(table)?.tenant ?? null, stream: table } : need;
+}
+
 const noGrantFor = (need: Need): string => `no grant for ${describeNeed(need)}`;
 
 /** The name of the caller; null without authentication. */
@@ -112,7 +125,7 @@ type Judgement =
   | { readonly kind: 'lacking'; readonly caller: Caller; readonly lack: string };
 
 /** Checks the credentials (401), then the rights of the caller (403). */
-export function guardOf({ authenticator, access, signedRoutes = [], clock, log, metrics }: GuardParts): Guard {
+export function guardOf({ authenticator, access, layouts, signedRoutes = [], clock, log, metrics }: GuardParts): Guard {
   const refusals = metrics.counter(
     'tidemark_auth_refused_total',
     'Requests refused for missing or invalid credentials (401) or missing grants (403).',
@@ -129,7 +142,8 @@ export function guardOf({ authenticator, access, signedRoutes = [], clock, log, 
     const route = request.routeOptions.url ?? '';
     // Everybody may know their own rights.
     if (route === '/v1/caller') return { kind: 'passed', caller };
-    const need = route === '/metrics' ? METRICS : access(routeRequest(request, route));
+    const asked = route === '/metrics' ? METRICS : access(routeRequest(request, route));
+    const need = asked && (await onTable(asked, layouts));
     if (need !== undefined && mayDo(caller.grants, need)) return { kind: 'passed', caller };
     const lack = need === undefined ? 'nobody may use this route' : noGrantFor(need);
     return { kind: 'lacking', caller, lack };

@@ -113,7 +113,7 @@ test('SEC-1: refusals have CORS headers too', async () => {
   const { statusCode, headers } = await ask('GET', { origin: ORIGIN });
   expect([statusCode, headers['access-control-allow-origin']]).toEqual([403, '*']);
   expect(headers['access-control-expose-headers']).toBe(
-    'Tidemark-Seq, Tidemark-Repeated, Tidemark-Head, Tidemark-Floor, Tidemark-Lost-After, Tidemark-Op, Tidemark-Outcome, Tidemark-Warning, Retry-After, X-Request-Id, Accept-Encoding, Allow, Link, WWW-Authenticate, Date',
+    'Tidemark-Seq, Tidemark-Repeated, Tidemark-Head, Tidemark-Floor, Tidemark-Lost-After, Tidemark-Partitions, Tidemark-Op, Tidemark-Outcome, Tidemark-Warning, Retry-After, X-Request-Id, Accept-Encoding, Allow, Link, WWW-Authenticate, Date',
   );
 });
 

@@ -25,6 +25,7 @@ const EXPOSED = [
   'Tidemark-Head',
   'Tidemark-Floor',
   'Tidemark-Lost-After',
+  'Tidemark-Partitions',
   'Tidemark-Op',
   'Tidemark-Outcome',
   'Tidemark-Warning',

@@ -3,7 +3,7 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Clock, type Random, type Sleeper, type Tracer } from '@tidemark/kernel';
 import { type Answer, faultAnswer, json } from '../http/answer.ts';
 import type { Access } from '../auth/access.ts';
-import { guardOf } from '../auth/guard.ts';
+import { guardOf, type Partitions } from '../auth/guard.ts';
 import { authRule, openAuthenticator, openDoorRule } from '../auth/settings.ts';
 import { brokerFilesRule } from '../settings/broker-settings.ts';
 import type { CorsOrigins } from '../http/cors.ts';
@@ -59,6 +59,8 @@ export interface OpenService {
   /** Logged at startup: which stores it uses, and other effective settings. No secrets. */
   readonly uses?: Readonly<Record<string, string>>;
   readonly warnings?: Warnings;
+  /** Gives partitions the permissions of their tables. */
+  readonly layouts?: Partitions;
   /** Called before the body of a request is read; an answer refuses the request. */
   readonly admit?: HttpOptions['admit'];
   /** Origins whose pages may use the service from a browser. Default: those of TIDEMARK_CORS_ORIGINS. */
@@ -156,14 +158,14 @@ async function start<S extends SettingsShape & typeof sharedSettings>(service: S
   const wait = new StoreWait({ ...world, log, stopping, warn: warnParent, report, toResponse });
   const parts = { ...world, log, metrics, tracer: tracing, stopping, reach: wait.reach };
   const authenticator = await openAuthenticator(shared, parts);
-  const { access, signedRoutes } = service;
-  const guard = authenticator && guardOf({ ...parts, authenticator, access, signedRoutes });
   const apart = shared.TIDEMARK_METRICS_ADDR;
   const metricsListener =
     apart && (await listening(METRICS_ADDRESS, () => listenForMetrics(apart, () => exposition(metrics))));
   const { open, meanwhile } = await openStores(service.open(settings, parts), wait, log, () =>
     listening(service.addressSetting, () => listenPlainly(address, (request) => wait.answer(request).then(closing))),
   );
+  const { access, signedRoutes } = service;
+  const guard = authenticator && guardOf({ ...parts, authenticator, access, signedRoutes, layouts: open.layouts });
   const writes = new FailingWrites(systemClock);
   const warnings: Warnings = () => [...(open.warnings?.() ?? []), ...writes.warnings()];
   metrics.gaugeOf('tidemark_warnings', 'Warnings in `/readyz`; `tidemark status` shows them.', () => warnings().length);

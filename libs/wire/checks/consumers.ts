@@ -49,8 +49,8 @@ export function* missingFields({ consumers }: Facts): Iterable<Trouble> {
       );
 }
 
-/** True if the consumer's stream has never had an op. */
-export const mayNameTable = ({ head }: Consumer): boolean => BigInt(head) === 0n;
+/** True if the consumer's stream has never had an op. That is normal for one stream of a split table. */
+export const mayNameTable = ({ head, partitions }: Consumer): boolean => BigInt(head) === 0n && !partitions;
 
 /** The stream of each table. */
 const streamsByTable = ({ streams }: Facts): Map<string | undefined, string> =>

@@ -2,10 +2,12 @@ import type { Paged } from './paged.ts';
 
 export type SeqPair = readonly [from: bigint, to: bigint];
 export type StreamHead = { stream: string; head: bigint };
-export type StreamDescription = StreamHead & { burned: bigint };
+/** `partitions` is present if the stream is a split table. Its seqs are then those of the old stream. */
+export type Split = { partitions?: number };
+export type StreamDescription = StreamHead & Split & { burned: bigint };
 /** `bases` is present if the log was restored. */
-export type StreamEnds = StreamHead & { floor: bigint; bases?: readonly bigint[] };
-export type ErasedStream = StreamHead & { erased: bigint; not_overwritten?: string };
+export type StreamEnds = StreamHead & Split & { floor: bigint; bases?: readonly bigint[] };
+export type ErasedStream = StreamHead & Split & { erased: bigint; not_overwritten?: string };
 
 /** Ops have their own encoder. These are the fields that the command and the console read. */
 export type PulledOp = Record<OpText, string> & { value?: string | null };
@@ -47,7 +49,7 @@ export interface DeadLetter {
 export type Replayed = { stream: string; op: string; seq: bigint; stored: boolean };
 
 /** What operators see of a consumer. It never holds the token of the lease. */
-export interface ConsumerStatus {
+export interface ConsumerStatus extends Split {
   stream: string;
   name: string;
   kind: 'consumer' | 'webhook';
@@ -64,6 +66,8 @@ export interface ConsumerStatus {
   /** A field of the webhook's `where` that no event has had. Events above `after` were skipped for that. */
   missing_field?: { field: string; after: bigint };
   parked: readonly ParkedBatch[];
+  /** Only when one consumer is asked for by the name of a split table. Its `lag` then includes theirs. */
+  partition_rows?: readonly ConsumerStatus[];
 }
 
 /** The ops above `after`, up to `last`. The routes name the batch by `last`. */

@@ -4,7 +4,7 @@ import { MemoryBroker } from '@tidemark/broker/testing';
 import { type Clock, PUSH_BODY_BYTES_MAX, type Sleeper } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { keepingAbove, type LifetimeParts, type Timelines } from '@tidemark/lifetime';
-import type { IndexedOpStore } from '@tidemark/op-store';
+import { type IndexedOpStore, Layouts } from '@tidemark/op-store';
 import {
   MemoryConsumerStore,
   MemoryOpStore,
@@ -14,11 +14,13 @@ import {
 import {
   Consumers,
   DeadLetters,
+  guardingPartitions,
   Intake,
   PresenceService,
   PullService,
   PushService,
   StreamWriter,
+  TableConsumers,
   Wakeups,
   wakingAppends,
 } from '@tidemark/relay';
@@ -63,7 +65,8 @@ export async function startRelay(options: SpecRelayOptions = {}) {
   const warnings: object[] = [];
   const log = { warn: (fields: object) => void warnings.push(fields) };
   const random = new SeededRandom(1);
-  const parts = { opStore, clock: time, sleeper: time, random, log, stopping };
+  const layouts = new Layouts(opStore);
+  const parts = { opStore, layouts, clock: time, sleeper: time, random, log, stopping };
   const wakeups = new Wakeups({
     ...parts,
     changes: opStore,
@@ -85,7 +88,7 @@ export async function startRelay(options: SpecRelayOptions = {}) {
   const appends = wakingAppends(opStore, wakeups);
   const writerTime = time instanceof ManualTime ? time : new ManualTime();
   const writer = new StreamWriter({
-    opStore: appends,
+    opStore: guardingPartitions(appends, layouts, opStore),
     clock: writerTime,
     sleeper: writerTime,
     deadlineMs: 20_000,
@@ -115,7 +118,8 @@ export async function startRelay(options: SpecRelayOptions = {}) {
     lifetime: options.lifetime ?? null,
     push: new PushService(opStore, writer),
     pull,
-    consumers,
+    layouts,
+    consumers: new TableConsumers(consumers, layouts),
     registry: new MemoryPrefixRegistry(),
     presence: hasPresence ? new PresenceService(new MemoryPresenceBoard(), time) : null,
     events: { intake, deadLetters: new DeadLetters(broker, appends) },
