@@ -11,7 +11,9 @@ export {
 } from './read/documents.ts';
 export { FoldOperator } from './operator/fold-operator.ts';
 export { FoldWorker } from './worker/fold-worker.ts';
-export { type OpWaited, waitForOp } from './read/mark-watch.ts';
+export { waitForOp } from './read/mark-watch.ts';
+export { refusedForTable } from './read/merge.ts';
+export { TableMarks } from './read/table-marks.ts';
 export { ReducedRules } from './move/cell-rules.ts';
 export { moveViews } from './move/move-views.ts';
 export { Queries } from './query/queries.ts';

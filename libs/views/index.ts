@@ -1,7 +1,7 @@
 export { mistypedInRecord, placeOf, recordMeets, storedJson, valuesInRecord } from './conditions.ts';
 export * from './port.ts';
 export { readInParts } from './reading.ts';
-export { oldestFirst, sumOf } from './selection.ts';
+export { oldestFirst, seen, sumOf } from './selection.ts';
 export { textTimeWarning, textTimeWarningOf } from './text-times.ts';
 export { parseWhere, spellingOf } from './where.ts';
 export { whyNothing } from './why-nothing.ts';

@@ -10,7 +10,7 @@ const SAMPLE_SIZE = 10;
  * the filter found; the first of the kind are read too, to see how times are spelled.
  */
 export async function textTimeWarning(
-  views: Views,
+  views: Pick<Views, 'documents'>,
   { stream, kind }: { readonly stream: string; readonly kind: string },
   where: Where,
   found: readonly Document[],

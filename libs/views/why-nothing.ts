@@ -22,7 +22,12 @@ const SAMPLE_SIZES = [10, 1000];
  * type. Returns null if nothing is wrong with the conditions. It reads without them, so the answer is the same on every
  * store, with and without an index.
  */
-export async function whyNothing(views: Views, stream: string, kind: string, where: Where): Promise<string | null> {
+export async function whyNothing(
+  views: Pick<Views, 'documents'>,
+  stream: string,
+  kind: string,
+  where: Where,
+): Promise<string | null> {
   let reasons: string[] = [];
   for (const size of SAMPLE_SIZES) {
     const sample = await views.documents(stream, kind, null, size).catch((thrown: unknown) => {

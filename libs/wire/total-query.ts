@@ -23,6 +23,7 @@ export interface QueryResponse<Exact> {
   readonly undated: Exact;
   readonly last_seq?: Exact;
   readonly folded_through?: Exact;
+  readonly partitions?: readonly Exact[];
   readonly groups_read?: Exact;
   /** The end of the range of arrival in UTC, if it has one. */
   readonly cutoff?: string;

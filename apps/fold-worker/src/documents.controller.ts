@@ -2,6 +2,7 @@ import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common'
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import {
   type Found,
+  TableMarks,
   type TotalsNotices,
   deletedLamportOf,
   deletedMember,
@@ -10,8 +11,9 @@ import {
   listKinds,
   readDocumentPart,
   readWatermark,
+  refusedForTable,
 } from '@tidemark/fold';
-import { Fault } from '@tidemark/kernel';
+import { Fault, highest } from '@tidemark/kernel';
 import { type Answer, faultAnswer, json, once, send, serialize } from '@tidemark/service-kit';
 import { type Views, type Where, parseWhere } from '@tidemark/views';
 import { type ReadWait, limitOf } from './query.ts';
@@ -41,7 +43,7 @@ export class DocumentsController {
     @Res() reply: FastifyReply,
   ) {
     const late = await this.#wait({ stream, query, request, reply });
-    return send(reply, late ?? json(serialize(await readWatermark(this.#views, stream))));
+    return send(reply, late ?? json(serialize(await readWatermark(this.#views, ...(await this.#streamsOf(stream))))));
   }
 
   @Get('documents')
@@ -52,7 +54,7 @@ export class DocumentsController {
     @Res() reply: FastifyReply,
   ) {
     const late = await this.#wait({ stream, query, request, reply });
-    return send(reply, late ?? json(serialize(await listKinds(this.#views, stream))));
+    return send(reply, late ?? json(serialize(await listKinds(this.#views, ...(await this.#streamsOf(stream))))));
   }
 
   @Get('documents/:kind')
@@ -96,19 +98,26 @@ export class DocumentsController {
     const after = once(query, 'after') || null;
     const late = await this.#wait({ stream, query, request, reply });
     if (late !== undefined) return send(reply, late);
+    const streams = await this.#streamsOf(stream);
+    if (streams.length > 1) throw refusedForTable(streams, 'read the whole document, or its parts in a partition');
     const part = await readDocumentPart(this.#views, stream, kind, id, after);
     return send(reply, part === null ? await this.#missing(stream, kind, id) : json(part));
   }
 
+  #streamsOf(stream: string): Promise<readonly string[]> {
+    return this.#totals.partitions.streamsOf(stream);
+  }
+
   /** Clients tell this 404 from others by how its text begins. */
   async #missing(stream: string, kind: string, id: string): Promise<Answer> {
-    const mark = await this.#views.mark(stream);
-    const floor = mark?.watermark.floor ?? 0n;
+    const table = await TableMarks.read(this.#views, await this.#streamsOf(stream));
+    const floor = table.marks.reduce((most, { mark }) => highest(most, mark.watermark.floor), 0n);
     const doubt = floor > 0n ? `, but ops up to seq ${floor} were deleted or lost before they were folded` : '';
     const fault = new Fault('not_found', `no document ${JSON.stringify(id)} of kind ${JSON.stringify(kind)}${doubt}`);
-    const deleted = deletedMember(await deletedLamportOf(this.#views, stream, kind, id));
+    const lamports = await Promise.all(table.marks.map((one) => deletedLamportOf(this.#views, one.stream, kind, id)));
+    const deleted = deletedMember(lamports.reduce((most, lamport) => highest(most, lamport), 0n));
     const text = `{"error":${JSON.stringify(fault.message)}${deleted}}`;
-    const warned = answerOf({ text, warning: await this.#totals.warningOf(stream, kind, mark, [], false) });
+    const warned = answerOf({ text, warning: await this.#totals.warningOf(table, kind, [], false) });
     const { status, headers } = faultAnswer(fault);
     return { ...warned, status, headers: { ...headers, ...warned.headers } };
   }

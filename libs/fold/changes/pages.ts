@@ -16,6 +16,7 @@ import { canRebuild } from '../epochs/rebuilds.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { TotalsNotices } from '../totals/notices.ts';
 import { hasReducersOf } from '../totals/revisions.ts';
+import { refusedForTable } from '../read/merge.ts';
 import { OpDigests } from './op-digests.ts';
 import {
   BEHIND_OPS_MAX,
@@ -60,7 +61,7 @@ export interface ChangePagesOptions {
   readonly timelines?: FoldTimelines | undefined;
   /** These must be the same as the worker's. */
   readonly reducers: readonly Reducer[];
-  readonly totals?: Pick<TotalsNotices, 'isAwaited'>;
+  readonly totals?: Pick<TotalsNotices, 'isAwaited' | 'partitions'>;
 }
 
 /** The view may switch to another epoch while a page is read. */
@@ -112,7 +113,10 @@ export class ChangePages {
   async read(topic: Topic, since: Cursor, bounds: PageBounds): Promise<ChangesPage> {
     const named = topicDigest(topic);
     const given = since === null ? null : parsePosition(since, named);
-    const { views } = this.#options;
+    const { views, totals } = this.#options;
+    const streams = (await totals?.partitions.streamsOf(topic.stream)) ?? [];
+    if (streams.length > 1)
+      throw refusedForTable(streams, 'their changes have no common order: poll the documents, or follow a partition');
     for (let epochs = 0; epochs < EPOCHS_MAX; epochs++) {
       const mark = await views.mark(topic.stream);
       const page = await this.#page(topic, given, mark, bounds);

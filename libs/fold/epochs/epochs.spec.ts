@@ -370,7 +370,7 @@ describe('a rebuild started by an operator', () => {
     const rig = await folded(9, 0);
     const noWorker = { look: async () => {}, status: () => rig.worker().status() };
     const operator = new FoldOperator({
-      worker: noWorker,
+      worker: { ...noWorker, partitions: rig.worker().partitions },
       opStore: rig.opStore,
       views: rig.views,
       reducers: [eventReducer],

@@ -1,5 +1,6 @@
 import { FoldOperator } from '../operator/fold-operator.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
+import { TableMarks } from '../read/table-marks.ts';
 import { Rig } from '../testing/rig.ts';
 import { MemoryTables, PER_CUSTOMER, bodyOfRides, rest, ride, shownTotals } from '../testing/totals.ts';
 
@@ -22,10 +23,10 @@ async function erased({ isFolded = true, erasure = {} }) {
   await worker.look(S).then(() => rest(worker));
   const read = async () => [
     (await shownTotals(rig.views, S)).Bo,
-    await worker.totals.warningOf(S, PER_CUSTOMER.name, await rig.views.mark(S), [], false),
+    await worker.totals.warningOf(await TableMarks.read(rig.views, [S]), PER_CUSTOMER.name, [], false),
   ];
   const { opStore, views, time: clock } = rig;
-  const operator = new FoldOperator({ opStore, views, worker, timelines, tables, reducers: [eventReducer], clock });
+  const operator = new FoldOperator({ opStore, views, worker, timelines, reducers: [eventReducer], clock });
   return { rig, worker, operator, timelines, read };
 }
 
@@ -58,9 +59,9 @@ test.each([
 test('a watermark that has only crossed the jump of a restore has passed no op', async () => {
   const { rig, worker, timelines } = await erased({ isFolded: false });
   const mark = (await rig.views.mark(S))!;
-  expect(await worker.totals.hasOps(S, mark)).toBe(true);
+  expect(await worker.totals.hasOps(new TableMarks([S], [mark]))).toBe(true);
   Object.assign(timelines, { jumps: async () => [[3n, 3n]] });
-  expect(await worker.totals.hasOps(S, mark)).toBe(false);
+  expect(await worker.totals.hasOps(new TableMarks([S], [mark]))).toBe(false);
 });
 
 test('once later ops are deleted too, the refusal says what a full erasure would cost', async () => {

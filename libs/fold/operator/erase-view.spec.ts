@@ -172,7 +172,7 @@ test('ERA-1, ERA-3: a worker with cached totals counts a second import from noth
   await load(aRide(1), aRide(2), aRide(3, 'Cy'));
   const { opStore, views, time: clock } = rig;
   await opStore.erase(A);
-  await new FoldOperator({ worker: rig.worker({ tables }), opStore, views, reducers, tables, clock }).erase(A, null);
+  await new FoldOperator({ worker: rig.worker({ tables }), opStore, views, reducers, clock }).erase(A, null);
   await load(aRide(1), aRide(4));
   expect(await shownTotals(views, A)).toEqual({ Bo: bodyOfRides([1, 4]) });
   const rows = [...rig.viewsStore.rows.values()].flatMap((some) => [...some.keys()]);

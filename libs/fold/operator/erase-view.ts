@@ -35,31 +35,45 @@ const CALL_MS = 250;
  * reads, subscribers get a reset, and no document of an op that the log still has is ever missing (ERA-2). Each step is
  * found again from the stores: after a crash, call it again.
  *
- * `asked` is the floor of the log, which says that ops above it came after the erasure. If it is null, the log must
- * have no op. Throws `conflict`, before anything is changed, if the log was not erased like that.
+ * `asked` has the stream, and then its partitions, each with the floor of its log, which says that ops above it came
+ * after the erasure. If that is null, the log must have no op. Throws `conflict`, before anything is changed, if a log
+ * was not erased like that.
  */
-export async function eraseView(parts: EraseViewParts, stream: string, asked: bigint | null): Promise<ViewErasure> {
+export async function eraseView(
+  parts: EraseViewParts,
+  asked: ReadonlyMap<string, bigint | null>,
+): Promise<ViewErasure> {
   const { views, rebuilds, clock, worker } = parts;
-  const through = await erasureOfLog(parts, stream, asked);
-  if (!(await rebuilds.erase(stream, through))) {
+  const floors = new Map<string, bigint>();
+  const isErased = [...asked.values()].some(Boolean);
+  for (const [stream, seq] of asked) floors.set(stream, await erasureOfLog(parts, stream, seq, isErased));
+  const [through = 0n] = floors.values();
+  let isShown = true;
+  for (const [stream, floor] of floors) {
+    if (await rebuilds.erase(stream, floor)) continue;
     await worker.look(stream);
-    return { through, rows: 0, isDone: false };
+    isShown = false;
   }
+  if (!isShown) return { through, rows: 0, isDone: false };
   const endsAtMs = clock.monotonic() + CALL_MS;
   let rows = 0;
-  do {
-    const dropped = await views.dropEpochs(stream, DROPPED_ROWS_MAX);
-    if (dropped === 0) {
-      const notOverwritten = await views.overwriteRemoved?.();
-      return { through, rows, isDone: true, ...(notOverwritten ? { notOverwritten } : {}) };
+  for (const stream of floors.keys()) {
+    for (let dropped; (dropped = await views.dropEpochs(stream, DROPPED_ROWS_MAX)) > 0;) {
+      rows += dropped;
+      if (clock.monotonic() >= endsAtMs) return { through, rows, isDone: false };
     }
-    rows += dropped;
-  } while (clock.monotonic() < endsAtMs);
-  return { through, rows, isDone: false };
+  }
+  const notOverwritten = await views.overwriteRemoved?.();
+  return { through, rows, isDone: true, ...(notOverwritten ? { notOverwritten } : {}) };
 }
 
 /** The seq through which the log was erased, or 0 if it has never had an op. */
-async function erasureOfLog({ opStore, views }: EraseViewParts, stream: string, asked: bigint | null): Promise<bigint> {
+async function erasureOfLog(
+  { opStore, views }: EraseViewParts,
+  stream: string,
+  asked: bigint | null,
+  isErased: boolean,
+): Promise<bigint> {
   const refusal = (reason: string) =>
     new Fault('conflict', `the documents of stream ${JSON.stringify(stream)} were not erased: ${reason}`);
   const shown = await views.mark(stream);
@@ -68,6 +82,8 @@ async function erasureOfLog({ opStore, views }: EraseViewParts, stream: string, 
     throw refusal(
       `its log is erased through seq ${floor}, not ${asked}; run tidemark erase without --documents-only, which also erases all later events`,
     );
+  // A stream that was empty at the erasure of its table has no record of it, and may have newer ops.
+  if (isErased && floor === 0n) return floor;
   if ((asked === null || floor === 0n) && (await opStore.readAhead(stream, floor, 1)).length > 0)
     throw refusal('its log has ops; erase the log first, or run tidemark erase, which does both');
   if (shown === null) return floor;

@@ -1,4 +1,4 @@
-import { compareUtf8, Fault, highest, type Logger } from '@tidemark/kernel';
+import { asFault, compareUtf8, Fault, highest, type Logger } from '@tidemark/kernel';
 import { type Gap, headsOf } from '@tidemark/op-store';
 import type { ParkedOp, Revisions, Standing, StoredMark, StreamMark } from '@tidemark/views';
 import type { FoldSummary, FoldedStream, Paged, ParkedCount, StreamHoles } from '@tidemark/wire/responses';
@@ -15,19 +15,22 @@ import { totalsOf } from '../totals/epoch-totals.ts';
 import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
 import { TotalsProjector } from '../totals/totals-projector.ts';
 import { holesOf, progressOf } from '../read/documents.ts';
+import { TableMarks } from '../read/table-marks.ts';
 import { summarise } from './summary.ts';
 
 export interface FoldOperatorOptions extends Pick<
   FoldWorkerOptions,
-  'opStore' | 'timelines' | 'views' | 'tables' | 'clock' | 'log' | 'metrics'
+  'opStore' | 'timelines' | 'views' | 'clock' | 'log' | 'metrics'
 > {
   /** The worker of this process. */
-  readonly worker: Pick<FoldWorker, 'status' | 'look'>;
+  readonly worker: Pick<FoldWorker, 'status' | 'look' | 'partitions'>;
   /** These must be the same as the worker's. */
   readonly reducers: readonly Reducer[];
 }
 
 export type Retried = { readonly kind: 'folded' } | { readonly kind: 'parked'; readonly reason: string };
+
+type StreamLag = { readonly lagOps: bigint; readonly jumps: readonly Gap[] };
 
 const MARKS_MAX = 100;
 const PARKED_COUNT_MAX = 1000;
@@ -49,7 +52,7 @@ export class FoldOperator {
     this.#log = options.log ?? SILENT_LOG;
     const metrics = options.metrics ?? NO_METRICS;
     this.#revisions = revisionsOf(options.reducers);
-    const wanted = new StreamRevisions(this.#revisions, options.tables);
+    const wanted = new StreamRevisions(this.#revisions, options.worker.partitions);
     this.#rebuilds = new Rebuilds({ ...options, wanted, log: this.#log, metrics });
     this.#ops = new OpProjector({ ...options, reducers: new Reducers(options.reducers), log: this.#log });
     const declared = digestsOf(options.reducers);
@@ -73,8 +76,10 @@ export class FoldOperator {
     const counts = await views.parkedCounts(standings, PARKED_COUNT_MAX);
     const streams: FoldedStream[] = [];
     for (const [at, { stream, mark, build }] of standings.entries()) {
+      const table = await this.#tableOf(stream);
       streams.push({
         stream,
+        ...(table !== null && { table }),
         ...progressOf(mark),
         head: heads[at]!,
         lag_ops: await this.#lagOf(stream, mark, heads[at]!),
@@ -93,8 +98,13 @@ export class FoldOperator {
     return summarise({ ...this.#options, page: (from) => this.streams(from, MARKS_MAX) }, after);
   }
 
-  /** The lag of one stream, also before it has a mark, and all seqs that it has skipped at restores. */
-  async lag(stream: string): Promise<{ readonly lagOps: bigint; readonly jumps: readonly Gap[] }> {
+  /** The lag of a stream and its partitions, also before they have marks, and the seqs that it skipped at restores. */
+  async lag(stream: string): Promise<StreamLag> {
+    const all = await Promise.all((await this.#streamsOf(stream)).map((one) => this.#lag(one)));
+    return { lagOps: all.reduce((sum, { lagOps }) => sum + lagOps, 0n), jumps: all[0]!.jumps };
+  }
+
+  async #lag(stream: string): Promise<StreamLag> {
     const { opStore, views, timelines } = this.#options;
     const mark = await views.mark(stream);
     // Another worker may have moved the mark to a timeline that this one has not seen yet.
@@ -122,10 +132,17 @@ export class FoldOperator {
     return { streams: streams.filter(({ parked }) => parked > 0), next };
   }
 
-  /** The parked ops of the shown epoch, by seq. Empty if the stream has no mark. */
-  async parked(stream: string, after: bigint, limit: number): Promise<readonly ParkedOp[]> {
-    const mark = await this.#options.views.mark(stream);
-    return mark === null ? [] : this.#options.views.parked(stream, mark.epoch, after, limit);
+  /**
+   * The parked ops of the shown epochs, by seq. Those of a partition name it. A page never ends between equal seqs, so
+   * it can exceed the limit.
+   */
+  async parked(name: string, after: bigint, limit: number): Promise<readonly (ParkedOp & { stream?: string })[]> {
+    const { views, worker } = this.#options;
+    const { marks } = await TableMarks.read(views, await worker.partitions.streamsOf(name));
+    const pages = await Promise.all(marks.map(({ stream, mark }) => views.parked(stream, mark.epoch, after, limit)));
+    const all = marks.flatMap(({ stream }, at) => pages[at]!.map((op) => (stream === name ? op : { ...op, stream })));
+    const last = all.sort((a, b) => Number(a.seq - b.seq))[limit - 1];
+    return all.filter(({ seq }) => last === undefined || seq <= last.seq);
   }
 
   /**
@@ -176,10 +193,22 @@ export class FoldOperator {
   /**
    * Starts folding the stream again from its first op, while readers keep the shown epoch. Returns the new epoch.
    * Throws `not_found` if the stream has no mark, and `conflict` if a rebuild is running, ops were removed from the
-   * log, or the view was folded with newer reducers.
+   * log, or the view was folded with newer reducers. In a partitioned table, each stream that can be rebuilt is.
    */
-  async rebuild(stream: string): Promise<number> {
+  async rebuild(name: string): Promise<number> {
+    const { marks } = await TableMarks.read(this.#options.views, await this.#streamsOf(name));
+    if (marks.length === 0) return this.#rebuild(name);
+    const starts = marks.map(({ stream }) => this.#rebuild(stream));
+    const failures = (await Promise.allSettled(starts)).filter((one) => one.status === 'rejected');
+    if (failures.length === 0 || failures.length === starts.length) return starts[0]!;
+    const { code, message } = asFault(failures[0]!.reason);
+    const begun = `a rebuild began in ${starts.length - failures.length} of the table's ${starts.length} streams`;
+    throw new Fault(code, `${begun}, but ${message}`, { outcome: 'partly' });
+  }
+
+  async #rebuild(stream: string): Promise<number> {
     const { views, worker } = this.#options;
+    await worker.partitions.learn(stream);
     const mark = await views.mark(stream);
     const named = `stream ${JSON.stringify(stream)}`;
     if (mark === null) throw new Fault('not_found', `${named} has no watermark`);
@@ -201,7 +230,7 @@ export class FoldOperator {
     const streams: string[] = [];
     for (const { stream } of standings) {
       try {
-        await this.rebuild(stream);
+        await this.#rebuild(stream);
         streams.push(stream);
       } catch (thrown) {
         if (!(thrown instanceof Fault && (thrown.code === 'conflict' || thrown.code === 'not_found'))) throw thrown;
@@ -210,11 +239,31 @@ export class FoldOperator {
     return { streams, next };
   }
 
-  /** Deletes what the erased ops of the stream have left in the views; see eraseView. `last`: of its last erasure. */
-  async erase(stream: string, asked: bigint | 'last' | null): Promise<ViewErasure> {
-    const through =
-      asked === 'last' ? ((await this.#options.timelines?.erasure?.(stream))?.erasedThrough ?? 0n) : asked;
-    return eraseView({ ...this.#options, rebuilds: this.#rebuilds }, stream, through);
+  /**
+   * Deletes what the erased ops of the stream have left in the views; see eraseView. `last`: of its last erasure. For
+   * its partitions a seq means `last` too (PAR-8).
+   */
+  async erase(name: string, asked: bigint | 'last' | null): Promise<ViewErasure> {
+    const { timelines, worker } = this.#options;
+    const table = await this.#tableOf(name);
+    if (table !== null)
+      throw new Fault('conflict', `${name} is a part of ${table}: only the whole table can be erased`);
+    const floors = new Map<string, bigint | null>();
+    for (const stream of await this.#streamsOf(name)) {
+      await worker.partitions.learn(stream);
+      const seq = asked === null || stream === name ? asked : 'last';
+      floors.set(stream, seq === 'last' ? ((await timelines?.erasure?.(stream))?.erasedThrough ?? 0n) : seq);
+    }
+    return eraseView({ ...this.#options, rebuilds: this.#rebuilds }, floors);
+  }
+
+  #streamsOf(stream: string): Promise<string[]> {
+    return this.#options.worker.partitions.layouts.streamsOf(stream);
+  }
+
+  async #tableOf(stream: string): Promise<string | null> {
+    const { layouts } = this.#options.worker.partitions;
+    return (await layouts.tableOfPartition(stream)) ?? layouts.tableOfLayout(stream);
   }
 
   async #parkedAt(

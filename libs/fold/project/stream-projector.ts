@@ -239,8 +239,8 @@ export class StreamProjector {
   /** Warns once for each epoch with totals. */
   async warnOfDeletedOps(stream: string, mark: StoredMark): Promise<void> {
     const { opStore, log } = this.#options;
-    if (entryIn(mark.revisions) === null || this.#loggedDeleted.get(stream) === mark.epoch) return;
-    if (await canRebuild(opStore, stream, mark)) return;
+    if (entryIn(mark.revisions) === null || (await canRebuild(opStore, stream, mark))) return;
+    if (this.#loggedDeleted.get(stream) === mark.epoch) return;
     this.#loggedDeleted.set(stream, mark.epoch);
     log.warn(
       { stream },

@@ -1,19 +1,20 @@
 import { type Clock, Fault, type Sleeper, compareUtf8 } from '@tidemark/kernel';
 import type { FoldTables } from '@tidemark/tables';
-import type { StoredMark, Views } from '@tidemark/views';
+import type { Views } from '@tidemark/views';
 import type { QueryParameters } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
 import type { Found } from '../read/documents.ts';
-import { totalsOf } from '../totals/epoch-totals.ts';
+import { MergedViews } from '../read/merge.ts';
+import { TableMarks } from '../read/table-marks.ts';
 import { readGaps } from '../totals/gaps.ts';
-import type { TotalsNotices } from '../totals/notices.ts';
+import { type TotalsNotices, totalOf } from '../totals/notices.ts';
 import { Total } from '../totals/total.ts';
 import { type Plan, VALUE_BYTES_MAX, planQuery } from './plan.ts';
 import { ASK_FOR_LESS } from './rows.ts';
 import { Scan } from './scan.ts';
 
 export interface QueriesOptions {
-  readonly views: Pick<Views, 'mark' | 'documents'>;
+  readonly views: Views;
   readonly totals: TotalsNotices;
   readonly tables?: Pick<FoldTables, 'all'> | undefined;
   readonly clock: Clock;
@@ -34,7 +35,6 @@ export interface TotalQuery {
 const BYTES_MAX = 200_000_000;
 /** Embedded stores respond without leaving the event loop, so a query leaves it after this long. */
 const YIELD_MS = 5;
-const ATTEMPTS_MAX = 3;
 const STREAMS_PER_PAGE = 100;
 
 /** Answers queries by adding up the stored groups of a total (QRY-1). */
@@ -49,29 +49,24 @@ export class Queries {
 
   /** Throws what `run` would throw before it reads a group. Call it before a long wait. */
   async check(query: TotalQuery): Promise<void> {
-    await this.#plan(query);
+    this.#plan(query, await this.#marksFor(query));
   }
 
-  /** Returns a `QueryResponse` from one epoch (QRY-4). */
+  /** Returns a `QueryResponse` from one epoch of each stream (QRY-4, QRY-7). */
   async run(query: TotalQuery): Promise<Found> {
     const { views } = this.#options;
-    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const { mark, plan } = await this.#plan(query);
-      const scan = new Scan(plan);
+    const marksFor = () => this.#marksFor(query);
+    return (await marksFor()).inOneEpoch(views, marksFor, async (table) => {
+      const scan = new Scan(this.#plan(query, table));
       const pause = this.#pauseOf(scan, query.signal);
       this.#running.add(scan);
       try {
-        if (mark === null) return await this.#respond(query, mark, scan, pause);
-        // After a switch the groups may have another definition, so a failure counts only within one epoch.
-        const [read] = await Promise.allSettled([scan.read(views, query.stream, pause)]);
-        if ((await views.mark(query.stream))?.epoch !== mark.epoch) continue;
-        if (read.status === 'rejected') throw read.reason;
-        return await this.#respond(query, mark, scan, pause);
+        for (const { stream } of table.marks) await scan.read(views, stream, table.nthOf(stream), pause);
+        return await this.#respond(query, table, scan, pause);
       } finally {
         this.#running.delete(scan);
       }
-    }
-    throw new Fault('deadline', 'the total was rebuilt several times during the query: retry', { retryAfterMs: 1000 });
+    });
   }
 
   /** The gaps of the tables with totals, for a page of streams above `after`. */
@@ -81,28 +76,33 @@ export class Queries {
     const left = all.filter((stream) => compareUtf8(stream, after ?? '') > 0).sort(compareUtf8);
     const streams: StreamGaps[] = [];
     for (const stream of left.slice(0, Math.min(limit, STREAMS_PER_PAGE))) {
-      const mark = await views.mark(stream);
-      const [gaps, problems] =
-        mark === null ? [[], []] : await Promise.all([readGaps(views, stream, mark), notices.miscounts(stream, mark)]);
+      const table = await TableMarks.read(views, await notices.partitions.streamsOf(stream));
+      const [gaps, problems] = await Promise.all([readGaps(views, table), notices.problemsOf(table)]);
       streams.push({ stream, gaps, ...(problems.length > 0 && { problems }) });
     }
     return { streams, next: left.length > streams.length ? streams.at(-1)!.stream : null };
   }
 
-  async #plan(query: TotalQuery): Promise<{ readonly mark: StoredMark | null; readonly plan: Plan }> {
-    const { stream, name, parameters, claimOf } = query;
+  /** A customer's claims are checked first, since a fault about the marks would reveal that the total exists. */
+  async #marksFor({ stream, name, claimOf }: TotalQuery): Promise<TableMarks> {
+    const { totals } = this.#options;
+    await totals.partitions.learn(stream);
+    if (claimOf) ownValues(totals.ruleInFile(stream, name)?.own, claimOf);
+    return totals.marksFor(stream, name);
+  }
+
+  #plan({ stream, name, parameters, claimOf }: TotalQuery, table: TableMarks): Plan {
     const { totals } = this.#options;
     const rule = totals.ruleInFile(stream, name);
     const own = claimOf && ownValues(rule?.own, claimOf);
-    const mark = await totals.markFor(stream, name);
-    const total = mark === null ? rule && new Total(rule) : totalsOf(mark.revisions)?.all.get(name);
-    if (total === undefined)
+    const total = table.marks.length === 0 ? rule && new Total(rule) : totalOf(table, name);
+    if (!total)
       throw new Fault(
         'not_found',
-        `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(name)}: ${totals.knownTotals(stream, mark)}`,
+        `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(name)}: ${totals.knownTotals(table)}`,
       );
     if ([...(own?.keys() ?? [])].some((field) => total.fieldAt(field) < 0)) throw new Fault('denied', NOT_OWN);
-    return { mark, plan: planQuery(total, parameters, own) };
+    return planQuery(total, parameters, own);
   }
 
   /** Of queries that need too much memory together, the newer ones give way. */
@@ -121,23 +121,24 @@ export class Queries {
     };
   }
 
-  async #respond(query: TotalQuery, mark: StoredMark | null, scan: Scan, pause: () => Promise<void>): Promise<Found> {
+  async #respond(query: TotalQuery, table: TableMarks, scan: Scan, pause: () => Promise<void>): Promise<Found> {
     const { stream, name, claimOf } = query;
     const { views, totals } = this.#options;
     const rows: string[] = [];
     for (const text of scan.rows.texts()) if (rows.push(text) % 1000 === 0) await pause();
     const common = `"rows":[${rows.join()}],"more":${scan.rows.hasMore},"undated":${scan.undated}`;
-    const problems = mark === null ? [] : await totals.problemsOf(stream, name, mark);
+    const problems = await totals.problemsOf(table, name);
     if (claimOf !== undefined) {
       const warnings = [...(problems.length > 0 ? [INCOMPLETE] : []), ...scan.doubts()];
       return { text: `{${common}}`, warning: warnings.join('; ') || null };
     }
-    const ofAll = mark === null ? [] : await totals.omissionsOf(stream, name, mark);
-    const doubts = mark === null ? [] : await scan.definitionDoubts(views, stream);
-    if (doubts.length > 0 && (await totals.hasOps(stream, mark!))) ofAll.push(...doubts);
+    const total = totalOf(table, name);
+    const ofAll = total === null ? [] : await totals.omissionsOf(table, total);
+    const doubts = total === null ? [] : await scan.definitionDoubts(MergedViews.of(views, table, total), stream);
+    if (doubts.length > 0 && (await totals.hasOps(table))) ofAll.push(...doubts);
     const cutoff = scan.cutoff === null ? '' : `,"cutoff":"${scan.cutoff}"`;
-    const rebuilding = problems.length > 0 && (await totals.isReplaced(stream, mark!)) ? ',"rebuilding":true' : '';
-    const seqs = `"last_seq":${scan.lastSeq},"folded_through":${mark?.watermark.foldedThrough ?? 0n}`;
+    const rebuilding = problems.length > 0 && (await totals.isReplaced(table)) ? ',"rebuilding":true' : '';
+    const seqs = (table.partitions.length === 0 ? `"last_seq":${scan.lastSeq},` : '') + table.progressText;
     return {
       text: `{${common},${seqs},"groups_read":${scan.groupsRead}${cutoff}${rebuilding}}`,
       warning: [...problems, ...ofAll, ...scan.doubts(), scan.nearMiss].filter(Boolean).join('; ') || null,

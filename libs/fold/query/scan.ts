@@ -52,14 +52,19 @@ export class Scan {
     return filter?.kind === 'range' && filter.toMs < Infinity ? new Date(filter.toMs).toISOString() : null;
   }
 
-  /** Calls `afterPage` between pages, which may throw to end the scan. */
-  async read(views: Pick<Views, 'documents'>, stream: string, afterPage: () => Promise<void>): Promise<void> {
+  /** Calls `afterPage` between pages, which may throw to end the scan. `partition` is the stream's number, or 0. */
+  async read(
+    views: Pick<Views, 'documents'>,
+    stream: string,
+    partition: number,
+    afterPage: () => Promise<void>,
+  ): Promise<void> {
     const seeker = new Seeker(this.#plan);
     let size = FIRST_PAGE;
     for (let after = seeker.next(null); after !== undefined;) {
       const { documents, next } = await views.documents(stream, this.#plan.total.rule.name, after, size);
       this.groupsRead += documents.length;
-      const matches = documents.map((document) => this.#add(document));
+      const matches = documents.map((document) => this.#add(document, partition));
       await afterPage();
       after = next === null ? undefined : seeker.next(next);
       // Where the wanted groups are close together, reading on is cheaper than a request for each jump.
@@ -98,7 +103,7 @@ export class Scan {
   }
 
   /** Returns whether the group matches. */
-  #add({ id, fields }: Document): boolean {
+  #add({ id, fields }: Document, partition: number): boolean {
     const { total, filters, window, keys: grouped, distinct } = this.#plan;
     const { value, version } = fields.get(BODY)!.members.get('')!;
     const keys = total.keysOf(id, value);
@@ -112,7 +117,7 @@ export class Scan {
     this.lastSeq = highest(this.lastSeq, version.seq);
     this.#hasShortened ||= isTooLong(id) && [...grouped, ...distinct].some((at) => isTooLong(`${keys[at]}…`));
     const needsTime = (at: number) => filters[at]?.kind === 'range' || (window !== null && at === total.timeAt);
-    const figures = total.figuresOf(value);
+    const figures = total.figuresOf(value, partition);
     if (keys.some((key, at) => key === null && needsTime(at))) this.undated += figures.count;
     else this.rows.add(keys, figures, value.length);
     return true;

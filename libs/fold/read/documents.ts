@@ -1,7 +1,6 @@
 import { Fault, compareUtf8, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
 import {
   DELETION,
-  type Document,
   FIRST_EPOCH,
   type Field,
   type RegisterVersion,
@@ -16,8 +15,10 @@ import {
 import { quoteJson } from '@tidemark/wire';
 import type { EpochProgress, Hole, Kinds, Watermark } from '@tidemark/wire/responses';
 import { GAPS } from '../totals/gaps.ts';
-import { type TotalsNotices, totalIn } from '../totals/notices.ts';
+import { type TotalsNotices, totalOf } from '../totals/notices.ts';
 import { shownRevisions } from '../totals/revisions.ts';
+import { type MergedDocument, MergedViews, type Reader, mergeWatermarks, notMergeable } from './merge.ts';
+import { TableMarks } from './table-marks.ts';
 import { emptyWatermark } from '../project/watermark.ts';
 
 // What readers get over HTTP, as JSON text. Values are inserted as they were written, and 64-bit integers as integers.
@@ -30,7 +31,7 @@ export interface Found {
   readonly warning: string | null;
 }
 
-/** Returns null if there is no such document. Throws the faults of `TotalsNotices.markFor`. */
+/** Returns null if there is no such document. Throws the faults of `TotalsNotices.marksFor`. */
 export async function findDocument(
   views: Views,
   stream: string,
@@ -38,13 +39,33 @@ export async function findDocument(
   id: string,
   totals?: TotalsNotices,
 ): Promise<Found | null> {
-  const mark = await (totals?.markFor(stream, kind) ?? views.mark(stream));
-  const document = await views.document(stream, kind, id);
-  if (document === null) return null;
-  return {
-    text: `{${membersOf(stream, document)},"folded_through":${foldedThrough(mark)}}`,
-    warning: (await totals?.warningOf(stream, kind, mark, [document], false)) ?? null,
-  };
+  return readKind(views, stream, kind, totals, async (reader, table) => {
+    const document = await reader.document(stream, kind, id);
+    if (document === null) return null;
+    return {
+      text: `{${membersOf(stream, document)},${table.progressText}}`,
+      warning: (await totals?.warningOf(table, kind, [document], false)) ?? null,
+    };
+  });
+}
+
+/** Gives `read` the whole table. Without `totals` it gets only the stream itself. */
+async function readKind<Result>(
+  views: Views,
+  stream: string,
+  kind: string,
+  totals: TotalsNotices | undefined,
+  read: (reader: Reader, table: TableMarks) => Promise<Result>,
+): Promise<Result> {
+  const marksFor = () => totals?.marksFor(stream, kind) ?? TableMarks.read(views, [stream]);
+  const first = await marksFor();
+  if (first.partitions.length === 0) return read(views, first);
+  return first.inOneEpoch(views, marksFor, async (table) => {
+    const total = totalOf(table, kind);
+    if (total === null && !totals!.partitions.isRecords(stream, kind) && (await table.kinds(views)).has(kind))
+      throw notMergeable(table, kind);
+    return read(MergedViews.of(views, table, total), table);
+  });
 }
 
 /** Returns the lamport that a write must exceed to create the document again, or 0 if it was never deleted. */
@@ -73,32 +94,26 @@ export async function findDocuments(
   filter: Where,
   totals?: TotalsNotices,
 ): Promise<Found> {
-  const mark = await (totals?.markFor(stream, kind) ?? views.mark(stream));
-  const through = foldedThrough(mark);
-  const total = totalIn(mark, kind);
-  const where = total?.filterOf(filter) ?? filter;
-  const { documents, next, deletedLamport, mistyped } = await views.documents(
-    stream,
-    kind,
-    after,
-    limit,
-    undefined,
-    where,
-  );
-  const texts = documents.map((document) => `{${membersOf(stream, document)}}`);
-  // Readers drop the explanation of an empty page if a later page finds something, but skipped documents still matter.
-  const findsNothing = where.length > 0 && after === null && documents.length === 0 && !(mistyped && next !== null);
-  const isAll = where.length === 0 && after === null && next === null;
-  const warnings = [
-    await totals?.warningOf(stream, kind, mark, documents, isAll),
-    (findsNothing && (await whyNothing(views, stream, kind, where))) ||
-      (mistyped !== undefined && mistypedText(mistyped)),
-    await textTimeWarning(views, { stream, kind }, where, documents),
-  ].map((text) => text && (total?.respelled(text) ?? text));
-  return {
-    text: `{"documents":[${texts.join()}],"next":${next === null ? 'null' : quoteJson(next)},"folded_through":${through}${deletedMember(deletedLamport)}}`,
-    warning: warnings.filter(Boolean).join('; ') || null,
-  };
+  return readKind(views, stream, kind, totals, async (reader, table) => {
+    const total = totalOf(table, kind);
+    const where = total?.filterOf(filter) ?? filter;
+    const page = await reader.documents(stream, kind, after, limit, undefined, where);
+    const { documents, next, deletedLamport, mistyped } = page;
+    const texts = documents.map((document) => `{${membersOf(stream, document)}}`);
+    // Readers drop the explanation of an empty page if a later one finds something, but skipped documents matter.
+    const findsNothing = where.length > 0 && after === null && documents.length === 0 && !(mistyped && next !== null);
+    const isAll = where.length === 0 && after === null && next === null;
+    const warnings = [
+      await totals?.warningOf(table, kind, documents, isAll),
+      (findsNothing && (await whyNothing(reader, stream, kind, where))) ||
+        (mistyped !== undefined && mistypedText(mistyped)),
+      await textTimeWarning(reader, { stream, kind }, where, documents),
+    ].map((text) => text && (total?.respelled(text) ?? text));
+    return {
+      text: `{"documents":[${texts.join()}],"next":${next === null ? 'null' : quoteJson(next)},${table.progressText}${deletedMember(deletedLamport)}}`,
+      warning: warnings.filter(Boolean).join('; ') || null,
+    };
+  });
 }
 
 const mistypedText = (field: string): string =>
@@ -107,19 +122,17 @@ const mistypedText = (field: string): string =>
 /** The last member of an answer that passed deletions; otherwise empty. */
 export const deletedMember = (lamport = 0n): string => (lamport > 0n ? `,"deleted_lamport":${lamport}` : '');
 
-const foldedThrough = (mark: StoredMark | null): bigint => mark?.watermark.foldedThrough ?? 0n;
-
-function membersOf(stream: string, document: Document): string {
-  return `"stream":${quoteJson(stream)},${documentMembers(document)}`;
+function membersOf(stream: string, document: MergedDocument): string {
+  return `"stream":${quoteJson(document.stream ?? stream)},${documentMembers(document)}`;
 }
 
-/** The members of a document's JSON object. */
-export function documentMembers({ kind, id, fields }: Document): string {
+/** The members of a document's JSON object. A group that several streams add up to has no version. */
+export function documentMembers({ kind, id, fields, stream }: MergedDocument): string {
   const rendered = [...fields]
     .sort(([a], [b]) => compareUtf8(a, b))
     .map(([name, field]) => ({ name: quoteJson(name), ...renderField(field) }));
   const values = rendered.map(({ name, value }) => `${name}:${value}`);
-  const versions = rendered.map(({ name, version }) => {
+  const versions = (stream === null ? [] : rendered).map(({ name, version }) => {
     return `${name}:{"lamport":${version.lamport},"site":${version.site},"seq":${version.seq}}`;
   });
   return (
@@ -157,16 +170,20 @@ export function renderField({ shape, members }: Field): { readonly value: string
 }
 
 /** The kinds that the shown epoch has written, in UTF-8 order; also those whose documents are all deleted. */
-export async function listKinds(views: Views, stream: string): Promise<Kinds> {
-  const mark = await views.mark(stream);
-  const kinds = mark === null ? [] : await views.kinds(stream, mark.epoch);
-  // The rows of an epoch are dropped once a rebuild is shown in its place.
-  if ((await views.mark(stream))?.epoch !== mark?.epoch) return listKinds(views, stream);
-  return { kinds: kinds.filter((kind) => kind !== GAPS.rule.name).sort(compareUtf8) };
+export async function listKinds(views: Views, ...streams: readonly string[]): Promise<Kinds> {
+  const readMarks = () => TableMarks.read(views, streams);
+  const kinds = await (await readMarks()).inOneEpoch(views, readMarks, (table) => table.kinds(views));
+  return { kinds: [...kinds].filter((kind) => kind !== GAPS.rule.name).sort(compareUtf8) };
+}
+
+/** `streams` is a stream, followed by its partitions. */
+export async function readWatermark(views: Views, ...streams: readonly string[]): Promise<Watermark> {
+  const all = await Promise.all(streams.map((stream) => watermarkOf(views, stream)));
+  return all.length === 1 ? all[0]! : mergeWatermarks(all);
 }
 
 /** A stream without a mark reads as one of which nothing is folded: seq 0, in the first epoch. */
-export async function readWatermark(views: Views, stream: string): Promise<Watermark> {
+async function watermarkOf(views: Views, stream: string): Promise<Watermark> {
   const mark = (await views.mark(stream)) ?? NO_MARK;
   const build = await views.build(stream);
   const { watermark, notes } = mark;

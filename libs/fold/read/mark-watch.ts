@@ -172,16 +172,20 @@ const SEARCH_MS = 500;
 /**
  * Resolves when the op is folded, or after `waitMs`, or when `signal` aborts, like `waitFor` (FLD-8). Also waits for an
  * op that is not in the log yet: the log is searched again whenever the mark has moved, and every half second.
+ * An op id does not tell the partition, so all are searched, after pauses that grow up to that.
  */
 export async function waitForOp(
   {
     opStore,
     clock,
     waitFor,
+    streamsOf,
   }: {
     readonly opStore: Pick<OpStore, 'seqOf'>;
     readonly clock: Clock;
     readonly waitFor: MarkWatch['waitFor'];
+    /** Called for each search, because the op may be the event that splits its table. */
+    readonly streamsOf?: () => Promise<readonly string[]>;
   },
   stream: string,
   opId: string,
@@ -189,11 +193,14 @@ export async function waitForOp(
   signal?: AbortSignal,
 ): Promise<OpWaited> {
   const endsAtMs = clock.monotonic() + waitMs;
-  for (let beyond = 0n; ;) {
-    const seq = await opStore.seqOf(stream, opId);
+  for (let beyond = 0n, searches = 1; ; searches++) {
+    const streams = (await streamsOf?.()) ?? [stream];
+    const seqs = await Promise.all(streams.map((one) => opStore.seqOf(one, opId)));
+    const seq = seqs.find((one) => one !== null) ?? null;
     const leftMs = Math.max(0, endsAtMs - clock.monotonic());
-    if (seq !== null) return { seq, ...(await waitFor(stream, seq, leftMs, signal)) };
-    const { mark } = await waitFor(stream, beyond, Math.min(leftMs, SEARCH_MS), signal);
+    if (seq !== null) return { seq, ...(await waitFor(streams[seqs.indexOf(seq)]!, seq, leftMs, signal)) };
+    const pauseMs = streams.length === 1 ? SEARCH_MS : Math.min(SEARCH_MS, QUICK_POLL_MS * 2 ** searches);
+    const { mark } = await waitFor(stream, beyond, Math.min(leftMs, pauseMs), signal);
     if (leftMs <= 0 || signal?.aborted) return { seq, reached: false, mark };
     beyond = (mark?.watermark.foldedThrough ?? 0n) + 1n;
   }

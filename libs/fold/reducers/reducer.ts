@@ -1,7 +1,7 @@
 import { DOCUMENT_NAME_BYTES_MAX, asFault } from '@tidemark/kernel';
 import type { SequencedOp } from '@tidemark/op-store';
 import type { Revisions, ViewChange } from '@tidemark/views';
-import { jsonEnd } from '@tidemark/wire';
+import { jsonEnd, layoutIn } from '@tidemark/wire';
 
 /**
  * What becomes of one op. The mark passes it in all three cases.
@@ -60,6 +60,7 @@ export class Reducers {
 
   /** Never throws: an op on which a reducer throws is refused. */
   reduce(sequenced: SequencedOp): Reduced {
+    if (layoutIn(sequenced.op) !== null) return { kind: 'folded', changes: [] };
     const { domain, lamport } = sequenced.op;
     const reducer = this.#byDomain.get(domain) ?? this.#byDomain.get(ANY_DOMAIN);
     if (!reducer || lamport > FOLDED_LAMPORT_MAX) return NOT_FOLDED;

@@ -1,5 +1,7 @@
-import type { StoredMark, Views } from '@tidemark/views';
+import type { Views } from '@tidemark/views';
 import { type GapReason, type JsonValue, type TotalGap, memberField, readJson } from '@tidemark/wire';
+import { MergedViews } from '../read/merge.ts';
+import type { TableMarks } from '../read/table-marks.ts';
 import { entryIn, isFirstFormat } from './revisions.ts';
 import { BODY, Total } from './total.ts';
 
@@ -20,16 +22,13 @@ export function gapRecord(total: string, reason: GapReason, field: string): Json
   return readJson(JSON.stringify({ total, reason, field }));
 }
 
-/** Returns null if the epoch does not count its gaps. */
-export async function readGaps(
-  views: Pick<Views, 'documents'>,
-  stream: string,
-  mark: StoredMark,
-): Promise<TotalGap[] | null> {
-  if (isFirstFormat(entryIn(mark.revisions)?.definition ?? '')) return null;
+/** Returns null if an epoch does not count its gaps. */
+export async function readGaps(stored: Views, table: TableMarks): Promise<TotalGap[] | null> {
+  if (table.marks.some(({ mark }) => isFirstFormat(entryIn(mark.revisions)?.definition ?? ''))) return null;
+  const views = MergedViews.of(stored, table, GAPS);
   const gaps: TotalGap[] = [];
   for (let after: string | null = null; ;) {
-    const { documents, next } = await views.documents(stream, GAPS.rule.name, after, 100);
+    const { documents, next } = await views.documents(table.stream, GAPS.rule.name, after, 100);
     for (const { id, fields } of documents) {
       const { value } = fields.get(BODY)!.members.get('')!;
       const { total, reason, field } = JSON.parse(value) as TotalGap;

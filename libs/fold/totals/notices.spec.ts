@@ -44,7 +44,6 @@ const operator = () =>
     views: rig.views,
     reducers: [eventReducer],
     clock: rig.time,
-    tables,
   });
 
 describe('a higher revision', () => {

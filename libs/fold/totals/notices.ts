@@ -1,10 +1,13 @@
+import { isDeepStrictEqual } from 'node:util';
 import { Fault, LruMap, type Sleeper } from '@tidemark/kernel';
-import type { FoldRules, FoldTables, TotalRule } from '@tidemark/tables';
+import type { FoldRules, TotalRule } from '@tidemark/tables';
 import { type Document, type StoredMark, type Views, textTimeWarningOf } from '@tidemark/views';
 import { parseStreamName } from '@tidemark/wire';
 import { erasedThrough } from '../epochs/epoch-step.ts';
 import { type ErasureParts, missedErasure } from '../epochs/missed-erasure.ts';
 import { canRebuild } from '../epochs/rebuilds.ts';
+import { TableMarks } from '../read/table-marks.ts';
+import { LOG_WAIT_MS, type Partitions } from '../worker/partitions.ts';
 import { doubtsAbout, gapDoubts } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { readGaps } from './gaps.ts';
@@ -12,8 +15,8 @@ import { definitionOf, definitionText, entryIn, inCurrentFormat, replaces } from
 import type { Total } from './total.ts';
 
 export interface TotalsNoticesOptions extends ErasureParts {
-  readonly tables?: Pick<FoldTables, 'rulesOf' | 'isStale'> | undefined;
-  readonly views: Pick<Views, 'mark' | 'parked' | 'documents' | 'kinds'>;
+  readonly partitions: Partitions;
+  readonly views: Views;
   readonly sleeper: Sleeper;
   readonly totalWaitMs?: number;
   /** Called with each mark that a reader gets. */
@@ -22,16 +25,18 @@ export interface TotalsNoticesOptions extends ErasureParts {
 
 const WAIT_MS = 10_000;
 const POLL_MS = 200;
-const LOG_WAIT_MS = 1000;
 const STREAMS_MAX = 10_000;
 const PARKED_MAX = 100;
 const WARNINGS_MAX = 10;
+/** A warning is a header, which proxies limit. */
+const PROBLEMS_MAX = 3;
 
 /**
  * Tells readers and operators where the totals that a stream shows are not those of its table's file, or lack events
  * (TOT-4).
  */
 export class TotalsNotices {
+  readonly partitions: Partitions;
   readonly #options: TotalsNoticesOptions;
   /** Streams that have totals or should have, the least recently seen first. */
   readonly #seen = new Map<string, { readonly mark: StoredMark; readonly isKept: boolean }>();
@@ -39,6 +44,7 @@ export class TotalsNotices {
   readonly #erasures = new LruMap<string, bigint>(STREAMS_MAX);
 
   constructor(options: TotalsNoticesOptions) {
+    this.partitions = options.partitions;
     this.#options = options;
   }
 
@@ -56,15 +62,14 @@ export class TotalsNotices {
 
   /** What an operator should fix, each with the cure; a few of them. */
   warnings(): string[] {
-    const warnings: string[] = [];
+    const warnings = new Set<string>();
     for (const [stream, { mark, isKept }] of this.#seen) {
-      const problems = [this.#disagreement(stream, mark, isKept), this.#miscount(stream, mark)].filter(
-        (one) => one !== null,
-      );
-      warnings.push(...problems.map((problem) => `stream ${JSON.stringify(stream)}: ${problem}`));
-      if (warnings.length >= WARNINGS_MAX) break;
+      const [ofFile, ofStream] = [this.#disagreement(stream, mark, isKept), this.#miscount(stream, mark)];
+      if (ofFile !== null) warnings.add(`stream ${JSON.stringify(this.partitions.tableOf(stream))}: ${ofFile}`);
+      if (ofStream !== null) warnings.add(`stream ${JSON.stringify(stream)}: ${ofStream}`);
+      if (warnings.size >= WARNINGS_MAX) break;
     }
-    return warnings;
+    return [...warnings];
   }
 
   /**
@@ -80,14 +85,15 @@ export class TotalsNotices {
   }
 
   /**
-   * The shown mark, once the kind is not awaited. Throws the faults of isAwaited, and `deadline` if it still is after a
-   * while.
+   * The shown marks, once the kind is not awaited and all streams define it alike. Throws the faults of isAwaited, and
+   * `deadline` after a while.
    */
-  async markFor(stream: string, kind: string): Promise<StoredMark | null> {
+  async marksFor(stream: string, kind: string): Promise<TableMarks> {
     const { views, sleeper, totalWaitMs = WAIT_MS } = this.#options;
     for (let waitedMs = 0; ; waitedMs += POLL_MS) {
-      const mark = await views.mark(stream);
-      if (!(await this.isAwaited(stream, kind, mark))) return mark;
+      const table = await TableMarks.read(views, await this.partitions.streamsOf(stream));
+      const awaited = await Promise.all(table.marks.map((one) => this.isAwaited(one.stream, kind, one.mark)));
+      if (!awaited.includes(true) && !(await this.#differs(table, kind))) return table;
       if (waitedMs >= totalWaitMs) break;
       await sleeper.sleep(POLL_MS);
     }
@@ -95,60 +101,86 @@ export class TotalsNotices {
     throw new Fault('deadline', `${named} is still being computed from the log: ask again`, { retryAfterMs: 1000 });
   }
 
+  /** Whether the streams define the total differently (PAR-4). Throws `conflict` if no rebuild will end that. */
+  async #differs(table: TableMarks, kind: string): Promise<boolean> {
+    const [first, ...others] = table.marks.map(({ mark }) => totalIn(mark, kind)?.rule);
+    if (others.every((rule) => isDeepStrictEqual(rule, first))) return false;
+    const [problem] = await this.#ofEach(table, async (stream, mark) => [
+      this.#disagreement(stream, mark, await this.#isKept(stream, mark)),
+    ]);
+    if (problem === undefined) return true;
+    const what = `the streams of ${table.stream} define the total ${JSON.stringify(kind)} differently`;
+    throw new Fault('conflict', `${what}, so it cannot be added up: ${problem}`);
+  }
+
   /**
    * Returns a warning for a reader of these documents of the kind, or null if there is none. `isAll` means that the
    * kind has no other documents.
    */
   async warningOf(
-    stream: string,
+    table: TableMarks,
     kind: string,
-    mark: StoredMark | null,
     documents: readonly Document[],
     isAll: boolean,
   ): Promise<string | null> {
-    const total = totalIn(mark, kind);
-    if (mark === null || total === null) {
-      const floor = mark?.watermark.floor ?? 0n;
-      const lack = `the documents may lack ops up to seq ${floor}, which were deleted or lost before they were folded`;
-      return (
-        (documents.length === 0 ? await this.#unknownKind(stream, kind, mark) : null) ?? (floor > 0n ? lack : null)
-      );
+    const total = totalOf(table, kind);
+    if (total === null) {
+      const [lack = null] = await this.#ofEach(table, async (_, { watermark: { floor } }) => [
+        floor > 0n
+          ? `the documents may lack ops up to seq ${floor}, which were deleted or lost before they were folded`
+          : null,
+      ]);
+      return (documents.length === 0 ? await this.#unknownKind(table, kind) : null) ?? lack;
     }
     const doubts = doubtsAbout(total, documents, isAll);
     const warnings = [
-      ...(await this.problemsOf(stream, kind, mark)),
-      ...(doubts.length > 0 && (documents.length > 0 || (await this.hasOps(stream, mark))) ? doubts : []),
-      ...(await this.omissionsOf(stream, kind, mark)),
+      ...(await this.problemsOf(table, kind)),
+      ...(doubts.length > 0 && (documents.length > 0 || (await this.hasOps(table))) ? doubts : []),
+      ...(await this.omissionsOf(table, total)),
     ];
     return warnings.join('; ') || null;
   }
 
-  /** Why a total of the epoch lacks ops, or is not the one in the table's file. */
-  async problemsOf(stream: string, name: string, mark: StoredMark): Promise<string[]> {
-    return [...(await this.miscounts(stream, mark)), await this.#outdated(stream, name, mark)].filter(
-      (one) => one !== null,
-    );
+  /** Why the totals lack ops or count erased ones, and why the one with this name is not that of the table's file. */
+  problemsOf(table: TableMarks, name?: string): Promise<string[]> {
+    return this.#ofEach(table, async (stream, mark) => {
+      const [unread] = await Promise.all([this.#unreadOp(stream, mark), this.#lookForErasure(stream, mark)]);
+      return [this.#miscount(stream, mark), unread, name ? await this.#outdated(stream, name, mark) : null];
+    });
   }
 
-  /** Why the totals of the epoch lack ops, or count erased ones. */
-  async miscounts(stream: string, mark: StoredMark): Promise<string[]> {
-    const [unread] = await Promise.all([this.#unreadOp(stream, mark), this.#lookForErasure(stream, mark)]);
-    return [this.#miscount(stream, mark), unread].filter((one) => one !== null);
+  /** The first few problems of the streams, each once. That of a partition begins with its name. */
+  async #ofEach(
+    table: TableMarks,
+    find: (stream: string, mark: StoredMark) => Promise<(string | null)[]>,
+  ): Promise<string[]> {
+    const found = await Promise.all(table.marks.map(({ stream, mark }) => find(stream, mark)));
+    const problems = [...new Set(found.flat())].filter((problem) => problem !== null);
+    return problems.slice(0, PROBLEMS_MAX).map((problem) => {
+      const { stream } = table.marks[found.findIndex((some) => some.includes(problem))]!;
+      return stream === table.stream ? problem : `${stream}: ${problem}`;
+    });
   }
 
-  /** Whether the epoch has passed an op. After a restore its watermark rises without any. */
-  async hasOps(stream: string, mark: StoredMark): Promise<boolean> {
-    let passed = erasedThrough(mark);
-    const jumps = await this.#options.timelines?.jumps(stream, passed).catch(() => []);
-    for (const [from, to] of jumps ?? []) if (from <= passed + 1n) passed = to;
-    return mark.watermark.foldedThrough > passed;
+  /** Whether an epoch has passed an op. After a restore its watermark rises without any. */
+  async hasOps({ marks }: TableMarks): Promise<boolean> {
+    for (const { stream, mark } of marks) {
+      let passed = erasedThrough(mark);
+      const jumps = await this.#options.timelines?.jumps(stream, passed).catch(() => []);
+      for (const [from, to] of jumps ?? []) if (from <= passed + 1n) passed = to;
+      if (mark.watermark.foldedThrough > passed) return true;
+    }
+    return false;
   }
 
-  /** Whether a rebuild is about to replace the totals of the epoch. */
-  async isReplaced(stream: string, mark: StoredMark): Promise<boolean> {
-    const rules = this.#rulesOf(stream);
-    const isDue = mark.notes?.needsRebuild || (rules !== null && replaces(rules, entryIn(mark.revisions)));
-    return isDue && !(await this.#isKept(stream, mark));
+  /** Whether a rebuild is about to replace the totals of an epoch. */
+  async isReplaced({ marks }: TableMarks): Promise<boolean> {
+    for (const { stream, mark } of marks) {
+      const rules = this.#rulesOf(stream);
+      const isDue = mark.notes?.needsRebuild || (rules !== null && replaces(rules, entryIn(mark.revisions)));
+      if (isDue && !(await this.#isKept(stream, mark))) return true;
+    }
+    return false;
   }
 
   /** Totals stay readable while the log is down, so this waits only briefly, and keeps what it found last. */
@@ -164,16 +196,15 @@ export class TotalsNotices {
   #miscount(stream: string, mark: StoredMark): string | null {
     const through = this.#erasures.get(stream) ?? 0n;
     if (through <= erasedThrough(mark) || mark.watermark.floor > through) return lackOf(mark);
-    return `the totals may count events up to seq ${through}, which were erased from the log; remove them with tidemark erase ${stream} --documents-only`;
+    return `the totals may count events up to seq ${through}, which were erased from the log; remove them with tidemark erase ${this.partitions.tableOf(stream)} --documents-only`;
   }
 
   /** Which events a total of the epoch may have left out of the groups that a reader asks for. */
-  async omissionsOf(stream: string, name: string, mark: StoredMark): Promise<string[]> {
-    const { where, timeAt } = totalIn(mark, name)!;
-    const gaps = where.length > 0 || timeAt >= 0 ? await readGaps(this.#options.views, stream, mark) : null;
+  async omissionsOf(table: TableMarks, { rule, where, timeAt }: Total): Promise<string[]> {
+    const gaps = where.length > 0 || timeAt >= 0 ? await readGaps(this.#options.views, table) : null;
     const asText = textTimeWarningOf(where);
     return [
-      ...gapDoubts(gaps?.filter(({ total }) => total === name) ?? []),
+      ...gapDoubts(gaps?.filter(({ total }) => total === rule.name) ?? []),
       ...(asText ? [`the total's ${asText}`] : []),
     ];
   }
@@ -183,24 +214,27 @@ export class TotalsNotices {
   }
 
   /** Tells a reader who asked for another name which totals there are, or why this worker may not know them. */
-  knownTotals(stream: string, mark: StoredMark | null): string {
-    const rules = this.#options.tables?.rulesOf(stream) ?? null;
+  knownTotals({ stream, marks }: TableMarks): string {
+    const rules = this.partitions.rulesOf(stream);
     if (rules === 'invalid')
       return 'this fold-worker cannot read the file of the table, so new totals are not computed: run tidemark doctor';
-    const all = new Set([...(mark ? namesIn(mark) : []), ...(rules?.totals.map(({ name }) => name) ?? [])]);
+    const all = new Set([
+      ...marks.flatMap(({ mark }) => namesIn(mark)),
+      ...(rules?.totals.map(({ name }) => name) ?? []),
+    ]);
     const known = all.size > 0 ? `its totals are ${[...all].join(', ')}` : 'it has no totals';
     return rules ? known : `${known}, and this fold-worker has no file of such a table in TIDEMARK_TABLES_DIR`;
   }
 
   /** In the stream of a table, a misspelt total would look like no usage. */
-  async #unknownKind(stream: string, kind: string, mark: StoredMark | null): Promise<string | null> {
-    const { views, tables } = this.#options;
-    const table = parseStreamName(stream)?.table;
-    if (table === undefined || kind === table || this.ruleInFile(stream, kind)) return null;
-    const kinds = mark === null ? [] : await views.kinds(stream, mark.epoch);
-    const isTable = tables?.rulesOf(stream) || kinds.includes(table) || (mark && entryIn(mark.revisions));
-    if (!isTable || kinds.includes(kind)) return null;
-    return `the stream has no total or kind ${JSON.stringify(kind.slice(0, 64))}: ${this.knownTotals(stream, mark)}`;
+  async #unknownKind(table: TableMarks, kind: string): Promise<string | null> {
+    const { stream, marks } = table;
+    const name = parseStreamName(this.partitions.tableOf(stream))?.table;
+    if (name === undefined || kind === name || this.ruleInFile(stream, kind)) return null;
+    const kinds = await table.kinds(this.#options.views);
+    const hasTotals = marks.some(({ mark }) => entryIn(mark.revisions));
+    if (!(this.partitions.rulesOf(stream) || kinds.has(name) || hasTotals) || kinds.has(kind)) return null;
+    return `the stream has no total or kind ${JSON.stringify(kind.slice(0, 64))}: ${this.knownTotals(table)}`;
   }
 
   /** An event counts even if it is parked, but not one that the log cannot read. */
@@ -211,9 +245,9 @@ export class TotalsNotices {
 
   /** Returns null if the file defines the total as the epoch does, or there is no file to compare with. */
   async #outdated(stream: string, kind: string, mark: StoredMark): Promise<string | null> {
-    const rules = this.#options.tables?.rulesOf(stream) ?? null;
+    const rules = this.partitions.rulesOf(stream);
     if (rules === null) return null;
-    if (rules === 'invalid' || this.#options.tables?.isStale?.(stream))
+    if (rules === 'invalid' || this.partitions.isStale(stream))
       return 'the file of the table has a mistake, so this is its earlier total: run tidemark doctor';
     const alone = ({ table, totals }: Pick<FoldRules, 'table' | 'totals'>) =>
       definitionText({ table, totals: totals.filter(({ name }) => name === kind) });
@@ -225,7 +259,7 @@ export class TotalsNotices {
 
   /** Returns null if the epoch has the totals of the file, or is being replaced by one that has. */
   #disagreement(stream: string, mark: StoredMark, isKept: boolean): string | null {
-    const rules = this.#options.tables?.rulesOf(stream) ?? null;
+    const rules = this.partitions.rulesOf(stream);
     const entry = entryIn(mark.revisions);
     // The reader of the folder reports such a file.
     if (rules === 'invalid') return null;
@@ -245,7 +279,7 @@ export class TotalsNotices {
   }
 
   #rulesOf(stream: string): FoldRules | null {
-    const rules = this.#options.tables?.rulesOf(stream) ?? null;
+    const rules = this.partitions.rulesOf(stream);
     return rules === 'invalid' ? null : rules;
   }
 }
@@ -266,7 +300,10 @@ function lackOf(mark: StoredMark): string | null {
   return null;
 }
 
-export function totalIn(mark: StoredMark | null, name: string): Total | null {
+/** The first stream decides, because only the old one can have the format of 0.2.0. */
+export const totalOf = ({ marks }: TableMarks, name: string): Total | null => totalIn(marks[0]?.mark ?? null, name);
+
+function totalIn(mark: StoredMark | null, name: string): Total | null {
   return mark !== null && namesIn(mark).includes(name) ? totalsOf(mark.revisions)!.all.get(name)! : null;
 }
 

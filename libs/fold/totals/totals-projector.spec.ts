@@ -8,6 +8,7 @@ import { eventReducer } from '../reducers/event-reducer.ts';
 import type { Reducer } from '../reducers/reducer.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
 import { Crash, crashing } from '../testing/crash.ts';
+import { TableMarks } from '../read/table-marks.ts';
 import { Rig, anEvent } from '../testing/rig.ts';
 import { Subscriber, subscriptionsOf } from '../testing/subscriber.ts';
 import {
@@ -265,7 +266,7 @@ describe('ops that take effect below the watermark', () => {
     const worker = workerWith();
     await ride(rig, S, 3).then(() => rest(worker));
     await expectRides([1, 3]);
-    expect(await worker.totals.warningOf(S, KIND, await rig.views.mark(S), [], true)).toMatch(
+    expect(await worker.totals.warningOf(await TableMarks.read(rig.views, [S]), KIND, [], true)).toMatch(
       /^the op with seq 2 cannot be read/,
     );
     Object.assign(rig.opLog.streams.get(S)!.ops[1]!.op, { extra: '{}' });

@@ -24,6 +24,7 @@ import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
 import { countOf } from '../project/seq-ranges.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
 import { type Due, StreamProjector } from '../project/stream-projector.ts';
+import { Partitions } from './partitions.ts';
 import { Sweep } from './sweep.ts';
 import type { Membership } from './team.ts';
 import { TotalsNotices } from '../totals/notices.ts';
@@ -128,6 +129,7 @@ const DROPPED_ROWS_MAX = 500;
  */
 export class FoldWorker {
   readonly totals: TotalsNotices;
+  readonly partitions: Partitions;
   readonly #options: FoldWorkerOptions;
   readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #backlog = new Backlog(STREAMS_MAX);
@@ -159,9 +161,9 @@ export class FoldWorker {
     this.#chores = new Chores({ ...options, log });
     this.#findings = new MarkFindings(reducers);
     const revisions = revisionsOf(reducers);
-    const wanted = new StreamRevisions(revisions, options.tables);
-    this.#wanted = wanted;
-    this.totals = new TotalsNotices({ ...options, onRead: (stream, mark) => this.#queueIfOutdated(stream, mark) });
+    const partitions = (this.partitions = new Partitions(options));
+    const wanted = (this.#wanted = new StreamRevisions(revisions, partitions));
+    this.totals = new TotalsNotices({ ...options, partitions, onRead: (...read) => this.#queueIfOutdated(...read) });
     const onRead = (stream: string, mark: StoredMark) => this.#saw(stream, mark);
     this.#projector = new StreamProjector({
       pageOpsMax: PAGE_OPS_MAX,
@@ -184,7 +186,7 @@ export class FoldWorker {
       yieldNow: () => this.#yieldNow(),
       giveWay: () => options.sleeper.sleep(0),
     });
-    const parts = { ...options, backlog: this.#backlog, wanted, revisions, log };
+    const parts = { ...options, backlog: this.#backlog, partitions, wanted, revisions, log };
     const onFound = (stream: string, head: bigint) => void (this.#leaves(stream, head) || this.#queue(stream, head));
     const onRetired = (stream: string) => this.#schedule(stream, { drop: true });
     this.#sweep = new Sweep({ ...parts, sweepMs, onRead, onRetired, onFound });
@@ -403,6 +405,7 @@ export class FoldWorker {
     const holes = task.retryAtMs <= clock.monotonic() ? { attempt: task.attempt } : null;
     const { stream, head } = task;
     try {
+      await this.partitions.learn(stream);
       const { kind, mark, ops, reason, due } = await this.#projector.fold(stream, { head, holes, signal });
       this.#schedule(stream, due);
       const jumped = timelines && head >= timelines.base ? await jumpedAbove(timelines, stream, mark) : 0n;
@@ -446,6 +449,8 @@ export class FoldWorker {
   #reviewTables(streams: readonly string[]): void {
     for (const stream of streams) {
       this.#chores.add(`review ${stream}`, async () => {
+        await this.partitions.learn(stream);
+        this.#reviewTables((await this.partitions.layouts.streamsOf(stream)).slice(1));
         const mark = await this.#options.views.mark(stream);
         if (mark === null) return null;
         this.#saw(stream, mark);

@@ -12,6 +12,7 @@ import {
 import { type OpStore, type StreamHead, headsOf } from '@tidemark/op-store';
 import type { Standing, StoredMark, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
+import type { Partitions } from './partitions.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { StreamRevisions } from '../totals/revisions.ts';
@@ -21,6 +22,7 @@ export interface SweepOptions {
   readonly timelines?: FoldTimelines | undefined;
   readonly views: Views;
   readonly backlog: Pick<Backlog, 'room'>;
+  readonly partitions: Pick<Partitions, 'learn'>;
   readonly wanted: StreamRevisions;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
@@ -161,6 +163,7 @@ export class Sweep {
     const round = (walk.round ??= { after: null, streams: 0, beganAtMs: clock.monotonic(), asked: walk.asked });
     const limit = this.#pass.asked > 0 ? PAGE_STREAMS : SMALL_PAGE_STREAMS;
     const page = await walk.page(round.after, limit);
+    for (const { stream } of page) await this.#options.partitions.learn(stream);
     for (const compared of page) this.#judge(compared);
     round.streams += page.length;
     if (page.length === limit) {

@@ -42,7 +42,7 @@ export class Team {
   }
 
   owns(stream: string): boolean {
-    return placeOf(stream, this.#others.length + 1) === this.#place;
+    return placeOf(stream.replace(PARTITION_COUNT, ''), this.#others.length + 1) === this.#place;
   }
 
   /** Call this when the rules of tables have changed. */
@@ -97,6 +97,8 @@ function nameOf({ revisions, tables }: TeamOptions): string {
 /** A prime above any number of workers. */
 const BASE = 65_537;
 
+/** Without it the partitions of a table have a running number. */
+const PARTITION_COUNT = /(?<=~\d+)of\d+$/;
 const FROM_LAST_NUMBER = /(?<!\d)\d+\D*$/;
 
 /**

@@ -15,7 +15,10 @@ export interface WorkerStatus {
   warnings: readonly string[];
 }
 
-export type FoldedThrough = { folded_through: bigint };
+/** In a partitioned table `folded_through` is the watermark of the old stream, and `partitions` has the others. */
+export type FoldedThrough = { folded_through: bigint; partitions?: readonly bigint[] };
+/** The 504 of a wait. With `min_seq=head`, `heads` has what was waited for: the old stream's head first. */
+export type NotFolded = FoldedThrough & { error: string; heads?: readonly bigint[] };
 export type EpochProgress = FoldedThrough & { epoch: number };
 export type Hole = { from: bigint; to: bigint; first_seen_ms: number };
 export type StreamHoles = FoldedThrough & { stream: string; holes: readonly Hole[] };
@@ -31,6 +34,8 @@ export interface Watermark extends StreamMark {
 }
 
 export interface FoldedStream extends StreamMark {
+  /** Set for a partition or a layout. */
+  table?: string;
   head: bigint;
   /** Seqs up to the head that are neither folded nor burned. */
   lag_ops: bigint;
@@ -61,7 +66,15 @@ export interface FoldSummary {
 
 export type Lag = { stream: string; lag_ops: bigint; jumps: readonly SeqPair[] };
 export type ParkedCount = { stream: string; parked: number };
-export type ParkedOp = { seq: bigint; op_id: string | null; reason: string; parked_at: string; attempts: number };
+export type ParkedOp = {
+  seq: bigint;
+  op_id: string | null;
+  reason: string;
+  parked_at: string;
+  attempts: number;
+  /** Set if the op is in a partition of the table. */
+  stream?: string;
+};
 export type ParkedOps = Paged<'parked', ParkedOp, bigint>;
 export type Retried = { seq: bigint; folded: boolean; reason: string | null };
 export type Rebuild = { stream: string; epoch: number };
@@ -79,6 +92,7 @@ export type Kinds = { kinds: readonly string[] };
 
 /** Documents have their own encoder, which keeps the digits of their values. */
 export interface FoldedDocument {
+  stream?: string;
   id: string;
   fields: Record<string, unknown>;
   versions: Record<string, { lamport: bigint; site: bigint; seq: bigint }>;

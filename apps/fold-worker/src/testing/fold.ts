@@ -53,7 +53,7 @@ export async function startFold(
     follow: worker.follow.bind(worker),
   });
   const metrics = new Metrics('fold-worker');
-  const wait = readWait({ worker, opStore, clock: systemClock, stopping });
+  const wait = readWait({ ...options, worker, stopping });
   const probes = {
     live: () => json('{"status":"ok"}'),
     ready: async () => json('{"status":"ok","checks":{"op_store":"ok","feed":"ok","views":"ok"}}'),
@@ -93,6 +93,7 @@ export async function startFold(
     worker,
     operator,
     opStore,
+    changes,
     views,
     /** Appends an event for each of the ids, and announces the change. */
     append: async (...ids: string[]): Promise<void> => {

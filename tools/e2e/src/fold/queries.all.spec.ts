@@ -203,7 +203,7 @@ async function trial(views: Views, seed: number, queryCount: number) {
     const queries = new Queries({
       ...parts,
       totals: worker.totals,
-      views: { mark: (of) => views.mark(of), documents },
+      views: { ...views, mark: (of) => views.mark(of), documents },
     });
     const found = withDigits(
       (await queries.run({ stream, name: 't', parameters, claimOf: claim && (() => claim) })).text,

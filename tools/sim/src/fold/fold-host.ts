@@ -63,7 +63,7 @@ export class FoldHost {
 
   /** Reads a total as a client would. Whether the read is refused does not matter. */
   readTotal(stream: string, name: string): void {
-    if (this.isUp) void this.#worker?.totals.markFor(stream, name).catch(() => {});
+    if (this.isUp) void this.#worker?.totals.marksFor(stream, name).catch(() => {});
   }
 
   /** Whatever was in memory is gone; what was sent still arrives. */

@@ -1,0 +1,59 @@
+import { Fault } from '@tidemark/kernel';
+import type { StoredMark, StreamMark, Views } from '@tidemark/views';
+import type { FoldedThrough } from '@tidemark/wire/responses';
+
+const ATTEMPTS_MAX = 3;
+
+/** The shown marks of a stream, and of its partitions if it has any. */
+export class TableMarks {
+  readonly stream: string;
+  readonly partitions: readonly string[];
+  /** Only the streams that have one. The others have no documents yet. */
+  readonly marks: readonly StreamMark[];
+  readonly progress: FoldedThrough;
+
+  constructor(streams: readonly string[], marks: readonly (StoredMark | null)[]) {
+    const [through = 0n, ...partitions] = marks.map((mark) => mark?.watermark.foldedThrough ?? 0n);
+    this.stream = streams[0]!;
+    this.partitions = streams.slice(1);
+    this.marks = marks.flatMap((mark, at) => (mark === null ? [] : { stream: streams[at]!, mark }));
+    this.progress = { folded_through: through, ...(partitions.length > 0 && { partitions }) };
+  }
+
+  static async read(views: Pick<Views, 'mark'>, streams: readonly string[]): Promise<TableMarks> {
+    return new TableMarks(streams, await Promise.all(streams.map((stream) => views.mark(stream))));
+  }
+
+  /** `progress` as members of a JSON object. */
+  get progressText(): string {
+    const { folded_through, partitions } = this.progress;
+    return `"folded_through":${folded_through}${partitions ? `,"partitions":[${partitions.join()}]` : ''}`;
+  }
+
+  /** The number of a partition, or 0 for the stream itself. */
+  nthOf(stream: string): number {
+    return this.partitions.indexOf(stream) + 1;
+  }
+
+  async kinds(views: Pick<Views, 'kinds'>): Promise<Set<string>> {
+    return new Set((await Promise.all(this.marks.map(({ stream, mark }) => views.kinds(stream, mark.epoch)))).flat());
+  }
+
+  /**
+   * Runs `read`, and again with renewed marks if a stream has switched its epoch meanwhile. After a switch the groups
+   * may have another definition, so a failure counts only within one epoch.
+   */
+  async inOneEpoch<Result>(
+    views: Pick<Views, 'mark'>,
+    renew: () => Promise<TableMarks>,
+    read: (table: TableMarks) => Promise<Result>,
+    attemptsLeft: number = ATTEMPTS_MAX,
+  ): Promise<Result> {
+    const result = read(this);
+    await result.catch(() => {});
+    const now = await Promise.all(this.marks.map(({ stream }) => views.mark(stream)));
+    if (this.marks.every(({ mark }, at) => mark.epoch === now[at]?.epoch)) return result;
+    if (attemptsLeft > 1) return (await renew()).inOneEpoch(views, renew, read, attemptsLeft - 1);
+    throw new Fault('deadline', 'the view was rebuilt several times during the read: retry', { retryAfterMs: 1000 });
+  }
+}
