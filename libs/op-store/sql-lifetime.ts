@@ -15,6 +15,7 @@ import {
 } from './lifetime.ts';
 import { type Cell, OP_COLUMN_NAMES, type OpRow, TEXT_BYTES, toSequencedOp } from './op-columns.ts';
 import { seen, type SeenOp } from './port.ts';
+import type { KeptId } from './transfer.ts';
 
 /** A statement with a question mark for each value. */
 export interface Sql {
@@ -39,8 +40,26 @@ export interface CopyMark {
   readonly noteOriginal: Sql;
 }
 
+/** Where the nth of some op ids leads. `isCut` is 0 or 1. */
+export interface PackedId {
+  readonly nth: number;
+  readonly seq: bigint;
+  readonly isCut: bigint;
+}
+
+/** The ops that SQLite keeps in packs, where no statement sees them. `bytesIn` and `opsIn` cover rows too. */
+export interface SqlPacks extends Pick<TransactionalLifetimeStore, 'bytesIn' | 'opsIn' | 'forgetIds'> {
+  /** A statement that removes the ops up to `through` from the pack of a row above it, if the condition holds. */
+  trim(stream: string, through: bigint, condition: Sql): Sql;
+  has(stream: string, seq: bigint): Promise<boolean>;
+  find(stream: string, opIds: readonly string[]): Promise<PackedId[]>;
+  /** The ids of stored and cut ops. */
+  ids(stream: string): AsyncIterable<KeptId[]>;
+}
+
 /** Where SQLite and Postgres differ. */
 export interface SqlDatabase {
+  readonly packs?: SqlPacks;
   read(statement: Sql): Promise<unknown[][]>;
   /**
    * Runs one durable transaction under the lock of the stream. Returns true if the last statement, which has a
@@ -63,15 +82,16 @@ export interface SqlDatabase {
   readonly jsonElements: Sql;
   /** The function that makes rows of a JSON array of arrays, whose members `->>` reads. */
   readonly jsonRows: Sql;
-  /** Joins the rows of stream_ops that meet the condition, as `ops`, by one lookup for each row before them. */
-  joinOps(condition: Sql): Sql;
+  /** Joins the rows of stream_ops that meet the condition, as `ops`, by one lookup each. Not needed with `packs`. */
+  joinOps?(condition: Sql): Sql;
   /** A condition that takes the lock of the stream for the transaction, and fails if another has it. */
   tryLock(stream: Sql): Sql;
   isStorable(text: string): boolean;
 }
 
-/** Rows removed in one transaction. */
+/** Rows removed in one transaction, and the seqs that they may span with their packs. */
 const PART_ROWS = 1000;
+const PART_SEQS = 10_000;
 /** Lifetimes saved in one transaction. Each takes a lock, and Postgres has room for a few thousand in all. */
 const PART_STREAMS = 100;
 
@@ -173,6 +193,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
       statements.push(
         sql`INSERT INTO cut_ops (stream, op_id, seq) SELECT ${number}, op_id, seq FROM ${ops}`,
         sql`DELETE FROM ${ops}`,
+        ...this.#trim(stream, floor, sql`${number} IS NOT NULL`),
         this.#database.raiseFormat,
       );
     }
@@ -202,6 +223,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
   }
 
   async bytesIn(ranges: readonly SeqRange[], opsMax: number): Promise<number[]> {
+    if (this.#database.packs) return this.#database.packs.bytesIn(ranges, opsMax);
     const rows = await this.#database.read(sql`
       SELECT ${NTH}, (
         SELECT CASE WHEN count(*) <= ${opsMax} THEN coalesce(sum(bytes), 0) END
@@ -213,9 +235,10 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
   }
 
   async opsIn(ranges: readonly SeqRange[]): Promise<SeenOp[][]> {
+    if (this.#database.packs) return this.#database.packs.opsIn(ranges);
     const columns = verbatim(OP_COLUMN_NAMES.replaceAll(/\w+/g, 'ops.$&'));
     const rows = await this.#database.read(sql`
-      SELECT ${NTH}, seq, ${columns} FROM ${this.#givenRanges(ranges)} ${this.#database.joinOps(IN_RANGE)} ORDER BY seq`);
+      SELECT ${NTH}, seq, ${columns} FROM ${this.#givenRanges(ranges)} ${this.#database.joinOps!(IN_RANGE)} ORDER BY seq`);
     const found = ranges.map((): SeenOp[] => []);
     for (const [nth, ...row] of rows as [string, ...OpRow][])
       found[Number(nth)]!.push(seen(row[0], () => toSequencedOp(ranges[Number(nth)]!.stream, row)));
@@ -231,6 +254,10 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
       FROM ${this.#given(ids.map((id) => [id.stream, id.opId]))}`);
     const found = ids.map((): bigint[] => []);
     for (const [nth, ...seqs] of rows) found[Number(nth)] = seqs.filter((seq) => typeof seq === 'bigint');
+    for (const [stream, places] of Map.groupBy(ids.keys(), (at) => ids[at]!.stream)) {
+      const opIds = places.map((at) => ids[at]!.opId);
+      for (const { nth, seq } of await this.#packed(stream, opIds)) found[places[nth]!]!.push(seq);
+    }
     return found;
   }
 
@@ -258,14 +285,17 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
       SELECT given.value, ${(await this.#hasTables()) ? cut : sql`NULL`},
         (SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND op_id = given.value)
       FROM ${this.#database.jsonElements}(${JSON.stringify(opIds)}) given`);
-    return new Map(rows.map(([opId, ...seqs]) => [opId as string, seqs.filter((seq) => typeof seq === 'bigint')]));
+    const found = new Map(rows.map(([id, ...seqs]) => [id as string, seqs.filter((seq) => typeof seq === 'bigint')]));
+    const distinct = [...found.keys()];
+    for (const { nth, seq } of await this.#packed(stream, distinct)) found.get(distinct[nth]!)!.push(seq);
+    return found;
   }
 
   async cutSeqOf(stream: string, opId: string): Promise<bigint | null> {
     const [row] = await this.#read<[bigint]>(
       sql`SELECT seq FROM cut_ops WHERE stream = ${numberOf(stream)} AND op_id = ${opId}`,
     );
-    return row?.[0] ?? null;
+    return row?.[0] ?? (await this.#packed(stream, [opId])).find(({ isCut }) => isCut)?.seq ?? null;
   }
 
   /** Walks the key: an index on seq would double what an id costs. */
@@ -279,10 +309,12 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
       await this.#database.write(stream, [sql`DELETE FROM ${part} AND seq <= ${through} RETURNING 1`]);
       from = end?.[0];
     }
+    await this.#database.packs?.forgetIds(stream, through);
   }
 
   async lastOp(stream: string, through: bigint): Promise<bigint> {
     if (!this.#database.isStorable(stream)) return 0n;
+    if (await this.#database.packs?.has(stream, through)) return through;
     const [row] = await this.#database.read(
       sql`SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND seq <= ${through} ORDER BY seq DESC LIMIT 1`,
     );
@@ -290,16 +322,29 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
   }
 
   async eraseThrough(stream: string, through: bigint): Promise<void> {
+    const oldest = sql`(SELECT min(seq) FROM stream_ops WHERE stream_id = ${stream})`;
     const part = [
       sql`
         INSERT INTO stream_erasures (stream_id, head, erased_at) VALUES (${stream}, ${through}, ${Math.floor(this.#clock.now() / 1000)})
         ON CONFLICT (stream_id) DO UPDATE SET head = excluded.head, erased_at = excluded.erased_at WHERE stream_erasures.head < excluded.head`,
       ...this.#database.beforeErasure,
+      // In the last part, since ops leave a stream from its start.
+      ...this.#trim(stream, through, sql`${through} < ${oldest}`),
       sql`
         DELETE FROM stream_ops WHERE stream_id = ${stream} AND seq IN
-          (SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND seq <= ${through} ORDER BY seq LIMIT ${PART_ROWS}) RETURNING 1`,
+          (SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND seq <= ${through} ORDER BY seq LIMIT ${PART_ROWS})
+          AND seq - ${PART_SEQS} < ${oldest} RETURNING 1`,
     ];
     while (await this.#database.write(stream, part));
+    await this.#database.packs?.forgetIds(stream, through);
+  }
+
+  #trim(...given: Parameters<SqlPacks['trim']>): Sql[] {
+    return this.#database.packs ? [this.#database.packs.trim(...given)] : [];
+  }
+
+  async #packed(stream: string, opIds: readonly string[]): Promise<PackedId[]> {
+    return this.#database.packs?.find(stream, opIds) ?? [];
   }
 
   /** The rows as the table `given`, each with its number before it. A stream that no row can hold is left out. */

@@ -121,6 +121,8 @@ export class SqlTransfer implements LogTransfer {
     if (through <= after) return;
     for await (const rows of this.#pages<bigint>('cut_ops', 'op_id', 'seq', sql`stream = ${numberOf(stream)}`))
       yield rows.filter(([, seq]) => seq > after && seq <= through).map(([opId, seq]) => ({ opId, seq }));
+    for await (const ids of this.#parts.database.packs?.ids(stream) ?? [])
+      yield ids.filter(({ seq }) => seq > after && seq <= through);
   }
 
   async *prefixes(stream: string): AsyncGenerator<PrefixClaim[]> {

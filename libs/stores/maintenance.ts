@@ -13,8 +13,12 @@ export const inspectDatabase: typeof inspectPostgres = async (...args) =>
 export const serviceSessions: typeof listeningSessions = async (options) =>
   (await import('@tidemark/op-store/postgres/inspect')).listeningSessions(options);
 
-/** Returns the SQL that makes a copy of an SQLite log begin a timeline. */
-export const markAsCopy = async (): Promise<string> => (await import('@tidemark/op-store/sqlite')).MARK_AS_COPY;
+/** Returns the function that makes a copy of an SQLite log begin a timeline. */
+export const copyMarker = async () => (await import('@tidemark/op-store/sqlite')).markAsCopy;
+
+/** Lets an SQLite log store packs. Returns false if it does so already. */
+export const startPacking = async (file: string): Promise<boolean> =>
+  (await import('@tidemark/op-store/sqlite')).startPacking(file);
 
 /** The stamps by which the log and the queue of a backup know each other. */
 export async function backupStamps() {

@@ -147,7 +147,7 @@ describe('on SQLite', () => {
 
   test('RLY-2: a seq above 2^53 is exact in cursors, answers, heads and the next seq', async () => {
     await relay.push(pushOf('a'));
-    plant('UPDATE stream_ops SET seq = 9007199254740993');
+    plant('UPDATE stream_rows SET seq = 9007199254740993');
     expect(nextOf(await relay.pull())).toBe('9007199254740993');
     expect(idsIn(await relay.pull('s', '?since=9007199254740992'))).toEqual(['a']);
     expect(await relay.pull('s', '?since=9007199254740993')).toBe('{"ops":[],"next":9007199254740993}');
@@ -166,7 +166,7 @@ describe('on SQLite', () => {
 
   test('RLY-1: an op whose stored rest cannot be read is a bare 500 and hides nothing', async () => {
     await relay.push(pushOf('a', 'b', 'c'));
-    plant(`UPDATE stream_ops SET extra = '{"sig":' WHERE seq = 2`);
+    plant(`UPDATE stream_rows SET extra = '{"sig":' WHERE seq = 2`);
     const { status, text, headers } = await relay.get('/streams/s/ops');
     expect([status, text, headers['tidemark-outcome']]).toEqual([500, '', 'not-done']);
   });

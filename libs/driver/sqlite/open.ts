@@ -117,12 +117,18 @@ function switchToWal(handle: Handle, attemptsLeft = 10): unknown {
   }
 }
 
-/** The format and upgrade of a schema that TypeORM migrates: the nth migration leads from format n - 1 to n. */
-export function migrations(list: readonly (new () => MigrationInterface)[]): Pick<SqliteSchema, 'format' | 'upgrade'> {
+/**
+ * The format and upgrade of a schema that TypeORM migrates: the nth migration leads from format n - 1 to n. `whenNew`
+ * follows them in the transaction that creates a file.
+ */
+export function migrations(
+  list: readonly (new () => MigrationInterface)[],
+  whenNew?: (handle: Handle) => unknown,
+): Pick<SqliteSchema, 'format' | 'upgrade'> {
   return {
     format: list.length,
     upgrade(handle, applicationId) {
-      const upgraded = upgrading.then(() => migrate(handle, applicationId, list));
+      const upgraded = upgrading.then(() => migrate(handle, applicationId, list, whenNew));
       upgrading = upgraded.catch(() => {});
       return upgraded;
     },
@@ -140,13 +146,16 @@ async function migrate(
   handle: Handle,
   applicationId: number,
   list: readonly (new () => MigrationInterface)[],
+  whenNew?: (handle: Handle) => unknown,
 ): Promise<void> {
   const runner = await queryRunnerOn(handle);
   handle.exec('BEGIN IMMEDIATE');
   try {
-    for (const Migration of list.slice(formatOf(handle))) await new Migration().up(runner);
+    const [format, isNew] = [formatOf(handle), isEmpty(handle)];
+    for (const Migration of list.slice(format)) await new Migration().up(runner);
     handle.pragma(`application_id = ${applicationId}`);
-    handle.pragma(`user_version = ${list.length}`);
+    handle.pragma(`user_version = ${Math.max(format, list.length)}`);
+    if (isNew) whenNew?.(handle);
     handle.exec('COMMIT');
   } catch (thrown) {
     if (handle.inTransaction) handle.exec('ROLLBACK');

@@ -1,8 +1,8 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { MARK_AS_COPY } from '@tidemark/op-store/sqlite';
-import { connectSqliteInline } from '@tidemark/op-store/sqlite/testing';
+import { markAsCopy } from '@tidemark/op-store/sqlite';
+import { changeRows, connectSqliteInline } from '@tidemark/op-store/sqlite/testing';
 import Database from 'better-sqlite3';
 import type { Place } from './rig.ts';
 
@@ -27,17 +27,26 @@ export function newFolder(): string {
   return folder;
 }
 
-export function sqlitePlace(file = path.join(newFolder(), 'relay.sqlite')): Place & { readonly file: string } {
-  const sql = async (text: string) => void new Database(file).exec(text).close();
+/** `create` makes the log in another format than that of a new one. */
+export function sqlitePlace(
+  file = path.join(newFolder(), 'relay.sqlite'),
+  create?: (file: string) => Promise<void>,
+): Place & { readonly file: string } {
+  const sql = async (text: string) => changeRows(file, text);
   return {
     file,
     sql,
-    open: async (clock) => closedAfterTest(await connectSqliteInline(file, clock)),
-    empty: async () => sqlitePlace(),
+    async open(clock) {
+      if (!existsSync(file)) await create?.(file);
+      return closedAfterTest(await connectSqliteInline(file, clock));
+    },
+    empty: async () => sqlitePlace(undefined, create),
     async copy() {
       const copy = sqlitePlace();
       await sql(`VACUUM INTO '${copy.file}'`);
-      await copy.sql(MARK_AS_COPY);
+      const copied = new Database(copy.file);
+      markAsCopy(copied);
+      copied.close();
       return copy;
     },
   };

@@ -1,5 +1,5 @@
-import type { Handle } from '@tidemark/driver/sqlite';
 import type { ChangePage } from '../port.ts';
+import type { Fitted } from './raised-format.ts';
 
 export interface Changes {
   position(): string;
@@ -12,14 +12,14 @@ export interface Changes {
 const ROWS_MAX = 16_384;
 
 /**
- * A position is the highest rowid seen. SQLite has one writer at a time and gives a new row the highest rowid plus one,
+ * A position is the highest rowid seen. SQLite has one writer at a time and gives a new row a rowid above the highest,
  * so rowids rise in the order of commits and no row appears below a position later.
  *
  * Another program may undo that: VACUUM may renumber rows, and rows may be deleted without this adapter. A follower
  * then misses appends up to its old position. It is harmless, because positions end with the process, and the feed
  * regularly goes through all streams and finds every head.
  */
-export function prepareChanges(handle: Handle, head: (stream: string) => bigint): Changes {
+export function prepareChanges(handle: Fitted, head: (stream: string) => bigint): Changes {
   const last = handle.prepare<[], bigint | null>('SELECT max(rowid) FROM stream_ops').pluck().safeIntegers();
   const newer = handle.prepare<[bigint, number], [bigint, string]>(
     'SELECT rowid, stream_id FROM stream_ops WHERE rowid > ? ORDER BY rowid LIMIT ?',
@@ -55,7 +55,7 @@ export interface Rowids {
  * The writer uses this. Removing the newest rows would free their rowids, and followers would miss the ops that take
  * them. So the highest rowid that was ever removed is stored, and later ops go on above it.
  */
-export function prepareRowids(handle: Handle): Rowids {
+export function prepareRowids(handle: Fitted): Rowids {
   const next = handle.prepare<[], bigint>(
     'SELECT last + 1 FROM removed_rowids WHERE last > (SELECT coalesce(max(rowid), 0) FROM stream_ops)',
   );

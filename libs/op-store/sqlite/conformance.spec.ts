@@ -4,6 +4,7 @@ import {
   prefixRegistryConformance,
   presenceBoardConformance,
 } from '../testing/index.ts';
+import { createUnpackedLog, useTinyPacks } from '../testing/sqlite/formats.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
 // Every commit is synced; a busy disk takes its time.
@@ -13,7 +14,12 @@ let scratch: Scratch;
 beforeEach(() => (scratch = new Scratch()));
 afterEach(() => scratch.remove());
 
-describe('the op store in SQLite', () => {
+describe.each([
+  ['as a new log', async () => {}],
+  ['in the format of 0.2.0', createUnpackedLog],
+  ['with packs of two ops', useTinyPacks],
+])('the op store in SQLite %s', (_, create) => {
+  beforeEach(() => create(scratch.file));
   const open = async () => (await scratch.open()).opStore;
   test.each(indexedOpStoreConformance)('$title', ({ run }) => run({ open, plant: (...op) => scratch.plant(...op) }));
 });

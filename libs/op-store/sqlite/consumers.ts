@@ -2,7 +2,7 @@ import type { ConsumerStore } from '../consumers.ts';
 import { SqlConsumerStore } from '../sql-consumers.ts';
 import { type Sql, sql } from '../sql-lifetime.ts';
 import type { SqliteConnection } from './connection.ts';
-import { preparing } from './lifetime.ts';
+import { preparing } from './raised-format.ts';
 
 const TABLES = [
   sql`

@@ -61,7 +61,7 @@ it('OPS-6: a log that cannot be moved to the main file grows to the end of the d
   await opStore.append('s', [large('first')]);
   // Who reads an old state keeps the log from being emptied.
   const reader = new Database(scratch.file);
-  reader.exec('BEGIN; SELECT count(*) FROM stream_ops');
+  reader.exec('BEGIN; SELECT count(*) FROM stream_rows');
   const before = 1 + (await fill(opStore, 'before'));
   expect(statSync(`${scratch.file}-wal`).size).toBeGreaterThan(16 << 20);
   expect(await readAll(opStore, 's', 500)).toHaveLength(before);

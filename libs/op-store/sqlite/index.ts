@@ -7,7 +7,8 @@ import { prepareChanges } from './changes.ts';
 import { SqliteConnection, type SqliteOptions } from './connection.ts';
 import { sqliteConsumers } from './consumers.ts';
 import { sqliteLifetime } from './lifetime.ts';
-import { inEitherFormat } from './raised-format.ts';
+import { sqlitePacks } from './packs.ts';
+import { type Fitted, inAnyFormat } from './raised-format.ts';
 import { prepareRead } from './read.ts';
 import { prepareReadEncoded } from './read-encoded.ts';
 import { sqlitePrefixRegistry, sqlitePresenceBoard } from './replicas.ts';
@@ -16,7 +17,8 @@ import { sqliteTransfer } from './transfer.ts';
 
 export { type LogAndQueue, removeStamps, stampProblem, writeStamp } from './backup-stamp.ts';
 export type { SqliteOptions } from './connection.ts';
-export { MARK_AS_COPY } from './lifetime.ts';
+export { markAsCopy } from './lifetime.ts';
+export { startPacking } from './schema.ts';
 
 export interface SqliteStores extends WriterStores {
   readonly opStore: IndexedOpStore;
@@ -54,38 +56,46 @@ export function storesOn(connection: SqliteConnection, clock: Clock): SqliteStor
   };
 }
 
+function prepareReads(log: Fitted) {
+  const head = prepareHead(log);
+  return {
+    ...prepareRead(log, head),
+    head,
+    ends: prepareEnds(log),
+    readEncoded: prepareReadEncoded(log),
+    changes: prepareChanges(log, head),
+    list: prepareList(log, head),
+    look: log.prepare('SELECT 1 FROM stream_ops LIMIT 1'),
+  };
+}
+
 export function sqliteOpStore(connection: SqliteConnection, clock: Clock): IndexedOpStore {
-  const { handle } = connection;
-  const head = prepareHead(handle);
-  const ends = prepareEnds(handle);
-  const read = prepareRead(handle, head);
-  const readEncoded = inEitherFormat(handle, (fitted) => prepareReadEncoded(handle, fitted));
-  const changes = prepareChanges(handle, head);
-  const list = prepareList(handle, head);
-  const look = handle.prepare('SELECT 1 FROM stream_ops LIMIT 1');
+  const using = inAnyFormat(connection.handle, prepareReads);
+  const read = <T>(work: (log: ReturnType<typeof prepareReads>) => T): Promise<T> => connection.read(() => using(work));
+  const packs = sqlitePacks(connection);
   const nowSecs = (): bigint => BigInt(Math.floor(clock.now() / 1000));
   return {
     refusal: () => null,
     append: (stream, ops) => append(connection, stream, ops),
     appendIf: (stream, ops, expected) => appendIf(connection, stream, ops, expected),
     read: (stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX) =>
-      connection.read(() => read.page(stream, after, limit, bytesMax)),
-    readEncoded: (...asked) => connection.read(() => readEncoded(...asked)),
+      read((log) => log.page(stream, after, limit, bytesMax)),
+    readEncoded: (...asked) => read((log) => log.readEncoded(...asked)),
     readAhead: (stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX) =>
-      connection.read(() => read.ahead(stream, after, limit, bytesMax)),
-    burnedThrough: (stream, after) => connection.read(() => read.burnedThrough(stream, after)),
-    floor: (stream) => connection.read(() => read.floor(stream)),
-    seqOf: (stream, opId) => connection.read(() => read.seqOf(stream, opId)),
-    head: (stream) => connection.read(() => head(stream)),
-    ends: (streams) => connection.read(() => ends(streams)),
-    describe: prepareDescribe(connection, head),
-    erase: (stream) => erase(connection, stream, nowSecs()),
+      read((log) => log.ahead(stream, after, limit, bytesMax)),
+    burnedThrough: (stream, after) => read((log) => log.burnedThrough(stream, after)),
+    floor: (stream) => read((log) => log.floor(stream)),
+    seqOf: (stream, opId) => read((log) => log.seqOf(stream, opId)),
+    head: (stream) => read((log) => log.head(stream)),
+    ends: (streams) => read((log) => log.ends(streams)),
+    describe: prepareDescribe(connection),
+    erase: (stream) => erase(connection, packs, stream, nowSecs()),
     overwriteRemoved: () => connection.overwriteRemoved(),
-    streams: (after, limit) => connection.read(() => list(after, limit)),
-    position: () => connection.read(() => changes.position()),
-    changes: (position, limit) => connection.read(() => changes.after(position, limit)),
+    streams: (after, limit) => read((log) => log.list(after, limit)),
+    position: () => read((log) => log.changes.position()),
+    changes: (position, limit) => read((log) => log.changes.after(position, limit)),
     watch: async () => null,
-    ping: () => connection.read(() => void look.get()),
+    ping: () => read((log) => void log.look.get()),
     close: () => connection.close(),
   };
 }

@@ -1,12 +1,12 @@
 import type { Handle } from '@tidemark/driver/sqlite';
 import type { Clock } from '@tidemark/kernel';
-import type { Statement } from 'better-sqlite3';
 import type { TransactionalLifetimeStore } from '../lifetime.ts';
-import { type Sql, sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
+import { sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
 import { REMEMBER_ROWID } from './changes.ts';
 import type { Statements } from './commands.ts';
 import type { SqliteConnection } from './connection.ts';
-import { type Fitted, inEitherFormat, prepareRaiseFormat } from './raised-format.ts';
+import { sqlitePacks, TRIM_PACK, trimPack } from './packs.ts';
+import { type Fitted, fittedTo, inAnyFormat, raiseForCuts } from './raised-format.ts';
 
 /** The trigger keeps every writer from storing a cut op again, also one that began before these tables existed. */
 const TABLES = [
@@ -44,16 +44,14 @@ const TABLES = [
 ];
 
 const HAS_TABLES = sql`SELECT 1 FROM sqlite_schema WHERE name = 'log_lifetime'`;
-/** Stands for raiseFormat, which is not a single statement. */
+/** Stands for raiseForCuts, which is not a single statement. */
 const RAISE_FORMAT = sql`-- raise the format`;
 
 export function sqliteDatabase(connection: SqliteConnection): SqlDatabase {
-  const read = inEitherFormat(connection.handle, (fitted) => {
-    const prepared = preparing(connection.handle, fitted);
-    return ({ text, values }: Sql) => prepared(text).raw().all(values) as unknown[][];
-  });
+  const using = inAnyFormat(connection.handle, (log) => log.cached);
   const database: SqlDatabase = {
-    read: (statement) => connection.read(() => read(statement)),
+    packs: sqlitePacks(connection),
+    read: ({ text, values }) => connection.read(() => using((cached) => cached(text).raw().all(values) as unknown[][])),
     write: (_stream, statements) => connection.write({ kind: 'statements', statements }),
     createTables: async () => void (await database.write(null, TABLES)),
     hasTables: HAS_TABLES,
@@ -63,7 +61,6 @@ export function sqliteDatabase(connection: SqliteConnection): SqlDatabase {
     beforeTimeline: [],
     jsonElements: sql`json_each`,
     jsonRows: sql`json_each`,
-    joinOps: (condition) => sql`CROSS JOIN stream_ops ops ON ${condition}`,
     // The writer has the whole file.
     tryLock: () => sql`true`,
     isStorable: () => true,
@@ -115,40 +112,32 @@ function pacing(clock: Clock): (rowid: bigint) => number {
  * Makes a copy of a log begin a timeline when a relay opens it. Version 0.1.0 would not, so it gets a format that 0.1.0
  * refuses.
  */
-export const MARK_AS_COPY = [...TABLES, sql`UPDATE log_lifetime SET store_id = 'copy'`, sql`PRAGMA user_version = 4`]
-  .map(({ text }) => text)
-  .join(';');
-
-/** The writer uses this. Another process may create the tables at any time. */
-export function prepareLifetime(handle: Handle) {
-  const prepared = preparing(handle);
-  const raiseFormat = prepareRaiseFormat(handle);
-  const cell = (text: string, ...values: string[]) =>
-    (prepared(HAS_TABLES.text).get() && prepared(text).pluck().get(values)) as bigint | undefined;
-  return {
-    base: () => cell('SELECT base FROM log_lifetime') ?? 0n,
-    cutSeqOf: (stream: string, opId: string) =>
-      cell(
-        'SELECT seq FROM stream_lifetimes JOIN cut_ops ON stream = number WHERE stream_id = ? AND op_id = ?',
-        stream,
-        opId,
-      ),
-    run({ statements }: Statements): boolean {
-      let changes = 0;
-      for (const { text, values } of statements) {
-        if (text === RAISE_FORMAT.text) raiseFormat();
-        else changes = prepared(text).run(values).changes;
-      }
-      return changes > 0;
-    },
-  };
+export function markAsCopy(handle: Handle): void {
+  const { prepare } = fittedTo(handle);
+  for (const { text } of [...TABLES, sql`UPDATE log_lifetime SET store_id = 'copy'`]) prepare(text).run();
+  if ((handle.pragma('user_version', { simple: true }) as number) < 4) handle.pragma('user_version = 4');
 }
 
-/** Prepares each text at its first use. */
-export function preparing(handle: Handle, fitted: Fitted = (text) => text): (text: string) => Statement {
-  const known = new Map<string, Statement>();
-  return (text) => {
-    if (!known.has(text)) known.set(text, handle.prepare(fitted(text)).safeIntegers());
-    return known.get(text)!;
+/** Another process may create the tables at any time. */
+export const hasLifetime = ({ cached }: Fitted): boolean => cached(HAS_TABLES.text).get() !== undefined;
+
+export function baseOf(log: Fitted): bigint {
+  const base = hasLifetime(log) ? log.cached('SELECT base FROM log_lifetime').pluck().get() : undefined;
+  return (base as bigint | undefined) ?? 0n;
+}
+
+/** The writer calls the result in its transaction. */
+export function prepareStatements(handle: Handle): (command: Statements) => boolean {
+  const using = inAnyFormat(handle, (log) => log);
+  return ({ statements }) => {
+    let changes = 0;
+    for (const { text, values } of statements) {
+      using((log) => {
+        if (text === RAISE_FORMAT.text) raiseForCuts(handle);
+        else if (!text.startsWith(TRIM_PACK.text)) changes = log.cached(text).run(values).changes;
+        else for (const row of log.cached(text).raw().all(values)) trimPack(log, ...(row as [string, bigint]));
+      });
+    }
+    return changes > 0;
   };
 }

@@ -70,7 +70,7 @@ const saying = (code: string) => Object.assign(new Error('raw'), { code });
 const append = (...ids: string[]) => writer.write(ids.map((opId) => anAppend('s', anOp({ opId }))));
 const idsAt = () => {
   const handle = new Database(scratch.file, { readonly: true });
-  const ids = handle.prepare('SELECT seq || op_id FROM stream_ops ORDER BY seq').pluck().all();
+  const ids = handle.prepare('SELECT seq || op_id FROM stream_rows ORDER BY seq').pluck().all();
   handle.close();
   return ids;
 };
@@ -189,7 +189,7 @@ describe('a COMMIT that a disk error leaves open', () => {
 
 describe('a batch of which a command fails', () => {
   beforeEach(() =>
-    tamper(`CREATE TRIGGER refuse BEFORE INSERT ON stream_ops WHEN new.op_id LIKE 'bad%'
+    tamper(`CREATE TRIGGER refuse BEFORE INSERT ON stream_rows WHEN new.op_id LIKE 'bad%'
             BEGIN SELECT RAISE(ABORT, 'refused'); END`),
   );
 

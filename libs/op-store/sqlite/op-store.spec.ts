@@ -34,7 +34,7 @@ describe('the op store in SQLite', () => {
   it('RLY-4: an append that fails stores nothing of its call and burns no seq', async () => {
     const { opStore } = await scratch.open();
     await opStore.append('s', someOps(2));
-    tamper(`CREATE TRIGGER refuse BEFORE INSERT ON stream_ops WHEN new.op_id = 'bad'
+    tamper(`CREATE TRIGGER refuse BEFORE INSERT ON stream_rows WHEN new.op_id = 'bad'
             BEGIN SELECT RAISE(ABORT, 'refused'); END`);
     await expect(opStore.append('s', [anOp({ opId: 'good' }), anOp({ opId: 'bad' })])).rejects.toBeInstanceOf(Fault);
     expect(await opStore.head('s')).toBe(2n);
@@ -63,7 +63,7 @@ describe('the op store in SQLite', () => {
       ['value', "x'00'"],
     ] as const) {
       await opStore.append(column, someOps(2));
-      tamper(`UPDATE stream_ops SET ${column} = ${value} WHERE stream_id = '${column}' AND seq = 2`);
+      tamper(`UPDATE stream_rows SET ${column} = ${value} WHERE stream_id = '${column}' AND seq = 2`);
       await expect(opStore.read(column, 0n, 10)).rejects.toMatchObject({
         code: 'corrupt',
         message: expect.stringMatching(new RegExp(`"${column}", seq 2: .*${column}`)),
@@ -127,7 +127,7 @@ describe('the op store in SQLite', () => {
   it('RLY-19: the ops of a long stream are counted in parts, between which this thread does other work', async () => {
     await (await scratch.open()).close();
     const rows = 'WITH RECURSIVE n (seq) AS (SELECT 1 UNION ALL SELECT seq + 1 FROM n WHERE seq < 30000)';
-    tamper(`${rows} INSERT INTO stream_ops (stream_id, seq, ${OP_COLUMN_NAMES})
+    tamper(`${rows} INSERT INTO stream_rows (stream_id, seq, ${OP_COLUMN_NAMES})
       SELECT 's', seq * 2, 1, 'op-' || seq, 1, 1, 'task', '', '', '', '', NULL, '', '', '{}' FROM n`);
     let turns = 0;
     const sleeper = { sleep: (ms: number) => ((turns += 1), scratch.time.sleep(ms)) };
@@ -159,7 +159,7 @@ describe('the op store in SQLite', () => {
     const { opStore } = await scratch.open();
     await opStore.append('s', someOps(3));
     const position = await opStore.position();
-    tamper(`DELETE FROM stream_ops WHERE seq = 3; VACUUM`);
+    tamper(`DELETE FROM stream_rows WHERE seq = 3; VACUUM`);
     await opStore.append('s', someOps(4));
     expect((await opStore.changes(position, 10)).changed).toEqual([{ stream: 's', head: 4n }]);
     expect(await opStore.streams(null, 10)).toEqual([{ stream: 's', head: 4n }]);
@@ -180,9 +180,9 @@ describe('the op store in SQLite', () => {
     const connection = await scratch.connect();
     const { handle } = connection;
     const plan = handle
-      .prepare('EXPLAIN QUERY PLAN SELECT min(stream_id) FROM stream_ops WHERE stream_id > ?')
+      .prepare('EXPLAIN QUERY PLAN SELECT min(stream_id) FROM stream_rows WHERE stream_id > ?')
       .all('s') as { detail: string }[];
-    expect(plan.map(({ detail }) => detail).join()).toMatch(/^SEARCH stream_ops USING COVERING INDEX/);
+    expect(plan.map(({ detail }) => detail).join()).toMatch(/^SEARCH stream_rows USING COVERING INDEX/);
     await connection.close();
   });
 });

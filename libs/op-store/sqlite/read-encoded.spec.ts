@@ -72,6 +72,6 @@ test.each([
 ])('RLY-3: a page with a row that has %s is left to read', async (change) => {
   const { opStore } = await scratch.open();
   await opStore.append('s', someOps(3));
-  new Database(scratch.file).exec(`UPDATE stream_ops SET ${change} WHERE seq = 2`).close();
+  new Database(scratch.file).exec(`UPDATE stream_rows SET ${change} WHERE seq = 2`).close();
   for (const after of [0n, 1n]) expect(await opStore.readEncoded?.('s', after, 2, MB)).toBeNull();
 });

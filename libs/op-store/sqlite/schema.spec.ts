@@ -2,6 +2,7 @@ import { copyFileSync, readFileSync } from 'node:fs';
 import { anOp, someOps } from '../testing/index.ts';
 import Database from 'better-sqlite3';
 import { openToWrite } from './log-writer.ts';
+import { createUnpackedLog } from '../testing/sqlite/formats.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
 // Every commit is synced; a busy disk takes its time.
@@ -40,7 +41,8 @@ function query(sql: string): string[] {
 }
 
 describe('opening a file', () => {
-  it('OPS-5: a new file gets exactly the tables of the protocol', async () => {
+  it('OPS-5: a log without packs has exactly the tables of the protocol', async () => {
+    await createUnpackedLog(scratch.file);
     await (await scratch.open()).close();
     const columns = ['stream_ops', 'prefix_claims', 'machine_presence'].map((table) =>
       query(`SELECT name, type, "notnull", dflt_value, pk FROM pragma_table_info('${table}')`),
@@ -104,6 +106,7 @@ describe('opening a file', () => {
   });
 
   it('OPS-5: a file of format 2 gains what later formats added, and keeps its ops and erasures', async () => {
+    await createUnpackedLog(scratch.file);
     const { opStore } = await scratch.open();
     await opStore.append('erased', someOps(3));
     await opStore.erase('erased');
@@ -124,11 +127,11 @@ describe('opening a file', () => {
 
   it('OPS-5: a file of a newer format is refused in one line that names it, and left as it is', async () => {
     await (await scratch.open()).close();
-    inFile((file) => file.pragma('user_version = 5'));
+    inFile((file) => file.pragma('user_version = 6'));
     const before = readFileSync(scratch.file);
     await expect(scratch.open()).rejects.toMatchObject({
       code: 'misconfigured',
-      message: `${scratch.file} has format 5, and this build reads up to 4: start a newer build`,
+      message: `${scratch.file} has format 6, and this build reads up to 5: start a newer build`,
     });
     expect(readFileSync(scratch.file).equals(before)).toBe(true);
   });

@@ -1,9 +1,10 @@
-import type { Handle } from '@tidemark/driver/sqlite';
-import { asFault, Fault, highest } from '@tidemark/kernel';
+import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
 import type { StreamEnd, StreamHead, StreamState } from '../port.ts';
+import type { SqlPacks } from '../sql-lifetime.ts';
 import { prepareRowids } from './changes.ts';
 import type { Erase, Erased } from './commands.ts';
 import type { SqliteConnection } from './connection.ts';
+import { type Fitted, inAnyFormat } from './raised-format.ts';
 
 /** The greater of both: a program that knows no erasures counts from 1 again. */
 const HEAD = `
@@ -11,7 +12,7 @@ const HEAD = `
              coalesce((SELECT head FROM stream_erasures WHERE stream_id = ?), 0))`;
 
 /** Highest seq ever given: an erased stream keeps its head. */
-export function prepareHead(handle: Handle): (stream: string) => bigint {
+export function prepareHead(handle: Fitted): (stream: string) => bigint {
   const head = handle.prepare<[string, string], bigint>(HEAD).pluck().safeIntegers();
   return (stream) => head.get(stream, stream) as bigint;
 }
@@ -21,7 +22,7 @@ const ENDS = `
          coalesce((SELECT head FROM stream_erasures WHERE stream_id = given.value), 0)
   FROM json_each(?) given ORDER BY given.key`;
 
-export function prepareEnds(handle: Handle): (streams: readonly string[]) => StreamEnd[] {
+export function prepareEnds(handle: Fitted): (streams: readonly string[]) => StreamEnd[] {
   const ends = handle.prepare<[string], [newest: bigint, erasedThrough: bigint]>(ENDS).raw().safeIntegers();
   return (streams) =>
     ends.all(JSON.stringify(streams)).map(([newest, erasedThrough], at) => ({
@@ -36,7 +37,7 @@ export function prepareEnds(handle: Handle): (streams: readonly string[]) => Str
  * however many ops they hold. Text is compared by its bytes (collation BINARY).
  */
 export function prepareList(
-  handle: Handle,
+  handle: Fitted,
   head: (stream: string) => bigint,
 ): (after: string | null, limit: number) => StreamHead[] {
   const first = handle.prepare<[], string | null>('SELECT min(stream_id) FROM stream_ops').pluck();
@@ -58,25 +59,25 @@ export function prepareList(
 /** Rows counted at a time. */
 const COUNTED_MAX = 10_000;
 
+/** Such a row has no pack. The index tells that, while `pack_ops` lies behind all the text of a row. */
+const FOLLOWS_ROW = 'EXISTS (SELECT 1 FROM stream_ops WHERE stream_id = one.stream_id AND seq = one.seq - 1)';
 const COUNT = `
-  SELECT count(*), max(seq) FROM (
-    SELECT seq FROM stream_ops WHERE stream_id = ? AND seq > ? AND seq <= ? ORDER BY seq LIMIT ${COUNTED_MAX})`;
+  SELECT count(*), max(seq), coalesce(sum(packed), 0) FROM (
+    SELECT seq, iif(${FOLLOWS_ROW}, 0, pack_ops) AS packed FROM stream_ops one
+    WHERE stream_id = ? AND seq > ? AND seq <= ? ORDER BY seq LIMIT ${COUNTED_MAX})`;
 
 /**
  * Counts part by part, with a turn of the event loop in between. Ops that are erased meanwhile may be counted; later
  * appends are not.
  */
-export function prepareDescribe(
-  connection: SqliteConnection,
-  head: (stream: string) => bigint,
-): (stream: string) => Promise<StreamState> {
-  const count = connection.handle.prepare<[string, bigint, bigint], [ops: bigint, last: bigint | null]>(COUNT);
-  count.raw().safeIntegers();
+export function prepareDescribe(connection: SqliteConnection): (stream: string) => Promise<StreamState> {
+  const using = inAnyFormat(connection.handle, (log) => ({ head: prepareHead(log), count: log.cached(COUNT).raw() }));
   return async (stream) => {
-    const top = await connection.read(() => head(stream));
+    const top = await connection.read(() => using(({ head }) => head(stream)));
     for (let [ops, after] = [0n, 0n]; ; await connection.turn()) {
-      const [more, last] = (await connection.read(() => count.get(stream, after, top))) as [bigint, bigint | null];
-      ops += more;
+      const counted = await connection.read(() => using(({ count }) => count.get(stream, after, top)));
+      const [more, last, packed] = counted as [bigint, bigint | null, bigint];
+      ops += more + packed;
       if (last === null || more < COUNTED_MAX) return { head: top, burned: top - ops };
       after = last;
     }
@@ -87,7 +88,12 @@ export function prepareDescribe(
  * Removes part by part, so that other writes come in between. If a later part fails, the fault says that some ops are
  * gone.
  */
-export async function erase(connection: SqliteConnection, stream: string, nowSecs: bigint): Promise<bigint> {
+export async function erase(
+  connection: SqliteConnection,
+  packs: SqlPacks,
+  stream: string,
+  nowSecs: bigint,
+): Promise<bigint> {
   let ops = 0;
   let part: Erased | undefined;
   do {
@@ -103,32 +109,42 @@ export async function erase(connection: SqliteConnection, stream: string, nowSec
     }
     ops += part.ops;
   } while (part.more);
+  await packs.forgetIds(stream, part.upTo).catch((cause: unknown) => {
+    const { code, message } = asFault(cause);
+    throw new Fault(code, `erased, but op ids are left: erase it again; ${message}`, { outcome: 'partly', cause });
+  });
   return BigInt(ops);
 }
 
 /** Ops removed in one transaction, which blocks other writes for some ten milliseconds. */
-const PART_OPS = 2000;
+const PART_OPS = 2000n;
 
 /**
  * The writer calls this to erase one part in its transaction. The head is stored before the first ops are removed, so
  * that later ops take the seqs after it, also when the erasure ends halfway (RLY-3, RLY-19).
  */
-export function prepareErase(handle: Handle): (erase: Erase) => Erased {
+export function prepareErase(handle: Fitted): (erase: Erase) => Erased {
   const head = prepareHead(handle);
   const rowids = prepareRowids(handle);
   const remember = handle.prepare<[string, bigint, bigint]>(`
     INSERT INTO stream_erasures (stream_id, head, erased_at) VALUES (?, ?, ?)
     ON CONFLICT (stream_id) DO UPDATE SET head = excluded.head, erased_at = excluded.erased_at`);
-  const some = handle.prepare<[string]>('SELECT 1 FROM stream_ops WHERE stream_id = ?');
-  const remove = handle.prepare<[string, string, bigint, number]>(`
-    DELETE FROM stream_ops WHERE stream_id = ? AND seq IN
-      (SELECT seq FROM stream_ops WHERE stream_id = ? AND seq <= ? ORDER BY seq LIMIT ?)`);
+  const oldest = handle.cached('SELECT min(seq) FROM stream_ops WHERE stream_id = ? AND seq <= ?').pluck();
+  const remove = handle
+    .cached('DELETE FROM stream_ops WHERE stream_id = ? AND seq <= ? RETURNING 1 + pack_ops')
+    .pluck();
   return ({ stream, upTo, nowSecs }) => {
     const last = upTo ?? head(stream);
-    if (some.get(stream) === undefined) return { ops: 0, upTo: last, more: false };
+    const first = oldest.get(stream, last) as bigint | null;
+    if (first === null) return { ops: 0, upTo: last, more: false };
     if (upTo === null) remember.run(stream, last, nowSecs);
     rowids.remember();
-    const ops = remove.run(stream, stream, last, PART_OPS).changes;
-    return { ops, upTo: last, more: ops === PART_OPS };
+    // A head is the seq of a row, so no pack reaches across it.
+    const rows = remove.all(stream, lowest(first + PART_OPS - 1n, last)) as bigint[];
+    return {
+      ops: rows.reduce((sum, ops) => sum + Number(ops), 0),
+      upTo: last,
+      more: oldest.get(stream, last) !== null,
+    };
   };
 }

@@ -7,7 +7,6 @@ import { FENCED_TABLES, rawSql, type SqlMoves, SqlTransfer } from '../sql-transf
 import { FILLING, type LogTransfer, refusesWrites, SEALED } from '../transfer.ts';
 import type { SqliteConnection } from './connection.ts';
 import { sqliteDatabase } from './lifetime.ts';
-import { fittedTo } from './raised-format.ts';
 
 /** `is_passing` is 1 only within a transaction of the move, which no other connection sees. */
 const TABLE = [
@@ -43,7 +42,10 @@ export function sqliteTransfer(
     async fence(state) {
       const existing = (await database.read(sql`SELECT name FROM sqlite_schema WHERE type = 'table'`)).flat();
       const change = refusesWrites(state) ? createTrigger : dropTrigger;
-      const tables = FENCED_TABLES.filter((table) => existing.includes(table));
+      // stream_ops may have another name, and every change of packed ids changes packed_levels.
+      const tables = [...FENCED_TABLES, 'packed_levels'].filter(
+        (one) => one === 'stream_ops' || existing.includes(one),
+      );
       await database.write(
         null,
         tables.flatMap((table) => ACTIONS.map((action) => rawSql(change(table, action)))),
@@ -59,7 +61,7 @@ export function sqliteTransfer(
       const text = `INSERT INTO ${into} VALUES (${rows[0]?.map(() => '?')}) ON CONFLICT DO NOTHING`;
       return rows.map((values): Sql => ({ text, values }));
     },
-    opColumns: () => connection.read(() => fittedTo(connection.handle)(OP_COLUMN_NAMES)),
+    opColumns: async () => OP_COLUMN_NAMES,
     above: (_table, column, after) =>
       sql`${after === null ? sql`true` : sql`${rawSql(column)} > ${after}`} ORDER BY ${rawSql(column)}`,
     assertStorable() {},

@@ -37,7 +37,7 @@ const batches = [
 const single = await measure(singles);
 const batch = await measure(batches);
 for (const relay of [joined, unjoined]) console.log(`${relay.name}: ${await relay.verify()} ops read back in order`);
-assert.equal(raw.db.prepare('SELECT count(*) FROM stream_ops').pluck().get(), rawOps);
+assert.equal(raw.db.prepare('SELECT count(*) FROM stream_rows').pluck().get(), rawOps);
 for (const relay of [joined, unjoined, noOp]) await relay.close();
 raw.remove();
 

@@ -24,7 +24,7 @@ const hasRandomIds = process.argv.includes('--random-ids');
 const [TURNS, TURN_MS] = size > 1_000_000 ? [5, 20_000] : size > 200_000 ? [3, 10_000] : [1, 10_000];
 /** Ops of one measured pull. */
 const RANGE = 20_000;
-const CUT = `SELECT min(seq) - 1 FROM stream_ops WHERE stream_id = 's'`;
+const CUT = `SELECT min(seq) - 1 FROM stream_rows WHERE stream_id = 's'`;
 
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-archive-'));
 const [file, rules] = [path.join(folder, 'relay.sqlite'), path.join(folder, 'retention.json')];

@@ -24,7 +24,7 @@ const relay = await IdleProcess.start(await buildRelay('pull', null));
 const connection = await Connection.open(relay.url);
 const raw = await RawFile.make();
 const select = raw.db.prepare<[number], { seq: number; op_id: string }>(
-  `SELECT * FROM stream_ops WHERE stream_id = 's' AND seq > ? ORDER BY seq LIMIT ${PAGE}`,
+  `SELECT * FROM stream_rows WHERE stream_id = 's' AND seq > ? ORDER BY seq LIMIT ${PAGE}`,
 );
 await fill();
 assert.equal(await chainOfRelay(), chainOfRaw(), 'the relay serves every op once, in order');

@@ -15,7 +15,7 @@ import type Database from 'better-sqlite3';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { BACKUP_NOTE, type BackupNote } from '@tidemark/stores/backup-note';
 import { opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
-import { backupStamps, markAsCopy } from '@tidemark/stores/maintenance';
+import { backupStamps, copyMarker } from '@tidemark/stores/maintenance';
 import type { Call, Command } from '../kit/command.ts';
 import { messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
@@ -36,7 +36,7 @@ async function run({ args: [given], json }: Call): Promise<void> {
   if (given === undefined) throw usage('give one folder for the copy; see --help');
   const folder = path.resolve(given);
   if (existsSync(folder)) throw usage(`${folder} already exists: give a new folder`);
-  const stores = storesOf(process.env, json, await markAsCopy());
+  const stores = storesOf(process.env, json, await copyMarker());
   try {
     await withProgress((report) => backUp(stores, folder, json, report), json ? process.stderr : process.stdout);
   } catch (error) {
@@ -70,8 +70,8 @@ interface Store {
   readonly file: string;
   /** The store's path within a data folder. */
   readonly place: string;
-  /** SQL to run on the copy. */
-  readonly mark?: string;
+  /** Runs on the copy. */
+  readonly mark?: (copy: Database.Database) => void;
 }
 
 /** Pages copied between two checks for signals: 8 MiB. */
@@ -83,7 +83,7 @@ const QUEUE = queueFile({ TIDEMARK_DATA: '.' });
  * Returns the embedded stores in the order in which they are copied, so that whatever the queue and the views refer to
  * is in the log (LIF-16).
  */
-function storesOf(env: NodeJS.ProcessEnv, json: boolean, mark: string): Store[] {
+function storesOf(env: NodeJS.ProcessEnv, json: boolean, mark: Required<Store>['mark']): Store[] {
   const settings = withStoreDefaults(env);
   const copy = { TIDEMARK_DATA: '.' };
   const queue = { file: queueFile(settings), place: QUEUE };
@@ -168,7 +168,9 @@ async function backUp(stores: readonly Store[], folder: string, json: boolean, r
     });
     db.close();
     // In this mode the copy's header shows that a `-wal` file beside it belongs to another database.
-    new Sqlite(copy).exec(`PRAGMA journal_mode = DELETE; ${mark ?? ''}`).close();
+    const copied = new Sqlite(copy).exec('PRAGMA journal_mode = DELETE');
+    mark?.(copied);
+    copied.close();
     if (mark !== undefined || (hasLog && place === QUEUE)) writeStamp(copy, stamp);
     sync(copy);
     sync(path.dirname(copy));

@@ -5,6 +5,7 @@ import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { giveUp } from './give-up.ts';
 import { move } from './move.ts';
+import { pack } from './pack.ts';
 import { resumeWebhooks } from './resume-webhooks.ts';
 import { complain, EXIT, Problem, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
@@ -38,6 +39,7 @@ export const log: Group = {
     'resume-webhooks': resumeWebhooks,
     'give-up': giveUp,
     move,
+    pack,
     verify: {
       summary: 'check the ops of these or all streams, in archive and database; the services can keep running',
       args: '[STREAM...]',

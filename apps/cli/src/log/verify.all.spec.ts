@@ -68,9 +68,9 @@ describe('LIF-17: verify --views --repair', () => {
   const REPAIR = 'log verify --views --repair';
 
   it.each([
-    ['the value of an op', 'relay.sqlite', `UPDATE stream_ops SET value = 'damaged' WHERE seq = 2`, 2],
-    ['the target of an op', 'relay.sqlite', `UPDATE stream_ops SET target_id = 'other' WHERE seq = 2`, 2],
-    ['an op that deletes', 'relay.sqlite', `UPDATE stream_ops SET target_id = 'other' WHERE seq = 4`, 3],
+    ['the value of an op', 'relay.sqlite', `UPDATE stream_rows SET value = 'damaged' WHERE seq = 2`, 2],
+    ['the target of an op', 'relay.sqlite', `UPDATE stream_rows SET target_id = 'other' WHERE seq = 2`, 2],
+    ['an op that deletes', 'relay.sqlite', `UPDATE stream_rows SET target_id = 'other' WHERE seq = 4`, 3],
     ['a value of the view', 'views.sqlite', `UPDATE cells SET value = '"damaged"' WHERE seq = 2`, 2],
   ])('keeps the view if %s has changed, because it cannot tell which side did', async (_, file, sql, seq) => {
     change(file, sql);
@@ -91,7 +91,7 @@ describe('LIF-17: verify --views --repair', () => {
 
   it('keeps a view that has lost one document, if an op of another is damaged and has a successor', async () => {
     change('views.sqlite', 'DELETE FROM cells WHERE seq = 1');
-    change('relay.sqlite', `UPDATE stream_ops SET value = 'damaged' WHERE seq = 2`);
+    change('relay.sqlite', `UPDATE stream_rows SET value = 'damaged' WHERE seq = 2`);
     await opStore.append('s', [{ ...set(5, 'd2'), field: 'colour' }]);
     const before = await shown();
     expect(await tidemark(REPAIR)).toEqual([1, saying('look at seq 2')]);
@@ -124,7 +124,7 @@ describe('LIF-17: verify does not pass', () => {
   });
 
   it('a log that lacks its first op without an erasure', async () => {
-    change('relay.sqlite', 'DELETE FROM stream_ops WHERE seq = 1');
+    change('relay.sqlite', 'DELETE FROM stream_rows WHERE seq = 1');
     expect(await tidemark('log verify')).toEqual([1, saying('seq 1: the ops from here to 1 are missing')]);
   });
 
@@ -136,7 +136,7 @@ describe('LIF-17: verify does not pass', () => {
   });
 
   it('a log without streams', async () => {
-    change('relay.sqlite', 'DELETE FROM stream_ops');
+    change('relay.sqlite', 'DELETE FROM stream_rows');
     change('views.sqlite', 'DELETE FROM marks');
     expect(await tidemark('log verify')).toEqual([2, saying('the log  not checked: it has no streams')]);
   });

@@ -6,7 +6,7 @@ import Sqlite from 'better-sqlite3';
 import { type BackupNote, readBackupNote } from '@tidemark/stores/backup-note';
 import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
-import { markAsCopy } from '@tidemark/stores/maintenance';
+import { copyMarker } from '@tidemark/stores/maintenance';
 import type { CommandSettings } from '@tidemark/stores/settings';
 import { sync } from '../backup/backup.ts';
 import type { Call } from '../kit/command.ts';
@@ -216,7 +216,7 @@ async function stage({ from, to, isLog }: Copy): Promise<void> {
     if (verdict !== 'ok') throw new Error(String(verdict));
     if (db.prepare('SELECT 1 FROM sqlite_schema').get() === undefined) throw new Error('it is empty');
     // The mark lets a relay recognise the copy even if this command is killed before it has begun a timeline.
-    if (isLog && hasLifetime(db)) db.exec(await markAsCopy());
+    if (isLog && hasLifetime(db)) (await copyMarker())(db);
   } catch (error) {
     throw new Error(`${from} cannot be used (${messageOf(error)}): give another backup`, { cause: error });
   } finally {

@@ -12,6 +12,7 @@ import type { Append, Batch, Outcome, Writer, WriterSettings } from '../../sqlit
 import { SqliteConnection } from '../../sqlite/connection.ts';
 import { connectSqlite, type SqliteStores, storesOn } from '../../sqlite/index.ts';
 import { LogWriter, openToWrite } from '../../sqlite/log-writer.ts';
+import { fittedTo } from '../../sqlite/raised-format.ts';
 
 /** A file in a folder of its own for one test, with everything that was opened on it. */
 export class Scratch {
@@ -42,7 +43,9 @@ export class Scratch {
     const other = new Database(this.file);
     const places = ', ?'.repeat(OP_COLUMNS.length);
     const sql = `INSERT INTO stream_ops (stream_id, seq, ${OP_COLUMN_NAMES}) VALUES (?, ?${places})`;
-    other.prepare(sql).run(stream, seq, ...cellsOf([op]));
+    fittedTo(other)
+      .prepare(sql)
+      .run(stream, seq, ...cellsOf([op]));
     other.close();
   }
 

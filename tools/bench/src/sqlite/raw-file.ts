@@ -28,7 +28,7 @@ export class RawFile {
     this.db = new Database(file);
     this.db.pragma('synchronous = FULL');
     this.db.pragma('wal_autocheckpoint = 4000');
-    this.#insert = this.db.prepare(`INSERT INTO stream_ops (${COLUMNS}) VALUES (?${', ?'.repeat(14)})`);
+    this.#insert = this.db.prepare(`INSERT INTO stream_rows (${COLUMNS}) VALUES (?${', ?'.repeat(14)})`);
     this.#transaction = this.db.transaction((stream: string, first: bigint, ops: readonly Op[]) => {
       let seq = first;
       for (const op of ops) this.#put(stream, seq++, op);
@@ -57,7 +57,7 @@ export class RawFile {
   generate(stream: string, count: number, idSql: string): void {
     const insert = this.db.prepare(`
       WITH RECURSIVE seqs (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM seqs WHERE n < ?)
-      INSERT INTO stream_ops (${COLUMNS})
+      INSERT INTO stream_rows (${COLUMNS})
       SELECT ?, n, 1, ${idSql}, n, 7203685477580712345, 'task', 'item', 'i', 'title', 'set', ?, 'bob', '', '{}' FROM seqs`);
     this.#unsynced(() => insert.run(count, stream, 'v'.repeat(60)));
   }

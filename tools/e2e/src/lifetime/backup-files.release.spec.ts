@@ -1,11 +1,12 @@
 /** The files of a backup in other hands: opened by the first release, and copied one by one. */
 import { cpSync } from 'node:fs';
 import path from 'node:path';
+import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { FIRST_RELEASE } from '@tidemark/tools-services';
 import { buildRelease } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME, forReleased, push } from '../upgrade/every-release.ts';
-import { ask, backedUp, eagerRetention, pullAll, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { ask, backedUp, eagerRetention, logFileOf, pullAll, start, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 
 const TEST_MS = 600_000;
@@ -19,6 +20,7 @@ test(
   'LIF-12, LIF-22: the first release refuses a backup, on which it would give seqs again',
   async () => {
     const env = { ...eagerRetention(), ...NO_LIFETIME } as NodeJS.ProcessEnv;
+    await createUnpackedLog(logFileOf(env));
     await push((await start('relay', env)).url, 'a');
     await expect(start('relay', forReleased(await backedUp(env)), released)).rejects.toThrow(/has format 4/);
   },

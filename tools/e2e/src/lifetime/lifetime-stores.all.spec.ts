@@ -4,6 +4,7 @@ import { eventReducer, FoldOperator, FoldWorker, wrongDocuments } from '@tidemar
 import { recogniseCopy, Timelines } from '@tidemark/lifetime';
 import { lifetimeCases, moveCases, MoveRig, Rig, sqlLifetimeCases, wrongRules } from '@tidemark/lifetime/testing';
 import { anOp } from '@tidemark/op-store/testing';
+import { useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { NOTHING_FOLDED, type Views } from '@tidemark/views';
 import { connectPostgresViews } from '@tidemark/views/postgres';
@@ -20,7 +21,8 @@ describe('on Postgres', () => {
   for (const { title, run } of moveCases)
     postgresTest(
       title,
-      async ({ endpoint }) => run(await MoveRig.between(sqlitePlace(), await postgresPlace(endpoint))),
+      async ({ endpoint }) =>
+        run(await MoveRig.between(sqlitePlace(undefined, useTinyPacks), await postgresPlace(endpoint))),
       CASE_MS,
     );
 

@@ -3,6 +3,7 @@ import path from 'node:path';
 import { moveCases, MoveRig, type Place } from '@tidemark/lifetime/testing';
 import { FILLING, SEALED } from '@tidemark/op-store';
 import { anOp, someOps } from '@tidemark/op-store/testing';
+import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { FIRST_RELEASE, LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { postgresAndDynamodbTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
@@ -21,7 +22,8 @@ const bothTest = postgresAndDynamodbTests();
 /** A new store, and the settings of a relay on it. */
 async function placeOf(store: Store, postgres: string, dynamodb: string): Promise<[Place, NodeJS.ProcessEnv]> {
   const env = { RELAY_STORE: store, TIDEMARK_DATA: newFolder() };
-  if (store === 'sqlite') return [sqlitePlace(path.join(env.TIDEMARK_DATA, 'relay.sqlite')), env];
+  // Released builds open some of these logs.
+  if (store === 'sqlite') return [sqlitePlace(path.join(env.TIDEMARK_DATA, 'relay.sqlite'), createUnpackedLog), env];
   if (store === 'postgres') {
     const place = await postgresPlace(postgres);
     return [place, { ...env, DATABASE_URL: place.url }];

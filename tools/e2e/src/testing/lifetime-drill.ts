@@ -1,6 +1,7 @@
 import { renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import { dumpAndRestore } from '@tidemark/tools-services';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
@@ -29,6 +30,11 @@ export function eagerRetention(): NodeJS.ProcessEnv {
     FOLD_ADDR: '127.0.0.1:0',
   };
 }
+
+export const logFileOf = (env: NodeJS.ProcessEnv): string => path.join(env.TIDEMARK_DATA!, 'relay.sqlite');
+
+export const hasSqliteLog = (env: NodeJS.ProcessEnv): boolean =>
+  !/postgres|dynamodb/.test(env.RELAY_STORE ?? env.TIDEMARK_STORE ?? '');
 
 /** `close` kills it. */
 export async function start(name: ServiceName, env: NodeJS.ProcessEnv, build?: string) {
@@ -119,6 +125,8 @@ export async function untilFloor(relay: string, seq: number): Promise<void> {
 /** Kills a relay again and again while it cuts, and checks the whole log after each kill. */
 export async function killLoop(env: NodeJS.ProcessEnv, kills: number, batch = 1000): Promise<void> {
   const ids: string[] = [];
+  // Cuts end inside packs of this size.
+  if (hasSqliteLog(env)) await useTinyPacks(logFileOf(env), 7);
   for (let round = 0; round <= kills; round++) {
     const relay = await start('relay', { ...env, RELAY_INTAKE: 'off' });
     expect((await pullAll(relay.url, 's')).ops.map(({ op_id }) => op_id)).toEqual(ids);

@@ -1,7 +1,9 @@
 /** What only the last release has or may do: its newer data, running beside this build, and a rollback. */
+import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { pooledTests } from '@tidemark/tools-services/testing';
 import { postSameIds } from '../postgres/same-ids.ts';
+import { hasSqliteLog, type Installation, logFileOf } from '../testing/lifetime-drill.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME, clientPushes, commandWorksWith } from './every-release.ts';
@@ -45,11 +47,26 @@ for (const store of Object.values(on))
     runSideBySide(released, env),
   );
 
+/** Only a log that an earlier release has created can go back. */
+const upgraded = (work: (installation: Installation) => Promise<void>) => async (installation: Installation) => {
+  if (hasSqliteLog(installation.env)) await createUnpackedLog(logFileOf(installation.env));
+  await work(installation);
+};
+
 describe('after going back, the last release opens', () => {
-  on.sqlite('a log that this build has cut', ({ env }) => handOverCutLog(goingBack, env));
+  on.sqlite(
+    'a log that this build has cut',
+    upgraded(({ env }) => handOverCutLog(goingBack, env)),
+  );
   for (const store of [on.sqlite, on.postgres, on.dynamodb])
-    store(FEATURES, (installation) => handOverFeatures(goingBack, installation));
+    store(
+      FEATURES,
+      upgraded((installation) => handOverFeatures(goingBack, installation)),
+    );
   for (const store of [on.postgres, on.dynamodb, on.nats])
-    store('the stores of this build', ({ env }) => handOverStores(goingBack, { ...env, ...NO_LIFETIME }));
+    store(
+      'the stores of this build',
+      upgraded(({ env }) => handOverStores(goingBack, { ...env, ...NO_LIFETIME })),
+    );
   test('a backup of this build', () => handOverBackup(goingBack), CASE_MS);
 });

@@ -2,6 +2,7 @@
 import { globSync, mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { RIDES, awaitTotal, checkedList, rideOp, writeRidesTable } from '../fold/rides.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
@@ -19,6 +20,7 @@ beforeAll(() => buildServices(), CASE_MS);
 
 beforeEach(async () => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-old-totals-'));
+  await createUnpackedLog(path.join(folder, 'relay.sqlite'));
   relay = await RelayProcess.start({ TIDEMARK_DATA: folder });
 }, CASE_MS);
 

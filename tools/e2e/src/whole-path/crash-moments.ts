@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { SeededRandom } from '@tidemark/kernel/testing';
+import { packedOpsIn } from '@tidemark/op-store/sqlite/testing';
 import {
   Launcher,
   type ServiceName,
@@ -77,6 +78,7 @@ export function crashTest(moments: number, part: number, hitsMin: number): void 
     const again = await start('--demo', recordsOf(every)).ended;
     expect({ code: again.code, stderr: ownLines(again.stderr) }).toEqual({ code: 0, stderr: '' });
     await everythingOnce(every);
+    expect(packedOpsIn(path.join(site.env.TIDEMARK_DATA!, 'relay.sqlite'))).toBeGreaterThan(RECORDS);
   }, 480_000);
 }
 

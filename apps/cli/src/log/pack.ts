@@ -1,0 +1,26 @@
+import { startPacking } from '@tidemark/stores/maintenance';
+import type { Call, Command } from '../kit/command.ts';
+import { Problem, say, sayJson } from '../kit/terminal.ts';
+
+export const pack: Command = {
+  summary: 'let an existing SQLite log store new batches of events as compressed packs, as a new log does',
+  options: { yes: 'change the format; builds before 0.3.0 and other relays can never use the log again' },
+  notes: [
+    'Opens the log itself: run it with the settings of the relay. The services can keep running. Stored ops stay as they are.',
+    'Example: tidemark backup /backups/before-packs && tidemark log pack --yes',
+  ],
+  run,
+};
+
+async function run({ flags, json }: Call): Promise<void> {
+  const { storeFiles } = await import('../kit/store-files.ts');
+  const file = storeFiles(process.env).find(({ store }) => store === 'log')?.file;
+  if (file === undefined)
+    throw new Problem('found no SQLite log: set TIDEMARK_DATA, RELAY_STORE and RELAY_SQLITE_FILE as for the relay');
+  if (!flags.has('yes'))
+    throw new Problem(`nothing was changed: packs end the rollback of ${file} to 0.2.0; run this again with --yes`);
+  (await import('@tidemark/stores/foreign-wal')).refuseForeignWal(file);
+  const changed = await startPacking(file);
+  if (json) sayJson({ file, changed });
+  else say(changed ? `${file} stores packs from now on` : `nothing was changed: ${file} already stores packs`);
+}

@@ -1,0 +1,76 @@
+/** What retention, erasure, verification and moves need to know of packs. */
+import { type Cell, TEXT_BYTES } from '../op-columns.ts';
+import type { SeenOp } from '../port.ts';
+import { sql, type SqlPacks } from '../sql-lifetime.ts';
+import type { SqliteConnection } from './connection.ts';
+import { PACK_COLUMNS, PACK_OPS_MAX, type PackCells, packOf, unpack } from './pack.ts';
+import type { IdPart } from './packed-ids.ts';
+import { type Fitted, inAnyFormat } from './raised-format.ts';
+import { prepareOpsAbove } from './read.ts';
+
+/** Begins a statement that selects the arguments of trimPack. */
+export const TRIM_PACK = sql`SELECT /* trim */`;
+
+/** The row whose pack has the op at @through. */
+const AROUND = `
+  stream_ops WHERE stream_id = @stream AND seq - pack_ops <= @through
+    AND seq = (SELECT min(seq) FROM stream_ops WHERE stream_id = @stream AND seq > @through)`;
+
+/** A pack that lies partly in the range counts with all its bytes. */
+const BYTES = `
+  SELECT iif(total(ops) <= @opsMax, total(bytes), NULL) FROM (
+    SELECT min(seq, @through) - max(seq - pack_ops - 1, @after) AS ops, ${TEXT_BYTES} + pack_bytes AS bytes
+    FROM stream_ops WHERE stream_id = @stream AND seq > @after AND seq <= @through + ${PACK_OPS_MAX}
+      AND seq - pack_ops <= @through ORDER BY seq LIMIT @opsMax + 1)`;
+
+export function sqlitePacks(connection: SqliteConnection): SqlPacks {
+  const using = inAnyFormat(connection.handle, (log) => ({ ...log, opsAbove: prepareOpsAbove(log) }));
+  const read = <Result>(work: Parameters<typeof using<Result>>[0]): Promise<Result> =>
+    connection.read(() => using(work));
+  async function* partsOf(stream: string): AsyncGenerator<IdPart> {
+    let from = (await read(({ ids }) => ids?.has(stream))) ? '' : null;
+    while (from !== null) {
+      const part = await read(({ ids }) => ids!.partFrom(stream, from!));
+      yield part;
+      from = part.to;
+    }
+  }
+  return {
+    trim: (stream, through, condition) => sql`${TRIM_PACK} ${stream}, ${through} WHERE ${condition}`,
+    has: (stream, through) => read(({ cached }) => !!cached(`SELECT 1 FROM ${AROUND}`).get({ stream, through })),
+    find: (stream, opIds) => read(({ ids }) => ids?.find(stream, opIds) ?? []),
+    bytesIn: (ranges, opsMax) =>
+      read(({ cached }) => {
+        const bytes = cached(BYTES).pluck();
+        return ranges.map((range) => Number(bytes.get({ ...range, opsMax }) ?? Infinity));
+      }),
+    opsIn: (ranges) =>
+      read(({ opsAbove }) =>
+        ranges.map(({ stream, after, through }) => {
+          const ops: SeenOp[] = [];
+          opsAbove(stream, after, (one) => one.seq <= through && ops.push(one) > 0 && one.seq < through);
+          return ops;
+        }),
+      ),
+    async *ids(stream) {
+      for await (const part of partsOf(stream)) yield read(({ ids }) => ids!.idsIn(part));
+    },
+    async forgetIds(stream, through) {
+      for await (const part of partsOf(stream)) await connection.write({ kind: 'forget', part, through });
+    },
+  };
+}
+
+/** The writer calls this in its transaction. It writes the pack that has the op at `through` again, from the next on. */
+export function trimPack({ cached }: Fitted, stream: string, through: bigint): void {
+  const row = cached(`SELECT seq, ${PACK_COLUMNS} FROM ${AROUND}`).raw().get({ stream, through });
+  if (row === undefined) return;
+  const [seq, ...pack] = row as [bigint, ...PackCells];
+  const rowAt = unpack(stream, seq, pack);
+  const kept: Cell[][] = [];
+  for (let at = through + 1n; at < seq; at++) kept.push(rowAt(at).slice(1));
+  const update = cached(
+    'UPDATE stream_ops SET (pack_ops, pack_bytes, pack) = (?, ?, ?) WHERE stream_id = ? AND seq = ?',
+  );
+  update.run(packOf(seq, kept), stream, seq);
+}
