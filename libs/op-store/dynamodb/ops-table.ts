@@ -46,10 +46,10 @@ export class OpsTable {
     return toRemoved(await this.#counterItem(stream));
   }
 
-  /** Seq of the newest op; 0 when there is none. */
-  async top(stream: string, options?: SendOptions): Promise<bigint> {
-    const { Items } = await this.#query(stream, 'seq > :a', { ':a': { N: '0' } }, NEWEST, options);
-    return Items?.[0] === undefined ? 0n : toSeq(Items[0]);
+  /** Seq of the newest op, or `above` if none is above that. DynamoDB bills the whole op that it finds. */
+  async top(stream: string, options?: SendOptions, above = 0n): Promise<bigint> {
+    const { Items } = await this.#query(stream, 'seq > :a', { ':a': { N: String(above) } }, NEWEST, options);
+    return Items?.[0] === undefined ? above : toSeq(Items[0]);
   }
 
   /** Returns the seq of the last op up to `through`, or 0 if there is none. */

@@ -49,8 +49,8 @@ export interface ListParts {
  * transaction is being committed a reader may have seen its op before the counter (RLY-17).
  */
 export async function head(table: OpsTable, stream: string): Promise<bigint> {
-  const [{ next }, top] = await Promise.all([table.counter(stream), table.top(stream)]);
-  return next > top ? next : top;
+  // There is normally no op above the counter, so this costs two read units at any op size.
+  return table.top(stream, undefined, (await table.counter(stream)).next);
 }
 
 /** See OpStore.ends. A stream whose counter cannot be read has its newest op as the head. */

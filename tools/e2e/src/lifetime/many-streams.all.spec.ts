@@ -16,13 +16,14 @@ const OLD = { age: '90d' };
 const TIMEOUT_MS = 300_000;
 
 /** A log with streams of one op each, behind a proxy that counts. */
-async function siteOf(endpoint: string, length: number) {
+async function siteOf(endpoint: string, length: number, opBytes = 0) {
   const proxy = closedAfterTest(await startFaultProxy(endpoint));
   const place = await dynamodbPlace(proxy.endpoint);
   const rig = await new Rig(place).open();
   const streams = Array.from({ length }, (_, nth) => `s${nth}`);
   await rig.push(1, 'op', 's0');
-  const items = [await place.get('s0', 0n), await place.get('s0', 1n)];
+  const op = { ...(await place.get('s0', 1n)), ...(opBytes > 0 && { value: { S: `"${'x'.repeat(opBytes)}"` } }) };
+  const items = [await place.get('s0', 0n), op];
   const puts = streams.flatMap((S) => items.map((item) => ({ PutRequest: { Item: { ...item, stream_id: { S } } } })));
   while (puts.length > 0)
     await place.client.send(new BatchWriteItemCommand({ RequestItems: { [place.opsTable]: puts.splice(0, 25) } }));
@@ -119,11 +120,14 @@ describe('a fold-worker with retention', () => {
     TIMEOUT_MS,
   );
 
-  for (const count of [20, 120])
+  for (const [count, opBytes] of [
+    [20, 100_000],
+    [120, 100],
+  ] as const)
     dynamodbTest(
-      `reads about 25 units a second for ${count} idle streams`,
+      `reads about 25 units a second for ${count} idle streams with ops of ${opBytes} bytes`,
       async ({ endpoint }) => {
-        const site = await siteOf(endpoint, count);
+        const site = await siteOf(endpoint, count, opBytes);
         const { run } = await foldOf(site);
         const seconds = (count * STREAM_REST_MS) / 1000 + 2;
         const { units } = await site.costOf(() => run(seconds));
