@@ -18,7 +18,8 @@ export interface Restore {
 
 const LEASE = 'restored';
 const LEASE_MS = 1;
-const RESTORES_MAX = 4;
+/** For all tenants together. Each costs a table with a retention one more lookup for a new id. */
+const RESTORES_MAX = 16;
 
 /** The last restores that were announced, the newest first. */
 export async function restoresOf(broker: Pick<Broker, 'leaseOwner'>): Promise<readonly Restore[]> {

@@ -151,6 +151,9 @@ export function claimedOf(claims: readonly Claim[]): ClaimedKey[] {
   return claims.filter((claim) => claim.status === 'claimed');
 }
 
+/** A claim that nobody holds. Committing it forever overwrites the fingerprint of its key. */
+export const lapsedClaim = (key: DedupeKey): ClaimedKey => ({ status: 'claimed', key, token: '0' });
+
 export interface ReserveTerms {
   readonly leaseMs: number;
   readonly retentionMs: number;

@@ -10,7 +10,7 @@ import {
   readJson,
   streamName,
 } from '@tidemark/wire';
-import { MARKER_TABLE } from './queue-losses.ts';
+import { MARKER_TABLE, markerIds } from './queue-losses.ts';
 
 /** The broker counts the erasures and restores that are part of each key. */
 export interface IdsEnd {
@@ -64,7 +64,8 @@ export async function moveIds(options: MoveIdsOptions): Promise<MovedIds> {
 
 /** The markers of QueueLosses are no ids. In the embedded id store, they are named after the kind of broker. */
 async function countMarkers(ids: HashedIds, tenants: readonly string[], bases: readonly bigint[]): Promise<number> {
-  const ofTenant = ['embedded', 'postgres', 'nats'].flatMap((id) => bases.map((erasures) => ({ id, erasures })));
+  const names = ['embedded', 'postgres', 'nats'].flatMap(markerIds);
+  const ofTenant = names.flatMap((id) => bases.map((erasures) => ({ id, erasures })));
   const keys = tenants.flatMap((tenant) => ofTenant.map((key) => ({ ...key, tenant, table: MARKER_TABLE })));
   return (await ids.find(keys)).filter((found) => found !== null).length;
 }

@@ -1,4 +1,4 @@
-import { type QueueContinuity, announceRestore, restoresOf } from '@tidemark/broker';
+import { type QueueContinuity, announceRestore, endCheckpoint, restoresOf } from '@tidemark/broker';
 import { MemoryBroker, MemoryQueues } from '@tidemark/broker/testing';
 import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
@@ -6,18 +6,24 @@ import { QueueLosses } from './queue-losses.ts';
 
 const TENANT = 'a 1@2';
 
+const queueOf = (identity: string | null, losses = 0, end = 5n): QueueContinuity => ({
+  identity,
+  losses,
+  checkpoints: [endCheckpoint(end)],
+});
+
 function open() {
   const clock = new ManualTime();
   const deduplicator = new MemoryDeduplicator(new MemoryDedupeStore({ clock, random: new SeededRandom(1) }));
   const emptyLeases = () => new MemoryBroker({ clock, sleeper: clock }, new MemoryQueues(clock));
-  const server = { leases: emptyLeases(), queue: { identity: 'first', losses: 0 } as QueueContinuity };
+  const server = { leases: emptyLeases(), queue: queueOf('first', 0) };
   const broker = {
     continuityOf: async () => new Map([[TENANT, server.queue]]),
     acquireLease: (name: string, owner: string, ttlMs: number) => server.leases.acquireLease(name, owner, ttlMs),
     leaseOwner: (name: string) => server.leases.leaseOwner(name),
   };
-  const ingest = (place: string | null = 'nats') => new QueueLosses({ broker, deduplicator, clock, place });
-  const loseVolume = () => Object.assign(server, { leases: emptyLeases(), queue: { identity: 'second', losses: 0 } });
+  const ingest = (place = 'nats') => new QueueLosses({ broker, deduplicator, clock, place });
+  const loseVolume = () => Object.assign(server, { leases: emptyLeases(), queue: queueOf('second', 0) });
   return { clock, deduplicator, server, broker, ingest, loseVolume };
 }
 
@@ -27,8 +33,9 @@ async function check(...ingests: QueueLosses[]): Promise<string[]> {
 }
 
 test.each([
-  ['replaced', { identity: 'second', losses: 0 }],
-  ['purged', { identity: 'first', losses: 1 }],
+  ['replaced', queueOf('second', 0)],
+  ['shortened', queueOf('first', 0, 4n)],
+  ['purged', queueOf('first', 1)],
 ])('BRK-10: a %s queue is announced once by two ingests, and both warn for a day', async (_, queue) => {
   const { clock, server, broker, ingest } = open();
   const both = [ingest(), ingest()];
@@ -42,17 +49,19 @@ test.each([
 
 test('BRK-10: the queue of another broker, and one of unknown identity, are no loss', async () => {
   const { server, ingest, loseVolume } = open();
-  await check(ingest(), ingest(null));
+  await check(ingest());
   loseVolume();
-  expect(await check(ingest('postgres'), ingest(null))).toEqual([]);
-  server.queue = { identity: null, losses: 0 };
+  expect(await check(ingest('postgres'))).toEqual([]);
+  server.queue = queueOf(null, 0);
   expect(await check(ingest())).toEqual([]);
 });
 
 test('BRK-10: an unchanged queue costs the id store nothing after the first check', async () => {
   const { deduplicator, ingest } = open();
   const [one, reserve] = [ingest(), jest.spyOn(deduplicator, 'reserve')];
+  const commit = jest.spyOn(deduplicator, 'commit');
   await check(one, one, one);
+  expect(commit).toHaveBeenCalledTimes(1);
   expect(reserve).toHaveBeenCalledTimes(1);
 });
 
@@ -60,7 +69,7 @@ test('BRK-10: a loss that could not be announced is announced by the next check'
   const { server, broker, ingest } = open();
   const one = ingest();
   await check(one);
-  server.queue = { identity: 'first', losses: 1 };
+  server.queue = queueOf('first', 1);
   jest.spyOn(broker, 'acquireLease').mockRejectedValueOnce(new Error('away'));
   await expect(check(one)).rejects.toThrow('away');
   expect(await check(one)).toHaveLength(1);
@@ -81,3 +90,29 @@ test.each(['before', 'after'])(
     expect(await restoresOf(broker)).toMatchObject([{ lostBy: TENANT }, restore]);
   },
 );
+
+test('BRK-10: a new ingest compares the queue with the last check of the one before', async () => {
+  const { server, ingest } = open();
+  await check(ingest());
+  server.queue = queueOf('first', 0, 9n);
+  expect(await check(ingest(), ingest())).toEqual([]);
+  server.queue = queueOf('first', 0, 8n);
+  expect(await check(ingest(), ingest())).toHaveLength(1);
+});
+
+test('BRK-10: a later checkpoint that another ingest saves during a check is no loss', async () => {
+  const { broker, ingest } = open();
+  jest.spyOn(broker, 'continuityOf').mockImplementationOnce(async () => {
+    await check(ingest());
+    return new Map([[TENANT, queueOf('first', 0, 4n)]]);
+  });
+  expect(await check(ingest())).toEqual([]);
+});
+
+test('BRK-10: 16 losses keep their warnings', async () => {
+  const { server, ingest } = open();
+  for (let losses = 0; losses <= 16; losses++) {
+    server.queue = queueOf(`queue ${losses}`);
+    expect(await check(ingest())).toHaveLength(losses);
+  }
+});

@@ -1,5 +1,13 @@
-import { type Broker, type QueueContinuity, type Restore, announceRestore, restoresOf } from '@tidemark/broker';
-import type { DedupeKey, Deduplicator } from '@tidemark/dedupe';
+import {
+  type Broker,
+  CHECKPOINTS_MAX,
+  type Checkpoint,
+  type QueueContinuity,
+  type Restore,
+  announceRestore,
+  restoresOf,
+} from '@tidemark/broker';
+import { type DedupeKey, type Deduplicator, lapsedClaim, storedKeyOf } from '@tidemark/dedupe';
 import { type Clock, LEASE_MS_DEFAULT, highest } from '@tidemark/kernel';
 import { idempotencyKey } from '@tidemark/wire';
 
@@ -7,12 +15,17 @@ interface QueueLossesParts {
   readonly broker: Pick<Broker, 'continuityOf' | 'acquireLease' | 'leaseOwner'>;
   readonly deduplicator: Pick<Deduplicator, 'reserve' | 'commit'>;
   readonly clock: Clock;
-  /** Tells this broker from others that use, or have used, the same id store. Null if nothing does. */
-  readonly place: string | null;
+  /** Tells this broker from others that use, or have used, the same id store. */
+  readonly place: string;
 }
+
+type Marker = Checkpoint & { readonly key: DedupeKey };
 
 /** No table has this name, because a table is named after its file. */
 export const MARKER_TABLE = '/queue';
+/** Marker 0 is the identity of the queue, and the others are its checkpoints. */
+export const markerIds = (place: string): string[] =>
+  Array.from({ length: 1 + CHECKPOINTS_MAX }, (_, nth) => `${place} ${nth}`);
 const WARNING_MS = 24 * 3_600_000;
 const TENANTS_NAMED_MAX = 10;
 const MARKERS_TOGETHER = 256;
@@ -21,15 +34,15 @@ const MARKERS_TOGETHER = 256;
  * Notices that a queue has lost events, and announces it like a restore, so that their ids no longer make a repeat a
  * duplicate (BRK-10).
  *
- * A queue may be replaced while no ingest runs. So the id store has a marker for each tenant: a key whose fingerprint
- * is that of the queue that got the events. Like every key, it counts only until the next restore.
+ * That may happen while no ingest runs. So the id store has markers for each queue: keys whose fingerprints are its
+ * identity and its checkpoints at the last check. Like all keys, they count only until the next restore.
  */
 export class QueueLosses {
   readonly #parts: QueueLossesParts;
   /** The losses of each queue that have been announced. */
   readonly #losses = new Map<string, number>();
-  /** The marker of each tenant that the id store is known to have. */
-  readonly #markers = new Map<string, DedupeKey>();
+  /** The value of each marker that this process last read or wrote, by stored key. */
+  readonly #saved = new Map<string, bigint>();
   #restores: readonly Restore[] = [];
 
   constructor(parts: QueueLossesParts) {
@@ -51,43 +64,66 @@ export class QueueLosses {
   /** If it rejects, the next call finds the same losses. Calls must not overlap. */
   async check(tenants: readonly string[]): Promise<void> {
     const { broker } = this.#parts;
-    const queues = await broker.continuityOf(tenants);
+    // This is read first, so that a state from before a loss is never saved under the base that announces it.
     let restores = await restoresOf(broker);
-    const lost = await this.#replaced(queues, baseOf(restores));
-    // Every ingest sees a purge, and the first one announces it.
-    const isAnnounced = restores[0]?.lostBy !== undefined && baseOf(restores) > baseOf(this.#restores);
+    const base = baseOf(restores);
+    if (base !== baseOf(this.#restores)) this.#saved.clear();
+    const queues = new Map(await broker.continuityOf(tenants));
+    const suspects = await this.#compare(queues, base);
+    // Another ingest may have saved a later state since the queues were read.
+    for (const tenant of suspects) queues.delete(tenant);
+    if (suspects.size > 0) for (const entry of await broker.continuityOf([...suspects])) queues.set(...entry);
+    const lost = suspects.size > 0 ? await this.#compare(queues, base) : suspects;
+    // Every ingest sees a setback, and the first one announces it.
+    const isAnnounced = restores[0]?.lostBy !== undefined && base > baseOf(this.#restores);
     for (const [tenant, { losses }] of queues)
       if (!isAnnounced && losses > (this.#losses.get(tenant) ?? 0)) lost.add(tenant);
     if (lost.size > 0) {
-      await this.#announce([...lost], baseOf(restores));
+      await this.#announce([...lost], base);
       restores = await restoresOf(broker);
-      await this.#replaced(queues, baseOf(restores));
     }
     this.#restores = restores;
     for (const [tenant, { losses }] of queues) this.#losses.set(tenant, losses);
+    await this.#save(this.#markersOf(queues, baseOf(restores)));
   }
 
-  /** Stores the missing markers, and returns the tenants whose marker is that of another queue. */
-  async #replaced(queues: ReadonlyMap<string, QueueContinuity>, base: bigint): Promise<Set<string>> {
-    const { deduplicator, place } = this.#parts;
-    const markers = [...queues].flatMap(([tenant, { identity }]): DedupeKey[] => {
-      if (place === null || identity === null) return [];
-      const fingerprint = BigInt.asUintN(56, BigInt(`0x${idempotencyKey(tenant, MARKER_TABLE, identity)}`));
-      const known = this.#markers.get(tenant);
-      if (known?.fingerprint === fingerprint && known.erasures === base) return [];
-      return [{ tenant, table: MARKER_TABLE, id: place, erasures: base, fingerprint }];
-    });
-    const replaced = new Set<string>();
-    while (markers.length > 0) {
-      const claims = await deduplicator.reserve(markers.splice(0, MARKERS_TOGETHER), LEASE_MS_DEFAULT);
+  /** Returns the tenants whose queues have lost events since their markers were saved. Creates missing markers. */
+  async #compare(queues: ReadonlyMap<string, QueueContinuity>, base: bigint): Promise<Set<string>> {
+    const { deduplicator } = this.#parts;
+    const markers = this.#markersOf(queues, base);
+    const unread = markers.map(({ key }) => key).filter((key) => !this.#saved.has(storedKeyOf(key)));
+    while (unread.length > 0) {
+      const claims = await deduplicator.reserve(unread.splice(0, MARKERS_TOGETHER), LEASE_MS_DEFAULT);
       await deduplicator.commit(claims, 0);
       for (const { key, ...claim } of claims) {
-        if (claim.status === 'duplicate' && (claim.fingerprint ?? key.fingerprint) !== key.fingerprint)
-          replaced.add(key.tenant);
-        else if (claim.status !== 'in_flight') this.#markers.set(key.tenant, key);
+        const saved = claim.status === 'duplicate' ? claim.fingerprint : undefined;
+        if (claim.status !== 'in_flight') this.#saved.set(storedKeyOf(key), saved ?? key.fingerprint!);
       }
     }
-    return replaced;
+    const lost = markers.filter((one) => one.hasLostSince(this.#saved.get(storedKeyOf(one.key)) ?? one.value));
+    return new Set(lost.map(({ key }) => key.tenant));
+  }
+
+  #markersOf(queues: ReadonlyMap<string, QueueContinuity>, erasures: bigint): Marker[] {
+    const ids = markerIds(this.#parts.place);
+    return [...queues].flatMap(([tenant, { identity, checkpoints }]) => {
+      const value = BigInt.asUintN(56, BigInt(`0x${idempotencyKey(tenant, MARKER_TABLE, identity ?? '')}`));
+      const markers = [{ value, hasLostSince: (saved: bigint) => saved !== value }, ...checkpoints].map((one, nth) => ({
+        ...one,
+        key: { tenant, table: MARKER_TABLE, id: ids[nth]!, erasures, fingerprint: one.value },
+      }));
+      return identity === null ? markers.slice(1) : markers;
+    });
+  }
+
+  /** Overwrites the markers that have changed. */
+  async #save(markers: readonly Marker[]): Promise<void> {
+    const changed = markers.filter(({ key, value }) => this.#saved.get(storedKeyOf(key)) !== value);
+    while (changed.length > 0) {
+      const claims = changed.splice(0, MARKERS_TOGETHER).map(({ key }) => lapsedClaim(key));
+      await this.#parts.deduplicator.commit(claims, 0);
+      for (const { key } of claims) this.#saved.set(storedKeyOf(key), key.fingerprint!);
+    }
   }
 
   async #announce(tenants: readonly string[], above: bigint): Promise<void> {

@@ -11,6 +11,7 @@ interface QueueWatchParts extends Pick<ServiceContext, 'log' | 'metrics'> {
 }
 
 const CHECK_EVERY_MS = 15_000;
+const LAST_CHECK_MS_MAX = 1000;
 
 /**
  * Checks the queues periodically: how full they are, and whether their configuration still gives what this service
@@ -44,8 +45,8 @@ export class QueueWatch {
   /** Never rejects. After a failure the last findings remain, and a separate check reports an unreachable broker. */
   async look(): Promise<void> {
     try {
-      this.#take(await this.#parts.broker.verifyQueues());
-      await this.checkLosses();
+      // One queue that cannot be verified must not hide the losses of the others.
+      this.#take(await this.#parts.broker.verifyQueues().finally(() => this.checkLosses()));
       await this.#measure();
       this.#failed = false;
     } catch (thrown) {
@@ -61,6 +62,11 @@ export class QueueWatch {
     await losses.check(tenants()).catch((thrown: unknown) => {
       log.warn({ err: asFault(thrown) }, 'cannot check the queues for lost events; will retry');
     });
+  }
+
+  /** Saves where the queues end after the last request, unless a store is too slow. */
+  async finish(sleeper: Sleeper): Promise<void> {
+    await Promise.race([this.checkLosses(), sleeper.sleep(LAST_CHECK_MS_MAX)]);
   }
 
   #take(findings: readonly QueueFinding[]): void {

@@ -82,7 +82,9 @@ clusterTest(
     expect(await cluster.leaderOf(stream)).not.toBe(leader);
     expect(await publish(broker, '0', 'key 0')).toEqual({ kind: 'duplicate', seq: publishing.answered.get('key 0') });
     await until(async () => (await broker.continuityOf([TENANT])).size > 0);
-    expect(await broker.continuityOf([TENANT])).toEqual(continuity);
+    const [before, now] = [continuity.get(TENANT)!, (await broker.continuityOf([TENANT])).get(TENANT)!];
+    expect(now).toMatchObject({ identity: before.identity, losses: 0 });
+    expect(now.checkpoints.filter((one, nth) => one.hasLostSince(before.checkpoints[nth]!.value))).toEqual([]);
     await leader.server.restart();
     await cluster.inStep(stream);
     expectOnce(await storedIn(cluster.endpoints, stream), publishing.answered);
@@ -135,6 +137,29 @@ clusterTest(
     const stored = await storedIn(cluster.endpoints, `${spec.prefix}_INGEST_${TENANT}`);
     const copies = stored.filter(({ key }) => key === 'key').length;
     expect({ kind, copies }).toEqual(isOld ? { kind: 'unavailable', copies: 0 } : { kind: 'stored', copies: 1 });
+  },
+  120_000,
+);
+
+clusterTest(
+  'BRK-10: a drained and trimmed queue has lost nothing after each server was killed',
+  async (cluster) => {
+    spec = new SpecBroker(cluster.endpoints, { ...PERSISTENT, replicas: 3 });
+    const { broker, worker } = await spec.start();
+    const stream = `${spec.prefix}_INGEST_${TENANT}`;
+    const before = (await broker.continuityOf([TENANT])).get(TENANT)!.checkpoints;
+    await new Publishing(broker).run(20);
+    await worker.nak(await worker.fetch(5, 0), 0);
+    await until(async () => (await drain(worker).then(() => worker.pending())) === 0n);
+    await broker.overwriteRemoved!(`${TENANT}.other`);
+    for (const { server } of cluster.members) {
+      await server.crash();
+      await server.restart();
+      await cluster.inStep(stream);
+      let now: typeof before | undefined;
+      await until(async () => (now = (await broker.continuityOf([TENANT])).get(TENANT)?.checkpoints) !== undefined);
+      expect(now!.map((one, nth) => one.hasLostSince(before[nth]!.value))).toEqual([false, false]);
+    }
   },
   120_000,
 );

@@ -1,6 +1,8 @@
 import { serverTests, snapshotOf, startedHere } from '@tidemark/tools-services/testing';
-import type { Broker } from '../port.ts';
+import type { Broker, QueueContinuity } from '../port.ts';
 import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish, textsOf } from '../testing/jetstream/broker.ts';
+import { NoAnswer } from './errors.ts';
+import { Trimmer } from './trim.ts';
 
 const natsTest = serverTests('nats');
 
@@ -9,6 +11,15 @@ afterEach(() => spec?.end());
 
 const stream = (): string => `${spec.prefix}_INGEST_${TENANT}`;
 const continuity = async (broker: Broker) => (await broker.continuityOf([TENANT, 'unknown'])).get(TENANT)!;
+const hasLost = (before: QueueContinuity, now: QueueContinuity): boolean =>
+  now.checkpoints.some((one, nth) => one.hasLostSince(before.checkpoints[nth]!.value));
+
+/** Another process finds it from the checkpoints alone. */
+async function expectOneLoss(before: QueueContinuity): Promise<void> {
+  const broker = await spec.open();
+  const now = await continuity(broker);
+  expect([hasLost(before, now), hasLost(now, await continuity(broker))]).toEqual([true, false]);
+}
 
 async function publishAll(broker: Broker, ...texts: string[]): Promise<void> {
   for (const text of texts) expect(await publish(broker, text)).toMatchObject({ kind: 'stored' });
@@ -21,32 +32,50 @@ for (const consumer of ['an old', 'a new', 'no'])
     await broker.openQueue(TENANT, 10_000n);
     const consume = () => broker.consume(TENANT, { name: 'worker', ackWaitMs: LONG_MS });
     if (consumer === 'an old') await consume();
-    const { identity } = await continuity(broker);
+    const before = await continuity(broker);
     await publishAll(broker, 'a', 'b');
     if (consumer !== 'no') await drain(await consume());
     await publishAll(broker, 'lost');
     await using operator = await operatorOf(nats.endpoint);
     await operator.streams.purge(stream());
-    for (let checks = 0; checks < 2; checks++) expect(await continuity(broker)).toEqual({ identity, losses: 1 });
+    await expectOneLoss(before);
   });
+
+natsTest('BRK-10: a consumer without a leader leaves out only its own queue', async (nats) => {
+  spec = new SpecBroker(nats.endpoint);
+  const broker = await spec.open();
+  for (const tenant of ['a', 'b']) await broker.openQueue(tenant, 10_000n);
+  jest.spyOn(Trimmer.prototype, 'durables').mockRejectedValueOnce(new NoAnswer('the consumer has no leader'));
+  expect([...(await broker.continuityOf(['a', 'b'])).keys()]).toEqual(['b']);
+});
 
 natsTest('BRK-10: trims, a recreated consumer, resizes and restarts of the server are no loss', async (nats) => {
   if (!startedHere('a restart', nats)) return;
   spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start();
-  const { identity } = await continuity(broker);
+  const earlier = [await continuity(broker)];
+  const { identity } = earlier[0]!;
   const deleteConsumer = async () => {
     await using operator = await operatorOf(nats.endpoint);
     await operator.consumers.delete(stream(), 'worker');
   };
   const restart = () => nats.server.shutDown().then(() => nats.server.restart());
-  for (const step of [deleteConsumer, restart, () => broker.openQueue(TENANT, 100_000n), restart, restart]) {
+  for (const step of [
+    async () => {},
+    deleteConsumer,
+    restart,
+    () => broker.openQueue(TENANT, 100_000n),
+    restart,
+    restart,
+  ]) {
     await Promise.all(Array.from({ length: 20 }, () => publishAll(broker, 'a')));
     expect(await drain(worker)).toHaveLength(20);
     await broker.overwriteRemoved!(`${TENANT}.other`);
     await step();
     const now = await continuity(broker);
     expect([now.identity ?? identity, now.losses]).toEqual([identity, 0]);
+    expect(hasLost(earlier.at(-1)!, now) || hasLost(earlier[0]!, now)).toBe(false);
+    earlier.push(now);
   }
 });
 
@@ -60,7 +89,7 @@ for (const count of [0, 5])
     await publishAll(broker, 'lost');
     await goBack();
     await Promise.all(Array.from({ length: count }, () => publishAll(broker, 'new')));
-    for (let checks = 0; checks < 2; checks++) expect(await continuity(broker)).toEqual({ identity, losses: 1 });
+    for (let checks = 0; checks < 2; checks++) expect(await continuity(broker)).toMatchObject({ identity, losses: 1 });
   });
 
 natsTest(

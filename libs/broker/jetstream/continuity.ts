@@ -1,5 +1,5 @@
 import type { ConsumerInfo } from 'nats';
-import type { QueueContinuity } from '../port.ts';
+import { type Checkpoint, INTAKE_CONSUMER, type QueueContinuity, endCheckpoint } from '../port.ts';
 import { faultOf } from './errors.ts';
 import { type Queue, type Queues, baseOf, isOfLeader } from './queues.ts';
 import type { Trimmer } from './trim.ts';
@@ -11,18 +11,20 @@ interface Snapshot {
   readonly setbacks: number;
 }
 
-/** Finds lost messages by comparing each queue with its state at the previous check (BRK-10). */
+/** Finds lost messages by comparing each queue with an earlier state (BRK-10). */
 export class Continuity {
   readonly #queues: Queues;
   readonly #trimmer: Trimmer;
+  readonly #ping: () => Promise<void>;
   readonly #previous = new Map<string, Snapshot & { readonly losses: number }>();
 
-  constructor(queues: Queues, trimmer: Trimmer) {
+  constructor(queues: Queues, trimmer: Trimmer, ping: () => Promise<void>) {
     this.#queues = queues;
     this.#trimmer = trimmer;
+    this.#ping = ping;
   }
 
-  /** Leaves out queues that have no leader at the moment. */
+  /** Leaves out queues whose stream or consumer has no leader at the moment. */
   async of(tenants: readonly string[]): Promise<Map<string, QueueContinuity>> {
     const found = new Map<string, QueueContinuity>();
     for (const tenant of tenants) {
@@ -33,7 +35,10 @@ export class Continuity {
       this.#previous.set(tenant, { ...now, losses });
       // An older server may change the creation time of a stream, which is then younger than its consumer.
       const isRedated = now.durables.some(({ created }) => baseOf(created) < now.queue.base);
-      found.set(tenant, { identity: isRedated ? null : String(now.queue.base), losses });
+      const { state } = now.queue.info;
+      const consumer = now.durables.find(({ name }) => name === INTAKE_CONSUMER) ?? now.durables[0];
+      const checkpoints = [endCheckpoint(BigInt(state.last_seq)), undelivered(now, consumer)];
+      found.set(tenant, { identity: isRedated ? null : String(now.queue.base), losses, checkpoints });
     }
     return found;
   }
@@ -45,33 +50,45 @@ export class Continuity {
       const { setbacks } = this.#queues.progressOf(tenant)!;
       return [queue.info, ...durables].every(isOfLeader) ? { durables, queue, setbacks } : null;
     } catch (thrown) {
-      if (faultOf(thrown).code === 'not_found') return null;
-      throw thrown;
+      const { code } = faultOf(thrown);
+      // If the whole server is away, the other tenants must not each wait for it.
+      if (code === 'unavailable') await this.#ping();
+      else if (code !== 'not_found') throw thrown;
+      return null;
     }
   }
 }
 
 function hasLost(before: Snapshot, now: Snapshot): boolean {
   // A consumer that was ahead has skipped the messages that the stream took to catch up.
-  return now.setbacks > before.setbacks || (isAhead(before) && !isAhead(now)) || wasPurged(before, now);
+  return now.setbacks > before.setbacks || (isAhead(before) && !isAhead(now));
 }
 
 function isAhead({ durables, queue }: Snapshot): boolean {
   return durables.some(({ delivered }) => delivered.stream_seq > queue.info.state.last_seq);
 }
 
-/** Whether more messages have left the front of the stream than a consumer can have received. */
-function wasPurged(before: Snapshot, now: Snapshot): boolean {
-  const { first_seq, num_deleted = 0 } = before.queue.info.state;
-  const [removedBefore, removed] = [Math.max(0, first_seq - 1), now.queue.info.state.first_seq - 1];
-  if (now.durables.length === 0) return before.durables.length === 0 && removed > removedBefore;
-  return now.durables.some(({ name, created, delivered }) => {
-    const earlier = before.durables.find((one) => one.name === name && one.created === created)?.delivered;
-    // A new consumer starts behind what others have received.
-    if (earlier === undefined && (before.durables.length > 0 || now.durables.length > 1)) return false;
-    // A killed server may forget its last deliveries.
-    const from = Math.max(earlier?.stream_seq ?? 0, removedBefore);
-    const passed = Math.min(removed, delivered.stream_seq) - from - num_deleted;
-    return passed > Math.max(0, delivered.consumer_seq - (earlier?.consumer_seq ?? 0));
-  });
+const COUNT_BITS = 40;
+
+/**
+ * Finds that more messages have left the front of the stream than the consumer can have received. The low bits count
+ * the messages that it has passed, less its deliveries. The high ones identify the consumer, and are 0 without one.
+ */
+function undelivered({ queue, durables }: Snapshot, consumer: ConsumerInfo | undefined): Checkpoint {
+  const { first_seq, num_deleted = 0 } = queue.info.state;
+  const removed = Math.max(0, first_seq - 1);
+  const { stream_seq, consumer_seq } = consumer?.delivered ?? { stream_seq: removed, consumer_seq: 0 };
+  const owner = consumer ? 1n + (baseOf(consumer.created) % 0xffffn) : 0n;
+  // A killed server may forget its last deliveries.
+  const atMost = BigInt(Math.max(removed, stream_seq) + num_deleted - consumer_seq);
+  const atLeast = BigInt(Math.min(removed, stream_seq) - consumer_seq);
+  return {
+    value: (owner << BigInt(COUNT_BITS)) | BigInt.asUintN(COUNT_BITS, atMost),
+    hasLostSince(saved) {
+      const savedOwner = saved >> BigInt(COUNT_BITS);
+      // A new consumer starts behind what others have received.
+      const isComparable = savedOwner === owner || (savedOwner === 0n && durables.length === 1);
+      return isComparable && BigInt.asIntN(COUNT_BITS, atLeast - saved) > 0n;
+    },
+  };
 }

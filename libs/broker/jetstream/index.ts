@@ -137,7 +137,7 @@ class JetStreamBroker implements Broker {
     this.#session = session;
     this.#queues = queues;
     this.#trimmer = new Trimmer(session, queues);
-    this.#continuity = new Continuity(queues, this.#trimmer);
+    this.#continuity = new Continuity(queues, this.#trimmer, () => this.ping());
     this.#publisher = new Publisher(session, queues, this.#trimmer, bodyBytesMax);
     this.#deadLetters = new DeadLetters(session, queues);
     this.#leases = leases;

@@ -29,6 +29,7 @@ import {
   checkPublish,
   checkTenant,
   checkWellFormed,
+  endCheckpoint,
   isInt64,
   tooLarge,
 } from '../port.ts';
@@ -138,10 +139,17 @@ class PostgresBroker implements PostgresQueues {
   }
 
   async continuityOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueContinuity>> {
-    const text = 'SELECT tenant, name FROM queue_queues WHERE tenant = ANY($1::bytea[])';
+    const text = `
+      SELECT tenant, name, (SELECT nth + count FROM queue_batches WHERE queue_id = q.id ORDER BY nth DESC LIMIT 1)
+      FROM queue_queues q WHERE tenant = ANY($1::bytea[])`;
     const values = [tenants.map((tenant) => Buffer.from(tenant))];
-    const rows = await this.#connection.read<[Buffer, string]>({ text, values });
-    return new Map(rows.map(([tenant, identity]) => [tenant.toString(), { identity, losses: 0 }]));
+    const rows = await this.#connection.read<[Buffer, string, bigint | null]>({ text, values });
+    return new Map(
+      rows.map(([tenant, identity, end]) => [
+        tenant.toString(),
+        { identity, losses: 0, checkpoints: [endCheckpoint(end ?? 0n)] },
+      ]),
+    );
   }
 
   /** The schema keeps what others can change of a queue elsewhere. */

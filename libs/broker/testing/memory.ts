@@ -59,7 +59,7 @@ export class MemoryBroker implements Broker {
   /** A queue in memory is never replaced. */
   async continuityOf(tenants: readonly string[]): ReturnType<Broker['continuityOf']> {
     const found = (await this.queues()).filter((tenant) => tenants.includes(tenant));
-    return new Map(found.map((tenant) => [tenant, { identity: tenant, losses: 0 }]));
+    return new Map(found.map((tenant) => [tenant, { identity: tenant, losses: 0, checkpoints: [] }]));
   }
 
   async verifyQueues(): Promise<readonly QueueFinding[]> {

@@ -2,13 +2,15 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
+import { announceRestore } from '@tidemark/broker';
 import { leaveArchive, type LifetimeParts, recogniseCopy, recover, WEBHOOKS_HELD } from '@tidemark/lifetime';
 import { allConsumers, type ConsumerStore } from '@tidemark/op-store';
 import { readBackupNote } from '@tidemark/stores/backup-note';
+import { openBroker } from '@tidemark/stores/broker';
 import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { backupStamps, serviceSessions } from '@tidemark/stores/maintenance';
-import { type CommandSettings, commandSettings } from '@tidemark/stores/settings';
+import { type CommandSettings, commandSettings, relayPostgres } from '@tidemark/stores/settings';
 import type { Call } from '../kit/command.ts';
 import { verify } from '../log/verify.ts';
 import {
@@ -22,7 +24,7 @@ import {
   usage,
   withProgress,
 } from '../kit/terminal.ts';
-import { openLogToWrite, writerSettings } from '../wiring.ts';
+import { openLogToWrite, PARTS, writerSettings } from '../wiring.ts';
 import { copyBackup, isOpenElsewhere } from './files.ts';
 
 /** No service runs yet, so `verify` need not spare the stores. */
@@ -104,6 +106,7 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
     report('beginning a timeline');
     // This acts like a new value of RELAY_RESTORED, because a snapshot or base backup does not look like a copy.
     await recogniseCopy(parts, `tidemark restore ${randomUUID()}`);
+    await announceTimeline(parts);
     if (leavesArchive) await leaveArchive(parts);
     if (await hasWebhooks(parts.consumers)) complain(WEBHOOKS_HELD);
     if (archive === null || leavesArchive) return true;
@@ -112,6 +115,17 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
     await archive?.close();
     await database.close();
   }
+}
+
+/** An ingest that starts before the relay would otherwise report the restored queue as a loss. */
+async function announceTimeline({ lifetime, clock }: LifetimeParts): Promise<void> {
+  const settings = writerSettings(process.env);
+  const base = (await lifetime.log())?.bases.at(-1);
+  const hasFile = settings.TIDEMARK_BROKER === 'embedded' && existsSync(queueFile(settings));
+  if (base === undefined || !(hasFile || settings.TIDEMARK_BROKER === 'postgres')) return;
+  const use = { service: 'restore', check: 'broker', postgres: relayPostgres(settings) };
+  const broker = await openBroker(settings, use, PARTS);
+  await announceRestore(broker, { base, atMs: clock.now() }).finally(() => broker.close());
 }
 
 async function hasWebhooks(consumers: ConsumerStore): Promise<boolean> {

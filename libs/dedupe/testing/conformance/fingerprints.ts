@@ -1,5 +1,5 @@
 import { deepEqual } from 'node:assert/strict';
-import { type Claim, claimedOf, type DedupeKey, type Deduplicator } from '../../port.ts';
+import { type Claim, claimedOf, type DedupeKey, type Deduplicator, lapsedClaim } from '../../port.ts';
 import { type DedupeCase, LEASE_MS, RETENTION_MS, SLACK_MS, claimOf, commitKey, keyOf } from './harness.ts';
 
 const HIGHEST = 2n ** 56n - 1n;
@@ -17,7 +17,13 @@ export const fingerprintCases: readonly DedupeCase[] = [
   {
     title: 'DDP-9: a duplicate carries the fingerprint that was committed with its id, and never an earlier one',
     kills: 'forgetsFingerprints',
-    alsoFails: ['retentionZeroEnds', 'lastRetentionForAll', 'releaseDoesNothing', 'keyPartsRunTogether'],
+    alsoFails: [
+      'retentionZeroEnds',
+      'lastRetentionForAll',
+      'releaseDoesNothing',
+      'keyPartsRunTogether',
+      'commitFencedByToken',
+    ],
     async run({ open, time }) {
       const client = await open();
       await client.commit(await client.reserve([printed('a', HIGHEST), keyOf('b'), printed('c', 0n)], LEASE_MS), 0);
@@ -30,6 +36,9 @@ export const fingerprintCases: readonly DedupeCase[] = [
       time.advance(RETENTION_MS + SLACK_MS);
       await client.commit([await claimOf(client, printed('d', 4n)), await claimOf(client, keyOf('e'))], RETENTION_MS);
       deepEqual(await fingerprintsOf(client, ...'ade'), [HIGHEST, 4n, undefined]);
+
+      await client.commit([lapsedClaim(printed('a', 5n)), lapsedClaim(printed('g', 6n))], 0);
+      deepEqual(await fingerprintsOf(client, ...'acg'), [5n, 0n, 6n]);
     },
   },
   {

@@ -39,18 +39,19 @@ natsTest(
   MS_MAX,
 );
 
-natsTest(
-  'BRK-10: repeats are stored after the stream was deleted while no service ran',
-  async ({ endpoint }) => {
-    await using site = new QueueSite({ NATS_URL: endpoint });
-    await expectRepeatsAfter(site, async () => {
-      await site.stop('ingest');
-      await site.natsApi('STREAM.DELETE.QUEUE');
-      await site.start('ingest');
-    });
-  },
-  MS_MAX,
-);
+for (const action of ['DELETE', 'PURGE'])
+  natsTest(
+    `BRK-10: repeats are stored after a ${action} of the stream while no service ran`,
+    async ({ endpoint }) => {
+      await using site = new QueueSite({ NATS_URL: endpoint });
+      await expectRepeatsAfter(site, async () => {
+        await site.stop('ingest');
+        await site.natsApi(`STREAM.${action}.QUEUE`);
+        await site.start('ingest');
+      });
+    },
+    MS_MAX,
+  );
 
 natsTest(
   'BRK-9: new events without an id are stored once after NATS has returned with an older disk',

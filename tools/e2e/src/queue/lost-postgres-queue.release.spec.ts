@@ -1,7 +1,15 @@
+import { rmSync } from 'node:fs';
+import path from 'node:path';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { query } from '../testing/postgres-address.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { QueueSite, expectNewEventsAfter, expectRepeatsAfter } from './queue-site.ts';
+import {
+  QueueSite,
+  expectErasedAfter,
+  expectNewEventsAfter,
+  expectRepeatsAfter,
+  expectRepeatsAfterCopy,
+} from './queue-site.ts';
 
 const postgresTest = serverTests('postgres');
 const MS_MAX = 120_000;
@@ -40,6 +48,44 @@ postgresTest(
       await site.start('ingest', 'relay', 'fold');
     };
     await expectNewEventsAfter(site, () => replace('used', 'older').then(() => () => replace('older', 'used')));
+  },
+  MS_MAX,
+);
+
+postgresTest(
+  'BRK-10: repeats are stored after an older database was put beside newer ids',
+  async ({ endpoint }) => {
+    await using site = new QueueSite({
+      TIDEMARK_BROKER: 'postgres',
+      DATABASE_URL: await newDatabase(endpoint, 'live'),
+    });
+    await expectRepeatsAfterCopy(site, async () => {
+      await query(endpoint, 'CREATE DATABASE copied TEMPLATE live');
+      return () => query(endpoint, 'DROP DATABASE live', 'ALTER DATABASE copied RENAME TO live');
+    });
+  },
+  MS_MAX,
+);
+
+postgresTest(
+  'BRK-10: repeats are stored after an embedded queue was deleted beside ids in Postgres',
+  async ({ endpoint }) => {
+    await using site = new QueueSite({ INGEST_DEDUPE: 'postgres', DATABASE_URL: await newDatabase(endpoint, 'ids') });
+    await expectRepeatsAfter(site, async () => {
+      await site.stop('ingest');
+      rmSync(path.join(site.folder, 'queue'), { recursive: true });
+      await site.start('ingest');
+    });
+  },
+  MS_MAX,
+);
+
+postgresTest(
+  'ERA-1: erased events do not return from Postgres to a consumer that joins later',
+  async ({ endpoint }) => {
+    const url = await newDatabase(endpoint, 'erased');
+    await using site = new QueueSite({ TIDEMARK_STORE: 'postgres', DATABASE_URL: url });
+    await expectErasedAfter(site, () => query(url, "UPDATE queue_consumers SET name = 'former'"));
   },
   MS_MAX,
 );

@@ -2,7 +2,7 @@ import { cpSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { buildServices } from '../testing/service-process.ts';
-import { QueueSite, expectNewEventsAfter, expectRepeatsAfter, withIds } from './queue-site.ts';
+import { QueueSite, expectErasedAfter, expectNewEventsAfter, expectRepeatsAfter, withIds } from './queue-site.ts';
 
 const natsTest = serverTests('nats');
 const MS_MAX = 120_000;
@@ -41,15 +41,10 @@ natsTest(
   'ERA-1, ERA-4: erased events leave NATS, and do not return with a new consumer',
   async ({ endpoint }) => {
     await using site = new QueueSite({ NATS_URL: endpoint });
-    await site.start('ingest', 'relay', 'fold');
-    await site.post(withIds('erased', 5));
-    expect(await site.tidemark('erase', 'usage', '--yes')).toMatchObject({ code: 0 });
-    expect(await site.natsApi('STREAM.INFO.QUEUE')).toMatchObject({ state: { messages: 0, last_seq: 5 } });
-    await site.stop('relay');
-    expect(await site.natsApi('CONSUMER.DELETE.QUEUE.relay-intake')).toMatchObject({ success: true });
-    await site.start('relay');
-    await site.post(withIds('later', 1));
-    expect([await site.stored(), await site.counted()]).toEqual([withIds('later', 1), 1]);
+    await expectErasedAfter(site, async () => {
+      expect(await site.natsApi('STREAM.INFO.QUEUE')).toMatchObject({ state: { messages: 0, last_seq: 5 } });
+      expect(await site.natsApi('CONSUMER.DELETE.QUEUE.relay-intake')).toMatchObject({ success: true });
+    });
   },
   MS_MAX,
 );

@@ -132,3 +132,30 @@ export async function expectNewEventsAfter(
   expect(await site.stored()).toEqual(expect.arrayContaining([...before, ...after]));
   expect(await site.counted()).toBe(10);
 }
+
+/** Like `expectNewEventsAfter`, but the queue is copied and put back while no service runs, and loses events. */
+export async function expectRepeatsAfterCopy(
+  site: QueueSite,
+  snapshot: () => Promise<() => Promise<unknown>>,
+): Promise<void> {
+  await site.start('ingest');
+  await site.stop('ingest');
+  const goBack = await snapshot();
+  await expectRepeatsAfter(site, async () => {
+    await site.stop('ingest');
+    await goBack();
+    await site.start('ingest');
+  });
+}
+
+/** `deleteConsumer` runs after an erasure, while the relay is stopped. */
+export async function expectErasedAfter(site: QueueSite, deleteConsumer: () => Promise<unknown>): Promise<void> {
+  await site.start('ingest', 'relay', 'fold');
+  await site.post(withIds('erased', 5));
+  expect(await site.tidemark('erase', 'usage', '--yes')).toMatchObject({ code: 0 });
+  await site.stop('relay');
+  await deleteConsumer();
+  await site.start('relay');
+  await site.post(withIds('later', 1));
+  expect([await site.stored(), await site.counted()]).toEqual([withIds('later', 1), 1]);
+}
