@@ -1,8 +1,8 @@
 import { Fault } from '@tidemark/kernel';
 
 /**
- * Plain files, at the top or in one folder: `name` or `folder/name`. Names consist of ASCII letters, digits and `._-`,
- * and do not begin with a dot. Strongly consistent; any number of processes may share it.
+ * Plain files, at the top or in one folder: `name` or `folder/name`. Names consist of ASCII letters, digits and
+ * `._-%~`, and do not begin with a dot. Strongly consistent; any number of processes may share it.
  *
  * Faults name the archive: `unavailable` (unreachable, or it refuses), `disk_full`. A write that failed may be stored,
  * but never in part.
@@ -12,10 +12,17 @@ export interface Archive {
   readonly where: string;
   /** Creates or replaces the file, atomically. Durable when it resolves. */
   put(name: string, bytes: Uint8Array): Promise<void>;
+  /**
+   * Like `put`, but never replaces a file. False if the name is taken or another writer interfered: list the folder to
+   * see what is there. Some S3-compatible servers ignore the condition, so test it before you rely on it.
+   */
+  create(name: string, bytes: Uint8Array): Promise<boolean>;
+  /** The last `length` bytes, or all of a shorter file. Otherwise like `get`. */
+  tail(name: string, length: number): Promise<Buffer | null>;
   /** Null if there is no such file. Throws {@link ColdFile}. */
   get(name: string): Promise<Buffer | null>;
   /**
-   * The names within the folder, sorted. What an interrupted `put` left is listed as the name of its file and a suffix.
+   * The names within the folder, sorted. What an interrupted write left is listed as the name of its file and a suffix.
    */
   files(folder: string): Promise<string[]>;
   /** Returns the names of the folders, sorted. */

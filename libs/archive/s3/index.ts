@@ -21,6 +21,8 @@ export interface S3ArchiveOptions {
   readonly region?: string | undefined;
   /** Default: found as all AWS tools find them. */
   readonly credentials?: AwsCredentials;
+  /** What messages call it. */
+  readonly noun?: string | undefined;
   readonly sleeper: Sleeper;
   readonly random: Random;
 }
@@ -43,8 +45,8 @@ class S3Archive implements Archive {
   #client: S3Client;
 
   constructor(options: S3ArchiveOptions) {
-    const { bucket, prefix, region, credentials, sleeper } = options;
-    this.where = `the archive s3://${bucket}/${prefix}`;
+    const { bucket, prefix, region, credentials, sleeper, noun = 'archive' } = options;
+    this.where = `the ${noun} s3://${bucket}/${prefix}`;
     this.#options = options;
     const settings = {
       ...serverSettings(options),
@@ -56,19 +58,35 @@ class S3Archive implements Archive {
   }
 
   async put(name: string, bytes: Uint8Array): Promise<void> {
-    // A bucket with Object Lock demands a checksum, and every compatible server knows this one.
-    const checksum = this.#options.endpoint && { ContentMD5: hash('md5', bytes, 'base64') };
-    const input = { ...this.#key(name), ...checksum, Body: bytes };
+    const input = this.#upload(name, bytes);
     await this.#call('PutObject', (client, options) => client.send(new PutObjectCommand(input), options));
   }
 
-  get(name: string): Promise<Buffer | null> {
+  create(name: string, bytes: Uint8Array): Promise<boolean> {
+    const input = { ...this.#upload(name, bytes), IfNoneMatch: '*' };
+    return this.#call('PutObject', async (client, options) => {
+      try {
+        await client.send(new PutObjectCommand(input), options);
+        return true;
+      } catch (thrown) {
+        if (['PreconditionFailed', 'ConditionalRequestConflict'].includes((thrown as Error).name)) return false;
+        throw thrown;
+      }
+    });
+  }
+
+  tail(name: string, length: number): Promise<Buffer | null> {
+    return this.get(name, `bytes=-${length}`);
+  }
+
+  get(name: string, Range?: string): Promise<Buffer | null> {
     return this.#call('GetObject', async (client, options) => {
       try {
-        const { Body } = await client.send(new GetObjectCommand(this.#key(name)), options);
+        const { Body } = await client.send(new GetObjectCommand({ ...this.#key(name), Range }), options);
         return Buffer.from(await Body!.transformToByteArray());
       } catch (thrown) {
         if ((thrown as Error).name === 'NoSuchKey') return null;
+        if ((thrown as Error).name === 'InvalidRange') return Buffer.alloc(0);
         throw (thrown as Error).name === 'InvalidObjectState' ? new ColdFile(name, this.where, thrown) : thrown;
       }
     });
@@ -95,6 +113,12 @@ class S3Archive implements Archive {
 
   async close(): Promise<void> {
     this.#client.destroy();
+  }
+
+  #upload(name: string, bytes: Uint8Array) {
+    // A bucket with Object Lock demands a checksum, and every compatible server knows this one.
+    const checksum = this.#options.endpoint && { ContentMD5: hash('md5', bytes, 'base64') };
+    return { ...this.#key(name), ...checksum, Body: bytes };
   }
 
   #key(name: string) {
@@ -139,7 +163,7 @@ class S3Archive implements Archive {
     } finally {
       done.abort();
     }
-    const what = refusal === undefined ? 'does not respond' : problemOf(refusal, action);
+    const what = refusal === undefined ? 'does not respond' : problemOf(refusal, action, this.#options);
     const permission = refusal?.name === 'AccessDenied' ? (deniedAction(refusal.message) ?? `s3:${action}`) : undefined;
     throw new Fault('unavailable', `${this.where} ${what}`, { cause: refusal, permission });
   }
@@ -184,12 +208,13 @@ function isThrottled({ name, $metadata }: S3ServiceException): boolean {
  * Completes a sentence that begins with the archive. The server's own words stay, because only they name a key or a
  * policy.
  */
-function problemOf(error: S3ServiceException, action: string): string {
+function problemOf(error: S3ServiceException, action: string, { noun }: S3ArchiveOptions): string {
   const { name, message, $metadata } = error;
   const status = $metadata?.httpStatusCode ?? 0;
   const said = `${name}: ${message}`.replace(/\s+/g, ' ');
   const refuses = `refuses s3:${action} (${said})`;
-  if (name === 'NoSuchBucket') return 'has no bucket: create it, or correct TIDEMARK_ARCHIVE';
+  if (name === 'NoSuchBucket') return `has no bucket: create it, or correct ${noun ? 'its name' : 'TIDEMARK_ARCHIVE'}`;
+  if (status === 501) return `${refuses}: the server lacks a feature, such as conditional writes`;
   if (name === 'CredentialsProviderError') return `cannot be used: no AWS credentials are available now (${message})`;
   if (isThrottled(error)) return `has throttled s3:${action} for ${CALL_MS_MAX / 1000} s (${said})`;
   if (status === 301) return `is in another region (${said}): correct AWS_REGION or TIDEMARK_ARCHIVE_ENDPOINT`;

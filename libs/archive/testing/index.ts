@@ -41,6 +41,30 @@ export const archiveConformance: readonly ConformanceCase<Archive>[] = [
       equal((await archive.files('a')).join(), '12');
     },
   },
+  {
+    title: 'one of several writers creates a file, and its bytes stay',
+    kills: 'creates-twice',
+    async run(archive) {
+      const name = '0.a%2Fb~1of2/1';
+      const created = await Promise.all([0, 1, 2, 3].map((nth) => archive.create(name, Buffer.from([nth]))));
+      equal(created.filter(Boolean).length, 1);
+      equal(await archive.create(name, BYTES), false);
+      equal((await archive.get(name))?.join(), String(created.indexOf(true)));
+      equal((await archive.files('0.a%2Fb~1of2')).join(), '1');
+    },
+  },
+  {
+    title: 'the end of a file can be read alone',
+    kills: 'reads-everything',
+    async run(archive) {
+      await archive.put('a/1', BYTES);
+      await archive.put('a/empty', Buffer.alloc(0));
+      equal((await archive.tail('a/1', 2))?.join(), '255,10');
+      ok((await archive.tail('a/1', 99))?.equals(BYTES));
+      equal((await archive.tail('a/empty', 2))?.length, 0);
+      equal(await archive.tail('a/none', 2), null);
+    },
+  },
 ];
 
 export const archiveMutants: Readonly<Record<string, typeof MemoryArchive>> = {
@@ -52,6 +76,17 @@ export const archiveMutants: Readonly<Record<string, typeof MemoryArchive>> = {
   'lists-backwards': class extends MemoryArchive {
     override async files(folder: string): Promise<string[]> {
       return (await super.files(folder)).reverse();
+    }
+  },
+  'creates-twice': class extends MemoryArchive {
+    override async create(name: string, bytes: Uint8Array): Promise<boolean> {
+      await this.put(name, bytes);
+      return true;
+    }
+  },
+  'reads-everything': class extends MemoryArchive {
+    override tail(name: string): Promise<Buffer | null> {
+      return this.get(name);
     }
   },
   'removes-nothing': class extends MemoryArchive {

@@ -11,6 +11,16 @@ export class MemoryArchive implements Archive {
     this.cold.delete(name);
   }
 
+  async create(name: string, bytes: Uint8Array): Promise<boolean> {
+    if (this.stored.has(name)) return false;
+    await this.put(name, bytes);
+    return true;
+  }
+
+  async tail(name: string, length: number): Promise<Buffer | null> {
+    return (await this.get(name))?.subarray(-length) ?? null;
+  }
+
   async get(name: string): Promise<Buffer | null> {
     if (this.stored.has(name) && this.cold.has(name)) throw new ColdFile(name, this.where);
     return this.stored.get(name) ?? null;

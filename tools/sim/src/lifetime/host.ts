@@ -138,6 +138,8 @@ export class Host {
     return {
       where: archive.where,
       put: (name, bytes) => far(() => archive.put(name, bytes)),
+      create: (name, bytes) => far(() => archive.create(name, bytes)),
+      tail: (name, length) => far(() => archive.tail(name, length)),
       get: (name) => far(() => archive.get(name)),
       files: (folder) => far(() => archive.files(folder)),
       folders: () => far(() => archive.folders()),
