@@ -51,6 +51,18 @@ webhooks: []
 # keys. Only the relay gets it, and takes changes of both without a restart.
 webhookSecrets: ''
 
+# A CronJob for each export of a table to a bucket, by a short name (docs/export.md).
+#   calls:
+#     table: calls
+#     place: s3://bucket/lake
+#     schedule: '@hourly'
+#     token: {secret: export, key: token}  # with the permission `read`
+#     credentials: bucket                  # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+#     serviceAccount: export               # or an existing account with a role
+#     region: eu-west-1                    # or the `endpoint` of an S3-compatible server
+#     args: [--tenant, acme, --hold, lake]
+exports: {}
+
 # Options of all pods. `relay`, `ingest` and `foldWorker` below accept the same ones, which take precedence there. A
 # list there replaces the one here.
 pod:

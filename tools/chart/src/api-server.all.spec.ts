@@ -28,6 +28,7 @@ const EVERYTHING = {
     volumeMounts: [{ name: 'scratch', mountPath: '/scratch' }],
   },
   image: { pullSecrets: [{ name: 'registry' }] },
+  exports: { calls: { table: 'calls', place: 's3://lake', token: { secret: 'a', key: 'b' }, credentials: 'c' } },
   senderSecrets: 'webhooks',
   hosts: {
     senders: 'hooks.example.com',
