@@ -17,6 +17,8 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command | Group>>> = {
   tail: async () => (await import('./ops/ops.ts')).tail,
   documents: async () => (await import('./documents/documents.ts')).documents,
   query: async () => (await import('./query/query.ts')).query,
+  export: async () => (await import('./export/export.ts')).exportTable,
+  sql: async () => (await import('./export/sql.ts')).sql,
   erase: async () => (await import('./erase/erase.ts')).erase,
   status: async () => (await import('./status/status.ts')).status,
   doctor: async () => (await import('./doctor/doctor.ts')).doctor,

@@ -21,8 +21,14 @@ export const ingestAccess: Access = ({ method, route, params, query, headers }) 
   if (!lists && (method !== 'POST' || route !== '/v1/ingest')) return undefined;
   const tenant = readTenant(headers['x-tenant-id']);
   if (typeof tenant !== 'string') return { action: 'write', tenant: null, stream: null };
-  return lists ? { action: 'write', tenant, stream: SOME_STREAM } : toWrite(tenant, once(query, 'table') ?? '');
+  return lists
+    ? { action: listedAction(query), tenant, stream: SOME_STREAM }
+    : toWrite(tenant, once(query, 'table') ?? '');
 };
+
+/** `GET /v1/tables?for=read` lists the tables that the caller can read. */
+export const listedAction = (query: Record<string, unknown>): 'read' | 'write' =>
+  query['for'] === 'read' ? 'read' : 'write';
 
 /** The right that a table needs. */
 export const toWrite = (tenant: string, table: string): Need => ({

@@ -26,6 +26,7 @@ const CALLERS: Record<string, Omit<Caller, 'name'>> = {
   nobody: { grants: [acme], roles: [], claims: {} },
   orphan: { grants: [acme], roles: ['shop'], claims: {} },
   narrow: { grants: [{ ...acme, streams: ['acme.orders'] }], roles: ['shop'], claims: {} },
+  exporter: { grants: [{ ...acme, actions: ['read'], streams: ['acme.orders'] }], roles: [], claims: {} },
   reader: { grants: [{ ...acme, actions: ['read'] }], roles: ['shop'], claims: {} },
 };
 
@@ -83,8 +84,8 @@ test('SEC-1: no role allows access to another tenant', async () => {
 });
 
 test('SEC-1, ING-9: the list of tables has those that the caller may insert into; without a right on the tenant it is refused', async () => {
-  const list = async (name: string, tenant?: string) => {
-    const answer = await fetch(`${ingest.url}/v1/tables`, { headers: as(name, tenant) });
+  const list = async (name: string, tenant?: string, query = '') => {
+    const answer = await fetch(`${ingest.url}/v1/tables${query}`, { headers: as(name, tenant) });
     const body = (await answer.json()) as { tables?: { name: string }[] };
     return [answer.status, body.tables?.map((table) => table.name)];
   };
@@ -93,4 +94,7 @@ test('SEC-1, ING-9: the list of tables has those that the caller may insert into
   expect(await list('narrow')).toEqual([200, ['orders']]);
   for (const tenant of ['other', 'none', '0']) expect(await list('shop', tenant)).toEqual([403, undefined]);
   expect(await list('reader')).toEqual([403, undefined]);
+  expect(await list('exporter', 'acme', '?for=read')).toEqual([200, ['orders']]);
+  expect(await list('exporter', 'other', '?for=read')).toEqual([403, undefined]);
+  expect(await list('shop', 'acme', '?for=read')).toEqual([403, undefined]);
 });

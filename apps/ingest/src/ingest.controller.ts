@@ -3,7 +3,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { IngestService, RequestHead, Sender } from '@tidemark/ingest';
 import { type Clock, Fault } from '@tidemark/kernel';
 import { type Answer, bodyOf, identityOf, mayDo, once, send, traceparentFor } from '@tidemark/service-kit';
-import { toWrite } from './access.ts';
+import { listedAction, toWrite } from './access.ts';
 
 export const INGEST = Symbol('IngestService');
 export const CLOCK = Symbol('Clock');
@@ -69,10 +69,12 @@ export class TablesController {
   @Get()
   list(@Req() request: FastifyRequest, @Res() reply: FastifyReply) {
     const grants = identityOf(request)?.grants;
+    const action = listedAction(queryOf(request));
     const answer = this.#ingest.listTables({
       tenant: everyValue(request, 'x-tenant-id'),
-      sender: senderOf(request),
-      mayReach: (tenant, table) => grants === undefined || mayDo(grants, toWrite(tenant, table)),
+      // The roles of a table only limit inserts.
+      sender: action === 'read' ? undefined : senderOf(request),
+      mayReach: (tenant, table) => grants === undefined || mayDo(grants, { ...toWrite(tenant, table), action }),
     });
     return send(reply, answer);
   }

@@ -85,6 +85,7 @@ const PLACES: readonly { readonly what: RegExp; readonly where: RegExp }[] = [
   { what: /^(pino|prom-client|jose|@opentelemetry\/)/, where: /^libs\/service-kit$/ },
   { what: /^zod$/, where: /^(apps\/|libs\/(service-kit|stores)$)/ },
   { what: /^(preact|uplot)/, where: /^apps\/console$/ },
+  { what: /^hyparquet/, where: /^apps\/cli$/ },
   { what: /^ajv/, where: /^libs\/ingest$/ },
   { what: /./, where: /^tools\// },
 ];

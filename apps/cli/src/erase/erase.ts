@@ -153,6 +153,8 @@ async function eraseAll({ json }: Call, holders: Holders, found: Found, report: 
   if (holders.fold === null) complain('documents were not looked for, because of --no-fold');
   if (!holders.hasIngest)
     complain('queued events, dead letters and rejects were not looked for, because of --no-ingest');
+  if (!json && parseStreamName(found[0].stream) !== null)
+    complain('exported files keep their events until the next tidemark export');
   if (oldBytes.size > 0) throw new Problem([...oldBytes, 'run the command again when that has ended']);
 }
 

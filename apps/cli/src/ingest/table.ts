@@ -6,21 +6,23 @@ import { EXIT, Problem, usage } from '../kit/terminal.ts';
 
 export type Table = Pick<ListedTable<Schema>, 'name' | 'id_field' | 'schema' | 'revision' | 'totals'>;
 
-/** Fails if the service is unreachable, or the caller cannot write to the table. */
-export async function findTable(api: Api, tenant: string, table: string): Promise<Table> {
+/** Fails if the service is unreachable, or the caller cannot write to the table (with `?for=read`: read it). */
+export async function findTable(api: Api, tenant: string, table: string, query = ''): Promise<Table> {
   if (!/^[\w-]+$/.test(tenant)) throw usage('--tenant: must consist of letters, digits, _ and -');
-  const { tables } = await api.ask<TableList<Schema>>('GET', '/v1/tables', { headers: { 'x-tenant-id': tenant } });
+  const { tables } = await api.ask<TableList<Schema>>('GET', `/v1/tables${query}`, {
+    headers: { 'x-tenant-id': tenant },
+  });
   if (tables === undefined) throw api.stranger();
   const found = tables.find(({ name }) => name === table);
   if (found !== undefined) return found;
   const others = tables.map(({ name }) => name).join(', ') || 'none';
   const add = `tidemark table add ${table} --from FILE${tenant === '0' ? '' : ` --tenant ${tenant}`}`;
-  const what = `--table: tenant ${tenant} has no table ${table} for you; it has: ${others}`;
+  const what = `${query ? '' : '--table: '}tenant ${tenant} has no table ${table} for you; it has: ${others}`;
   throw new Problem(`${what}; to make it, run ${add} where the services run`, EXIT.notFound);
 }
 
 /** The keywords of JSON Schema that say something about types. */
-interface Schema {
+export interface Schema {
   readonly type?: string | readonly string[];
   readonly enum?: readonly unknown[];
   readonly const?: unknown;
@@ -36,12 +38,17 @@ interface Schema {
 
 /** What the cells of a CSV file must become to fit the schema. A column that may be text stays text. */
 export function columnTypesOf(root: Schema | null = null): ReadonlyMap<string, ColumnType> {
+  return new Map([...propertiesOf(root)].map(([name, parts]) => [name, columnTypeOf(parts)]));
+}
+
+/** The schema's properties, each with all schemas that describe it. */
+export function propertiesOf(root: Schema | null = null): ReadonlyMap<string, readonly Schema[]> {
   const members = new Map<string, Schema[]>();
-  if (root === null) return new Map();
+  if (root === null) return members;
   for (const { properties = {} } of partsOf(root, root))
     for (const [name, schema] of Object.entries(properties))
       members.set(name, [...(members.get(name) ?? []), ...partsOf(schema, root)]);
-  return new Map([...members].map(([name, parts]) => [name, columnTypeOf(parts)]));
+  return members;
 }
 
 /** The schema, and all that it refers to or is combined of. */
@@ -75,7 +82,7 @@ function columnTypeOf(parts: readonly Schema[]): ColumnType {
 const valuesIn = (schema: Schema): readonly unknown[] | undefined =>
   schema.const === undefined ? schema.enum : [schema.const];
 
-function typesIn(schema: Schema): readonly string[] {
+export function typesIn(schema: Schema): readonly string[] {
   if (schema.type !== undefined) return [schema.type].flat();
   return (valuesIn(schema) ?? []).map((value) => (value === null ? 'null' : typeof value));
 }

@@ -29,7 +29,12 @@ export async function linesWithSeqs({ ops, next }: Page, since: bigint, probe: P
  * A page only gives the seq of its last op. If it spans a gap, as after a restore, its first half is read again until
  * no part has a gap. A seq is null if the log has changed in the meantime.
  */
-async function seqsOf(ops: readonly Op[], since: bigint, last: bigint, probe: Probe): Promise<(bigint | null)[]> {
+export async function seqsOf(
+  ops: readonly Op[],
+  since: bigint,
+  last: bigint,
+  probe: Probe,
+): Promise<(bigint | null)[]> {
   const count = BigInt(ops.length);
   if (count <= 1n || last - since === count) return ops.map((_, at) => last - count + BigInt(at + 1));
   const half = await probe(since, ops.length >> 1);

@@ -86,7 +86,7 @@ export async function correctsAnImport(at: EraseSite, stored: () => Promise<stri
 
   expect(await at.tidemark('erase rides --yes')).toMatchObject({
     code: 0,
-    stderr: '',
+    stderr: 'exported files keep their events until the next tidemark export\n',
     stdout: [
       '0.rides: erased dead letters (0)',
       '0.rides: erased ops and ids (4)',

@@ -4,11 +4,13 @@ import path from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { startS3 } from '@tidemark/tools-services';
 import { S3_BUCKET, S3_CREDENTIALS } from '@tidemark/tools-services/testing';
+import { duckDbEnv } from '../export/export-site.ts';
 import { onDemand } from '../testing/application.ts';
 import { root } from '../testing/root.ts';
 import type { Preparation, Prepared } from './run-steps.ts';
 
 export const PREPARATIONS: Readonly<Record<string, Preparation>> = {
+  'docs/export.md': async (folder) => ({ env: await duckDbEnv(folder) }),
   'docs/handlers.md': expressAndSvix,
   'docs/operating/buckets.md': bucket,
   'docs/operating/migrating.md': logOfAnotherRelay,

@@ -107,6 +107,17 @@ test('the installed package runs the job of the manual in an empty folder', asyn
   });
 });
 
+test('the installed package exports, and runs SQL after the line that it prints', async () => {
+  services = begin(packed, ['npx', 'tidemark', 'start']);
+  await services.says(/Try:/);
+  await run(packed, ['npx', 'tidemark', 'ingest', '-', '--wait']);
+  await run(packed, ['npx', 'tidemark', 'export', 'events', 'lake', '--columns', 'event_id:text']);
+  const sql = ['npx', 'tidemark', 'sql', 'lake', 'SELECT event_id FROM events', '--json'] as const;
+  const { stderr } = await begin(packed, sql).ended;
+  await run(packed, ['sh', '-c', /^npm install .*/m.exec(stderr)![0]]);
+  expect(await run(packed, sql)).toBe('{"event_id":"a"}\n');
+});
+
 test('npx tidemark in a checkout does not build the package', async () => {
   const builtMs = () => statSync(path.join(root, 'dist/package/cli/app.js')).mtimeMs;
   const before = builtMs();

@@ -1,0 +1,89 @@
+import type { Archive } from '@tidemark/archive';
+import { parsePartitionName, partitionNames, streamName } from '@tidemark/wire';
+import type { StreamEnds } from '@tidemark/wire/responses';
+import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
+import { findTable } from '../ingest/table.ts';
+import { streamRoute } from '../kit/api.ts';
+import { type Call, type Command, wholeOption } from '../kit/command.ts';
+import { complain, Problem, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
+import { type Column, columnsOf, lackedBy, parseColumns, TYPES } from './columns.ts';
+import { warnOf, withPlace } from './files.ts';
+import type { StreamExport } from './stream-export.ts';
+
+export const exportTable: Command = {
+  summary: "write a table's new events as Parquet files to a folder or bucket",
+  args: 'TABLE PLACE',
+  refusesRepeats: true,
+  options: {
+    'columns LIST': `more columns for a new export, as FIELD:TYPE; types: ${TYPES.join(', ')}`,
+    'rows N': 'events in a file, at most; default 100000',
+    'hold NAME': 'keep ops from retention until they are exported, for 30 days after each run',
+    'skip-missing': 'continue although retention has deleted ops before their export',
+    rewind: 'first remove files that disagree with the log, as after a restore; stop other exporters before',
+    'endpoint URL': 'an S3-compatible server; default TIDEMARK_ARCHIVE_ENDPOINT, or AWS',
+    ...TENANT_OPTION,
+    ...targetOptions('relay', 'ingest'),
+  },
+  notes: [
+    'Each run continues where the files end. It needs the permission read. Examples:',
+    '  tidemark export calls lake --columns /data/lat:double',
+    '  tidemark export calls s3://bucket/lake --hold lake',
+  ],
+  run,
+};
+
+async function run(call: Call): Promise<void> {
+  const [[name, where], { values, flags, host }] = [call.args, call];
+  if (!name || !where) throw usage('give a table and a folder or bucket, such as: tidemark export calls lake');
+  if ((host.image ?? 'relay') !== 'relay') throw usage('this image cannot write Parquet: use the image of the relay');
+  const [requested, rowsMax] = [parseColumns(values.columns), Number(wholeOption(call, 'rows', 1n) ?? 100_000)];
+  const target = targetOf(call);
+  const definition = await findTable(target.api('ingest'), target.tenant, name, '?for=read');
+  const [api, table] = [target.api('relay'), streamName(target.tenant, name)];
+  const { partitions = 0 } = await api.ask<StreamEnds>('GET', `${streamRoute(table)}/head`);
+  const streams = [table, ...partitionNames(table, partitions)];
+  const { StreamExport } = await import('./stream-export.ts');
+  await withPlace(where, values.endpoint ?? process.env.TIDEMARK_ARCHIVE_ENDPOINT, (place) =>
+    withProgress(async (report) => {
+      const job = { api, place, table, rowsMax, report, hold: values.hold, skipsMissing: flags.has('skip-missing') };
+      // A restore can undo a split. The files of former partitions are checked, but not continued.
+      for (const folder of await place.folders())
+        if (parsePartitionName(folder)?.table === table && !streams.includes(folder))
+          await new StreamExport({ ...job, hold: undefined }, folder).sync(flags.has('rewind'));
+      const parts = streams.map((stream) => new StreamExport(job, stream));
+      for (const part of parts) await part.sync(flags.has('rewind'));
+      const stored = () => parts.find(({ footer }) => footer)?.footer?.columns;
+      const wanted = columnsOf(definition, [...(stored() ?? []).filter((one) => one.isRequested), ...requested]);
+      if (where.startsWith('s3:') && parts.some(({ isBehind }) => isBehind)) await assertConditional(place);
+      for (const part of parts) {
+        await part.run(stored() ?? wanted);
+        sayResult(call, part);
+      }
+      warnOfChanges(stored() ?? wanted, wanted);
+      // A hold on the old stream covers empty partitions.
+      if (values.hold && parts[0]!.through === 0n && parts.slice(-partitions).some(({ through }) => through === 0n))
+        complain('--hold does not cover a stream without ops yet: export again before its first ones are due');
+    }),
+  );
+}
+
+/** The file stays, because removing it would fail the test of another exporter. */
+async function assertConditional(place: Archive): Promise<void> {
+  const create = () => place.create('_tidemark', Buffer.from('tidemark export tests conditional writes here\n'));
+  if (!(await create()) || !(await create())) return;
+  const what = `${place.where} ignores conditional writes (If-None-Match), so events could be exported twice`;
+  throw new Problem(`${what}; nothing was exported: use another server, or export to a folder and copy that`);
+}
+
+function sayResult({ json }: Call, { stream, added, through, footer }: StreamExport): void {
+  const { events = 0, files = 0, gaps = 0, unfit = [] } = footer ?? {};
+  if (json) sayJson({ stream, added, events, files, through, gaps, unfit: Object.fromEntries(unfit) });
+  else say(`${stream}: added ${added} events; ${events} in ${files} files, through seq ${through}`);
+  if (footer) warnOf(footer);
+}
+
+function warnOfChanges(stored: readonly Column[], wanted: readonly Column[]): void {
+  const [added, dropped] = [lackedBy(stored, wanted), lackedBy(wanted, stored)];
+  const changes = [...added.map((one) => `lack ${one}`), ...dropped.map((one) => `still have ${one}`)].join(', ');
+  if (changes) complain(`warning: the files ${changes}; to change their columns, export to a new place`);
+}

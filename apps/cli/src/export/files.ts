@@ -1,0 +1,80 @@
+// An export has a folder for each stream. A file is named after the seq that follows the previous file, and is created
+// only if absent, so the last file is the cursor (EXP-1).
+import { pathToFileURL } from 'node:url';
+import type { Archive } from '@tidemark/archive';
+import { Fault } from '@tidemark/kernel';
+import { systemRandom as random, systemSleeper as sleeper } from '@tidemark/service-kit/system';
+import { complain, EXIT, messageOf, Problem, usage } from '../kit/terminal.ts';
+import type { Column } from './columns.ts';
+
+export const FOOTER_KEY = 'tidemark.export.1';
+
+/** Stored in each file. Seqs are decimal texts. Counts include the stream's earlier files. */
+export interface Footer {
+  readonly stream: string;
+  /** The table's own stream, which differs from `stream` in a partition. */
+  readonly table: string;
+  readonly columns: readonly Column[];
+  /** The last op that was read. Another log may have the same id at this seq, but not the same arrival. */
+  readonly last: { readonly seq: string; readonly opId: string; readonly wallClock: string };
+  readonly erasedThrough: string;
+  /** A hash of the relay's URL. */
+  readonly relay: string;
+  readonly files: number;
+  readonly events: number;
+  readonly unfit: readonly (readonly [column: string, values: number])[];
+  /** How many ranges of deleted ops `--skip-missing` has passed. */
+  readonly gaps: number;
+}
+
+export const fileAfter = (seq: bigint): string => `${String(seq + 1n).padStart(19, '0')}.parquet`;
+export const isFinished = (name: string): boolean => /^\d{19}\.parquet$/.test(name);
+
+/** Opens a folder or `s3://bucket/prefix` for the work, and turns its faults into problems. */
+export async function withPlace(text: string, endpoint: string | undefined, work: (place: Archive) => Promise<void>) {
+  const { openArchive } = await import('@tidemark/stores/archive');
+  const TIDEMARK_ARCHIVE = /^\w+:\//.test(text) ? text : pathToFileURL(text).href;
+  const settings = { TIDEMARK_ARCHIVE, TIDEMARK_ARCHIVE_ENDPOINT: endpoint, AWS_REGION: process.env.AWS_REGION };
+  const place = await openArchive(settings, { random, sleeper }, 'export');
+  if (place === null) throw usage(`${text} must be a folder, or s3://bucket/prefix with letters, digits and _.=-`);
+  try {
+    await work(place);
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error;
+    const code = error.permission ? EXIT.denied : error.code === 'unavailable' ? EXIT.unavailable : EXIT.failed;
+    throw new Problem([error.message, 'finished files stay valid: fix this, and run the command again'], code);
+  } finally {
+    await place.close();
+  }
+}
+
+/** Reads nothing else of the file. Throws if it is damaged, or belongs to another stream. */
+export async function readFooter(place: Archive, stream: string, name: string): Promise<Footer> {
+  const { parquetMetadata } = await import('hyparquet');
+  const file = `${stream}/${name}`;
+  const end = await place.tail(file, 8);
+  const bytes = end?.toString('latin1', 4) === 'PAR1' ? await place.tail(file, end.readUInt32LE() + 8) : end;
+  try {
+    const entry = parquetMetadata(bytes ?? new Uint8Array()).key_value_metadata?.find(({ key }) => key === FOOTER_KEY);
+    if (!entry?.value) throw new Error('another program or a newer Tidemark wrote it');
+    const footer = JSON.parse(entry.value) as Footer;
+    if (footer.stream !== stream) throw new Error(`it has the events of ${footer.stream}`);
+    if (fileAfter(BigInt(footer.last.seq)) <= name) throw new Error('it was renamed');
+    return footer;
+  } catch (error) {
+    const fix = 'move it away and export again, or use another place';
+    throw new Problem(`${file} in ${place.where} is damaged or foreign (${messageOf(error)}): ${fix}`);
+  }
+}
+
+/** Returns the problem if files before the last one were removed or added. */
+export function miscount({ stream, files }: Footer, names: readonly string[]): string | null {
+  const found = names.filter((name) => name.endsWith('.parquet')).length;
+  return found === files ? null : `${stream} has ${found} Parquet files, but ${files} were exported`;
+}
+
+export function warnOf({ stream, unfit, gaps }: Footer): void {
+  const counts = unfit.map(([column, values]) => `${column} (${values})`).join(', ');
+  if (counts) complain(`warning: ${stream}: values that do not fit are null in ${counts}; see _unfit and _record`);
+  if (gaps > 0) complain(`warning: ${stream}: the files lack events that were deleted before their export`);
+}

@@ -1,0 +1,210 @@
+import { hash } from 'node:crypto';
+import type { Archive } from '@tidemark/archive';
+import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
+import { type Op, parseStreamName } from '@tidemark/wire';
+import type { StreamEnds } from '@tidemark/wire/responses';
+import { type Api, segment, streamRoute } from '../kit/api.ts';
+import { complain, Problem, type Progress } from '../kit/terminal.ts';
+import { seqsOf } from '../reading/op-lines.ts';
+import type { Column } from './columns.ts';
+import { fileAfter, type Footer, isFinished, miscount, readFooter } from './files.ts';
+import { ParquetFile } from './parquet.ts';
+
+const PAGE_OPS = 10_000;
+const RECORD_BYTES_MAX = 64_000_000;
+/** The longest lease that a relay grants. */
+const HOLD_SECS = 30 * 86_400;
+
+interface Job {
+  readonly api: Api;
+  readonly place: Archive;
+  /** The table's own stream. */
+  readonly table: string;
+  readonly rowsMax: number;
+  readonly skipsMissing: boolean;
+  readonly hold: string | undefined;
+  readonly report: Progress;
+}
+
+/** Exports one stream. Any number of processes may do so at once. Call `sync` first. */
+export class StreamExport {
+  readonly stream: string;
+  /** The footer of the last file. */
+  footer: Footer | null = null;
+  /** Events that this process has written. */
+  added = 0;
+  readonly #job: Job;
+  /** `history` changes with each erasure and restore. */
+  #log = { head: 0n, erased: 0n, history: '' };
+
+  constructor(job: Job, stream: string) {
+    this.#job = job;
+    this.stream = stream;
+  }
+
+  get through(): bigint {
+    return this.footer ? BigInt(this.footer.last.seq) : this.#log.erased;
+  }
+
+  get isBehind(): boolean {
+    return this.through < this.#log.head;
+  }
+
+  /** Finds the last file, and checks it against the log. */
+  async sync(rewinds = false): Promise<void> {
+    for (let failedOn = ''; ;) {
+      const names = await this.#job.place.files(this.stream);
+      this.#log = await this.#readLog();
+      try {
+        this.footer = await this.#lastFooter(await this.#dropErased(names, rewinds), rewinds);
+      } catch (error) {
+        // Another exporter or an erasure may have interfered. A problem is real if it recurs in the same state.
+        const state = `${names} ${this.#log.history}`;
+        if (!(error instanceof Problem) || state === failedOn) throw error;
+        failedOn = state;
+        continue;
+      }
+      const unfinished = names.filter((name) => /^\d{19}\.parquet\.\w+\.unfinished$/.test(name));
+      await this.#remove(unfinished.filter((name) => !this.isBehind || !name.startsWith(fileAfter(this.through))));
+      return this.#hold();
+    }
+  }
+
+  /** Writes files up to the head that `sync` found. `columns` apply unless the stream has a file. */
+  async run(columns: readonly Column[]): Promise<void> {
+    for (const { head } = this.#log; this.through < head; await this.sync()) {
+      const file = await this.#nextFile(this.footer?.columns ?? columns, head);
+      if ((await this.#readLog()).history !== this.#log.history) continue;
+      // The seqs up to the head may be unused.
+      if (file === null) return;
+      if (await this.#job.place.create(`${this.stream}/${fileAfter(this.through)}`, file.bytes))
+        this.added += file.rows;
+    }
+  }
+
+  async #readLog() {
+    const { api } = this.#job;
+    const { head, erased_through, bases } = await api.ask<StreamEnds>('GET', `${streamRoute(this.stream)}/head`);
+    if (erased_through === undefined) throw new Problem(`the relay at ${api.url} is too old for exports: upgrade it`);
+    return { head: BigInt(head), erased: BigInt(erased_through), history: `${erased_through} ${bases}` };
+  }
+
+  /** Removes the files from before the last erasure, but none that another exporter has written since (EXP-5). */
+  async #dropErased(names: readonly string[], rewinds: boolean): Promise<readonly string[]> {
+    const [{ api, place }, { erased }] = [this.#job, this.#log];
+    const files = names.filter(isFinished);
+    if (!files.some((name) => name < fileAfter(erased))) return names;
+    for (; files.length > 0; files.pop()) {
+      const footer = await readFooter(place, this.stream, files.at(-1)!);
+      if (BigInt(footer.erasedThrough) >= erased) continue;
+      // No op is left to compare with, and an erasure in staging must not remove the files of production.
+      if (rewinds || footer.relay === hash('sha256', api.url)) break;
+      const what = `${this.stream} was erased at ${api.url}, but ${place.where} was written from another address`;
+      throw new Problem(`${what}: if both are the same log, add --rewind to remove the files`);
+    }
+    await this.#remove(files);
+    complain(`${this.stream} was erased: removed its ${files.length} files`);
+    const removed = new Set(files);
+    return names.filter((name) => !removed.has(name));
+  }
+
+  async #lastFooter(names: readonly string[], rewinds: boolean): Promise<Footer | null> {
+    const { place } = this.#job;
+    const foreign = names.find((name) => name.endsWith('.parquet') && !isFinished(name));
+    if (foreign) throw new Problem(`${this.stream}/${foreign} does not belong in ${place.where}: move it away`);
+    for (const files = names.filter(isFinished); files.length > 0; await this.#remove(files.splice(-1))) {
+      const footer = await readFooter(place, this.stream, files.at(-1)!);
+      const problem = miscount(footer, files) ?? (await this.#disagreement(footer));
+      if (problem === null) return footer;
+      const fix = 'export to a new place, or copy the files and add --rewind, which removes those that disagree';
+      if (!rewinds) throw new Problem([problem, `${place.where} may have the only copy of some events: ${fix}`]);
+      complain(`removing ${this.stream}/${files.at(-1)}`);
+    }
+    return null;
+  }
+
+  /** EXP-4. If retention has deleted the last exported op, only a loss that the relay reports can be seen. */
+  async #disagreement({ last }: Footer): Promise<string | null> {
+    const seq = BigInt(last.seq);
+    const page = await this.#pull(seq - 1n, 1);
+    const op = page?.next === seq ? page.ops[0] : undefined;
+    const isSame = page === null || (op?.opId === last.opId && op.wallClock === last.wallClock);
+    if (isSame && (await this.#pull(seq, 1))?.lostAfter === undefined) return null;
+    return `${this.stream} lacks the op that was exported at seq ${seq}: the log was restored, or is another one`;
+  }
+
+  /** Newest first, so that the rest is always a prefix. */
+  async #remove(names: readonly string[]): Promise<void> {
+    for (const name of names.toReversed()) await this.#job.place.remove(`${this.stream}/${name}`);
+  }
+
+  /** The reader also keeps the last exported op, which the next run compares, unless that is deleted already. */
+  async #hold(through = this.footer ? this.through - 1n : this.through): Promise<void> {
+    const { api, hold } = this.#job;
+    if (hold === undefined || this.#log.head === 0n) return;
+    const body = `{"through":${through},"lease_secs":${HOLD_SECS}}`;
+    const route = `${streamRoute(this.stream)}/readers/${segment(hold)}`;
+    const response = await api.send('PUT', route, { body, headers: { 'content-type': 'application/json' } });
+    if (response.status === 410) return this.#hold(BigInt(response.headers.get('tidemark-floor')!));
+    if (response.status !== 200) throw api.refusal(response);
+  }
+
+  /** Null if there is no further op, or the log has changed meanwhile. */
+  async #nextFile(columns: readonly Column[], head: bigint): Promise<{ bytes: Uint8Array; rows: number } | null> {
+    const [{ api, table, rowsMax, report }, { stream }] = [this.#job, this];
+    const { files = 0, events = 0, unfit } = this.footer ?? {};
+    const [file, kind] = [new ParquetFile(columns, unfit), parseStreamName(table)!.table];
+    const isEvent = (op: Op) =>
+      op.domain === 'event' && op.targetKind === kind && op.field === 'body' && op.opType === 'set';
+    let [cursor, gaps] = [this.through, this.footer?.gaps ?? 0];
+    let last: Footer['last'] | undefined;
+    while (cursor < head && file.rows < rowsMax && file.recordBytes < RECORD_BYTES_MAX) {
+      report(`${stream}: ${events + file.rows} events, seq ${cursor} of ${head}`);
+      const page = await this.#pull(cursor, Math.min(PAGE_OPS, rowsMax - file.rows));
+      if (page === null) {
+        [cursor, gaps] = [await this.#skipMissing(cursor), gaps + 1];
+        continue;
+      }
+      if (page.ops.length === 0) break;
+      const seqs = await seqsOf(
+        page.ops,
+        cursor,
+        page.next,
+        async (...asked) => (await this.#pull(...asked)) ?? undefined,
+      );
+      if (seqs.includes(null)) continue;
+      await file.add(page.ops.map((op, at) => ({ seq: seqs[at]!, op })).filter(({ op }) => isEvent(op)));
+      const { opId, wallClock } = page.ops.at(-1)!;
+      [cursor, last] = [page.next, { seq: String(page.next), opId, wallClock }];
+    }
+    if (last === undefined) return null;
+    const source = { stream, table, erasedThrough: String(this.#log.erased), relay: hash('sha256', api.url) };
+    const counts = { files: files + 1, events: events + file.rows, unfit: [...file.unfit], gaps };
+    return { bytes: await file.finish({ ...source, ...counts, columns, last }), rows: file.rows };
+  }
+
+  /** Null if the next op was deleted. */
+  async #pull(since: bigint, limit: number): Promise<Page | null> {
+    const { api } = this.#job;
+    try {
+      return await connectRelay(api.connection).pull(this.stream, since, { limit });
+    } catch (error) {
+      if (!(error instanceof ServiceError)) throw error;
+      if (error.status === 410) return null;
+      if (error.status === 409 && since >= this.#log.head) return { ops: [], next: since };
+      throw api.failure(error, 'run the export again to continue');
+    }
+  }
+
+  /** Returns the end of the deleted range. The floor of the head route could also pass readable ops (EXP-7). */
+  async #skipMissing(cursor: bigint): Promise<bigint> {
+    const { api, skipsMissing } = this.#job;
+    const response = await api.send('GET', `/streams/${segment(this.stream)}/ops?since=${cursor}&limit=1`);
+    if (response.status !== 410) throw new Problem(`${this.stream} changed during the export: run it again`);
+    const floor = BigInt(response.headers.get('tidemark-floor')!);
+    const what = `seqs ${cursor + 1n} to ${floor} of ${this.stream} were deleted before their export`;
+    if (!skipsMissing) throw new Problem(`${what}: --skip-missing continues without them, --hold prevents this`);
+    complain(what);
+    return floor;
+  }
+}
