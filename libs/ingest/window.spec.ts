@@ -345,6 +345,7 @@ const failed = (kind: 'full' | 'too_large' | 'unavailable' | 'unknown'): Publish
 /** The events of a window; the body of the event at position n is the byte n. */
 const events = (count: number): QueuedEvent[] =>
   Array.from({ length: count }, (_, i) => ({
+    topic: TOPIC,
     body: Uint8Array.of(i),
     idempotencyKey: i % 2 === 0 ? `key ${i}` : null,
   }));
@@ -367,7 +368,7 @@ class HeldPublishes implements Pick<Broker, 'publish'> {
 }
 
 const run = (count: number, broker: Pick<Broker, 'publish'>, inFlightMax: number, maySend = () => true) =>
-  publishAll(events(count), TOPIC, broker, { inFlightMax, maySend });
+  publishAll(events(count), broker, { inFlightMax, maySend });
 
 /** Answers at once, by position. */
 const answering = (outcomeOf: (position: number) => PublishOutcome): Pick<Broker, 'publish'> => ({
@@ -485,9 +486,13 @@ test('ING-3: a broker can wait for the earlier events of a window before it send
     else if (!(await options?.earlier?.()) || n === 4) return { kind: 'unavailable', detail: '' };
     return { kind: 'stored', seq: BigInt(stored.push(n!)) };
   };
-  const events = [0, 1, 2, 3, 4, 5].map((n) => ({ body: Uint8Array.of(n), idempotencyKey: n === 2 ? 'key' : null }));
+  const events = [0, 1, 2, 3, 4, 5].map((n) => ({
+    topic: TOPIC,
+    body: Uint8Array.of(n),
+    idempotencyKey: n === 2 ? 'key' : null,
+  }));
   const rules = { inFlightMax: 256, maySend: () => true };
-  const publishing = publishAll(events, { tenant: '0', table: 't' }, { publish }, rules);
+  const publishing = publishAll(events, { publish }, rules);
   setImmediate(first.resolve);
   await publishing;
   expect(stored).toEqual([0, 2, 3]);

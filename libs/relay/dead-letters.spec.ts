@@ -4,6 +4,7 @@ import { ManualTime } from '@tidemark/kernel/testing';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { encodeEvent, idempotencyKey } from '@tidemark/wire';
 import { DeadLetters } from './dead-letters.ts';
+import { routerOf } from './testing/router.ts';
 
 const TENANT = '0';
 const topic = { tenant: TENANT, table: 'events' };
@@ -17,7 +18,7 @@ beforeEach(async () => {
   const time = new ManualTime();
   opStore = new MemoryOpStore();
   broker = new MemoryBroker({ clock: time, sleeper: time });
-  letters = new DeadLetters(broker, opStore);
+  letters = new DeadLetters(broker, opStore, routerOf(opStore));
   await broker.openQueue(TENANT, 1n << 30n);
 });
 

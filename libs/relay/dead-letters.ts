@@ -1,7 +1,9 @@
-import type { Broker, DeadLetter } from '@tidemark/broker';
-import { Fault } from '@tidemark/kernel';
+import { type Broker, type DeadLetter, queuesOf } from '@tidemark/broker';
+import { Fault, compareUtf8 } from '@tidemark/kernel';
 import type { AppendOutcome, OpStore } from '@tidemark/op-store';
+import { decodeMarker, tenantOfQueue } from '@tidemark/wire';
 import { eventOp } from './event-op.ts';
+import type { Router } from './partitions/router.ts';
 
 export interface Replayed {
   readonly stream: string;
@@ -9,29 +11,45 @@ export interface Replayed {
   readonly outcome: AppendOutcome;
 }
 
-/** Events that could not become ops, for an operator to look at, replay or drop (BRK-5). */
-export class DeadLetters {
-  readonly #broker: Pick<Broker, 'deadLetters' | 'removeDeadLetter'>;
-  readonly #opStore: Pick<OpStore, 'append' | 'refusal'>;
+type Letters = Pick<Broker, 'queues' | 'deadLetters' | 'removeDeadLetter'>;
 
-  constructor(broker: Pick<Broker, 'deadLetters' | 'removeDeadLetter'>, opStore: Pick<OpStore, 'append' | 'refusal'>) {
+const OLDER_RELAY = 'a relay before 0.3.0 does not know partitions: upgrade all relays';
+/** What those relays say of the envelope in a partition's queue. */
+const OLDER_REASON = 'table_name: missing';
+const MARKER = `${OLDER_RELAY}, then drop this letter, which is a request for a split and no event`;
+
+/**
+ * Events that could not become ops, for an operator to look at, replay or drop (BRK-5). A `queue` is the name of a
+ * tenant or of a partition.
+ */
+export class DeadLetters {
+  readonly #broker: Letters;
+  readonly #opStore: Pick<OpStore, 'append' | 'refusal'>;
+  readonly #router: Router;
+
+  constructor(broker: Letters, opStore: Pick<OpStore, 'append' | 'refusal'>, router: Router) {
     this.#broker = broker;
     this.#opStore = opStore;
+    this.#router = router;
   }
 
   /**
-   * Lists the dead letters with an id above `after`, oldest first. Throws `not_found` for a tenant without a queue, and
-   * the faults of the broker.
+   * Lists the queue's dead letters with an id above `after`, oldest first, and then those of its tenant's next queues.
+   * Throws `not_found` for an unknown queue, and the faults of the broker.
    */
-  list(tenant: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
-    return this.#broker.deadLetters(tenant, after, limit);
+  async list(queue: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
+    const letters = [...(await this.#broker.deadLetters(queue, after, limit))];
+    for (const next of await queuesOf(this.#broker, [tenantOfQueue(queue)]))
+      if (letters.length < limit && compareUtf8(next, queue) > 0)
+        letters.push(...(await this.#broker.deadLetters(next, 0n, limit - letters.length)));
+    return letters.map(explained);
   }
 
   /** Throws `not_found`. */
-  async find(tenant: string, id: bigint): Promise<DeadLetter> {
-    const [letter] = await this.#broker.deadLetters(tenant, id - 1n, 1);
-    if (letter?.id !== id) throw new Fault('not_found', `no dead letter ${id} of tenant ${tenant}`);
-    return letter;
+  async find(queue: string, id: bigint): Promise<DeadLetter> {
+    const [letter] = await this.#broker.deadLetters(queue, id - 1n, 1);
+    if (letter?.id !== id) throw notFound(queue, id);
+    return explained(letter);
   }
 
   /**
@@ -40,19 +58,42 @@ export class DeadLetters {
    * a duplicate. Faults: `not_found`, those that parked it (`invalid`, `malformed`, `too_large`: it stays), those of
    * the store and the broker.
    */
-  async replay(tenant: string, id: bigint): Promise<Replayed> {
-    const letter = await this.find(tenant, id);
-    const { stream, op } = eventOp(letter);
-    const refusal = this.#opStore.refusal(op);
-    if (refusal !== null) throw refusal;
-    const [outcome] = await this.#opStore.append(stream, [op]);
-    await this.#broker.removeDeadLetter(tenant, id);
-    return { stream, opId: op.opId, outcome: outcome as AppendOutcome };
+  async replay(queue: string, id: bigint): Promise<Replayed> {
+    const replayed = await this.#store(await this.find(queue, id));
+    await this.#broker.removeDeadLetter(queue, id);
+    return replayed;
   }
 
   /** Removes the event for good. Throws `not_found`. */
-  async drop(tenant: string, id: bigint): Promise<void> {
-    if (!(await this.#broker.removeDeadLetter(tenant, id)))
-      throw new Fault('not_found', `no dead letter ${id} of tenant ${tenant}`);
+  async drop(queue: string, id: bigint): Promise<void> {
+    if (!(await this.#broker.removeDeadLetter(queue, id))) throw notFound(queue, id);
   }
+
+  async #store(letter: DeadLetter): Promise<Replayed> {
+    if (decodeMarker(letter.body) !== null) throw new Fault('invalid', MARKER);
+    const { stream: table, op } = eventOp(letter);
+    const refusal = this.#opStore.refusal(op);
+    if (refusal !== null) throw refusal;
+    const layout = await this.#router.layoutOf(table);
+    const [seq = null] = layout === null ? [] : await this.#router.oldSeqsOf(table, layout, [op]);
+    if (seq !== null) return { stream: table, opId: op.opId, outcome: { kind: 'existing', seq } };
+    const stream = layout === null ? table : this.#router.partitionOf(letter, layout);
+    const [outcome] = await this.#opStore.append(stream, [op]);
+    return { stream, opId: op.opId, outcome: outcome as AppendOutcome };
+  }
+}
+
+/** The id that users see: `QUEUE:ID` for a letter of a partition's queue. */
+export function letterId(queue: string, id: bigint): bigint | string {
+  return tenantOfQueue(queue) === queue ? id : `${queue}:${id}`;
+}
+
+function explained(letter: DeadLetter): DeadLetter {
+  if (decodeMarker(letter.body) !== null) return { ...letter, reason: MARKER };
+  const isOfOlder = letter.reason === OLDER_REASON && tenantOfQueue(letter.topic.tenant) !== letter.topic.tenant;
+  return isOfOlder ? { ...letter, reason: `${OLDER_RELAY}, then replay this letter` } : letter;
+}
+
+function notFound(queue: string, id: bigint): Fault {
+  return new Fault('not_found', `no dead letter ${letterId(queue, id)} of tenant ${tenantOfQueue(queue)}`);
 }

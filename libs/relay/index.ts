@@ -1,10 +1,11 @@
 export { Consumers, type ConsumersOptions } from './consumers/consumers.ts';
 export { TableConsumers } from './consumers/table-consumers.ts';
 export { CursorWatch } from './cursor-watch.ts';
-export { DeadLetters } from './dead-letters.ts';
+export { DeadLetters, letterId } from './dead-letters.ts';
 export { eventOp } from './event-op.ts';
 export { type EventIntake, Intake, intakeBatchSize, type IntakeOptions, MigratingIntake } from './intake.ts';
 export { guardingPartitions, Partitioned, refuseIfSplit } from './partitioned.ts';
+export { Router, type RouterOptions } from './partitions/router.ts';
 export { PresenceService } from './presence.ts';
 export { type AboveHead, type Loss, PullService } from './pull.ts';
 export { type HeadDiffers, type Pushed, PushService, StreamWriter, type StreamWriterOptions } from './push.ts';

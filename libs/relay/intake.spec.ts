@@ -8,6 +8,7 @@ import { encodeEvent, idempotencyKey, occurrenceKey } from '@tidemark/wire';
 import { eventOp } from './event-op.ts';
 import { Intake, type IntakeOptions, MigratingIntake } from './intake.ts';
 import { partOf } from './queue-shares.ts';
+import { routerOf } from './testing/router.ts';
 
 const TENANT = '0';
 
@@ -32,6 +33,7 @@ class World {
     return new Intake({
       broker: this.openBroker(),
       opStore: this.opStore,
+      router: routerOf(this.opStore),
       clock: time,
       sleeper: time,
       random: new SeededRandom(this.#relays),
@@ -278,7 +280,7 @@ describe('batches that grow', () => {
     await publish(640);
     batchSize.noteSmallWrite();
     world.start(world.relay({ batchSize }));
-    await world.pass(10);
+    await world.pass(100);
     expect(world.opStore.sizes).toEqual([128, 128, 128, 128, 128]);
     world.time.advance(60_000);
     expect(batchSize.of('0.events')).toBe(512);
@@ -379,7 +381,9 @@ describe('batches that grow', () => {
       .spyOn(world.opStore, 'append')
       .mockImplementationOnce(append)
       .mockImplementationOnce((...asked) => append(...asked).then(() => (dead.abort(), new Promise(() => {}))));
-    void world.relay({ batchSize }).run(dead.signal);
+    const sleep = (ms: number, signal?: AbortSignal): Promise<void> =>
+      dead.signal.aborted ? new Promise(() => {}) : world.time.sleep(ms, signal);
+    void world.relay({ batchSize, sleeper: { sleep } }).run(dead.signal);
     await world.pass(10);
     expect(world.opStore.sizes).toEqual([128, 512]);
     await publish(10);

@@ -49,6 +49,11 @@ export function partitionOfKey(table: string, key: string, partitions: number): 
   return partitionName(table, 1 + (Number.parseInt(key.slice(0, 8), 16) % partitions), partitions);
 }
 
+/** A queue is named after a tenant or a partition. The id of a tenant has no dot, and needs no escapes. */
+export function tenantOfQueue(queue: string): string {
+  return parsePartitionName(queue) === null ? queue : queue.slice(0, queue.indexOf('.'));
+}
+
 export function layoutName(table: string): string {
   return `${table}~layout`;
 }

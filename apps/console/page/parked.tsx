@@ -154,10 +154,10 @@ function DeadLetters({ tenant }: { tenant: string }) {
       return `Dead letter ${id} is ${result}.`;
     };
     const retry = async () => {
-      const { stream, seq } = await call<Replayed>('POST', 'relay', `${place}/${id}/replay`);
+      const { stream, seq } = await call<Replayed>('POST', 'relay', place + path`/${id}/replay`);
       return gone(`now op ${seq} of ${stream}`);
     };
-    const drop = () => call('DELETE', 'relay', `${place}/${id}`).then(() => gone('dropped'));
+    const drop = () => call('DELETE', 'relay', place + path`/${id}`).then(() => gone('dropped'));
     return [
       {
         verb: 'Retry',

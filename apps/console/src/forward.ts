@@ -35,9 +35,9 @@ const SERVICES = [
       'GET /streams/*/ops',
       'POST /v1/streams/*/consumers/*/(move|parked/\\d+/retry)',
       'DELETE /v1/streams/*/consumers/*/parked/\\d+',
-      'GET /v1/dead-letters/*(/\\d+)?',
-      'POST /v1/dead-letters/*/\\d+/replay',
-      'DELETE /v1/dead-letters/*/\\d+',
+      'GET /v1/dead-letters/*(/(*%3A)?\\d+)?',
+      'POST /v1/dead-letters/*/(*%3A)?\\d+/replay',
+      'DELETE /v1/dead-letters/*/(*%3A)?\\d+',
     ),
   },
   {

@@ -23,6 +23,7 @@ class Rig {
       void this.lines.push(`${level}: ${message ?? String(fields)}`);
     const log = { info: note('info'), warn: note('warn'), error: note('error') };
     const broker = {
+      queues: () => this.broker.queues(),
       statsOf: (tenants: readonly string[]) => this.broker.statsOf(tenants),
       verifyQueues: async () => {
         if (this.findings instanceof Fault) throw this.findings;

@@ -1,10 +1,10 @@
-import type { Broker, QueueFinding, QueueStats } from '@tidemark/broker';
+import { type Broker, type QueueFinding, type QueueStats, queuesOf, statsByTenant } from '@tidemark/broker';
 import type { QueueLosses } from '@tidemark/ingest';
 import { Fault, type Sleeper, asFault } from '@tidemark/kernel';
 import type { Metrics, ServiceContext } from '@tidemark/service-kit';
 
 interface QueueWatchParts extends Pick<ServiceContext, 'log' | 'metrics'> {
-  readonly broker: Pick<Broker, 'verifyQueues' | 'statsOf'>;
+  readonly broker: Pick<Broker, 'verifyQueues' | 'queues' | 'statsOf'>;
   readonly losses: Pick<QueueLosses, 'check'>;
   /** Returns the tenants whose queues are measured. */
   readonly tenants: () => readonly string[];
@@ -58,10 +58,12 @@ export class QueueWatch {
 
   /** Never rejects: the queues are also measured while the id store is unreachable. */
   async checkLosses(): Promise<void> {
-    const { losses, tenants, log } = this.#parts;
-    await losses.check(tenants()).catch((thrown: unknown) => {
-      log.warn({ err: asFault(thrown) }, 'cannot check the queues for lost events; will retry');
-    });
+    const { broker, losses, tenants, log } = this.#parts;
+    await queuesOf(broker, tenants())
+      .then((queues) => losses.check(queues))
+      .catch((thrown: unknown) => {
+        log.warn({ err: asFault(thrown) }, 'cannot check the queues for lost events; will retry');
+      });
   }
 
   /** Saves where the queues end after the last request, unless a store is too slow. */
@@ -85,7 +87,8 @@ export class QueueWatch {
 
   /** Skips tenants whose queue this process has not opened. */
   async #measure(): Promise<void> {
-    const stats = await this.#parts.broker.statsOf(this.#parts.tenants());
+    const { broker, tenants } = this.#parts;
+    const stats = statsByTenant(await broker.statsOf(await queuesOf(broker, tenants())));
     this.#gauges.keepOnly(stats);
     for (const [tenant, ofTenant] of stats) this.#gauges.measured(tenant, ofTenant);
   }

@@ -1,4 +1,4 @@
-import type { Broker } from '@tidemark/broker';
+import { announceRestore, type Broker } from '@tidemark/broker';
 import { asFault } from '@tidemark/kernel';
 import type { LifetimeParts, Timelines } from '@tidemark/lifetime';
 
@@ -19,7 +19,6 @@ export async function forgetIdsOfRestores(
     const { base } = timelines;
     if (base === 0n) return;
     try {
-      const { announceRestore } = await import('@tidemark/broker');
       if (await announceRestore(broker, { base, atMs: clock.now() }))
         log.info({}, 'ingest forgets the ids from before the restore: lost records can be posted again');
       announcedBase = base;

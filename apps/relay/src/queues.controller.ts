@@ -1,9 +1,9 @@
 import { Controller, Get, Inject, Query } from '@nestjs/common';
-import type { Broker, QueueStats } from '@tidemark/broker';
+import { type Broker, type QueueStats, statsByTenant } from '@tidemark/broker';
 import { compareUtf8 } from '@tidemark/kernel';
 import { queueLease } from '@tidemark/relay';
 import { once } from '@tidemark/service-kit';
-import { parseListLimit } from '@tidemark/wire';
+import { parseListLimit, tenantOfQueue } from '@tidemark/wire';
 import type { Paged, Queue } from '@tidemark/wire/responses';
 
 export const QUEUES = Symbol('Queues');
@@ -13,7 +13,7 @@ export type Queues = Pick<Broker, 'queues' | 'statsOf' | 'leaseTerms'>;
 
 const PAGE_MAX = 100;
 
-/** Shows operators how full each tenant's queue is. */
+/** Shows operators how full each tenant's queues are. */
 @Controller('v1/queues')
 export class QueuesController {
   readonly #broker: Queues;
@@ -26,9 +26,10 @@ export class QueuesController {
   async list(@Query() query: Record<string, unknown>): Promise<Paged<'queues', Queue>> {
     const limit = Math.min(parseListLimit(once(query, 'limit')), PAGE_MAX);
     const after = once(query, 'after') ?? '';
-    const tenants = (await this.#broker.queues()).filter((tenant) => compareUtf8(tenant, after) > 0);
+    const queues = Map.groupBy(await this.#broker.queues(), tenantOfQueue);
+    const tenants = [...queues.keys()].filter((tenant) => compareUtf8(tenant, after) > 0).sort(compareUtf8);
     const page = tenants.slice(0, limit);
-    const stats = await this.#broker.statsOf(page);
+    const stats = statsByTenant(await this.#broker.statsOf(page.flatMap((tenant) => queues.get(tenant)!)));
     const terms = await this.#broker.leaseTerms(page.map(queueLease));
     const rows = page.flatMap((tenant, at) => {
       const ofTenant = stats.get(tenant);

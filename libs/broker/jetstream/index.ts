@@ -1,5 +1,5 @@
 import { type Clock, DUPLICATE_WINDOW_MS, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
-import { parseStreamName } from '@tidemark/wire';
+import { parsePartitionName, parseStreamName } from '@tidemark/wire';
 import {
   BODY_BYTES_MAX_DEFAULT,
   type BacklogWatch,
@@ -268,8 +268,12 @@ class JetStreamBroker implements Broker {
   async overwriteRemoved(stream = ''): Promise<string | null> {
     this.#checkOpen();
     const topic = parseStreamName(stream);
-    if (topic === null || !(await this.#queues.list()).includes(topic.tenant)) return null;
-    return this.#trimmer.removeErased(topic);
+    if (topic === null) return null;
+    const obstacles: (string | null)[] = [];
+    for (const queue of await this.#queues.list())
+      if (queue === topic.tenant || parsePartitionName(queue)?.table === stream)
+        obstacles.push(await this.#trimmer.removeErased({ ...topic, tenant: queue }));
+    return obstacles.find((obstacle) => obstacle !== null) ?? null;
   }
 
   async ping(): Promise<void> {

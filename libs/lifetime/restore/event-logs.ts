@@ -1,12 +1,16 @@
 import type { OpStore } from '@tidemark/op-store';
+import type { Op } from '@tidemark/wire';
 import type { LifetimeParts } from '../parts.ts';
-import { appendEvents, appendQueued, appendRestored } from './restored-events.ts';
+import { appendEvents, appendQueued, appendRestored, seqsOfEvents } from './restored-events.ts';
 import type { Timelines } from './timelines.ts';
 
 /** A log to which a relay appends events. */
 export interface RestorableLog extends OpStore {
   /** The base of the current timeline, or 0 if the log was never restored. */
   readonly base: () => bigint;
+  seqsOfEvents(stream: string, ops: readonly Op[]): Promise<(bigint | null)[]>;
+  /** True if the log is a restored copy that has not taken over its archive yet. */
+  awaitsRecovery(): Promise<boolean>;
 }
 
 export interface EventLogs {
@@ -26,6 +30,11 @@ export function eventLogs(parts: LifetimeParts, log: OpStore, timelines: Timelin
         ? appendQueued(log, parts, stream, ops, timelines.base)
         : appendEvents(log, lifetime, stream, ops),
     base: () => timelines.base,
+    seqsOfEvents: (stream, ops) => seqsOfEvents(log, lifetime, stream, ops),
+    async awaitsRecovery() {
+      const state = await lifetime.log();
+      return state !== null && state.unrecovered !== null && (state.run > 0 || parts.archive !== null);
+    },
     // The intake only looks for the newest events, and must not wait for an unreachable archive.
     readAhead: (...asked) => log.readAhead(...asked).catch(() => database.readAhead(...asked)),
     floor: async (stream) => (await database.floor(stream)) || (await lifetime.stream(stream)).floor,

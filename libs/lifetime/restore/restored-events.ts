@@ -1,3 +1,4 @@
+import { mapConcurrent } from '@tidemark/kernel';
 import type { AppendOutcome, LifetimeStore, Note, OpStore, Segment, StreamLifetime } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
 import type { LifetimeParts } from '../parts.ts';
@@ -55,6 +56,21 @@ export async function appendEvents(
   const again = await withOwnIds(log, lifetime, stream, ops);
   if (again.every((op, at) => op === ops[at])) return outcomes;
   return (await log.append(stream, again)).map((outcome, at) => (again[at] === ops[at] ? outcomes[at]! : outcome));
+}
+
+const CONFIRMATIONS_MAX = 8;
+
+/** Returns, for each event, the seq with which appendEvents would call it `existing`, or null. Stores nothing. */
+export async function seqsOfEvents(
+  log: OpStore,
+  lifetime: LifetimeStore,
+  stream: string,
+  ops: readonly Op[],
+): Promise<(bigint | null)[]> {
+  const ids = (await withOwnIds(log, lifetime, stream, ops)).map(({ opId }) => opId);
+  const places = await lifetime.seqsOf(stream, ids);
+  // An id may outlast its op after an erasure or a restore.
+  return mapConcurrent(ids, CONFIRMATIONS_MAX, async (id) => (places.get(id)?.length ? log.seqOf(stream, id) : null));
 }
 
 /** Returns when an event without an id arrived, and 0 for any other op. */

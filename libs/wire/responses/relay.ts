@@ -32,7 +32,8 @@ export interface Queue {
 }
 
 export interface DeadLetter {
-  id: bigint;
+  /** `QUEUE:ID` for a letter of a partition's queue. */
+  id: bigint | string;
   seq: bigint;
   table: string;
   queue: string;

@@ -142,7 +142,7 @@ async function deadLettersOf(holders: Holders, stream: string): Promise<string[]
   const routes: string[] = [];
   try {
     for await (const { id, table } of holders.relay.list<DeadLetter>(route, 'dead_letters'))
-      if (table === topic.table) routes.push(`${route}/${id}`);
+      if (table === topic.table) routes.push(`${route}/${segment(String(id))}`);
   } catch (error) {
     const hasNoQueue = error instanceof Problem && error.exitCode === EXIT.notFound;
     if (!hasNoQueue) throw error;

@@ -24,6 +24,7 @@ import {
   Wakeups,
   wakingAppends,
 } from '@tidemark/relay';
+import { routerOf } from '@tidemark/relay/testing';
 import {
   Metrics,
   ProbesModule,
@@ -97,7 +98,9 @@ export async function startRelay(options: SpecRelayOptions = {}) {
     metrics: { round: () => {}, late: () => {} },
   });
   const broker = new MemoryBroker({ clock: time, sleeper: time });
+  const router = routerOf(opStore);
   const intake = new Intake({
+    router,
     ...parts,
     broker,
     owner: 'spec',
@@ -122,7 +125,7 @@ export async function startRelay(options: SpecRelayOptions = {}) {
     consumers: new TableConsumers(consumers, layouts),
     registry: new MemoryPrefixRegistry(),
     presence: hasPresence ? new PresenceService(new MemoryPresenceBoard(), time) : null,
-    events: { intake, deadLetters: new DeadLetters(broker, appends) },
+    events: { intake, deadLetters: new DeadLetters(broker, appends, router) },
     announceErasure,
     queues: broker,
     metrics,

@@ -1,6 +1,7 @@
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { Intake } from '@tidemark/relay';
+import { routerOf } from '@tidemark/relay/testing';
 import { systemSleeper } from '@tidemark/service-kit';
 import { clusterTests } from '@tidemark/tools-services/testing';
 import { closedAfterTest } from '../testing/lifetime-places.ts';
@@ -36,7 +37,14 @@ clusterTest(
         }
       })();
       await lose();
-      const intake = new Intake({ ...world, metrics, opStore, broker, owner: `relay ${turn}` });
+      const intake = new Intake({
+        ...world,
+        router: routerOf(opStore),
+        metrics,
+        opStore,
+        broker,
+        owner: `relay ${turn}`,
+      });
       const running = intake.run(stop.signal);
       for (const goal = sent; (await opStore.head('0.t')) < goal;) await intake.pending();
       await lose();

@@ -5,6 +5,7 @@ import type { Broker } from '@tidemark/broker';
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { Intake } from '@tidemark/relay';
+import { routerOf } from '@tidemark/relay/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { metrics, publish, world } from './queue-order.ts';
 
@@ -49,7 +50,10 @@ async function logAfter(fault: 'stop' | 'cut', endpoint: string): Promise<string
     return broker;
   };
   const start = (owner: string, broker: Broker) => {
-    const [intake, stop] = [new Intake({ ...world, metrics, opStore, broker, owner }), new AbortController()];
+    const [intake, stop] = [
+      new Intake({ ...world, router: routerOf(opStore), metrics, opStore, broker, owner }),
+      new AbortController(),
+    ];
     const running = intake.run(stop.signal);
     ends.push(() => (stop.abort(), running));
     return { stop, idle: () => intake.waitUntilIdle(60_000, stop.signal) };

@@ -3,6 +3,7 @@ import type { Broker } from '@tidemark/broker';
 import { type PostgresQueues, connectPostgresBroker } from '@tidemark/broker/postgres';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { Intake, QUEUE_LEASE_MS } from '@tidemark/relay';
+import { routerOf } from '@tidemark/relay/testing';
 import { closedAfterTest } from '../testing/lifetime-places.ts';
 import { metrics, publish, world } from './queue-order.ts';
 
@@ -34,7 +35,14 @@ export class Relays {
   start(owner: string, broker: Broker): Intake {
     const count = (events: number): void => void this.work.set(owner, (this.work.get(owner) ?? 0) + events);
     const counting = { ...metrics, appended: count, repeated: count };
-    const intake = new Intake({ ...world, metrics: counting, opStore: this.opStore, broker, owner });
+    const intake = new Intake({
+      ...world,
+      router: routerOf(this.opStore),
+      metrics: counting,
+      opStore: this.opStore,
+      broker,
+      owner,
+    });
     const stop = new AbortController();
     const running = intake.run(stop.signal);
     closedAfterTest({ close: () => (stop.abort(), running) });

@@ -8,6 +8,7 @@ import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { Intake } from '@tidemark/relay';
+import { routerOf } from '@tidemark/relay/testing';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { type Op, encodeEvent } from '@tidemark/wire';
@@ -48,7 +49,7 @@ async function run(open: () => Promise<Broker>): Promise<void> {
   for (const owner of ['first', 'second']) {
     const own = await open();
     const stop = new AbortController();
-    const intake = new Intake({ ...world, log, metrics, opStore, broker: own, owner });
+    const intake = new Intake({ ...world, router: routerOf(opStore), log, metrics, opStore, broker: own, owner });
     const running = intake.run(stop.signal);
     if (owner === 'first') {
       while ((await opStore.head('0.calm')) === 0n) await wait(50);

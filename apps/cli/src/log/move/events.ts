@@ -3,7 +3,7 @@ import type { Broker } from '@tidemark/broker';
 import { type MovedIds, moveIds } from '@tidemark/ingest/move-ids';
 import { Fault } from '@tidemark/kernel';
 import { byStream, eventLogs, Timelines, wholeLog } from '@tidemark/lifetime';
-import { Intake } from '@tidemark/relay';
+import { Intake, Router } from '@tidemark/relay';
 import { parseStreamName } from '@tidemark/wire';
 import type { Progress } from '../../kit/terminal.ts';
 import { PARTS } from '../../wiring.ts';
@@ -44,12 +44,15 @@ export class QueueDrain {
     const timelines = new Timelines(parts);
     await timelines.refresh();
     const seen = { appended: 0, warning: '' };
+    const log = { warn: (fields: object, text: string) => void (seen.warning = `${text} ${JSON.stringify(fields)}`) };
+    const opStore = eventLogs(parts, wholeLog(parts), timelines).eventLog;
     const intake = new Intake({
       ...PARTS,
       broker: await site.broker(),
-      opStore: eventLogs(parts, wholeLog(parts), timelines).eventLog,
+      opStore,
+      router: new Router({ ...PARTS, opStore, consumers: (await site.log()).consumers, log }),
       owner: `move-${Buffer.from(PARTS.random.bytes(8)).toString('hex')}`,
-      log: { warn: (fields: object, message: string) => void (seen.warning = `${message} ${JSON.stringify(fields)}`) },
+      log,
       metrics: { appended: (count) => void (seen.appended += count), repeated() {}, parked() {} },
     });
     return new QueueDrain(intake, seen);

@@ -1,0 +1,60 @@
+import type { TableSettings, TenantLookup } from '@tidemark/ingest';
+import { asFault } from '@tidemark/kernel';
+import { partitionNames, streamName } from '@tidemark/wire';
+
+/** Opens a queue, or changes its budget, which `shares` queues divide among them. A null budget means the default. */
+export type OpenQueue = (queue: string, budget: bigint | null, shares?: number) => Promise<void>;
+
+/** The last attempt to open the queues of a table. */
+interface Attempt {
+  readonly partitions: number;
+  readonly budget: bigint | null;
+  readonly problem: string | null;
+}
+
+/**
+ * The queues of one tenant's partitioned tables. A table whose queues cannot be opened uses the tenant's queue, which
+ * costs only speed (PAR-2).
+ */
+export class PartitionQueues {
+  readonly #tenant: string;
+  readonly #openQueue: OpenQueue;
+  #attempts = new Map<string, Attempt>();
+
+  constructor(tenant: string, openQueue: OpenQueue) {
+    this.#tenant = tenant;
+    this.#openQueue = openQueue;
+  }
+
+  /** Opens what is not open yet, and returns the tables as they can be served. Never rejects. */
+  async open(tables: ReadonlyMap<string, TableSettings>, budget: bigint | null): Promise<TenantLookup> {
+    const [served, attempts] = [new Map(tables), new Map<string, Attempt>()];
+    for (const [name, table] of tables) {
+      if (table.partitions === 0) continue;
+      const problem = await this.#openTable(table, budget);
+      attempts.set(name, { partitions: table.partitions, budget, problem });
+      if (problem !== null) served.set(name, { ...table, partitions: 0 });
+    }
+    this.#attempts = attempts;
+    return { kind: 'served', tables: served };
+  }
+
+  warnings(): string[] {
+    return [...this.#attempts.values()].flatMap(({ partitions, problem }) => {
+      const what = `a table of tenant ${this.#tenant} uses the tenant's queue, and gains no speed from partitions`;
+      return problem === null ? [] : `${what}, because its ${partitions} queues cannot be opened: ${problem}`;
+    });
+  }
+
+  async #openTable({ name, partitions }: TableSettings, budget: bigint | null): Promise<string | null> {
+    const last = this.#attempts.get(name);
+    if (last?.problem === null && last.partitions === partitions && last.budget === budget) return null;
+    try {
+      for (const queue of partitionNames(streamName(this.#tenant, name), partitions))
+        await this.#openQueue(queue, budget, partitions);
+      return null;
+    } catch (thrown) {
+      return asFault(thrown).message;
+    }
+  }
+}
