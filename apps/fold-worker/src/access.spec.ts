@@ -2,6 +2,7 @@ import 'reflect-metadata';
 import { createHmac } from 'node:crypto';
 import { eventReducer } from '@tidemark/fold';
 import { ManualTime } from '@tidemark/kernel/testing';
+import { writeLayout } from '@tidemark/op-store/testing';
 import {
   Metrics,
   createHttp,
@@ -112,5 +113,30 @@ test('QRY-6: a token with query gets its own groups, and no other route or wait'
     'watermark',
   ])
     expect((await get(place)).status).toBe(403);
+  await fold.close();
+});
+
+test('PAR-8: a reader of a table may query its partitions, and no stream that only has such a name', async () => {
+  const caller = {
+    name: 'reader',
+    grants: [{ actions: ['read'], tenants: ['0'], streams: [STREAM] }],
+    roles: [],
+    claims: {},
+  } as const;
+  const authenticator = { authenticate: async () => ({ kind: 'caller', caller }) as const, async watch() {} };
+  const parts = { clock: systemClock, log: createLog('fold-worker', 'silent'), metrics: new Metrics('fold-worker') };
+  const totals = [{ name: 'all', where: null, by: [], sum: [], min: [], max: [] }];
+  const rules = { table: 'events', revision: 1, indexed: [], totals };
+  const tables = { rulesOf: () => rules, all: () => new Map(), watch: () => ({ close() {} }) };
+  const tableOfPartition = (name: string): Promise<string | null> =>
+    fold.worker.partitions.layouts.tableOfPartition(name);
+  const guard = guardOf({ ...parts, authenticator, access: foldAccess, layouts: { tableOfPartition } });
+  const fold = await startFold([eventReducer], { guard }, undefined, tables);
+  await writeLayout(fold.opStore, STREAM, 2);
+  const get = (name: string) =>
+    fetch(`${fold.url}/v1/streams/${STREAM}~${name}/totals/all?min_seq=head`, {
+      headers: { authorization: 'Bearer x' },
+    });
+  expect([(await get('1of2')).status, (await get('1of3')).status]).toEqual([200, 403]);
   await fold.close();
 });

@@ -1,10 +1,20 @@
 import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { Queries } from '@tidemark/fold';
-import { claimAt, identityOf, mayDo, once, onlyParameters, requireRight, send, whenGone } from '@tidemark/service-kit';
+import type { Queries, TotalsNotices } from '@tidemark/fold';
+import {
+  claimAt,
+  identityOf,
+  mayDo,
+  once,
+  onTable,
+  onlyParameters,
+  requireRight,
+  send,
+  whenGone,
+} from '@tidemark/service-kit';
 import { QUERY_PARAMETERS, parseStreamName } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
-import { READ_WAIT, answerOf } from './documents.controller.ts';
+import { READ_WAIT, TOTALS, answerOf } from './documents.controller.ts';
 import { type ReadWait, limitOf } from './query.ts';
 
 export const QUERIES = Symbol('Queries');
@@ -16,10 +26,16 @@ const WAITS = ['min_seq', 'min_op', 'wait'];
 export class TotalsController {
   readonly #queries: Queries;
   readonly #wait: ReadWait;
+  readonly #totals: TotalsNotices;
 
-  constructor(@Inject(QUERIES) queries: Queries, @Inject(READ_WAIT) wait: ReadWait) {
+  constructor(
+    @Inject(QUERIES) queries: Queries,
+    @Inject(READ_WAIT) wait: ReadWait,
+    @Inject(TOTALS) totals: TotalsNotices,
+  ) {
     this.#queries = queries;
     this.#wait = wait;
+    this.#totals = totals;
   }
 
   @Get('streams/:stream/totals/:name')
@@ -31,7 +47,8 @@ export class TotalsController {
     @Res() reply: FastifyReply,
   ) {
     onlyParameters(query, [...QUERY_PARAMETERS, ...WAITS]);
-    const read = { action: 'read', tenant: parseStreamName(stream)?.tenant ?? null, stream } as const;
+    const tenant = parseStreamName(stream)?.tenant ?? null;
+    const read = await onTable({ action: 'read', tenant, stream }, this.#totals.partitions.layouts);
     const caller = identityOf(request);
     const isCustomer = caller !== null && !mayDo(caller.grants, read);
     const asked = {

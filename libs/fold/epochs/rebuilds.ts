@@ -152,7 +152,11 @@ export class Rebuilds {
 }
 
 /** False if the epoch has documents of ops that were removed from the log. */
-export async function canRebuild(opStore: Pick<OpStore, 'floor'>, stream: string, mark: StoredMark): Promise<boolean> {
+export async function canRebuild(
+  opStore: Pick<OpStore, 'floor'>,
+  stream: string,
+  mark: StoredMark | null,
+): Promise<boolean> {
   return isRebuildable(mark, await opStore.floor(stream));
 }
 

@@ -6,7 +6,7 @@ import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
 import { MarkSaver } from '../project/mark-saver.ts';
 import { OpProjector } from '../project/op-projector.ts';
-import { Rebuilds } from '../epochs/rebuilds.ts';
+import { Rebuilds, canRebuild } from '../epochs/rebuilds.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
 import { type FoldStatus, NO_METRICS, SILENT_LOG } from '../worker/report.ts';
 import { jumpedAbove } from '../epochs/restores.ts';
@@ -52,7 +52,7 @@ export class FoldOperator {
     this.#log = options.log ?? SILENT_LOG;
     const metrics = options.metrics ?? NO_METRICS;
     this.#revisions = revisionsOf(options.reducers);
-    const wanted = new StreamRevisions(this.#revisions, options.worker.partitions);
+    const wanted = new StreamRevisions(this.#revisions, options.worker.partitions.agreed);
     this.#rebuilds = new Rebuilds({ ...options, wanted, log: this.#log, metrics });
     this.#ops = new OpProjector({ ...options, reducers: new Reducers(options.reducers), log: this.#log });
     const declared = digestsOf(options.reducers);
@@ -193,11 +193,14 @@ export class FoldOperator {
   /**
    * Starts folding the stream again from its first op, while readers keep the shown epoch. Returns the new epoch.
    * Throws `not_found` if the stream has no mark, and `conflict` if a rebuild is running, ops were removed from the
-   * log, or the view was folded with newer reducers. In a partitioned table, each stream that can be rebuilt is.
+   * log, or the view was folded with newer reducers. A table is rebuilt in all its streams.
    */
   async rebuild(name: string): Promise<number> {
     const { marks } = await TableMarks.read(this.#options.views, await this.#streamsOf(name));
     if (marks.length === 0) return this.#rebuild(name);
+    // This throws the refusal of one stream before any other has begun.
+    for (const { stream, mark } of marks)
+      if (!(await canRebuild(this.#options.opStore, stream, mark))) return this.#rebuild(stream);
     const starts = marks.map(({ stream }) => this.#rebuild(stream));
     const failures = (await Promise.allSettled(starts)).filter((one) => one.status === 'rejected');
     if (failures.length === 0 || failures.length === starts.length) return starts[0]!;
@@ -208,7 +211,7 @@ export class FoldOperator {
 
   async #rebuild(stream: string): Promise<number> {
     const { views, worker } = this.#options;
-    await worker.partitions.learn(stream);
+    await worker.partitions.review(stream);
     const mark = await views.mark(stream);
     const named = `stream ${JSON.stringify(stream)}`;
     if (mark === null) throw new Fault('not_found', `${named} has no watermark`);
@@ -250,11 +253,14 @@ export class FoldOperator {
       throw new Fault('conflict', `${name} is a part of ${table}: only the whole table can be erased`);
     const floors = new Map<string, bigint | null>();
     for (const stream of await this.#streamsOf(name)) {
-      await worker.partitions.learn(stream);
+      await worker.partitions.review(stream);
       const seq = asked === null || stream === name ? asked : 'last';
       floors.set(stream, seq === 'last' ? ((await timelines?.erasure?.(stream))?.erasedThrough ?? 0n) : seq);
     }
-    return eraseView({ ...this.#options, rebuilds: this.#rebuilds }, floors);
+    const erasure = await eraseView({ ...this.#options, rebuilds: this.#rebuilds }, floors);
+    // Totals that deleted ops have kept can now be replaced.
+    if (worker.partitions.isKept(name)) for (const stream of floors.keys()) await worker.look(stream);
+    return erasure;
   }
 
   #streamsOf(stream: string): Promise<string[]> {

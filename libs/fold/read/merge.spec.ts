@@ -5,6 +5,8 @@ import { writeLayout } from '@tidemark/op-store/testing';
 import type { TotalRule } from '@tidemark/tables';
 import { DocumentTooLarge, NOTHING_FOLDED, type Views, type Where, parseWhere } from '@tidemark/views';
 import { type Op, type QueryParameters, idempotencyKey, layoutName, partitionOfKey } from '@tidemark/wire';
+import { FoldOperator } from '../operator/fold-operator.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
 import { Queries } from '../query/queries.ts';
 import { REVISIONS, Rig, anEvent } from '../testing/rig.ts';
 import { MemoryTables, PER_CUSTOMER, aRide, aTotal, field, range, replacing, rest, ride } from '../testing/totals.ts';
@@ -222,9 +224,9 @@ describe('a table with rides before and after its split', () => {
   const NAME = PER_CUSTOMER.name;
   const MAXIMA = aTotal(NAME, { by: ['customer'], max: ['fare'] });
   let table: Table;
-  const fill = async (between = () => {}) => {
+  const fill = async (between: () => unknown = () => {}) => {
     await table.send([aRide(0)]);
-    between();
+    await between();
     await (await table.split(2)).send(range(1, 7).map((nth) => aRide(nth)));
   };
   beforeEach(() => void (table = new Table(PER_CUSTOMER)));
@@ -265,12 +267,46 @@ describe('a table with rides before and after its split', () => {
   });
 
   test('QRY-7: differing definitions are never added: 409 with the fix, and 503 while they are rebuilt', async () => {
-    await fill(() => void table.tables.set(S, 1, MAXIMA));
+    const other = definitionText({ table: 'events', totals: [MAXIMA] });
+    await table.rig.views.saveMark(`${S}~2of2`, 1, NOTHING_FOLDED, 0, new Map([...REVISIONS, [other, 1]]));
+    await fill();
     await expect(table.query(NAME)).rejects.toThrow(/define the total "per_customer" differently.*"revision" to 2/);
     table.tables.set(S, 2, MAXIMA);
     await expect(table.list(NAME, 9)).rejects.toMatchObject({ code: 'deadline' });
     await rest(table.worker);
     expect(await table.query(NAME)).toMatchObject({ rows: [{ count: 8 }], warnings: undefined });
+  });
+
+  const earlier = (why: string) => ({
+    rows: [{ count: 8, sum: { fare: 255 } }],
+    warnings: expect.arrayContaining([expect.stringContaining(why)]),
+  });
+
+  test.each([
+    ['its revision did not', () => table.tables.set(S, 1, MAXIMA)],
+    ['ops were deleted', () => table.rig.opStore.erase(S).then(() => table.tables.set(S, 2, MAXIMA))],
+  ])('TOT-4: partitions begin with the totals of the old stream if the file changed, but %s', async (why, change) => {
+    await fill(change);
+    expect(await table.query(NAME)).toMatchObject(earlier(why));
+  });
+
+  test('TOT-4: deleted ops of one partition keep the totals of all streams, until the table is erased', async () => {
+    const { opStore, views, time: clock, epochs } = table.rig;
+    const operator = new FoldOperator({ opStore, views, clock, worker: table.worker, reducers: [eventReducer] });
+    await fill();
+    await opStore.erase(table.partitions[1]!);
+    table.tables.set(S, 2, MAXIMA, aTotal('new'));
+    await rest(table.worker);
+    await expect(operator.rebuild(S)).rejects.toThrow('~2of2" cannot be rebuilt');
+    await expect(table.query('new')).rejects.toThrow('ops were deleted');
+    await rest(table.worker);
+    expect(await table.query(NAME)).toMatchObject(earlier('ops were deleted'));
+    expect(await table.query(NAME)).not.toHaveProperty('rebuilding');
+    expect([epochs, table.worker.totals.warnings()]).toEqual([[], [expect.stringContaining('ops were deleted')]]);
+    for (const stream of [S, table.partitions[0]!]) await opStore.erase(stream);
+    await operator.erase(S, null);
+    await table.send([aRide(9)]);
+    expect(await table.query('new')).toMatchObject({ rows: [{ count: 1 }], warnings: undefined });
   });
 
   test('PAR-4: an old stream of 0.2.0 is added without a rebuild, and missing amounts stay unknown', async () => {

@@ -176,7 +176,7 @@ export class TotalsNotices {
   /** Whether a rebuild is about to replace the totals of an epoch. */
   async isReplaced({ marks }: TableMarks): Promise<boolean> {
     for (const { stream, mark } of marks) {
-      const rules = this.#rulesOf(stream);
+      const rules = this.partitions.isKept(stream) ? null : this.#rulesOf(stream);
       const isDue = mark.notes?.needsRebuild || (rules !== null && replaces(rules, entryIn(mark.revisions)));
       if (isDue && !(await this.#isKept(stream, mark))) return true;
     }
@@ -266,7 +266,10 @@ export class TotalsNotices {
     if (rules === null) return namesIn(mark).length === 0 ? null : NO_FILE;
     if (definitionText(rules) === (entry && inCurrentFormat(entry.definition))) return null;
     const file = `the file of table ${JSON.stringify(rules.table)}`;
-    if (replaces(rules, entry)) return isKept ? `the totals in ${file} cannot be computed, ${OPS_DELETED}` : null;
+    if (replaces(rules, entry))
+      return isKept || this.partitions.isKept(stream)
+        ? `the totals in ${file} cannot be computed, ${OPS_DELETED}`
+        : null;
     if (entry === null) return null;
     const cure = `set "revision" to ${entry.revision + 1} to compute those of the file`;
     return rules.revision === entry.revision

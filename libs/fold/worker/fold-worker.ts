@@ -162,7 +162,7 @@ export class FoldWorker {
     this.#findings = new MarkFindings(reducers);
     const revisions = revisionsOf(reducers);
     const partitions = (this.partitions = new Partitions(options));
-    const wanted = (this.#wanted = new StreamRevisions(revisions, partitions));
+    const wanted = (this.#wanted = new StreamRevisions(revisions, partitions.agreed));
     this.totals = new TotalsNotices({ ...options, partitions, onRead: (...read) => this.#queueIfOutdated(...read) });
     const onRead = (stream: string, mark: StoredMark) => this.#saw(stream, mark);
     this.#projector = new StreamProjector({
@@ -405,7 +405,7 @@ export class FoldWorker {
     const holes = task.retryAtMs <= clock.monotonic() ? { attempt: task.attempt } : null;
     const { stream, head } = task;
     try {
-      await this.partitions.learn(stream);
+      await this.partitions.review(stream);
       const { kind, mark, ops, reason, due } = await this.#projector.fold(stream, { head, holes, signal });
       this.#schedule(stream, due);
       const jumped = timelines && head >= timelines.base ? await jumpedAbove(timelines, stream, mark) : 0n;
@@ -449,7 +449,7 @@ export class FoldWorker {
   #reviewTables(streams: readonly string[]): void {
     for (const stream of streams) {
       this.#chores.add(`review ${stream}`, async () => {
-        await this.partitions.learn(stream);
+        await this.partitions.review(stream);
         this.#reviewTables((await this.partitions.layouts.streamsOf(stream)).slice(1));
         const mark = await this.#options.views.mark(stream);
         if (mark === null) return null;

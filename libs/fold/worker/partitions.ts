@@ -3,8 +3,11 @@ import { Layouts, type OpStore } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import { layoutName, parseStreamName } from '@tidemark/wire';
+import { canRebuild } from '../epochs/rebuilds.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { Reducer } from '../reducers/reducer.ts';
+import { TableMarks } from '../read/table-marks.ts';
+import { definitionOf, definitionText, entryIn, inCurrentFormat, replaces } from '../totals/revisions.ts';
 
 interface PartitionsOptions {
   readonly opStore: OpStore;
@@ -13,6 +16,17 @@ interface PartitionsOptions {
   readonly reducers: readonly Reducer[];
   readonly tables?: FoldTables | undefined;
   readonly sleeper: Sleeper;
+}
+
+type Rules = ReturnType<FoldTables['rulesOf']>;
+
+/** What all streams of a table are folded with, while its file stays the same. */
+interface Agreed {
+  readonly file: Rules;
+  /** Undefined if the table has no partitions. */
+  readonly rules?: Rules;
+  /** The stream that keeps the earlier totals, because ops were deleted from it. */
+  readonly keptBy?: string;
 }
 
 /** How long a read waits for the log before it continues without it. */
@@ -24,6 +38,7 @@ export class Partitions implements Pick<FoldTables, 'rulesOf' | 'isStale'> {
   readonly #options: PartitionsOptions;
   /** The table of each partition that `streamsOf` or `learn` has seen. */
   readonly #tables = new Map<string, string>();
+  readonly #agreed = new Map<string, Agreed>();
 
   constructor(options: PartitionsOptions) {
     this.#options = options;
@@ -50,7 +65,54 @@ export class Partitions implements Pick<FoldTables, 'rulesOf' | 'isStale'> {
     if (!inTime && (await views.mark(layoutName(stream))) === null) return [stream];
     const streams = await read;
     for (const partition of streams.slice(1)) this.#tables.set(partition, stream);
+    if (streams.length > 1) await this.review(streams[1]!);
     return streams;
+  }
+
+  /** Call this before an epoch of the stream may begin. It reads little unless the table's file has changed. */
+  async review(stream: string): Promise<void> {
+    await this.learn(stream);
+    const [table, file] = [this.tableOf(stream), this.rulesOf(stream)];
+    const known = this.#agreed.get(table);
+    const isCurrent = (known?.file ?? null) === file && (stream === table || known?.rules !== undefined);
+    if (isCurrent && (known?.keptBy === undefined || !(await this.#canRebuild(known.keptBy)))) return;
+    const streams = await this.layouts.streamsOf(table);
+    this.#agreed.set(table, streams.length === 1 ? { file } : await this.#agree(streams, file));
+  }
+
+  /**
+   * Totals can be added up only under one definition (PAR-4). So the file applies only if every stream can follow it,
+   * and otherwise a new partition begins with the totals that the others have.
+   */
+  async #agree(streams: readonly string[], file: Rules): Promise<Agreed> {
+    const given = file === 'invalid' ? null : file;
+    let rules = given;
+    for (const { stream, mark } of (await TableMarks.read(this.#options.views, streams)).marks) {
+      const entry = entryIn(mark.revisions);
+      if (given && entry && definitionText(given) === inCurrentFormat(entry.definition)) continue;
+      const stored = entry && { ...definitionOf(entry.definition), revision: entry.revision, indexed: [] };
+      if (given && replaces(given, entry) && !(await this.#canRebuild(stream)))
+        return { file, rules: stored, keptBy: stream };
+      if (stored && stored.revision >= (rules?.revision ?? 0)) rules = stored;
+    }
+    return { file, rules };
+  }
+
+  async #canRebuild(stream: string): Promise<boolean> {
+    return canRebuild(this.#options.opStore, stream, await this.#options.views.mark(stream));
+  }
+
+  /** The rules for new epochs, as of the last `review`. */
+  readonly agreed: Pick<FoldTables, 'rulesOf'> = {
+    rulesOf: (stream) => {
+      const { rules = this.rulesOf(stream) } = this.#agreed.get(this.tableOf(stream)) ?? {};
+      return rules;
+    },
+  };
+
+  /** Whether some stream of the table keeps all others at their earlier totals. */
+  isKept(stream: string): boolean {
+    return this.#agreed.get(this.tableOf(stream))?.keptBy !== undefined;
   }
 
   /** Returns the stream itself unless it is a partition. */
@@ -58,7 +120,7 @@ export class Partitions implements Pick<FoldTables, 'rulesOf' | 'isStale'> {
     return this.#tables.get(stream) ?? stream;
   }
 
-  rulesOf(stream: string): ReturnType<FoldTables['rulesOf']> {
+  rulesOf(stream: string): Rules {
     return this.#options.tables?.rulesOf(this.tableOf(stream)) ?? null;
   }
 
