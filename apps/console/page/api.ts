@@ -133,11 +133,13 @@ export async function search<Item>(
   let warning: string | null = null;
   for (let pages = 0; pages === 0 || (next !== null && pages < PAGES_MAX); pages++) {
     // Reading one more than is shown tells whether the list continues.
-    const missing = matches === null ? rowsMax + 1 - items.length : Infinity;
+    const missing = matches === null ? Math.max(1, rowsMax + 1 - items.length) : Infinity;
     const page = await source.page(next, Math.min(missing, PAGE_ITEMS_MAX));
     warning ??= page.warning ?? null;
     for (const item of page.items) {
-      if (items.length === rowsMax) return { items, next: source.key(items.at(-1)!), read, warning };
+      // The parked ops of several partitions can have one seq.
+      if (items.length >= rowsMax && source.key(item) !== source.key(items.at(-1)!))
+        return { items, next: source.key(items.at(-1)!), read, warning };
       read++;
       if (matches?.(item) ?? true) items.push(item);
     }

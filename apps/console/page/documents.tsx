@@ -262,22 +262,22 @@ function Pages({ found }: { found: Found<Document> }) {
 
 export function OneDocument({ stream, kind, id }: { stream: string; kind: string; id: string }) {
   const place = path`/v1/streams/${stream}/documents/${kind}/${id}`;
-  const columns: Column<[string, Document['versions'][string]]>[] = [
+  const columnsOf = (holder: string): Column<[string, Document['versions'][string]]>[] => [
     ['Field', ([field]) => <Text of={field} />],
-    ['Op', ([, { seq }]) => <Link to={path`#/streams/${stream}/ops/${seq}`} text={`${seq}`} />, 'number'],
+    ['Op', ([, { seq }]) => <Link to={path`#/streams/${holder}/ops/${seq}`} text={`${seq}`} />, 'number'],
     ['Site', ([, { site }]) => `${site}`, 'number'],
     ['Lamport', ([, { lamport }]) => `${lamport}`, 'number'],
   ];
   return (
     <Loaded of={useLoad(() => exchange<Document>('GET', 'fold-worker', place), place)}>
-      {({ body: { fields, versions }, warning }) => (
+      {({ body: { fields, versions, stream: holder = stream }, warning }) => (
         <div class="pair lopsided">
           <Card title={`${kind}/${id}`}>
             <Warning of={warning} />
             <Json of={recordOf(fields)} />
           </Card>
           <Card title="Where the values come from">
-            <Table rows={Object.entries(versions)} columns={columns} empty="No fields." />
+            <Table rows={Object.entries(versions)} columns={columnsOf(holder)} empty="All partitions of the table." />
           </Card>
         </div>
       )}

@@ -15,7 +15,7 @@ const AGE_MS_MAX = 15_000;
 export async function stampOf(stream: string): Promise<string> {
   const mark = await get<Watermark>('fold-worker', path`/v1/streams/${stream}/watermark`);
   const age = Math.floor(performance.now() / AGE_MS_MAX);
-  return [age, mark.epoch, mark.folded_through, ...mark.ahead.map(([, to]) => to)].join();
+  return [age, mark.epoch, mark.folded_through, mark.partitions, ...mark.ahead.map(([, to]) => to)].join();
 }
 
 /** Reads documents, and again after more of their stream has been folded. */

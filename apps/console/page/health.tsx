@@ -1,5 +1,6 @@
 import type { ComponentChildren as Children } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
+import { partitionNames } from '@tidemark/wire/partitions';
 import type { ParkedOps, Watermark } from '@tidemark/wire/responses';
 import { get, path, type Read } from './api.ts';
 import { progressOf } from './log.ts';
@@ -8,7 +9,7 @@ import { useLoad, useRight } from './state.ts';
 import { Strip } from './streams.tsx';
 import type { Progress } from './summary.ts';
 import { count, counted } from './text.ts';
-import { Card, Facts, Loaded, Text } from './widgets.tsx';
+import { Card, Facts, Link, Loaded, Text } from './widgets.tsx';
 
 /** Puts the progress of the fold below the data of a stream, or above it while the documents lack something. */
 export function WithHealth({ stream, children }: { stream: string; children: Children }) {
@@ -25,7 +26,7 @@ export function WithHealth({ stream, children }: { stream: string; children: Chi
   const isWrong = problems.length > 0 || (progress.error !== undefined && progress.error.status !== 403);
   const summary = (
     <Card>
-      <Loaded of={progress}>{(one) => <Summary {...one} />}</Loaded>
+      <Loaded of={progress}>{(one) => (one.partitions ? <Partitions {...one} /> : <Summary {...one} />)}</Loaded>
     </Card>
   );
   return (
@@ -47,8 +48,9 @@ export function WithHealth({ stream, children }: { stream: string; children: Chi
 const STALLED_MS = 10_000;
 
 /** Some lag is usual while events flow. It is a problem when the watermark stands still. */
-function useIsStalled(progress: Progress | undefined): boolean {
-  const behindAt = progress !== undefined && progress.lag_ops > 0n ? progress.folded_through : null;
+function useIsStalled(progress: (Progress & Read<Watermark>) | undefined): boolean {
+  const behindAt =
+    progress !== undefined && progress.lag_ops > 0n ? `${progress.folded_through} ${progress.partitions}` : null;
   const first = useRef({ behindAt, ms: 0 });
   if (first.current.behindAt !== behindAt) first.current = { behindAt, ms: performance.now() };
   // Only a new answer can tell, not the time that passes while the page is paused.
@@ -79,6 +81,19 @@ function problemsOf(
   if (mark.holes.length > 0) problems.push(`The watermark waits at ${counted(mark.holes.length, 'hole')} in the log.`);
   if (mark.build !== null) problems.push('The stream is being folded again. Until then you see the former documents.');
   return problems;
+}
+
+function Partitions({ stream, folded_through, partitions = [], lag_ops }: Progress & Read<Watermark>) {
+  const links = partitionNames(stream, partitions.length).map((name, at) => [
+    `Partition ${at + 1}`,
+    <Link to={path`#/streams/${name}/ops`} text={count(partitions[at]!)} />,
+  ]);
+  const facts = { Lag: count(lag_ops), 'Before the split': count(folded_through), ...Object.fromEntries(links) };
+  return (
+    <div class="summary">
+      <Facts of={facts} />
+    </div>
+  );
 }
 
 function Summary(progress: Progress & Read<Watermark>) {

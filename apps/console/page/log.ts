@@ -13,7 +13,8 @@ export const isAfterRestore = (seq: bigint): boolean => seq >= 10n ** 15n;
 /** The log has the ops above `floor`, up to `head`. */
 export type Ends = Pick<StreamEnds, 'head' | 'floor'>;
 
-export const endsOf = (stream: string): Promise<Ends> => get<StreamEnds>('relay', path`/v1/streams/${stream}/head`);
+export const endsOf = (stream: string): Promise<Read<StreamEnds>> =>
+  get<StreamEnds>('relay', path`/v1/streams/${stream}/head`);
 
 /** Changes when ops are appended or removed. */
 export const headOf = (stream: string): Promise<string> => endsOf(stream).then(({ head, floor }) => `${head} ${floor}`);
@@ -62,12 +63,13 @@ export function seqOf(text: string): bigint {
 export const opsOf = (stream: string): List<Op> => ({
   key: ({ seq }) => `${seq}`,
   async page(after, limit) {
-    const { head, floor } = await endsOf(stream);
+    const { head, floor, partitions } = await endsOf(stream);
     const last = after === null ? head : seqOf(after) - 1n;
     const since = last - BigInt(limit) > floor ? last - BigInt(limit) : floor;
     const items = (await opsBetween(stream, since, last)).reverse();
     const older = isAfterRestore(last) && items.length < limit ? await beforeJumps(stream, since) : since;
-    return { items, next: older > floor ? `${older + 1n}` : null };
+    const warning = `These are only the ops from before the split. Newer ones are in the ${partitions} partitions.`;
+    return { items, next: older > floor ? `${older + 1n}` : null, ...(partitions ? { warning } : {}) };
   },
 });
 

@@ -106,9 +106,9 @@ const WHY: Column<Parked>[] = [
   ['Parked at', (one) => <Time of={one.parked_at} />],
 ];
 
-export function ParkedOps({ stream }: { stream: string }) {
-  const place = path`/v1/streams/${stream}/parked`;
-  const changes = ({ seq }: Read<ParkedOp>): Change[] => {
+export function ParkedOps({ stream: name }: { stream: string }) {
+  const changes = ({ seq, stream = name }: Read<ParkedOp>): Change[] => {
+    const place = path`/v1/streams/${stream}/parked`;
     const what = `op ${seq} of ${stream}`;
     const retry = async () => {
       const { reason } = await call<Retried>('POST', 'fold-worker', `${place}/${seq}/retry`);
@@ -127,15 +127,15 @@ export function ParkedOps({ stream }: { stream: string }) {
     ];
   };
   const columns: Column<Read<ParkedOp>>[] = [
-    ['Seq', ({ seq }) => <Link to={path`#/streams/${stream}/ops/${seq}`} text={`${seq}`} />, 'short'],
+    ['Seq', ({ seq, stream = name }) => <Link to={path`#/streams/${stream}/ops/${seq}`} text={`${seq}`} />, 'short'],
     ['Attempts', ({ attempts }) => count(attempts), 'short'],
     ...WHY,
   ];
-  const isAdmin = useRight('admin', topicOf(stream)?.tenant ?? null, stream);
+  const isAdmin = useRight('admin', topicOf(name)?.tenant ?? null, name);
   return (
     <Changeable
-      title={`Parked in ${stream}`}
-      source={list<ParkedOp>('fold-worker', place, 'parked', 'seq')}
+      title={`Parked in ${name}`}
+      source={list<ParkedOp>('fold-worker', path`/v1/streams/${name}/parked`, 'parked', 'seq')}
       empty="No op of this stream is parked."
       columns={columns}
       changes={changes}

@@ -2,6 +2,7 @@ import { createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
 import type { Identity } from '@tidemark/wire/responses';
 import { type Query, type Refusal, withQuery } from './api.ts';
+import { tableOf } from './names.ts';
 
 /** A change that the user must confirm. `run` resolves to what has happened. */
 export interface Change {
@@ -25,7 +26,9 @@ export const Session = createContext({
  */
 export function useRight(action: string, tenant: string | null = null, stream: string | null = null): boolean {
   const fits = (pattern: string) =>
-    pattern.endsWith('*') ? stream?.startsWith(pattern.slice(0, -1)) : pattern === stream;
+    pattern.endsWith('*')
+      ? stream?.startsWith(pattern.slice(0, -1))
+      : stream !== null && [stream, tableOf(stream)].includes(pattern);
   return useContext(Session).caller.grants.some(
     ({ actions, tenants, streams }) =>
       (actions.includes(action) || (action === 'observe' && actions.includes('admin'))) &&

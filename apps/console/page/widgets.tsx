@@ -147,8 +147,9 @@ export function Listing<Row>(props: {
   const found = useChanging(stampOf, () => search(source, after, matches), location.hash, isStill ? null : LIVE_MS);
   return (
     <Loaded of={found}>
-      {({ items, next, read }) => (
+      {({ items, next, read, warning }) => (
         <>
+          <Warning of={warning} />
           <Table
             rows={items}
             columns={columns}
