@@ -18,8 +18,11 @@ import {
 } from './service.ts';
 
 export interface ReadOptions extends CallOptions {
-  /** Wait until everything up to this seq is folded, such as the `highestSeq` of a push. */
-  readonly minSeq?: bigint;
+  /**
+   * Wait until everything up to this seq is folded, such as the `highestSeq` of a push. A partitioned table takes
+   * only `head`: all that the log has at the time of the request.
+   */
+  readonly minSeq?: bigint | 'head';
   /**
    * An alternative to `minSeq`, which waits until the op with this id is folded, such as the `op` that ingest returned.
    * The op need not be in the log yet.
@@ -61,6 +64,8 @@ export interface Watermark {
   readonly kind: 'watermark';
   readonly epoch: bigint;
   readonly foldedThrough: bigint;
+  /** The watermarks of a table's partitions. Every `foldedThrough` of such a table is that of its old stream. */
+  readonly partitions?: readonly bigint[];
   /** Ranges above `foldedThrough` that are already folded. */
   readonly ahead: readonly (readonly [bigint, bigint])[];
   /** Ranges below `foldedThrough` that were skipped without proof that they are empty. They are still watched. */
@@ -111,7 +116,7 @@ export class FoldClient {
       if (isMissing) return null;
       // A gateway that decodes the path makes `a` of `/a`.
       if (members.text('id') !== id) throw new Fault('invalid', `it is another document${MISROUTED}`);
-      return { ...documentIn(members, members.int64('folded_through')), ...warningIn(answer) };
+      return { ...documentIn(members, members.int64('folded_through'), stream), ...warningIn(answer) };
     });
     if (warning !== undefined) options.onWarning?.(warning);
     return found;
@@ -139,7 +144,9 @@ export class FoldClient {
   #page(stream: string, kind: string, options: ListOptions): Promise<DocumentsPage | Late> {
     const { after, limit } = options;
     const where = options.where && whereText(options.where);
-    return this.#read(documentsPath(stream, kind), { after, limit, where }, options, [], pageIn);
+    return this.#read(documentsPath(stream, kind), { after, limit, where }, options, [], (answer) =>
+      pageIn(answer, stream),
+    );
   }
 
   /**
@@ -249,10 +256,10 @@ function whereText(value: unknown): string {
   return `{${members.join()}}`;
 }
 
-function pageIn(answer: Answer): DocumentsPage {
+function pageIn(answer: Answer, stream: string): DocumentsPage {
   const members = Members.of(answer.body);
   const foldedThrough = members.int64('folded_through');
-  const documents = members.list('documents').map((one) => documentIn(one, foldedThrough));
+  const documents = members.list('documents').map((one) => documentIn(one, foldedThrough, stream));
   const next = members.textOrNull('next');
   return {
     kind: 'page',
@@ -283,6 +290,7 @@ function watermarkIn(members: Members): Watermark {
     kind: 'watermark',
     epoch: members.int64('epoch'),
     foldedThrough: members.int64('folded_through'),
+    ...(members.has('partitions') && { partitions: [members.value('partitions')].flat().map(seqIn) }),
     ahead: rangesIn('ahead', members.value('ahead')),
     skipped: rangesIn('skipped', members.value('skipped')),
     floor: members.int64('floor'),

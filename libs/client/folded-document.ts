@@ -5,6 +5,8 @@ import type { Answer } from './service.ts';
 export interface FoldedDocument {
   readonly kind: 'document';
   readonly id: string;
+  /** Set for a record in a partition of the table that was read. Push its deletion to this stream. */
+  readonly partition?: string;
   /** Values exactly as they were written, with all digits. */
   readonly fields: ReadonlyMap<string, JsonValue>;
   /** The highest lamport of the writes that it shows. A later write needs a higher one. */
@@ -15,14 +17,16 @@ export interface FoldedDocument {
   readonly warning?: string;
 }
 
-export function documentIn(members: Members, foldedThrough: bigint): FoldedDocument {
+export function documentIn(members: Members, foldedThrough: bigint, stream?: string): FoldedDocument {
   const fields = new Map(members.object('fields').entries());
   let lamport = 0n;
   for (const [, version] of members.object('versions').entries()) {
     const written = new Members(version).int64('lamport');
     if (written > lamport) lamport = written;
   }
-  return { kind: 'document', id: members.text('id'), fields, lamport, foldedThrough };
+  const holder = members.has('stream') ? members.text('stream') : stream;
+  const partition = stream !== undefined && holder?.startsWith(`${stream}~`) ? { partition: holder } : {};
+  return { kind: 'document', id: members.text('id'), ...partition, fields, lamport, foldedThrough };
 }
 
 export function warningIn({ headers }: Answer): { readonly warning?: string } {

@@ -35,6 +35,7 @@ export interface QueryResult<Integer = bigint> {
   readonly undated: Integer;
   /** The rows have every event through this seq, and none above `lastSeq`. Both are null for a customer's token. */
   readonly foldedThrough: Integer | null;
+  /** Also null for a partitioned table, whose `foldedThrough` is that of its old stream. */
   readonly lastSeq: Integer | null;
   /** Why the rows may be wrong or incomplete. Check it before you bill. */
   readonly warning?: string;

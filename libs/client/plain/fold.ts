@@ -7,8 +7,11 @@ import { bigintOf, CONNECT_OPTIONS, int64, type Int64, only, plainMembers, seq }
 import type { Writer } from './writer.ts';
 
 export interface ReadOptions extends CallOptions {
-  /** Wait until everything up to this seq is folded, such as the `highestSeq` of a push. Null does not wait. */
-  readonly minSeq?: number | null;
+  /**
+   * Wait until everything up to this seq is folded, such as the `highestSeq` of a push. Null does not wait. A
+   * partitioned table takes only `head`: all that the log has at the time of the request.
+   */
+  readonly minSeq?: number | 'head' | null;
   /**
    * An alternative to `minSeq`, which waits until the op with this id is folded, such as the `op` that ingest returned.
    * The op need not be in the log yet.
@@ -28,6 +31,8 @@ export interface ListOptions extends ReadOptions, Pick<ExactListOptions, 'after'
 /** `Fields` is what you know about the fields; it is not checked. */
 export interface FoldedDocument<Fields = Record<string, unknown>> {
   readonly id: string;
+  /** Set for a record in a partition of the table that was read. Push its deletion to this stream. */
+  readonly partition?: string;
   readonly fields: Fields;
   /**
    * The highest lamport of the writes that it shows. Pass documents to {@link Writer.saw}, so that your next write is
@@ -132,12 +137,13 @@ export class FoldClient {
   async #folded<T extends { readonly kind: string } | null>(
     stream: string,
     { minSeq, minOp, signal }: ReadOptions,
-    read: (options: CallOptions & { readonly minSeq?: bigint }) => Promise<T | Late>,
+    read: (options: CallOptions & { readonly minSeq?: bigint | 'head'; readonly minOp?: string }) => Promise<T | Late>,
   ): Promise<Exclude<T, Late>> {
     const mark = minOp == null ? null : await this.#exact.waitForOp(stream, minOp, { signal });
-    const wanted = mark?.foldedThrough ?? (minSeq == null ? null : bigintOf('minSeq', minSeq));
+    const wanted = mark?.foldedThrough ?? (minSeq == null || minSeq === 'head' ? minSeq : bigintOf('minSeq', minSeq));
+    const wait = mark?.partitions ? { minOp: minOp! } : wanted != null && { minSeq: wanted };
     for (;;) {
-      const found = await read({ signal, ...(wanted !== null && { minSeq: wanted }) });
+      const found = await read({ signal, ...wait });
       if (found?.kind !== 'late') return found as Exclude<T, Late>;
     }
   }
@@ -155,9 +161,11 @@ function plainPage<Fields>({
   };
 }
 
-function plainDocument<Fields>({ id, fields, lamport, foldedThrough, warning }: ExactDocument): FoldedDocument<Fields> {
+function plainDocument<Fields>(document: ExactDocument): FoldedDocument<Fields> {
+  const { id, partition, fields, lamport, foldedThrough, warning } = document;
   return {
     id,
+    ...(partition !== undefined && { partition }),
     fields: plainMembers(fields) as Fields,
     lamport: int64(lamport),
     foldedThrough: seq(foldedThrough),
