@@ -1,11 +1,10 @@
 import { highest, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
-import { parseStreamName } from '@tidemark/wire';
 import { type Api, segment } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { sayCsv } from '../reading/csv.ts';
 import { Doubts, kindsOf, sayWhatExists, someOf } from '../reading/notes.ts';
-import { listRoute, type Page, pageOf, pageOfOne, seqOf, type Source } from '../reading/pages.ts';
+import { listRoute, type Page, pageOf, pageOfOne, seqOf, type Source, topicOf } from '../reading/pages.ts';
 import { printerOf } from '../reading/printer.ts';
 import { type Row, shownRowOf } from '../reading/rows.ts';
 import { waitForEvents } from '../reading/wait.ts';
@@ -22,7 +21,7 @@ export const documents: Command = {
     columns: 'print a table also into a pipe, and however wide it is',
     'after ID': 'begin after this id',
     'limit N': 'stop after this many documents',
-    'min-seq SEQ': 'first wait up to 25 seconds until the stream is folded through this seq',
+    'min-seq SEQ': 'first wait up to 25 seconds until the stream is folded through this seq, or head',
     wait: 'first wait until the queued events are folded; needs read and observe',
     ...targetOptions('fold', 'relay'),
   },
@@ -40,9 +39,9 @@ export const documents: Command = {
     refuseConflicts(typed);
     const target = targetOf(typed);
     const api = target.api('fold');
-    const source = { api, stream, kind: given ?? parseStreamName(stream)?.table ?? (await askForKind(api, stream)) };
-    const waited = typed.flags.has('wait') && { 'min-seq': String(await waitForEvents(target, stream)) };
-    const call = { ...typed, values: { ...typed.values, ...waited } };
+    const source = { api, stream, kind: given ?? topicOf(stream)?.table ?? (await askForKind(api, stream)) };
+    const head = typed.flags.has('wait') ? await waitForEvents(target, stream) : null;
+    const call = { ...typed, values: { ...typed.values, ...(head !== null && { 'min-seq': String(head) }) } };
     if (call.flags.has('follow')) return (await import('../reading/follow.ts')).follow(call, source, id, waitOf(call));
     return id === undefined ? list(call, source) : show(call, source, id);
   },
@@ -76,7 +75,7 @@ async function askForKind(api: Api, stream: string): Promise<never> {
 const isExport = ({ flags }: Call): boolean => flags.has('csv') || flags.has('records');
 
 function waitOf(call: Call): URLSearchParams {
-  const minSeq = wholeOption(call, 'min-seq');
+  const minSeq = call.values['min-seq'] === 'head' ? 'head' : wholeOption(call, 'min-seq');
   return new URLSearchParams(minSeq === undefined ? {} : { min_seq: String(minSeq), wait: '25' });
 }
 
@@ -90,7 +89,7 @@ async function show(call: Call, source: Source, id: string): Promise<void> {
   if (call.flags.has('csv')) await sayCsv(rowsOf(source, [page]));
   else if (call.flags.has('columns') || call.flags.has('records')) printerOf(call, source)(page.documents);
   else sayJson(api.verbatimOf(answer), call.json ? 0 : 2);
-  if (isExport(call)) doubts.sayWatermark(page.foldedThrough);
+  if (isExport(call)) doubts.sayWatermark(page.foldedThrough, page.isSplit);
   doubts.note(page.documents);
   doubts.sayUnreadable({ withCounts: true });
   await doubts.sayIncomplete(page.foldedThrough, false);
@@ -125,7 +124,7 @@ async function* rowsOf(source: Source, pages: AsyncIterable<Page> | Iterable<Pag
  * Returns the table's records as the source if the given kind is really a record's id, as in `documents 0.rides R-1`.
  */
 async function recordMeant({ values, flags }: Call, { api, stream, kind }: Source): Promise<Source | null> {
-  const table = parseStreamName(stream)?.table;
+  const table = topicOf(stream)?.table;
   const isList = flags.has('csv') || ['where', 'after', 'limit'].some((name) => name in values);
   if (table === undefined || table === kind || isList) return null;
   const records = { api, stream, kind: table };
@@ -144,6 +143,7 @@ class Listing {
   /** The watermark of the first page, which is the lowest. */
   #foldedThrough: bigint | undefined;
   #lastSeq = 0n;
+  #isSplit = false;
   #pageCount = 0;
   /** Why a page found nothing. Another page may find something, so it waits for the end. */
   #whyEmpty: string | null = null;
@@ -169,6 +169,7 @@ class Listing {
       this.#doubts.note(page.documents);
       this.#foldedThrough ??= page.foldedThrough;
       for (const seq of [page.foldedThrough, ...page.documents.map(seqOf)]) this.#lastSeq = highest(this.#lastSeq, seq);
+      this.#isSplit ||= page.isSplit;
       this.#pageCount++;
       this.#after = page.next;
       this.count += page.documents.length;
@@ -183,8 +184,9 @@ class Listing {
     const ofKind = isEmpty && args.length === 2 ? ` of the kind ${this.#source.kind}` : '';
     const rest = this.#after === null ? '' : `; continue with --after ${this.#after}`;
     if (!json) complain(`${this.count} documents${ofKind}${rest}`);
-    if (isExport(this.#call)) this.#doubts.sayWatermark(this.#foldedThrough ?? 0n);
-    if (isExport(this.#call) || this.#pageCount > 1) this.#doubts.sayMoved(this.#foldedThrough ?? 0n, this.#lastSeq);
+    if (isExport(this.#call)) this.#doubts.sayWatermark(this.#foldedThrough ?? 0n, this.#isSplit);
+    if (!this.#isSplit && (isExport(this.#call) || this.#pageCount > 1))
+      this.#doubts.sayMoved(this.#foldedThrough ?? 0n, this.#lastSeq);
     if (isEmpty) this.#doubts.warn(this.#whyEmpty);
     this.#doubts.sayUnreadable({ withCounts: true });
     if (this.#after === null && !('where' in values || 'after' in values)) this.#doubts.sayAbsent();

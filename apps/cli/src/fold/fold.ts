@@ -89,14 +89,16 @@ const holeText = ({ from, to, first_seen_ms }: Read<Hole>): string =>
 
 const parkedOf = (api: Api, stream: string) => api.list<ParkedOp>(`${streamRoute(stream)}/parked`, 'parked');
 
+/** The seq, after the name of the partition if the op is in one. */
+const placeOf = ({ stream, seq }: Read<ParkedOp>): string => (stream === undefined ? `${seq}` : `${stream} ${seq}`);
+
 function parked(call: Call): Promise<void> {
   const [stream] = call.args;
   if (stream === undefined) throw usage('parked: give a stream');
   return sayEach(
     parkedOf(workerOf(call), stream),
     { json: call.json, plural: 'parked ops' },
-    ({ seq, op_id, reason, parked_at, attempts }) =>
-      `${seq}  ${parked_at}  ${op_id ?? '-'}  tried ${attempts}  ${reason}`,
+    (op) => `${placeOf(op)}  ${op.parked_at}  ${op.op_id ?? '-'}  tried ${op.attempts}  ${op.reason}`,
   );
 }
 
@@ -104,10 +106,10 @@ async function retry(call: Call): Promise<number> {
   const [stream, ...seqs] = call.args;
   if (stream === undefined || seqs.length === 0) throw usage('retry: give a stream, and seqs or all');
   const api = workerOf(call);
-  const chosen =
-    seqs.join() === 'all' ? await Array.fromAsync(parkedOf(api, stream), ({ seq }) => String(seq)) : seqsIn(seqs);
-  return forEach(chosen, { done: 'folded', key: 'of', json: call.json }, async (seq) => {
-    const route = `${streamRoute(stream)}/parked/${seq}/retry`;
+  const chosen = seqs.join() === 'all' ? await Array.fromAsync(parkedOf(api, stream), placeOf) : seqsIn(seqs);
+  return forEach(chosen, { done: 'folded', key: 'of', json: call.json }, async (place) => {
+    const [seq, holder = stream] = place.split(' ').reverse();
+    const route = `${streamRoute(holder)}/parked/${seq}/retry`;
     const { folded, reason } = await api.ask<Retried>('POST', route);
     if (!folded) throw new Problem(reason!);
     return { line: 'folded' };

@@ -1,5 +1,6 @@
 import { compareUtf8, highest } from '@tidemark/kernel';
 import type { TablesReport } from '@tidemark/tables';
+import { layoutName, parsePartitionName } from '@tidemark/wire';
 import type { Rejects, StreamFacts } from '@tidemark/wire/checks';
 import type {
   ConsumerStatus,
@@ -58,6 +59,8 @@ export interface Health {
 
 export interface Stream extends StreamFacts {
   readonly head: bigint;
+  /** Set for a partition or a layout. */
+  readonly table?: string;
 }
 
 /** On DynamoDB each stream costs several read units. */
@@ -150,8 +153,14 @@ async function streamsOf(
   const [markOf, parkedOf] = [marks && byStream(marks), parked && byStream(parked)];
   const isInDoubt = markOf && heads.some(({ stream, head }) => needsBases(BigInt(head), markOf.get(stream)));
   const bases = isInDoubt ? await readBases() : [];
+  const tableOf = (stream: string) => {
+    // A partition of which nothing is folded has no mark yet.
+    const table = (markOf?.get(stream) ?? markOf?.get(layoutName(parsePartitionName(stream)?.table ?? '')))?.table;
+    return table === undefined ? {} : { table };
+  };
   const streams = heads.map(({ stream, head }): Stream => ({
     stream,
+    ...tableOf(stream),
     head: BigInt(head),
     folded_through: markOf && BigInt(markOf.get(stream)?.folded_through ?? 0),
     lag: markOf && lagOf(BigInt(head), markOf.get(stream), bases),

@@ -1,7 +1,11 @@
 import { setTimeout } from 'node:timers/promises';
-import type { FoldedThrough, Intake, ParkedOps, Watermark } from '@tidemark/wire/responses';
+import type { FoldedThrough, Intake, ParkedOps, StreamEnds, Watermark } from '@tidemark/wire/responses';
+import { sum } from '../health/survey.ts';
 import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
-import { Problem, type Progress } from '../kit/terminal.ts';
+import { waitForQueue } from '../kit/queue.ts';
+import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
+import { topicOf } from '../reading/pages.ts';
+import { marksIn, waitForFold } from '../reading/wait.ts';
 import type { Table } from './table.ts';
 import type { LastOps } from './upload.ts';
 
@@ -9,7 +13,7 @@ const WAIT_SECS = 2;
 
 /**
  * Waits until the last new event is folded, or else until the queues are empty and the stream is folded up to its head:
- * an event that became a dead letter never arrives. Resolves to the watermark.
+ * an event that became a dead letter never arrives. Resolves to the watermark, or to their sum if there are partitions.
  */
 export async function waitUntilFolded(
   relay: Api,
@@ -23,7 +27,8 @@ export async function waitUntilFolded(
     if (goal !== null) {
       const answer = await fold.send('GET', `${streamRoute(stream)}/watermark?${goal}&wait=${WAIT_SECS}`);
       if (answer.status !== 200 && answer.status !== 504) throw fold.refusal(answer);
-      const { folded_through } = fold.jsonOf<FoldedThrough>(answer);
+      const { folded_through, partitions } = fold.jsonOf<FoldedThrough>(answer);
+      if (partitions) return waitForPartitions(relay, fold, stream, report);
       if (answer.status === 200) return BigInt(folded_through);
       report(`waiting for the documents: ${stream} is folded through ${folded_through}`);
       if (goal.startsWith('min_seq')) continue;
@@ -34,9 +39,21 @@ export async function waitUntilFolded(
     if (answer.status === 403 && goal !== null) continue;
     if (answer.status !== 200) throw relay.refusal(answer);
     const { pending } = relay.jsonOf<Intake>(answer);
-    if (pending === 0) goal = `min_seq=${await relay.head(stream)}`;
+    const ends = pending === 0 ? await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`) : null;
+    if (ends?.partitions) return waitForFold(fold, stream, 'head', report);
+    if (ends !== null) goal = `min_seq=${ends.head}`;
     else report(`waiting for the relay: ${pending} events are queued`);
   }
+}
+
+/** Partitions have no common order, so the last event says nothing about the others. */
+async function waitForPartitions(relay: Api, fold: Api, stream: string, report: Progress): Promise<bigint> {
+  const need = 'the events are stored, but --wait for a partitioned table needs observe, at a relay with intake';
+  const isDrained = await waitForQueue(relay, topicOf(stream)!.tenant, report).catch((error: unknown) => {
+    throw error instanceof Problem && error.exitCode === EXIT.denied ? new Problem(need, EXIT.denied) : error;
+  });
+  if (!isDrained) throw new Problem(need);
+  return waitForFold(fold, stream, 'head', report);
 }
 
 const LOOK_EVERY_MS = 100;
@@ -56,9 +73,9 @@ export async function waitForTotals(
 ): Promise<void> {
   if (seq === 0n || Object.keys(table.totals ?? {}).length === 0) return;
   for (let busyMs = performance.now(); ; await setTimeout(LOOK_EVERY_MS)) {
-    const { revisions, build, folded_through } = await markOf(fold, stream);
+    const { revisions, build, ...marks } = await markOf(fold, stream);
     const hasTotals = (revisions['(totals)'] ?? -1) >= (table.revision ?? 0);
-    if (hasTotals && BigInt(folded_through) >= seq) return;
+    if (hasTotals && sum(marksIn(marks)) >= seq) return;
     if (hasTotals || build !== null) busyMs = performance.now();
     report(`waiting for the totals: ${stream} is counted through ${build?.folded_through ?? 0} of ${seq}`);
     if (performance.now() - busyMs < BEGIN_MS_MAX) continue;

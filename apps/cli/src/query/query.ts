@@ -1,4 +1,4 @@
-import { JsonObject, parseStreamName, QUERY_PARAMETERS, streamName, writeJson } from '@tidemark/wire';
+import { JsonObject, QUERY_PARAMETERS, streamName, writeJson } from '@tidemark/wire';
 import type { QueryResponse } from '@tidemark/wire/responses';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import { type Answer, segment, streamRoute } from '../kit/api.ts';
@@ -7,7 +7,7 @@ import { complain, flush, sayAll, sayRaw, usage, withProgress } from '../kit/ter
 import { csvCell } from '../reading/csv.ts';
 import { Grid } from '../reading/grid.ts';
 import { Doubts } from '../reading/notes.ts';
-import { bodyOf, type Source } from '../reading/pages.ts';
+import { bodyOf, type Source, topicOf } from '../reading/pages.ts';
 import { cellsOf, Columns } from '../reading/rows.ts';
 import { Stall } from '../kit/queue.ts';
 import { waitForEvents, waitForRebuild } from '../reading/wait.ts';
@@ -49,18 +49,16 @@ async function run(call: Call): Promise<void> {
   if (!table || !total) throw usage('query: give a table and one of its totals; tidemark table list shows them');
   if (call.json && call.flags.has('csv')) throw usage('give --csv or --json, not both');
   const [target, waits] = [targetOf(call), call.flags.has('wait')];
-  const isStream = call.values.tenant === undefined && parseStreamName(table) !== null;
+  const isStream = call.values.tenant === undefined && topicOf(table) !== null;
   const [api, stream] = [target.api('fold'), isStream ? table : streamName(target.tenant, table)];
   const source = { api, stream, kind: total };
   // With --wait, this first request finds mistakes before the wait, and resolves the cutoff in the zone of the total.
   let response = await request(call, source);
   if (waits) {
     const head = await waitForEvents(target, stream, api.jsonOf<QueryResponse<bigint>>(response).cutoff);
-    const stall = new Stall(
-      `the rebuild of ${stream} does not advance, so nothing was printed: see tidemark fold status`,
-    );
+    const stall = rebuildStall(stream);
     for (; ; await waitForRebuild(api, stream, stall)) {
-      response = await request(call, source, { min_seq: String(head), wait: '25' });
+      response = await request(call, source, head === null ? {} : { min_seq: String(head), wait: '25' });
       if (!api.jsonOf<QueryResponse<bigint>>(response).rebuilding) break;
     }
   }
@@ -69,22 +67,25 @@ async function run(call: Call): Promise<void> {
   print(call, rows);
   await flush();
 
-  const { more, folded_through, last_seq = 0 } = api.jsonOf<QueryResponse<bigint>>(response);
+  const { more, folded_through, partitions, last_seq = 0 } = api.jsonOf<QueryResponse<bigint>>(response);
   if (more || !call.json) complain(`${rows.length} rows${more ? '; --limit left out more' : ''}`);
   const doubts = new Doubts(source, { isTotal: true, hasWaited: waits });
   // The warning includes the number of undated events.
   doubts.warn(response.headers.get('tidemark-warning'));
   // A customer's token gets no seqs.
   if (folded_through === undefined) return;
-  if (!call.json) doubts.sayWatermark(BigInt(folded_through));
+  if (!call.json) doubts.sayWatermark(BigInt(folded_through), partitions !== undefined);
   doubts.sayMoved(BigInt(folded_through), BigInt(last_seq));
   await doubts.sayIncomplete(BigInt(folded_through), false);
 }
 
-async function request({ values }: Call, { api, stream, kind }: Source, wait = {}): Promise<Answer> {
+const rebuildStall = (stream: string): Stall =>
+  new Stall(`the rebuild of ${stream} does not advance, so nothing was printed: see tidemark fold status`);
+
+async function request(call: Call, { api, stream, kind }: Source, wait = {}): Promise<Answer> {
   const parameters = new URLSearchParams(wait);
   for (const name of QUERY_PARAMETERS) {
-    const value = values[name.replace('_', '-')];
+    const value = call.values[name.replace('_', '-')];
     if (value !== undefined) parameters.set(name, value);
   }
   const response = await withProgress((report) => {
@@ -92,6 +93,9 @@ async function request({ values }: Call, { api, stream, kind }: Source, wait = {
     return api.send('GET', `${streamRoute(stream)}/totals/${segment(kind)}?${parameters}`, { timeoutMs: TIMEOUT_MS });
   });
   if (response.status === 200) return response;
+  // Partitions switch to a new definition one by one, and cannot be added up until all have.
+  if (response.status === 503 && call.flags.has('wait') && (await waitForRebuild(api, stream, rebuildStall(stream))))
+    return request(call, { api, stream, kind }, wait);
   const refusal = api.refusal(response);
   throw response.status === 400 ? usage(refusal.message) : refusal;
 }

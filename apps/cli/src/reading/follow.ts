@@ -6,12 +6,13 @@ import { segment, streamRoute } from '../kit/api.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
 import { complain, EXIT, flush, messageOf, Problem, say, sayJson, usage } from '../kit/terminal.ts';
 import { Doubts, kindsOf, sayWhatExists } from './notes.ts';
-import { type Document, listRoute, type Page, pageOf, recordOf, type Source, totalOf } from './pages.ts';
+import { type Document, listRoute, type Page, pageOf, pageOfOne, recordOf, type Source, totalOf } from './pages.ts';
 import { printerOf } from './printer.ts';
 import { pointerTo } from './rows.ts';
 
 const WAIT_SECS = 25;
 const PAUSE_MS = 1000;
+const NO_PAGE = { documents: [], removed: [], next: null, foldedThrough: 0n, isSplit: true, warning: null };
 
 /**
  * Prints the documents, and then each one that changes, until `--limit` or a signal ends it. With `id`, only that
@@ -81,26 +82,45 @@ function inGroup(condition: Condition, group: JsonObject['members']): Condition 
 /**
  * Yields the pages that have changes. If the fold-worker becomes unreachable, it waits and then resumes where it was.
  */
-async function* changesOf({ api, stream, kind }: Source, prefix: string): AsyncGenerator<Page> {
+async function* changesOf(source: Source, prefix: string): AsyncGenerator<Page> {
+  const { api, stream, kind } = source;
   const query = new URLSearchParams({ wait: String(WAIT_SECS), limit: '1000', prefix });
   const request = { timeoutMs: (WAIT_SECS + 30) * 1000 };
+  let poll: (() => Promise<Page>) | undefined;
+  const nextChanges = async (): Promise<Page> => {
+    const answer = await api.send('GET', `${streamRoute(stream)}/changes/${segment(kind)}?${query}`, request);
+    // The table has partitions. Any other conflict is reported by the list too.
+    return answer.status === 409 ? (poll = pollerOf(source, prefix))() : pageOf(api, answer);
+  };
   for (let isAway = false; ;) {
-    const route = `${streamRoute(stream)}/changes/${segment(kind)}?${query}`;
-    const page = await api
-      .send('GET', route, request)
-      .then((answer) => pageOf(api, answer))
-      .catch((error: unknown) => {
-        if (!(error instanceof Problem) || error.exitCode !== EXIT.unavailable) throw error;
-        if (!isAway) complain(`${error.message}; trying again until it responds`);
-        return null;
-      });
+    const page = await (poll ?? nextChanges)().catch((error: unknown) => {
+      if (!(error instanceof Problem) || error.exitCode !== EXIT.unavailable) throw error;
+      if (!isAway) complain(`${error.message}; trying again until it responds`);
+      return null;
+    });
     isAway = page === null;
-    if (page?.next == null || page.next === query.get('since')) await sleep(PAUSE_MS);
+    if (poll && page) yield page;
+    else if (page?.next == null || page.next === query.get('since')) await sleep(PAUSE_MS);
     else {
       query.set('since', page.next);
       yield page;
     }
   }
+}
+
+/** Each call of the result reads the next page of repeated snapshots. Longer snapshots get longer pauses. */
+function pollerOf(source: Source, id: string): () => Promise<Page> {
+  const { api } = source;
+  let [after, pages] = [null as string | null, 0];
+  return async () => {
+    const isReset = after === null;
+    if (isReset) pages = await sleep(PAUSE_MS * pages, 0);
+    const query = new URLSearchParams({ limit: '1000', ...(after !== null && { after }) });
+    const answer = await api.send('GET', listRoute(source) + (id ? `/${segment(id)}` : `?${query}`));
+    const page = !id ? pageOf(api, answer) : answer.status === 404 ? NO_PAGE : pageOfOne(api, answer);
+    [after, pages] = [page.next, pages + 1];
+    return { ...page, isReset, isComplete: after === null };
+  };
 }
 
 /**

@@ -106,9 +106,11 @@ export class Doubts {
         this.warn(`no event of ${this.#source.kind} has the member ${member}: check its name in the file of the table`);
   }
 
-  sayWatermark(foldedThrough: bigint): void {
+  sayWatermark(foldedThrough: bigint, isSplit: boolean): void {
     const queued = this.#hasWaited ? '' : '; events that are still queued are only included with --wait';
-    complain(`folded through seq ${foldedThrough}${queued}`);
+    complain(
+      (isSplit ? 'each partition was read at its own watermark' : `folded through seq ${foldedThrough}`) + queued,
+    );
   }
 
   /** Parts that were read at different seqs need not add up. */
@@ -125,8 +127,9 @@ export class Doubts {
       ifAnswered<Watermark>(api, `${streamRoute(stream)}/watermark`),
       ifAnswered<Lag>(api, `${streamRoute(stream)}/lag`),
     ]);
+    const extent = mark?.partitions ? 'incomplete' : `only complete through seq ${foldedThrough}`;
     if (!this.#hasWaited && BigInt(lag?.lag_ops ?? 0) > 0n)
-      this.warn(`${kind} is only complete through seq ${foldedThrough}: ${lag?.lag_ops} ops are not folded yet`);
+      this.warn(`${kind} is ${extent}: ${lag?.lag_ops} ops are not folded yet`);
     if (mark?.build) this.warn(`${stream} is being folded again: new and changed totals and reducers show after that`);
     if (this.#hasTotals && BigInt(mark?.floor ?? 0) > 0n)
       this.warn(`${kind} may lack events up to seq ${mark?.floor}, which were deleted before they were folded`);

@@ -1,4 +1,12 @@
-import { findIn, JsonNumber, JsonObject, type JsonValue, parseStreamName, readJson } from '@tidemark/wire';
+import {
+  findIn,
+  JsonNumber,
+  JsonObject,
+  type JsonValue,
+  parsePartitionName,
+  parseStreamName,
+  readJson,
+} from '@tidemark/wire';
 import { type Answer, type Api, segment, streamRoute } from '../kit/api.ts';
 
 /** The documents of one kind at a fold-worker. */
@@ -20,12 +28,18 @@ export interface Page {
   readonly documents: readonly Document[];
   readonly next: string | null;
   readonly foldedThrough: bigint;
+  /** The table has partitions, and `foldedThrough` covers only its old stream. */
+  readonly isSplit: boolean;
   readonly warning: string | null;
   /** This member and the next two are only set in a page of changes. */
   readonly removed: readonly string[];
   readonly isReset: boolean;
   readonly isComplete: boolean;
 }
+
+/** The table that the name of a stream or of a partition refers to. */
+export const topicOf = (stream: string): ReturnType<typeof parseStreamName> =>
+  parseStreamName(parsePartitionName(stream)?.table ?? stream);
 
 export const listRoute = ({ stream, kind }: Source): string => `${streamRoute(stream)}/documents/${segment(kind)}`;
 
@@ -40,6 +54,7 @@ export function pageOf(api: Api, answer: Answer): Page {
     next,
     foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
     warning: answer.headers.get('tidemark-warning'),
+    isSplit: members.has('partitions'),
     removed: Array.isArray(removed) ? removed.map(String) : [],
     isReset: members.get('reset') === true,
     isComplete: members.get('complete') === true,
@@ -55,6 +70,7 @@ export function pageOfOne(api: Api, answer: Answer): Page {
     next: null,
     foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
     warning: answer.headers.get('tidemark-warning'),
+    isSplit: whole.members.has('partitions'),
     removed: [],
     isReset: false,
     isComplete: true,
@@ -95,7 +111,7 @@ export function recordOf({ fields: { members } }: Document): JsonValue | undefin
  * count and is not a record.
  */
 export function totalOf({ stream, kind }: Source, document: Document): JsonObject['members'] | null {
-  const [table, body] = [parseStreamName(stream)?.table, recordOf(document)];
+  const [table, body] = [topicOf(stream)?.table, recordOf(document)];
   if (table === undefined || table === kind || !(body instanceof JsonObject)) return null;
   return body.members.get('count') instanceof JsonNumber ? body.members : null;
 }

@@ -1,11 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseStreamName } from '@tidemark/wire';
-import type { DeadLetter, FoldedThrough, Watermark } from '@tidemark/wire/responses';
+import { lowest } from '@tidemark/kernel';
+import type { DeadLetter, FoldedThrough, NotFolded, StreamEnds, Watermark } from '@tidemark/wire/responses';
 import type { Target } from '../context/contexts.ts';
-import { type Api, segment, streamRoute } from '../kit/api.ts';
+import { sum } from '../health/survey.ts';
+import { type Api, type Read, segment, streamRoute } from '../kit/api.ts';
 import { Stall, waitForQueue } from '../kit/queue.ts';
 import { complain, EXIT, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 import { someOf } from './notes.ts';
+import { topicOf } from './pages.ts';
 
 /** Ingest stamps an event before it queues it, and its clock may be behind. */
 const CUTOFF_AGE_MS = 60_000;
@@ -14,12 +16,13 @@ const REBUILD_POLL_MS = 200;
 
 /**
  * Waits until every event that was acknowledged before the call, or that arrived before `cutoff`, is folded or a dead
- * letter. Warns of dead letters, and rejects if it cannot tell. Returns the seq that a read must ask for.
+ * letter. Warns of dead letters, and rejects if it cannot tell. Returns the seq that a read must ask for, or null if
+ * the table has partitions.
  */
-export async function waitForEvents({ api, named }: Target, stream: string, cutoff?: string): Promise<bigint> {
+export async function waitForEvents({ api, named }: Target, stream: string, cutoff?: string): Promise<bigint | null> {
   // The relay of another deployment would have nothing to wait for.
   if (named.includes('fold') !== named.includes('relay')) throw usage('--wait: give both --fold and --relay');
-  const [relay, topic] = [api('relay'), parseStreamName(stream)];
+  const [relay, topic] = [api('relay'), topicOf(stream)];
   return withProgress(async (report) => {
     if (topic !== null) {
       if (cutoff !== undefined) await waitForCutoff(relay, topic.tenant, cutoff, report);
@@ -28,23 +31,23 @@ export async function waitForEvents({ api, named }: Target, stream: string, cuto
       // This comes before the head, so that a letter that is replayed meanwhile is either named or folded.
       await warnOfDeadLetters(relay, topic.tenant, topic.table);
     }
-    const head = await relay.head(stream);
-    await waitForFold(api('fold'), stream, head, report);
-    return head;
+    const { head, partitions } = await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+    await waitForFold(api('fold'), stream, partitions ? 'head' : BigInt(head), report);
+    return partitions ? null : BigInt(head);
   }).catch((error: unknown) => {
     if (!(error instanceof Problem)) throw error;
     throw new Problem([...error.lines, '--wait: events may be missing, so nothing was printed'], error.exitCode);
   });
 }
 
-/** Pauses briefly, and then for as long as a rebuild of the stream runs. */
-export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise<void> {
+/** Pauses briefly, and then for as long as a rebuild of the stream runs. Returns whether one did. */
+export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise<boolean> {
   return withProgress(async (report) => {
-    for (let highest = 0n; ;) {
+    for (let highest = -1n; ;) {
       stall.check();
       await sleep(REBUILD_POLL_MS);
       const { build } = await fold.ask<Watermark>('GET', `${streamRoute(stream)}/watermark`);
-      if (!build) return;
+      if (!build) return highest >= 0n;
       report(`waiting for the rebuild: ${stream} is counted through ${build.folded_through}`);
       if (BigInt(build.folded_through) > highest) stall.moved();
       highest = BigInt(build.folded_through);
@@ -80,15 +83,28 @@ async function warnOfDeadLetters(relay: Api, tenant: string, table: string): Pro
   complain(`warning: ${ids.length} dead letters of ${table} are not included (${someOf(ids)}): ${fix}`);
 }
 
-async function waitForFold(fold: Api, stream: string, head: bigint, report: Progress): Promise<void> {
-  const stall = new Stall(`the fold of ${stream} does not advance to seq ${head}: see tidemark fold status`);
+/** Returns the sum of the watermarks. Under load the heads keep moving, so `head` means those at the first request. */
+export async function waitForFold(fold: Api, stream: string, head: bigint | 'head', report: Progress): Promise<bigint> {
+  const goal = head === 'head' ? 'its heads' : `seq ${head}`;
+  const stall = new Stall(`the fold of ${stream} does not advance to ${goal}: see tidemark fold status`);
+  let heads = head === 'head' ? undefined : [head];
   for (let highest = 0n; ; stall.check()) {
     const response = await fold.send('GET', `${streamRoute(stream)}/watermark?min_seq=${head}&wait=2`);
-    if (response.status === 200) return;
-    if (response.status !== 504) throw fold.refusal(response);
-    const through = BigInt(fold.jsonOf<FoldedThrough>(response).folded_through ?? 0);
-    report(`waiting for the fold: ${stream} is folded through ${through} of ${head}`);
+    if (response.status !== 200 && response.status !== 504) throw fold.refusal(response);
+    const body = fold.jsonOf<NotFolded>(response);
+    const marks = marksIn(body);
+    if (response.status === 200) return sum(marks);
+    heads ??= body.heads?.map(BigInt);
+    if (heads === undefined) throw fold.refusal(response);
+    // A partition that is past its head must not hide one that is stuck.
+    const through = sum(heads.map((seq, at) => lowest(seq, marks[at] ?? 0n)));
+    if (through === sum(heads)) return sum(marks);
+    report(`waiting for the fold: ${stream} is folded through ${through} of ${sum(heads)}`);
     if (through > highest) stall.moved();
     highest = through;
   }
 }
+
+/** The watermark of a stream, and then those of its partitions. */
+export const marksIn = ({ folded_through = 0, partitions = [] }: Read<FoldedThrough>): bigint[] =>
+  [folded_through, ...partitions].map(BigInt);

@@ -1,8 +1,9 @@
+import { parsePartitionName } from '@tidemark/wire';
 import { ALL_SERVICES, SERVICES } from '../kit/addresses.ts';
 import { type Command, wholeOption } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
 import { flowFindings, unreadStreams } from '../health/findings.ts';
-import { type Health, sum, type Survey, survey } from '../health/survey.ts';
+import { type Health, type Stream, sum, type Survey, survey } from '../health/survey.ts';
 import { complain, EXIT, say, sayJson, sayTable, shortened, withProgress } from '../kit/terminal.ts';
 
 export const status: Command = {
@@ -49,6 +50,19 @@ function stateOf({ status, checks }: Health): string {
   return `${status === 'ok' ? 'ready' : status}${failing.length > 0 ? `, failing: ${failing.join(', ')}` : ''}`;
 }
 
+/** A partitioned table gets one row with the sums of its streams, and the name of the one that lags most. */
+function streamRow([name, all]: [string, Stream[]]): (string | bigint)[] {
+  const streams = all.filter(({ stream }) => stream === name || parsePartitionName(stream) !== null);
+  const figures = (['head', 'folded_through', 'lag', 'parked'] as const).map((key) =>
+    streams.some((one) => one[key] === null) ? '?' : sum(streams.map((one) => one[key]!)),
+  );
+  const partition = streams.find(({ table }) => table !== undefined);
+  if (partition === undefined) return [name, ...figures];
+  const slowest = streams.reduce((most, one) => ((one.lag ?? 0n) > (most.lag ?? 0n) ? one : most));
+  const behind = slowest.lag ? `, slowest: ${slowest.stream} with lag ${slowest.lag}` : '';
+  return [name, ...figures, `${parsePartitionName(partition.stream)!.partitions} partitions${behind}`];
+}
+
 function show(found: Survey, rowsMax: number): void {
   const table = (header: string[], rows: (string | number | bigint)[][] = []) => {
     if (rows.length > 0) sayTable([[], header, ...rows.slice(0, rowsMax)]);
@@ -70,7 +84,7 @@ function show(found: Survey, rowsMax: number): void {
   );
   table(
     ['STREAM', 'HEAD', 'FOLDED', 'LAG', 'PARKED'],
-    found.streams?.map((one) => [one.stream, one.head, one.folded_through ?? '?', one.lag ?? '?', one.parked ?? '?']),
+    [...Map.groupBy(found.streams ?? [], ({ stream, table = stream }) => table)].map(streamRow),
   );
   table(
     ['STREAM', 'TOTAL', 'EVENTS', 'MAY BE UNBILLED', 'FIELD'],
