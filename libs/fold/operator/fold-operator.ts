@@ -1,5 +1,6 @@
 import { asFault, compareUtf8, Fault, highest, type Logger } from '@tidemark/kernel';
 import { type Gap, headsOf } from '@tidemark/op-store';
+import type { FoldTables } from '@tidemark/tables';
 import type { ParkedOp, Revisions, Standing, StoredMark, StreamMark } from '@tidemark/views';
 import type { FoldSummary, FoldedStream, Paged, ParkedCount, StreamHoles } from '@tidemark/wire/responses';
 import { type ViewErasure, eraseView } from './erase-view.ts';
@@ -52,8 +53,7 @@ export class FoldOperator {
     this.#log = options.log ?? SILENT_LOG;
     const metrics = options.metrics ?? NO_METRICS;
     this.#revisions = revisionsOf(options.reducers);
-    const wanted = new StreamRevisions(this.#revisions, options.worker.partitions.agreed);
-    this.#rebuilds = new Rebuilds({ ...options, wanted, log: this.#log, metrics });
+    this.#rebuilds = this.#rebuildsFor(options.worker.partitions.agreed);
     this.#ops = new OpProjector({ ...options, reducers: new Reducers(options.reducers), log: this.#log });
     const declared = digestsOf(options.reducers);
     const totals = new TotalsProjector({ ...options, pageOpsMax: 1, yieldNow: async () => {} });
@@ -257,10 +257,14 @@ export class FoldOperator {
       const seq = asked === null || stream === name ? asked : 'last';
       floors.set(stream, seq === 'last' ? ((await timelines?.erasure?.(stream))?.erasedThrough ?? 0n) : seq);
     }
-    const erasure = await eraseView({ ...this.#options, rebuilds: this.#rebuilds }, floors);
-    // Totals that deleted ops have kept can now be replaced.
-    if (worker.partitions.isKept(name)) for (const stream of floors.keys()) await worker.look(stream);
-    return erasure;
+    // The erasure removes what has kept the table from following its file.
+    const rebuilds = worker.partitions.isKept(name) ? this.#rebuildsFor(worker.partitions) : this.#rebuilds;
+    return eraseView({ ...this.#options, rebuilds }, floors);
+  }
+
+  #rebuildsFor(tables: Pick<FoldTables, 'rulesOf'>): Rebuilds {
+    const wanted = new StreamRevisions(this.#revisions, tables);
+    return new Rebuilds({ ...this.#options, wanted, log: this.#log, metrics: this.#options.metrics ?? NO_METRICS });
   }
 
   #streamsOf(stream: string): Promise<string[]> {
