@@ -5,6 +5,7 @@ import { plainAt49, randomCases } from './cases/random-cases.ts';
 import { type SmallCase, smallRun } from './cases/small-case.ts';
 import { smallCases } from './cases/small-cases.ts';
 import { CONSUMER_CASES, type ConsumerCase, runConsumers, runConsumerSeeds } from './consumers/run.ts';
+import { PARTITION_CASES, type PartitionCase, runPartitions, runPartitionSeeds } from './partitions/run.ts';
 import { FOLD_CASES, type FoldCase } from './fold/fold-plan.ts';
 import { runFoldSeeds } from './fold/fold-seeds.ts';
 import { runFold } from './fold/run-fold.ts';
@@ -24,7 +25,7 @@ const broken = new Set<string>([plainAt49.name, ...counterexamples.map(({ wrong 
 const column = (cases: readonly { readonly name: string; readonly about: string }[]) =>
   cases.map(({ name, about }) => `  ${name.padEnd(22)} ${about}${broken.has(name) ? ' (breaks)' : ''}`).join('\n');
 
-const help = `Runs the relay's DynamoDB store, with its cuts and restores, on a simulated DynamoDB that promises what AWS documents and no more, ingest on stores that lose calls and answers, fold workers on a simulated DynamoDB Streams, and webhooks and consumers that are killed and paused.
+const help = `Runs the relay's DynamoDB store, with its cuts and restores, on a simulated DynamoDB that promises what AWS documents and no more, ingest on stores that lose calls and answers, fold workers on a simulated DynamoDB Streams, and webhooks, consumers and relays in a split that are killed and paused.
 
 usage: npm run sim -- [--seeds N] [--seed S] [--case NAME]... [--schedules N] [--trace LINES] [--path CHOICES]
 
@@ -41,6 +42,7 @@ ${column(LIFETIME_CASES)}
 ${column(INGEST_CASES)}
 ${column(FOLD_CASES)}
 ${column(CONSUMER_CASES)}
+${column(PARTITION_CASES)}
 
 Small cases, every schedule:
 ${column(small)}
@@ -72,6 +74,7 @@ async function main(): Promise<void> {
     ingest: INGEST_CASES.filter(isAsked),
     fold: FOLD_CASES.filter(isAsked),
     consumers: CONSUMER_CASES.filter(isAsked),
+    partitions: PARTITION_CASES.filter(isAsked),
   };
   if (Object.values(chosen).every((cases) => cases.length === 0)) {
     say(`no case is named ${values.case?.join(', ')}\n\n${help}`);
@@ -90,6 +93,7 @@ async function main(): Promise<void> {
   await runAll(chosen.ingest, from, count, totals, (one, seeds, onRun) => runIngestSeeds(one, seeds, { onRun }));
   await foldAll(chosen.fold, from, count, totals);
   await runAll(chosen.consumers, from, count, totals, runConsumerSeeds);
+  await runAll(chosen.partitions, from, count, totals, runPartitionSeeds);
   for (const { what, replay: command } of totals.failures.slice(0, 50)) say(`VIOLATION ${what}\n  ${command}`);
   say(`${totals.schedules} schedules and runs, ${totals.failures.length} violations`);
   process.exitCode = totals.failures.length === 0 ? 0 : 1;
@@ -98,7 +102,9 @@ async function main(): Promise<void> {
 function asked(names: readonly string[] | undefined) {
   if (names === undefined) return ({ name }: { readonly name: string }) => !broken.has(name);
   const exact = new Set(
-    [...small, ...random, ...LIFETIME_CASES, ...INGEST_CASES, ...FOLD_CASES, ...CONSUMER_CASES].map(({ name }) => name),
+    [...small, ...random, ...LIFETIME_CASES, ...INGEST_CASES, ...FOLD_CASES, ...CONSUMER_CASES, ...PARTITION_CASES].map(
+      ({ name }) => name,
+    ),
   );
   return ({ name }: { readonly name: string }) =>
     names.some((one) => (exact.has(one) ? name === one : name.startsWith(one)));
@@ -196,10 +202,11 @@ interface Chosen {
   readonly ingest: readonly IngestCase[];
   readonly fold: readonly FoldCase[];
   readonly consumers: readonly ConsumerCase[];
+  readonly partitions: readonly PartitionCase[];
 }
 
 async function showSeed(
-  { random: cases, lifetime, ingest, fold, consumers }: Chosen,
+  { random: cases, lifetime, ingest, fold, consumers, partitions }: Chosen,
   seed: number,
   traceLines: number,
 ): Promise<void> {
@@ -209,6 +216,7 @@ async function showSeed(
     if (run.violations.length > 0) process.exitCode = 1;
   };
   for (const one of fold) show(one.name, await runFold(one, seed, { traceLines }));
+  for (const one of partitions) show(one.name, await runPartitions(one, seed, { traceLines }));
   for (const one of consumers) show(one.name, await runConsumers(one, seed, { traceLines }));
   for (const one of ingest) {
     const run = await runIngest(one, seed, { keep: traceLines });

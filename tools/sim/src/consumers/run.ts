@@ -125,17 +125,24 @@ async function operate({ kind, operator }: ConsumerCase, world: ConsumerWorld, s
   for (; ; await process.sleep(scheduler.between([5000, 25_000]))) await act().catch(() => {});
 }
 
-export async function runConsumerSeeds(one: ConsumerCase, seeds: readonly number[], onRun?: () => void) {
-  const anomalies = noAnomalies();
-  const failures: Failure[] = [];
-  let events = 0;
-  for (const seed of seeds) {
-    const run = await runConsumers(one, seed);
-    onRun?.();
-    events += run.events;
-    for (const name of Object.keys(anomalies) as (keyof ConsumerAnomalies)[]) anomalies[name] += run.anomalies[name];
-    const replay = `npm run sim -- --case ${one.name} --seed ${seed} --trace 200`;
-    for (const what of run.violations) failures.push({ what: `${one.name}, seed ${seed}: ${what}`, replay });
-  }
-  return { runs: seeds.length, events, anomalies, failures };
+export const runConsumerSeeds = seedRunner(runConsumers);
+
+/** Returns a function that runs a case with many seeds. */
+export function seedRunner<Case extends { readonly name: string }>(
+  runOne: (one: Case, seed: number) => Promise<ConsumerRun>,
+) {
+  return async (one: Case, seeds: readonly number[], onRun?: () => void) => {
+    const anomalies = noAnomalies();
+    const failures: Failure[] = [];
+    let events = 0;
+    for (const seed of seeds) {
+      const run = await runOne(one, seed);
+      onRun?.();
+      events += run.events;
+      for (const name of Object.keys(anomalies) as (keyof ConsumerAnomalies)[]) anomalies[name] += run.anomalies[name];
+      const replay = `npm run sim -- --case ${one.name} --seed ${seed} --trace 200`;
+      for (const what of run.violations) failures.push({ what: `${one.name}, seed ${seed}: ${what}`, replay });
+    }
+    return { runs: seeds.length, events, anomalies, failures };
+  };
 }

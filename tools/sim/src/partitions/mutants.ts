@@ -1,0 +1,88 @@
+/** Routings and splits that are tempting and wrong, each as a change to what the real code is given. */
+import type { Broker, Consumer } from '@tidemark/broker';
+import { Router, type RouterOptions } from '@tidemark/relay';
+import { decodeEvent, decodeMarker, type Layout, partitionName } from '@tidemark/wire';
+import { type Call, overriding, type PartitionWorld, TABLE } from './world.ts';
+
+export interface PartitionMutant {
+  readonly by: RegExp;
+  /** The queue that ingest chooses. */
+  queueOf?(call: Call, partitions: number, world: PartitionWorld): string;
+  router?(options: RouterOptions): Router;
+  /** Changes to a relay's broker. */
+  broker?(broker: Broker, router: Router): Partial<Broker>;
+}
+
+const TWICE = /is stored 2 times/;
+const LATE = /reached the old stream after the split/;
+
+const callIn = (body: Uint8Array): Call => JSON.parse(decodeEvent(body).data) as Call;
+const nth = (n: number, partitions: number): string => partitionName(TABLE, 1 + (n % partitions), partitions);
+
+const changed =
+  (changesOf: (router: Router) => Partial<Router>) =>
+  (options: RouterOptions): Router => {
+    const router = new Router(options);
+    return overriding(router, changesOf(router));
+  };
+
+export const PARTITION_MUTANTS: Readonly<Record<string, PartitionMutant>> = {
+  'partitions by customer': {
+    by: TWICE,
+    router: changed(() => ({ partitionOf: ({ body }, { partitions }) => nth(callIn(body).customer, partitions) })),
+  },
+  'has a stream for each customer': {
+    by: TWICE,
+    router: changed(() => ({ partitionOf: ({ body }) => `${TABLE}~${callIn(body).customer}` })),
+  },
+  'remembers the partition with the id, and chooses again when the ids are lost': {
+    by: TWICE,
+    queueOf: ({ event_id = '0' }, partitions, { idLosses }) => nth(Number(event_id) + idLosses, partitions),
+  },
+  "routes by the file's number": {
+    by: TWICE,
+    router: changed((router) => ({
+      partitionOf: (event, layout) =>
+        event.topic.tenant === '0' ? router.partitionOf(event, layout) : event.topic.tenant,
+    })),
+  },
+  'does not look for ids in the old stream': {
+    by: TWICE,
+    router: changed(() => ({ oldSeqsOf: async (_table, _layout, ops) => ops.map(() => null) })),
+  },
+  'caches the absence of a layout until it splits the table itself': {
+    by: LATE,
+    router: changed((router) => {
+      let known: Layout | null | undefined;
+      return {
+        layoutOf: async (table) => (known === undefined ? (known = await router.layoutOf(table)) : known),
+        split: (...asked) => router.split(...asked).then(() => (known = undefined)),
+      };
+    }),
+  },
+  'does not copy the consumers': {
+    by: /lacks the consumer/,
+    router: (options) => new Router({ ...options, consumers: { ofStream: async () => [], save: async () => true } }),
+  },
+  'writes the layout without a marker': {
+    by: LATE,
+    broker: (_, router) => ({
+      publish: (_topic, body) => router.split(TABLE, decodeMarker(body)!).then(() => ({ kind: 'stored', seq: 0n })),
+    }),
+  },
+  'acknowledges the marker first': {
+    by: LATE,
+    broker: (broker) => ({
+      async consume(...asked) {
+        const consumer = await broker.consume(...asked);
+        const fetch: Consumer['fetch'] = async (...page) => {
+          const fetched = await consumer.fetch(...page);
+          const markers = fetched.filter(({ body }) => decodeMarker(body) !== null);
+          if (markers.length > 0) await consumer.ack(markers);
+          return fetched;
+        };
+        return overriding(consumer, { fetch });
+      },
+    }),
+  },
+};
