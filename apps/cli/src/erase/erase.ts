@@ -1,4 +1,3 @@
-import { createInterface } from 'node:readline';
 import { rejectsTable } from '@tidemark/tables';
 import { parseStreamName, streamName } from '@tidemark/wire';
 import type { Call, Command } from '../kit/command.ts';
@@ -14,7 +13,17 @@ import {
   partsOf,
 } from './erase-parts.ts';
 import { effectsOnReceivers } from './receivers.ts';
-import { complain, EXIT, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
+import {
+  complain,
+  confirmByTyping,
+  EXIT,
+  Problem,
+  type Progress,
+  say,
+  sayJson,
+  usage,
+  withProgress,
+} from '../kit/terminal.ts';
 
 export const erase: Command = {
   summary: 'empty a table or stream for good: its events, ids, documents and totals',
@@ -113,13 +122,8 @@ async function rejectsOf(holders: Holders, stream: string): Promise<Holdings[]> 
 async function confirm(holders: Holders, found: Found): Promise<void> {
   complain(`This erases for good, at ${holders.relay.url}:`);
   for (const one of found) complain(`  ${one.stream}: ${describe(holders, one)}`);
-  if (!process.stdin.isTTY) throw usage('there is no terminal to confirm on: add --yes');
   const { stream } = found[0];
-  complain(`To go on, type ${stream}`);
-  const lines = createInterface({ input: process.stdin, terminal: false });
-  const { value: answer = '' } = await lines[Symbol.asyncIterator]().next();
-  lines.close();
-  if (answer.trim() !== stream.trim()) throw new Problem('not confirmed');
+  await confirmByTyping(stream);
   await withProgress((report) => drainQueue(holders, stream, report));
 }
 

@@ -1,3 +1,5 @@
+import { createInterface } from 'node:readline';
+
 export const EXIT = { ok: 0, failed: 1, usage: 2, unavailable: 3, denied: 4, notFound: 5 } as const;
 
 /** An error that is printed without a stack trace, and ends the command. */
@@ -126,3 +128,13 @@ export async function withProgress<T>(
 
 const bar = (share: number): string =>
   `[${'#'.repeat(Math.round(share * BAR_CHARS)).padEnd(BAR_CHARS, '.')}] ${Math.floor(share * 100)}%`;
+
+/** Throws unless the user types the name. */
+export async function confirmByTyping(name: string): Promise<void> {
+  if (!process.stdin.isTTY) throw usage('there is no terminal to confirm on: add --yes');
+  complain(`To go on, type ${name}`);
+  const lines = createInterface({ input: process.stdin, terminal: false });
+  const { value: answer = '' } = await lines[Symbol.asyncIterator]().next();
+  lines.close();
+  if (answer.trim() !== name.trim()) throw new Problem('not confirmed');
+}

@@ -14,12 +14,12 @@ import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usa
 
 const listOf = (text: string | undefined): string[] => text?.split(',').map((one) => one.trim()) ?? [];
 
-function tenantOf({ values: { tenant = '0' } }: Call): string {
+export function tenantOf({ values: { tenant = '0' } }: Call): string {
   if (!isTenantId(tenant)) throw usage('--tenant: must consist of letters, digits, _ and -');
   return tenant;
 }
 
-function folderOfTables(): string {
+export function folderOfTables(): string {
   const place = tablesFolderOf(process.env);
   if (place !== null) return place.folder;
   const cure = 'run this in the folder with your .env, or begin with tidemark init';
@@ -35,7 +35,8 @@ export async function add(call: Call): Promise<void> {
     throw new Problem(`the table ${name} exists, and was not changed: edit or remove ${fileOf(place)}`);
   const sender = call.values.sender === undefined ? null : newSender(place, call.values.sender);
   refuseNameOfRejects(place, sender !== null);
-  const { members, notes } = await membersOfNew(call, sender);
+  const { members: own, notes } = await membersOfNew(call, sender);
+  const members = { ...own, partitions: call.values.partitions && Number(call.values.partitions) };
   refuseInvalid(place, members);
   const { written } = prepareFolder();
   const files = new Set([...written, ...(sender === null ? [] : ensureSecret(sender)), writeTable(place, members)]);

@@ -1,4 +1,5 @@
 import { PERIODS, SENDER_FORMATS } from '@tidemark/tables';
+import { targetOptions } from '../context/contexts.ts';
 import type { Group } from '../kit/command.ts';
 
 /** Loaded only when a subcommand runs, because the schemas of the files would slow down every other command. */
@@ -18,6 +19,7 @@ export const table: Group = {
     '  tidemark table total calls usage --first-by customer --every day --time time --arrival day --sum price',
     '  tidemark table index rides customer',
     '  tidemark table add payments --sender stripe',
+    '  tidemark table partition calls 16',
   ],
   commands: {
     add: {
@@ -28,6 +30,7 @@ export const table: Group = {
         'sender FORMAT': `take the requests of a sender on /v1/in: ${SENDER_FORMATS.join(', ')}`,
         'id LIST': 'the member with the id of a record, or those that make it together; default: proposed, or event_id',
         'allow-missing-ids': 'accept records without an id, which are never duplicates',
+        'partitions N': 'as for table partition',
         'format json|csv': 'as for tidemark ingest',
         'encoding NAME': 'as for tidemark ingest',
         'decimal point|comma': 'as for tidemark ingest, which then needs it too',
@@ -60,6 +63,12 @@ export const table: Group = {
       args: 'TABLE LIST',
       options: { force: 'accept members that the schema does not list', remove: 'remove it instead' },
       run: async (call) => (await work()).index(call),
+    },
+    partition: {
+      summary: 'spread a table over 2 to 64 streams for good, one for each 150 events a second; this ends its order',
+      args: 'TABLE N',
+      options: { yes: 'do not ask; needed without a terminal', ...targetOptions('relay') },
+      run: async (call) => (await import('./partition.ts')).partition(call),
     },
     list: {
       summary: 'show the tables with their ids, indexes and totals',

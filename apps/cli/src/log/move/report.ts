@@ -21,7 +21,8 @@ export function progressText({ phase, streams, copiedOps, comparedOps }: MovePro
   return `log${phase === 'rest' ? ', the rest' : ''}: ${streams} streams, ${copiedOps} ops copied, ${comparedOps} compared`;
 }
 
-const DYNAMODB_CEILING = 'on DynamoDB one table or stream takes at most 245 events a second, or 122 of 2 KB';
+const DYNAMODB_CEILING =
+  'on DynamoDB one table or stream takes at most 245 events a second, or 122 of 2 KB: split a busier table with tidemark table partition';
 
 export function sayPlan({ moves }: Plan, source: Site, target: Site): void {
   for (const part of ['log', 'documents', 'ids', 'queue'] as const) {

@@ -1,0 +1,58 @@
+import { layoutName, partitionNames, streamName } from '@tidemark/wire';
+import type { ConsumerStatus, StreamEnds } from '@tidemark/wire/responses';
+import { targetOf } from '../context/contexts.ts';
+import { type Api, streamRoute } from '../kit/api.ts';
+import type { Call } from '../kit/command.ts';
+import { complain, confirmByTyping, Problem, say, sayJson, usage } from '../kit/terminal.ts';
+import { folderOfTables, tenantOf } from './commands.ts';
+import { readTable, refuseInvalid, writeTable } from './files.ts';
+
+/** What the relay knows of a table. */
+interface Stored {
+  readonly partitions: number | undefined;
+  /** Streams with ops whose names the split needs. */
+  readonly inUse: readonly string[];
+  readonly consumers: readonly string[];
+}
+
+const unchanged = (why: string): Problem => new Problem(`${why}; nothing was written`);
+
+export async function partition(call: Call): Promise<void> {
+  const [table, number] = call.args;
+  if (!table || !number) throw usage('partition: give the table and the number of its partitions, such as: calls 16');
+  const place = { folder: folderOfTables(), tenant: tenantOf(call), table };
+  const [stream, partitions, before] = [streamName(place.tenant, table), Number(number), readTable(place)];
+  refuseInvalid(place, { ...before, partitions });
+  const stored = await askRelay(targetOf(call).api('relay'), stream, partitions).catch((problem: unknown): Stored => {
+    if (!(problem instanceof Problem)) throw problem;
+    complain(`the streams and consumers of ${stream} were not checked: ${problem.message}`);
+    return { partitions: Number(JSON.stringify(before.partitions)) || undefined, inUse: [], consumers: [] };
+  });
+  if (stored.partitions === undefined) await confirm(call, stream, stored);
+  else if (stored.partitions !== partitions)
+    throw unchanged(`${stream} has ${stored.partitions} partitions, which is final: import it into a new table`);
+  const file = writeTable(place, { ...before, partitions });
+  if (call.json) return sayJson({ stream, partitions, written: [file] });
+  say(`wrote ${file}: the next events of ${stream} go to ${partitions} partitions`);
+}
+
+async function askRelay(relay: Api, table: string, wanted: number): Promise<Stored> {
+  const endsOf = (stream: string) => relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const inUse: string[] = [];
+  for (const stream of [layoutName(table), ...partitionNames(table, wanted)]) {
+    const { head, erased_through = 0 } = await endsOf(stream);
+    if (BigInt(head) > BigInt(erased_through)) inUse.push(stream);
+  }
+  const rows = await Array.fromAsync(relay.list<ConsumerStatus>('/v1/consumers', 'consumers'));
+  const consumers = rows.filter(({ stream, kind }) => stream === table && kind === 'consumer').map(({ name }) => name);
+  return { partitions: (await endsOf(table)).partitions, inUse, consumers };
+}
+
+async function confirm({ flags }: Call, table: string, { inUse, consumers }: Stored): Promise<void> {
+  if (inUse.length > 0) throw unchanged(`the split needs the name of the stream ${inUse[0]}: export and erase it`);
+  complain(`After the split, the events of ${table} have no order, and the number of its partitions is final.`);
+  complain('All services must run 0.3.0 or newer. These requests on the table will get a 409:');
+  complain('  changes, a number in min_seq, kinds that reducers write, conditional pushes, and pulls past its old ops');
+  for (const name of consumers) complain(`  those of the consumer ${name}, unless its client is 0.3.0 or newer`);
+  if (!flags.has('yes')) await confirmByTyping(table);
+}
