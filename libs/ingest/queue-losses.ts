@@ -9,7 +9,7 @@ import {
 } from '@tidemark/broker';
 import { type DedupeKey, type Deduplicator, lapsedClaim, storedKeyOf } from '@tidemark/dedupe';
 import { type Clock, LEASE_MS_DEFAULT, highest } from '@tidemark/kernel';
-import { idempotencyKey } from '@tidemark/wire';
+import { idempotencyKey, tenantOfQueue } from '@tidemark/wire';
 
 interface QueueLossesParts {
   readonly broker: Pick<Broker, 'continuityOf' | 'acquireLease' | 'leaseOwner'>;
@@ -79,7 +79,7 @@ export class QueueLosses {
     for (const [tenant, { losses }] of queues)
       if (!isAnnounced && losses > (this.#losses.get(tenant) ?? 0)) lost.add(tenant);
     if (lost.size > 0) {
-      await this.#announce([...lost], base);
+      await this.#announce([...new Set([...lost].map(tenantOfQueue))], base);
       restores = await restoresOf(broker);
     }
     this.#restores = restores;

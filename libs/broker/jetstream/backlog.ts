@@ -1,4 +1,5 @@
 import { Semaphore } from '@tidemark/kernel';
+import { parsePartitionName } from '@tidemark/wire';
 import type { BacklogWatch } from '../port.ts';
 import type { Session } from './connect.ts';
 import type { Durable } from './durable.ts';
@@ -12,6 +13,8 @@ const TELL_EVERY_MS = 250;
 const NEWS_MS = 1000;
 /** Idle queues that one call of `waiting` checks, each in its turn. */
 const IDLE_CHECKS = 16;
+/** Fewer of partitions, which are many, and whose publishers all send news. */
+const IDLE_PARTITION_CHECKS = 1;
 const CHECKS_AT_ONCE = 32;
 /** A stream without a leader must not hold up the news of the others: a later call gets its result. */
 const CHECKS_WAIT_MS = 250;
@@ -97,7 +100,11 @@ export class JetStreamBacklog implements BacklogWatch {
     const all = this.#watch(await this.#parts.queues.list());
     const quiet = all.filter(({ newsAtMs, isChecking }) => !isChecking && clock.monotonic() >= newsAtMs + NEWS_MS);
     const idle = quiet.filter(({ isBehind }) => isBehind === false).sort((a, b) => a.checkedAtMs - b.checkedAtMs);
-    const due = [...quiet.filter(({ isBehind }) => isBehind !== false), ...idle.slice(0, IDLE_CHECKS)];
+    const due = [
+      ...quiet.filter(({ isBehind }) => isBehind !== false),
+      ...idle.filter(({ tenant }) => parsePartitionName(tenant) === null).slice(0, IDLE_CHECKS),
+      ...idle.filter(({ tenant }) => parsePartitionName(tenant) !== null).slice(0, IDLE_PARTITION_CHECKS),
+    ];
     const checked = new AbortController();
     void Promise.all(due.map((queue) => this.#check(queue))).then(() => checked.abort());
     await sleeper.sleep(CHECKS_WAIT_MS, checked.signal);
