@@ -86,3 +86,12 @@ test('totals that are too long to be stored with a watermark are refused', () =>
   const problems = [expect.stringContaining('totals: together they can have at most 16384 bytes')];
   expect(parse(total({ sum: ['a'.repeat(16_384)] }))).toEqual({ kind: 'bad', problems });
 });
+
+test('"documents": false is listed, needs a total, and excludes indexes', () => {
+  const file = { documents: false, ...total({}) };
+  expect(tableOf(file)).toMatchObject({ fold: { documents: false }, written: { documents: 'false' } });
+  expect(tableOf({ ...file, documents: true })).toEqual(tableOf(total({})));
+  expect(() => tableOf({ documents: false })).toThrow('documents: can be false only in a table with a total');
+  expect(() => tableOf({ ...file, indexed: ['a'] })).toThrow('only in a table without "indexed"');
+  expect(() => tableOf({ ...file, documents: 'false' })).toThrow('documents: must be true or false');
+});

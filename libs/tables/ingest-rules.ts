@@ -51,7 +51,9 @@ export interface TimestampField extends Field {
 }
 
 /** Members of a table's file as JSON texts, with all digits of their numbers. */
-export type WrittenMembers = Readonly<Record<'schema' | 'indexed' | 'revision' | 'totals', string>>;
+export type WrittenMembers = Readonly<
+  Record<'schema' | 'indexed' | 'revision' | 'totals', string> & { documents?: string }
+>;
 
 /** What stands for the members that a file leaves out. */
 export const NOTHING_WRITTEN: WrittenMembers = { schema: 'null', indexed: '[]', revision: '0', totals: '{}' };

@@ -20,9 +20,9 @@ export function tablesReport(
   return { folder, problems: problems.slice(0, PROBLEMS_MAX), rules };
 }
 
-function fingerprintOf({ revision, indexed, totals }: FoldRules): string {
+function fingerprintOf({ revision, indexed, totals, documents }: FoldRules): string {
   return createHash('sha256')
-    .update(JSON.stringify([revision, indexed, totals]))
+    .update(JSON.stringify([revision, indexed, totals, ...(documents === false ? [documents] : [])]))
     .digest('hex')
     .slice(0, 16);
 }

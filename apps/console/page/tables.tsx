@@ -70,9 +70,11 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
           A table of <Link to={path`#/tables/${tenant}`} text={`tenant ${tenant}`} />.
         </Heading>
         <div class="chips">
-          <a class="button" href={path`#/streams/${stream}/documents/${name}`}>
-            Records
-          </a>
+          {tables.value?.find((one) => one.name === name)?.documents !== false && (
+            <a class="button" href={path`#/streams/${stream}/documents/${name}`}>
+              Records
+            </a>
+          )}
           <a class="button" href={path`#/streams/${stream}/ops`}>
             Ops
           </a>
@@ -155,6 +157,7 @@ function Definition({ table }: { table: TableFile }) {
                 ? 'for ever'
                 : `for ${jsonText(secs)} s`,
           Indexed: <Text of={indexed.join(', ') || 'nothing'} />,
+          ...(table.documents === false && { Documents: 'off: only the log and the totals are kept' }),
           Revision: count(revision),
         }}
       />

@@ -100,6 +100,7 @@ export class DocumentsController {
     if (late !== undefined) return send(reply, late);
     const streams = await this.#streamsOf(stream);
     if (streams.length > 1) throw refusedForTable(streams, 'read the whole document, or its parts in a partition');
+    await this.#totals.marksFor(stream, kind);
     const part = await readDocumentPart(this.#views, stream, kind, id, after);
     return send(reply, part === null ? await this.#missing(stream, kind, id) : json(part));
   }

@@ -114,7 +114,7 @@ export class Writes {
 
   #writesOf(seen: SeenOp, totals: EpochTotals | null): OpWrites {
     const counted = totals?.documentsOf(seen) ?? [];
-    const reduced = seen.op === null ? null : this.#reducers.reduce(seen);
+    const reduced = seen.op === null ? null : this.#reducers.reduce(seen, totals?.onlyCounted);
     if (reduced === null || reduced.kind === 'not_folded' || !reduced.changes)
       return { seq: seen.seq, documents: counted };
     const changes = reduced.changes.filter(({ kind }) => !totals?.kinds.has(kind));

@@ -63,14 +63,14 @@ export class OpProjector {
     attempts = 1,
   ): Promise<FoldedOps> {
     this.#metrics?.reduced(ops.length);
-    const totals = totalsOf(revisions)?.kinds;
+    const { kinds: totals, onlyCounted } = totalsOf(revisions) ?? {};
     const isOfTotal = ({ kind }: ViewChange) => totals?.has(kind) === true;
     const reductions: Reduction[] = [];
     const unfoldable: Unfoldable[] = [];
     const uncovered: Uncovered[] = [];
     for (const seen of ops) {
       const reduced: Reduced =
-        seen.op === null ? { kind: 'refused', reason: seen.problem } : this.#reducers.reduce(seen);
+        seen.op === null ? { kind: 'refused', reason: seen.problem } : this.#reducers.reduce(seen, onlyCounted);
       switch (reduced.kind) {
         case 'folded':
           if (totals === undefined || !reduced.changes.some(isOfTotal)) {

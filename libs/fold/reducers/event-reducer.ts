@@ -8,8 +8,9 @@ import { type Reducer, isNameTooLong, jsonProblem, reduceSafely } from './reduce
 export const eventReducer: Reducer = {
   domain: 'event',
   revision: 0,
-  reduce({ seq, op: { targetKind, targetId, field, opType, value, lamport, site } }) {
+  reduce({ seq, op: { targetKind, targetId, field, opType, value, lamport, site } }, onlyCounted) {
     if (field !== 'body' || opType !== 'set') return { kind: 'not_folded' };
+    if (targetKind === onlyCounted) return { kind: 'folded', changes: [] };
     // Readers page by id: a name that is too long for a URL would end their list.
     if (isNameTooLong(targetKind) || isNameTooLong(targetId))
       return { kind: 'refused', reason: 'the name of the document is too long' };
@@ -38,12 +39,12 @@ export const eventReducer: Reducer = {
 export function withRecords(own: Reducer): Reducer {
   return {
     ...own,
-    reduce(sequenced) {
+    reduce(sequenced, onlyCounted) {
       const table = sequenced.op.targetKind;
       const reduced = reduceSafely(own, sequenced);
       const changes = reduced.kind === 'folded' ? reduced.changes : [];
       if (own.reshapes?.(table) || changes.some(({ kind }) => kind === table)) return reduced;
-      const record = eventReducer.reduce(sequenced);
+      const record = eventReducer.reduce(sequenced, onlyCounted);
       if (reduced.kind === 'not_folded') return record;
       return record.kind === 'folded' ? { ...reduced, changes: [...record.changes, ...changes] } : reduced;
     },

@@ -31,7 +31,8 @@ export interface Reducer {
    * built-in reducer.
    */
   readonly reshapes?: (table: string) => boolean;
-  reduce(sequenced: SequencedOp): Reduced;
+  /** `onlyCounted` is a table whose records get no documents. Only the built-in reducer of events uses it. */
+  reduce(sequenced: SequencedOp, onlyCounted?: string): Reduced;
 }
 
 /**
@@ -59,19 +60,19 @@ export class Reducers {
   }
 
   /** Never throws: an op on which a reducer throws is refused. */
-  reduce(sequenced: SequencedOp): Reduced {
+  reduce(sequenced: SequencedOp, onlyCounted?: string): Reduced {
     if (layoutIn(sequenced.op) !== null) return { kind: 'folded', changes: [] };
     const { domain, lamport } = sequenced.op;
     const reducer = this.#byDomain.get(domain) ?? this.#byDomain.get(ANY_DOMAIN);
     if (!reducer || lamport > FOLDED_LAMPORT_MAX) return NOT_FOLDED;
-    return reduceSafely(reducer, sequenced);
+    return reduceSafely(reducer, sequenced, onlyCounted);
   }
 }
 
 /** An op on which the reducer throws is refused. */
-export function reduceSafely(reducer: Reducer, sequenced: SequencedOp): Reduced {
+export function reduceSafely(reducer: Reducer, sequenced: SequencedOp, onlyCounted?: string): Reduced {
   try {
-    return reducer.reduce(sequenced);
+    return reducer.reduce(sequenced, onlyCounted);
   } catch (thrown) {
     // The message may quote the op's content, which must not reach a log.
     const name = thrown instanceof Error ? thrown.name : typeof thrown;

@@ -2,8 +2,8 @@ import type { TotalRule } from '@tidemark/tables';
 import { findDocument, findDocuments, readWatermark } from '../read/documents.ts';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
-import { eventReducer } from '../reducers/event-reducer.ts';
-import { compareRevisions } from '../reducers/reducer.ts';
+import { eventReducer, withRecords } from '../reducers/event-reducer.ts';
+import { type Reducer, compareRevisions } from '../reducers/reducer.ts';
 import { REVISIONS, Rig, anEvent } from '../testing/rig.ts';
 import { Subscriber, subscriptionsOf } from '../testing/subscriber.ts';
 import {
@@ -265,3 +265,62 @@ test.each<[TotalRule, string | null]>([
     expect([(await list('t')).warning, rig.counted]).toMatchObject([warning, { folded: 2, parked: 0 }]);
   },
 );
+
+describe('"documents": false', () => {
+  const turnOff = (revision: number) =>
+    tables.put(S, { table: 'events', revision, indexed: [], totals: [PER_CUSTOMER], documents: false });
+  const kinds = async () => (await rig.views.kinds(S, (await epochOf())!)).toSorted();
+  const REFUSED = { code: 'conflict', message: expect.stringContaining('"documents": false') };
+
+  it('counts the records without a document or a warning, and refuses to read them from the start', async () => {
+    turnOff(1);
+    await expect(list('events')).rejects.toMatchObject(REFUSED);
+    await fold(1, 2);
+    await expectRides([1, 2]);
+    expect([await kinds(), worker.totals.warnings(), (await list(KIND)).warning]).toEqual([[KIND], [], null]);
+    expect(await readWatermark(rig.views, S)).not.toHaveProperty('not_folded');
+    await expect(findDocument(rig.views, S, 'events', 'ride-1', worker.totals)).rejects.toMatchObject(REFUSED);
+  });
+
+  it.each([null, 'invalid'] as const)('TOT-4: holds for a worker whose file is %s', async (file) => {
+    turnOff(1);
+    await fold(1);
+    tables.put(S, file);
+    await fold(2);
+    await expectRides([1, 2]);
+    expect(await kinds()).toEqual([KIND]);
+    await expect(list('events')).rejects.toMatchObject(REFUSED);
+  });
+
+  it('TOT-4: changes only with the revision, and readers wait for the documents that a rebuild brings', async () => {
+    tables.set(S, 1, PER_CUSTOMER);
+    await fold(1);
+    turnOff(1);
+    await fold(2);
+    expect(worker.totals.warnings()).toEqual([expect.stringMatching(/"documents".* set "revision" to 2/)]);
+    turnOff(2);
+    await fold(3);
+    expect(await kinds()).toEqual([KIND]);
+    tables.set(S, 2, PER_CUSTOMER);
+    await expect(list('events')).rejects.toThrow(/"documents": false.* set "revision" to 3/);
+    tables.set(S, 3, PER_CUSTOMER);
+    expect(await worker.totals.isAwaited(S, 'events', await rig.views.mark(S))).toBe(true);
+    await rest(worker);
+    expect(JSON.parse((await list('events')).text).documents).toHaveLength(3);
+    await expectRides([1, 2, 3]);
+  });
+
+  it.each([
+    ['copies', ['copies', KIND], undefined],
+    ['events', [KIND], { event: expect.anything() }],
+  ])("a user's reducer that writes %s leaves the kinds %j", async (targetKind, left, notFolded) => {
+    const own: Reducer = {
+      ...eventReducer,
+      reduce: ({ seq, op }) => eventReducer.reduce({ seq, op: { ...op, targetKind } }),
+    };
+    worker = rig.worker({ tables, reducers: [withRecords(own)] });
+    turnOff(1);
+    await fold(1);
+    expect([await kinds(), (await readWatermark(rig.views, S)).not_folded]).toEqual([left, notFolded]);
+  });
+});

@@ -11,7 +11,7 @@ import { LOG_WAIT_MS, type Partitions } from '../worker/partitions.ts';
 import { doubtsAbout, gapDoubts } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { readGaps } from './gaps.ts';
-import { definitionOf, definitionText, entryIn, inCurrentFormat, replaces } from './revisions.ts';
+import { type Definition, definitionOf, definitionText, entryIn, inCurrentFormat, replaces } from './revisions.ts';
 import type { Total } from './total.ts';
 
 export interface TotalsNoticesOptions extends ErasureParts {
@@ -73,15 +73,28 @@ export class TotalsNotices {
   }
 
   /**
-   * Returns true if the kind is a total in the table's file that a rebuild is about to bring. Throws `conflict` if no
+   * Returns true if the kind is in the table's file, and a rebuild is about to bring it. Throws `conflict` if no
    * rebuild will, since an empty result would stay wrong.
    */
   async isAwaited(stream: string, kind: string, mark: StoredMark | null): Promise<boolean> {
     if (mark !== null) this.#options.onRead(stream, mark);
+    if (kind === parseStreamName(stream)?.table) return this.#areRecordsAwaited(stream, mark);
     if (mark === null || !this.ruleInFile(stream, kind) || namesIn(mark).includes(kind)) return false;
     const problem = this.#disagreement(stream, mark, await this.#isKept(stream, mark));
     if (problem === null) return true;
     throw new Fault('conflict', `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(kind)}: ${problem}`);
+  }
+
+  async #areRecordsAwaited(stream: string, mark: StoredMark | null): Promise<boolean> {
+    const rules = this.#rulesOf(stream);
+    let problem: string | null = null;
+    if (rules?.documents !== false) {
+      if (mark === null || definitionIn(mark)?.documents !== false) return false;
+      problem = this.#disagreement(stream, mark, await this.#isKept(stream, mark));
+      if (problem === null && rules !== null) return true;
+    }
+    const what = `stream ${JSON.stringify(stream)} has no documents of its records, because of "documents": false`;
+    throw new Fault('conflict', `${what}: ${problem ?? 'read its totals, or get its events with tidemark pull'}`);
   }
 
   /**
@@ -97,7 +110,8 @@ export class TotalsNotices {
       if (waitedMs >= totalWaitMs) break;
       await sleeper.sleep(POLL_MS);
     }
-    const named = `the total ${JSON.stringify(kind)} of stream ${JSON.stringify(stream)}`;
+    const what = this.ruleInFile(stream, kind) ? 'total' : 'kind';
+    const named = `the ${what} ${JSON.stringify(kind)} of stream ${JSON.stringify(stream)}`;
     throw new Fault('deadline', `${named} is still being computed from the log: ask again`, { retryAfterMs: 1000 });
   }
 
@@ -266,14 +280,13 @@ export class TotalsNotices {
     if (rules === null) return namesIn(mark).length === 0 ? null : NO_FILE;
     if (definitionText(rules) === (entry && inCurrentFormat(entry.definition))) return null;
     const file = `the file of table ${JSON.stringify(rules.table)}`;
+    const what = rules.documents === definitionIn(mark)?.documents ? 'the totals' : 'the "documents" and totals';
     if (replaces(rules, entry))
-      return isKept || this.partitions.isKept(stream)
-        ? `the totals in ${file} cannot be computed, ${OPS_DELETED}`
-        : null;
+      return isKept || this.partitions.isKept(stream) ? `${what} in ${file} cannot be computed, ${OPS_DELETED}` : null;
     if (entry === null) return null;
     const cure = `set "revision" to ${entry.revision + 1} to compute those of the file`;
     return rules.revision === entry.revision
-      ? `the totals in ${file} changed, but its revision did not, so the earlier ones go on; ${cure}`
+      ? `${what} in ${file} changed, but its revision did not, so the earlier ones go on; ${cure}`
       : `${file} has revision ${rules.revision}, so the totals of revision ${entry.revision} go on; bring back the newer file, or ${cure}`;
   }
 
@@ -310,11 +323,12 @@ function totalIn(mark: StoredMark | null, name: string): Total | null {
   return mark !== null && namesIn(mark).includes(name) ? totalsOf(mark.revisions)!.all.get(name)! : null;
 }
 
-const names = new LruMap<string, readonly string[]>(1000);
+const definitions = new LruMap<string, Definition>(1000);
 
-/** Returns the names of the epoch's totals, even if this process could not compute them. */
-function namesIn({ revisions }: StoredMark): readonly string[] {
-  const definition = entryIn(revisions)?.definition;
-  if (definition === undefined) return [];
-  return names.getOrInsert(definition, () => definitionOf(definition).totals.map(({ name }) => name));
+/** Returns the definition of the epoch's totals, even if this process could not compute them. */
+function definitionIn({ revisions }: StoredMark): Definition | null {
+  const entry = entryIn(revisions);
+  return entry && definitions.getOrInsert(entry.definition, () => definitionOf(entry.definition));
 }
+
+const namesIn = (mark: StoredMark): string[] => definitionIn(mark)?.totals.map(({ name }) => name) ?? [];

@@ -28,6 +28,7 @@ export interface ListedTable<Schema = unknown, Total = unknown> {
   sender?: { format: string } | undefined;
   /** This and the following fields are copied from the table's file. */
   schema?: Schema | null;
+  documents?: false;
   indexed?: readonly string[];
   revision?: number;
   totals?: Record<string, Total>;

@@ -29,7 +29,9 @@ async function streamsOf(file: string, folder: string): Promise<string[]> {
     const rule = ruleFor(rules, stream);
     return rule?.deletes === true && Math.min(rule.ageMs, rule.ops, rule.bytes) < Infinity;
   };
-  return [...tables.all()].flatMap(([stream, { totals }]) =>
-    totals.length > 0 && deletesFrom(stream) ? [stream] : [],
+  return [...tables.all()].flatMap(([stream, { totals, documents }]) =>
+    totals.length > 0 && deletesFrom(stream)
+      ? [documents === false ? `${stream} ("documents": false, so nothing else has its events)` : stream]
+      : [],
   );
 }

@@ -9,6 +9,8 @@ import { sayAll, sayJson, sayTable } from '../kit/terminal.ts';
 interface Table {
   readonly tenant: string;
   readonly name: string;
+  /** What to read if the table has no documents. */
+  readonly total?: string | undefined;
   /** True if the table is like the default table of services without a folder, so that the example event fits it. */
   readonly takesHello: boolean;
 }
@@ -56,19 +58,20 @@ async function tablesIn(folder: string): Promise<Table[]> {
   return [...(await settingsFolder(folder).read())].flatMap(([tenant, files]) => {
     const parsed = parseTenant(tenant, files, LENIENT_RULES);
     return [...(parsed.kind === 'good' ? parsed.settings.tables.values() : [])].map((table) => {
-      const { name, idField, entity, retentionMs, written } = table;
+      const { name, idField, entity, retentionMs, written, fold } = table;
       const isPlain = idField.text === 'event_id' && entity === null && retentionMs === 0 && written.schema === 'null';
-      return { tenant, name, takesHello: tenant === '0' && name === 'events' && isPlain };
+      const total = fold.documents === false ? fold.totals[0]!.name : undefined;
+      return { tenant, name, total, takesHello: tenant === '0' && name === 'events' && isPlain && !total };
     });
   });
 }
 
 function tableLines(command: string, [first]: readonly Table[]): string[] {
   if (first === undefined) return [`${command} table add NAME --from FILE`, `${command} doctor`];
-  const { tenant, name } = first;
+  const { tenant, name, total } = first;
   return [
     `${command} ingest FILE --table ${quoted(name)}${tenant === '0' ? '' : ` --tenant ${tenant}`} --wait`,
-    `${command} documents ${quoted(streamName(tenant, name))}`,
+    `${command} documents ${quoted(streamName(tenant, name))}${total ? ` ${total}` : ''}`,
   ];
 }
 

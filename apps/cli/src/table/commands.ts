@@ -182,6 +182,18 @@ export async function index(call: Call): Promise<void> {
     complain('totals use no index: define a total with --first-by, and filter it with tidemark query --where');
 }
 
+export async function documents(call: Call): Promise<void> {
+  const [table, state] = call.args;
+  if (!table || (state !== 'on' && state !== 'off')) throw usage('documents: give the table, and on or off');
+  const place = { folder: folderOfTables(), tenant: tenantOf(call), table };
+  const [members, isOn] = [readTable(place), state === 'on'];
+  const isSame = (members.documents ?? true) === isOn;
+  const revision = Number(JSON.stringify(members.revision ?? 0)) + (isSame ? 0 : 1);
+  const written = isSame ? [] : [writeTable(place, { ...members, revision, documents: isOn ? undefined : false })];
+  if (call.json) return sayJson({ stream: streamName(place.tenant, table), documents: isOn, revision, written });
+  say(`${isSame ? 'did not change' : 'wrote'} ${fileOf(place)}: documents are ${state}, revision ${revision}`);
+}
+
 export async function list(call: Call): Promise<number> {
   const folder = folderOfTables();
   const all = await settingsFolder(folder)

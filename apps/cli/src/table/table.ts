@@ -18,6 +18,7 @@ export const table: Group = {
     `  tidemark table total rides paid_per_day --every day --time started_at --where '{"paid":true}' --sum fare`,
     '  tidemark table total calls usage --first-by customer --every day --time time --arrival day --sum price',
     '  tidemark table index rides customer',
+    '  tidemark table documents calls off',
     '  tidemark table add payments --sender stripe',
     '  tidemark table partition calls 16',
   ],
@@ -65,10 +66,15 @@ export const table: Group = {
       run: async (call) => (await work()).index(call),
     },
     partition: {
-      summary: 'spread a table over 2 to 64 streams for good, one for each 150 events a second; this ends its order',
+      summary: 'spread a table over 2 to 64 streams for good, one per 150 events a second; this ends its order',
       args: 'TABLE N',
       options: { yes: 'do not ask; needed without a terminal', ...targetOptions('relay') },
       run: async (call) => (await import('./partition.ts')).partition(call),
+    },
+    documents: {
+      summary: 'off keeps only the log and totals, which is faster and smaller; a change rebuilds',
+      args: 'TABLE on|off',
+      run: async (call) => (await work()).documents(call),
     },
     list: {
       summary: 'show the tables with their ids, indexes and totals',
