@@ -1,11 +1,14 @@
-// Events with random ids, from POST until they are folded into documents, beside a server that stores them in one
-// synced table. The method is in docs/operating/performance.md. Linux only.
+// Events from POST to an exact total, beside a server that stores them in one synced table, with and without a total.
+// The method is in docs/operating/performance.md. Linux only.
 import { strict as assert } from 'node:assert';
+import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
-import { fillQueue, pushBeside } from './whole-path/backlog.ts';
+import { fillQueue, pushBeside, timeAppend } from './whole-path/backlog.ts';
+import type { Ids } from './whole-path/events.ts';
 import {
-  BareTable,
+  Baseline,
   type Build,
   lastRelease,
   type Store,
@@ -13,41 +16,61 @@ import {
   thisBuild,
   Tidemark,
 } from './whole-path/systems.ts';
-import { type Cost, inTurns, type Load, printCosts } from './whole-path/turns.ts';
+import { type Cost, inTurns, keptBytes, type Load, printCosts } from './whole-path/turns.ts';
 import { peakBytesOf } from './whole-path/usage.ts';
 
-const HELP = `npm run bench -- whole-path [embedded] [postgres] [batches] [singly] [backlog] [memory] [OPTIONS]
+const HELP = `npm run bench -- whole-path [WORDS] [OPTIONS]
 
-Words select stores and jobs; without any, all are run.
-  batches  4 writers post batches of 1,000: the first 300,000 events, and the last 300,000 of 3 million
-  singly   64 writers post 30,000 single events
-  backlog  the time from a push to its document, while 10^6 events wait in the queue
-  memory   the peak memory of the services with 200 MB of large events in the queue
+Words select what is run. Where no word of a group is given, all of the group are run.
+  stores   embedded, postgres
+  ids      random, ascending
+  systems  totals (Tidemark without documents), documents, equal (a table with a total), bare (only the table)
+  jobs     batches  4 writers post batches of 1,000: the first 300,000 events, and the last 300,000 of 1.5 million
+           singly   64 writers post 30,000 single events
+           push     the time from a push to its document, on idle services
+           backlog  the same while 10^6 events wait in the queue
+           memory   the peak memory of the services with 200 MB of large events in the queue
+Ids and systems apply to batches and singly.
 
-  --release         also runs the services of the last release; in batches only for the first 300,000 events
-  --events NUMBER   ends the batches after so many events, with one table below 600,000; also bounds the backlog
+  --release         also runs the last release, with documents; in batches only for the first 300,000 events
+  --against FOLDER  also runs the built services of another checkout
+  --events NUMBER   ends the batches after so many events, with one table below 600,000; also bounds singly and backlog
   --quick           very few events, to see that it works
   --profile FOLDER  the services write processor profiles there
 
 Examples:
-  npm run bench -- whole-path embedded batches
-  npm run bench -- whole-path postgres --release --events 300000`;
+  npm run bench -- whole-path embedded batches random totals equal
+  npm run bench -- whole-path postgres singly --release --events 10000`;
 
 const STORES = ['embedded', 'postgres'] as const;
-const JOBS = { batches, singly, backlog, memory };
+const IDS = ['random', 'ascending'] as const;
+const SYSTEMS = ['totals', 'documents', 'equal', 'bare'] as const;
+const JOBS = { batches, singly, push, backlog, memory };
 const BATCHES: Load = { writers: 4, batch: 1000 };
 const SINGLY: Load = { writers: 64, batch: 1 };
 const FULL = {
   first: 300_000,
-  all: 3_000_000,
+  all: 1_500_000,
+  pushes: 100,
   singly: 30_000,
   backlog: 1_000_000,
   starts: 11,
   besideMs: 10_000,
   largeBytes: 200e6,
 };
-const QUICK = { first: 6000, all: 12_000, singly: 600, backlog: 10_000, starts: 1, besideMs: 500, largeBytes: 2e6 };
-const TURNS = 3;
+const QUICK = {
+  first: 6000,
+  all: 12_000,
+  singly: 600,
+  pushes: 3,
+  backlog: 10_000,
+  starts: 1,
+  besideMs: 500,
+  largeBytes: 2e6,
+};
+const TURNS = 5;
+const PUSH_PAUSE_MS_MAX = 40;
+const TIME_COLUMNS = ['Pushes', 'To the document, ms: p50', 'p90', 'Longest'];
 const LARGE_EVENT_BYTES = [8000, 900_000];
 const LARGE_BODY_BYTES = 4e6;
 /** The limit of a service in the values of the chart. */
@@ -59,7 +82,10 @@ const figures = new Map<string, number>();
 const ratios = new Map<string, number>();
 
 console.log(machineLine());
-const builds = [await thisBuild(flags.profile), ...(flags.release ? [await lastRelease()] : [])];
+const checkouts = [await thisBuild(flags.profile)];
+if (flags.against !== undefined) checkouts.push({ name: 'other checkout', folder: path.resolve(flags.against) });
+const release = flags.release ? [await lastRelease()] : [];
+const builds = [...checkouts, ...release];
 for (const store of chosen(STORES))
   for (const job of chosen(Object.keys(JOBS) as (keyof typeof JOBS)[])) await JOBS[job](store);
 const ratioRows = [...ratios].map(([name, ratio]) => [name, `${ratio.toFixed(2)} x`]);
@@ -68,11 +94,13 @@ printJson('whole-path', new Map([...figures, ...ratios]), [...ratios.values()][0
 
 function readArguments() {
   const [flag, text] = [{ type: 'boolean' }, { type: 'string' }] as const;
-  const options = { release: flag, quick: flag, help: flag, events: text, profile: text };
+  const options = { release: flag, quick: flag, help: flag, events: text, profile: text, against: text };
   try {
     const parsed = parseArgs({ options, allowPositionals: true });
-    const unknown = parsed.positionals.find((word) => ![...STORES, ...Object.keys(JOBS)].includes(word));
-    if (unknown !== undefined) throw new Error(`${unknown} is neither a store nor a job.`);
+    const unknown = parsed.positionals.find(
+      (word) => ![...STORES, ...IDS, ...SYSTEMS, ...Object.keys(JOBS)].includes(word),
+    );
+    if (unknown !== undefined) throw new Error(`${unknown} is none of the words below.`);
     if (!/^[1-9]\d*000$/.test(parsed.values.events ?? '1000')) throw new Error('--events takes a multiple of 1000.');
     if (!parsed.values.help) return parsed;
     console.log(HELP);
@@ -92,65 +120,113 @@ async function batches(store: Store): Promise<void> {
   const all = Number(flags.events ?? sizes.all);
   const first = all < 2 * sizes.first ? all : sizes.first;
   const turn = Math.ceil(first / TURNS);
-  await withSystems(store, async (systems) => {
+  await withSystems(store, async (systems, ids) => {
+    const title = (events: number) => `${store}, batches, ${ids} ids, to ${figure(events)} events`;
     const early = await inTurns(systems, BATCHES, first, turn);
-    report(`${store}, batches, to ${figure(first)} events`, early);
+    await report(title(first), early);
     if (all === first) return;
-    const growing = [systems[0]!, systems.at(-1)!];
-    await inTurns(growing, BATCHES, all - 2 * first, first);
-    const late = await inTurns(growing, BATCHES, first, turn);
-    report(`${store}, batches, to ${figure(all)} events`, late);
-    ratios.set(`${store}: time for an event at ${figure(all)} / at ${figure(first)}`, early[0]!.rate / late[0]!.rate);
+    const growing = early.filter(({ system }) => system.name !== release[0]?.name);
+    const grow = (events: number, each: number) =>
+      inTurns(
+        growing.map(({ system }) => system),
+        BATCHES,
+        events,
+        each,
+      );
+    await grow(all - 2 * first, first);
+    const late = await grow(first, turn);
+    await report(title(all), late);
+    for (const [nth, { system, processorUs }] of late.entries())
+      ratios.set(`${title(all)}: ${system.name}, processor / at first`, processorUs / growing[nth]!.processorUs);
   });
 }
 
 async function singly(store: Store): Promise<void> {
-  const turn = sizes.singly / TURNS;
-  await withSystems(store, async (systems) => {
+  const events = Math.min(sizes.singly, Number(flags.events ?? Infinity));
+  const turn = events / TURNS;
+  await withSystems(store, async (systems, ids) => {
     await inTurns(systems, SINGLY, turn, turn);
-    report(`${store}, singly`, await inTurns(systems, SINGLY, sizes.singly, turn));
+    await report(`${store}, singly, ${ids} ids`, await inTurns(systems, SINGLY, events, turn));
   });
 }
 
-/** This build comes first and the bare table last. */
-async function withSystems(store: Store, measure: (systems: readonly System[]) => Promise<void>): Promise<void> {
-  const systems = [...builds.map((build) => new Tidemark(build, store)), new BareTable(store)];
+/** Measures the chosen systems, on new stores for each kind of ids. */
+async function withSystems(
+  store: Store,
+  measure: (systems: readonly System[], ids: Ids) => Promise<void>,
+): Promise<void> {
+  for (const ids of chosen(IDS)) {
+    const systems: System[] = chosen(SYSTEMS).flatMap((name): System[] =>
+      name === 'equal' || name === 'bare'
+        ? [new Baseline(store, ids, name === 'equal')]
+        : checkouts.map((build) => new Tidemark(build, store, ids, name === 'documents')),
+    );
+    systems.push(...release.map((build) => new Tidemark(build, store, ids)));
+    await whileRunning(systems, async () => {
+      await measure(systems, ids);
+      await Promise.all(systems.map((system) => system.verify()));
+    });
+  }
+}
+
+async function whileRunning(systems: readonly System[], work: () => Promise<void>): Promise<void> {
   try {
     for (const system of systems) await system.start();
-    await measure(systems);
-    await Promise.all(systems.map((system) => system.verify()));
+    await work();
   } finally {
     for (const system of systems) await system.stop();
   }
 }
 
-function report(title: string, costs: readonly Cost[]): void {
-  printCosts(title, costs);
-  for (const { system, rate } of costs) figures.set(`${title}: ${system.name}`, rate);
-  const [ours, ...others] = costs;
-  for (const { system, rate } of others.toReversed()) ratios.set(`${title}: rate / ${system.name}`, ours!.rate / rate);
+async function report(title: string, costs: readonly Cost[]): Promise<void> {
+  const kept = await Promise.all(costs.map(({ system }) => keptBytes(system)));
+  printCosts(title, costs, kept);
+  const others = costs.filter(({ system }) => !system.name.startsWith(builds[0]!.name));
+  for (const [nth, cost] of costs.entries()) {
+    const name = `${title}: ${cost.system.name}`;
+    figures.set(name, cost.rate);
+    if (others.includes(cost)) continue;
+    for (const other of others) ratios.set(`${name}, rate / ${other.system.name}`, cost.rateOver(other));
+    ratios.set(`${name}, bytes kept / sent`, kept[nth]! / cost.system.events.bytes);
+  }
+}
+
+/** The builds take turns with each push. The first half is a warm-up. */
+async function push(store: Store): Promise<void> {
+  const systems = builds.map((build) => new Tidemark(build, store));
+  const times = builds.map((): number[] => []);
+  await whileRunning(systems, async () => {
+    for (let seq = 1; seq <= 2 * sizes.pushes; seq++)
+      for (const [nth, system] of systems.entries()) {
+        await sleep(Math.random() * PUSH_PAUSE_MS_MAX);
+        times[nth]!.push(await timeAppend(system, seq));
+      }
+  });
+  const title = `${store}, single pushes`;
+  const rows = builds.map((build, nth) => [build.name, ...timeCells(title, build, times[nth]!.slice(sizes.pushes))]);
+  printMarkdown([title, ...TIME_COLUMNS], rows);
 }
 
 /** One build after the other, because a backlog keeps the machine busy. */
 async function backlog(store: Store): Promise<void> {
   const events = Math.min(sizes.backlog, Number(flags.events ?? Infinity));
   const title = `${store}, pushes beside ${figure(events)} events`;
-  const shares = { p50: 0.5, p90: 0.9 };
   const rows: string[][] = [];
   for (const build of builds) {
     const system = new Tidemark(build, store);
     const all = await fillQueue(system, BATCHES, events)
       .then(() => pushBeside(system, sizes.starts, sizes.besideMs))
       .finally(() => system.stop());
-    for (const [series, times] of Object.entries(all)) {
-      const name = `${series} pushes`;
-      const cells = Object.entries(shares).map(([share, part]) =>
-        noteTime(`${title}, ${name}, ${share}`, build, times[Math.floor(part * times.length)]!),
-      );
-      rows.push([`${build.name}, ${name}`, String(times.length), ...cells, figure(times.at(-1))]);
-    }
+    for (const [series, times] of Object.entries(all))
+      rows.push([`${build.name}, ${series} pushes`, ...timeCells(`${title}, ${series} pushes`, build, times)]);
   }
-  printMarkdown([title, 'Pushes', 'To the document, ms: p50', 'p90', 'Longest'], rows);
+  printMarkdown([title, ...TIME_COLUMNS], rows);
+}
+
+function timeCells(title: string, build: Build, times: readonly number[]): string[] {
+  const sorted = times.toSorted((a, b) => a - b);
+  const cells = [50, 90].map((p) => noteTime(`${title}, p${p}`, build, sorted[Math.floor((p * sorted.length) / 100)]!));
+  return [String(sorted.length), ...cells, figure(sorted.at(-1))];
 }
 
 function noteTime(title: string, build: Build, ms: number): string {

@@ -17,7 +17,7 @@ export async function fillQueue(system: Tidemark, load: Load, events: number): P
     await post(system, bodiesOf(system, load, Math.min(left, FILL_EVENTS)));
 }
 
-/** Milliseconds from a push until its document was read, in ascending order. */
+/** Milliseconds from a push until its document was read. */
 export interface PushTimes {
   readonly first: readonly number[];
   readonly later: readonly number[];
@@ -43,8 +43,7 @@ export async function pushBeside(system: Tidemark, starts: number, forMs: number
   const endsAtMs = performance.now() + forMs;
   do await push(0);
   while (performance.now() < endsAtMs && (await foldedThrough(system)) < system.events.count);
-  const ascending = (some: number[]) => some.sort((a, b) => a - b);
-  return { first: ascending(times.slice(0, starts)), later: ascending(times.slice(starts)) };
+  return { first: times.slice(0, starts), later: times.slice(starts) };
 }
 
 async function foldedThrough(system: Tidemark, query = ''): Promise<number> {
@@ -52,7 +51,8 @@ async function foldedThrough(system: Tidemark, query = ''): Promise<number> {
   return (await getJson<{ folded_through: number }>(url)).folded_through;
 }
 
-async function timeAppend(system: Tidemark, seq: number): Promise<number> {
+/** Milliseconds from a push, which must get this seq, until its document was read. */
+export async function timeAppend(system: Tidemark, seq: number): Promise<number> {
   const pusher = await Connection.open(system.endpointOf('relay'));
   const reader = await Connection.open(system.endpointOf('fold-worker'));
   const id = randomUUID();

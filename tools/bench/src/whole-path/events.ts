@@ -1,8 +1,15 @@
 import { strict as assert } from 'node:assert';
-import { randomUUID } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 
-const EVENT_BYTES = 300;
+/** Random ids are UUIDs of version 4, and ascending ones of version 7. */
+export type Ids = 'random' | 'ascending';
+/** The count and the sum of each customer. */
+export type Totals = Map<string, readonly [count: number, cents: number]>;
+
+const CUSTOMERS = 1000;
+/** Each event is a millisecond after the one before, so its time tells its number. */
+const FIRST_AT_MS = 1.79e12;
 
 export interface Body {
   readonly text: string;
@@ -20,18 +27,31 @@ export class Checksum {
   }
 }
 
-/** Makes events with random ids, and remembers enough of them to check what is read back. */
+/**
+ * Makes events of about 287 bytes, and remembers enough to check what is read back. They compress like real ones: each
+ * has three random tokens, a time, and fields with few values.
+ */
 export class Events {
+  bytes = 0;
+  readonly totals: Totals = new Map();
+  readonly #ids: Ids;
   readonly #made = new Checksum();
-  readonly #madeBy: number[] = [];
+  readonly #writers: number[] = [];
+
+  constructor(ids: Ids) {
+    this.#ids = ids;
+  }
 
   get count(): number {
     return this.#made.count;
   }
 
-  /** The next events of a writer, one in each line. */
-  body(writer: number, events: number, bytes = EVENT_BYTES): Body {
-    return { text: Array.from({ length: events }, () => this.#next(writer, bytes)).join('\n'), events };
+  /** The next events of a writer, one in each line. Each gets `moreBytes` of random text. */
+  body(writer: number, events: number, moreBytes = 0): Body {
+    const digits = 48 + moreBytes;
+    const hex = randomBytes(Math.ceil((digits * events) / 2)).toString('hex');
+    const lines = Array.from({ length: events }, (_, n) => this.#next(writer, hex.slice(n * digits, (n + 1) * digits)));
+    return { text: lines.join('\n'), events };
   }
 
   /** Throws unless these are all events, each once and unchanged. */
@@ -41,25 +61,48 @@ export class Events {
     assert.deepEqual(read, this.#made, `${what}: the events that were read are not those that were sent`);
   }
 
-  #next(writer: number, bytes: number): string {
-    const n = this.#madeBy[writer] ?? 0;
-    this.#madeBy[writer] = n + 1;
-    const head = `{"event_id":"${randomUUID()}","writer":${writer},"n":${n},"note":"`;
-    const text = `${head.padEnd(bytes - 2, 'a note of no importance ')}"}`;
+  /** Passes the pages on, and throws if the events of a writer are not in the order in which it sent them. */
+  async *inOrder(pages: AsyncIterable<readonly string[]>): AsyncIterable<readonly string[]> {
+    const last: number[] = [];
+    for await (const page of pages) {
+      for (const text of page) {
+        const n = Date.parse(/"at":"(.*?)"/.exec(text)![1]!) - FIRST_AT_MS;
+        const writer = this.#writers[n]!;
+        if (!(n > (last[writer] ?? -1))) assert.fail(`the events of writer ${writer} are not in order`);
+        last[writer] = n;
+      }
+      yield page;
+    }
+  }
+
+  #next(writer: number, hex: string): string {
+    const [atMs, customer, cents] = [FIRST_AT_MS + this.count, `c-${below(CUSTOMERS)}`, below(100_000)];
+    const text = JSON.stringify({
+      event_id: this.#ids === 'random' ? randomUUID() : uuidAt(atMs),
+      customer,
+      amount: cents / 100,
+      at: new Date(atMs).toISOString(),
+      meter: oneOf('api_calls', 'tokens_in', 'tokens_out', 'storage_gb'),
+      region: oneOf('eu-west-1', 'us-east-1', 'ap-south-1'),
+      path: `/v1/projects/${below(5000)}/${oneOf('completions', 'embeddings', 'files')}`,
+      status: oneOf(200, 200, 201, 429),
+      trace: hex.slice(16),
+      span: hex.slice(0, 16),
+      ms: below(900),
+    });
+    const [count, sum] = this.totals.get(customer) ?? [0, 0];
+    this.totals.set(customer, [count + 1, sum + cents]);
+    this.#writers.push(writer);
     this.#made.add(text);
+    this.bytes += text.length;
     return text;
   }
 }
 
-/** Passes the pages on, and throws if the events of a writer are not in the order in which it sent them. */
-export async function* inOrder(pages: AsyncIterable<readonly string[]>): AsyncIterable<readonly string[]> {
-  const expected: number[] = [];
-  for await (const page of pages) {
-    for (const text of page) {
-      const { writer, n } = JSON.parse(text) as { writer: number; n: number };
-      assert.equal(n, expected[writer] ?? 0, `the events of writer ${writer} are not in order`);
-      expected[writer] = n + 1;
-    }
-    yield page;
-  }
+const below = (end: number): number => Math.floor(Math.random() * end);
+const oneOf = <T>(...values: T[]): T => values[below(values.length)]!;
+
+function uuidAt(ms: number): string {
+  const time = ms.toString(16).padStart(12, '0');
+  return `${time.slice(0, 8)}-${time.slice(8)}-7${randomUUID().slice(15)}`;
 }

@@ -1,10 +1,12 @@
 import { strict as assert } from 'node:assert';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { buildRelease } from '@tidemark/tools-e2e/release';
 import { LAST_RELEASE, type Server } from '@tidemark/tools-services';
 import { getJson, nodeServer, ownServer } from '../peers/processes.ts';
-import { Events, inOrder } from './events.ts';
+import { Events, type Ids, type Totals } from './events.ts';
 
 export type Store = 'embedded' | 'postgres';
 type App = 'ingest' | 'relay' | 'fold-worker';
@@ -40,6 +42,7 @@ const root = path.resolve(import.meta.dirname, '../../../..');
 const ADDRESSES = { ingest: 'INGEST_ADDR', relay: 'RELAY_ADDR', 'fold-worker': 'FOLD_ADDR' };
 /** Room for a backlog of 10^6 events. */
 const QUEUE_BYTES = 2 ** 30;
+const TOTALS = { usage: { by: ['customer'], sum: ['amount'] } };
 const FOLDED_WITHIN_MS = 600_000;
 
 export async function thisBuild(profiles?: string): Promise<Build> {
@@ -52,16 +55,20 @@ export async function lastRelease(): Promise<Build> {
   return { name: `release ${LAST_RELEASE}`, folder: await buildRelease(LAST_RELEASE) };
 }
 
-/** The three services with their defaults, but for the size of the queue. */
+/** The three services with their defaults, but for the size of the queue. Their table has one total. */
 export class Tidemark implements System {
   readonly name: string;
   readonly servers = new Map<string, Server>();
-  readonly events = new Events();
+  readonly events: Events;
+  readonly #hasDocuments: boolean;
+  #tables: string | undefined;
   readonly #build: Build;
   readonly #store: Store;
 
-  constructor(build: Build, store: Store) {
-    this.name = build.name;
+  constructor(build: Build, store: Store, ids: Ids = 'random', hasDocuments = true) {
+    this.name = hasDocuments ? build.name : `${build.name} without documents`;
+    this.events = new Events(ids);
+    this.#hasDocuments = hasDocuments;
     this.#build = build;
     this.#store = store;
   }
@@ -75,6 +82,7 @@ export class Tidemark implements System {
   }
 
   async start(apps: readonly App[] = ['ingest', 'relay', 'fold-worker']): Promise<void> {
+    this.#tables ??= writeTable({ totals: TOTALS, ...(!this.#hasDocuments && { documents: false }) });
     if (this.#store === 'postgres' && this.servers.size === 0)
       this.servers.set('Postgres', await ownServer('postgres'));
     for (const app of apps) this.servers.set(app, await this.#startService(app));
@@ -102,9 +110,20 @@ export class Tidemark implements System {
 
   async verify(): Promise<void> {
     await Promise.all([
-      this.events.verify(`${this.name}, log`, inOrder(this.#log())),
-      this.events.verify(`${this.name}, documents`, this.#documents()),
+      this.events.verify(`${this.name}, log`, this.events.inOrder(this.#log())),
+      this.#hasDocuments && this.events.verify(`${this.name}, documents`, this.#documents('events')),
     ]);
+    const totals: Totals = new Map();
+    for await (const page of this.#documents('usage'))
+      for (const text of page) {
+        const { customer, count, sum } = JSON.parse(text) as {
+          customer: string;
+          count: number;
+          sum: { amount: number };
+        };
+        totals.set(customer, [count, Math.round(100 * sum.amount)]);
+      }
+    assert.deepEqual(totals, this.events.totals, `${this.name}: the totals are wrong`);
   }
 
   async stop(): Promise<void> {
@@ -112,6 +131,7 @@ export class Tidemark implements System {
       if (this.#build.profiles !== undefined && name in ADDRESSES) await endCleanly(server);
       await server.stop();
     }
+    if (this.#tables !== undefined) rmSync(this.#tables, { recursive: true });
   }
 
   #startService(app: App): Promise<Server> {
@@ -119,10 +139,13 @@ export class Tidemark implements System {
     const [database, ingest] = [this.servers.get('Postgres'), this.servers.get('ingest')];
     return nodeServer(path.join(folder, 'dist/apps', app, 'main.js'), (port) => ({
       [ADDRESSES[app]]: `127.0.0.1:${port}`,
+      TIDEMARK_TABLES_DIR: this.#tables!,
       ...(app === 'ingest' && { INGEST_QUEUE_BYTES: String(QUEUE_BYTES) }),
       ...(database && { TIDEMARK_STORE: 'postgres', DATABASE_URL: database.endpoint }),
       ...(ingest && { TIDEMARK_DATA: path.join(ingest.folder, 'data') }),
-      ...(profiles && { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir="${path.resolve(profiles, this.#store, app)}"` }),
+      ...(profiles && {
+        NODE_OPTIONS: `--cpu-prof --cpu-prof-dir="${path.resolve(profiles, this.#store, this.name, app)}"`,
+      }),
     }));
   }
 
@@ -136,8 +159,8 @@ export class Tidemark implements System {
     }
   }
 
-  async *#documents(): AsyncIterable<string[]> {
-    const list = `${this.endpointOf('fold-worker')}/v1/streams/${STREAM}/documents/events?limit=1000`;
+  async *#documents(kind: string): AsyncIterable<string[]> {
+    const list = `${this.endpointOf('fold-worker')}/v1/streams/${STREAM}/documents/${kind}?limit=1000`;
     for (let url = list; ;) {
       const page = await getJson<{ documents: { fields: { body: unknown } }[]; next: string | null }>(url);
       yield page.documents.map(({ fields }) => JSON.stringify(fields.body));
@@ -147,6 +170,14 @@ export class Tidemark implements System {
   }
 }
 
+/** Returns a new folder of tables. */
+function writeTable(table: object): string {
+  const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-tables-'));
+  mkdirSync(path.join(folder, '0/tables'), { recursive: true });
+  writeFileSync(path.join(folder, '0/tables/events.json'), JSON.stringify(table));
+  return folder;
+}
+
 /** Only then a service releases its leases, and Node writes a profile. */
 async function endCleanly(server: Server): Promise<void> {
   if (server.pid !== undefined) process.kill(server.pid, 'SIGTERM');
@@ -154,13 +185,17 @@ async function endCleanly(server: Server): Promise<void> {
 }
 
 /** See table-server.ts. */
-export class BareTable implements System {
-  readonly name = 'bare table';
+export class Baseline implements System {
+  readonly name: string;
   readonly servers = new Map<string, Server>();
-  readonly events = new Events();
+  readonly events: Events;
+  readonly #hasTotal: boolean;
   readonly #store: Store;
 
-  constructor(store: Store) {
+  constructor(store: Store, ids: Ids, hasTotal: boolean) {
+    this.name = hasTotal ? 'table with a total' : 'bare table';
+    this.events = new Events(ids);
+    this.#hasTotal = hasTotal;
     this.#store = store;
   }
 
@@ -171,14 +206,22 @@ export class BareTable implements System {
   async start(): Promise<void> {
     const database = this.#store === 'postgres' ? await ownServer('postgres') : undefined;
     if (database) this.servers.set('Postgres', database);
-    const env = (port: number) => ({ PORT: String(port), ...(database && { DATABASE_URL: database.endpoint }) });
+    const env = (port: number) => ({
+      PORT: String(port),
+      TOTAL: this.#hasTotal ? '1' : '',
+      ...(database && { DATABASE_URL: database.endpoint }),
+    });
     this.servers.set('server', await nodeServer(path.join(import.meta.dirname, 'table-server.ts'), env));
   }
 
   async finish(): Promise<void> {}
 
-  verify(): Promise<void> {
-    return this.events.verify(this.name, inOrder(this.#rows()));
+  async verify(): Promise<void> {
+    await this.events.verify(this.name, this.events.inOrder(this.#rows()));
+    if (!this.#hasTotal) return;
+    const rows = await getJson<Record<'customer' | 'count' | 'cents', string>[]>(`${this.endpoint}/totals`);
+    const totals = new Map(rows.map(({ customer, count, cents }) => [customer, [Number(count), Number(cents)]]));
+    assert.deepEqual(totals, this.events.totals, `${this.name}: the totals are wrong`);
   }
 
   async stop(): Promise<void> {

@@ -1,5 +1,6 @@
 // The least that the job costs: a server that stores posted events in one synced table with a unique id, and answers.
-// Requests that arrive during a transaction share the next one. With DATABASE_URL the table is in Postgres.
+// Requests that arrive during a transaction share the next one. With DATABASE_URL the table is in Postgres. With
+// TOTAL the same transaction adds each new event to the total of its customer.
 import { mkdirSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -11,11 +12,13 @@ interface Table {
   insert(events: readonly string[]): Promise<unknown>;
   /** The next rows, in the order in which they were stored. */
   page(after: number): Promise<{ seq: number; body: string }[]>;
+  totals(): Promise<unknown[]>;
 }
 
 const PAGE = 'SELECT seq, body FROM events WHERE seq > $1 ORDER BY seq LIMIT 10000';
+const TOTALS = 'CREATE TABLE totals (customer text PRIMARY KEY, count bigint, cents bigint)';
 
-const idOf = (event: string): string => (JSON.parse(event) as { event_id: string }).event_id;
+const parse = (event: string) => JSON.parse(event) as { event_id: string; customer: string; amount: number };
 
 function sqliteTable(): Table {
   mkdirSync('data');
@@ -23,10 +26,17 @@ function sqliteTable(): Table {
   db.pragma('journal_mode = WAL');
   db.pragma('synchronous = FULL');
   db.exec('CREATE TABLE events (seq INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, body TEXT NOT NULL)');
+  db.exec(`${TOTALS} WITHOUT ROWID`);
+  const add = db.prepare(
+    'INSERT INTO totals VALUES (?, 1, ?) ON CONFLICT DO UPDATE SET count = count + 1, cents = cents + excluded.cents',
+  );
   const insert = db.prepare('INSERT INTO events (id, body) VALUES (?, ?) ON CONFLICT DO NOTHING');
   const page = db.prepare<[number], { seq: number; body: string }>(PAGE.replace('$1', '?'));
   const insertAll = db.transaction((events: readonly string[]) => {
-    for (const event of events) insert.run(idOf(event), event);
+    for (const event of events) {
+      const { event_id: id, customer, amount } = parse(event);
+      if (insert.run(id, event).changes > 0 && TOTAL) add.run(customer, Math.round(100 * amount));
+    }
   });
   const waiting: (readonly string[])[] = [];
   let committed: Promise<void> | undefined;
@@ -40,20 +50,39 @@ function sqliteTable(): Table {
       return (committed ??= nextTurn().then(commit));
     },
     page: async (after) => page.all(after),
+    totals: async () => db.prepare('SELECT * FROM totals').all(),
   };
 }
 
 async function postgresTable(connectionString: string): Promise<Table> {
-  const pool = new pg.Pool({ connectionString, max: 16 });
+  const pool = new pg.Pool({ connectionString, max: 16, idleTimeoutMillis: 0 });
   await pool.query('CREATE TABLE events (seq serial PRIMARY KEY, id text NOT NULL UNIQUE, body text NOT NULL)');
   const text = 'INSERT INTO events (id, body) SELECT * FROM unnest($1::text[], $2::text[]) ON CONFLICT DO NOTHING';
+  await pool.query(TOTALS);
+  // IS TRUE makes the planner hash the new ids, and the order avoids deadlocks.
+  const withTotal = `WITH new AS (${text} RETURNING id)
+    INSERT INTO totals SELECT customer, count(*), sum(cents)
+    FROM unnest($1::text[], $3::text[], $4::bigint[]) AS given (id, customer, cents)
+    WHERE (id IN (SELECT id FROM new)) IS TRUE GROUP BY 1 ORDER BY 1
+    ON CONFLICT (customer) DO UPDATE SET count = totals.count + excluded.count, cents = totals.cents + excluded.cents`;
   return {
-    insert: (events) => pool.query({ name: 'insert', text, values: [events.map(idOf), events] }),
+    insert(events) {
+      const all = events.map(parse);
+      const values: unknown[] = [all.map((one) => one.event_id), events];
+      if (TOTAL)
+        values.push(
+          all.map((one) => one.customer),
+          all.map((one) => Math.round(100 * one.amount)),
+        );
+      return pool.query({ name: 'insert', text: TOTAL ? withTotal : text, values });
+    },
+    totals: async () => (await pool.query('SELECT * FROM totals')).rows,
     page: async (after) => (await pool.query(PAGE, [after])).rows,
   };
 }
 
 async function answer(request: IncomingMessage): Promise<unknown> {
+  if (request.url === '/totals') return table.totals();
   if (request.method === 'GET') return table.page(Number(request.url?.split('after=')[1] ?? 0));
   const events = Buffer.concat(await request.toArray())
     .toString()
@@ -62,7 +91,7 @@ async function answer(request: IncomingMessage): Promise<unknown> {
   return events.length === 1 ? { ok: true } : { succeeded: events.length };
 }
 
-const { DATABASE_URL, PORT } = process.env;
+const { DATABASE_URL, PORT, TOTAL } = process.env;
 const table = DATABASE_URL === undefined ? sqliteTable() : await postgresTable(DATABASE_URL);
 const server = createServer(async (request, response) => response.end(JSON.stringify(await answer(request))));
 server.listen(Number(PORT), '127.0.0.1');

@@ -1,24 +1,30 @@
 import { strict as assert } from 'node:assert';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Connection } from '../http/connection.ts';
+import { median } from '../measure/median.ts';
 import { figure, printMarkdown } from '../measure/report.ts';
 import type { Body } from './events.ts';
 import type { System } from './systems.ts';
-import { added, diskBytesOf, NO_USAGE, peakBytesOf, type Usage, usageOf } from './usage.ts';
+import { added, diskBytesOf, keptBytesOf, NO_USAGE, peakBytesOf, type Usage, usageOf } from './usage.ts';
 
 /** Each writer has a connection, and waits for each answer. */
 export interface Load {
   readonly writers: number;
   /** Events in a request. */
   readonly batch: number;
-  /** The size of an event. The default is 300. */
+  /** Added to the size of each event. */
   readonly bytes?: number;
 }
+
+/** Checkpoints and compactions may outlast a turn, and must not slow the next system. */
+const SETTLE_MS = 200;
 
 /** What a number of events cost a system, from the first POST until nothing was left to do. */
 export class Cost {
   readonly system: System;
   events = 0;
-  ms = 0;
+  /** Events a second in each turn. */
+  readonly rates: number[] = [];
   readonly usage = new Map<string, Usage>();
 
   constructor(system: System) {
@@ -26,7 +32,17 @@ export class Cost {
   }
 
   get rate(): number {
-    return (1000 * this.events) / this.ms;
+    return median(this.rates);
+  }
+
+  /** For one event, in all servers. */
+  get processorUs(): number {
+    return [...this.usage.values()].reduce((sum, one) => sum + one.processorUs, 0) / this.events;
+  }
+
+  /** The median of the turns' ratios. */
+  rateOver(other: Cost): number {
+    return median(this.rates.map((rate, turn) => rate / other.rates[turn]!));
   }
 
   /** Sends so many events more, and adds what they cost. */
@@ -38,8 +54,9 @@ export class Cost {
     await post(system, bodies);
     await system.finish();
     const ms = performance.now() - startMs;
-    this.ms += ms;
+    this.rates.push((1000 * events) / ms);
     this.events += events;
+    await sleep(SETTLE_MS);
     this.#addUsage(1);
     console.error(`${system.name} has ${figure(system.events.count)} events: ${figure((1000 * events) / ms)} a second`);
   }
@@ -80,19 +97,35 @@ export async function post(system: System, bodies: readonly (readonly Body[])[])
   await Promise.all(bodies.map(write));
 }
 
+/** For all events that the system has. */
+export async function keptBytes({ servers }: System): Promise<number> {
+  return (await Promise.all([...servers.values()].map(keptBytesOf))).reduce((sum, bytes) => sum + bytes);
+}
+
 /** A row for each system, and below it one for each of its servers. Disk and memory are those of this moment. */
-export function printCosts(title: string, costs: readonly Cost[]): void {
-  const rows = costs.flatMap(({ system, events, rate, usage }) => {
+export function printCosts(title: string, costs: readonly Cost[], kept: readonly number[]): void {
+  const rows = costs.flatMap(({ system, events, rate, usage }, nth) => {
     const each = ({ processorUs, kernelUs, writtenBytes }: Usage) =>
       [processorUs, kernelUs, writtenBytes / 1000].map((total) => figure(total / events));
     const all = [...usage.values()].reduce((sum, one) => added(sum, one));
     const diskBytes = [...system.servers.values()].reduce((sum, server) => sum + diskBytesOf(server), 0);
     const ofServers = [...system.servers].map(([name, server]) => {
       const peak = name === 'Postgres' ? '' : figure(peakBytesOf(server) / 2 ** 20);
-      return [`- ${name}`, '', ...each(usage.get(name)!), '', peak];
+      return [`- ${name}`, '', ...each(usage.get(name)!), '', '', peak];
     });
-    return [[system.name, figure(rate), ...each(all), figure(diskBytes / 1e6), ''], ...ofServers];
+    return [
+      [system.name, figure(rate), ...each(all), figure(kept[nth]! / system.events.count), figure(diskBytes / 1e6), ''],
+      ...ofServers,
+    ];
   });
-  const head = ['Events a second', 'Processor, µs', 'Of it kernel', 'Written, KB', 'Disk, MB', 'Peak memory, MiB'];
+  const head = [
+    'Events a second',
+    'Processor, µs',
+    'Of it kernel',
+    'Written, KB',
+    'Kept, bytes',
+    'Disk, MB',
+    'Peak memory, MiB',
+  ];
   printMarkdown([title, ...head], rows);
 }

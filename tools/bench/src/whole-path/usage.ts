@@ -1,6 +1,8 @@
 import { globSync, statSync } from 'node:fs';
 import path from 'node:path';
 import type { Server } from '@tidemark/tools-services';
+import Sqlite from 'better-sqlite3';
+import pg from 'pg';
 import { procText } from '../peers/processes.ts';
 
 /** What the processes of a server have used so far, including those that have ended. */
@@ -49,7 +51,25 @@ export function peakBytesOf(server: Server): number {
 }
 
 /** Returns the size of all files in the server's data folder, including write-ahead logs. */
-export function diskBytesOf(server: Server): number {
-  const files = globSync(path.join(server.folder, 'data/**'));
+export function diskBytesOf(server: Server, pattern = '**'): number {
+  const files = globSync(path.join(server.folder, 'data', pattern));
   return files.reduce((sum, file) => sum + 512 * (statSync(file, { throwIfNoEntry: false })?.blocks ?? 0), 0);
+}
+
+/** What grows with the number of events: all data except for the queue, write-ahead logs and SQLite's free pages. */
+export async function keptBytesOf(server: Server): Promise<number> {
+  if (server.endpoint.startsWith('postgres')) {
+    const client = new pg.Client(server.endpoint);
+    await client.connect();
+    const sizes = "SELECT sum(pg_total_relation_size(relid)) FROM pg_stat_user_tables WHERE relname NOT LIKE 'queue%'";
+    return Number((await client.query(sizes).finally(() => client.end())).rows[0].sum);
+  }
+  let bytes = diskBytesOf(server, 'dedupe/*');
+  for (const file of globSync(path.join(server.folder, 'data/*.sqlite'))) {
+    const db = new Sqlite(file, { readonly: true });
+    const read = (name: string) => db.pragma(name, { simple: true }) as number;
+    bytes += (read('page_count') - read('freelist_count')) * read('page_size');
+    db.close();
+  }
+  return bytes;
 }
