@@ -78,7 +78,8 @@ export class TotalsNotices {
    */
   async isAwaited(stream: string, kind: string, mark: StoredMark | null): Promise<boolean> {
     if (mark !== null) this.#options.onRead(stream, mark);
-    if (kind === parseStreamName(stream)?.table) return this.#areRecordsAwaited(stream, mark);
+    if (kind === (this.#rulesOf(stream) ?? (mark && definitionIn(mark)))?.table)
+      return this.#areRecordsAwaited(stream, mark);
     if (mark === null || !this.ruleInFile(stream, kind) || namesIn(mark).includes(kind)) return false;
     const problem = this.#disagreement(stream, mark, await this.#isKept(stream, mark));
     if (problem === null) return true;
@@ -105,7 +106,8 @@ export class TotalsNotices {
     const { views, sleeper, totalWaitMs = WAIT_MS } = this.#options;
     for (let waitedMs = 0; ; waitedMs += POLL_MS) {
       const table = await TableMarks.read(views, await this.partitions.streamsOf(stream));
-      const awaited = await Promise.all(table.marks.map((one) => this.isAwaited(one.stream, kind, one.mark)));
+      const marks = table.marks.length > 0 ? table.marks : [{ stream, mark: null }];
+      const awaited = await Promise.all(marks.map((one) => this.isAwaited(one.stream, kind, one.mark)));
       if (!awaited.includes(true) && !(await this.#differs(table, kind))) return table;
       if (waitedMs >= totalWaitMs) break;
       await sleeper.sleep(POLL_MS);
