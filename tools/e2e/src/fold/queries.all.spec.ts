@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
-import { FoldWorker, Queries, eventReducer } from '@tidemark/fold';
+import { FoldWorker, Queries, eventReducer, findDocuments } from '@tidemark/fold';
 import { SeededRandom } from '@tidemark/kernel/testing';
-import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
+import { MemoryOpStore, anOp, writeLayout } from '@tidemark/op-store/testing';
 import { systemClock, systemSleeper } from '@tidemark/service-kit';
 import type { Grouping } from '@tidemark/tables';
 import { serverTests } from '@tidemark/tools-services/testing';
@@ -74,12 +74,14 @@ async function trial(views: Views, seed: number, queryCount: number) {
   const every = pick(['hour', 'day'] as const);
   const hours = pick([HOURS, HOURS.slice(22, 30)]);
   const values = [7, ...some(VALUES, 0.4)];
+  const isSplit = seed % 3 === 0;
   const events = Array.from({ length: 80 }, (_, nth) => ({
     seq: nth + 1,
     a: pick(values),
     b: pick(values),
     time: chance(0.1) ? null : pick(hours) + pick([0, 1, HOUR_MS - 1]),
-    arrived: pick(hours),
+    // Across partitions `latest` follows the arrival, so there it rises with the seq.
+    arrived: isSplit ? hours[Math.floor((nth * hours.length) / 80)]! + nth : pick(hours),
     cents: chance(0.1) ? undefined : pick([1n, -1n]) * (2n ** 60n + BigInt(Math.floor(1e6 * random.fraction()))),
   }));
 
@@ -98,23 +100,33 @@ async function trial(views: Views, seed: number, queryCount: number) {
   };
   const [opStore, changes] = [new MemoryOpStore(), new MemoryChangeLog()];
   const target = { domain: 'event', targetKind: 'events', field: 'body', opType: 'set' };
-  await opStore.append(
-    stream,
-    events.map(({ seq, a, b, time, arrived, cents }) => {
-      const value = JSON.stringify({ a, b, time: time && pick([time, new Date(time)]), n: money(cents) });
-      return anOp({
-        ...target,
-        opId: `e${seq}`,
-        targetId: `e${seq}`,
-        value,
-        wallClock: new Date(arrived).toISOString(),
-      });
-    }),
-  );
-  changes.announce(stream, BigInt(events.length));
+  const ops = events.map(({ seq, a, b, time, arrived, cents }) => {
+    const value = JSON.stringify({ a, b, time: time && pick([time, new Date(time)]), n: money(cents) });
+    return anOp({
+      ...target,
+      opId: `e${seq}`,
+      targetId: `e${seq}`,
+      value,
+      wallClock: new Date(arrived).toISOString(),
+    });
+  });
+  const streams = [stream, ...(isSplit ? await writeLayout(opStore, stream, 3) : [])];
+  for (const [name, share] of Map.groupBy(ops, (_, nth) => streams[nth % streams.length]!)) {
+    await opStore.append(name, share);
+    changes.announce(name, BigInt(share.length));
+  }
   const parts = { opStore, views, tables, clock: systemClock, sleeper: systemSleeper, random, sweepMs: 0 };
   const worker = new FoldWorker({ ...parts, feed: new MemoryFeed(changes, systemSleeper), reducers: [eventReducer] });
-  expect(await worker.tick()).toMatchObject({ served: 1 });
+  expect(await worker.tick()).toMatchObject({ served: streams.length });
+  for (const kind of isSplit ? ['t', 'events'] : []) {
+    let [after, listed] = [null, 0];
+    do {
+      const page = JSON.parse((await findDocuments(views, stream, kind, after, 7, [], worker.totals)).text);
+      for (const { fields } of page.documents) listed += fields.body.count ?? 1;
+      after = page.next;
+    } while (after !== null);
+    expect([seed, kind, listed]).toEqual([seed, kind, events.length]);
+  }
 
   const fields = FIELDS.filter((name) => members.includes(name));
   const period = (['time', 'arrived'] as const).find((name) => members.includes(name));
@@ -214,7 +226,7 @@ async function trial(views: Views, seed: number, queryCount: number) {
       rows.slice(0, limit).map(({ row }) => row),
       rows.length > (limit ?? Infinity),
       matching.length - dated.length,
-      claim ? undefined : (matching.at(-1)?.seq ?? 0),
+      claim || isSplit ? undefined : (matching.at(-1)?.seq ?? 0),
     ]);
   }
 }
@@ -231,7 +243,7 @@ async function runOn(views: Views, seeds: number, queryCount: number) {
   }
 }
 
-const TITLE = 'QRY-1, QRY-4, QRY-5, QRY-6: random queries equal arithmetic on the events';
+const TITLE = 'QRY-1, QRY-4, QRY-5, QRY-6, QRY-7: random queries equal arithmetic on the events';
 const MS_MAX = 180_000;
 
 test(
