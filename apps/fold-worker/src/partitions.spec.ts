@@ -10,6 +10,7 @@ const [FIRST, SECOND, LAYOUT] = [`${STREAM}~1of2`, `${STREAM}~2of2`, `${STREAM}~
 const totals = [{ name: 'sums', where: null, by: [], sum: [memberField('n')], min: [], max: [] }];
 const FILES = new Map<string, FoldRules>([[STREAM, { table: 'events', revision: 1, indexed: [], totals }]]);
 const check = new OpenApiCheck(document);
+let restore: (base: bigint) => void;
 let fold: Awaited<ReturnType<typeof startFold>>;
 
 beforeEach(async () => {
@@ -23,6 +24,7 @@ beforeEach(async () => {
     erasedAgainThrough: 0n,
   });
   const timelines = { base: 0n, refresh: async () => {}, jumps: async () => [], erasure };
+  restore = (base) => void (timelines.base = base);
   fold = await startFold(withBuiltIn([]), undefined, timelines, tables);
   await append(STREAM, 'old');
 });
@@ -108,6 +110,14 @@ test("PAR-5: min_seq=head waits for every stream, where one watermark or a batch
   expect(await ask(`${STREAM}/lag`)).toMatchObject({ lag_ops: 1 });
   const [waited] = await Promise.all([ask(`${STREAM}/totals/sums?min_seq=head&wait=20`), fold.worker.tick()]);
   expect(waited).toMatchObject({ rows: [{ count: 4 }] });
+});
+
+test('after a restore, min_seq=head waits for a partition with ops, and not for an empty one', async () => {
+  await writeLayout(fold.opStore, STREAM, 2);
+  await append(FIRST, 'a');
+  restore(1000n);
+  Object.assign(fold.opStore, { heads: async () => [1000n, 1000n, 1000n] });
+  expect(await ask(`${STREAM}/watermark?min_seq=head`)).toMatchObject({ status: 504, heads: [1000, 1000, 0] });
 });
 
 test('FLD-8: min_op finds the event that splits its table', async () => {

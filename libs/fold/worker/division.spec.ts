@@ -100,6 +100,12 @@ describe('FLD-11: workers that divide the streams', () => {
     }
   });
 
+  it.each([4, 16, 64])('divide %i partitions evenly among four', (count) => {
+    const places = range(1, count).map((nth) => placeOf(`0.calls~${nth}of${count}`, 4));
+    for (const { length } of Map.groupBy(places, String).values())
+      expect(length).toBeLessThanOrEqual((1.25 * count) / 4);
+  });
+
   it('hand a part of a backlog to one that joins', async () => {
     for (const _ of range(1, 20)) await appendTo(STREAMS);
     const apply: typeof rig.views.apply = async (...given) => {

@@ -42,7 +42,7 @@ export class Team {
   }
 
   owns(stream: string): boolean {
-    return placeOf(stream.replace(PARTITION_COUNT, ''), this.#others.length + 1) === this.#place;
+    return placeOf(stream, this.#others.length + 1) === this.#place;
   }
 
   /** Call this when the rules of tables have changed. */
@@ -107,7 +107,8 @@ const FROM_LAST_NUMBER = /(?<!\d)\d+\D*$/;
  * before is scattered, or a number that is in an id twice would cancel itself. Workers of all releases must agree on
  * it.
  */
-export function placeOf(stream: string, workers: number): number {
+export function placeOf(name: string, workers: number): number {
+  const stream = name.replace(PARTITION_COUNT, '');
   const first = Math.max(0, stream.search(FROM_LAST_NUMBER));
   // The low bits of this hash depend on few bits of the text.
   let place = (fnv1a32(stream.slice(0, first)) >>> 16) % workers;

@@ -53,7 +53,7 @@ export async function startFold(
     follow: worker.follow.bind(worker),
   });
   const metrics = new Metrics('fold-worker');
-  const wait = readWait({ ...options, worker, stopping });
+  const wait = readWait({ ...options, worker, timelines, stopping });
   const probes = {
     live: () => json('{"status":"ok"}'),
     ready: async () => json('{"status":"ok","checks":{"op_store":"ok","feed":"ok","views":"ok"}}'),
