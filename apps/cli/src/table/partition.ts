@@ -54,5 +54,6 @@ async function confirm({ flags }: Call, table: string, { inUse, consumers }: Sto
   complain('All services must run 0.3.0 or newer. These requests on the table will get a 409:');
   complain('  changes, a number in min_seq, kinds that reducers write, conditional pushes, and pulls past its old ops');
   for (const name of consumers) complain(`  those of the consumer ${name}, unless its client is 0.3.0 or newer`);
+  complain('Your own SQL on the views will miss new events, unless it also selects the partitions.');
   if (!flags.has('yes')) await confirmByTyping(table);
 }
