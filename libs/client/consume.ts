@@ -1,3 +1,4 @@
+import { partitionNames } from '@tidemark/wire/partitions';
 import { Members } from './answer-json.ts';
 import { type Page, tailByPolls, type TailOptions } from './pull.ts';
 import { RelayClient } from './relay-client.ts';
@@ -5,10 +6,15 @@ import { type ConnectOptions, following, type Request, segment, Service, Service
 
 export interface ConsumeOptions<Seq = bigint> extends TailOptions {
   /** Creates the consumer at this cursor if there is none at the start. That needs the right `admin`. */
-  readonly from?: Seq | 'head';
+  readonly from?: Seq | 'head' | undefined;
   /** How long after the death of this worker another may take over, 1 to 3600; default 30. */
   readonly leaseSecs?: number;
+  /** With `[2, 4]` this is the second of four workers, and takes every fourth partition. Default: all free ones. */
+  readonly share?: readonly [nth: number, workers: number];
 }
+
+/** `stream` is the one that `page.next` belongs to, which may be a partition. */
+type Handler = (page: Page, stream: string) => unknown;
 
 /** Like `connectRelay`, with `consume`. It is an export of its own, so that bundles without it lack its code. */
 export const connectConsumer = (options: ConnectOptions): ConsumerClient => new ConsumerClient(options);
@@ -22,7 +28,7 @@ export class ConsumerClient extends RelayClient {
   }
 
   /** See {@link consume}. */
-  consume(stream: string, name: string, handler: (page: Page) => unknown, options: ConsumeOptions = {}): Promise<void> {
+  consume(stream: string, name: string, handler: Handler, options: ConsumeOptions = {}): Promise<void> {
     return consume(this.#service, stream, name, handler, options);
   }
 }
@@ -34,33 +40,83 @@ const CLAIM_MS = 5000;
 /**
  * Calls the handler with one page after the other, and commits each when the handler has resolved (CON-2). Waits while
  * another worker has the lease. When `signal` aborts, it commits the current page, releases the lease and resolves.
- * Rejects with what the handler throws, or with a ServiceError.
+ * Rejects with what the handler throws, or with a ServiceError. On a split table it has a lease for each stream.
  */
 export async function consume(
   service: Service,
   stream: string,
   name: string,
-  handler: (page: Page) => unknown,
+  handler: Handler,
   options: ConsumeOptions,
 ): Promise<void> {
-  const { leaseSecs = LEASE_SECS, limit, signal } = options;
+  const { limit, share: [nth, workers] = [1, 1] } = options;
   // The relay answers with empty pages, so the worker would keep the lease forever and handle nothing.
   if (limit != null && Number(limit) === 0) throw new TypeError('limit must be at least 1');
+  if (!(Number.isInteger(nth) && Number.isInteger(workers) && nth >= 1 && nth <= workers))
+    throw new TypeError('share must be like [2, 4], for the second of four workers');
+  const stop = following(options.signal);
+  const runs = new Map<string, Promise<void>>();
+  const failures: unknown[] = [];
+  const fail = (thrown: unknown): void => {
+    failures.push(thrown);
+    stop.abort();
+  };
+  let turn = Promise.resolve();
+  const shared: Shared = {
+    handler,
+    inTurn: (work) => (turn = turn.then(work).catch(fail)),
+    onSplit(partitions) {
+      for (const [at, one] of partitionNames(stream, partitions).entries())
+        if (at % workers === nth - 1 && !runs.has(one)) start(one, undefined);
+    },
+  };
+  let { signal } = stop;
+  const start = (one: string, from: ConsumeOptions['from']): void => {
+    // The signals form a chain, because Node warns of more than ten listeners on one.
+    signal = following(signal).signal;
+    runs.set(one, consumeStream(service, one, name, shared, { ...options, from, signal }).catch(fail));
+  };
+  start(stream, options.from);
+  for (const run of runs.values()) await run;
+  if (failures.length > 0) throw failures[0];
+}
+
+/** What the streams of one call share. */
+interface Shared {
+  readonly handler: Handler;
+  /** Runs one page at a time. It never rejects: a failure ends all streams. */
+  inTurn(work: () => Promise<void>): Promise<void>;
+  onSplit(partitions: number): void;
+}
+
+async function consumeStream(
+  service: Service,
+  stream: string,
+  name: string,
+  shared: Shared,
+  options: ConsumeOptions,
+): Promise<void> {
+  const { leaseSecs = LEASE_SECS, signal } = options;
   const path = `/v1/streams/${segment(stream)}/consumers/${segment(name)}`;
   const worker = Array.from(service.world.random.bytes(8), (byte) => byte.toString(16).padStart(2, '0')).join('');
   const claim = jsonRequest('POST', `${path}/claim`, JSON.stringify({ worker, lease_secs: leaseSecs }), signal);
   for (let { from } = options; !signal?.aborted; from = undefined) {
-    const claimed = await claimOrCreate(service, claim, path, from).catch((thrown: unknown) =>
-      notYet(service, thrown, signal),
-    );
+    const claimed = await claimOrCreate(service, claim, path, from).catch((thrown: unknown) => {
+      if (hasStatus(thrown, 409) && thrown.partitions) shared.onSplit(thrown.partitions);
+      return notYet(service, thrown, signal);
+    });
     if (claimed === null) continue;
     const lease = new Lease(service, path, claimed, leaseSecs, signal);
     try {
-      await handlePages(
-        lease,
-        tailByPolls(service, stream, claimed.cursor, { ...options, signal: lease.ended }),
-        handler,
-      );
+      while (!lease.ended.aborted) {
+        const pages = tailByPolls(service, stream, lease.cursor, { ...options, signal: lease.ended });
+        await handlePages(lease, pages, stream, shared).catch((thrown: unknown) => {
+          if (!hasStatus(thrown, 409) || !thrown.partitions) throw thrown;
+          shared.onSplit(thrown.partitions);
+          // The old stream still takes pushes, such as the deletions of its records.
+          return service.world.sleeper.sleep(CLAIM_MS, lease.ended);
+        });
+      }
     } finally {
       await lease.release();
     }
@@ -101,12 +157,15 @@ async function notYet(service: Service, thrown: unknown, signal: AbortSignal | u
 }
 
 /** The next page is fetched during a commit, but is handled only after that commit has shown the lease to be ours. */
-async function handlePages(lease: Lease, pages: AsyncIterable<Page>, handler: (page: Page) => unknown): Promise<void> {
+async function handlePages(lease: Lease, pages: AsyncIterable<Page>, stream: string, shared: Shared): Promise<void> {
   for await (const page of pages) {
     await lease.committed;
+    await shared.inTurn(async () => {
+      if (lease.ended.aborted) return;
+      if (page.ops.length > 0 || page.lostAfter !== undefined) await shared.handler(page, stream);
+      lease.commit(page.next);
+    });
     if (lease.ended.aborted) return;
-    if (page.ops.length > 0 || page.lostAfter !== undefined) await handler(page);
-    lease.commit(page.next);
   }
 }
 
@@ -131,6 +190,10 @@ class Lease {
     this.#cursor = claimed.cursor;
     this.#end = following(signal);
     void this.#renew((1000 * leaseSecs) / 3);
+  }
+
+  get cursor(): bigint {
+    return this.#cursor;
   }
 
   get ended(): AbortSignal {

@@ -50,6 +50,8 @@ export interface StreamHead {
 export interface StreamState extends StreamHead {
   /** Number of seqs up to the head that have no op and never will. */
   readonly burned: bigint;
+  /** Present if the stream is a split table. The other numbers are then those of its old stream. */
+  readonly partitions?: number;
 }
 
 export interface Erased extends StreamHead {
@@ -158,7 +160,8 @@ export class RelayClient {
     const request = { method: 'GET', path: `/v1${pathOf(stream)}`, signal } as const;
     return this.#service.call(request, ({ body }) => {
       const members = Members.of(body);
-      return { ...headIn(members), burned: members.int64('burned') };
+      const split = members.has('partitions') && { partitions: members.count('partitions') };
+      return { ...headIn(members), burned: members.int64('burned'), ...split };
     });
   }
 

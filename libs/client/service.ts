@@ -316,8 +316,9 @@ export function refused({ status, headers, body }: Answer, clock: Clock, advice 
   const retryAfterMs = retryAfter(headers.get('retry-after'), clock);
   const outcome = statedOutcome(headers) ?? impliedOutcome(status);
   const head = parseInt64(headers.get('tidemark-head') ?? '') ?? undefined;
+  const partitions = Number(headers.get('tidemark-partitions')) || undefined;
   const message = `status ${status}${reason === '' ? '' : `: ${reason}`}${advice}`;
-  return new ServiceError(message, { status, outcome, retryAfterMs, head });
+  return new ServiceError(message, { status, outcome, retryAfterMs, head, partitions });
 }
 
 const REASON_CHARS_MAX = 512;
@@ -359,6 +360,7 @@ export interface ServiceErrorDetail {
   readonly outcome: Outcome;
   readonly retryAfterMs?: number | undefined;
   readonly head?: bigint | undefined;
+  readonly partitions?: number | undefined;
   readonly cause?: unknown;
 }
 
@@ -376,6 +378,8 @@ export class ServiceError extends Error {
    * to the head.
    */
   readonly head: bigint | undefined;
+  /** With status 409, the table is split, and continues in this many streams, such as `0.calls~3of16`. */
+  readonly partitions: number | undefined;
 
   constructor(message: string, detail: ServiceErrorDetail) {
     super(message, detail.cause === undefined ? undefined : { cause: detail.cause });
@@ -383,6 +387,7 @@ export class ServiceError extends Error {
     this.outcome = detail.outcome;
     this.retryAfterMs = detail.retryAfterMs;
     this.head = detail.head;
+    this.partitions = detail.partitions;
   }
 
   /** Whether a retry may succeed: no answer, 408, 429 or 5xx. */

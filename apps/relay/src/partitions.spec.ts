@@ -1,3 +1,4 @@
+import { connectConsumer, type Page } from '@tidemark/libs-client';
 import { Layouts } from '@tidemark/op-store';
 import { anOp, MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
 import { createLog, guardOf, Metrics, systemClock } from '@tidemark/service-kit';
@@ -46,8 +47,10 @@ async function split(): Promise<void> {
   await relay.appends.append(FIRST, someOps(3, 'first'));
 }
 
-async function until(isDone: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isDone())) await new Promise(setImmediate);
+/** Also ends with its relay, so that a failed test does not keep the process alive. */
+async function until(isDone: () => boolean): Promise<void> {
+  const { signal } = relay.stop;
+  while (!signal.aborted && !isDone()) await new Promise(setImmediate);
 }
 
 test('PAR-6: pulls, waiting pulls and event streams serve the old ops, and then end with a 409', async () => {
@@ -147,4 +150,39 @@ test('PAR-7: a missing row of a partition counts as cursor 0, and keeps the owne
   expect(await jsonOf('GET', billing())).toMatchObject({ lag: 3 });
   expect(await statusOf('POST', `${billing(SECOND)}/claim`, { worker: 'a' })).toBe(403);
   expect([await statusOf('PUT', billing(), { from: 'head' }), await cursors()]).toEqual([200, [2, 0, 0]]);
+});
+
+const worker = () => connectConsumer({ url: relay.url, token: tokenOf(ADMIN) });
+
+test('PAR-7: workers follow a split, each in its share, and handle one page at a time', async () => {
+  const stop = new AbortController();
+  const seen: string[] = [];
+  const run = (nth: number) => {
+    let isBusy = false;
+    const handler = async ({ ops }: Page, stream: string) => {
+      expect(isBusy).toBe(false);
+      isBusy = true;
+      await ask('GET', billing());
+      isBusy = false;
+      seen.push(`${nth} ${stream} ${ops.length}`);
+    };
+    return worker().consume(TABLE, 'billing', handler, { from: 0n, share: [nth, 2], signal: stop.signal });
+  };
+  const first = run(1);
+  await until(() => seen.length === 1);
+  for (const partition of await writeLayout(relay.appends, TABLE, 4)) await relay.appends.append(partition, someOps(1));
+  const second = run(2);
+  await until(() => seen.length === 5);
+  stop.abort();
+  await Promise.all([first, second]);
+  expect(seen.sort().join()).toBe('1 0.calls 2,1 0.calls~1of4 1,1 0.calls~3of4 1,2 0.calls~2of4 1,2 0.calls~4of4 1');
+  expect(await cursors()).toEqual([2, 1, 1, 1, 1]);
+});
+
+test('PAR-7: a handler that throws in a partition ends the worker, and its page is not committed', async () => {
+  await split();
+  const handler = (_: Page, stream: string) => stream === FIRST && Promise.reject(new Error('no'));
+  await expect(worker().consume(TABLE, 'billing', handler, { from: 0n })).rejects.toThrow('no');
+  expect(await jsonOf('GET', billing())).toMatchObject({ lag: 3, holder: null });
+  await expect(worker().consume(TABLE, 'billing', handler, { share: [0, 2] })).rejects.toThrow('share must be');
 });

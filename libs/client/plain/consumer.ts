@@ -25,12 +25,15 @@ export class ConsumerClient extends RelayClient {
   async consume(
     stream: string,
     name: string,
-    handler: (page: Page) => unknown,
+    handler: (page: Page, stream: string) => unknown,
     options: ConsumeOptions = {},
   ): Promise<void> {
     if (typeof handler !== 'function') throw new TypeError('handler must be a function');
-    const { from, ...rest } = only(options, 'from leaseSecs limit waitSecs signal');
+    const { from, ...rest } = only(options, 'from leaseSecs share limit waitSecs signal');
     const start = from === undefined ? {} : { from: from === 'head' ? from : bigintOf('from', from) };
-    return consume(this.#service, stream, name, (page) => handler(plainPage(page)), { ...rest, ...start });
+    return consume(this.#service, stream, name, (page, source) => handler(plainPage(page), source), {
+      ...rest,
+      ...start,
+    });
   }
 }

@@ -13,7 +13,7 @@ export interface Pulls {
 export function competesWithEvents({ targetKind, field, opType }: Op, stream: string): boolean {
   // The push refuses a kind with half of a character.
   const table = escapeToken(targetKind.toWellFormed());
-  return (opType === 'delete' || field === 'body') && /^[\w%-]+\.(.+)$/.exec(stream)?.[1] === table;
+  return (opType === 'delete' || field === 'body') && /^[\w%-]+\.(.+?)(~\d+of\d+)?$/.exec(stream)?.[1] === table;
 }
 
 const FIRST_OPS = 10;
@@ -27,7 +27,7 @@ export async function hasEvents(relay: Pulls, stream: string, options: CallOptio
     const page = await relay.pull?.(stream, 0, { ...options, limit: FIRST_OPS });
     return page?.ops.some(({ domain, site }) => domain === 'event' && BigInt(site) === 0n) ?? true;
   } catch (error) {
-    if (error instanceof ServiceError && (error.status === 403 || error.status === 410)) return true;
+    if (error instanceof ServiceError && [403, 409, 410].includes(error.status ?? 0)) return true;
     throw error;
   }
 }
