@@ -34,7 +34,8 @@ export async function openLifetime(settings: RelaySettings, parts: RelayLifetime
   const timelines = new Timelines(parts);
   await timelines.refresh();
   const opStore = wholeLog(parts);
-  const layouts = new Layouts(opStore, () => timelines.base);
+  // A layout is never cut, and looking among the cut ops would cost a second read.
+  const layouts = new Layouts(parts.database, () => timelines.base);
   const { eventLog, replayLog } = eventLogs(parts, opStore, timelines);
   const background = [
     (signal: AbortSignal) => timelines.keep(signal),

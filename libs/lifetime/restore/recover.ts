@@ -9,8 +9,10 @@ import { wholeLog } from '../read/whole-log.ts';
 import { notedErasure, purge } from '../retention/erasure.ts';
 import { glances, listedFiles, lostOf, lostText, purgeAgain, purgeAllAgain } from '../retention/listed-files.ts';
 import { claimArchive, isOlder, readMarker, writeMarker } from '../retention/ownership.ts';
+import { eventsIn } from '../verify/verify-partition.ts';
 import { repeatErasure } from './copy.ts';
 import { mendList } from './missing-files.ts';
+import { LAYOUT_FILE, notedTableOf, restoreLayout } from './noted-layout.ts';
 import { appendRestored } from './restored-events.ts';
 import { lastBefore } from './timelines.ts';
 
@@ -168,14 +170,23 @@ class Recovery {
     }
   }
 
+  /** The layout comes last, because it ends the old stream for readers. */
+  async #folder(folder: string, afterFile: string): Promise<void> {
+    const files = await this.#archive.files(folder);
+    await this.#ops(folder, files, afterFile);
+    const isFinished = this.#step.next === null || this.#step.next === folder;
+    if (isFinished && files.includes(LAYOUT_FILE))
+      this.#step.warnings.push(...(await restoreLayout(this.#parts, this.#archive, folder)));
+  }
+
   /**
-   * Recovers one folder. Seqs prove nothing, because the log may have reused them for other ops, so every file that the
+   * Recovers one stream. Seqs prove nothing, because the log may have reused them for other ops, so every file that the
    * log does not list is compared by op ids.
    */
-  async #folder(folder: string, afterFile: string): Promise<void> {
+  async #ops(folder: string, files: readonly string[], afterFile: string): Promise<void> {
     const { lifetime } = this.#parts;
     const base = this.#state.unrecovered;
-    const names = (await this.#archive.files(folder)).filter((name) => name.endsWith('.gz') && rangeOf(name));
+    const names = files.filter((name) => name.endsWith('.gz') && rangeOf(name));
     const erasure = await notedErasure(this.#archive, folder);
     if (erasure === null && names.length === 0) return;
     const stream = erasure?.stream ?? (await this.#streamOf(folder, names));
@@ -279,13 +290,16 @@ class Recovery {
   async #append(stream: string, text: SegmentText, after: bigint, forgotten: ReadonlySet<string>): Promise<void> {
     const isErased = async () => (await this.#parts.lifetime.stream(stream)).erasedThrough > after;
     const all = Array.from(text.lines(after), opIn);
+    const table = await notedTableOf(this.#archive, stream);
     for (let at = 0; at < all.length; at += PUSH_OPS_MAX) {
       const part = all.slice(at, at + PUSH_OPS_MAX);
       // On DynamoDB an op of an older relay has no claim, and would be stored again.
       const page = await this.#log.readAhead(stream, part[0]!.seq - 1n, part.length, PAGE_BYTES);
       const held = new Map(page.map(({ seq, op }) => [seq, op && keyOf(op)]));
+      // Until the layout is back, an event that is posted again may reach the old stream.
+      const resent = table === null ? null : await eventsIn(this.#parts, table, part);
       const ops = part
-        .filter(({ seq, op }) => held.get(seq) !== keyOf(op) && !forgotten.has(keyOf(op)))
+        .filter(({ seq, op }) => held.get(seq) !== keyOf(op) && !forgotten.has(keyOf(op)) && !resent?.has(op.opId))
         .map(({ op }) => op);
       if (ops.length === 0 || (await isErased())) continue;
       const outcomes = await appendRestored(this.#log, this.#parts.lifetime, stream, ops);

@@ -3,6 +3,7 @@ import { asFault, Fault, lowest } from '@tidemark/kernel';
 import {
   CHAIN_START,
   type ConsumerStore,
+  Layouts,
   type LifetimeEffect,
   type Segment,
   type SequencedOp,
@@ -10,6 +11,7 @@ import {
 } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
 import { changeStream, enabledLog, type LifetimeParts, provedPage } from '../parts.ts';
+import { noteLayout } from '../restore/noted-layout.ts';
 import { arrivalWithoutId, deletedEventsWith } from '../restore/restored-events.ts';
 import { chained, fileOf, lineOf, SegmentDraft } from '../read/segment.ts';
 import { checkSegment, readSegment } from '../read/segment-cache.ts';
@@ -172,11 +174,12 @@ export class StreamCut {
       case 'newestOp':
         return { newestOp: await lifetime.lastOp(this.#stream, I64_MAX) };
       case 'holders': {
-        const holders = holdersOf(life, (await enabledLog(lifetime)).folds, clock.now());
-        // Consumers must be read after the lifetime: see `keepingAbove`. They can read archived ops, so they hold back
-        // only a deletion.
-        const consumers = this.#rule.deletes ? await this.#parts.consumers.ofStream(this.#stream) : [];
-        holders.push(...consumers.map((consumer) => consumerHolder(consumer, life)));
+        const holders = await this.#holdersOf(this.#stream, life);
+        const table = await new Layouts(this.#parts.database).tableOfPartition(this.#stream);
+        // Whoever reads the table, and has not begun this partition, needs all of it (PAR-7).
+        for (const one of table === null ? [] : await this.#holdersOf(table, await lifetime.stream(table)))
+          if (!holders.some(({ kind, name }) => kind === one.kind && name === one.name))
+            holders.push({ ...one, through: 0n });
         // Holders are read only when the oldest segment is due, so it is known here.
         const by = holderOf(oldest!, holders);
         this.held = by ? { by, sinceMs: life.heldSinceMs ?? clock.now() } : null;
@@ -187,6 +190,14 @@ export class StreamCut {
       case 'longestDraft':
         return { longestDraft: await this.#draft(life, this.#head - 1n, this.#segmentOps) };
     }
+  }
+
+  async #holdersOf(stream: string, life: StreamLifetime): Promise<Holder[]> {
+    const holders = holdersOf(life, (await enabledLog(this.#parts.lifetime)).folds, this.#parts.clock.now());
+    // Consumers must be read after the lifetime: see `keepingAbove`. They can read archived ops, so they hold back only
+    // a deletion.
+    const consumers = this.#rule.deletes ? await this.#parts.consumers.ofStream(stream) : [];
+    return [...holders, ...consumers.map((consumer) => consumerHolder(consumer, life))];
   }
 
   /**
@@ -288,6 +299,7 @@ export class StreamCut {
     // If another relay has cut in the meantime, the draft has mistaken those ops for burned seqs.
     if ((await lifetime.stream(this.#stream)).listed !== life.listed) return;
     const { deletes } = this.#rule;
+    if (archive !== null && !deletes && !this.hasWrittenFiles) await noteLayout(this.#parts, archive, this.#stream);
     const content = lifetime.kind === 'two_phase' && {
       burned: draft.burned,
       ...(deletes && { prints: draft.lines().map(printOf) }),

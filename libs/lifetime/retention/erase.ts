@@ -1,5 +1,6 @@
 import { asFault, Fault } from '@tidemark/kernel';
 import type { LifetimeParts } from '../parts.ts';
+import { noteLayout } from '../restore/noted-layout.ts';
 import { noteErasure, purge } from './erasure.ts';
 import type { Claim } from './ownership.ts';
 
@@ -16,8 +17,10 @@ export async function erase(parts: LifetimeParts, claim: Claim, stream: string):
   else if (log.run > 0) throw new Fault('conflict', 'this log has an archive: set TIDEMARK_ARCHIVE to erase a stream');
   const head = await database.head(stream);
   if (head === 0n) return 0n;
-  if (archive !== null)
+  if (archive !== null) {
+    await noteLayout(parts, archive, stream);
     await noteErasure(archive, { stream, through: head, base: log.bases.at(-1) ?? 0n, atMs: parts.clock.now() });
+  }
   const stored = await database.erase(stream);
   try {
     const { archivedOps, listStart, erasedThrough } = await lifetime.stream(stream);

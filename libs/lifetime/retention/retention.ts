@@ -1,5 +1,11 @@
 import { asFault } from '@tidemark/kernel';
-import type { DueList, RetentionScan, StreamHead, TransactionalLifetimeStore } from '@tidemark/op-store';
+import {
+  type DueList,
+  Layouts,
+  type RetentionScan,
+  type StreamHead,
+  type TransactionalLifetimeStore,
+} from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
 import { restingPagesOf } from '../pages.ts';
 import { changeLog, changeStream, enabledLog, leaseWork } from '../parts.ts';
@@ -28,9 +34,13 @@ export interface RetentionStatus {
   readonly heldMs: Record<Held['by']['kind'], number>;
 }
 
+/** Finds the rule of a stream. A partition has that of its table. */
+type RuleOf = (stream: string) => Promise<Rule | undefined>;
+
 interface Run {
   readonly status: RetentionStatus;
   readonly rules: readonly Rule[];
+  readonly ruleOf: RuleOf;
   readonly mayDelete: boolean;
   /** False if the log has an archive that this relay cannot reach. */
   readonly mayPurge: boolean;
@@ -102,12 +112,15 @@ export class Retention {
     if (archive !== null) await claimArchive(options, archive);
     const rules = await options.rules?.();
     if (rules === undefined) return;
-    if (lifetime.kind === 'two_phase') await listWritten(lifetime.due, rules, signal);
+    const layouts = new Layouts(options.database);
+    const ruleOf: RuleOf = async (stream) => ruleFor(rules, (await layouts.tableOfPartition(stream)) ?? stream);
+    if (lifetime.kind === 'two_phase') await listWritten(lifetime.due, ruleOf, signal);
     if (!(await this.#lease())) return;
     const log = await enabledLog(lifetime);
     const run: Run = {
       status,
       rules,
+      ruleOf,
       mayGoOn: this.#watch(rules, signal),
       hasWrittenFiles: false,
       mayPurge: archive !== null || log.run === 0,
@@ -143,11 +156,12 @@ export class Retention {
    * Returns the streams of the page that have work. If that check fails, it returns all that have a rule, so that a
    * damaged stream is named and holds up no other.
    */
-  #busyOf({ rules }: Run, page: readonly StreamHead[]): Promise<readonly RuledStream[]> {
-    const ruled = page.flatMap((one) => {
-      const rule = ruleFor(rules, one.stream);
-      return rule === undefined ? [] : [{ ...one, rule }];
-    });
+  async #busyOf({ ruleOf }: Run, page: readonly StreamHead[]): Promise<readonly RuledStream[]> {
+    const ruled: RuledStream[] = [];
+    for (const one of page) {
+      const rule = await ruleOf(one.stream);
+      if (rule !== undefined) ruled.push({ ...one, rule });
+    }
     return withoutIdle(this.#options, ruled).catch((thrown: unknown) => {
       const reason = asFault(thrown).message;
       this.#options.log.warn({ reason }, 'retention could not read a page of streams at once, and visits each of them');
@@ -209,8 +223,8 @@ export class Retention {
 
   /** Applies the stream's rule. The result is that of `StreamCut.run`. */
   async #cut(run: Run, stream: string, head: bigint): Promise<number> {
-    const { status, rules, mayDelete, mayGoOn } = run;
-    const rule = ruleFor(rules, stream);
+    const { status, ruleOf, mayDelete, mayGoOn } = run;
+    const rule = await ruleOf(stream);
     if (rule === undefined) return Infinity;
     const cut = new StreamCut(this.#options, stream, head, rule);
     try {
@@ -276,11 +290,11 @@ export class Retention {
 /**
  * Adds the streams that this relay has written to the due list. Every relay does this for the one that has the lease.
  */
-async function listWritten(due: DueList, rules: readonly Rule[], signal: AbortSignal | undefined): Promise<void> {
+async function listWritten(due: DueList, ruleOf: RuleOf, signal: AbortSignal | undefined): Promise<void> {
   const written = due.written();
   for (const stream of [...written]) {
     if (signal?.aborted) return;
     written.delete(stream);
-    if (ruleFor(rules, stream) !== undefined) await due.put(stream, 0);
+    if ((await ruleOf(stream)) !== undefined) await due.put(stream, 0);
   }
 }

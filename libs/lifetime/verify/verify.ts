@@ -1,10 +1,18 @@
 import { asFault, highest } from '@tidemark/kernel';
-import type { LogLifetime, SeenOp, Segment, SequencedOp, StreamLifetime } from '@tidemark/op-store';
+import {
+  Layouts,
+  type LogLifetime,
+  type SeenOp,
+  type Segment,
+  type SequencedOp,
+  type StreamLifetime,
+} from '@tidemark/op-store';
 import { type LifetimeParts, provedPage } from '../parts.ts';
 import { lineOf, opIn, type SegmentText } from '../read/segment.ts';
 import { readSegment } from '../read/segment-cache.ts';
 import { givenUpAt } from '../retention/listed-files.ts';
 import { Chain, lineOrFault, type Verified } from './chain.ts';
+import { verifyPartition } from './verify-partition.ts';
 
 export interface VerifyOptions extends LifetimeParts {
   /** Called for each problem. */
@@ -35,6 +43,7 @@ class StreamCheck {
   readonly #bases: readonly bigint[];
   readonly #hasLifetime: boolean;
   readonly #chain: Chain;
+  #isPartition = false;
 
   constructor(options: VerifyOptions, stream: string, log: LogLifetime | null) {
     this.#options = options;
@@ -45,7 +54,8 @@ class StreamCheck {
   }
 
   async run(head: bigint): Promise<Verified> {
-    const { lifetime } = this.#options;
+    const { database, lifetime } = this.#options;
+    this.#isPartition = (await new Layouts(database).tableOfPartition(this.#stream)) !== null;
     const { floor, listed, ...life } = await this.#life();
     // A restored table may be from before an erasure that the registry has only begun.
     const erased = this.#bases.some((base) => life.erasedThrough <= base) ? life.erasedThrough : life.listStart;
@@ -154,6 +164,7 @@ class StreamCheck {
         `its op id ${seqs.length === 0 ? 'is unknown: a repeat would be stored again' : `leads to seq ${seqs.join(' and ')}`}`,
       );
     }
+    if (this.#isPartition) await verifyPartition(this.#options, this.#stream, ops);
     await checked(page.length, bytes);
   }
 }
