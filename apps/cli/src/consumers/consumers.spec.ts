@@ -42,7 +42,7 @@ test('the list goes on after an empty page, keeps every digit, and escapes a rea
 test('seqs reach the relay with every digit', async () => {
   const route = '/v1/streams/a%2Fb/consumers/crm';
   expect((await consumers(`move a/b crm 0${LARGE}`, json(CRM))).asked).toEqual([
-    `POST ${route}/move {"cursor":${LARGE}}`,
+    `POST ${route}/move {"cursor":${LARGE},"old_stream":true}`,
   ]);
   expect((await consumers('retry a/b crm all', json(CRM), json(CRM))).asked[1]).toBe(
     `POST ${route}/parked/${LARGE}/retry`,
@@ -69,3 +69,9 @@ test.each(['show s', 'create s n', 'create s n --from x', 'move s n', 'move s n 
   '%s is refused before anything is sent',
   async (line) => expect(await consumers(line)).toMatchObject({ code: 2, asked: [] }),
 );
+
+test('PAR-7: retry all reaches the parked batches of the partitions', async () => {
+  const table = `${CRM.slice(0, -1)},"partition_rows":[${CRM.replace('a/b', 'a~1of2')}]}`;
+  const { asked, code } = await consumers('retry a/b crm all', json(table), json(CRM), json(CRM));
+  expect([code, asked.length, asked[2]]).toEqual([0, 3, `POST /v1/streams/a~1of2/consumers/crm/parked/${LARGE}/retry`]);
+});

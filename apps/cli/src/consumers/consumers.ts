@@ -1,9 +1,10 @@
+import { mapConcurrent } from '@tidemark/kernel';
 import type { ConsumerStatus, ParkedBatch } from '@tidemark/wire/responses';
 import { type Api, forEach, sayEach, segment, streamRoute, type Read } from '../kit/api.ts';
 import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { seqsIn } from '../fold/fold.ts';
-import { say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
+import { complain, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
 import { cursorAt, timeIn } from './cursor-at.ts';
 
 const LIST = { summary: 'list consumers and webhooks with cursor, lag, holder, failure and parked batches', run: list };
@@ -63,10 +64,11 @@ function named(call: Call): Named {
   const [stream, name, ...rest] = call.args;
   if (stream === undefined || name === undefined)
     throw usage('give a stream and a name; tidemark consumers lists them');
-  const route = `${streamRoute(stream)}/consumers/${segment(name)}`;
+  const route = routeOf(stream, name);
   return { api: targetOf(call).api('relay'), stream, name, route, rest };
 }
 
+const routeOf = (stream: string, name: string): string => `${streamRoute(stream)}/consumers/${segment(name)}`;
 const withJson = (body: string) => ({ body, headers: { 'content-type': 'application/json' } });
 
 async function list(call: Call): Promise<void> {
@@ -100,6 +102,7 @@ async function show(call: Call): Promise<void> {
     ['holder', holder === null ? 'none' : `${holder.worker} until ${holder.until}`],
     ['failure', failure === null ? 'none' : failureText(failure)],
     ...(parked.length === 0 ? [['parked', 'none']] : parked.map((batch) => ['parked', batchText(batch)])),
+    ...(consumer.partition_rows ?? []).map((row) => ['partition', lineOf(row)]),
   ]);
 }
 
@@ -125,7 +128,7 @@ async function create(call: Call): Promise<void> {
   const created = answer.status === 201;
   if (call.json) return sayJson({ created, ...consumer });
   say(`${name} ${created ? 'was created' : 'exists already, and was left as it is'}: ${positionOf(consumer)}`);
-  if (String(consumer.head) === '0')
+  if (String(consumer.head) === '0' && !consumer.partitions)
     say(
       `the stream ${consumer.stream} has no ops yet: check its name; that of a table is TENANT.TABLE, such as 0.orders`,
     );
@@ -134,34 +137,55 @@ async function create(call: Call): Promise<void> {
 const positionOf = ({ cursor, lag }: Consumer): string => `cursor ${cursor}, lag ${lag}`;
 
 async function move(call: Call): Promise<void> {
-  const { api, stream, name, route, rest } = named(call);
-  if (!/^(\d+|head)$/.test(rest[0] ?? '')) return moveToTime(call, timeIn(rest[0] ?? ''));
-  const to = cursorIn(rest[0], 'move');
-  const cursor = to === 'head' ? await api.head(stream) : to;
-  const consumer = await api.ask<ConsumerStatus>('POST', `${route}/move`, withJson(`{"cursor":${cursor}}`));
-  if (call.json) sayJson(consumer);
-  else say(`${name} was moved: ${positionOf(consumer)}`);
+  const { api, stream: table, name, rest } = named(call);
+  const [given = ''] = rest;
+  const to = /^(\d+|head)$/.test(given) ? cursorIn(given, 'move') : new Date(timeIn(given));
+  const moves = await movesOf(api, table, name, to);
+  for (const { stream, cursor, notes = [] } of moves) {
+    const body = withJson(`{"cursor":${cursor},"old_stream":true}`);
+    const consumer = await api.ask<ConsumerStatus>('POST', `${routeOf(stream, name)}/move`, body);
+    const others = consumer.partition_rows ?? [];
+    // The response names the partitions, so a move to a seq needs no permission to read.
+    if (to === 0n) moves.push(...others.map((row) => ({ stream: row.stream, cursor })));
+    else if (typeof to === 'bigint' && others.length > 0) complain(ONLY_OLD_STREAM);
+    const time = to instanceof Date ? ` to ${to.toISOString()}` : '';
+    const position = moves.length > 1 ? `cursor ${cursor} in ${stream}` : positionOf(consumer);
+    if (call.json) sayJson({ ...consumer, ...(time && { notes }) });
+    else sayAll([`${name} was moved${time}: ${position}`, ...notes]);
+  }
 }
 
-async function moveToTime(call: Call, timeMs: number): Promise<void> {
-  const { api, stream, name, route } = named(call);
-  // A mistyped name fails here, before the long read.
-  const before = await api.ask<ConsumerStatus>('GET', route);
-  const { cursor, notes } = await cursorAt(api, stream, timeMs);
-  const consumer = await api.ask<ConsumerStatus>('POST', `${route}/move`, withJson(`{"cursor":${cursor}}`));
-  if (cursor > BigInt(before.cursor))
-    notes.push(`it moved forward from cursor ${before.cursor}, and skips the ops between`);
-  if (call.json) sayJson({ ...consumer, notes });
-  else sayAll([`${name} was moved to ${new Date(timeMs).toISOString()}: ${positionOf(consumer)}`, ...notes]);
+const ONLY_OLD_STREAM = 'a seq belongs to one stream, so no partition was moved; 0, head or a time moves them all';
+
+type Move = { stream: string; cursor: bigint; notes?: string[] };
+
+/** Every cursor is found first, so that a time which one stream refuses moves none. */
+async function movesOf(api: Api, table: string, name: string, to: bigint | 'head' | Date): Promise<Move[]> {
+  if (typeof to === 'bigint') return [{ stream: table, cursor: to }];
+  return mapConcurrent(await rowsOf(api, routeOf(table, name)), 1, async ({ stream, cursor: before }) => {
+    if (to === 'head') return { stream, cursor: await api.head(stream) };
+    const { cursor, notes } = await cursorAt(api, stream, to.getTime());
+    if (cursor > BigInt(before)) notes.push(`it moved forward from cursor ${before}, and skips the ops between`);
+    return { stream, cursor, notes };
+  });
+}
+
+/** The consumer, followed by its rows in the partitions if its stream is a split table. */
+async function rowsOf(api: Api, route: string): Promise<Consumer[]> {
+  const consumer = await api.ask<ConsumerStatus>('GET', route);
+  return [consumer, ...(consumer.partition_rows ?? [])];
 }
 
 async function retry(call: Call): Promise<number> {
-  const { api, route, rest } = named(call);
+  const { api, name, route, rest } = named(call);
   if (rest.length === 0) throw usage('retry: give the last seqs of parked batches, or all');
-  const all = async () => (await api.ask<ConsumerStatus>('GET', route)).parked.map(({ last }) => String(last));
-  const seqs = rest.join() === 'all' ? await all() : seqsIn(rest);
-  return forEach(seqs, { done: 'queued', key: 'of', json: call.json }, async (seq) => {
-    await api.ask('POST', `${route}/parked/${seq}/retry`);
+  const isAll = rest.join() === 'all';
+  const routes = new Map(isAll ? [] : seqsIn(rest).map((seq) => [seq, `${route}/parked/${seq}`]));
+  for (const [at, { stream, parked }] of (isAll ? await rowsOf(api, route) : []).entries())
+    for (const { last } of parked)
+      routes.set(at === 0 ? String(last) : `${last} of ${stream}`, `${routeOf(stream, name)}/parked/${last}`);
+  return forEach([...routes.keys()], { done: 'queued', key: 'of', json: call.json }, async (batch) => {
+    await api.ask('POST', `${routes.get(batch)}/retry`);
     return { line: 'will be sent once more, and stays parked until the receiver accepts it' };
   });
 }

@@ -51,6 +51,7 @@ async function scan(api: Api, stream: string, timeMs: number, report: Progress) 
       state = startAt(floor);
       continue;
     }
+    if (answer.headers.has('tidemark-partitions')) break;
     if (answer.status !== 200) throw api.refusal(answer);
     const { ops, next } = api.jsonOf<PulledOps>(answer);
     const times = ops.map((op) => instantOf(op.wall_clock));

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseStreamName } from '@tidemark/wire';
+import { parseStreamName, partitionNames } from '@tidemark/wire';
 import type {
   DeadLetter,
   Documents,
@@ -27,6 +27,7 @@ export interface Holders {
 /** What a stream holds now. */
 export interface Holdings {
   readonly stream: string;
+  /** Of a split table, this is the sum over its streams. */
   readonly floor: bigint;
   /** The number of seqs that were assigned since the last erasure or deletion. */
   readonly ops: bigint;
@@ -73,7 +74,10 @@ export async function holdingsOf(holders: Holders, stream: string): Promise<Hold
  * `loans` does. It looks at the oldest op, or at a document if the log has no op.
  */
 export async function hasOwnRecords({ relay, fold }: Holders, { stream, kinds }: Holdings): Promise<boolean> {
-  const route = `/streams/${segment(stream)}/ops?since=${(await endsOf(relay, stream)).floor}&limit=1`;
+  const { floor, isSplit } = await endsOf(relay, stream);
+  // Only a table with a file of its own can be split.
+  if (isSplit) return true;
+  const route = `/streams/${segment(stream)}/ops?since=${floor}&limit=1`;
   const [op] = (await relay.ask<PulledOps>('GET', route)).ops;
   if (op !== undefined) return errorOfReject(op.value ?? '') === null;
   const kind = kinds.find((one) => one === parseStreamName(stream)?.table) ?? kinds[0];
@@ -107,7 +111,10 @@ export function partsOf(holders: Holders, stream: string, onOldBytes: OnOldBytes
   if (fold !== null)
     parts.push({
       name: 'documents, totals and parked ops',
-      erase: async (report) => eraseView(fold, stream, (await endsOf(relay, stream)).floor, report, onOldBytes),
+      erase: async (report) => {
+        const { floor, isSplit } = await endsOf(relay, stream);
+        await eraseView(fold, stream, isSplit ? 'last' : floor, report, onOldBytes);
+      },
     });
   parts.push({ name: 'presence', erase: () => clearMachines(relay, stream) });
   return parts;
@@ -129,9 +136,16 @@ export async function drainQueue(holders: Holders, stream: string, report: Progr
 
 const topicOf = ({ hasIngest }: Holders, stream: string) => (hasIngest ? parseStreamName(stream) : null);
 
-async function endsOf(relay: Api, stream: string): Promise<{ readonly head: bigint; readonly floor: bigint }> {
-  const { head, floor } = await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
-  return { head: BigInt(head), floor: BigInt(floor) };
+/** Adds up the streams of a split table. */
+async function endsOf(relay: Api, stream: string): Promise<{ head: bigint; floor: bigint; isSplit: boolean }> {
+  const { head, floor, partitions = 0 } = await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const sum = { head: BigInt(head), floor: BigInt(floor), isSplit: partitions > 0 };
+  for (const partition of partitionNames(stream, partitions)) {
+    const ends = await endsOf(relay, partition);
+    sum.head += ends.head;
+    sum.floor += ends.floor;
+  }
+  return sum;
 }
 
 /** Returns the route of each dead letter of the stream. */

@@ -1,3 +1,4 @@
+import { parsePartitionName } from '@tidemark/wire';
 import type { ConsumerStatus } from '@tidemark/wire/responses';
 import type { Api } from '../kit/api.ts';
 import { EXIT, Problem } from '../kit/terminal.ts';
@@ -10,8 +11,9 @@ const FORGET =
 export async function effectsOnReceivers(relay: Api, streams: readonly string[]): Promise<string[]> {
   const lines: string[] = [];
   try {
-    for await (const { stream, kind, name, lag, parked } of relay.list<ConsumerStatus>('/v1/consumers', 'consumers')) {
-      if (!streams.includes(stream)) continue;
+    for await (const row of relay.list<ConsumerStatus>('/v1/consumers', 'consumers')) {
+      const { stream, kind, name, lag, parked, partitions } = row;
+      if (!streams.includes((partitions && parsePartitionName(stream)?.table) || stream)) continue;
       const missed = [];
       if (BigInt(lag) > 0n) missed.push(`${lag} waiting ops`);
       if (parked.length > 0) missed.push(`${parked.length} parked batches`);

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { ConnectOptions, ServiceError } from '@tidemark/libs-client';
+import { partitionNames } from '@tidemark/wire/partitions';
 import type { Parsed, StreamEnds } from '@tidemark/wire/responses';
 import { type Service, SERVICES } from './addresses.ts';
 import { complain, EXIT, flush, messageOf, Problem, rawJSON, say, sayJson, usage, withProgress } from './terminal.ts';
@@ -87,6 +88,12 @@ export class Api {
   /** Returns the head of a stream from the relay. */
   async head(stream: string): Promise<bigint> {
     return BigInt((await this.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`)).head);
+  }
+
+  /** The stream, followed by its partitions if it is a split table. */
+  async streamsOf(stream: string): Promise<string[]> {
+    const { partitions = 0 } = await this.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+    return [stream, ...partitionNames(stream, partitions)];
   }
 
   /** Rejects only if there is no response. */

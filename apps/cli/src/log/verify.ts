@@ -15,10 +15,10 @@ import {
   verifyStream,
   wholeLog,
 } from '@tidemark/lifetime';
-import type { SeenOp } from '@tidemark/op-store';
+import { Layouts, type SeenOp } from '@tidemark/op-store';
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import type { StoredMark, Views } from '@tidemark/views';
-import { opTextBytes } from '@tidemark/wire';
+import { opTextBytes, parsePartitionName } from '@tidemark/wire';
 import { type Call, wholeOption } from '../kit/command.ts';
 import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { complain, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
@@ -45,8 +45,9 @@ export async function verify(call: Call): Promise<number> {
       if (views === null && call.flags.has('views'))
         throw new Error('found no views: set TIDEMARK_DATA and FOLD_VIEWS as for the fold-worker');
     }
+    const args = await withPartitions(opened, call.args);
     await withProgress((report) =>
-      new Verification(call, opened, bytesPerMs, report, sum).run(views, files.has('log')),
+      new Verification({ ...call, args }, opened, bytesPerMs, report, sum).run(views, files.has('log')),
     );
     return sum.end();
   } catch (error) {
@@ -54,6 +55,16 @@ export async function verify(call: Call): Promise<number> {
   } finally {
     for (const store of [views, parts?.archive, parts?.database]) await store?.close();
   }
+}
+
+/** A split table stands for those of its streams that have had ops. */
+async function withPartitions({ database }: LifetimeParts, names: readonly string[]): Promise<string[]> {
+  const all: string[] = [];
+  for (const name of names) {
+    const used = (await database.ends(await new Layouts(database).streamsOf(name))).filter(({ head }) => head > 0n);
+    all.push(...(used.length > 0 ? used.map(({ stream }) => stream) : [name]));
+  }
+  return all;
 }
 
 type FailedStores = Map<StoreFile['store'], 'doubted' | 'unusable'>;
@@ -132,8 +143,9 @@ class Verification {
     }
     for await (const page of pagesOf((after, limit) => database.streams(after, limit))) {
       const checked = (ops: number, bytes: number) => this.#pace(page[0]!.stream, ops, bytes);
+      const plain = page.filter(({ stream }) => parsePartitionName(stream) === null);
       // If the page fails, each stream is checked by itself, and those that fail again are named.
-      this.#short = await verifyShort({ ...this.#parts, checked }, page).catch(() => new Map());
+      this.#short = await verifyShort({ ...this.#parts, checked }, plain).catch(() => new Map());
       yield* page;
     }
   }

@@ -1,7 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { highest } from '@tidemark/kernel';
+import { highest, lowest, mapConcurrent } from '@tidemark/kernel';
 import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
-import { decodePush, encodeOp, encodePage, JsonObject, type Op, readJson, writeJson } from '@tidemark/wire';
+import {
+  decodePush,
+  encodeOp,
+  encodePage,
+  JsonObject,
+  type Op,
+  partitionNames,
+  readJson,
+  writeJson,
+} from '@tidemark/wire';
 import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute } from '../kit/api.ts';
 import { type Call, type Command, type Options, wholeOption } from '../kit/command.ts';
@@ -11,7 +20,18 @@ import { jsonRecords } from '../input/json-records.ts';
 import { otherStreams } from '../reading/notes.ts';
 import { lineOf, linesWithSeqs } from '../reading/op-lines.ts';
 import { wantsColumns } from '../reading/printer.ts';
-import { complain, flush, messageOf, Problem, say, sayAll, sayJson, usage, withProgress } from '../kit/terminal.ts';
+import {
+  complain,
+  flush,
+  messageOf,
+  Problem,
+  type Progress,
+  say,
+  sayAll,
+  sayJson,
+  usage,
+  withProgress,
+} from '../kit/terminal.ts';
 
 export const push: Command = {
   summary: 'append the ops of a file or of standard input to a stream',
@@ -123,7 +143,7 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
   const [since, last, limit] = [wholeOption(call, 'since'), wholeOption(call, 'last'), wholeOption(call, 'limit', 1n)];
   if (since !== undefined && last !== undefined) throw usage('give --since or --last, not both');
   const { stream, api } = await streamOf(call);
-  let [cursor, count] = [since ?? 0n, 0n];
+  const cursor = since ?? 0n;
   if (cursor > 0n) {
     // The relay would respond as if nothing were new, and the ops up to the cursor would never be printed.
     const head = await api.head(stream);
@@ -132,36 +152,66 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
         `--since: ${stream} ends at seq ${head}: check its name; if it was erased or restored, begin at 0`,
       );
   }
-  if (follow && since === undefined) cursor = await beforeLast(api, stream, last ?? 10n);
-  if (follow && cursor === 0n) await sayIfUnknown(call, api, stream);
+  const streams = follow && since === undefined ? await api.streamsOf(stream) : [];
+  const cursors = new Map([[stream, cursor]]);
+  for (const one of streams) cursors.set(one, await beforeLast(api, one, last ?? 10n));
+  if (follow && cursors.get(stream) === 0n) await sayIfUnknown(call, api, stream);
+  await withProgress(async (report) => {
+    const reading = { call, api, follow, limit, report, count: 0n, cursors, stop: new AbortController() };
+    const partitions = await printStream(reading, stream);
+    const printPartition = (one: string) => printStream(reading, one);
+    await mapConcurrent(partitionNames(stream, partitions), follow ? partitions : 1, printPartition);
+    const rest = partitions > 0 ? ` of ${stream} and its partitions` : `; continue with --since ${cursors.get(stream)}`;
+    if (await flush()) complain(`${reading.count} ops${rest}`);
+  });
+  if (!follow && cursors.get(stream) === 0n) await sayIfUnknown(call, api, stream);
+}
+
+/** What the streams of one command share. */
+interface Reading {
+  readonly call: Call;
+  readonly api: Api;
+  readonly follow: boolean;
+  readonly limit: bigint | undefined;
+  readonly report: Progress;
+  readonly cursors: Map<string, bigint>;
+  readonly stop: AbortController;
+  count: bigint;
+}
+
+/** Returns the number of partitions in which the stream continues, or 0. */
+async function printStream(reading: Reading, stream: string): Promise<number> {
+  const { call, api, follow, limit, cursors, stop } = reading;
   const relay = connectRelay({ ...api.connection, ...(follow && { retry: { attemptsMax: 1 } }) });
+  const wanted = () => Number(limit === undefined ? PAGE_OPS : lowest(limit - reading.count, PAGE_OPS));
+  let cursor = cursors.get(stream) ?? 0n;
   const nextPage = async (): Promise<Page | void> => {
-    const options = { limit: Number(limit !== undefined && limit - count < PAGE_OPS ? limit - count : PAGE_OPS) };
+    const options = { limit: wanted(), signal: AbortSignal.any([stop.signal]) };
     return (await (follow ? relay.tail(stream, cursor, options) : relay.pages(stream, cursor, options)).next()).value;
   };
   // Without an answer the seqs of the page are shown as unknown, and the next page reports the failure.
-  const probe = (after: bigint, most: number) =>
-    relay
-      .pages(stream, after, { limit: most })
-      .next()
-      .then(({ value }) => value)
-      .catch(() => undefined);
-  await withProgress(async (report) => {
-    while (count !== limit) {
-      const page = await (follow ? patiently(nextPage) : nextPage()).catch((error: unknown) => {
-        throw error instanceof ServiceError ? api.failure(error, `printed through seq ${cursor}`) : error;
-      });
+  const probe = (after: bigint, most: number) => relay.pull(stream, after, { limit: most }).catch(() => undefined);
+  try {
+    while (!stop.signal.aborted) {
+      const page = await (follow ? patiently(nextPage) : nextPage());
       if (page === undefined) break;
+      const count = Math.min(page.ops.length, wanted());
+      reading.count += BigInt(count);
       if (call.flags.has('pages')) say(encodePage(page.ops, page.next).toString());
-      else if (wantsColumns(call)) sayAll(await linesWithSeqs(page, cursor, probe));
-      else sayAll(page.ops.map(call.json ? encodeOp : lineOf));
-      if (!(await flush())) return;
-      [cursor, count] = [page.next, count + BigInt(page.ops.length)];
-      if (!follow) report(`${count} ops`);
+      else if (wantsColumns(call)) sayAll((await linesWithSeqs(page, cursor, probe)).slice(0, count));
+      else sayAll(page.ops.slice(0, count).map(call.json ? encodeOp : lineOf));
+      cursors.set(stream, (cursor = page.next));
+      if (!(await flush()) || reading.count === limit) stop.abort();
+      if (!follow) reading.report(`${reading.count} ops`);
     }
-    complain(`${count} ops; continue with --since ${cursor}`);
-  });
-  if (!follow && cursor === 0n) await sayIfUnknown(call, api, stream);
+    return 0;
+  } catch (error) {
+    // A caller that keeps one cursor would get all partitions again with each call.
+    const keepsCursor = call.flags.has('pages') || (wholeOption(call, 'since') ?? 0n) > 0n;
+    if (error instanceof ServiceError && error.partitions && !keepsCursor) return error.partitions;
+    stop.abort();
+    throw error instanceof ServiceError ? api.failure(error, `printed through seq ${cursor}`) : error;
+  }
 }
 
 /** After a restore the watermark of an idle stream is the base of the new timeline, far above its head. */
@@ -175,8 +225,9 @@ async function isBase(api: Api, stream: string, cursor: bigint): Promise<boolean
 /** The relay treats a mistyped name like a stream without ops. Programs that poll are spared the listing of streams. */
 async function sayIfUnknown({ json, flags }: Call, api: Api, stream: string): Promise<void> {
   if (json || flags.has('pages')) return;
-  const head = await api.head(stream).catch(() => null);
-  if (head === 0n) complain(`${stream} has never had an op; ${await otherStreams(api, stream)}`);
+  const ends = await api.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`).catch(() => null);
+  if (ends?.head === 0 && !ends.partitions)
+    complain(`${stream} has never had an op; ${await otherStreams(api, stream)}`);
 }
 
 /** The cursor before the last `count` seqs of a stream, without those that a restore has skipped. */

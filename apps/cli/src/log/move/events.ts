@@ -3,6 +3,7 @@ import type { Broker } from '@tidemark/broker';
 import { type MovedIds, moveIds } from '@tidemark/ingest/move-ids';
 import { Fault } from '@tidemark/kernel';
 import { byStream, eventLogs, Timelines, wholeLog } from '@tidemark/lifetime';
+import { Layouts } from '@tidemark/op-store';
 import { Intake, Router } from '@tidemark/relay';
 import { parseStreamName } from '@tidemark/wire';
 import type { Progress } from '../../kit/terminal.ts';
@@ -99,7 +100,7 @@ export async function moveIdsOf(source: Site, target: Site, movesQueue: boolean,
 async function* eventsOf(site: Site) {
   const log = wholeLog(await site.lifetimeParts());
   for await (const { stream } of byStream((after, limit) => log.streams(after, limit, 'store'))) {
-    const topic = parseStreamName(stream);
+    const topic = parseStreamName((await new Layouts(log).tableOfPartition(stream)) ?? stream);
     if (topic === null) continue;
     let page = await log.readAhead(stream, 0n, OPS_PAGE);
     for (; page.length > 0; page = await log.readAhead(stream, page.at(-1)!.seq, OPS_PAGE))
