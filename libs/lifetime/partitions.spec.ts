@@ -1,8 +1,9 @@
 import { Layouts } from '@tidemark/op-store';
-import { anOp, writeLayout } from '@tidemark/op-store/testing';
+import { anOp, someOps, writeLayout } from '@tidemark/op-store/testing';
 import { idempotencyKey, type Op, partitionOfKey } from '@tidemark/wire';
 import { recogniseCopy } from './restore/copy.ts';
 import { recover } from './restore/recover.ts';
+import { Timelines } from './restore/timelines.ts';
 import { Readers } from './retention/readers.ts';
 import { HOUR, idsOf, type Place, Rig } from './testing/rig.ts';
 import { sqlitePlace } from './testing/sqlite-place.ts';
@@ -110,4 +111,13 @@ test('PAR-1: verify finds an event that is also in the old stream, or in the wro
   await rig.log.append(SECOND, [EVENTS[0]!]);
   expect(await rig.findings(FIRST)).toEqual(['2: its event is also in 0.calls, so totals count it twice']);
   expect(await rig.findings(SECOND)).toEqual([`1: its event belongs in ${FIRST}: a repeat would be stored again`]);
+});
+
+test("PAR-8: the fold finds a partition's last erasure also in a log without retention and archive", async () => {
+  const { parts, time } = await new Rig(sqlitePlace()).open();
+  const { opStore: database, lifetime } = await sqlitePlace().open(time);
+  await database.append(FIRST, someOps(3));
+  await database.erase(FIRST);
+  expect(await lifetime.log()).toBeNull();
+  expect((await new Timelines({ ...parts, database, lifetime }).erasure(FIRST)).erasedThrough).toBe(3n);
 });

@@ -89,8 +89,12 @@ export class Timelines {
         .catch(() => {});
   }
 
-  erasure(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough' | 'erasedAgainThrough'>> {
-    return this.#parts.lifetime.stream(stream);
+  async erasure(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough' | 'erasedAgainThrough'>> {
+    const { database, lifetime } = this.#parts;
+    const life = await lifetime.stream(stream);
+    if (lifetime.kind === 'two_phase' || (await lifetime.log()) !== null) return life;
+    // Without retention and archive, only the database knows of an erasure.
+    return { ...life, erasedThrough: await database.floor(stream) };
   }
 
   /**
