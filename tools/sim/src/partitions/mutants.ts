@@ -1,17 +1,8 @@
 /** Routings and splits that are tempting and wrong, each as a change to what the real code is given. */
-import type { Broker, Consumer } from '@tidemark/broker';
+import type { Consumer } from '@tidemark/broker';
 import { Router, type RouterOptions } from '@tidemark/relay';
 import { decodeEvent, decodeMarker, type Layout, partitionName } from '@tidemark/wire';
-import { type Call, overriding, type PartitionWorld, TABLE } from './world.ts';
-
-export interface PartitionMutant {
-  readonly by: RegExp;
-  /** The queue that ingest chooses. */
-  queueOf?(call: Call, partitions: number, world: PartitionWorld): string;
-  router?(options: RouterOptions): Router;
-  /** Changes to a relay's broker. */
-  broker?(broker: Broker, router: Router): Partial<Broker>;
-}
+import { type Call, overriding, type PartitionMutant, TABLE } from './world.ts';
 
 const TWICE = /is stored 2 times/;
 const LATE = /reached the old stream after the split/;

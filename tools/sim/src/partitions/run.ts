@@ -5,8 +5,7 @@ import { type ConsumerRun, seedRunner } from '../consumers/run.ts';
 import { SeededChoices } from '../scheduler/choices.ts';
 import { Scheduler } from '../scheduler/scheduler.ts';
 import { Trace } from '../scheduler/trace.ts';
-import type { PartitionMutant } from './mutants.ts';
-import { type Call, NUMBERS, PartitionWorld, TABLE } from './world.ts';
+import { type Call, NUMBERS, type PartitionMutant, PartitionWorld, TABLE } from './world.ts';
 
 export interface PartitionCase {
   readonly name: string;

@@ -3,13 +3,12 @@ import { MemoryBroker } from '@tidemark/broker/testing';
 import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing';
 import { fixedTables, IngestService, openTable } from '@tidemark/ingest';
 import { MemoryConsumerStore, MemoryOpStore } from '@tidemark/op-store/testing';
-import { Intake, Router } from '@tidemark/relay';
+import { Intake, Router, type RouterOptions } from '@tidemark/relay';
 import { routedLog } from '@tidemark/relay/testing';
 import { partitionNames } from '@tidemark/wire';
 import { Network } from '../consumers/network.ts';
 import type { Scheduler } from '../scheduler/scheduler.ts';
 import { SimProcess } from '../scheduler/sim-process.ts';
-import type { PartitionMutant } from './mutants.ts';
 
 export const TABLE = '0.calls';
 /** The numbers that the files of the ingests may have. */
@@ -20,6 +19,15 @@ export interface Call {
   /** Tells the events without an id apart. */
   readonly serial: number;
   readonly customer: number;
+}
+
+export interface PartitionMutant {
+  readonly by: RegExp;
+  /** The queue that ingest chooses. */
+  queueOf?(call: Call, partitions: number, world: PartitionWorld): string;
+  router?(options: RouterOptions): Router;
+  /** Changes to a relay's broker. */
+  broker?(broker: Broker, router: Router): Partial<Broker>;
 }
 
 /** Longer than the lease of a queue. */
