@@ -26,8 +26,6 @@ export { ANY_DOMAIN, type Reduced, type Reducer, Reducers } from './reducers/red
 export { withBuiltIn } from './reducers/undeclared.ts';
 export type { FoldMetrics, FoldStatus } from './worker/report.ts';
 export type { Membership } from './worker/team.ts';
-export { amountOf } from './totals/decimal.ts';
-export { Periods } from './totals/periods.ts';
 export type { TotalsNotices } from './totals/notices.ts';
 export { repairView, wrongDocuments } from './operator/verify-view.ts';
 export type { ViewDifference } from './operator/view-difference.ts';

@@ -1,13 +1,14 @@
 import { constants, zstdCompressSync } from 'node:zlib';
 import type { SchemaElement } from 'hyparquet';
 import { ByteWriter, ParquetWriter } from 'hyparquet-writer';
-import { amountOf, Periods } from '@tidemark/fold';
+import { amountOf } from '@tidemark/fold/decimal';
+import { Periods } from '@tidemark/fold/periods';
 import { findIn, JsonNumber, type JsonValue, type Op, readJson } from '@tidemark/wire';
 import { textOf } from '../reading/rows.ts';
 import { type Column, OWN_COLUMNS, type Type } from './columns.ts';
 import { type Footer, FOOTER_KEY } from './files.ts';
 
-type Cell = string | boolean | bigint | number | null;
+type Cell = string | Buffer | boolean | bigint | number | null;
 
 const POWERS = Array.from({ length: 39 }, (_, exponent) => 10n ** BigInt(exponent));
 const UTC = new Periods('day', 'UTC');
@@ -22,7 +23,8 @@ const ELEMENTS: Record<Type, Omit<SchemaElement, 'name'>> = {
 };
 
 /** With the checksum, a reader notices damaged values. */
-const ZSTD = (bytes: Uint8Array) => zstdCompressSync(bytes, { params: { [constants.ZSTD_c_checksumFlag]: 1 } });
+const params = { [constants.ZSTD_c_checksumFlag]: 1, [constants.ZSTD_c_compressionLevel]: 1 };
+const ZSTD = (bytes: Uint8Array) => zstdCompressSync(bytes, { params });
 
 /** One file in the making. Only its compressed bytes stay in memory. */
 export class ParquetFile {
@@ -33,6 +35,8 @@ export class ParquetFile {
   readonly #columns: readonly (Column & { readonly periods: Periods })[];
   readonly #bytes = new ByteWriter();
   readonly #writer: ParquetWriter;
+  /** The events of a request share their arrival. */
+  #arrival: { readonly text: string; readonly cell: Cell } = { text: '', cell: null };
 
   constructor(columns: readonly Column[], unfit: Footer['unfit'] = []) {
     this.unfit = new Map(unfit);
@@ -46,14 +50,13 @@ export class ParquetFile {
   /** Adds the events as one row group. */
   async add(events: readonly { readonly seq: bigint; readonly op: Op }[]): Promise<void> {
     const rows = events.map(({ seq, op }) => this.#rowOf(seq, op));
-    const columnData = this.#writer.schema.slice(1).map(({ name }, at) => {
-      const isUnique = name === '_record' || name === '_op_id';
-      return {
-        name,
-        data: rows.map((row) => row[at]),
-        ...(isUnique && { encoding: 'PLAIN' as const, statistics: false }),
-      };
-    });
+    const columnData = this.#writer.schema.slice(1).map(({ name, type }, at) => ({
+      name,
+      data: rows.map((row) => row[at]),
+      // Bounds of unsorted texts, and dictionaries of unique values, would only cost time.
+      statistics: type !== 'BYTE_ARRAY',
+      ...(['_seq', '_op_id', '_record'].includes(name) && { encoding: 'PLAIN' as const }),
+    }));
     await this.#writer.write({ columnData, rowGroupSize: rows.length });
     this.rows += rows.length;
   }
@@ -74,11 +77,12 @@ export class ParquetFile {
       if (cell === null) unfit.push(name);
       return cell;
     });
-    const arrivedAt = cellOf(wallClock, 'time', UTC);
-    if (arrivedAt === null) unfit.push('_arrived_at');
+    if (wallClock !== this.#arrival.text) this.#arrival = { text: wallClock, cell: cellOf(wallClock, 'time', UTC) };
+    if (this.#arrival.cell === null) unfit.push('_arrived_at');
     for (const name of unfit) this.unfit.set(name, (this.unfit.get(name) ?? 0) + 1);
-    this.recordBytes += Buffer.byteLength(value ?? '');
-    row.push(seq, opId, arrivedAt, unfit.length > 0 ? JSON.stringify(unfit) : null, value);
+    const bytes = value === null ? null : Buffer.from(value);
+    this.recordBytes += bytes?.length ?? 0;
+    row.push(seq, Buffer.from(opId), this.#arrival.cell, unfit.length > 0 ? JSON.stringify(unfit) : null, bytes);
     return row;
   }
 }

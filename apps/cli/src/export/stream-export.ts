@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Archive } from '@tidemark/archive';
 import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
 import { type Op, parseStreamName } from '@tidemark/wire';
@@ -158,9 +159,11 @@ export class StreamExport {
       op.domain === 'event' && op.targetKind === kind && op.field === 'body' && op.opType === 'set';
     let [cursor, gaps] = [this.through, this.footer?.gaps ?? 0];
     let last: Footer['last'] | undefined;
+    let ahead: Promise<Page | null> | undefined;
     while (cursor < head && file.rows < rowsMax && file.recordBytes < RECORD_BYTES_MAX) {
       report(`${stream}: ${events + file.rows} events, seq ${cursor} of ${head}`);
-      const page = await this.#pull(cursor, Math.min(PAGE_OPS, rowsMax - file.rows));
+      const page = (await ahead) ?? (await this.#pull(cursor, Math.min(PAGE_OPS, rowsMax - file.rows)));
+      ahead = undefined;
       if (page === null) {
         [cursor, gaps] = [await this.#skipMissing(cursor), gaps + 1];
         continue;
@@ -173,6 +176,10 @@ export class StreamExport {
         async (...asked) => (await this.#pull(...asked)) ?? undefined,
       );
       if (seqs.includes(null)) continue;
+      // The relay reads the next page while this one is encoded. The pause lets the request leave first.
+      const room = Math.min(PAGE_OPS, rowsMax - file.rows - seqs.length);
+      if (room > 0 && page.next < head) ahead = this.#pull(page.next, room).catch(() => null);
+      await sleep(2);
       await file.add(page.ops.map((op, at) => ({ seq: seqs[at]!, op })).filter(({ op }) => isEvent(op)));
       const { opId, wallClock } = page.ops.at(-1)!;
       [cursor, last] = [page.next, { seq: String(page.next), opId, wallClock }];
@@ -191,7 +198,7 @@ export class StreamExport {
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;
       if (error.status === 410) return null;
-      if (error.status === 409 && since >= this.#log.head) return { ops: [], next: since };
+      if (error.status === 409 && (error.head ?? error.partitions) !== undefined) return { ops: [], next: since };
       throw api.failure(error, 'run the export again to continue');
     }
   }
