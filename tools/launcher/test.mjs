@@ -38,10 +38,10 @@ async function download(suite) {
   const startedMs = Date.now();
   const { fetchPrograms } = await import('../services/src/index.ts');
   const missing = await fetchPrograms(suite === 'all' ? ['quick', 'rest'] : [suite], process.env);
-  if (suite !== 'quick') {
-    await onDemandFolder(['playwright-core']).catch((error) => {
+  for (const name of suite === 'quick' ? [] : ['playwright-core', '@duckdb/node-api']) {
+    await onDemandFolder([name]).catch((error) => {
       if (!(error instanceof Problem)) throw error;
-      missing.push(`playwright-core: ${error.message}`);
+      missing.push(`${name}: ${error.message}`);
     });
   }
   if (missing.length === 0) say(`ok   servers and tools (${duration(Date.now() - startedMs)})`);

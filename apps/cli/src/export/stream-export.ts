@@ -190,11 +190,15 @@ export class StreamExport {
     return { bytes: await file.finish({ ...source, ...counts, columns, last }), rows: file.rows };
   }
 
-  /** Null if the next op was deleted. */
+  /** A page whose `next` is the seq of its last op, and which is empty only at the end. Null at deleted ops. */
   async #pull(since: bigint, limit: number): Promise<Page | null> {
     const { api } = this.#job;
     try {
-      return await connectRelay(api.connection).pull(this.stream, since, { limit });
+      const page = await connectRelay(api.connection).pull(this.stream, since, { limit });
+      const count = page.ops.length;
+      if (count === limit || page.next - since === BigInt(count)) return page;
+      // On DynamoDB a short page may end among unused seqs.
+      return await (count === 0 ? this.#pull(page.next, limit) : this.#pull(since, count));
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;
       if (error.status === 410) return null;

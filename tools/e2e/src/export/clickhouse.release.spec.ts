@@ -1,29 +1,32 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
+import { onDemand } from '../testing/application.ts';
 import { root } from '../testing/root.ts';
 import { ExportSite, range } from './export-site.ts';
 
 jest.setTimeout(600_000);
 
-/** ClickHouse's embedded build, from its makers. Its dependencies only serve data frames. */
-const CHDB = 'chdb-core==26.9.0';
-const SCRIPT = `import sys, chdb.session
-with chdb.session.Session('clickhouse') as session:
-  for sql in sys.argv[1:]: print(session.query(sql, 'CSV'), end='')`;
+const SCRIPT = `const session = new (require('chdb').Session)('clickhouse');
+  for (const sql of process.argv.slice(1)) process.stdout.write(session.query(sql, 'CSV'));
+  session.close();`;
 
+let modules: string;
 let at: ExportSite;
 beforeAll(async () => {
   at = await ExportSite.start({ calls: { schema: { properties: { price: { type: 'number' } } } } });
-  const options = ['--quiet', '--no-deps', '--only-binary=:all:', '--target', at.path('python')];
-  execFileSync('python3', ['-m', 'pip', 'install', ...options, CHDB], { stdio: 'pipe' });
+  modules = await onDemand('chdb');
 });
 afterAll(() => at.stop());
 
 /** Each call starts ClickHouse anew, on the same data. */
 function clickhouse(...statements: string[]): string {
-  const env = { ...process.env, PYTHONPATH: at.path('python') };
-  return execFileSync('python3', ['-c', SCRIPT, ...statements], { cwd: at.site.folder, env, encoding: 'utf8' });
+  const env = { ...process.env, NODE_PATH: modules };
+  return execFileSync(process.execPath, ['--eval', SCRIPT, ...statements], {
+    cwd: at.site.folder,
+    env,
+    encoding: 'utf8',
+  });
 }
 
 test("the guide's recipe loads each event once with every digit, also after a restart and a TRUNCATE", async () => {
