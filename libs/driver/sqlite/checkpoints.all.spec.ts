@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, renameSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import Database from 'better-sqlite3';
@@ -47,4 +47,19 @@ test('nor does one whose thread cannot be started', async () => {
   // Node throws at once if it gets no thread, as it does for data that it cannot send to one.
   const unsendable = Symbol() as unknown as string;
   await expect(new BulkCheckpoints(unsendable).after(20_000)).resolves.toBeUndefined();
+});
+
+test('checkpoints continue after one that succeeded, one that failed, and the end of the thread', async () => {
+  const fail = async () => {
+    renameSync(file, `${file}.away`);
+    await checkpoints.after(20_000);
+    renameSync(`${file}.away`, file);
+  };
+  for (const before of [() => checkpoints.after(20_000), fail, () => checkpoints.ended()]) {
+    await before();
+    const { size } = statSync(file);
+    handle.exec('INSERT INTO t VALUES (zeroblob(100000))');
+    await checkpoints.after(20_000);
+    expect(statSync(file).size).toBeGreaterThan(size);
+  }
 });

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { Handle } from './open.ts';
 
@@ -49,6 +50,8 @@ export class Checkpoints {
  */
 export class BulkCheckpoints {
   readonly #file: string;
+  /** It is kept, because starting a thread takes more processor time than a checkpoint. */
+  #thread: Worker | undefined;
   #rows = 0;
   #smallInRow = 0;
   #running: Promise<void> | null = null;
@@ -66,22 +69,26 @@ export class BulkCheckpoints {
     // A checkpoint that fails loses nothing: the pages stay in the log, as when SQLite's own fails.
     if (isDue)
       this.#running ??= this.#run()
-        .catch(() => {})
+        .catch(() => (this.#thread = undefined))
         .finally(() => (this.#running = null));
     if (isBulk) await this.#running;
   }
 
-  /** Resolves when no checkpoint runs. */
+  /** Resolves when no checkpoint runs, and ends the thread. A later checkpoint starts another. */
   async ended(): Promise<void> {
-    await this.#running;
+    while (this.#running !== null) await this.#running;
+    void this.#thread?.terminate();
+    this.#thread = undefined;
   }
 
-  /** Rejects if the system has no thread to give. */
+  /** Rejects if the thread cannot start, or has ended with an error. */
   async #run(): Promise<void> {
     this.#rows = 0;
     const options = { name: 'checkpoint', workerData: this.#file, execArgv: [] };
-    const thread = new Worker(new URL('./checkpoint-thread.ts', import.meta.url), options);
-    thread.on('error', () => {});
-    await new Promise((resolve) => thread.once('exit', resolve));
+    const thread = (this.#thread ??= new Worker(new URL('./checkpoint-thread.ts', import.meta.url), options));
+    thread.ref();
+    thread.postMessage(null);
+    await once(thread, 'message');
+    thread.unref();
   }
 }
