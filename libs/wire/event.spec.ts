@@ -37,6 +37,20 @@ describe('event envelope', () => {
     fc.assert(fc.property(anyEvent, (event) => expect(decodeEvent(encodeEvent(event))).toEqual(event)));
   });
 
+  test('RLY-2: the fast path accepts and returns what the scanner does, after any small edit of an event', () => {
+    const data = '{"a":"x","b":-10.5,"c":0,"d":null}';
+    const text = `{"table_name":"t","received_timestamp":"r","id":"i","entity":"e","data":${data}}`;
+    const outcome = (body: string) =>
+      refusal(() => decodeEvent(bytesOf(body))) === 'accepted' && decodeEvent(bytesOf(body));
+    for (const piece of ['', ...'"\\{},:0-.e \n\0é😀', '\\ud800', ',"data":{}', ',"more":{}'])
+      for (let at = 0; at <= text.length; at++)
+        for (const removed of [0, 1]) {
+          const edited = text.slice(0, at) + piece + text.slice(at + removed);
+          // With a leading space it takes the scanner.
+          expect([edited, outcome(edited)]).toEqual([edited, outcome(` ${edited}`)]);
+        }
+  });
+
   test('RLY-2: a record nested as deep as one may be fits into its envelope', () => {
     const inner = JSON_DEPTH_MAX - 1;
     const data = `{"a":${'['.repeat(inner)}${']'.repeat(inner)}}`;

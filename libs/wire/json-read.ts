@@ -56,8 +56,15 @@ export function readJson(text: string, options: ScannerOptions = {}): JsonValue 
   return value;
 }
 
+/** A pattern for the content of a string without escapes or surrogates. */
+export const PLAIN_TEXT = String.raw`[^"\\\0-\x1f\ud800-\udfff]*`;
+const FLAT_MEMBER = String.raw`"${PLAIN_TEXT}":(?:"${PLAIN_TEXT}"|-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null)`;
+/** Many records are compact objects of scalars, which this validates faster than the scanner. */
+const FLAT_OBJECT = new RegExp(`^\\{${FLAT_MEMBER}(?:,${FLAT_MEMBER}){0,200}\\}$`);
+
 /** Validates the whole text as readJson does, without building values. */
 export function checkJson(text: string): void {
+  if (FLAT_OBJECT.test(text)) return;
   const scan = new JsonScanner(text);
   scan.skip();
   scan.end();
@@ -65,6 +72,7 @@ export function checkJson(text: string): void {
 
 /** Validates the first JSON value of the text and returns the offset after it. What follows is not checked. */
 export function jsonEnd(text: string, options: ScannerOptions = {}): number {
+  if (FLAT_OBJECT.test(text)) return text.length;
   const scan = new JsonScanner(text, options);
   scan.skip();
   return scan.at;

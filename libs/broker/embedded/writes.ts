@@ -3,7 +3,7 @@ import { type BackoffShape, type Clock, Fault, type Random, type Sleeper, backof
 import Sqlite from 'better-sqlite3';
 
 /** Bounds of one transaction: how long it blocks other processes, and how much of the write-ahead log it takes. */
-const WRITES_MAX = 1000;
+const WRITES_MAX = 1024;
 const BYTES_MAX = 8 * 1024 * 1024;
 /** How long a write waits for another process. */
 const BUSY_PATIENCE_MS = 5000;
@@ -42,7 +42,8 @@ export interface JoinedWritesOptions {
   readonly random: Random;
 }
 
-interface Waiting extends Write<unknown> {
+interface Waiting {
+  readonly write: Write<unknown>;
   readonly resolve: (value: unknown) => void;
   readonly reject: (failure: unknown) => void;
 }
@@ -69,7 +70,7 @@ export class JoinedWrites {
   run<T>(write: Write<T>): Promise<T> {
     if (this.#closed) return Promise.reject(new Fault('unavailable', 'the broker is closed'));
     return new Promise<T>((resolve, reject) => {
-      this.#waiting.push({ ...write, resolve: resolve as (value: unknown) => void, reject });
+      this.#waiting.push({ write, resolve: resolve as (value: unknown) => void, reject });
       this.#draining ??= this.#drain();
     });
   }
@@ -90,7 +91,7 @@ export class JoinedWrites {
 
   #take(): Waiting[] {
     let bytes = 0;
-    const fits = ({ bytes: more = 0 }: Waiting, at: number) => at < WRITES_MAX && (bytes += more) <= BYTES_MAX;
+    const fits = ({ write }: Waiting, at: number) => at < WRITES_MAX && (bytes += write.bytes ?? 0) <= BYTES_MAX;
     const end = this.#waiting.findIndex((write, at) => at > 0 && !fits(write, at));
     return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
   }
@@ -98,7 +99,7 @@ export class JoinedWrites {
   async #write(batch: readonly Waiting[]): Promise<void> {
     try {
       const results = await this.#whenFree(() => this.#commit(batch));
-      if (batch.some(({ wakes }) => wakes)) this.#options.onWake();
+      if (batch.some(({ write }) => write.wakes)) this.#options.onWake();
       batch.forEach(({ resolve }, at) => resolve(results[at]));
     } catch (failure) {
       const fault = writeFault(failure, this.#options.db.name);
@@ -125,12 +126,12 @@ export class JoinedWrites {
     // A transaction is still open if an earlier rollback failed.
     if (db.inTransaction) db.exec('ROLLBACK');
     this.#rescueFrames();
-    this.#setDurable(batch.some(({ durable }) => durable));
+    this.#setDurable(batch.some(({ write }) => write.durable));
     try {
       return this.#transact(() => {
         const nowMs = queueClock.tick();
         for (const participant of participants) participant.begin(nowMs);
-        const results = batch.map(({ work }) => work(nowMs));
+        const results = batch.map(({ write }) => write.work(nowMs));
         for (const participant of participants) participant.finish(nowMs);
         return results;
       });

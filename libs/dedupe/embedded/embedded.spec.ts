@@ -133,9 +133,7 @@ describe('an id that comes again', () => {
     expect(answered).toBe(false);
     onDisk.resolve();
     await reserving;
-    expect(batches.mock.calls.map(([operations, options]) => [operations.length, options])).toEqual([
-      [256, { sync: true }],
-    ]);
+    expect(batches.mock.calls).toEqual([[256, { sync: true }]]);
   });
 
   test('DDP-8: a reserve that cannot write the events holds nothing', async () => {
@@ -167,9 +165,7 @@ describe('commit', () => {
     );
     const batches = spyOnBatch();
     await store.commit(claims, 0);
-    expect(batches.mock.calls.map(([operations, options]) => [operations?.length, options])).toEqual([
-      [256, { sync: true }],
-    ]);
+    expect(batches.mock.calls).toEqual([[256, { sync: true }]]);
   });
 
   test('DDP-3: a thousand ids in windows of 256 are 4 synced batches, and a reserve or a release writes nothing', async () => {
@@ -180,7 +176,7 @@ describe('commit', () => {
       await store.release(await store.reserve(keys, LEASE_MS));
       await store.commit(await store.reserve(keys, LEASE_MS), 0);
     }
-    expect(batches.mock.calls.map(([operations, options]) => [operations?.length, options])).toEqual([
+    expect(batches.mock.calls).toEqual([
       [256, { sync: true }],
       [256, { sync: true }],
       [256, { sync: true }],
@@ -198,7 +194,7 @@ describe('commit', () => {
     const batches = spyOnBatch();
     await Promise.resolve();
     await Promise.all([first, ...claims.slice(1).map((claim) => store.commit([claim], 0))]);
-    const keysOf = batches.mock.calls.map(([operations]) => operations?.length);
+    const keysOf = batches.mock.calls.map(([length]) => length);
     expect(keysOf).toEqual([1, 63]);
   });
 
@@ -234,10 +230,16 @@ function ioError(text: string): Error {
   return Object.assign(new Error(`IO error: 000003.log: ${text}`), { code: 'LEVEL_IO_ERROR' });
 }
 
-/** The overloads of batch hide its arguments from Jest's types; this is the form that the store calls. */
+/** Returns a mock that is called before each batch is written, with its length. If it rejects, the write fails. */
 function spyOnBatch() {
-  interface Batching {
-    batch(operations: readonly unknown[], options: object): Promise<void>;
-  }
-  return jest.spyOn(ClassicLevel.prototype as unknown as Batching, 'batch');
+  const onWrite = jest.fn(async (_length: number, _options: object) => {});
+  const level = ClassicLevel.prototype as { batch(): { length: number; write(options: object): Promise<void> } };
+  const { batch: begin } = level;
+  jest.spyOn(level, 'batch').mockImplementation(function (this: unknown) {
+    const batch = begin.call(this);
+    const write = batch.write.bind(batch);
+    batch.write = (options) => onWrite(batch.length, options).then(() => write(options));
+    return batch;
+  });
+  return onWrite;
 }
