@@ -1,7 +1,16 @@
 import { JSON_DEPTH_MAX } from '@tidemark/kernel';
 import fc from 'fast-check';
 import { anyBlanks, anyJson, anyText, bytesOf, refusal, spaced } from './testing/values.ts';
-import { decodeUtf8, jsonEnd, JsonNumber, JsonObject, jsonSpan, readJson, splitJsonArray } from './json-read.ts';
+import {
+  decodeUtf8,
+  jsonEnd,
+  JsonNumber,
+  JsonObject,
+  jsonSpan,
+  readJson,
+  readJsonMembers,
+  splitJsonArray,
+} from './json-read.ts';
 import { compactJson, quoteJson, writeJson } from './json-write.ts';
 
 const read = (text: string) => refusal(() => readJson(text));
@@ -295,4 +304,12 @@ test('RLY-2: compacting drops the blanks between tokens and changes nothing else
     }),
   );
   expect(compactJson('{ "a b" : "\\" \\\\" , "\\u0041" : [ 1.0 , 2 ] }')).toBe('{"a b":"\\" \\\\","\\u0041":[1.0,2]}');
+});
+
+test('readJsonMembers builds only the named members, notes their repeats, and validates the others', () => {
+  const text = '{"a":1, "b":{"a":2}, "\\u0061":[3], "c":{"d":4}, "b":5}';
+  expect(readJsonMembers(text, ['a', 'c'])).toEqual(readJson('{"a":1,"a":[3],"c":{"d":4}}'));
+  for (const whole of ['{}', '[{"b":1}]', '7']) expect(readJsonMembers(whole, ['a'])).toEqual(readJson(whole));
+  for (const bad of ['{"a":1,"b":01}', '{"b":"\\ud800"}', '{"a":1}x'])
+    expect(() => readJsonMembers(bad, ['a'])).toThrow('invalid json');
 });

@@ -56,6 +56,20 @@ export function readJson(text: string, options: ScannerOptions = {}): JsonValue 
   return value;
 }
 
+/** Like readJson, but of an object it builds only the members with these names. The others are still validated. */
+export function readJsonMembers(text: string, names: readonly string[]): JsonValue {
+  const scan = new JsonScanner(text);
+  if (scan.peek() !== OPEN_BRACE) return readJson(text);
+  const object = new OpenObject();
+  for (let more = scan.enter(OPEN_BRACE); more; more = scan.more(OPEN_BRACE)) {
+    object.key = scan.key();
+    if (names.includes(object.key)) object.add(readValue(scan));
+    else scan.skip();
+  }
+  scan.end();
+  return object.close();
+}
+
 /** A pattern for the content of a string without escapes or surrogates. */
 export const PLAIN_TEXT = String.raw`[^"\\\0-\x1f\ud800-\udfff]*`;
 const FLAT_MEMBER = String.raw`"${PLAIN_TEXT}":(?:"${PLAIN_TEXT}"|-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null)`;
