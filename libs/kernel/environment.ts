@@ -22,6 +22,13 @@ export interface Random {
   fraction(): number;
 }
 
+/** Time, timers and randomness together, as code needs them that retries until a deadline. */
+export interface Runtime {
+  readonly clock: Clock;
+  readonly sleeper: Sleeper;
+  readonly random: Random;
+}
+
 /** Records work as spans of a tracing system. Traces are identified by W3C traceparents. */
 export interface Tracer {
   /**

@@ -1,5 +1,5 @@
 import type { Archive } from '@tidemark/archive';
-import { asFault, type Clock, Fault, type Random, type Sleeper } from '@tidemark/kernel';
+import { asFault, Fault, type Runtime } from '@tidemark/kernel';
 import {
   type LifetimeStore,
   type LogLifetime,
@@ -10,7 +10,7 @@ import {
 } from '@tidemark/op-store';
 
 /** The dependencies that everything in this package shares. */
-export interface LifetimeParts {
+export interface LifetimeParts extends Runtime {
   /** The ops in the database, without those that were cut. */
   readonly database: OpStore;
   readonly lifetime: LifetimeStore;
@@ -21,9 +21,6 @@ export interface LifetimeParts {
    * this relay cannot do that.
    */
   readonly announceErasure?: (stream: string) => Promise<boolean>;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly log: Record<'info' | 'warn', (fields: object, message: string) => void>;
 }
 

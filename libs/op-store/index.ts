@@ -2,4 +2,5 @@ export * from './consumers.ts';
 export * from './layouts.ts';
 export * from './lifetime.ts';
 export * from './port.ts';
+export * from './stores.ts';
 export * from './transfer.ts';

@@ -1,14 +1,12 @@
 import {
   assertServes,
   assertUnmoved,
-  type ConsumerStore,
   type IndexedOpStore,
   type LifetimeStore,
   type LogTransfer,
   namingMove,
   type OpStore,
-  type PrefixRegistry,
-  type PresenceBoard,
+  type WriterStores,
 } from '@tidemark/op-store';
 import type { DynamodbLogOptions, DynamodbOptions, DynamoMetrics } from '@tidemark/op-store/dynamodb';
 import { dynamodbConfig } from '@tidemark/service-kit/settings';
@@ -36,11 +34,7 @@ export interface OpLog {
   readonly pool?: Pool;
 }
 
-export interface WritableOpLog extends OpLog {
-  readonly transfer: LogTransfer;
-  readonly prefixRegistry: PrefixRegistry;
-  readonly presenceBoard: PresenceBoard;
-  readonly consumers: ConsumerStore;
+export interface WritableOpLog extends Omit<OpLog, 'transfer'>, WriterStores {
   /** Rejects when the store can never write again. */
   readonly failed?: Promise<never>;
   close(): Promise<void>;

@@ -1,11 +1,8 @@
-import type { Clock, Logger, Random, Sleeper } from '@tidemark/kernel';
+import type { Logger, Runtime } from '@tidemark/kernel';
 import type { ServiceContext } from '@tidemark/service-kit';
 
 /** What a store gets from the process that opens it. */
-export interface StoreParts {
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
+export interface StoreParts extends Runtime {
   readonly log: Logger & { warn(message: string): void };
   /** Receives the warnings about a connection to Postgres instead of `log`. */
   readonly warn?: (message: string) => void;

@@ -4,6 +4,7 @@ import {
   Fault,
   type Logger,
   type Random,
+  type Runtime,
   type Sleeper,
   WaitQueue,
   fileText,
@@ -55,7 +56,7 @@ export interface JetStreamTls {
 }
 
 /** What every part of this adapter works with. */
-export interface Session {
+export interface Session extends Runtime {
   readonly link: Link;
   readonly client: JetStreamClient;
   readonly manager: JetStreamManager;
@@ -63,9 +64,6 @@ export interface Session {
   readonly settings: StreamSettings;
   /** If false, the streams and durable consumers belong to an operator, and are only verified. */
   readonly managed: boolean;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   /** The time limit of one attempt. */
   readonly timeoutMs: number;

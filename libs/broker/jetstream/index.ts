@@ -1,4 +1,4 @@
-import { type Clock, DUPLICATE_WINDOW_MS, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
+import { DUPLICATE_WINDOW_MS, Fault, type Logger, type Runtime } from '@tidemark/kernel';
 import { parsePartitionName, parseStreamName } from '@tidemark/wire';
 import {
   BODY_BYTES_MAX_DEFAULT,
@@ -41,10 +41,7 @@ import { type Queue, Queues } from './queues.ts';
 import { Names, leaseStream } from './topology.ts';
 import { Trimmer, type Unsettled } from './trim.ts';
 
-export interface JetStreamBrokerOptions extends ConnectionSettings {
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
+export interface JetStreamBrokerOptions extends ConnectionSettings, Runtime {
   readonly log: Pick<Logger, 'info' | 'warn'>;
   /**
    * Starts every name on the server, so that installations with different prefixes are separate. Default `tidemark`.

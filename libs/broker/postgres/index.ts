@@ -8,7 +8,7 @@ import {
   migrate,
   openPostgres,
 } from '@tidemark/driver/postgres';
-import { type Clock, Fault, type Random, type Sleeper, asFault } from '@tidemark/kernel';
+import { Fault, type Runtime, asFault } from '@tidemark/kernel';
 import type { PublishJointly } from '../joint.ts';
 import {
   BODY_BYTES_MAX_DEFAULT,
@@ -55,10 +55,7 @@ import { Removal } from './removal.ts';
 import { SCHEMA } from './schema.ts';
 import { postgresSeal } from './seal.ts';
 
-export interface PostgresBrokerOptions extends DatabaseOptions {
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
+export interface PostgresBrokerOptions extends DatabaseOptions, Runtime {
   /** Default 1 MiB. */
   readonly bodyBytesMax?: number | undefined;
   /** Default two minutes. */

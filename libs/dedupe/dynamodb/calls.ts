@@ -11,15 +11,12 @@ import {
   NO_ANSWER,
   withRetries,
 } from '@tidemark/driver/dynamodb';
-import { asFault, type Clock, Fault, type Outcome, type Random, type Sleeper } from '@tidemark/kernel';
+import { asFault, Fault, type Outcome, type Runtime, type Sleeper } from '@tidemark/kernel';
 import type { Item } from './table.ts';
 
-export interface TableCallsOptions {
+export interface TableCallsOptions extends Runtime {
   readonly client: DynamoClient;
   readonly table: string;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly metrics: DynamodbDedupeMetrics;
   /** The time limit of each attempt. */
   readonly timeoutMs: number;

@@ -5,7 +5,7 @@ import {
   migrate,
   openPostgres,
 } from '@tidemark/driver/postgres';
-import type { Clock, Random, Sleeper } from '@tidemark/kernel';
+import type { Runtime, Sleeper } from '@tidemark/kernel';
 import { type Claim, type DedupeKey, RunningCalls, answerRepeats, claimedOf, leaseOrDefault } from '../port.ts';
 import type { IdTransfer, MovableDeduplicator } from '../transfer.ts';
 import { committedIds } from './committed-ids.ts';
@@ -18,10 +18,7 @@ import { type Statements, statementsAt } from './statements.ts';
 import { sweepForEver } from './sweep.ts';
 import { postgresTransfer } from './transfer.ts';
 
-export interface PostgresDedupeOptions extends DatabaseOptions {
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
+export interface PostgresDedupeOptions extends DatabaseOptions, Runtime {
   /** Tests replace the statements here. The default ones use the database's clock. */
   readonly statements?: () => Statements;
 }

@@ -1,16 +1,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DynamoDBStreamsClient } from '@aws-sdk/client-dynamodb-streams';
 import { connect, type DynamoClient, type DynamodbConfig } from '@tidemark/driver/dynamodb';
-import {
-  asFault,
-  type Clock,
-  Fault,
-  type Logger,
-  mapConcurrent,
-  type Random,
-  type Sleeper,
-  WaitQueue,
-} from '@tidemark/kernel';
+import { asFault, Fault, type Logger, mapConcurrent, type Runtime, WaitQueue } from '@tidemark/kernel';
 import type { Feed, FeedBatch, FeedChange, FeedLease, FeedShare } from '../port.ts';
 import { CensusReader, Censuses, Pace } from './census.ts';
 import { Discovery } from './discovery.ts';
@@ -58,7 +49,7 @@ export function dynamodbStreamsFeed(options: DynamodbStreamsFeedOptions): Feed {
   return new DynamodbStreamsFeed(withDefaults(options));
 }
 
-export interface DynamodbStreamsFeedOptions {
+export interface DynamodbStreamsFeedOptions extends Runtime {
   /**
    * DescribeTable, Scan, GetItem and Query of the ops table; Query, GetItem, PutItem and DeleteItem of the leases
    * table.
@@ -72,9 +63,6 @@ export interface DynamodbStreamsFeedOptions {
   readonly name: string;
   /** Shown as the owner of leases. Two workers with the same id are still two workers. */
   readonly workerId: string;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly log?: Logger;
   readonly metrics?: StreamsMetrics;
   /**

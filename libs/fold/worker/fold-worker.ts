@@ -1,11 +1,9 @@
 import type { Feed, FeedBatch } from '@tidemark/feed';
 import {
   type BackoffShape,
-  type Clock,
   type Fault,
   type Logger,
-  type Random,
-  type Sleeper,
+  type Runtime,
   type Tracer,
   asFault,
   backoffMs,
@@ -31,7 +29,7 @@ import { TotalsNotices } from '../totals/notices.ts';
 import { StreamRevisions } from '../totals/revisions.ts';
 import { RANGES_MAX } from '../project/watermark.ts';
 
-export interface FoldWorkerOptions {
+export interface FoldWorkerOptions extends Runtime {
   readonly feed: Feed;
   readonly opStore: OpStore;
   readonly timelines?: FoldTimelines | undefined;
@@ -44,9 +42,6 @@ export interface FoldWorkerOptions {
   readonly membership?: Membership | undefined;
   /** Where new totals come from. Without it the worker still continues the totals that streams have. */
   readonly tables?: FoldTables | undefined;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly log?: Pick<Logger, 'info' | 'warn'>;
   readonly metrics?: FoldMetrics;
   readonly tracer?: Tracer;

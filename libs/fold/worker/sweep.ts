@@ -1,14 +1,4 @@
-import {
-  type BackoffShape,
-  type Clock,
-  type Logger,
-  type Random,
-  type Sleeper,
-  WaitQueue,
-  asFault,
-  backoffMs,
-  highest,
-} from '@tidemark/kernel';
+import { type BackoffShape, type Logger, type Runtime, WaitQueue, asFault, backoffMs, highest } from '@tidemark/kernel';
 import { type OpStore, type StreamHead, headsOf } from '@tidemark/op-store';
 import type { Standing, StoredMark, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
@@ -17,16 +7,13 @@ import { isOutdated } from '../epochs/epoch-step.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { StreamRevisions } from '../totals/revisions.ts';
 
-export interface SweepOptions {
+export interface SweepOptions extends Runtime {
   readonly opStore: OpStore;
   readonly timelines?: FoldTimelines | undefined;
   readonly views: Views;
   readonly backlog: Pick<Backlog, 'room'>;
   readonly partitions: Pick<Partitions, 'learn'>;
   readonly wanted: StreamRevisions;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly log: Pick<Logger, 'warn'>;
   /** The pause between two walks over the marks. With 0 they happen only on request. */
   readonly sweepMs: number;

@@ -1,15 +1,5 @@
 import type { SendOptions } from '@tidemark/driver/dynamodb';
-import {
-  asFault,
-  backoffMs,
-  type BackoffShape,
-  type Clock,
-  Fault,
-  type Logger,
-  type Random,
-  type Sleeper,
-  unreachable,
-} from '@tidemark/kernel';
+import { asFault, backoffMs, type BackoffShape, Fault, type Logger, type Runtime, unreachable } from '@tidemark/kernel';
 import { claimSeq, type Op } from '@tidemark/wire';
 import type { AppendOutcome, ConditionalOutcome, ConditionFailed, OpStore } from '../port.ts';
 import { assertOneRound, contended, endOfAppend, mayBeRepeat, noSeqLeft, refusedRound } from './append-faults.ts';
@@ -24,11 +14,8 @@ import type { FailedClaim } from './settle-round.ts';
 import { type StreamEnd, StreamEnds } from './stream-end.ts';
 import { Unwanted, whileWanted } from './unwanted.ts';
 
-export interface AppendParts extends ConditionParts {
+export interface AppendParts extends ConditionParts, Runtime {
   readonly lifetime?: DynamoLifetime | undefined;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamoMetrics;
   readonly maxOpsPerRound: number;

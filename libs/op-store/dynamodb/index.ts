@@ -1,6 +1,6 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { connect, type DynamoClient, type DynamodbConfig, patientClient } from '@tidemark/driver/dynamodb';
-import { type Clock, Fault, PULL_PAGE_BYTES_MAX, type Random, type Sleeper } from '@tidemark/kernel';
+import { Fault, PULL_PAGE_BYTES_MAX, type Runtime } from '@tidemark/kernel';
 import type { TwoPhaseLifetimeStore } from '../lifetime.ts';
 import type { OpStore } from '../port.ts';
 import type { WriterStores } from '../stores.ts';
@@ -138,13 +138,10 @@ export function dynamoMoves(
   };
 }
 
-export interface DynamoOpStoreOptions extends OlderRelaysOptions {
+export interface DynamoOpStoreOptions extends OlderRelaysOptions, Runtime {
   readonly client: DynamoClient;
   /** The ops table. */
   readonly table: string;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   /** Ops in one transaction, 1 to 49. 1 sends exactly the four items of the older protocol. Default 49. */
   readonly maxOpsPerRound?: number;
   /** Rounds that an append may lose in a row; one more is `unavailable` (RLY-11). Default 100. */

@@ -1,6 +1,6 @@
 import { TransactGetItemsCommand } from '@aws-sdk/client-dynamodb';
 import { answerOf, cancellationReasons, mapError, PASSING_REASONS } from '@tidemark/driver/dynamodb';
-import { backoffMs, type Clock, Fault, type Logger, type Random, type Sleeper } from '@tidemark/kernel';
+import { backoffMs, Fault, type Logger, type Runtime } from '@tidemark/kernel';
 import { opTextBytes } from '@tidemark/wire';
 import { type ReadPage, seen, type SeenOp, type SequencedOp } from '../port.ts';
 import { type BurnedMemory, type Group, groupsOf, type Hole, type ShownOp, shownRange } from './holes.ts';
@@ -10,12 +10,9 @@ import { COUNTER_SEQ, isCorrupt, type Item, itemKey, toCounter, toSeq, toSequenc
 import type { OpsTable } from './ops-table.ts';
 import type { DynamoMetrics } from './report.ts';
 
-export interface ReadParts {
+export interface ReadParts extends Runtime {
   readonly table: OpsTable;
   readonly lifetime?: DynamoLifetime | undefined;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamoMetrics;
   readonly burned: BurnedMemory;

@@ -16,7 +16,7 @@ import {
   paginate,
   PASSING_REASONS,
 } from '@tidemark/driver/dynamodb';
-import { backoffMs, type Clock, compareUtf8, Fault, type Random, type Sleeper } from '@tidemark/kernel';
+import { backoffMs, compareUtf8, Fault, type Runtime } from '@tidemark/kernel';
 import {
   PREFIX_CANDIDATES_MAX,
   prefixesExhausted,
@@ -29,13 +29,10 @@ import {
 } from '../port.ts';
 import { assertStreamId, isStreamId } from './op-row.ts';
 
-export interface RegistryParts {
+export interface RegistryParts extends Runtime {
   readonly client: DynamoClient;
   /** The registry table. */
   readonly table: string;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
 }
 
 /** Repeats of one claim after a conflict or throttling; the waits between them add up to less than 115 ms. */

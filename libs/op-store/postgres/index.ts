@@ -8,7 +8,7 @@ import {
   type PostgresPool,
   type PostgresUse,
 } from '@tidemark/driver/postgres';
-import { type Clock, PULL_PAGE_BYTES_MAX, type Random, type Sleeper } from '@tidemark/kernel';
+import { PULL_PAGE_BYTES_MAX, type Runtime } from '@tidemark/kernel';
 import type { TransactionalLifetimeStore } from '../lifetime.ts';
 import type { IndexedOpStore } from '../port.ts';
 import type { WriterStores } from '../stores.ts';
@@ -26,10 +26,7 @@ import { describe, ends, erase, head, list } from './streams.ts';
 import { postgresTransfer } from './transfer.ts';
 
 /** Relays of other programs may share the database too. */
-export interface PostgresOptions extends DatabaseOptions {
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
+export interface PostgresOptions extends DatabaseOptions, Runtime {
   /** Nothing will be written, so a standby will do. Default false. */
   readonly readsOnly?: boolean;
   /** Connections; each watch uses one more. Default 16. */

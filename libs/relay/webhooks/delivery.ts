@@ -1,6 +1,6 @@
 import type { KeyObject } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { asFault, type Clock, Fault, type Logger, type Random, type Sleeper, WaitQueue } from '@tidemark/kernel';
+import { asFault, Fault, type Logger, type Runtime, WaitQueue } from '@tidemark/kernel';
 import {
   changeConsumer,
   type Consumer,
@@ -59,7 +59,7 @@ export interface WebhookRequest {
   readonly body: Buffer;
 }
 
-export interface DeliveryParts {
+export interface DeliveryParts extends Runtime {
   readonly consumers: ConsumerStore;
   /** The log, including its archive. */
   readonly opStore: BatchLog;
@@ -69,9 +69,6 @@ export interface DeliveryParts {
   keysIn(secretFile: string): Promise<readonly KeyObject[]>;
   /** While it has a reason, no request is made. */
   readonly hold: { readonly reason: string | null };
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: { posted(end: Verdict['kind'], ops: number): void };
 }

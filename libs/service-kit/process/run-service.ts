@@ -1,6 +1,6 @@
 import type { DynamicModule } from '@nestjs/common';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
-import { asFault, type Clock, type Random, type Sleeper, type Tracer } from '@tidemark/kernel';
+import { asFault, type Runtime, type Tracer } from '@tidemark/kernel';
 import { type Answer, faultAnswer, json } from '../http/answer.ts';
 import type { Access } from '../auth/access.ts';
 import { guardOf, type Partitions } from '../auth/guard.ts';
@@ -40,10 +40,7 @@ import { openSpanExport } from '../telemetry/span-export.ts';
 import { Tracing, tracingRule } from '../telemetry/tracing.ts';
 
 /** What a service gets from its process. */
-export interface ServiceContext {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly sleeper: Sleeper;
+export interface ServiceContext extends Runtime {
   readonly log: Logger;
   readonly metrics: Metrics;
   readonly tracer: Tracer;

@@ -3,12 +3,10 @@ import {
   asFault,
   backoffMs,
   type BackoffShape,
-  type Clock,
   Fault,
   type Logger,
   LogLimiter,
-  type Random,
-  type Sleeper,
+  type Runtime,
   STORE_UNREACHABLE,
 } from '@tidemark/kernel';
 import { type Answer, json } from '../http/answer.ts';
@@ -20,10 +18,7 @@ import { type Answer, json } from '../http/answer.ts';
  */
 export type Reach = <Store>(name: string, setting: string, connect: () => Promise<Store>) => Promise<Store>;
 
-interface StoreWaitParts {
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  readonly random: Random;
+interface StoreWaitParts extends Runtime {
   readonly log: Pick<Logger, 'info' | 'warn'>;
   /** Aborted when shutdown begins. */
   readonly stopping: AbortSignal;
