@@ -3,14 +3,13 @@ import { COUNTED_MAX, FOUND_MAX, type Lookup, lookupsOf, narrowest, needCounting
 import {
   DELETION,
   DOCUMENTS_PAGE_BYTES_MAX,
-  type Document,
   type DocumentPage,
   type DocumentPart,
   MEMBER_BYTES,
   type MemberName,
   type Where,
 } from '../port.ts';
-import { type CellRow, HIDDEN_BYTES_MAX, PageReader, partOfRows, wholeDocument } from '../reading.ts';
+import { type CellRow, HIDDEN_BYTES_MAX, PageReader, partOfRows } from '../reading.ts';
 import { INDEXES, UNSURE, cellsOf, keyBytes, keyOf } from './indexes.ts';
 import { cutAtNul, isStorable } from './schema.ts';
 
@@ -52,16 +51,6 @@ const ABOVE_ID = upToBytes(cellsWhere(`id > $5 AND ${OF_PAGE}`));
 const ABOVE_CELL = upToBytes(cellsWhere(`(id, field, member) > ($5, $6, $7) AND ${OF_PAGE}`));
 
 const CELLS_MAX = 1000;
-
-export async function readDocument(
-  connection: PostgresConnection,
-  stream: string,
-  kind: string,
-  id: string,
-  bytesMax: number,
-): Promise<Document | null> {
-  return wholeDocument(kind, id, await readPart(connection, stream, kind, id, null, bytesMax), bytesMax);
-}
 
 export async function readPart(
   connection: PostgresConnection,

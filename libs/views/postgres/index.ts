@@ -6,13 +6,14 @@ import {
   openPostgres,
 } from '@tidemark/driver/postgres';
 import { DOCUMENT_BYTES_MAX, type FieldIndex, type Views } from '../port.ts';
+import { wholeDocument } from '../reading.ts';
 import { apply } from './apply.ts';
 import { readCells } from './cells.ts';
-import { readDocument, readPage, readPart } from './documents.ts';
+import { readPage, readPart } from './documents.ts';
 import { setIndexes } from './indexes.ts';
-import { abandonBuild, dropEpochs, listMarks, marksOf, readMark, saveMark, startBuild, switchTo } from './marks.ts';
+import { postgresEpochs, postgresMarks } from './marks.ts';
 import { SCHEMA, declareIndexes } from './schema.ts';
-import { listParked, park, parkedCounts, unpark } from './parked.ts';
+import { postgresParked } from './parked.ts';
 import { readRegisters } from './registers.ts';
 import { openRoster } from './roster.ts';
 
@@ -65,26 +66,17 @@ const KINDS = `
 
 function postgresViews(connection: PostgresConnection, documentBytesMax: number): Views {
   return {
-    mark: (stream) => readMark(connection, stream, 'shown'),
-    build: (stream) => readMark(connection, stream, 'build'),
+    ...postgresMarks(connection),
+    ...postgresEpochs(connection),
+    ...postgresParked(connection),
     apply: (...given) => apply(connection, ...given),
-    saveMark: (...given) => saveMark(connection, ...given),
-    startBuild: (...given) => startBuild(connection, ...given),
-    switchTo: (...given) => switchTo(connection, ...given),
-    abandonBuild: (...given) => abandonBuild(connection, ...given),
-    dropEpochs: (...given) => dropEpochs(connection, ...given),
     hasRowsOf: async (stream, epoch, { from, to }) =>
       (await connection.read({ text: ROW_OF, values: [stream, epoch, from, to] }, SEARCH_MS_MAX)).length > 0,
     kinds: async (...values) => (await connection.read<[string]>({ text: KINDS, values })).flat(),
     cells: (...given) => readCells(connection, ...given),
     registers: (...given) => readRegisters(connection, ...given),
-    park: (...given) => park(connection, ...given),
-    parked: (...given) => listParked(connection, ...given),
-    unpark: (...given) => unpark(connection, ...given),
-    parkedCounts: (...given) => parkedCounts(connection, ...given),
-    marks: (...given) => listMarks(connection, ...given),
-    marksOf: (streams) => marksOf(connection, streams),
-    document: (stream, kind, id, bytesMax = documentBytesMax) => readDocument(connection, stream, kind, id, bytesMax),
+    document: async (stream, kind, id, bytesMax = documentBytesMax) =>
+      wholeDocument(kind, id, await readPart(connection, stream, kind, id, null, bytesMax), bytesMax),
     documentPart: (...given) => readPart(connection, ...given),
     documents: (...given) => readPage(connection, documentBytesMax, ...given),
     setIndexes: (...given) => setIndexes(connection, ...given),

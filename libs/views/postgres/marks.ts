@@ -1,13 +1,5 @@
 import type { PostgresConnection, Statement } from '@tidemark/driver/postgres';
-import {
-  FIRST_EPOCH,
-  type MarkNotes,
-  type Revisions,
-  type Standing,
-  type StoredMark,
-  type WatermarkState,
-  startOfEpoch,
-} from '../port.ts';
+import { FIRST_EPOCH, type StoredMark, type Views, startOfEpoch } from '../port.ts';
 import { type EpochRow, type MarkTuple, markCells, retiredEpochs, toMark, toMarkRow } from '../rows.ts';
 import { type StandingRow, standingsQuery, toStanding } from '../sql-standings.ts';
 import { assertStorableStream, cutAtNul, isStorable } from './schema.ts';
@@ -24,7 +16,45 @@ const REPLACE = `
   SET folded_through = $1, floor = $2, ahead = $3, holes = $4, skipped = $5, revisions = $6, version = version + 1
   WHERE stream = $7 AND epoch = $8 AND version = $9 AND role <> 'left' RETURNING epoch`;
 
-export async function readMark(
+const TABLES = { marks: 'view_marks', cells: 'view_cells', parked: 'view_parked' };
+const FIRST_PAGE = standingsQuery(TABLES, 'ORDER BY stream LIMIT $1');
+const NEXT_PAGE = standingsQuery(TABLES, 'AND stream > $2 ORDER BY stream LIMIT $1');
+const NAMED = standingsQuery(TABLES, 'AND stream = ANY ($1::text[])');
+
+export function postgresMarks(
+  connection: PostgresConnection,
+): Pick<Views, 'mark' | 'build' | 'saveMark' | 'marks' | 'marksOf'> {
+  return {
+    mark: (stream) => readMark(connection, stream, 'shown'),
+    build: (stream) => readMark(connection, stream, 'build'),
+    /**
+     * Compares and writes in one statement. Only the first save of a stream takes a lock, because an epoch begins
+     * with it.
+     */
+    async saveMark(stream, epoch, watermark, expectedVersion, revisions, notes) {
+      assertStorableStream(stream);
+      if (expectedVersion === 0 && epoch !== FIRST_EPOCH) return 'conflict';
+      const values = [...markCells(watermark, revisions, notes), stream, epoch];
+      const isFirst = expectedVersion === 0;
+      const statements = isFirst
+        ? [epochLock(stream), { text: INSERT, values }]
+        : [{ text: REPLACE, values: [...values, expectedVersion] }];
+      const answers = await connection.write(statements);
+      return answers.at(-1)!.length === 1 ? 'saved' : 'conflict';
+    },
+    async marks(after, limit) {
+      const page =
+        after === null ? { text: FIRST_PAGE, values: [limit] } : { text: NEXT_PAGE, values: [limit, cutAtNul(after)] };
+      return (await connection.read<StandingRow>(page)).map(toStanding);
+    },
+    async marksOf(streams) {
+      const values = [streams.filter((stream) => isStorable(stream))];
+      return (await connection.read<StandingRow>({ text: NAMED, values })).map(toStanding);
+    },
+  };
+}
+
+async function readMark(
   connection: PostgresConnection,
   stream: string,
   role: 'shown' | 'build',
@@ -33,52 +63,6 @@ export async function readMark(
   const text = `SELECT ${COLUMNS} FROM view_marks WHERE stream = $1 AND role = '${role}'`;
   const [row] = await connection.read<MarkTuple>({ text, values: [stream] });
   return row ? toMark(toMarkRow(row)) : null;
-}
-
-/**
- * Compares and writes in one statement. Only the first save of a stream takes a lock, because an epoch begins with it.
- */
-export async function saveMark(
-  connection: PostgresConnection,
-  stream: string,
-  epoch: number,
-  watermark: WatermarkState,
-  expectedVersion: number,
-  revisions: Revisions,
-  notes?: MarkNotes,
-): Promise<'saved' | 'conflict'> {
-  assertStorableStream(stream);
-  if (expectedVersion === 0 && epoch !== FIRST_EPOCH) return 'conflict';
-  const values = [...markCells(watermark, revisions, notes), stream, epoch];
-  const isFirst = expectedVersion === 0;
-  const statements = isFirst
-    ? [epochLock(stream), { text: INSERT, values }]
-    : [{ text: REPLACE, values: [...values, expectedVersion] }];
-  const answers = await connection.write(statements);
-  return answers.at(-1)!.length === 1 ? 'saved' : 'conflict';
-}
-
-const TABLES = { marks: 'view_marks', cells: 'view_cells', parked: 'view_parked' };
-const FIRST_PAGE = standingsQuery(TABLES, 'ORDER BY stream LIMIT $1');
-const NEXT_PAGE = standingsQuery(TABLES, 'AND stream > $2 ORDER BY stream LIMIT $1');
-const NAMED = standingsQuery(TABLES, 'AND stream = ANY ($1::text[])');
-
-export async function listMarks(
-  connection: PostgresConnection,
-  after: string | null,
-  limit: number,
-): Promise<readonly Standing[]> {
-  const page =
-    after === null ? { text: FIRST_PAGE, values: [limit] } : { text: NEXT_PAGE, values: [limit, cutAtNul(after)] };
-  return (await connection.read<StandingRow>(page)).map(toStanding);
-}
-
-export async function marksOf(
-  connection: PostgresConnection,
-  streams: readonly string[],
-): Promise<readonly Standing[]> {
-  const values = [streams.filter((stream) => isStorable(stream))];
-  return (await connection.read<StandingRow>({ text: NAMED, values })).map(toStanding);
 }
 
 const START = `
@@ -115,49 +99,43 @@ const DROP_PARKED = `
   )
   SELECT count(*) FROM ops`;
 
-export async function startBuild(
+export function postgresEpochs(
   connection: PostgresConnection,
-  stream: string,
-  revisions: Revisions,
-  erasedThrough?: bigint,
-): Promise<StoredMark | 'conflict'> {
-  assertStorableStream(stream);
-  const first = startOfEpoch(erasedThrough);
-  const values = [...markCells(first.watermark, revisions, first.notes), stream];
-  const [, started] = await connection.write<[bigint]>([epochLock(stream), { text: START, values }]);
-  const epoch = started?.[0]?.[0];
-  return epoch === undefined ? 'conflict' : { ...first, epoch: Number(epoch), version: 1, revisions };
-}
-
-export async function switchTo(
-  connection: PostgresConnection,
-  stream: string,
-  epoch: number,
-): Promise<'switched' | 'conflict'> {
-  if (!isStorable(stream)) return 'conflict';
-  const steps = [RETIRE, SHOW, IS_SHOWN].map((text) => ({ text, values: [stream, epoch] }));
-  const answers = await connection.write([epochLock(stream), ...steps]);
-  return answers.at(-1)!.length === 1 ? 'switched' : 'conflict';
-}
-
-export async function abandonBuild(connection: PostgresConnection, stream: string, epoch: number): Promise<void> {
-  if (isStorable(stream)) await connection.write([epochLock(stream), { text: ABANDON, values: [stream, epoch] }]);
-}
-
-/** Needs no common transaction: a retired epoch stays retired. */
-export async function dropEpochs(connection: PostgresConnection, stream: string, limit: number): Promise<number> {
-  if (!isStorable(stream)) return 0;
-  const text = 'SELECT epoch::integer, role FROM view_marks WHERE stream = $1';
-  const roles = await connection.read<[number, EpochRow['role']]>({ text, values: [stream] });
-  let dropped = 0;
-  for (const epoch of retiredEpochs(roles.map(([epoch, role]) => ({ epoch, role })))) {
-    for (const text of [DROP_CELLS, DROP_PARKED]) {
-      const [rows] = await connection.write<[bigint]>([{ text, values: [stream, epoch, limit - dropped] }]);
-      dropped += Number(rows![0]![0]);
-    }
-    if (dropped >= limit) break;
-  }
-  return dropped;
+): Pick<Views, 'startBuild' | 'switchTo' | 'abandonBuild' | 'dropEpochs'> {
+  return {
+    async startBuild(stream, revisions, erasedThrough) {
+      assertStorableStream(stream);
+      const first = startOfEpoch(erasedThrough);
+      const values = [...markCells(first.watermark, revisions, first.notes), stream];
+      const [, started] = await connection.write<[bigint]>([epochLock(stream), { text: START, values }]);
+      const epoch = started?.[0]?.[0];
+      return epoch === undefined ? 'conflict' : { ...first, epoch: Number(epoch), version: 1, revisions };
+    },
+    async switchTo(stream, epoch) {
+      if (!isStorable(stream)) return 'conflict';
+      const steps = [RETIRE, SHOW, IS_SHOWN].map((text) => ({ text, values: [stream, epoch] }));
+      const answers = await connection.write([epochLock(stream), ...steps]);
+      return answers.at(-1)!.length === 1 ? 'switched' : 'conflict';
+    },
+    async abandonBuild(stream, epoch) {
+      if (isStorable(stream)) await connection.write([epochLock(stream), { text: ABANDON, values: [stream, epoch] }]);
+    },
+    /** Needs no common transaction: a retired epoch stays retired. */
+    async dropEpochs(stream, limit) {
+      if (!isStorable(stream)) return 0;
+      const text = 'SELECT epoch::integer, role FROM view_marks WHERE stream = $1';
+      const roles = await connection.read<[number, EpochRow['role']]>({ text, values: [stream] });
+      let dropped = 0;
+      for (const epoch of retiredEpochs(roles.map(([epoch, role]) => ({ epoch, role })))) {
+        for (const text of [DROP_CELLS, DROP_PARKED]) {
+          const [rows] = await connection.write<[bigint]>([{ text, values: [stream, epoch, limit - dropped] }]);
+          dropped += Number(rows![0]![0]);
+        }
+        if (dropped >= limit) break;
+      }
+      return dropped;
+    },
+  };
 }
 
 /**

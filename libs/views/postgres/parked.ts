@@ -1,49 +1,38 @@
 import type { PostgresConnection } from '@tidemark/driver/postgres';
-import type { ParkedOp, StreamMark } from '../port.ts';
+import type { Views } from '../port.ts';
 import { parkedText, toParked } from '../rows.ts';
 import { assertStorableStream, isStorable } from './schema.ts';
-
-export async function park(connection: PostgresConnection, stream: string, epoch: number, op: ParkedOp): Promise<void> {
-  assertStorableStream(stream);
-  const text = `
-    INSERT INTO view_parked (stream, epoch, seq, op) VALUES ($1, $2, $3, $4)
-    ON CONFLICT (stream, epoch, seq) DO UPDATE SET op = excluded.op`;
-  await connection.write([{ text, values: [stream, epoch, op.seq, parkedText(op)] }]);
-}
-
-export async function listParked(
-  connection: PostgresConnection,
-  stream: string,
-  epoch: number,
-  after: bigint,
-  limit: number,
-): Promise<readonly ParkedOp[]> {
-  if (!isStorable(stream)) return [];
-  const text = 'SELECT seq, op FROM view_parked WHERE stream = $1 AND epoch = $2 AND seq > $3 ORDER BY seq LIMIT $4';
-  const rows = await connection.read<[bigint, string]>({ text, values: [stream, epoch, after, limit] });
-  return rows.map(([seq, op]) => toParked({ seq, op }));
-}
 
 const COUNTS = `
   SELECT (SELECT count(*) FROM (
     SELECT FROM view_parked WHERE stream = asked.stream AND epoch = asked.epoch ORDER BY seq LIMIT $3) AS found)
   FROM unnest($1::text[], $2::bigint[]) WITH ORDINALITY AS asked (stream, epoch, nth) ORDER BY nth`;
 
-export async function parkedCounts(
+export function postgresParked(
   connection: PostgresConnection,
-  marks: readonly StreamMark[],
-  countMax: number,
-): Promise<readonly number[]> {
-  const values = [marks.map(({ stream }) => stream), marks.map(({ mark }) => mark.epoch), countMax];
-  return (await connection.read<[bigint]>({ text: COUNTS, values })).map(([count]) => Number(count));
-}
-
-export async function unpark(
-  connection: PostgresConnection,
-  stream: string,
-  epoch: number,
-  seq: bigint,
-): Promise<void> {
-  const text = 'DELETE FROM view_parked WHERE stream = $1 AND epoch = $2 AND seq = $3';
-  if (isStorable(stream)) await connection.write([{ text, values: [stream, epoch, seq] }]);
+): Pick<Views, 'park' | 'parked' | 'parkedCounts' | 'unpark'> {
+  return {
+    async park(stream, epoch, op) {
+      assertStorableStream(stream);
+      const text = `
+        INSERT INTO view_parked (stream, epoch, seq, op) VALUES ($1, $2, $3, $4)
+        ON CONFLICT (stream, epoch, seq) DO UPDATE SET op = excluded.op`;
+      await connection.write([{ text, values: [stream, epoch, op.seq, parkedText(op)] }]);
+    },
+    async parked(stream, epoch, after, limit) {
+      if (!isStorable(stream)) return [];
+      const text =
+        'SELECT seq, op FROM view_parked WHERE stream = $1 AND epoch = $2 AND seq > $3 ORDER BY seq LIMIT $4';
+      const rows = await connection.read<[bigint, string]>({ text, values: [stream, epoch, after, limit] });
+      return rows.map(([seq, op]) => toParked({ seq, op }));
+    },
+    async parkedCounts(marks, countMax) {
+      const values = [marks.map(({ stream }) => stream), marks.map(({ mark }) => mark.epoch), countMax];
+      return (await connection.read<[bigint]>({ text: COUNTS, values })).map(([count]) => Number(count));
+    },
+    async unpark(stream, epoch, seq) {
+      const text = 'DELETE FROM view_parked WHERE stream = $1 AND epoch = $2 AND seq = $3';
+      if (isStorable(stream)) await connection.write([{ text, values: [stream, epoch, seq] }]);
+    },
+  };
 }
