@@ -4,8 +4,8 @@ import { announcementProblem, decodeAnnouncement } from '@tidemark/wire';
 import type { Machines } from '@tidemark/wire/responses';
 
 /** A machine is forgotten when it was silent for so long: 30 days. */
-export const PRESENCE_RETENTION_SECS = 2_592_000n;
-export const MACHINES_MAX = 100;
+const PRESENCE_RETENTION_SECS = 2_592_000n;
+const MACHINES_MAX = 100;
 
 /**
  * Which machines announced themselves to a stream lately (RLY-15). What they claim is not checked, and gives no rights.

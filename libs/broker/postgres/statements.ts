@@ -24,7 +24,7 @@ export const LOCK = `SELECT pg_advisory_xact_lock('queue_batches'::regclass::oid
 export const STAGE = `SELECT octet_length(set_config('tidemark.messages', encode($1::bytea, 'base64'), true))`;
 
 /** How many newer rows than the caller knows a publish compares and answers. */
-export const UNSEEN_ROWS_MAX = 64;
+const UNSEEN_ROWS_MAX = 64;
 
 /**
  * Parameters: queue, keys, count, bytes, place and seq after the newest row that the caller knows, bytes known to be

@@ -49,7 +49,7 @@ export const CONTROL_KEY = 'control';
 /** The key includes the stream's label, since the table's next stream may use the same shard ids. */
 export const shardKey = (label: string, shardId: string): string => `shard/${label}/${shardId}`;
 
-export const segmentKey = (segment: number): string => `census/${segment}`;
+const segmentKey = (segment: number): string => `census/${segment}`;
 
 /** The shard's id; null when the row is not one of that stream. */
 export function shardOf(key: string, label: string): string | null {
@@ -70,7 +70,7 @@ export function freshRow(key: string, checkpoint: string, parent: string | null 
 
 export type Item = Readonly<Record<string, AttributeValue>>;
 
-export function toItem(fold: string, row: LeaseRow): Record<string, AttributeValue> {
+function toItem(fold: string, row: LeaseRow): Record<string, AttributeValue> {
   return {
     fold: { S: fold },
     leaseKey: { S: row.key },
@@ -99,7 +99,7 @@ export function toRow(item: Item): LeaseRow {
   };
 }
 
-export function isSameRow(a: LeaseRow, b: LeaseRow): boolean {
+function isSameRow(a: LeaseRow, b: LeaseRow): boolean {
   return JSON.stringify(toItem('', a)) === JSON.stringify(toItem('', b));
 }
 

@@ -17,7 +17,7 @@ export interface PageRunParts extends StepParts {
  * A run takes no page after this long. It is the work that a crash can cost, and how long the watermark of a long
  * backlog stands still.
  */
-export const RUN_MS = 10_000;
+const RUN_MS = 10_000;
 /** A run that has this many ops for each total that it must write gains little by waiting. */
 const OPS_PER_WRITE = 50;
 /**

@@ -36,11 +36,11 @@ export interface RegistryParts extends Runtime {
 }
 
 /** Repeats of one claim after a conflict or throttling; the waits between them add up to less than 115 ms. */
-export const CLAIM_RETRIES_MAX = 5;
+const CLAIM_RETRIES_MAX = 5;
 const CLAIM_BACKOFF = { baseMs: 5, ceilingMs: 40 };
 
 /** The time budget of one call, which is checked before each candidate. */
-export const REGISTER_BUDGET_MS = 5000;
+const REGISTER_BUDGET_MS = 5000;
 
 /**
  * A replica asks again before every sync. The answer to a known one is a single read, since claims never change. A
@@ -85,8 +85,8 @@ async function claim(
 }
 
 /** Index of a claim's two items in its transaction, and so in its cancellation reasons. */
-export const PREFIX_ITEM = 0;
-export const UUID_ITEM = 1;
+const PREFIX_ITEM = 0;
+const UUID_ITEM = 1;
 
 /** null when the claim is stored; otherwise why it is not. */
 async function sendClaim(

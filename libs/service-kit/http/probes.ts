@@ -17,7 +17,7 @@ const EXPOSITION = Symbol('Exposition');
 
 /** `/livez` uses no backend, `/readyz` checks each with a time limit (OPS-1). */
 @Controller()
-export class ProbesController {
+class ProbesController {
   readonly #probes: Probes;
 
   constructor(@Inject(PROBES) probes: Probes) {
@@ -37,7 +37,7 @@ export class ProbesController {
 
 /** `/metrics` is Prometheus text (OPS-1). */
 @Controller()
-export class MetricsController {
+class MetricsController {
   readonly #exposition: Exposition;
 
   constructor(@Inject(EXPOSITION) exposition: Exposition) {

@@ -21,8 +21,6 @@ export interface DynamodbViewsOptions extends DynamodbConfig {
   readonly random: Random;
   /** Requests in flight at most; others wait for a connection. Default 100. */
   readonly callsMax?: number;
-  /** Concurrent requests of one call. Default 16. */
-  readonly parallelMax?: number;
 }
 
 const CALLS_MAX = 100;
@@ -32,11 +30,10 @@ const CALLS_MAX = 100;
  * key, or a right is missing.
  */
 export function connectDynamodbViews(options: DynamodbViewsOptions): Promise<Views> {
-  const { table, sleeper, random, callsMax = CALLS_MAX, parallelMax } = options;
+  const { table, sleeper, random, callsMax = CALLS_MAX } = options;
   return connect(DynamoDBClient, { ...options, callsMax }, async (client: DynamoClient) => {
     await probeViewsTable({ ...options, client });
-    const waits = { sleeper, random };
-    return dynamoViews({ client, table, waits, ...(parallelMax === undefined ? {} : { parallelMax }) });
+    return dynamoViews({ client, table, waits: { sleeper, random } });
   });
 }
 
@@ -44,12 +41,11 @@ export interface DynamoViewsOptions {
   readonly client: DynamoClient;
   /** The views table: viewsTable() in tables.ts. */
   readonly table: string;
-  /** Concurrent requests of one call. Default 16. */
-  readonly parallelMax?: number;
   /** Default: no wait between the parts of a batch, or for a throttled write. */
   readonly waits?: Waits;
 }
 
+/** Concurrent requests of one call. */
 const PARALLEL_MAX = 16;
 
 /** Does not exist; reading it shows that the table answers. */
@@ -65,9 +61,9 @@ const PROBED_STREAM = 'tidemark probe';
  * those removed members that cannot be forgotten yet. A full document does not hold up others. An op that does not fit
  * is refused as a whole; when several ops do not fit together, their order decides which one is refused.
  */
-export function dynamoViews({ client, table: name, parallelMax = PARALLEL_MAX, waits }: DynamoViewsOptions): Views {
+export function dynamoViews({ client, table: name, waits }: DynamoViewsOptions): Views {
   const table = new ViewsTable(client, name, waits);
-  const applying = { table, callsMax: parallelMax };
+  const applying = { table, callsMax: PARALLEL_MAX };
   let isClosed = false;
   const open = async <T>(call: () => Promise<T>): Promise<T> => {
     if (isClosed) throw new Fault('unavailable', 'the views are closed');
@@ -81,7 +77,7 @@ export function dynamoViews({ client, table: name, parallelMax = PARALLEL_MAX, w
     startBuild: (...start) => open(() => startBuild(table, ...start)),
     switchTo: (...epoch) => open(() => switchTo(table, ...epoch)),
     abandonBuild: (...epoch) => open(() => abandonBuild(table, ...epoch)),
-    dropEpochs: (...drop) => open(() => dropEpochs(table, ...drop, parallelMax)),
+    dropEpochs: (...drop) => open(() => dropEpochs(table, ...drop, PARALLEL_MAX)),
     hasRowsOf: (...seqs) => open(() => hasRowsOf(table, ...seqs)),
     kinds: (...epoch) => open(() => listKinds(table, ...epoch)),
     cells: (...page) => open(() => readCells(table, ...page)),
@@ -91,7 +87,7 @@ export function dynamoViews({ client, table: name, parallelMax = PARALLEL_MAX, w
     unpark: (...op) => open(() => unpark(table, ...op)),
     parkedCounts: (marks, countMax) =>
       open(() =>
-        mapConcurrent(marks, parallelMax, async ({ stream, mark }) => {
+        mapConcurrent(marks, PARALLEL_MAX, async ({ stream, mark }) => {
           const parked = await listParked(table, stream, mark.epoch, 0n, countMax);
           return parked.length;
         }),
