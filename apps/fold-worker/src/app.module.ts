@@ -42,19 +42,7 @@ const COUNTERS = {
 
 @Module({})
 export class AppModule {
-  static create({
-    views,
-    wait,
-    totals,
-    queries,
-    operator,
-    subscriptions,
-    feed,
-    metrics,
-    scale,
-    log,
-    tableFiles,
-  }: FoldServices): DynamicModule {
+  static create(services: FoldServices): DynamicModule {
     return {
       module: AppModule,
       controllers: [
@@ -64,20 +52,20 @@ export class AppModule {
         ParkedController,
         OperatorController,
         LeasesController,
-        scaleController(scale),
-        statsController(metrics, COUNTERS),
-        tableFilesController(metrics, tableFiles ?? (() => WITHOUT_FOLDER)),
+        scaleController(services.scale),
+        statsController(services.metrics, COUNTERS),
+        tableFilesController(services.metrics, services.tableFiles ?? (() => WITHOUT_FOLDER)),
         openApiController(openApi),
       ],
       providers: [
-        { provide: VIEWS, useValue: views },
-        { provide: READ_WAIT, useValue: wait },
-        { provide: TOTALS, useValue: totals },
-        { provide: QUERIES, useValue: queries },
-        { provide: OPERATOR, useValue: operator },
-        { provide: SUBSCRIPTIONS, useValue: subscriptions },
-        { provide: FEED, useValue: feed },
-        { provide: LOG, useValue: log },
+        { provide: VIEWS, useValue: services.views },
+        { provide: READ_WAIT, useValue: services.wait },
+        { provide: TOTALS, useValue: services.totals },
+        { provide: QUERIES, useValue: services.queries },
+        { provide: OPERATOR, useValue: services.operator },
+        { provide: SUBSCRIPTIONS, useValue: services.subscriptions },
+        { provide: FEED, useValue: services.feed },
+        { provide: LOG, useValue: services.log },
       ],
     };
   }

@@ -36,24 +36,14 @@ export class DocumentsController {
   }
 
   @Get('watermark')
-  async watermark(
-    @Param('stream') stream: string,
-    @Query() query: Record<string, unknown>,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ) {
-    const late = await this.#wait({ stream, query, request, reply });
+  async watermark(@Param('stream') stream: string, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+    const late = await this.#wait(stream, request, reply);
     return send(reply, late ?? json(serialize(await readWatermark(this.#views, ...(await this.#streamsOf(stream))))));
   }
 
   @Get('documents')
-  async kinds(
-    @Param('stream') stream: string,
-    @Query() query: Record<string, unknown>,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ) {
-    const late = await this.#wait({ stream, query, request, reply });
+  async kinds(@Param('stream') stream: string, @Req() request: FastifyRequest, @Res() reply: FastifyReply) {
+    const late = await this.#wait(stream, request, reply);
     return send(reply, late ?? json(serialize(await listKinds(this.#views, ...(await this.#streamsOf(stream))))));
   }
 
@@ -66,7 +56,7 @@ export class DocumentsController {
     @Res() reply: FastifyReply,
   ) {
     const [after, limit, where] = [once(query, 'after') ?? null, limitOf(query), whereOf(query)];
-    const late = await this.#wait({ stream, query, request, reply });
+    const late = await this.#wait(stream, request, reply);
     if (late !== undefined) return send(reply, late);
     return send(reply, answerOf(await findDocuments(this.#views, stream, kind, after, limit, where, this.#totals)));
   }
@@ -76,11 +66,10 @@ export class DocumentsController {
     @Param('stream') stream: string,
     @Param('kind') kind: string,
     @Param('id') id: string,
-    @Query() query: Record<string, unknown>,
     @Req() request: FastifyRequest,
     @Res() reply: FastifyReply,
   ) {
-    const late = await this.#wait({ stream, query, request, reply });
+    const late = await this.#wait(stream, request, reply);
     if (late !== undefined) return send(reply, late);
     const document = await findDocument(this.#views, stream, kind, id, this.#totals);
     return send(reply, document === null ? await this.#missing(stream, kind, id) : answerOf(document));
@@ -96,7 +85,7 @@ export class DocumentsController {
     @Res() reply: FastifyReply,
   ) {
     const after = once(query, 'after') || null;
-    const late = await this.#wait({ stream, query, request, reply });
+    const late = await this.#wait(stream, request, reply);
     if (late !== undefined) return send(reply, late);
     const streams = await this.#streamsOf(stream);
     if (streams.length > 1) throw refusedForTable(streams, 'read the whole document, or its parts in a partition');

@@ -63,7 +63,7 @@ export class TotalsController {
       requireRight(request, read);
       await this.#queries.check(asked);
     }
-    const late = await this.#wait({ stream, query, request, reply });
+    const late = await this.#wait(stream, request, reply);
     return send(reply, late ?? answerOf(await this.#queries.run(asked)));
   }
 
