@@ -5,13 +5,12 @@ import { fileText, secretText } from '@tidemark/kernel';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { inspectDatabase } from '@tidemark/stores/maintenance';
 import { MEND_FILE } from '@tidemark/wire/checks';
-import type { Identity } from '@tidemark/wire/responses';
+import type { Identity, LostFiles, RetentionCheck } from '@tidemark/wire/responses';
 import { ALL_SERVICES, type Service, SERVICES } from '../kit/addresses.ts';
 import type { Api } from '../kit/api.ts';
 import type { Call, Command, Host } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
 import { deletedTotals, KEEP_THE_OPS } from '../health/deleted-totals.ts';
-import { checkRetention } from './doctor-retention.ts';
 import {
   AREAS,
   error,
@@ -27,7 +26,7 @@ import { otherLog } from '../start/start-rules.ts';
 import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { serviceEnv } from '../start/supervisor.ts';
 import { survey } from '../health/survey.ts';
-import { EXIT, messageOf, sayAll, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
+import { EXIT, messageOf, type Progress, sayAll, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
 import { NOT_CHECKED } from '../log/verify-summary.ts';
 
 export const doctor: Command = {
@@ -230,3 +229,46 @@ async function checkDatabase(services: readonly Service[], env: NodeJS.ProcessEn
     ];
   }
 }
+
+/**
+ * Checks the retention of the relay that responds. It finds nothing for a log that has neither an archive nor
+ * retention. With `stopsEarly` it looks for segments for only a few seconds.
+ */
+async function checkRetention(relay: Api, report: Progress, stopsEarly = false): Promise<Finding[]> {
+  const answer = await relay.send('GET', '/v1/log/retention');
+  if (answer.status === 401 || answer.status === 403)
+    return [skipped('stores', 'relay does not show you its archive', 'use a token with the right observe')];
+  if (answer.status === 404)
+    return [skipped('stores', 'relay does not report on its archive', 'run tidemark log verify')];
+  if (answer.status !== 200)
+    return [error('stores', `relay: ${relay.refusal(answer).message}`, 'the log of relay has the reason')];
+  const { archive, rules, problems } = relay.jsonOf<RetentionCheck>(answer);
+  if (problems.length > 0) return problems.map((problem) => error('stores', `relay: ${problem}`, RETENTION_CURES));
+  return [
+    ...(archive ? await checkSegments(relay, report, stopsEarly) : []),
+    ...(archive || rules ? [ok('stores', rules ? 'relay reports no failure of retention' : 'retention is off')] : []),
+  ];
+}
+
+async function checkSegments(relay: Api, report: Progress, stopsEarly = false): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  let after: string | null = null;
+  do {
+    report('looking for the segments in the archive');
+    const answer = await relay.send(
+      'GET',
+      `/v1/log/lost${after === null ? '' : `?after=${encodeURIComponent(after)}`}`,
+    );
+    if (answer.status !== 200) {
+      const what = `the segments in the archive were not checked: ${relay.refusal(answer).message}`;
+      return [...findings, skipped('stores', what, 'run tidemark log verify')];
+    }
+    const step: LostFiles = relay.jsonOf<LostFiles>(answer);
+    findings.push(...step.problems.map((problem) => error('stores', `relay: ${problem}`, RETENTION_CURES)));
+    after = step.next;
+  } while (after !== null && !stopsEarly);
+  if (findings.length > 0 || after !== null) return findings;
+  return [ok('stores', 'relay owns its archive, and no reader lacks a file there; tidemark log verify reads them')];
+}
+
+const RETENTION_CURES = 'do as it says; docs/operating/retention.md lists the cures under "The archive"';

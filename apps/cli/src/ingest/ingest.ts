@@ -1,13 +1,14 @@
+import { once } from 'node:events';
+import { setTimeout } from 'node:timers/promises';
 import { streamName } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
-import { endBy, untilInterrupted } from './interrupt.ts';
 import { Report } from './report.ts';
 import { isCsv, type Reading, Upload, type UploadOptions } from './upload.ts';
 import { waitForTotals, waitUntilFolded, warningsAbout } from './wait.ts';
 import { type Input, openInput } from '../input/input.ts';
-import { complain, EXIT, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
+import { complain, EXIT, flush, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 
 export const ingest: Command = {
   summary: 'post the records of files as events: NDJSON, JSON or CSV',
@@ -123,4 +124,33 @@ function howToGoOn({ reached, sending }: Upload, left: readonly Input[]): string
     `interrupted at ${input.name}:${reached.line}: the records before that line are counted${unsure}`,
     `to go on, run the command with ${files} --from-line ${reached.line}; records with ids are not stored twice`,
   ];
+}
+
+const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
+const ANSWER_MS_MAX = 3000;
+/** How long to wait for a file's next record. A pipe may never deliver one. */
+const READ_MS_MAX = 300;
+
+/**
+ * Waits for the work. Ctrl-C or SIGTERM abort `stop`, with the signal as the reason. Then it waits only a moment for
+ * the request that is on its way, and leaves the work behind.
+ */
+async function untilInterrupted(work: Promise<void>, upload: Upload, stop: AbortController): Promise<void> {
+  const interrupt = (signal: NodeJS.Signals): void => stop.abort(signal);
+  for (const signal of SIGNALS) process.on(signal, interrupt);
+  try {
+    await Promise.race([work, once(stop.signal, 'abort')]);
+    if (!stop.signal.aborted) return;
+    const ended = work.catch(() => {});
+    await Promise.race([upload.sending?.catch(() => {}), setTimeout(ANSWER_MS_MAX)]);
+    await Promise.race([ended, setTimeout(READ_MS_MAX)]);
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, interrupt);
+  }
+}
+
+/** Ends the process by the signal that interrupted it, so that a shell script ends too. */
+async function endBy(signal: NodeJS.Signals): Promise<void> {
+  await flush();
+  process.kill(process.pid, signal);
 }
