@@ -3,9 +3,9 @@ import type { ConsumerStatus, ParkedBatch } from '@tidemark/wire/responses';
 import { call, exchange, list, type Page, path, whole, type Read } from './api.ts';
 import { topicOf } from './names.ts';
 import { ChangeButton } from './parked.tsx';
-import { type Change, here, paced, route, Session, useLoad, useRight } from './state.ts';
+import { type Change, paced, route, Session, useLoad, useRight } from './state.ts';
 import { count, counted } from './text.ts';
-import { Badge, Card, type Column, Heading, Link, Loaded, Table, Text, Time } from './widgets.tsx';
+import { Badge, Card, type Column, Heading, Link, Loaded, PageLink, Table, Text, Time } from './widgets.tsx';
 
 type Consumer = Read<ConsumerStatus>;
 
@@ -46,16 +46,8 @@ function Lists({ page: { items, next }, isFirst }: { page: Page<Consumer>; isFir
         />
         {(!isFirst || next !== null) && (
           <footer>
-            {!isFirst && (
-              <a class="button" href={here({ after: null })}>
-                First page
-              </a>
-            )}
-            {next !== null && (
-              <a class="button" href={here({ after: next })}>
-                Next page
-              </a>
-            )}
+            {!isFirst && <PageLink to={{ after: null }} text="First page" />}
+            {next !== null && <PageLink to={{ after: next }} text="Next page" />}
           </footer>
         )}
       </Card>

@@ -7,7 +7,7 @@ import { Json } from './json.tsx';
 import { topicOf } from './names.ts';
 import { here, route, useChanging, useLoad } from './state.ts';
 import { count, counted, jsonText, membersOf, typeOf, visible } from './text.ts';
-import { Card, type Column, Go, Link, Loaded, Table, Text, Warning } from './widgets.tsx';
+import { Card, type Column, Go, Link, Loaded, PageLink, Table, Text, Warning } from './widgets.tsx';
 
 const ROWS = 50;
 /** A list up to this size is read whole, so that it can be counted and sorted. */
@@ -246,16 +246,8 @@ function Pages({ found }: { found: Found<Document> }) {
   return (
     <footer>
       <span>{end > 0 && (isLater ? counted(end - row, 'row') : `Rows ${count(row + 1)} to ${count(end)}`)}</span>
-      {(row > 0 || isLater) && (
-        <a class="button" href={here({ after: null, row: null })}>
-          First page
-        </a>
-      )}
-      {following && (
-        <a class="button" href={here(following)}>
-          {end === 0 ? 'Search further' : 'Next page'}
-        </a>
-      )}
+      {(row > 0 || isLater) && <PageLink to={{ after: null, row: null }} text="First page" />}
+      {following && <PageLink to={following} text={end === 0 ? 'Search further' : 'Next page'} />}
     </footer>
   );
 }

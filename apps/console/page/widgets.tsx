@@ -159,16 +159,8 @@ export function Listing<Row>(props: {
           {(wanted || after !== null || next !== null) && (
             <footer>
               <span role="status">{wanted && `${items.length} found in ${count(read)} searched`}</span>
-              {after !== null && (
-                <a class="button" href={here({ after: null })}>
-                  First page
-                </a>
-              )}
-              {next !== null && (
-                <a class="button" href={here({ after: next })}>
-                  {wanted ? 'Search further' : 'Next page'}
-                </a>
-              )}
+              {after !== null && <PageLink to={{ after: null }} text="First page" />}
+              {next !== null && <PageLink to={{ after: next }} text={wanted ? 'Search further' : 'Next page'} />}
             </footer>
           )}
         </>
@@ -176,6 +168,13 @@ export function Listing<Row>(props: {
     </Loaded>
   );
 }
+
+/** A link to this address with other parameters, which looks like a button. */
+export const PageLink = ({ to, text }: { to: Parameters<typeof here>[0]; text: string }) => (
+  <a class="button" href={here(to)}>
+    {text}
+  </a>
+);
 
 /** A form of one field that leads to another address. */
 export function Go(props: {
