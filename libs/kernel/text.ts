@@ -21,6 +21,10 @@ function codePointRank(unit: number): number {
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800;
 }
 
+/** Quotes a user's name or id for a message, cut after `unitsMax` UTF-16 units. */
+export const quoteShort = (text: string, unitsMax = 100): string =>
+  JSON.stringify(text.length > unitsMax ? `${text.slice(0, unitsMax)}…` : text);
+
 const strict = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: true });
 const encoder = /* @__PURE__ */ new TextEncoder();
 const LF = 0x0a;

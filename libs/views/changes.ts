@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { Fault } from '@tidemark/kernel';
+import { Fault, quoteShort } from '@tidemark/kernel';
 import {
   type CellName,
   RefusedChanges,
@@ -86,8 +86,6 @@ export function fieldsToTidy(changes: readonly ViewChange[]): FieldName[] {
   return [...fields.values()];
 }
 
-const SHOWN_UNITS_MAX = 100;
-
 /**
  * Why a store can never hold the change, in the same words for every store. Earlier changes of the same call stay
  * stored.
@@ -97,11 +95,8 @@ export function changeFault(
   { kind, id, field }: Pick<CellName, 'kind' | 'id' | 'field'>,
   why: string,
 ): Fault {
-  return new Fault(code, `document ${shown(kind)} ${shown(id)}, field ${shown(field)}: ${why}`, { outcome: 'partly' });
-}
-
-function shown(name: string): string {
-  return JSON.stringify(name.length > SHOWN_UNITS_MAX ? `${name.slice(0, SHOWN_UNITS_MAX)}…` : name);
+  const cell = `document ${quoteShort(kind)} ${quoteShort(id)}, field ${quoteShort(field)}`;
+  return new Fault(code, `${cell}: ${why}`, { outcome: 'partly' });
 }
 
 /** Throws RefusedChanges if `problemOf` finds one. To be called before anything is stored. */

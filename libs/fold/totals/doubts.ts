@@ -1,3 +1,4 @@
+import { quoteShort } from '@tidemark/kernel';
 import type { Document } from '@tidemark/views';
 import type { TotalGap } from '@tidemark/wire';
 import { AMOUNT_DIGITS_MAX, shortestSpelling } from './decimal.ts';
@@ -125,5 +126,4 @@ export function shortenedText({ by }: Total): string {
   return `${what}: group by something shorter than ${members.join(', ')}`;
 }
 
-const named = (member: string): string =>
-  JSON.stringify(member.length > NAME_UNITS_MAX ? `${member.slice(0, NAME_UNITS_MAX)}…` : member);
+const named = (member: string): string => quoteShort(member, NAME_UNITS_MAX);

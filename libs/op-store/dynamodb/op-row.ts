@@ -1,5 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb';
-import { Fault } from '@tidemark/kernel';
+import { Fault, quoteShort } from '@tidemark/kernel';
 import { claimSeq, type Op, OP_FIELDS, type OpFieldKind, parseInt64 } from '@tidemark/wire';
 import { isObjectText, type SequencedOp } from '../port.ts';
 
@@ -213,10 +213,8 @@ export function fittingOf(
     : { fitting: ops.slice(0, at), tooLarge: tooLarge(ops[at] as Op) };
 }
 
-const SHOWN_UNITS_MAX = 100;
-
 function tooLarge({ opId }: Op): Fault {
-  const shown = JSON.stringify(opId.length > SHOWN_UNITS_MAX ? `${opId.slice(0, SHOWN_UNITS_MAX)}…` : opId);
+  const shown = quoteShort(opId);
   return new Fault('too_large', `op ${shown}: it takes more than the ${ITEM_BYTES_MAX} bytes of a DynamoDB item`);
 }
 

@@ -1,4 +1,4 @@
-import { Fault } from '@tidemark/kernel';
+import { Fault, quoteShort } from '@tidemark/kernel';
 import type { Op } from '@tidemark/wire';
 import { cellsOf, OP_COLUMNS } from '../op-columns.ts';
 
@@ -20,7 +20,7 @@ export function refusalOf(op: Op): Fault | null {
 }
 
 function refused(code: 'invalid' | 'too_large', { opId }: Op, why: string): Fault {
-  return new Fault(code, `op ${shown(opId)}: ${why}`);
+  return new Fault(code, `op ${quoteShort(opId)}: ${why}`);
 }
 
 /**
@@ -30,7 +30,7 @@ function refused(code: 'invalid' | 'too_large', { opId }: Op, why: string): Faul
 export function assertStorable(stream: string, others: Readonly<Record<string, string>> = {}): void {
   if (!isStorable(stream)) throw new Fault('malformed', holdsNull('the stream id', stream));
   if (isLonger(stream, STREAM_ID_BYTES_MAX))
-    throw new Fault('malformed', `the stream id ${shown(stream)} is longer than ${STREAM_ID_BYTES_MAX} bytes`);
+    throw new Fault('malformed', `the stream id ${quoteShort(stream)} is longer than ${STREAM_ID_BYTES_MAX} bytes`);
   for (const [name, text] of Object.entries(others))
     if (!isStorable(text)) throw new Fault('invalid', holdsNull(name, text));
 }
@@ -40,13 +40,7 @@ export function isStorable(id: string): boolean {
 }
 
 function holdsNull(name: string, text: string): string {
-  return `${name} ${shown(text)} holds U+0000, which Postgres cannot store`;
-}
-
-const SHOWN_UNITS_MAX = 100;
-
-function shown(id: string): string {
-  return JSON.stringify(id.length > SHOWN_UNITS_MAX ? `${id.slice(0, SHOWN_UNITS_MAX)}…` : id);
+  return `${name} ${quoteShort(text)} holds U+0000, which Postgres cannot store`;
 }
 
 /** A UTF-16 unit takes at most three bytes, so only long texts are measured. */
