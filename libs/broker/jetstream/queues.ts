@@ -117,11 +117,7 @@ export class Queues {
   async list(): Promise<readonly string[]> {
     const { link, manager, names } = this.#session;
     const streams = await link
-      .request(async () => {
-        const found: string[] = [];
-        for await (const name of manager.streams.names(names.everyQueueSubject)) found.push(name);
-        return found;
-      })
+      .request(() => Array.fromAsync(manager.streams.names(names.everyQueueSubject)))
       .catch(throwFault);
     return streams
       .map((stream) => names.tenantOf(stream))

@@ -6,7 +6,7 @@ function someChores() {
   const time = new ManualTime();
   const logged: object[] = [];
   const log = { info() {}, warn: (fields: object) => void logged.push(fields) };
-  return { time, logged, chores: new Chores({ clock: time, random: new SeededRandom(1), log }) };
+  return { time, logged, chores: new Chores(time, new SeededRandom(1), log) };
 }
 
 describe('the chores of a worker', () => {

@@ -24,15 +24,7 @@ export class Chores {
   readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #pending = new Map<string, Pending>();
 
-  constructor({
-    clock,
-    random,
-    log,
-  }: {
-    readonly clock: Clock;
-    readonly random: Random;
-    readonly log: Pick<Logger, 'info' | 'warn'>;
-  }) {
+  constructor(clock: Clock, random: Random, log: Pick<Logger, 'info' | 'warn'>) {
     this.#clock = clock;
     this.#random = random;
     this.#log = log;

@@ -153,7 +153,7 @@ export class FoldWorker {
     this.#log = log;
     this.#yieldedAtMs = clock.monotonic();
     this.#watch = new MarkWatch({ ...options, onFirstPoll: (stream) => this.#findAhead(stream) });
-    this.#chores = new Chores({ ...options, log });
+    this.#chores = new Chores(clock, options.random, log);
     this.#findings = new MarkFindings(reducers);
     const revisions = revisionsOf(reducers);
     const partitions = (this.partitions = new Partitions(options));

@@ -100,9 +100,9 @@ export class OpsTable {
   }
 
   /** Ops above `after`, ascending; at most `limit`, and at most 1 MB of them. */
-  async opsAbove(stream: string, after: bigint, limit: number, options?: SendOptions): Promise<QueriedPage> {
+  async opsAbove(stream: string, after: bigint, limit: number): Promise<QueriedPage> {
     const values = { ':a': { N: String(after) } };
-    const answer = await this.#query(stream, 'seq > :a', values, { Limit: limit }, options);
+    const answer = await this.#query(stream, 'seq > :a', values, { Limit: limit });
     return { items: answer.Items ?? [], isLast: answer.LastEvaluatedKey === undefined };
   }
 

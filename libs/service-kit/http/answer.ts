@@ -25,12 +25,8 @@ export function send(reply: FastifyReply, answer: Answer): FastifyReply {
 const asItIs = (body: unknown): string => body as string;
 
 /** Sends the bytes as they are, without a copy: answers with the same bytes share them in memory. */
-export function sendJson(
-  reply: FastifyReply,
-  bytes: Uint8Array,
-  headers: Readonly<Record<string, string>> = {},
-): FastifyReply {
-  return reply.code(200).headers(headers).header('content-type', 'application/json').send(bytes);
+export function sendJson(reply: FastifyReply, bytes: Uint8Array): FastifyReply {
+  return reply.code(200).header('content-type', 'application/json').send(bytes);
 }
 
 const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };

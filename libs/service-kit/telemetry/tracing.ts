@@ -67,7 +67,7 @@ export class Tracing implements Tracer {
       // A context has one trace. Log lines of work for several traces have none.
       const [trace] = spans.map((span, at) => span?.trace ?? traces[at]);
       const result = await (trace !== undefined && spans.length === 1
-        ? inContext({ ...currentContext(), trace, handedOn: true }, work)
+        ? storage.run({ ...currentContext(), trace, handedOn: true }, work)
         : work());
       failed = false;
       return result;
@@ -125,10 +125,6 @@ declare module 'fastify' {
 const storage = new AsyncLocalStorage<RequestContext>();
 
 const currentContext = (): RequestContext | undefined => storage.getStore();
-
-function inContext<T>(context: RequestContext, work: () => T): T {
-  return storage.run(context, work);
-}
 
 /** The context as fields of a log line; a new object on each call. */
 export function contextFields(context = currentContext()): Record<string, string> {
