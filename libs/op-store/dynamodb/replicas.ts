@@ -1,9 +1,7 @@
 import { createHash } from 'node:crypto';
 import {
-  type AttributeValue,
   type CancellationReason,
   DeleteItemCommand,
-  GetItemCommand,
   PutItemCommand,
   QueryCommand,
   TransactWriteItemsCommand,
@@ -27,13 +25,16 @@ import {
   type PresentMachines,
   registration,
 } from '../port.ts';
-import { assertStreamId, isStreamId } from './op-row.ts';
+import { Items } from './items.ts';
+import { assertStreamId, isStreamId, type Item } from './op-row.ts';
 
-export interface RegistryParts extends Runtime {
+export interface PresenceParts {
   readonly client: DynamoClient;
   /** The registry table. */
   readonly table: string;
 }
+
+export type RegistryParts = PresenceParts & Runtime;
 
 /** Repeats of one claim after a conflict or throttling; the waits between them add up to less than 115 ms. */
 const CLAIM_RETRIES_MAX = 5;
@@ -144,13 +145,9 @@ async function ownPrefix(parts: RegistryParts, stream: string, replicaUuid: stri
 
 async function ownedPrefix(parts: RegistryParts, stream: string, replicaUuid: string): Promise<string | null> {
   const { client, table } = parts;
-  const Key = registryKey(stream, 'uuid', replicaUuid);
-  const command = new GetItemCommand({ TableName: table, Key, ConsistentRead: true });
-  const { Item } = await client.send(command).catch((thrown: unknown) => {
-    throw mapError(thrown, table);
-  });
-  if (Item === undefined) return null;
-  const prefix = Item['prefix']?.S;
+  const item = await new Items(client, table).get(registryKey(stream, 'uuid', replicaUuid));
+  if (item === undefined) return null;
+  const prefix = item['prefix']?.S;
   if (prefix === undefined) throw new Fault('corrupt', `${table}: the claim of a replica has no text attribute prefix`);
   return prefix;
 }
@@ -169,14 +166,6 @@ function overBudget(): Fault {
   const took = `the search for a free prefix took longer than ${REGISTER_BUDGET_MS} ms`;
   return new Fault('unavailable', took, { retryAfterMs: 1000 });
 }
-
-export interface PresenceParts {
-  readonly client: DynamoClient;
-  /** The registry table. */
-  readonly table: string;
-}
-
-type Item = Readonly<Record<string, AttributeValue>>;
 
 /** A machine, and what its announcement forgot: machines that were last seen before that second. */
 interface Row extends PresentMachine {
@@ -228,8 +217,8 @@ export function dynamodbPresenceBoard({ client, table }: PresenceParts): Presenc
 
 async function deleteMachines({ client, table }: PresenceParts, stream: string): Promise<void> {
   const query = { ...machinesSince(stream, 0n), ProjectionExpression: 'stream_id, sk', ConsistentRead: true };
-  for await (const { Items = [] } of queryPages({ client, table }, query)) {
-    for (const Key of Items) {
+  for await (const page of queryPages({ client, table }, query)) {
+    for (const Key of page.Items ?? []) {
       await client.send(new DeleteItemCommand({ TableName: table, Key })).catch((thrown: unknown) => {
         throw mapWriteError(thrown, table);
       });
