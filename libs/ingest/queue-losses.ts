@@ -44,6 +44,8 @@ export class QueueLosses {
   /** The value of each marker that this process last read or wrote, by stored key. */
   readonly #saved = new Map<string, bigint>();
   #restores: readonly Restore[] = [];
+  /** The base under which idle queues have markers too. */
+  #markedBase: bigint | null = null;
 
   constructor(parts: QueueLossesParts) {
     this.#parts = parts;
@@ -68,7 +70,7 @@ export class QueueLosses {
     let restores = await restoresOf(broker);
     const base = baseOf(restores);
     if (base !== baseOf(this.#restores)) this.#saved.clear();
-    const queues = new Map(await broker.continuityOf(tenants));
+    const queues = new Map(await broker.continuityOf(tenants, base === this.#markedBase));
     const suspects = await this.#compare(queues, base);
     // Another ingest may have saved a later state since the queues were read.
     for (const tenant of suspects) queues.delete(tenant);
@@ -85,6 +87,7 @@ export class QueueLosses {
     this.#restores = restores;
     for (const [tenant, { losses }] of queues) this.#losses.set(tenant, losses);
     await this.#save(this.#markersOf(queues, baseOf(restores)));
+    this.#markedBase = base;
   }
 
   /** Returns the tenants whose queues have lost events since their markers were saved. Creates missing markers. */

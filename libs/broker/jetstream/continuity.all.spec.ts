@@ -132,3 +132,19 @@ natsTest(
     if (broker.warnings!().length === 0) expect(delivered.slice(-3)).toEqual(['d', 'e', 'f']);
   },
 );
+
+natsTest("BRK-10: an idle partition's queue is checked in turn, and at once after a publish", async (nats) => {
+  spec = new SpecBroker(nats.endpoint);
+  const [broker, queue] = [await spec.open(), '0.calls~1of2'];
+  await broker.openQueue(queue, 10_000n);
+  await broker.continuityOf([queue]);
+  const look = async (): Promise<string> => {
+    await broker.verifyQueues();
+    const { size } = await broker.continuityOf([queue], true);
+    return `${size === 1 ? 'checked' : 'skipped'} ${(await broker.statsOf([queue])).get(queue)?.messages}`;
+  };
+  expect(await Array.fromAsync({ length: 9 }, look)).toEqual(['checked 0', ...Array(7).fill('skipped 0'), 'checked 0']);
+  expect((await broker.continuityOf([queue])).size).toBe(1);
+  await broker.publish({ tenant: queue, table: 'calls' }, Buffer.from('event'));
+  expect(await Array.fromAsync({ length: 2 }, look)).toEqual(['checked 1', 'checked 1']);
+});

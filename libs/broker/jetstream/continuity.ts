@@ -25,10 +25,10 @@ export class Continuity {
   }
 
   /** Leaves out queues whose stream or consumer has no leader at the moment. */
-  async of(tenants: readonly string[]): Promise<Map<string, QueueContinuity>> {
+  async of(tenants: readonly string[], maySkipIdle: boolean): Promise<Map<string, QueueContinuity>> {
     const found = new Map<string, QueueContinuity>();
     for (const tenant of tenants) {
-      const now = await this.#snapshot(tenant);
+      const now = maySkipIdle && this.#queues.restingStats(tenant) ? null : await this.#snapshot(tenant);
       if (now === null) continue;
       const before = this.#previous.get(tenant);
       const losses = (before?.losses ?? 0) + (before?.queue.name === now.queue.name && hasLost(before, now) ? 1 : 0);

@@ -158,9 +158,9 @@ class JetStreamBroker implements Broker {
     return [...versionWarnings(this.#session.link.connection.info?.version), ...this.#queues.warnings()];
   }
 
-  async continuityOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueContinuity>> {
+  async continuityOf(tenants: readonly string[], maySkipIdle = false): Promise<ReadonlyMap<string, QueueContinuity>> {
     this.#checkOpen();
-    return this.#continuity.of(tenants);
+    return this.#continuity.of(tenants, maySkipIdle);
   }
 
   async queues(): Promise<readonly string[]> {
@@ -215,7 +215,9 @@ class JetStreamBroker implements Broker {
   }
 
   statsOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
-    return statsOneByOne(this, tenants);
+    const stats = async (tenant: string): Promise<QueueStats> =>
+      this.#queues.restingStats(tenant) ?? this.#queues.noteStats(tenant, await this.stats(tenant));
+    return statsOneByOne({ stats }, tenants);
   }
 
   async deadLetters(tenant: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {

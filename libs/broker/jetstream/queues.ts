@@ -1,6 +1,7 @@
 import { Fault, compareUtf8 } from '@tidemark/kernel';
+import { parsePartitionName } from '@tidemark/wire';
 import type { ConsumerInfo, PubAck, StoredMsg, StreamInfo } from 'nats';
-import { INTAKE_CONSUMER, type QueueFinding, checkTenant } from '../port.ts';
+import { INTAKE_CONSUMER, type QueueFinding, type QueueStats, checkTenant } from '../port.ts';
 import type { Session } from './connect.ts';
 import { REFUSED, refusalNumber, throwFault } from './errors.ts';
 import {
@@ -35,6 +36,8 @@ export interface Progress {
 }
 
 const ROUNDS_MAX = 3;
+/** A resting queue is read at one in so many verifications. */
+const RESTING_TURNS = 8;
 /**
  * The size of streams that have none configured, because some accounts require one. It holds the leases of 10,000
  * tenants. The oldest are discarded first.
@@ -51,6 +54,9 @@ export class Queues {
   readonly #risks = new Map<string, readonly string[]>();
   /** The oldest message of each queue when it was last looked up, by queue name. */
   readonly #oldest = new Map<string, { readonly from: bigint; readonly storedAtMs: number }>();
+  /** The partitions' queues that passed their last verification, with their stats if they were empty after it. */
+  readonly #verified = new Map<string, { readonly progress: Progress | undefined; stats?: QueueStats }>();
+  #turn = 0;
 
   constructor(session: Session) {
     this.#session = session;
@@ -96,13 +102,33 @@ export class Queues {
     const { names, settings } = this.#session;
     const leases = leaseStream(names, settings);
     const found = await this.#verify(null, [withoutReplicas(leases)], () => this.ensure(leases));
+    let turn = this.#turn++;
     for (const tenant of this.#budgets.keys()) {
+      if (turn++ % RESTING_TURNS !== 0 && this.restingStats(tenant)) continue;
+      this.#verified.delete(tenant);
       const wanted = tenantStreams(names, tenant, settings).map(withoutReplicas);
       found.push(...(await this.#verify(tenant, wanted, () => this.reopen(tenant))));
       for (const detail of await this.#durableFindings(tenant, INTAKE_CONSUMER, 'optional'))
         found.push({ tenant, detail, repaired: false });
+      if (parsePartitionName(tenant) !== null && found.at(-1)?.tenant !== tenant)
+        this.#verified.set(tenant, { progress: this.progressOf(tenant) });
     }
     return found;
+  }
+
+  /**
+   * A partition's queue rests if it was verified and empty, and this process has not published to it since. It has no
+   * event of ours to lose, so periodic checks skip it.
+   */
+  restingStats(tenant: string): QueueStats | undefined {
+    const verified = this.#verified.get(tenant);
+    return verified?.progress === this.progressOf(tenant) ? verified?.stats : undefined;
+  }
+
+  noteStats(tenant: string, stats: QueueStats): QueueStats {
+    const verified = this.#verified.get(tenant);
+    if (verified && stats.messages === 0n) verified.stats = stats;
+    return stats;
   }
 
   /** One line for each risk, however many streams have it. */
