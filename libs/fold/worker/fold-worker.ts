@@ -12,6 +12,7 @@ import {
 import type { OpStore } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
 import type { RosterEntry, StoredMark, Views } from '@tidemark/views';
+import { parsePartitionName } from '@tidemark/wire';
 import { Backlog, type Task, type Trouble } from './backlog.ts';
 import { Chores } from './chores.ts';
 import { Division } from './division.ts';
@@ -99,6 +100,8 @@ const STREAMS_MAX = 10_000;
 const STREAMS_PER_TICK = 64;
 /** Turns that run at the same time, so that one slow stream does not stop the others. */
 const LANES = 4;
+/** The partitions of a table are all busy at once, and each may be waiting for its own key in DynamoDB. */
+const PARTITION_LANES = 8;
 /** No turn starts later than this in a tick. A worker that does not read its feed for long loses its leases. */
 const TURNS_MS = 2000;
 const PAGE_OPS_MAX = 500;
@@ -248,7 +251,8 @@ export class FoldWorker {
         if (clock.monotonic() - startedAtMs >= TURNS_MS) return;
       }
     };
-    await Promise.all([this.#chores.tick(signal), ...Array.from({ length: LANES }, lane)]);
+    const lanes = queue.some(({ stream }) => parsePartitionName(stream) !== null) ? PARTITION_LANES : LANES;
+    await Promise.all([this.#chores.tick(signal), ...Array.from({ length: lanes }, lane)]);
     const checkpointFault = await this.#guardFeed(() => this.#checkpoint());
     this.#feedFault = readFault ?? checkpointFault;
     return { ...tally, feedFault: this.#feedFault };
