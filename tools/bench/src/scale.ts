@@ -7,6 +7,7 @@ import { Deployment } from './scale/deployment.ts';
 import { Goals } from './scale/goals.ts';
 import { idle } from './scale/idle.ts';
 import { pages } from './scale/pages.ts';
+import { idlePartitions, partitions } from './scale/partitions.ts';
 import { replicas } from './scale/replicas.ts';
 import { snapshot } from './scale/snapshot.ts';
 import { thisBuild } from './whole-path/systems.ts';
@@ -18,6 +19,8 @@ const PARTS = {
   ingest: replicas('ingest'),
   relays: replicas('relay'),
   workers: replicas('fold-worker'),
+  partitions,
+  'idle-partitions': idlePartitions,
 };
 
 const HELP = `npm run bench -- scale [--quick] [PART...]
@@ -27,6 +30,9 @@ const HELP = `npm run bench -- scale [--quick] [PART...]
   snapshot   pages that an append reads while a snapshot is open
   ingest, relays, workers
              the same events with 1, 2 and 4 replicas of that service, and the takeover after a kill
+  partitions one table from POST to total on DynamoDB and NATS, with and without 16 partitions
+  idle-partitions
+             requests a second of the same deployment at rest, with and without 64 partitions
 
 Without a part it runs all. Linux only. For example: npm run bench -- scale --quick snapshot workers`;
 

@@ -10,7 +10,7 @@ export type App = 'ingest' | 'relay' | 'fold-worker';
 export const APPS: readonly App[] = ['ingest', 'relay', 'fold-worker'];
 export const ROOT = path.resolve(import.meta.dirname, '../../../..');
 
-const ADDRESSES = { ingest: 'INGEST_ADDR', relay: 'RELAY_ADDR', 'fold-worker': 'FOLD_ADDR' };
+export const ADDRESSES = { ingest: 'INGEST_ADDR', relay: 'RELAY_ADDR', 'fold-worker': 'FOLD_ADDR' };
 const RULES = '{"rules":[{"streams":["*"],"age":"30d","then":"delete"}]}';
 const WRITERS = 8;
 
@@ -175,7 +175,7 @@ export class Deployment {
   }
 }
 
-async function postJson(url: string, body: object, headers: Record<string, string> = {}): Promise<Response> {
+export async function postJson(url: string, body: object, headers: Record<string, string> = {}): Promise<Response> {
   const init = {
     method: 'POST',
     body: JSON.stringify(body),

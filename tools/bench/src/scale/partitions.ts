@@ -1,0 +1,67 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { figure, printMarkdown } from '../measure/report.ts';
+import { Database } from './database.ts';
+import type { Run } from './goals.ts';
+import { PartitionedTable, type Turn } from './partitioned-table.ts';
+
+const PARTITIONS = 16;
+/** Ingest checks its queues every 15 seconds, so the idle time is a multiple of that. */
+const FULL = { streamEvents: 400, idleSecs: 30 };
+const QUICK = { streamEvents: 100, idleSecs: 15 };
+/** Until new replicas have their share, and idle queues are given up. */
+const SETTLE_MS = 6000;
+/** Until ingest has seen that the queues are empty. */
+const REST_MS = 17_000;
+
+/** One table from POST to total on DynamoDB and NATS, behind a scaled-down write limit for each partition key. */
+export async function partitions({ postgres, goals, isQuick }: Run): Promise<void> {
+  const { streamEvents } = isQuick ? QUICK : FULL;
+  const whole = await PartitionedTable.run(0, (table) => table.measure(streamEvents));
+  const turn = async (table: PartitionedTable, relays: number, workers: number): Promise<Turn> => {
+    await table.scale(relays, workers);
+    await sleep(SETTLE_MS);
+    return table.measure(PARTITIONS * streamEvents);
+  };
+  const [one, two, four] = await PartitionedTable.run(PARTITIONS, async (table) => {
+    return [await turn(table, 1, 1), await turn(table, 2, 1), await turn(table, 4, 4)] as const;
+  });
+  // On DynamoDB, workers divide the shards of the table's change stream, and the stand-in has only one.
+  const database = await Database.make(postgres, 'partitions');
+  const stores = { RELAY_STORE: 'postgres', FOLD_OP_STORE: 'postgres', FOLD_VIEWS: 'postgres' };
+  const onPostgres = await PartitionedTable.run(PARTITIONS, (table) => turn(table, 4, 4), {
+    ...stores,
+    DATABASE_URL: database.url,
+  }).finally(() => database.close());
+  const turns = { 'One stream': whole, '16 partitions': one, 'With two relays': two, 'Four relays and workers': four };
+  printMarkdown(
+    ['Table', 'Events a second', 'Of one stream', 'Log alone, a second', 'Log units an event', 'View units an event'],
+    Object.entries(turns).map(([name, { rate, logRate, logUnits, viewUnits }]) => [
+      name,
+      ...[rate, rate / whole.rate, logRate, logUnits, viewUnits].map(figure),
+    ]),
+  );
+  goals.atMost('12 x the rate of one stream / that of 16 partitions with two relays', 1, (12 * whole.rate) / two.rate);
+  goals.atMost('Write units of the log for an event', 4.2, two.logUnits);
+  goals.atMost('Rate of one relay / that of two', 1, one.rate / two.rate);
+  goals.atMost('Four relays: work of the busiest / an equal share', 1.5, largestShare(four.appended));
+  goals.atMost('Four workers: work of the busiest / an equal share', 1.5, largestShare(four.folded));
+  goals.atMost('The same with log and views in Postgres', 1.5, largestShare(onPostgres.folded));
+}
+
+export async function idlePartitions({ goals, isQuick }: Run): Promise<void> {
+  const idle = (count: number) =>
+    PartitionedTable.run(count, async (table) => {
+      await sleep(REST_MS);
+      return table.idleRequests((isQuick ? QUICK : FULL).idleSecs);
+    });
+  const [whole, split] = await Promise.all([idle(0), idle(64)]);
+  printMarkdown(
+    ['Idle requests a second', 'One stream', '64 partitions'],
+    (['nats', 'dynamodb'] as const).map((store) => [store, figure(whole[store]), figure(split[store])]),
+  );
+  const ratio = (split.nats + split.dynamodb) / (whole.nats + whole.dynamodb);
+  goals.atMost('Idle requests, 64 partitions / one stream', 2, ratio);
+}
+
+const largestShare = (work: readonly number[]): number =>
+  (work.length * Math.max(...work)) / work.reduce((sum, one) => sum + one);
