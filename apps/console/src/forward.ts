@@ -1,6 +1,6 @@
 import http from 'node:http';
 import https from 'node:https';
-import type { Answer } from '@tidemark/service-kit/plain';
+import type { HttpResponse } from '@tidemark/service-kit/plain';
 import type { ConsoleSettings } from './config.ts';
 
 interface Call {
@@ -53,12 +53,12 @@ const SERVICES = [
   },
 ] as const;
 
-export function refusal(status: number, error: string, outcome = 'not-done'): Answer {
+export function refusal(status: number, error: string, outcome = 'not-done'): HttpResponse {
   return { status, body: JSON.stringify({ error }), headers: { 'tidemark-outcome': outcome } };
 }
 
 /** Passes a call of the page on with the caller's own credentials, once. Never rejects. */
-export async function forward(name: string, call: Call, settings: ConsoleSettings): Promise<Answer> {
+export async function forward(name: string, call: Call, settings: ConsoleSettings): Promise<HttpResponse> {
   const service = SERVICES.find((one) => one.name === name);
   if (!service?.routes.test(`${call.method} ${call.path}`)) return refusal(404, 'the console does not use this route');
   if (!/^[\w-]*$/.test(call.tenant ?? '')) return refusal(400, 'a tenant has only letters, digits, _ and -');
@@ -82,7 +82,7 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
 }
 
 /** Each call has its own connection, so that a load balancer shows the page all replicas in turn. */
-async function exchange(base: URL, call: Call, signal: AbortSignal): Promise<Answer> {
+async function exchange(base: URL, call: Call, signal: AbortSignal): Promise<HttpResponse> {
   const { method, path, authorization, tenant, body } = call;
   const headers = {
     accept: 'application/json',

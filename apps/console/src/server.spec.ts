@@ -1,6 +1,6 @@
 import http from 'node:http';
 import { text } from 'node:stream/consumers';
-import { type Answer, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { readSettings } from './config.ts';
 import { BODY_BYTES_MAX, REQUESTS_MAX, serveConsole } from './server.ts';
 
@@ -13,7 +13,7 @@ const api = (path: string, service = 'relay') => `/api/${service}?path=${encodeU
 /** A console before one server that stands for the services, and records its requests. */
 async function start(
   env: NodeJS.ProcessEnv = {},
-  answer: (request: http.IncomingMessage) => Answer | Promise<Answer> = () => json('{"name":null}'),
+  answer: (request: http.IncomingMessage) => HttpResponse | Promise<HttpResponse> = () => json('{"name":null}'),
 ) {
   const seen: http.IncomingMessage[] = [];
   const bodies: string[] = [];
@@ -108,7 +108,7 @@ test('a drop whose answer is lost may have been done, and is not sent again', as
 });
 
 test('requests above the limit are refused at once, and open ones are answered before the console closes', async () => {
-  const [full, slow] = [Promise.withResolvers<void>(), Promise.withResolvers<Answer>()];
+  const [full, slow] = [Promise.withResolvers<void>(), Promise.withResolvers<HttpResponse>()];
   let count = 0;
   const { ask, server } = await start({}, () => {
     if (++count === REQUESTS_MAX) full.resolve();

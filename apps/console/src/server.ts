@@ -1,12 +1,12 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { type Answer, isLoopback, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { type HttpResponse, isLoopback, json, listenPlainly } from '@tidemark/service-kit/plain';
 import type { ConsoleSettings } from './config.ts';
 import { forward, refusal } from './forward.ts';
 
 /** The files of the page, by their path below the prefix. */
-type Files = ReadonlyMap<string, Pick<Answer, 'body' | 'contentType'>>;
+type Files = ReadonlyMap<string, Pick<HttpResponse, 'body' | 'contentType'>>;
 
 /** The page runs its own script only, cannot turn a string into HTML, and cannot be framed. */
 const HEADERS = {
@@ -26,8 +26,8 @@ export const BODY_BYTES_MAX = 256 * 1024;
 
 /** Serves the page, and passes its calls on to the services. It has no state and no credentials of its own. */
 export async function serveConsole(settings: ConsoleSettings, files: Files, leaving: AbortSignal) {
-  const open = new Set<Promise<Answer>>();
-  const serve = async (request: IncomingMessage, body: Buffer | null): Promise<Answer> => {
+  const open = new Set<Promise<HttpResponse>>();
+  const serve = async (request: IncomingMessage, body: Buffer | null): Promise<HttpResponse> => {
     if (request.url === '/readyz' && leaving.aborted) return refusal(503, 'the console is stopping');
     if (request.url === '/livez' || request.url === '/readyz') return json('{"status":"ok"}');
     if (open.size >= REQUESTS_MAX) return refusal(503, `the console has ${REQUESTS_MAX} open requests: try again`);
@@ -51,7 +51,7 @@ async function answerTo(
   body: Buffer | null,
   settings: ConsoleSettings,
   files: Files,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   const { method = '', headers } = request;
   const prefix = settings.CONSOLE_PATH;
   if (!isOwnHost(headers.host ?? '', settings)) {

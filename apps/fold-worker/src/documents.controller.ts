@@ -14,7 +14,7 @@ import {
   refusedForTable,
 } from '@tidemark/fold';
 import { Fault, highest } from '@tidemark/kernel';
-import { type Answer, faultAnswer, json, once, send, serialize } from '@tidemark/service-kit';
+import { type HttpResponse, faultAnswer, json, once, send, serialize } from '@tidemark/service-kit';
 import { type Views, type Where, parseWhere } from '@tidemark/views';
 import { type ReadWait, limitOf } from './query.ts';
 
@@ -99,7 +99,7 @@ export class DocumentsController {
   }
 
   /** Clients tell this 404 from others by how its text begins. */
-  async #missing(stream: string, kind: string, id: string): Promise<Answer> {
+  async #missing(stream: string, kind: string, id: string): Promise<HttpResponse> {
     const table = await TableMarks.read(this.#views, await this.#streamsOf(stream));
     const floor = table.marks.reduce((most, { mark }) => highest(most, mark.watermark.floor), 0n);
     const doubt = floor > 0n ? `, but ops up to seq ${floor} were deleted or lost before they were folded` : '';
@@ -113,7 +113,7 @@ export class DocumentsController {
   }
 }
 
-export function answerOf({ text, warning }: Found): Answer {
+export function answerOf({ text, warning }: Found): HttpResponse {
   return json(text, warning === null ? {} : { 'tidemark-warning': inAscii(warning) });
 }
 

@@ -2,7 +2,7 @@ import { Controller, Get, Inject, Post, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { IngestService, RequestHead, Sender } from '@tidemark/ingest';
 import { type Clock, Fault } from '@tidemark/kernel';
-import { type Answer, bodyOf, identityOf, mayDo, once, send, traceparentFor } from '@tidemark/service-kit';
+import { type HttpResponse, bodyOf, identityOf, mayDo, once, send, traceparentFor } from '@tidemark/service-kit';
 import { listedAction, toWrite } from './access.ts';
 
 export const INGEST = Symbol('IngestService');
@@ -32,7 +32,7 @@ export class EventsController {
 }
 
 /** Returns a check that refuses a request, where possible, before its body has arrived. */
-export function admitEvents(service: IngestService): (request: FastifyRequest) => Answer | undefined {
+export function admitEvents(service: IngestService): (request: FastifyRequest) => HttpResponse | undefined {
   return (request) => {
     if (request.routeOptions.url !== '/v1/ingest' || request.method !== 'POST') return undefined;
     for (const name of ['validate', 'details']) isSet(request, name);

@@ -9,7 +9,7 @@ import {
 } from '@tidemark/ingest';
 import type { Clock } from '@tidemark/kernel';
 import {
-  type Answer,
+  type HttpResponse,
   type CorsOrigins,
   bodyOf,
   identityOf,
@@ -22,7 +22,7 @@ import {
 import { SENDER_ROUTES } from './access.ts';
 import { CLOCK, INGEST } from './ingest.controller.ts';
 
-const CONSENT: Answer = {
+const CONSENT: HttpResponse = {
   status: 200,
   body: '{}',
   headers: { allow: 'OPTIONS, POST', 'webhook-allowed-origin': '*', 'webhook-allowed-rate': '*' },
@@ -66,7 +66,7 @@ export function admitSenders(
   service: IngestService,
   clock: Clock,
   origins: CorsOrigins,
-): (request: FastifyRequest) => Answer | undefined {
+): (request: FastifyRequest) => HttpResponse | undefined {
   return (request) => {
     if (!SENDER_ROUTES.includes(request.routeOptions.url ?? '')) return undefined;
     // Some formats take any Content-Type, so a browser would send the request of any page without asking first.
@@ -81,7 +81,7 @@ export function admitSenders(
   };
 }
 
-function refuseHandshake({ headers }: FastifyRequest): Answer | undefined {
+function refuseHandshake({ headers }: FastifyRequest): HttpResponse | undefined {
   // Anyone can reach this route, so no body is read.
   const hasBody = Number(headers['content-length'] ?? 0) > 0 || headers['transfer-encoding'] !== undefined;
   if (headers['webhook-request-origin'] && !hasBody) return undefined;
@@ -104,6 +104,6 @@ function headOf(request: FastifyRequest, clock: Clock): SenderHead {
 const NOT_VALID = 'the signature or token is missing or not valid, or there is no such tenant or table';
 
 /** Rewords a 401, because the guard's own message mentions only tokens. */
-function forStranger({ status, body, headers = {} }: Answer): IngestAnswer {
+function forStranger({ status, body, headers = {} }: HttpResponse): IngestAnswer {
   return { status, headers, body: status === 401 ? JSON.stringify({ error: NOT_VALID }) : body };
 }

@@ -15,7 +15,7 @@ import {
 } from '@tidemark/lifetime';
 import type { Layouts } from '@tidemark/op-store';
 import { refuseIfSplit } from '@tidemark/relay';
-import { type Answer, bodyOf, once, serialize } from '@tidemark/service-kit';
+import { type HttpResponse, bodyOf, once, serialize } from '@tidemark/service-kit';
 import { decodeUtf8, I64_MAX, JsonNumber, JsonObject, parseInt64, parseListLimit, readJson } from '@tidemark/wire';
 import type { HeldStreams, LostFiles, LostOps, Reader, RecoveryStep, RetentionCheck } from '@tidemark/wire/responses';
 import { callOf, LAYOUTS, LIFETIME, orderOf } from './operator.controller.ts';
@@ -149,7 +149,7 @@ function readerOf({ kind, name, through, untilMs }: Holder): Reader {
 }
 
 /** The response tells the reader to load the snapshot, and to continue pulling from its watermark (LIF-6). */
-export function goneAnswer({ message, floor, snapshot }: Gone): Answer {
+export function goneAnswer({ message, floor, snapshot }: Gone): HttpResponse {
   const link = snapshot === null ? {} : { link: `<${snapshot}>; rel="snapshot"` };
   return {
     status: 410,

@@ -2,7 +2,7 @@ import { Fault, JOINED_BODY_BYTES_MAX, PRESENCE_BODY_BYTES_MAX, PUSH_BODY_BYTES_
 import { Gone } from '@tidemark/lifetime';
 import { Partitioned } from '@tidemark/relay';
 import {
-  type Answer,
+  type HttpResponse,
   type ServiceDefinition,
   archiveRule,
   brokerRule,
@@ -51,7 +51,7 @@ export const relay: ServiceDefinition<typeof relaySettings> = {
   open: openRelay,
 };
 
-function admit(request: FastifyRequest): Answer | undefined {
+function admit(request: FastifyRequest): HttpResponse | undefined {
   const route = request.routeOptions.url ?? '';
   if (route === '/v1/pushes') return admitLines(request);
   if (request.method !== 'POST' || !CONSUMER_BODY_ROUTES.includes(route)) return admitJson(request);
@@ -60,7 +60,7 @@ function admit(request: FastifyRequest): Answer | undefined {
 }
 
 /** Any web page may post a form or plain text without asking, so those types must not write. */
-function admitLines({ headers }: FastifyRequest): Answer | undefined {
+function admitLines({ headers }: FastifyRequest): HttpResponse | undefined {
   if (headers['content-type']?.split(';')[0]?.trim().toLowerCase() === NDJSON) return undefined;
   return faultAnswer(new Fault('unsupported', `Content-Type must be ${NDJSON}`));
 }
@@ -68,7 +68,7 @@ function admitLines({ headers }: FastifyRequest): Answer | undefined {
 const JSON_TYPE = /^application\/(?:[\w!#$%&'*+.^`|~-]+\+)?json[ \t]*(?:;.*)?$/i;
 
 /** A POST outside of /v1, and a conditional push, must declare a JSON body; checked before the body is read. */
-function admitJson(request: FastifyRequest): Answer | undefined {
+function admitJson(request: FastifyRequest): HttpResponse | undefined {
   const isConditional = request.routeOptions.url === '/v1/streams/:stream/ops';
   if (request.method !== 'POST' || (request.url.startsWith('/v1/') && !isConditional)) return undefined;
   if (JSON_TYPE.test(request.headers['content-type']?.trim() ?? '')) return undefined;
@@ -81,7 +81,7 @@ function admitJson(request: FastifyRequest): Answer | undefined {
 const TEXT = 'text/plain; charset=utf-8';
 
 /** Outside of /v1 a refusal is plain text, which clients show to people; 404 and 405 have no body. */
-function relayFault(fault: Fault, { url }: Pick<FastifyRequest, 'url'>): Answer {
+function relayFault(fault: Fault, { url }: Pick<FastifyRequest, 'url'>): HttpResponse {
   if (fault instanceof Gone) return goneAnswer(fault);
   const answer = faultAnswer(fault);
   if (fault instanceof Partitioned) {

@@ -1,12 +1,12 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { Fault } from '@tidemark/kernel';
-import type { Answer } from '../http/answer.ts';
+import type { HttpResponse } from '../http/answer.ts';
 
 /** Credentials that were valid when their request arrived, and are no longer. It is answered with a challenge. */
 export class LapsedCredentials extends Fault {}
 
 /** The answer as a 401 that says how to authenticate. `invalid`: the request had credentials. */
-export function challenged(answer: Answer, headers: IncomingHttpHeaders, invalid: boolean): Answer {
+export function challenged(answer: HttpResponse, headers: IncomingHttpHeaders, invalid: boolean): HttpResponse {
   const bearer = `Bearer realm="tidemark"${invalid ? ', error="invalid_token"' : ''}`;
   // Offered Basic, a browser would show its own login dialog, and keep the answer from the page until that is closed.
   const challenge = isFromPage(headers) ? bearer : `${bearer}, Basic realm="tidemark", charset="UTF-8"`;

@@ -2,7 +2,7 @@ import { type Clock, ENDED_IN_WAIT, Fault } from '@tidemark/kernel';
 import type { FastifyRequest } from 'fastify';
 import { parseStreamName } from '@tidemark/wire';
 import { hasEmptySegment } from '../http/requests.ts';
-import type { Answer } from '../http/answer.ts';
+import type { HttpResponse } from '../http/answer.ts';
 import {
   type Access,
   type Authenticator,
@@ -17,7 +17,10 @@ import type { Logger } from '../telemetry/log.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 
 /** Checks a request before its body is read. An answer refuses it. */
-export type Guard = (request: FastifyRequest, toResponse: (fault: Fault) => Answer) => Promise<Answer | undefined>;
+export type Guard = (
+  request: FastifyRequest,
+  toResponse: (fault: Fault) => HttpResponse,
+) => Promise<HttpResponse | undefined>;
 
 /** Knows which streams are partitions. */
 export interface Partitions {
@@ -59,7 +62,7 @@ declare module 'fastify' {
   interface FastifyRequest {
     /** This is undefined without authentication, and before the check. */
     judged: Judged | undefined;
-    withheldRefusal: (() => Answer) | undefined;
+    withheldRefusal: (() => HttpResponse) | undefined;
   }
 }
 
@@ -72,7 +75,7 @@ export function identityOf({ judged }: FastifyRequest): Caller | null {
  * On a signed route, returns a function that makes and counts the refusal for a caller without the right. Returns
  * undefined if the caller has the right.
  */
-export function withheldRefusal(request: FastifyRequest): (() => Answer) | undefined {
+export function withheldRefusal(request: FastifyRequest): (() => HttpResponse) | undefined {
   return request.withheldRefusal;
 }
 
@@ -151,9 +154,9 @@ export function guardOf({ authenticator, access, layouts, signedRoutes = [], clo
 
   const unauthenticated = (
     request: FastifyRequest,
-    toResponse: (fault: Fault) => Answer,
+    toResponse: (fault: Fault) => HttpResponse,
     reason: string | null,
-  ): Answer => {
+  ): HttpResponse => {
     refusals.inc({ status: '401' });
     if (reason !== null) log.info({ request_id: request.id, reason }, 'credentials refused');
     const answer = toResponse(
@@ -190,7 +193,7 @@ export function guardOf({ authenticator, access, layouts, signedRoutes = [], clo
       request.judged = { caller: judgement.caller, current, deny, atMs: clock.monotonic(), last: 'passed' };
     // A path with an empty segment matches no route and is answered 404 later.
     if (judgement.kind === 'passed' || (judgement.kind === 'lacking' && hasEmptySegment(request))) return undefined;
-    const refusal = (): Answer =>
+    const refusal = (): HttpResponse =>
       judgement.kind === 'lacking'
         ? toResponse(deny(request, judgement.lack))
         : unauthenticated(request, toResponse, judgement.reason);

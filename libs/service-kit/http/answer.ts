@@ -2,7 +2,7 @@ import type { FastifyReply } from 'fastify';
 import { DISK_FULL, type Fault, type FaultCode, INTERNAL_ERROR, SERVICE_DENIED } from '@tidemark/kernel';
 
 /** An HTTP answer as a value. An empty body is sent as no body. */
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   readonly body: string;
   /** Default: application/json for a body that is not empty. */
@@ -10,7 +10,7 @@ export interface Answer {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-export function send(reply: FastifyReply, answer: Answer): FastifyReply {
+export function send(reply: FastifyReply, answer: HttpResponse): FastifyReply {
   reply.code(answer.status);
   if (answer.headers !== undefined) reply.headers(answer.headers);
   if (answer.body === '') return reply.send();
@@ -35,7 +35,7 @@ const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
 export const serialize = (body: unknown): string =>
   JSON.stringify(body, (_, value: unknown) => (typeof value === 'bigint' ? rawJSON(String(value)) : value));
 
-export const json = (body: string, headers: Readonly<Record<string, string>> = {}): Answer => ({
+export const json = (body: string, headers: Readonly<Record<string, string>> = {}): HttpResponse => ({
   status: 200,
   body,
   headers,
@@ -87,7 +87,7 @@ export function publicText(fault: Fault): string {
 }
 
 /** The answer to a fault: its status, `Tidemark-Outcome`, `Retry-After` where a retry helps, and JSON with `error`. */
-export function faultAnswer(fault: Fault): Answer {
+export function faultAnswer(fault: Fault): HttpResponse {
   const status = STATUS[fault.code];
   const headers: Record<string, string> = { 'tidemark-outcome': fault.outcome };
   const retryAfterMs = fault.retryAfterMs ?? (status === 503 ? 5000 : undefined);

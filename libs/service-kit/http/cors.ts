@@ -1,6 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import type { Answer } from './answer.ts';
+import type { HttpResponse } from './answer.ts';
 import type { Routes } from './requests.ts';
 
 /** The origins whose pages may use the service from a browser. */
@@ -62,7 +62,7 @@ export function preflightAnswer(
   origins: CorsOrigins,
   routes: Routes,
   { method, headers }: FastifyRequest,
-): Answer | undefined {
+): HttpResponse | undefined {
   const asked = method === 'OPTIONS' && headers['access-control-request-method'] !== undefined;
   if (!asked || !isAllowedOrigin(origins, headers.origin)) return undefined;
   return {

@@ -2,7 +2,7 @@ import type { ServerResponse } from 'node:http';
 import type { EventSink, Events } from '@tidemark/kernel/tail';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { stillAllowed } from '../auth/guard.ts';
-import type { Answer } from './answer.ts';
+import type { HttpResponse } from './answer.ts';
 
 /** Whether `Accept` names server-sent events without excluding them. */
 export function wantsEvents({ headers }: FastifyRequest): boolean {
@@ -36,7 +36,7 @@ export async function sendEvents(request: FastifyRequest, reply: FastifyReply, e
  * What a request for events gets instead of a 503, after which an EventSource would never connect again: a stream that
  * says when to come back, and ends. It has no comment, which clients would take for a sign of health.
  */
-export function retryLater(reply: FastifyReply): Answer {
+export function retryLater(reply: FastifyReply): HttpResponse {
   const retryMs = Number(reply.getHeader('retry-after') ?? 5) * 1000;
   const { 'content-type': contentType, ...headers } = EVENTS_HEADERS;
   return { status: 200, body: `retry: ${retryMs}\n\n`, contentType, headers };

@@ -5,7 +5,7 @@ import { NestFactory } from '@nestjs/core';
 import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { type Answer, faultAnswer, isWithheld, send, serialize } from './answer.ts';
+import { type HttpResponse, faultAnswer, isWithheld, send, serialize } from './answer.ts';
 import { challenged, LapsedCredentials } from '../auth/challenge.ts';
 import type { Guard } from '../auth/guard.ts';
 import { answerBeforeBody, askForBody, countBodies, readBodiesAsBytes, refuseEncoded } from './bodies.ts';
@@ -37,9 +37,9 @@ export interface HttpOptions {
   /** Smaller limits of single routes, by their pattern. */
   readonly routeBodyBytesMax?: Readonly<Record<string, number>>;
   /** Called before the body is read; an answer refuses the request. */
-  readonly admit?: (request: FastifyRequest) => Answer | undefined;
+  readonly admit?: (request: FastifyRequest) => HttpResponse | undefined;
   /** The answer to a fault. Default: JSON with `error`. */
-  readonly faultAnswer?: (fault: Fault, request: Pick<FastifyRequest, 'url'>) => Answer;
+  readonly faultAnswer?: (fault: Fault, request: Pick<FastifyRequest, 'url'>) => HttpResponse;
   /** A request with other query parameters gets a warning with its answer. Default: no warnings. */
   readonly queryParameters?: QueryParameters;
   /** Patterns of the routes whose GET can answer with server-sent events. */
@@ -93,7 +93,7 @@ interface HttpLayer {
   readonly load: HttpLoad;
   readonly routes: Routes;
   /** The answer to a fault, in the words of the service. */
-  toResponse(fault: Fault, request: FastifyRequest): Answer;
+  toResponse(fault: Fault, request: FastifyRequest): HttpResponse;
 }
 
 const REQUEST_ID = /^[\w.:-]{1,128}$/;
@@ -236,10 +236,14 @@ function addHooks(fastify: FastifyInstance, layer: HttpLayer): void {
 }
 
 /** Why a request is refused before its body is read; undefined lets it pass. */
-async function refusalOf(layer: HttpLayer, request: FastifyRequest, reply: FastifyReply): Promise<Answer | undefined> {
+async function refusalOf(
+  layer: HttpLayer,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<HttpResponse | undefined> {
   const { options, parts, load, routes } = layer;
   const { gate: { cors = null, guard = null } = {} } = parts;
-  const toResponse = (fault: Fault): Answer => layer.toResponse(fault, request);
+  const toResponse = (fault: Fault): HttpResponse => layer.toResponse(fault, request);
   request.startedMs = parts.clock.monotonic();
   beginAnswer(layer, request, reply);
   load.admit(request, reply);
@@ -299,7 +303,7 @@ function asksForEvents({ eventRoutes = [] }: HttpOptions, request: FastifyReques
 }
 
 /** Replaces an answer whose head has not been sent yet; returns the new payload. */
-function replaced(reply: FastifyReply, { status, body, contentType, headers = {} }: Answer): Buffer {
+function replaced(reply: FastifyReply, { status, body, contentType, headers = {} }: HttpResponse): Buffer {
   reply.code(status).headers(headers).removeHeader('content-length');
   reply.header('content-type', contentType ?? 'application/json');
   return Buffer.from(body);

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { Answer } from './answer.ts';
+import type { HttpResponse } from './answer.ts';
 import { clientErrorHandler, HTTP_BOUNDS, httpServer, Traffic } from './http-server.ts';
 import type { Address } from '../settings/settings.ts';
 
@@ -26,7 +26,7 @@ const NOT_DONE = { 'tidemark-outcome': 'not-done' };
  */
 export async function listenPlainly(
   { host, port }: Address,
-  answer: (request: IncomingMessage, body: Buffer | null) => Promise<Answer>,
+  answer: (request: IncomingMessage, body: Buffer | null) => Promise<HttpResponse>,
   bodyBytesMax = 0,
 ): Promise<PlainListener> {
   const traffic = new Traffic();

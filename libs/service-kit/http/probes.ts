@@ -2,15 +2,15 @@ import { Controller, type DynamicModule, Get, Inject, Module, Res, type Type } f
 import { asFault, type Clock, type Logger, type Sleeper } from '@tidemark/kernel';
 import type { FastifyReply } from 'fastify';
 import type { Ready } from '@tidemark/wire/responses';
-import { type Answer, json, send, publicText } from './answer.ts';
+import { type HttpResponse, json, send, publicText } from './answer.ts';
 
 export interface Probes {
-  live(): Answer;
-  ready(): Promise<Answer>;
+  live(): HttpResponse;
+  ready(): Promise<HttpResponse>;
 }
 
 /** The current metrics as an answer. */
-export type Exposition = () => Promise<Answer>;
+export type Exposition = () => Promise<HttpResponse>;
 
 const PROBES = Symbol('Probes');
 const EXPOSITION = Symbol('Exposition');
@@ -120,7 +120,7 @@ export class Readiness {
    * The answer to `/readyz`: for each check `ok`, or the reason without internal details. Warnings do not change the
    * status.
    */
-  async answer(): Promise<Answer> {
+  async answer(): Promise<HttpResponse> {
     const { checks, report, warnings: warningsNow, clock, graceMs } = this.#options;
     const beganAtMs = clock.monotonic();
     // The checks run at once, each with a time limit, so that a hanging backend cannot block the probe (OPS-1).
@@ -158,7 +158,7 @@ export class Readiness {
 }
 
 /** During shutdown no backend is checked. */
-export const DRAINING: Answer = { ...NOT_READY, body: '{"status":"draining"}' };
+export const DRAINING: HttpResponse = { ...NOT_READY, body: '{"status":"draining"}' };
 
 /**
  * Problems that an operator should fix although the service is ready: one line each, with what to do and without

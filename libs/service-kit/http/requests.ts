@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { Fault, type FaultCode } from '@tidemark/kernel';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { Answer } from './answer.ts';
+import type { HttpResponse } from './answer.ts';
 
 /**
  * Normalises the target of a request, so that routes, access rules and metrics see one form of it: without scheme and
@@ -22,8 +22,8 @@ const ESCAPED = /%(?:2D|2E|5F|7E|3[0-9]|[46][1-9A-F]|[57][0-9A])/gi;
 /** Refuses a request whose head Node accepts although it is malformed or asks for something unsupported (OPS-6). */
 export function refuseUnreadable(
   { raw, url, headers }: FastifyRequest,
-  wordFault: (fault: Fault) => Answer,
-): Answer | undefined {
+  wordFault: (fault: Fault) => HttpResponse,
+): HttpResponse | undefined {
   const refuse = (code: FaultCode, why: string, status?: number) => {
     const answer = wordFault(new Fault(code, why));
     return { ...answer, status: status ?? answer.status, headers: { ...answer.headers, connection: 'close' } };
@@ -88,7 +88,7 @@ export class Routes {
    * 404 for an unknown path, 405 with `Allow` for a known path with another method; undefined when the request matches
    * a route.
    */
-  refusal(request: FastifyRequest, toResponse: (fault: Fault) => Answer): Answer | undefined {
+  refusal(request: FastifyRequest, toResponse: (fault: Fault) => HttpResponse): HttpResponse | undefined {
     if (hasEmptySegment(request)) return toResponse(new Fault('not_found', 'not found'));
     if (!request.is404) return undefined;
     const path = request.url.split(/[?#]/, 1)[0] ?? '';

@@ -1,7 +1,7 @@
 import type { DynamicModule } from '@nestjs/common';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Runtime, type Tracer } from '@tidemark/kernel';
-import { type Answer, faultAnswer, json } from '../http/answer.ts';
+import { type HttpResponse, faultAnswer, json } from '../http/answer.ts';
 import type { Access } from '../auth/access.ts';
 import { guardOf, type Partitions } from '../auth/guard.ts';
 import { authRule, openAuthenticator, openDoorRule } from '../auth/settings.ts';
@@ -213,7 +213,10 @@ async function openStores(
 }
 
 /** A connection that was kept alive would never reach the application. */
-const closing = (answer: Answer): Answer => ({ ...answer, headers: { ...answer.headers, connection: 'close' } });
+const closing = (answer: HttpResponse): HttpResponse => ({
+  ...answer,
+  headers: { ...answer.headers, connection: 'close' },
+});
 
 async function serve(http: NestFastifyApplication, { port, host }: Address, meanwhile?: PlainListener): Promise<void> {
   if (meanwhile === undefined) return void (await http.listen(port, host));
@@ -254,9 +257,9 @@ function runLoops(open: OpenService, name: string, lifecycle: Lifecycle, log: Lo
   return Promise.all(loops).then(() => undefined);
 }
 
-const live = (): Answer => json('{"status":"ok"}');
+const live = (): HttpResponse => json('{"status":"ok"}');
 
-async function exposition(metrics: Metrics): Promise<Answer> {
+async function exposition(metrics: Metrics): Promise<HttpResponse> {
   return { status: 200, body: await metrics.registry.metrics(), contentType: metrics.registry.contentType };
 }
 

@@ -9,7 +9,7 @@ import {
   type Runtime,
   STORE_UNREACHABLE,
 } from '@tidemark/kernel';
-import { type Answer, json } from '../http/answer.ts';
+import { type HttpResponse, json } from '../http/answer.ts';
 
 /**
  * Connects to a store on another machine. While it is unavailable the attempt is repeated, so that the service outlives
@@ -27,7 +27,7 @@ interface StoreWaitParts extends Runtime {
   /** Called with whether the check of a store passes, as Readiness reports it later. */
   readonly report: (check: string, isOk: boolean) => void;
   /** The answer to a fault, in the words of the service. */
-  readonly toResponse: (fault: Fault, request: { readonly url: string }) => Answer;
+  readonly toResponse: (fault: Fault, request: { readonly url: string }) => HttpResponse;
 }
 
 const RETRY: BackoffShape = { baseMs: 1000, ceilingMs: 10_000 };
@@ -89,7 +89,7 @@ export class StoreWait {
   }
 
   /** The process is alive and not ready; every other request is refused as not done. */
-  async answer({ url = '' }: Pick<IncomingMessage, 'url'>): Promise<Answer> {
+  async answer({ url = '' }: Pick<IncomingMessage, 'url'>): Promise<HttpResponse> {
     const path = url.split('?', 1)[0];
     if (path === '/livez') return json('{"status":"ok"}');
     if (path !== '/readyz') return this.#parts.toResponse(new Fault('unavailable', 'the service is starting'), { url });

@@ -1,5 +1,5 @@
 import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
-import type { Answer } from '../http/answer.ts';
+import type { HttpResponse } from '../http/answer.ts';
 import { listenPlainly, type PlainListener } from '../http/plain-listener.ts';
 import type { Address } from '../settings/settings.ts';
 
@@ -66,7 +66,7 @@ export class Metrics {
 }
 
 /** Serves `/metrics` on a separate address without authentication, for a network that only the collector can reach. */
-export function listenForMetrics(address: Address, exposition: () => Promise<Answer>): Promise<PlainListener> {
+export function listenForMetrics(address: Address, exposition: () => Promise<HttpResponse>): Promise<PlainListener> {
   return listenPlainly(address, async ({ url, method = '' }) => {
     const isKnown = url?.split('?', 1)[0] === '/metrics' && ['GET', 'HEAD'].includes(method);
     return isKnown ? exposition() : { status: 404, body: '', headers: { 'tidemark-outcome': 'not-done' } };

@@ -1,4 +1,4 @@
-import { type Answer, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { printedBy } from '../testing/printed.ts';
 
 const LARGE = '9007199254740993';
@@ -6,10 +6,10 @@ const CRM =
   `{"stream":"a/b","name":"crm","kind":"webhook","owner":null,"cursor":${LARGE},"head":${LARGE},"lag":0,"moved_at":"T",` +
   '"holder":null,"failure":{"at":"F","reason":"status 500\\u001b[2J","attempts":2},' +
   `"parked":[{"after":1,"last":${LARGE},"id":"msg_1","status":422,"at":"P","retry":true}]}`;
-const MISSING: Answer = { status: 404, body: '{"error":"none"}' };
+const MISSING: HttpResponse = { status: 404, body: '{"error":"none"}' };
 
 /** Runs the command against a relay that gives these answers in turn. */
-async function consumers(line: string, ...answers: Answer[]) {
+async function consumers(line: string, ...answers: HttpResponse[]) {
   const asked: string[] = [];
   const server = await listenPlainly(
     { host: '127.0.0.1', port: 0 },

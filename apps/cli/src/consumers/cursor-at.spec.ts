@@ -1,4 +1,4 @@
-import { type Answer, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { printedBy } from '../testing/printed.ts';
 
 const at = (hour: number): string => new Date(Date.UTC(2020, 2, 1, hour)).toISOString();
@@ -9,7 +9,7 @@ const seqOf = (index: number): bigint => (index < 0 ? 0n : 2n ** 60n + 3n * BigI
 async function move(hours: readonly (number | null)[], time: string, { floor = 0n, gone = 0n, status = 200 } = {}) {
   const log = hours.map((hour, index) => ({ seq: seqOf(index), wall_clock: hour === null ? '' : at(hour) }));
   let cursor: bigint | undefined;
-  const pull = (since: bigint, limit: number): Answer => {
+  const pull = (since: bigint, limit: number): HttpResponse => {
     if (since < gone) return { status: 410, body: '{}', headers: { 'tidemark-floor': String(gone) } };
     const ops = log.filter(({ seq }) => seq > since && seq > floor).slice(0, Math.min(limit, 4));
     return { status, body: `{"ops":${JSON.stringify(ops, ['wall_clock'])},"next":${ops.at(-1)?.seq ?? since}}` };

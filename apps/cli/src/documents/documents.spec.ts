@@ -1,4 +1,4 @@
-import { type Answer, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { printedBy } from '../testing/printed.ts';
 
 let close = async () => {};
@@ -10,7 +10,7 @@ afterEach(() => {
 });
 
 /** By the end of the path. A list is answered in turn. */
-type Routes = Record<string, Answer | Answer[] | ((query: URLSearchParams) => Answer)>;
+type Routes = Record<string, HttpResponse | HttpResponse[] | ((query: URLSearchParams) => HttpResponse)>;
 
 async function tidemark(line: string, routes: Routes = {}, { terminal = false } = {}) {
   await close();
@@ -31,7 +31,7 @@ const body = (value: object) => json(JSON.stringify(value));
 const document = (id: string, record: string) => `{"id":"${id}","fields":{"body":${record}}}`;
 const page = (documents: string[], next: string | null = null, more = '') =>
   json(`{"documents":[${documents.join()}],"next":${JSON.stringify(next)},"folded_through":7${more}}`);
-const warning = (answer: Answer, text: string) => ({ ...answer, headers: { 'tidemark-warning': text } });
+const warning = (answer: HttpResponse, text: string) => ({ ...answer, headers: { 'tidemark-warning': text } });
 const RIDE = document('R-1', '{"fare":1.10}');
 
 describe('documents', () => {
@@ -128,7 +128,7 @@ describe('documents', () => {
   });
 
   test('names the watermark of an export, and says if its pages are from different seqs', async () => {
-    const stderrOf = async (last: Answer) =>
+    const stderrOf = async (last: HttpResponse) =>
       (await tidemark('documents 0.rides --csv', { '/rides': [page([RIDE], 'R-1'), last] })).stderr;
     expect(await stderrOf(page([]))).toMatch(/^1 documents\nfolded through seq 7; .* only included with --wait\n$/);
     expect(await stderrOf(body({ documents: [], next: null, folded_through: 9 }))).toContain('from seq 7 to 9');

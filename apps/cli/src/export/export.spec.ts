@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { anOp } from '@tidemark/op-store/testing';
-import { type Answer, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { encodePage } from '@tidemark/wire';
 import { printedBy } from '../testing/printed.ts';
 
@@ -19,12 +19,12 @@ const EVENT = {
   wallClock: '2026-01-01',
 };
 
-function page(seqs: readonly number[], next: number): Answer {
+function page(seqs: readonly number[], next: number): HttpResponse {
   const ops = seqs.map((seq) => anOp({ ...EVENT, opId: String(seq) }));
   return json(encodePage(ops, BigInt(next)).toString());
 }
 
-async function exported(ends: object, pull: (since: number, limit: number) => Answer, ...options: string[]) {
+async function exported(ends: object, pull: (since: number, limit: number) => HttpResponse, ...options: string[]) {
   const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async ({ url = '' }) => {
     if (url === '/v1/tables?for=read') return json('{"tables":[{"name":"calls"}]}');
     const query = new URLSearchParams(url.split('?')[1]);

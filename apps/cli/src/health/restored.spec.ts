@@ -1,4 +1,4 @@
-import { type Answer, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { playDemo } from '../start/demo.ts';
 import { main } from '../main.ts';
 
@@ -26,7 +26,7 @@ const body = (value: object) => json(JSON.stringify(value));
 const NOT_FOUND = { status: 404, body: '{}' };
 
 /** Each service is below its name. */
-async function serve(answer: (url: URL) => Answer | undefined) {
+async function serve(answer: (url: URL) => HttpResponse | undefined) {
   const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async (request) => {
     await request.toArray();
     return answer(new URL(request.url!, 'http://127.0.0.1')) ?? NOT_FOUND;
@@ -38,7 +38,7 @@ async function serve(answer: (url: URL) => Answer | undefined) {
 const mark = (folded_through: number, head: number, lag_ops: number) => ({ folded_through, head, lag_ops });
 const RESTORED = body({ jumps: [[1, BASE]] });
 
-test.each<[string, number, object | null, Answer, number | null]>([
+test.each<[string, number, object | null, HttpResponse, number | null]>([
   ['without new ops', 10, mark(BASE, BASE, 0), RESTORED, 0],
   ['whose watermark is at the base', BASE + 2, mark(BASE, BASE + 2, 2), RESTORED, 2],
   ['whose watermark is before the jump', BASE + 2, mark(7, BASE + 2, 5), RESTORED, 5],
@@ -49,7 +49,7 @@ test.each<[string, number, object | null, Answer, number | null]>([
   ['whose view is ahead in the new timeline', BASE + 2, mark(BASE + 3, BASE + 2, 0), RESTORED, -1],
   ['that is folded from another copy', 10, mark(BASE + 2, BASE + 2, 0), RESTORED, 8 - BASE],
 ])('LIF-14: status and doctor judge a restored stream %s', async (_, head, folded, jumps, lag) => {
-  const routes: Record<string, Answer> = {
+  const routes: Record<string, HttpResponse> = {
     '/relay/readyz': body({ status: 'ok', checks: { op_store: 'ok' } }),
     '/relay/v1/streams': body({ streams: [{ stream: 's', head }], next: null }),
     '/fold/readyz': body({ status: 'ok', checks: { views: 'ok' } }),
@@ -96,7 +96,7 @@ test.each([
 const OWNED = body({ archive: true, rules: true, problems: [] });
 const lost = (...problems: string[]) => body({ problems, next: null });
 
-test.each<[string, Answer, Answer, string[], number]>([
+test.each<[string, HttpResponse, HttpResponse, string[], number]>([
   [
     'a problem',
     body({ archive: false, rules: false, problems: ['TIDEMARK_ARCHIVE is not set'] }),
@@ -109,7 +109,7 @@ test.each<[string, Answer, Answer, string[], number]>([
   ['only some segments', OWNED, NOT_FOUND, ['skipped'], 2],
   ['nothing', NOT_FOUND, lost(), ['skipped'], 2],
 ])('doctor judges a relay that reports %s of its archive', async (_, answer, lastStep, levels, exitCode) => {
-  const routes: Record<string, Answer> = {
+  const routes: Record<string, HttpResponse> = {
     '/relay/readyz': body({ status: 'ok', checks: { op_store: 'ok' } }),
     '/relay/v1/caller': body({ name: null, grants: [] }),
     '/relay/v1/log/retention': answer,

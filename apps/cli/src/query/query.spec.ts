@@ -1,10 +1,10 @@
-import { type Answer, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { printedBy } from '../testing/printed.ts';
 
 afterEach(() => jest.restoreAllMocks());
 
 /** By the end of the path. Responses are sent in turn, and the last one repeats. */
-type Routes = Record<string, Answer[]>;
+type Routes = Record<string, HttpResponse[]>;
 
 async function query(options: string, routes: Routes) {
   const seen: string[] = [];
