@@ -12,7 +12,7 @@ export type Int64 = number | string;
 /** A response of libs/wire, as the command has parsed it. */
 export type Read<T> = Parsed<T, Int64>;
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly text: string;
@@ -62,7 +62,7 @@ export class Api {
     return this.verbatimOf<T>(answer);
   }
 
-  verbatimOf<T>(answer: Answer): Read<T> {
+  verbatimOf<T>(answer: HttpResponse): Read<T> {
     return this.jsonOf<T>(answer, (_, value, at) => (typeof value === 'number' && at ? rawJSON(at.source) : value));
   }
 
@@ -97,7 +97,7 @@ export class Api {
   }
 
   /** Rejects only if there is no response. */
-  async send(method: string, route: string, request: Request = {}): Promise<Answer> {
+  async send(method: string, route: string, request: Request = {}): Promise<HttpResponse> {
     const { timeoutMs = method === 'GET' ? 30_000 : 300_000, body = null } = request;
     const headers = { ...request.headers, ...(this.#token && { authorization: `Bearer ${this.#token}` }) };
     const signal = timeoutMs === Infinity ? null : AbortSignal.timeout(timeoutMs);
@@ -114,7 +114,7 @@ export class Api {
     }
   }
 
-  jsonOf<T>({ status, text }: Answer, revive = exactIntegers): Read<T> {
+  jsonOf<T>({ status, text }: HttpResponse, revive = exactIntegers): Read<T> {
     try {
       return (status === 204 ? {} : JSON.parse(text, revive)) as Read<T>;
     } catch {
@@ -122,7 +122,7 @@ export class Api {
     }
   }
 
-  refusal({ status, headers, text }: Answer): Problem {
+  refusal({ status, headers, text }: HttpResponse): Problem {
     const outcome = OUTCOMES[headers.get('tidemark-outcome') ?? ''] ?? '';
     return new Problem(`${status}: ${reasonIn(text)}${outcome}${CURES[status] ?? ''}`, exitCodeOf(status));
   }
@@ -143,7 +143,7 @@ async function sendWithoutTimeout(
   method: string,
   headers: Request['headers'],
   body: string | null,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   const { request } = await (url.protocol === 'https:' ? import('node:https') : import('node:http'));
   const sent = request(url, { method, headers });
   // An error after the response has begun also ends its body.

@@ -1,7 +1,7 @@
 import { JsonObject, QUERY_PARAMETERS, streamName, writeJson } from '@tidemark/wire';
 import type { QueryResponse } from '@tidemark/wire/responses';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
-import { type Answer, segment, streamRoute } from '../kit/api.ts';
+import { type HttpResponse, segment, streamRoute } from '../kit/api.ts';
 import type { Call, Command } from '../kit/command.ts';
 import { complain, flush, sayAll, sayRaw, usage, withProgress } from '../kit/terminal.ts';
 import { csvCell } from '../reading/csv.ts';
@@ -82,7 +82,7 @@ async function run(call: Call): Promise<void> {
 const rebuildStall = (stream: string): Stall =>
   new Stall(`the rebuild of ${stream} does not advance, so nothing was printed: see tidemark fold status`);
 
-async function request(call: Call, { api, stream, kind }: Source, wait = {}): Promise<Answer> {
+async function request(call: Call, { api, stream, kind }: Source, wait = {}): Promise<HttpResponse> {
   const parameters = new URLSearchParams(wait);
   for (const name of QUERY_PARAMETERS) {
     const value = call.values[name.replace('_', '-')];

@@ -7,7 +7,7 @@ import {
   parseStreamName,
   readJson,
 } from '@tidemark/wire';
-import { type Answer, type Api, segment, streamRoute } from '../kit/api.ts';
+import { type HttpResponse, type Api, segment, streamRoute } from '../kit/api.ts';
 
 /** The documents of one kind at a fold-worker. */
 export interface Source {
@@ -44,7 +44,7 @@ export const topicOf = (stream: string): ReturnType<typeof parseStreamName> =>
 export const listRoute = ({ stream, kind }: Source): string => `${streamRoute(stream)}/documents/${segment(kind)}`;
 
 /** Throws a Problem if the response is an error, or is not a page. */
-export function pageOf(api: Api, answer: Answer): Page {
+export function pageOf(api: Api, answer: HttpResponse): Page {
   const { members } = bodyOf(api, answer);
   const [documents, next, removed] = [members.get('documents'), members.get('next'), members.get('removed')];
   if (!Array.isArray(documents) || (next !== null && typeof next !== 'string')) throw api.stranger();
@@ -62,7 +62,7 @@ export function pageOf(api: Api, answer: Answer): Page {
 }
 
 /** Turns a response with one document into a page. */
-export function pageOfOne(api: Api, answer: Answer): Page {
+export function pageOfOne(api: Api, answer: HttpResponse): Page {
   const whole = bodyOf(api, answer);
   const through = whole.members.get('folded_through');
   return {
@@ -77,7 +77,7 @@ export function pageOfOne(api: Api, answer: Answer): Page {
   };
 }
 
-export function bodyOf(api: Api, answer: Answer): JsonObject {
+export function bodyOf(api: Api, answer: HttpResponse): JsonObject {
   if (answer.status >= 300) throw api.refusal(answer);
   try {
     const body = readJson(answer.text, { depthMax: Infinity, checkSurrogates: false });
