@@ -90,7 +90,7 @@ const failureText = ({ at, reason, attempts }: NonNullable<Consumer['failure']>)
 
 async function show(call: Call): Promise<void> {
   const { api, route } = named(call);
-  const consumer = await api.ask<ConsumerStatus>('GET', route);
+  const consumer = await api.request<ConsumerStatus>('GET', route);
   if (call.json) return sayJson(consumer);
   const { kind, owner, cursor, head, lag, moved_at, holder, failure, parked } = consumer;
   sayTable([
@@ -143,7 +143,7 @@ async function move(call: Call): Promise<void> {
   const moves = await movesOf(api, table, name, to);
   for (const { stream, cursor, notes = [] } of moves) {
     const body = withJson(`{"cursor":${cursor},"old_stream":true}`);
-    const consumer = await api.ask<ConsumerStatus>('POST', `${routeOf(stream, name)}/move`, body);
+    const consumer = await api.request<ConsumerStatus>('POST', `${routeOf(stream, name)}/move`, body);
     const others = consumer.partition_rows ?? [];
     // The response names the partitions, so a move to a seq needs no permission to read.
     if (to === 0n) moves.push(...others.map((row) => ({ stream: row.stream, cursor })));
@@ -172,7 +172,7 @@ async function movesOf(api: Api, table: string, name: string, to: bigint | 'head
 
 /** The consumer, followed by its rows in the partitions if its stream is a split table. */
 async function rowsOf(api: Api, route: string): Promise<Consumer[]> {
-  const consumer = await api.ask<ConsumerStatus>('GET', route);
+  const consumer = await api.request<ConsumerStatus>('GET', route);
   return [consumer, ...(consumer.partition_rows ?? [])];
 }
 
@@ -185,7 +185,7 @@ async function retry(call: Call): Promise<number> {
     for (const { last } of parked)
       routes.set(at === 0 ? String(last) : `${last} of ${stream}`, `${routeOf(stream, name)}/parked/${last}`);
   return forEach([...routes.keys()], { done: 'queued', key: 'of', json: call.json }, async (batch) => {
-    await api.ask('POST', `${routes.get(batch)}/retry`);
+    await api.request('POST', `${routes.get(batch)}/retry`);
     return { line: 'will be sent once more, and stays parked until the receiver accepts it' };
   });
 }
@@ -194,7 +194,7 @@ function drop(call: Call): Promise<number> {
   const { api, route, rest } = named(call);
   if (rest.length === 0) throw usage('drop: give the last seqs of parked batches');
   return forEach(seqsIn(rest), { done: 'dropped', key: 'of', json: call.json }, async (seq) => {
-    await api.ask('DELETE', `${route}/parked/${seq}`);
+    await api.request('DELETE', `${route}/parked/${seq}`);
     return { line: 'dropped' };
   });
 }
@@ -202,8 +202,8 @@ function drop(call: Call): Promise<number> {
 async function remove(call: Call): Promise<void> {
   const { api, name, route } = named(call);
   // The route is idempotent, and would hide a mistyped name.
-  const { kind, cursor } = await api.ask<ConsumerStatus>('GET', route);
-  await api.ask('DELETE', route);
+  const { kind, cursor } = await api.request<ConsumerStatus>('GET', route);
+  await api.request('DELETE', route);
   if (call.json) return sayJson({ removed: name, kind, cursor });
   say(`${name} was removed at cursor ${cursor}`);
   if (kind === 'webhook') say('while the webhooks file lists it, a relay creates it again at its "from"');

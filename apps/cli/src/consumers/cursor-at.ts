@@ -41,7 +41,7 @@ export async function cursorAt(api: Api, stream: string, timeMs: number): Promis
  * and pushes put any number of old times after new ones.
  */
 async function scan(api: Api, stream: string, timeMs: number, report: Progress) {
-  const ends = await api.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const ends = await api.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const startAt = (floor: bigint) => ({ floor, cursor: floor, earlier: 0, untimed: 0, isFound: false });
   let state = startAt(BigInt(ends.floor));
   for (let limit = PAGE_OPS; state.cursor < BigInt(ends.head);) {

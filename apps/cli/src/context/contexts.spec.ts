@@ -16,7 +16,7 @@ test('the comments of a token file are not sent', async () => {
   try {
     writeFileSync(file, '\ufeff# production\r\nabc\r\n');
     const values = { 'token-file': file, relay: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
-    expect(await targetOf({ values }).api('relay').ask('GET', '/')).toMatchObject({ authorization: 'Bearer abc' });
+    expect(await targetOf({ values }).api('relay').request('GET', '/')).toMatchObject({ authorization: 'Bearer abc' });
     writeFileSync(file, '#\n');
     expect(() => targetOf({ values })).toThrow('--token-file: has only comments');
   } finally {

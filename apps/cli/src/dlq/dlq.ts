@@ -33,7 +33,7 @@ function list(call: Call): Promise<void> {
 async function show(call: Call): Promise<void> {
   const [id = ''] = idsOf(call, 'show: give one ID');
   const { api, route } = lettersOf(call);
-  sayJson(await api.ask<DeadLetter>('GET', `${route}/${segment(id)}`), call.json ? 0 : 2);
+  sayJson(await api.request<DeadLetter>('GET', `${route}/${segment(id)}`), call.json ? 0 : 2);
 }
 
 async function replay(call: Call): Promise<number> {
@@ -43,7 +43,7 @@ async function replay(call: Call): Promise<number> {
       ? await Array.fromAsync(all(), ({ id }) => String(id))
       : idsOf(call, 'replay: give at least one ID');
   return forEach(ids, { done: 'replayed', key: 'id', json: call.json }, async (id) => {
-    const now = await api.ask<Replayed>('POST', `${route}/${segment(id)}/replay`);
+    const now = await api.request<Replayed>('POST', `${route}/${segment(id)}/replay`);
     return { ...now, line: `seq ${now.seq} of ${now.stream}${now.stored ? '' : ', stored before'}` };
   });
 }
@@ -52,7 +52,7 @@ function drop(call: Call): Promise<number> {
   const ids = idsOf(call, 'drop: give at least one ID');
   const { api, route } = lettersOf(call);
   return forEach(ids, { done: 'dropped', key: 'id', json: call.json }, async (id) => {
-    await api.ask('DELETE', `${route}/${segment(id)}`);
+    await api.request('DELETE', `${route}/${segment(id)}`);
     return { line: 'dropped' };
   });
 }

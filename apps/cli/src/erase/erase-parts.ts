@@ -60,9 +60,9 @@ const OVERWRITES_MAX = 20;
 export async function holdingsOf(holders: Holders, stream: string): Promise<Holdings> {
   const { relay, fold } = holders;
   const { head, floor } = await endsOf(relay, stream);
-  const { machines } = await relay.ask<Machines>('GET', `/streams/${segment(stream)}/machines`);
+  const { machines } = await relay.request<Machines>('GET', `/streams/${segment(stream)}/machines`);
   const deadLetters = (await deadLettersOf(holders, stream)).length;
-  const { kinds } = (await fold?.ask<Kinds>('GET', `${streamRoute(stream)}/documents`).catch(noFold)) ?? {
+  const { kinds } = (await fold?.request<Kinds>('GET', `${streamRoute(stream)}/documents`).catch(noFold)) ?? {
     kinds: [],
   };
   const isKnown = head > 0n || deadLetters + machines.length + kinds.length > 0;
@@ -78,12 +78,12 @@ export async function hasOwnRecords({ relay, fold }: Holders, { stream, kinds }:
   // Only a table with a file of its own can be split.
   if (isSplit) return true;
   const route = `/streams/${segment(stream)}/ops?since=${floor}&limit=1`;
-  const [op] = (await relay.ask<PulledOps>('GET', route)).ops;
+  const [op] = (await relay.request<PulledOps>('GET', route)).ops;
   if (op !== undefined) return errorOfReject(op.value ?? '') === null;
   const kind = kinds.find((one) => one === parseStreamName(stream)?.table) ?? kinds[0];
   if (fold === null || kind === undefined) return false;
   const list = `${streamRoute(stream)}/documents/${segment(kind)}?limit=1`;
-  const { documents } = await fold.ask<Documents>('GET', list);
+  const { documents } = await fold.request<Documents>('GET', list);
   return documents.some(({ fields }) => errorOfReject(JSON.stringify(fields.body ?? null)) === null);
 }
 
@@ -138,7 +138,7 @@ const topicOf = ({ hasIngest }: Holders, stream: string) => (hasIngest ? parseSt
 
 /** Adds up the streams of a split table. */
 async function endsOf(relay: Api, stream: string): Promise<{ head: bigint; floor: bigint; isSplit: boolean }> {
-  const { head, floor, partitions = 0 } = await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const { head, floor, partitions = 0 } = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const sum = { head: BigInt(head), floor: BigInt(floor), isSplit: partitions > 0 };
   for (const partition of partitionNames(stream, partitions)) {
     const ends = await endsOf(relay, partition);
@@ -179,7 +179,7 @@ async function dropDeadLetters(holders: Holders, stream: string, eraseOps: () =>
 
 async function eraseLog(relay: Api, stream: string, report: Progress, onOldBytes: OnOldBytes): Promise<bigint> {
   report(`${stream}: the relay is erasing its ops`);
-  const answer = await relay.ask<ErasedStream>('DELETE', streamRoute(stream), {
+  const answer = await relay.request<ErasedStream>('DELETE', streamRoute(stream), {
     timeoutMs: Infinity,
   });
   if (answer.not_overwritten !== undefined) onOldBytes(answer.not_overwritten);
@@ -199,7 +199,7 @@ export async function eraseView(
     'the fold-worker has not folded the ops that came after the erasure: see tidemark fold status',
   );
   for (let deleted = 0, overwrites = 0; ;) {
-    const { rows, done, not_overwritten } = await fold.ask<ErasedView>('DELETE', route);
+    const { rows, done, not_overwritten } = await fold.request<ErasedView>('DELETE', route);
     if (done && not_overwritten === undefined) return;
     if (not_overwritten !== undefined && ++overwrites === OVERWRITES_MAX) return onOldBytes(not_overwritten);
     deleted += rows;
@@ -211,5 +211,5 @@ export async function eraseView(
 }
 
 async function clearMachines(relay: Api, stream: string): Promise<void> {
-  await relay.ask('DELETE', `${streamRoute(stream)}/machines`);
+  await relay.request('DELETE', `${streamRoute(stream)}/machines`);
 }

@@ -40,7 +40,7 @@ async function run(call: Call): Promise<void> {
   const target = targetOf(call);
   const definition = await findTable(target.api('ingest'), target.tenant, name, '?for=read');
   const [api, table] = [target.api('relay'), streamName(target.tenant, name)];
-  const { partitions = 0 } = await api.ask<StreamEnds>('GET', `${streamRoute(table)}/head`);
+  const { partitions = 0 } = await api.request<StreamEnds>('GET', `${streamRoute(table)}/head`);
   const streams = [table, ...partitionNames(table, partitions)];
   const { StreamExport } = await import('./stream-export.ts');
   await withPlace(where, values.endpoint ?? process.env.TIDEMARK_ARCHIVE_ENDPOINT, (place) =>

@@ -85,7 +85,7 @@ export class StreamExport {
 
   async #readLog() {
     const { api } = this.#job;
-    const { head, erased_through, bases } = await api.ask<StreamEnds>('GET', `${streamRoute(this.stream)}/head`);
+    const { head, erased_through, bases } = await api.request<StreamEnds>('GET', `${streamRoute(this.stream)}/head`);
     if (erased_through === undefined) throw new Problem(`the relay at ${api.url} is too old for exports: upgrade it`);
     return { head: BigInt(head), erased: BigInt(erased_through), history: `${erased_through} ${bases}` };
   }

@@ -41,14 +41,14 @@ export const fold: Group = {
  * timeline.
  */
 export async function jumpsAt(worker: Api, route: string): Promise<{ from: bigint; to: bigint }[]> {
-  const { jumps } = await worker.ask<Lag>('GET', route);
+  const { jumps } = await worker.request<Lag>('GET', route);
   return jumps.map(([from, to]) => ({ from: BigInt(from), to: BigInt(to) }));
 }
 
 const workerOf = (call: Call): Api => targetOf(call).api('fold');
 
 async function status(call: Call): Promise<void> {
-  const worker = await workerOf(call).ask<WorkerStatus>('GET', '/v1/fold');
+  const worker = await workerOf(call).request<WorkerStatus>('GET', '/v1/fold');
   if (call.json) return sayJson(worker);
   const { pending, lag_ops, held_ops, stuck, feed_fault, refused = 0, not_folded = [], warnings = [] } = worker;
   const revisions = Object.entries(worker.revisions).map(([domain, revision]) => `${domain} ${revision}`);
@@ -65,7 +65,7 @@ async function status(call: Call): Promise<void> {
 async function mark(call: Call): Promise<void> {
   const [stream] = call.args;
   if (stream === undefined) throw usage('mark: give a stream');
-  sayJson(await workerOf(call).ask<Watermark>('GET', `${streamRoute(stream)}/watermark`), call.json ? 0 : 2);
+  sayJson(await workerOf(call).request<Watermark>('GET', `${streamRoute(stream)}/watermark`), call.json ? 0 : 2);
 }
 
 function streams(call: Call): Promise<void> {
@@ -110,7 +110,7 @@ async function retry(call: Call): Promise<number> {
   return forEach(chosen, { done: 'folded', key: 'of', json: call.json }, async (place) => {
     const [seq, holder = stream] = place.split(' ').reverse();
     const route = `${streamRoute(holder)}/parked/${seq}/retry`;
-    const { folded, reason } = await api.ask<Retried>('POST', route);
+    const { folded, reason } = await api.request<Retried>('POST', route);
     if (!folded) throw new Problem(reason!);
     return { line: 'folded' };
   });
@@ -121,7 +121,7 @@ function drop(call: Call): Promise<number> {
   if (stream === undefined || seqs.length === 0) throw usage('drop: give a stream and seqs');
   const api = workerOf(call);
   return forEach(seqsIn(seqs), { done: 'dropped', key: 'of', json: call.json }, async (seq) => {
-    await api.ask('DELETE', `${streamRoute(stream)}/parked/${seq}`);
+    await api.request('DELETE', `${streamRoute(stream)}/parked/${seq}`);
     return { line: 'dropped' };
   });
 }
@@ -137,7 +137,7 @@ function rebuild(call: Call): Promise<number | void> {
   const api = workerOf(call);
   if (flags.has('all')) return rebuildAll(api, json);
   return forEach(args, { done: 'begun', key: 'of', json }, async (stream) => {
-    const { epoch } = await api.ask<Rebuild>('POST', `${streamRoute(stream)}/rebuild`);
+    const { epoch } = await api.request<Rebuild>('POST', `${streamRoute(stream)}/rebuild`);
     return { epoch, line: `building epoch ${epoch}` };
   });
 }

@@ -42,11 +42,11 @@ export async function rejectsIn(
  * name.
  */
 async function read(relay: Api, stream: string): Promise<Rejects[]> {
-  const ends = await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const ends = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const count = countOf(ends);
   if (count === 0n) return [];
   const route = `/streams/${segment(stream)}/ops?since=${BigInt(ends.head) - 1n}&limit=1`;
-  const [op] = (await relay.ask<PulledOps>('GET', route)).ops;
+  const [op] = (await relay.request<PulledOps>('GET', route)).ops;
   if (op === undefined) return [{ stream, count, error: null }];
   const error = errorOfReject(op.value ?? '');
   return error === null ? [] : [{ stream, count, error }];

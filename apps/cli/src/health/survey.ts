@@ -96,10 +96,10 @@ export async function survey(apis: readonly Api[], report: Progress, readsAll: b
     const onMore = () => (hasMore = true);
     return part(service, (api) => Array.fromAsync(firstPages<T>(api, route, pagesMax, onMore), counted));
   };
-  const tableFiles = (api: Api) => api.ask<TablesReport>('GET', '/v1/table-files');
+  const tableFiles = (api: Api) => api.request<TablesReport>('GET', '/v1/table-files');
   const [queues, worker, marks, parked, ofIngest, ofFold] = await Promise.all([
     all<Queue>('relay', '/v1/queues', 'queues'),
-    part('fold', (api) => api.ask<WorkerStatus>('GET', '/v1/fold')),
+    part('fold', (api) => api.request<WorkerStatus>('GET', '/v1/fold')),
     some<FoldedStream>('fold', '/v1/fold/streams'),
     some<ParkedCount>('fold', '/v1/fold/parked'),
     part('ingest', tableFiles),
@@ -111,7 +111,7 @@ export async function survey(apis: readonly Api[], report: Progress, readsAll: b
   const streams = heads && (await streamsOf(heads, marks, parked, () => part('fold', basesOf)));
   const observed = () => all<StreamEnds>('fold', '/v1/fold/summary', 'rejects');
   const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads, observed)));
-  const countersOf = async (api: Api) => (await api.ask<Stats>('GET', '/v1/stats')).counters;
+  const countersOf = async (api: Api) => (await api.request<Stats>('GET', '/v1/stats')).counters;
   const [ingested, folded] = await Promise.all([part('ingest', countersOf), part('fold', countersOf)]);
   const unbilled = {
     total_gaps: await all<StreamGaps>('fold', '/v1/fold/totals'),

@@ -9,7 +9,7 @@ export type Table = Pick<ListedTable<Schema>, 'name' | 'id_field' | 'schema' | '
 /** Fails if the service is unreachable, or the caller cannot write to the table (with `?for=read`: read it). */
 export async function findTable(api: Api, tenant: string, table: string, query = ''): Promise<Table> {
   if (!/^[\w-]+$/.test(tenant)) throw usage('--tenant: must consist of letters, digits, _ and -');
-  const { tables } = await api.ask<TableList<Schema>>('GET', `/v1/tables${query}`, {
+  const { tables } = await api.request<TableList<Schema>>('GET', `/v1/tables${query}`, {
     headers: { 'x-tenant-id': tenant },
   });
   if (tables === undefined) throw api.stranger();

@@ -39,7 +39,7 @@ export async function waitUntilFolded(
     if (answer.status === 403 && goal !== null) continue;
     if (answer.status !== 200) throw relay.refusal(answer);
     const { pending } = relay.jsonOf<Intake>(answer);
-    const ends = pending === 0 ? await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`) : null;
+    const ends = pending === 0 ? await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`) : null;
     if (ends?.partitions) return waitForFold(fold, stream, 'head', report);
     if (ends !== null) goal = `min_seq=${ends.head}`;
     else report(`waiting for the relay: ${pending} events are queued`);
@@ -89,7 +89,7 @@ export async function waitForTotals(
 }
 
 const markOf = (fold: Api, stream: string): Promise<Read<Watermark>> =>
-  fold.ask<Watermark>('GET', `${streamRoute(stream)}/watermark`);
+  fold.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
 
 /** Only one page of parked ops, and of a total's groups, is checked. */
 const PAGE = 500;

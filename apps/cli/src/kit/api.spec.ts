@@ -13,7 +13,7 @@ test('OPS-6: a request without a timeout sends the token, and says what became o
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const api = new Api('relay', `http://127.0.0.1:${(server.address() as AddressInfo).port}`, 'secret');
-  const ask = (route: string) => api.ask('DELETE', route, { timeoutMs: Infinity });
+  const ask = (route: string) => api.request('DELETE', route, { timeoutMs: Infinity });
   try {
     expect(await ask('/ok')).toBe('Bearer secret');
     await expect(ask('/busy')).rejects.toThrow('503: throttled; it was done in part');

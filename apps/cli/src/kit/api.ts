@@ -49,13 +49,13 @@ export class Api {
   }
 
   /** Sends the request, and returns the JSON of a successful response. */
-  async ask<T>(method: string, route: string, request?: Request): Promise<Read<T>> {
+  async request<T>(method: string, route: string, request?: Request): Promise<Read<T>> {
     const answer = await this.send(method, route, request);
     if (answer.status >= 300) throw this.refusal(answer);
     return this.jsonOf<T>(answer);
   }
 
-  /** Like `ask`, for user data. Numbers are opaque, and `JSON.stringify` writes them as they arrived. */
+  /** Like `request`, for user data. Numbers are opaque, and `JSON.stringify` writes them as they arrived. */
   async verbatim<T>(route: string): Promise<Read<T>> {
     const answer = await this.send('GET', route);
     if (answer.status >= 300) throw this.refusal(answer);
@@ -69,7 +69,7 @@ export class Api {
   /** The pages of a route with `after` and `next`. An empty page is not always the last. */
   async *pages<Page>(route: string, method = 'GET'): AsyncGenerator<Read<Page> & { readonly next: Int64 | null }> {
     for (let after = ''; ;) {
-      const page = (await this.ask(
+      const page = (await this.request(
         method,
         `${route}${route.includes('?') ? '&' : '?'}limit=${PAGE}${after}`,
       )) as Read<Page> & { next: Int64 | null };
@@ -87,12 +87,12 @@ export class Api {
 
   /** Returns the head of a stream from the relay. */
   async head(stream: string): Promise<bigint> {
-    return BigInt((await this.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`)).head);
+    return BigInt((await this.request<StreamEnds>('GET', `${streamRoute(stream)}/head`)).head);
   }
 
   /** The stream, followed by its partitions if it is a split table. */
   async streamsOf(stream: string): Promise<string[]> {
-    const { partitions = 0 } = await this.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+    const { partitions = 0 } = await this.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
     return [stream, ...partitionNames(stream, partitions)];
   }
 

@@ -22,7 +22,7 @@ async function run(call: Call): Promise<void> {
   const isSure = call.flags.has('yes');
   let lostOps = 0;
   for (const stream of call.args) {
-    const { ranges, ops } = await api.ask<LostOps>(isSure ? 'DELETE' : 'GET', `${streamRoute(stream)}/lost`);
+    const { ranges, ops } = await api.request<LostOps>(isSure ? 'DELETE' : 'GET', `${streamRoute(stream)}/lost`);
     lostOps += ops;
     const seqs = ranges.map(([from, to]) => `${from} to ${to}`).join(', ');
     if (call.json) sayJson({ stream, ranges: ranges.map((range) => range.map(BigInt)), ops, given_up: isSure });

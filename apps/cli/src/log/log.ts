@@ -67,14 +67,14 @@ async function readers(call: Call): Promise<void> {
     // The route is idempotent, and would hide a mistyped name.
     if (stream !== undefined && !(await hasReader(api.list<HeldStream>(READERS, 'streams'), stream, remove)))
       throw new Problem(`${stream} has no reader ${remove}: nothing was removed; tidemark log readers lists them`);
-    await api.ask(
+    await api.request(
       'DELETE',
       `${stream === undefined ? '/v1/log/folds' : `${streamRoute(stream)}/readers`}/${segment(remove)}`,
     );
     return json ? sayJson({ removed: remove }) : say(`${remove} holds no ops any more`);
   }
   if (stream !== undefined) throw usage('--stream: needs --remove NAME');
-  const { folds } = await api.ask<HeldStreams>('GET', `${READERS}&limit=1`);
+  const { folds } = await api.request<HeldStreams>('GET', `${READERS}&limit=1`);
   if (json) sayJson({ folds });
   else say(`registered folds: ${folds.join(', ') || 'none'}`);
   await sayEach(api.list<HeldStream>(READERS, 'streams'), { json, plural: 'streams' }, (held) => {
@@ -100,7 +100,7 @@ async function recover(call: Call): Promise<number> {
   await withProgress(async (report) => {
     for (;;) {
       // One step may repeat the erasure of a whole stream.
-      const step = await api.ask<RecoveryStep>('POST', `/v1/log/recover?${query}`, { timeoutMs: Infinity });
+      const step = await api.request<RecoveryStep>('POST', `/v1/log/recover?${query}`, { timeoutMs: Infinity });
       const { appended, erased, done, total, next, warnings } = step;
       sum.appended += appended;
       sum.erased += erased;

@@ -13,7 +13,7 @@ export const resumeWebhooks: Command = {
   ],
   async run(call) {
     const api = targetOf(call).api('relay');
-    const { resumed } = await api.ask<Resumed>('POST', '/v1/log/resume-webhooks');
+    const { resumed } = await api.request<Resumed>('POST', '/v1/log/resume-webhooks');
     if (call.json) sayJson({ resumed });
     else
       say(resumed ? 'webhooks go on within 10 seconds' : 'nothing was changed: the webhooks of this log are not held');

@@ -225,7 +225,7 @@ async function isBase(api: Api, stream: string, cursor: bigint): Promise<boolean
 /** The relay treats a mistyped name like a stream without ops. Programs that poll are spared the listing of streams. */
 async function sayIfUnknown({ json, flags }: Call, api: Api, stream: string): Promise<void> {
   if (json || flags.has('pages')) return;
-  const ends = await api.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`).catch(() => null);
+  const ends = await api.request<StreamEnds>('GET', `${streamRoute(stream)}/head`).catch(() => null);
   if (ends?.head === 0 && !ends.partitions)
     complain(`${stream} has never had an op; ${await otherStreams(api, stream)}`);
 }

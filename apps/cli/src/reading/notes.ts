@@ -10,7 +10,7 @@ const NAMES_MAX = 10;
 
 /** Returns null if the service is too old for the route, the token may not use it, or the service is unreachable. */
 async function ifAnswered<T>(api: Api, route: string): Promise<Read<T> | null> {
-  return api.ask<T>('GET', route).catch((error: unknown) => {
+  return api.request<T>('GET', route).catch((error: unknown) => {
     if (error instanceof Problem) return null;
     throw error;
   });

@@ -31,7 +31,7 @@ export async function waitForEvents({ api, named }: Target, stream: string, cuto
       // This comes before the head, so that a letter that is replayed meanwhile is either named or folded.
       await warnOfDeadLetters(relay, topic.tenant, topic.table);
     }
-    const { head, partitions } = await relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+    const { head, partitions } = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
     await waitForFold(api('fold'), stream, partitions ? 'head' : BigInt(head), report);
     return partitions ? null : BigInt(head);
   }).catch((error: unknown) => {
@@ -46,7 +46,7 @@ export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise
     for (let highest = -1n; ;) {
       stall.check();
       await sleep(REBUILD_POLL_MS);
-      const { build } = await fold.ask<Watermark>('GET', `${streamRoute(stream)}/watermark`);
+      const { build } = await fold.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
       if (!build) return highest >= 0n;
       report(`waiting for the rebuild: ${stream} is counted through ${build.folded_through}`);
       if (BigInt(build.folded_through) > highest) stall.moved();

@@ -44,7 +44,7 @@ export function giveTotal(env: NodeJS.ProcessEnv, isSample: boolean): string | n
 /** Posts every record, waits until all of them are folded, and prints the counts. Resolves to the exit code. */
 export async function playDemo(urls: Urls, input: Input = sample(), json = false): Promise<number> {
   const [relay, fold] = [new Api('relay', urls.relay), new Api('fold', urls.fold)];
-  const before = await fold.ask<Watermark>('GET', `${streamRoute(STREAM)}/watermark`);
+  const before = await fold.request<Watermark>('GET', `${streamRoute(STREAM)}/watermark`);
   const failures: { record: number; error: string }[] = [];
   const upload = await Upload.open(new Api('ingest', urls.ingest), {
     tenant: '0',

@@ -147,7 +147,7 @@ async function explained(cause: unknown, relay: Api): Promise<unknown> {
   if (!(cause instanceof Problem && cause.message.includes(ADDRESS_IN_USE))) return cause;
   if ((await healthOf(relay, 3000)).error !== null) return cause;
   // A relay that checks tokens does not tell, and the pid of one in a container means nothing here.
-  const stats = await relay.ask<Stats>('GET', '/v1/stats').catch(() => null);
+  const stats = await relay.request<Stats>('GET', '/v1/stats').catch(() => null);
   const who = stats?.host === hostname() ? `pid ${stats.pid}` : `lsof -i :${new URL(relay.url).port} shows the pid`;
   const cure = `stop it (${who}), or set RELAY_ADDR, INGEST_ADDR and FOLD_ADDR`;
   return new Problem([...cause.lines, `Tidemark is already running at ${relay.url}: ${cure}`]);

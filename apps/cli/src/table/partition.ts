@@ -37,7 +37,7 @@ export async function partition(call: Call): Promise<void> {
 }
 
 async function askRelay(relay: Api, table: string, wanted: number): Promise<Stored> {
-  const endsOf = (stream: string) => relay.ask<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const endsOf = (stream: string) => relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const inUse: string[] = [];
   for (const stream of [layoutName(table), ...partitionNames(table, wanted)]) {
     const { head, erased_through = 0 } = await endsOf(stream);
