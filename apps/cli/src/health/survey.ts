@@ -207,7 +207,8 @@ export async function healthOf(api: Api, timeoutMs = PROBE_MS_MAX): Promise<Heal
     const isOther = Object.keys(checks).some((name) => (OWN_CHECK[name] ?? service) !== service);
     const lacksOwn = Object.entries(OWN_CHECK).some(([name, owner]) => owner === service && !(name in checks));
     const lacksLog = service === 'relay' && !('op_store' in checks);
-    if (typeof status !== 'string' || isOther || (status === 'ok' && (lacksOwn || lacksLog))) throw api.stranger();
+    if (typeof status !== 'string' || isOther || (status === 'ok' && (lacksOwn || lacksLog)))
+      throw api.unexpectedResponse();
     return { service, url, status, checks, warnings, skew_ms, error: null };
   } catch (problem) {
     if (!(problem instanceof Problem)) throw problem;

@@ -12,7 +12,7 @@ export async function findTable(api: Api, tenant: string, table: string, query =
   const { tables } = await api.request<TableList<Schema>>('GET', `/v1/tables${query}`, {
     headers: { 'x-tenant-id': tenant },
   });
-  if (tables === undefined) throw api.stranger();
+  if (tables === undefined) throw api.unexpectedResponse();
   const found = tables.find(({ name }) => name === table);
   if (found !== undefined) return found;
   const others = tables.map(({ name }) => name).join(', ') || 'none';

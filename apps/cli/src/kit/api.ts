@@ -73,7 +73,7 @@ export class Api {
         method,
         `${route}${route.includes('?') ? '&' : '?'}limit=${PAGE}${after}`,
       )) as Read<Page> & { next: Int64 | null };
-      if (page.next === undefined) throw this.stranger();
+      if (page.next === undefined) throw this.unexpectedResponse();
       yield page;
       if (page.next === null) return;
       after = `&after=${encodeURIComponent(page.next)}`;
@@ -118,7 +118,7 @@ export class Api {
     try {
       return (status === 204 ? {} : JSON.parse(text, revive)) as Read<T>;
     } catch {
-      throw this.stranger();
+      throw this.unexpectedResponse();
     }
   }
 
@@ -132,7 +132,7 @@ export class Api {
     return new Problem(`${this.url}: ${message}${CURES[status ?? 0] ?? ''}${cure && `; ${cure}`}`, exitCodeOf(status));
   }
 
-  stranger(): Problem {
+  unexpectedResponse(): Problem {
     return new Problem(`${this.url} does not respond like ${SERVICES[this.service].app}: check --${this.service}`);
   }
 }

@@ -63,7 +63,7 @@ async function run(call: Call): Promise<void> {
     }
   }
   const rows = bodyOf(api, response).members.get('rows');
-  if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.stranger();
+  if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.unexpectedResponse();
   print(call, rows);
   await flush();
 

@@ -47,7 +47,7 @@ export const listRoute = ({ stream, kind }: Source): string => `${streamRoute(st
 export function pageOf(api: Api, answer: HttpResponse): Page {
   const { members } = bodyOf(api, answer);
   const [documents, next, removed] = [members.get('documents'), members.get('next'), members.get('removed')];
-  if (!Array.isArray(documents) || (next !== null && typeof next !== 'string')) throw api.stranger();
+  if (!Array.isArray(documents) || (next !== null && typeof next !== 'string')) throw api.unexpectedResponse();
   const through = members.get('folded_through');
   return {
     documents: documents.map((one) => documentOf(api, one)),
@@ -85,13 +85,13 @@ export function bodyOf(api: Api, answer: HttpResponse): JsonObject {
   } catch {
     // This is reported below, like JSON of another form.
   }
-  throw api.stranger();
+  throw api.unexpectedResponse();
 }
 
 function documentOf(api: Api, whole: JsonValue): Document {
-  if (!(whole instanceof JsonObject)) throw api.stranger();
+  if (!(whole instanceof JsonObject)) throw api.unexpectedResponse();
   const [id, fields] = [whole.members.get('id'), whole.members.get('fields')];
-  if (typeof id !== 'string' || !(fields instanceof JsonObject)) throw api.stranger();
+  if (typeof id !== 'string' || !(fields instanceof JsonObject)) throw api.unexpectedResponse();
   return { id, fields, whole };
 }
 
