@@ -1,12 +1,12 @@
 import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { Chores } from './chores.ts';
+import { BackgroundTasks } from './chores.ts';
 
 function someChores() {
   const time = new ManualTime();
   const logged: object[] = [];
   const log = { info() {}, warn: (fields: object) => void logged.push(fields) };
-  return { time, logged, chores: new Chores(time, new SeededRandom(1), log) };
+  return { time, logged, chores: new BackgroundTasks(time, new SeededRandom(1), log) };
 }
 
 describe('the chores of a worker', () => {

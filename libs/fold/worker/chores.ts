@@ -18,7 +18,7 @@ const RETRY: BackoffShape = { baseMs: 500, ceilingMs: 30_000 };
  * Background work that no change in the log triggers. One part of one chore runs at a time, in turn, so that folding is
  * hardly slowed down.
  */
-export class Chores {
+export class BackgroundTasks {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #log: Pick<Logger, 'info' | 'warn'>;

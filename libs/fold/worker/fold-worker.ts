@@ -14,7 +14,7 @@ import type { FoldTables } from '@tidemark/tables';
 import type { RosterEntry, StoredMark, Views } from '@tidemark/views';
 import { parsePartitionName } from '@tidemark/wire';
 import { Backlog, type Task, type Trouble } from './backlog.ts';
-import { Chores } from './chores.ts';
+import { BackgroundTasks } from './chores.ts';
 import { Division } from './division.ts';
 import { MarkWatch, type OnMark, type Waited } from '../read/mark-watch.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
@@ -133,7 +133,7 @@ export class FoldWorker {
   readonly #backlog = new Backlog(STREAMS_MAX);
   readonly #projector: StreamProjector;
   readonly #watch: MarkWatch;
-  readonly #chores: Chores;
+  readonly #chores: BackgroundTasks;
   readonly #sweep: Sweep;
   readonly #division: Division | undefined;
   readonly #wanted: StreamRevisions;
@@ -156,7 +156,7 @@ export class FoldWorker {
     this.#log = log;
     this.#yieldedAtMs = clock.monotonic();
     this.#watch = new MarkWatch({ ...options, onFirstPoll: (stream) => this.#findAhead(stream) });
-    this.#chores = new Chores(clock, options.random, log);
+    this.#chores = new BackgroundTasks(clock, options.random, log);
     this.#findings = new MarkFindings(reducers);
     const revisions = revisionsOf(reducers);
     const partitions = (this.partitions = new Partitions(options));
