@@ -117,10 +117,10 @@ export interface Views {
    * Lists at most `limit` marks of shown epochs, in the UTF-8 order of their streams. The list begins above `after`, or
    * at the start if that is null.
    */
-  marks(after: string | null, limit: number): Promise<readonly Standing[]>;
+  marks(after: string | null, limit: number): Promise<readonly ViewState[]>;
 
   /** Like `marks`, for the given streams that have a shown epoch, in any order. The streams must be distinct. */
-  marksOf(streams: readonly string[]): Promise<readonly Standing[]>;
+  marksOf(streams: readonly string[]): Promise<readonly ViewState[]>;
 
   /**
    * A document of the shown epoch, or null if it does not exist, or the stream has no shown epoch. Rejects with
@@ -445,7 +445,7 @@ export interface StreamMark {
 }
 
 /** The shown mark of a stream, with what else tells whether the stream needs work. */
-export interface Standing extends StreamMark {
+export interface ViewState extends StreamMark {
   /** The mark of the epoch that is being built, or null if none is. */
   readonly build: StoredMark | null;
   /**

@@ -1,5 +1,5 @@
 /** The query for the standings of many streams, which SQLite and Postgres share. */
-import { FIRST_EPOCH, type Standing } from './port.ts';
+import { FIRST_EPOCH, type ViewState } from './port.ts';
 import { type MarkTuple, toMark, toMarkRow } from './rows.ts';
 
 interface Tables {
@@ -29,7 +29,7 @@ export function standingsQuery({ marks, cells, parked }: Tables, which: string):
     ORDER BY shown.stream`;
 }
 
-export function toStanding(row: StandingRow): Standing {
+export function toStanding(row: StandingRow): ViewState {
   const markAt = (first: number) => toMark(toMarkRow(row.slice(first, first + COLUMNS.length) as MarkTuple));
   return {
     stream: row[0] as string,

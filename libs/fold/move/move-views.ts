@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { Fault, mapConcurrent } from '@tidemark/kernel';
-import type { RegisterChange, Standing, StoredCell, StoredMark, ViewChange, Views } from '@tidemark/views';
+import type { RegisterChange, ViewState, StoredCell, StoredMark, ViewChange, Views } from '@tidemark/views';
 import { erasedThrough } from '../epochs/epoch-step.ts';
 
 export interface MoveViewsOptions {
@@ -57,13 +57,13 @@ export async function moveViews(options: MoveViewsOptions): Promise<MovedViews> 
 }
 
 /** The rows of their former epoch may have been dropped while they were read. */
-async function rebuiltSince(source: Views, page: readonly Standing[]): Promise<Standing[]> {
+async function rebuiltSince(source: Views, page: readonly ViewState[]): Promise<ViewState[]> {
   const epochs = new Map(page.map(({ stream, mark }) => [stream, mark.epoch]));
   return (await source.marksOf([...epochs.keys()])).filter(({ stream, mark }) => mark.epoch !== epochs.get(stream));
 }
 
 /** A stream whose copy is up to date costs no call of its own. */
-async function copyPage(options: MoveViewsOptions, page: readonly Standing[], counts: MovedViews): Promise<void> {
+async function copyPage(options: MoveViewsOptions, page: readonly ViewState[], counts: MovedViews): Promise<void> {
   const { source, target } = options;
   const found = await target.marksOf(page.map(({ stream }) => stream));
   const copies = new Map(found.map((copy) => [copy.stream, copy]));
@@ -73,7 +73,7 @@ async function copyPage(options: MoveViewsOptions, page: readonly Standing[], co
   );
 }
 
-async function withParked(views: Views, page: readonly Standing[]): Promise<string[]> {
+async function withParked(views: Views, page: readonly ViewState[]): Promise<string[]> {
   const counts = await views.parkedCounts(page, 1);
   return page.filter((_, at) => counts[at] !== 0).map(({ stream }) => stream);
 }
@@ -86,7 +86,7 @@ class StreamCopy {
   readonly #build: StoredMark | null;
   readonly #counts: MovedViews;
 
-  constructor(options: MoveViewsOptions, { stream, mark, build }: Standing, counts: MovedViews) {
+  constructor(options: MoveViewsOptions, { stream, mark, build }: ViewState, counts: MovedViews) {
     this.#options = options;
     this.#stream = stream;
     this.#mark = mark;
@@ -94,7 +94,7 @@ class StreamCopy {
     this.#counts = counts;
   }
 
-  async run(copy: Standing | undefined, hasParked: boolean): Promise<void> {
+  async run(copy: ViewState | undefined, hasParked: boolean): Promise<void> {
     const { target } = this.#options;
     const [stream, build, known] = [this.#stream, this.#build, copy?.mark ?? null];
     if (known !== null && known.notes?.copyOf === undefined)

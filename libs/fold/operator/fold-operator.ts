@@ -1,7 +1,7 @@
 import { asFault, compareUtf8, Fault, highest, type Logger } from '@tidemark/kernel';
 import { type Gap, headsOf } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
-import type { ParkedOp, Revisions, Standing, StoredMark, StreamMark } from '@tidemark/views';
+import type { ParkedOp, Revisions, ViewState, StoredMark, StreamMark } from '@tidemark/views';
 import type { FoldSummary, FoldedStream, Paged, ParkedCount, StreamHoles } from '@tidemark/wire/responses';
 import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
@@ -292,13 +292,13 @@ export class FoldOperator {
     after: string | null,
     limit: number,
     prefix = '',
-  ): Promise<{ readonly standings: readonly Standing[]; readonly next: string | null }> {
+  ): Promise<{ readonly standings: readonly ViewState[]; readonly next: string | null }> {
     const standings = await this.#marks(after, Math.min(limit, MARKS_MAX), prefix);
     const isLast = standings.length < Math.min(limit, MARKS_MAX);
     return { standings, next: isLast ? null : (standings.at(-1)?.stream ?? null) };
   }
 
-  async #marks(after: string | null, limit: number, prefix: string): Promise<readonly Standing[]> {
+  async #marks(after: string | null, limit: number, prefix: string): Promise<readonly ViewState[]> {
     const { views } = this.#options;
     const begins = ({ stream }: StreamMark) => stream.startsWith(prefix);
     if (prefix === '' || (after !== null && compareUtf8(after, prefix) >= 0))

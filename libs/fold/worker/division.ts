@@ -1,5 +1,5 @@
 import { type Clock, type Sleeper, asFault, highest } from '@tidemark/kernel';
-import type { RosterEntry, Standing, Views } from '@tidemark/views';
+import type { RosterEntry, ViewState, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
 import { needsTurn, standingsOf } from './sweep.ts';
@@ -124,7 +124,7 @@ export class Division {
 }
 
 /** Changes with every save that brings the stream on. New ops in an epoch that is to be replaced do not. */
-function progressOf({ stream, mark, build }: Standing, wanted: StreamRevisions): string {
+function progressOf({ stream, mark, build }: ViewState, wanted: StreamRevisions): string {
   const shown = isOutdated(stream, mark, wanted) ? null : mark.version;
   return [mark.epoch, shown, build?.epoch, build?.version].join();
 }

@@ -1,6 +1,6 @@
 import { type BackoffShape, type Logger, type Runtime, WaitQueue, asFault, backoffMs, highest } from '@tidemark/kernel';
 import { type OpStore, type StreamHead, headsOf } from '@tidemark/op-store';
-import type { Standing, StoredMark, Views } from '@tidemark/views';
+import type { ViewState, StoredMark, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
 import type { Partitions } from './partitions.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
@@ -41,7 +41,7 @@ interface Walk {
 }
 
 interface Compared extends StreamHead {
-  readonly standing: Standing | undefined;
+  readonly standing: ViewState | undefined;
 }
 
 /** The `streamRestMs` for DynamoDB, where a sweep and a report to retention each cost 3 read units for a stream. */
@@ -201,7 +201,7 @@ export class Sweep {
 export async function standingsOf(
   views: Pick<Views, 'marksOf'>,
   streams: readonly StreamHead[],
-): Promise<ReadonlyMap<string, Standing>> {
+): Promise<ReadonlyMap<string, ViewState>> {
   const standings = await views.marksOf(streams.map(({ stream }) => stream)).catch((thrown: unknown) => {
     if (asFault(thrown).code !== 'corrupt') throw thrown;
     return [];
@@ -209,7 +209,7 @@ export async function standingsOf(
   return new Map(standings.map((standing) => [standing.stream, standing]));
 }
 
-export function needsTurn({ stream, mark, build }: Standing, head: bigint, wanted: StreamRevisions): boolean {
+export function needsTurn({ stream, mark, build }: ViewState, head: bigint, wanted: StreamRevisions): boolean {
   const { foldedThrough, skipped } = mark.watermark;
   return head > foldedThrough || skipped.length > 0 || build !== null || isOutdated(stream, mark, wanted);
 }

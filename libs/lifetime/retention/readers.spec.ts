@@ -1,4 +1,4 @@
-import type { Standing } from '@tidemark/views';
+import type { ViewState } from '@tidemark/views';
 import { HOUR, Rig } from '../testing/rig.ts';
 import { sqlitePlace } from '../testing/sqlite-place.ts';
 import { FoldReporter } from './readers.ts';
@@ -7,7 +7,7 @@ import { FoldReporter } from './readers.ts';
 async function open() {
   const rig = await new Rig(sqlitePlace()).open();
   await rig.retain({});
-  const standing = { mark: { watermark: { foldedThrough: 1n } }, build: null } as Standing;
+  const standing = { mark: { watermark: { foldedThrough: 1n } }, build: null } as ViewState;
   let read = '';
   let failing = '';
   const marks = async (after: string | null) => {

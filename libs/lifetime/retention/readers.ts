@@ -1,6 +1,6 @@
 import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
 import type { StreamLifetime, StreamOrder } from '@tidemark/op-store';
-import type { Standing, Views } from '@tidemark/views';
+import type { ViewState, Views } from '@tidemark/views';
 import { changeEach, livesOf, restingPagesOf } from '../pages.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeParts } from '../parts.ts';
 import { Gone } from '../read/whole-log.ts';
@@ -186,7 +186,7 @@ export class FoldReporter {
       await this.#reportPage(await this.#views.marksOf(streams.slice(at, at + PAGE_STREAMS)));
   }
 
-  async #reportPage(page: readonly Standing[]): Promise<void> {
+  async #reportPage(page: readonly ViewState[]): Promise<void> {
     const name = this.#name;
     const reached = new Map<string, bigint>();
     for (const { stream, mark, build } of page)

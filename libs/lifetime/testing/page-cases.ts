@@ -1,7 +1,7 @@
 /** Walks over all streams, which read a page of them at a time. */
 import { ok } from 'node:assert/strict';
 import { NO_LIFETIME } from '@tidemark/op-store';
-import type { Standing } from '@tidemark/views';
+import type { ViewState } from '@tidemark/views';
 import { recogniseCopy } from '../restore/copy.ts';
 import { findLost } from '../restore/missing-files.ts';
 import { recover } from '../restore/recover.ts';
@@ -101,7 +101,7 @@ export const sqlPageCases: readonly LifetimeCase[] = [
       rig.parts = { ...rig.parts, database, sleeper: { sleep: async (ms) => void rests.push(ms) } };
       await rig.retain({ streams: ['other'] });
       expect(rests.splice(0)).toEqual([120, 200, 0]);
-      const standing = { mark: { watermark: { foldedThrough: 1n } }, build: null } as Standing;
+      const standing = { mark: { watermark: { foldedThrough: 1n } }, build: null } as ViewState;
       const marks = async (after: string | null, limit: number) =>
         (await list(after, limit)).map(({ stream }) => ({ ...standing, stream }));
       await new FoldReporter(rig.parts, 'f', { marks, marksOf: async () => [] }).report();

@@ -5,7 +5,7 @@ import {
   FIRST_EPOCH,
   type MarkNotes,
   type Revisions,
-  type Standing,
+  type ViewState,
   type StoredMark,
   type WatermarkState,
   startOfEpoch,
@@ -161,8 +161,8 @@ async function register(table: ViewsTable, stream: string): Promise<void> {
  * Lists the marks from the registry, in its order, without a Scan. A page costs a Query, and a strongly consistent read
  * for each stream.
  */
-export async function listMarks(table: ViewsTable, after: string | null, limit: number): Promise<readonly Standing[]> {
-  const marks: Standing[] = [];
+export async function listMarks(table: ViewsTable, after: string | null, limit: number): Promise<readonly ViewState[]> {
+  const marks: ViewState[] = [];
   // The range includes `after` itself.
   for await (const { items } of paginate((from) => table.query(REGISTRY, streamKeys(after), limit + 1, from))) {
     const streams = items.map(({ sk }) => streamOf(sk!.S!)).filter((stream) => stream !== after);
@@ -172,7 +172,7 @@ export async function listMarks(table: ViewsTable, after: string | null, limit: 
   return marks.slice(0, limit);
 }
 
-export async function marksOf(table: ViewsTable, streams: readonly string[]): Promise<Standing[]> {
+export async function marksOf(table: ViewsTable, streams: readonly string[]): Promise<ViewState[]> {
   const items = await table.getAll(streams.filter(isStream).map((stream) => keyOf(stream, MARK)));
   const byStream = new Map(items.map((item) => [item['stream_id']!.S!, item]));
   return streams.flatMap((stream) => {

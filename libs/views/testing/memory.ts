@@ -18,7 +18,7 @@ import {
   type RegisterVersion,
   type Revisions,
   type SeqRange,
-  type Standing,
+  type ViewState,
   type StoredCell,
   type StoredMark,
   type StreamMark,
@@ -203,16 +203,16 @@ export class MemoryViews implements Views {
     return marks.map(({ stream, mark }) => Math.min(countMax, this.parkedOps(stream, mark.epoch).size));
   }
 
-  async marks(after: string | null, limit: number): Promise<readonly Standing[]> {
+  async marks(after: string | null, limit: number): Promise<readonly ViewState[]> {
     const streams = [...this.store.epochs.keys()].filter((stream) => after === null || compareUtf8(stream, after) > 0);
     return this.standings(streams.sort(compareUtf8)).slice(0, limit);
   }
 
-  async marksOf(streams: readonly string[]): Promise<readonly Standing[]> {
+  async marksOf(streams: readonly string[]): Promise<readonly ViewState[]> {
     return this.standings(streams);
   }
 
-  protected standings(streams: readonly string[]): Standing[] {
+  protected standings(streams: readonly string[]): ViewState[] {
     return streams.flatMap((stream) => {
       const { shown: mark, build } = this.epochs(stream);
       return mark ? [{ stream, mark, build, mayHaveRetiredRows: mark.epoch > FIRST_EPOCH }] : [];

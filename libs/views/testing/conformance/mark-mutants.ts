@@ -7,7 +7,7 @@ import {
   type ParkedOp,
   type Revisions,
   type StoredMark,
-  type Standing,
+  type ViewState,
   type StreamMark,
   type WatermarkState,
 } from '../../port.ts';
@@ -147,40 +147,40 @@ export const markMutants: Mutants = {
 };
 
 class ListsStreamsByUtf16 extends MemoryViews {
-  override async marks(after: string | null, limit: number): Promise<readonly Standing[]> {
+  override async marks(after: string | null, limit: number): Promise<readonly ViewState[]> {
     const listed = await super.marks(after, limit);
     return listed.toSorted((a, b) => (a.stream < b.stream ? -1 : 1));
   }
 }
 
 class RepeatsTheStream extends MemoryViews {
-  override async marks(after: string | null, limit: number): Promise<readonly Standing[]> {
+  override async marks(after: string | null, limit: number): Promise<readonly ViewState[]> {
     const page = await super.marks(after, limit);
     return after === null || limit < 10 ? page : [...this.standings([after]), ...page];
   }
 }
 
 class IgnoresTheMarksLimit extends MemoryViews {
-  override marks(after: string | null): Promise<readonly Standing[]> {
+  override marks(after: string | null): Promise<readonly ViewState[]> {
     return super.marks(after, Infinity);
   }
 }
 
 class ListsBuilds extends MemoryViews {
-  override async marks(after: string | null, limit: number): Promise<readonly Standing[]> {
+  override async marks(after: string | null, limit: number): Promise<readonly ViewState[]> {
     const shown = await super.marks(after, limit);
     return shown.map((one) => ({ ...one, mark: one.build ?? one.mark }));
   }
 }
 
 class HidesBuilds extends MemoryViews {
-  override async marksOf(streams: readonly string[]): Promise<readonly Standing[]> {
+  override async marksOf(streams: readonly string[]): Promise<readonly ViewState[]> {
     return (await super.marksOf(streams)).map((one) => ({ ...one, build: null }));
   }
 }
 
 class HidesRetiredRows extends MemoryViews {
-  protected override standings(streams: readonly string[]): Standing[] {
+  protected override standings(streams: readonly string[]): ViewState[] {
     return super.standings(streams).map((one) => ({ ...one, mayHaveRetiredRows: false }));
   }
 }
