@@ -57,7 +57,7 @@ const OVERWRITES_MAX = 20;
  * Finds out what a stream holds, and changes nothing. It asks every service that the erasure needs, so an unreachable
  * one is noticed before anything is erased.
  */
-export async function holdingsOf(holders: Holders, stream: string): Promise<Holdings> {
+export async function fetchStreamContents(holders: Holders, stream: string): Promise<Holdings> {
   const { relay, fold } = holders;
   const { head, floor } = await endsOf(relay, stream);
   const { machines } = await relay.request<Machines>('GET', `/streams/${segment(stream)}/machines`);

@@ -8,7 +8,7 @@ import {
   hasOwnRecords,
   type Holders,
   type Holdings,
-  holdingsOf,
+  fetchStreamContents,
   type Part,
   partsOf,
 } from './erase-parts.ts';
@@ -94,7 +94,7 @@ async function find(holders: Holders, candidates: readonly string[], report: Pro
   for (const stream of candidates) {
     try {
       await drainQueue(holders, stream, report);
-      const found: Found = [await holdingsOf(holders, stream), ...(await rejectsOf(holders, stream))];
+      const found: Found = [await fetchStreamContents(holders, stream), ...(await rejectsOf(holders, stream))];
       if (found.some(({ isKnown }) => isKnown)) known.push(found);
     } catch (error) {
       // A token may have rights on only one of the two meanings.
@@ -113,7 +113,7 @@ async function find(holders: Holders, candidates: readonly string[], report: Pro
 async function rejectsOf(holders: Holders, stream: string): Promise<Holdings[]> {
   const topic = holders.hasIngest ? parseStreamName(stream) : null;
   if (topic === null) return [];
-  const rejects = await holdingsOf(holders, streamName(topic.tenant, rejectsTable(topic.table)));
+  const rejects = await fetchStreamContents(holders, streamName(topic.tenant, rejectsTable(topic.table)));
   if (!rejects.isKnown || !(await hasOwnRecords(holders, rejects))) return [rejects];
   complain(`${rejects.stream} stays, because it has records of its own and not the rejects of ${stream}`);
   return [];
@@ -145,7 +145,7 @@ async function eraseAll({ json }: Call, holders: Holders, found: Found, report: 
   const onOldBytes = (reason: string) => oldBytes.add(`erased, but a file still has the old bytes: ${reason}`);
   for (const { stream, isKnown } of found) {
     // The first rejects may have arrived during the confirmation.
-    if (isKnown || (await holdingsOf(holders, stream).catch(adding('nothing was erased'))).isKnown)
+    if (isKnown || (await fetchStreamContents(holders, stream).catch(adding('nothing was erased'))).isKnown)
       steps.push(...partsOf(holders, stream, onOldBytes).map((part) => ({ stream, part })));
   }
   for (const [at, { stream, part }] of steps.entries()) {
