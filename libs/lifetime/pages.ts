@@ -57,7 +57,7 @@ export async function* byStream<Item extends { readonly stream: string }>(list: 
   for await (const page of pagesOf(list)) yield* page;
 }
 
-export async function livesOf({ lifetime }: LifetimeParts, streams: readonly string[]): Promise<Lives> {
+export async function readLifetimes({ lifetime }: LifetimeParts, streams: readonly string[]): Promise<Lives> {
   const lives = streams.length === 0 ? [] : await lifetime.streams(streams);
   return new Map(streams.map((stream, nth) => [stream, lives[nth]!]));
 }
@@ -79,7 +79,7 @@ export async function changeEach(
   }
   if (lifetime.kind === 'transactional' && changed.size > 0) {
     await lifetime.saveEach(changed);
-    for (const [stream, life] of await livesOf(parts, [...changed.keys()])) lives.set(stream, life);
+    for (const [stream, life] of await readLifetimes(parts, [...changed.keys()])) lives.set(stream, life);
   }
   for (const stream of changed.keys()) {
     if (decide(lives.get(stream)!, stream) === null) continue;

@@ -3,7 +3,7 @@
  * by stream.
  */
 import type { Segment, StreamHead, StreamLifetime } from '@tidemark/op-store';
-import { changeEach, livesOf, shortRanges } from '../pages.ts';
+import { changeEach, readLifetimes, shortRanges } from '../pages.ts';
 import { lineOf, SegmentDraft } from '../read/segment.ts';
 import { type CutParts, segmentOpsOf } from './cut.ts';
 import { type CutStep, nextStep, type Readings } from './cut-step.ts';
@@ -18,7 +18,7 @@ export interface RuledStream extends StreamHead {
 export async function withoutIdle(parts: CutParts, page: readonly RuledStream[]): Promise<RuledStream[]> {
   const nowMs = parts.clock.now();
   const ruled = new Map(page.map((one) => [one.stream, one]));
-  const lives = await livesOf(parts, [...ruled.keys()]);
+  const lives = await readLifetimes(parts, [...ruled.keys()]);
   await changeEach(parts, lives, (life, stream) => headNote(life, ruled.get(stream)!, nowMs));
 
   const readings = new Map<string, Readings>();

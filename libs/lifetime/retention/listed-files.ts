@@ -1,7 +1,7 @@
 /** Compares the files of a stream in the archive with what the log lists, by their names. `verify` reads them. */
 import type { Archive } from '@tidemark/archive';
 import type { Gap, Segment, StreamLifetime } from '@tidemark/op-store';
-import { goneThrough, livesOf, pagesOf, shortLists } from '../pages.ts';
+import { goneThrough, readLifetimes, pagesOf, shortLists } from '../pages.ts';
 import type { LifetimeParts } from '../parts.ts';
 import { fileOf, folderOf, rangeOf } from '../read/segment.ts';
 import { notedErasure, purge } from './erasure.ts';
@@ -28,7 +28,7 @@ export interface Glance {
 export async function* glances(parts: LifetimeParts, archive: Archive, after: string | null): AsyncGenerator<Glance> {
   for await (const page of pagesOf((last, limit) => parts.database.streams(last, limit, 'store'), after)) {
     const streams = page.map(({ stream }) => stream);
-    const lists = await shortLists(parts, await livesOf(parts, streams));
+    const lists = await shortLists(parts, await readLifetimes(parts, streams));
     for (const stream of streams) {
       const segments = lists.get(stream);
       yield { stream, isWhole: segments !== undefined && (await absentOf(archive, stream, segments)).length === 0 };

@@ -1,7 +1,7 @@
 import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
 import type { StreamLifetime, StreamOrder } from '@tidemark/op-store';
 import type { ViewState, Views } from '@tidemark/views';
-import { changeEach, livesOf, restingPagesOf } from '../pages.ts';
+import { changeEach, readLifetimes, restingPagesOf } from '../pages.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeParts } from '../parts.ts';
 import { Gone } from '../read/whole-log.ts';
 import { type Holder, holdersOf } from './due.ts';
@@ -192,7 +192,7 @@ export class FoldReporter {
     for (const { stream, mark, build } of page)
       reached.set(stream, lowest(mark.watermark.foldedThrough, (build ?? mark).watermark.foldedThrough));
     const reportedIn = ({ folds }: StreamLifetime) => folds.find((fold) => fold.name === name)?.through ?? 0n;
-    const lives = await livesOf(this.#parts, [...reached.keys()]);
+    const lives = await readLifetimes(this.#parts, [...reached.keys()]);
     await changeEach(this.#parts, lives, (life, stream) => {
       const through = lowest(reached.get(stream)!, this.#before.get(stream) ?? reportedIn(life));
       if (life.version === 0n || through === reportedIn(life)) return null;

@@ -1,5 +1,5 @@
 import type { SeenOp, Segment, StreamHead, StreamLifetime, TransactionalLifetimeStore } from '@tidemark/op-store';
-import { goneThrough, livesOf, SHORT_BYTES_MAX, SHORT_OPS_MAX, shortLists, shortRanges } from '../pages.ts';
+import { goneThrough, readLifetimes, SHORT_BYTES_MAX, SHORT_OPS_MAX, shortLists, shortRanges } from '../pages.ts';
 import { opIn } from '../read/segment.ts';
 import { readSegment } from '../read/segment-cache.ts';
 import { Chain, type Verified } from './chain.ts';
@@ -28,7 +28,7 @@ export async function verifyShort(
   if (lifetime.kind !== 'transactional') return verified;
   const bases = (await lifetime.log())?.bases ?? [];
   const streams = page.map(({ stream }) => stream);
-  const lives = await livesOf(options, streams);
+  const lives = await readLifetimes(options, streams);
   const lists = await shortLists(options, lives);
   const ranges = page
     .filter(({ stream }) => isShortAndCut(lives.get(stream)!, lists.get(stream)))
