@@ -1,4 +1,4 @@
-import { JoinedWrites } from './joined-writes.ts';
+import { IdWriteBatcher } from './joined-writes.ts';
 
 interface Begun {
   readonly items: readonly string[];
@@ -7,11 +7,11 @@ interface Begun {
 }
 
 let begun: Begun[];
-let writes: JoinedWrites<string, string>;
+let writes: IdWriteBatcher<string, string>;
 
 beforeEach(() => {
   begun = [];
-  writes = new JoinedWrites((items) => new Promise((resolve, reject) => begun.push({ items, resolve, reject })));
+  writes = new IdWriteBatcher((items) => new Promise((resolve, reject) => begun.push({ items, resolve, reject })));
 });
 
 /** Lets everything run that waits for neither a timer nor I/O. */

@@ -15,7 +15,7 @@ interface Batch<Item, Result> {
  * Runs one write at a time, in order. Items that arrive while a write runs share the next one, so that their callers
  * wait for the disk once. The callers bound the number of waiting items, since each waits for its own.
  */
-export class JoinedWrites<Item, Result = void> {
+export class IdWriteBatcher<Item, Result = void> {
   readonly #writeAll: (items: readonly Item[]) => Promise<Result>;
   #next: Batch<Item, Result> | undefined;
   #last: Promise<unknown> = Promise.resolve();

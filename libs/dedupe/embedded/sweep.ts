@@ -1,5 +1,5 @@
 import { type Clock, type Fault, type Sleeper, asFault } from '@tidemark/kernel';
-import type { JoinedWrites } from '../joined-writes.ts';
+import type { IdWriteBatcher } from '../joined-writes.ts';
 import { FORMAT_KEY, isFingerprintKey, readEvent, stateOf } from './format.ts';
 import type { LevelFolder, Put } from './level-folder.ts';
 import type { StoredIds } from './stored-ids.ts';
@@ -14,7 +14,7 @@ export type SweepReport = ({ readonly kind: 'done' } & Swept) | { readonly kind:
 
 interface SweepParts {
   readonly level: LevelFolder;
-  readonly writes: JoinedWrites<Put>;
+  readonly writes: IdWriteBatcher<Put>;
   readonly stored: StoredIds;
   readonly clock: Clock;
   readonly sleeper: Sleeper;

@@ -1,6 +1,6 @@
 import { type Statement, uuidArray } from '@tidemark/driver/postgres';
 import { type Sleeper, asFault, backoffMs } from '@tidemark/kernel';
-import { JoinedWrites } from '../joined-writes.ts';
+import { IdWriteBatcher } from '../joined-writes.ts';
 import { type ClaimedKey, type StoredId, storedKeyOf } from '../port.ts';
 import { idKey } from './id-key.ts';
 import { CLAIMING, type StoreParts, claimWithoutRow, giveBack, isTaken, newClaim, retentionOrZero } from './reserve.ts';
@@ -24,10 +24,10 @@ interface Commit {
 }
 
 /** Callers that shared a reserve usually share a write too, so that their claim is committed as a whole. */
-export type JoinedCommits = JoinedWrites<Commit>;
+export type JoinedCommits = IdWriteBatcher<Commit>;
 
 export function joinedCommits(parts: StoreParts): JoinedCommits {
-  return new JoinedWrites(async (commits) => {
+  return new IdWriteBatcher(async (commits) => {
     const groups = [...Map.groupBy(commits, ({ retentionMs }) => retentionMs)].flatMap(([retentionMs, some]) =>
       groupsOf(some.map(({ claim }) => claim)).map((group) => ({ ...group, retentionMs })),
     );
