@@ -1,13 +1,13 @@
 import type { Handle } from '@tidemark/driver/sqlite';
 import type { Lease } from '../port.ts';
-import type { JoinedWrites } from './writes.ts';
+import type { QueueWriteBatcher } from './writes.ts';
 
 /**
  * Leases in the time of the queue clock. Each acquisition increments the term, so that the holder of an earlier term
  * can change nothing. Not durable: a power cut ends the processes that held them too.
  */
 export class Leases {
-  readonly #writes: JoinedWrites;
+  readonly #writes: QueueWriteBatcher;
   readonly #acquire;
   readonly #renew;
   readonly #release;
@@ -15,7 +15,7 @@ export class Leases {
   readonly #owner;
   readonly #holders;
 
-  constructor(db: Handle, writes: JoinedWrites) {
+  constructor(db: Handle, writes: QueueWriteBatcher) {
     this.#writes = writes;
     this.#acquire = db
       .prepare<[string, string, number, number], bigint>(

@@ -1,6 +1,6 @@
 import { QUEUE_SEALED, type QueueSeal } from '../seal.ts';
 import type { QueueFile } from './schema.ts';
-import type { JoinedWrites } from './writes.ts';
+import type { QueueWriteBatcher } from './writes.ts';
 
 /** Ingest opens its queues at its start, so with the last two an earlier release does not start either. */
 const TRIGGERS = Object.entries({
@@ -16,7 +16,7 @@ const SET = TRIGGERS.map(
 );
 const LIFT = TRIGGERS.map(([name]) => `DROP TRIGGER IF EXISTS ${name}`);
 
-export function embeddedSeal(file: QueueFile, writes: JoinedWrites): QueueSeal {
+export function embeddedSeal(file: QueueFile, writes: QueueWriteBatcher): QueueSeal {
   const run = (statements: readonly string[]): Promise<void> =>
     writes.run({ work: () => void file.db.exec(statements.join(';')), durable: true, wakes: false });
   return {

@@ -52,7 +52,7 @@ interface Waiting {
  * All writes go through here. The writes of one turn of the event loop become one transaction and one fsync, in the
  * order of the calls; each caller gets its own result. Callers wait for their writes, which bounds how many there are.
  */
-export class JoinedWrites {
+export class QueueWriteBatcher {
   readonly #options: JoinedWritesOptions;
   readonly #transact;
   #waiting: Waiting[] = [];
