@@ -5,7 +5,7 @@ import { ManualTime } from '@tidemark/kernel/testing';
 import Database from 'better-sqlite3';
 import { anOp, readAll, someOps } from '../testing/index.ts';
 import type { Batch, Command, Outcome, Writer, Written } from './commands.ts';
-import { JoinedWrites, ThreadWriter } from './connection.ts';
+import { LogWriteBatcher, ThreadWriter } from './connection.ts';
 import type { SqliteStores } from './index.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
@@ -46,12 +46,12 @@ describe('writes that wait together', () => {
   });
 
   let writer: HeldWriter;
-  let writes: JoinedWrites;
+  let writes: LogWriteBatcher;
   let time: ManualTime;
   beforeEach(() => {
     writer = new HeldWriter();
     time = new ManualTime();
-    writes = new JoinedWrites({ file: 'ops.sqlite', writer, sleeper: time });
+    writes = new LogWriteBatcher({ file: 'ops.sqlite', writer, sleeper: time });
   });
 
   const run = (prefix: string, rows = 1, units = 0) => writes.run(claim(prefix), { rows, units });

@@ -56,14 +56,14 @@ export class SqliteConnection {
   readonly handle: Handle;
   readonly #options: ConnectionOptions;
   readonly #writer: Writer;
-  readonly #writes: JoinedWrites;
+  readonly #writes: LogWriteBatcher;
   readonly #checkpoints: BulkCheckpoints;
   #closing: Promise<void> | undefined;
 
   private constructor(options: ConnectionOptions, handle: Handle, writer: Writer) {
     this.#options = options;
     this.#writer = writer;
-    this.#writes = new JoinedWrites({ ...options, writer });
+    this.#writes = new LogWriteBatcher({ ...options, writer });
     this.#checkpoints = new BulkCheckpoints(options.file);
     this.handle = handle;
   }
@@ -157,7 +157,7 @@ interface Waiting {
  * The callers bound how many writes wait. The writer is sent only what it writes now and next, since everything sent is
  * in memory twice.
  */
-export class JoinedWrites {
+export class LogWriteBatcher {
   /** Rejects when nothing can be written any more. */
   readonly failed: Promise<never>;
   readonly #options: JoinedWritesOptions;
