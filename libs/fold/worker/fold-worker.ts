@@ -14,7 +14,7 @@ import type { FoldTables } from '@tidemark/tables';
 import type { RosterEntry, StoredMark, Views } from '@tidemark/views';
 import { parsePartitionName } from '@tidemark/wire';
 import { Backlog, type Task, type Trouble } from './backlog.ts';
-import { BackgroundTasks } from './chores.ts';
+import { BackgroundTasks } from './background-tasks.ts';
 import { Division } from './division.ts';
 import { MarkWatch, type OnMark, type Waited } from '../read/mark-watch.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';

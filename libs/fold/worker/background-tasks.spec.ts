@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { BackgroundTasks } from './chores.ts';
+import { BackgroundTasks } from './background-tasks.ts';
 
 function someChores() {
   const time = new ManualTime();
