@@ -1,5 +1,5 @@
 import { type Clock, type Fault, type Sleeper, asFault } from '@tidemark/kernel';
-import type { IdWriteBatcher } from '../joined-writes.ts';
+import type { IdWriteBatcher } from '../id-write-batcher.ts';
 import { FORMAT_KEY, isFingerprintKey, readEvent, stateOf } from './format.ts';
 import type { LevelFolder, Put } from './level-folder.ts';
 import type { StoredIds } from './stored-ids.ts';

@@ -1,6 +1,6 @@
 import { type Statement, uuidArray } from '@tidemark/driver/postgres';
 import { type Sleeper, asFault, backoffMs } from '@tidemark/kernel';
-import { IdWriteBatcher } from '../joined-writes.ts';
+import { IdWriteBatcher } from '../id-write-batcher.ts';
 import { type ClaimedKey, type StoredId, storedKeyOf } from '../port.ts';
 import { idKey } from './id-key.ts';
 import { CLAIMING, type StoreParts, claimWithoutRow, giveBack, isTaken, newClaim, retentionOrZero } from './reserve.ts';

@@ -1,4 +1,4 @@
-import { IdWriteBatcher } from './joined-writes.ts';
+import { IdWriteBatcher } from './id-write-batcher.ts';
 
 interface Begun {
   readonly items: readonly string[];
