@@ -4,7 +4,7 @@ import { stream, token } from './session.js';
 
 const KIND = 'item';
 
-// Both services answer below the origin of the page. Without a network the client asks until there is one.
+// Both services share the origin of the page. Offline, the client retries forever.
 const retry = { attemptsMax: Infinity, giveUpAfterMs: Infinity, backoff: { baseMs: 200, ceilingMs: 3000 } };
 const relay = connectRelay({ url: `${location.origin}/relay`, token, retry });
 const fold = connectFold({ url: `${location.origin}/fold`, token, retry });
@@ -12,12 +12,12 @@ const fold = connectFold({ url: `${location.origin}/fold`, token, retry });
 // What you write is kept here until it is pushed. All tabs share it, and each op goes to its own stream only.
 const me = writer({ state: localStorage, stream });
 
-// The list as last read. It is kept too, so that it is there without a network.
+// The list is cached for offline use.
 const LIST = `list.${stream}`;
 let { items, foldedThrough } = JSON.parse(localStorage.getItem(LIST) ?? '{"items":[],"foldedThrough":0}');
 items = new Map(items);
 
-// What waiting for the network does not mend, such as a missing right.
+// Errors that a retry does not fix, such as a missing permission.
 const problems = { edit: null, push: null, follow: null };
 const pause = () => new Promise((resolve) => setTimeout(resolve, 3000));
 
@@ -82,7 +82,7 @@ async function follow() {
     try {
       localStorage.setItem(LIST, JSON.stringify({ items: [...items], foldedThrough }));
     } catch {
-      // It is full. The copy is only for a visit without a network, and the next change writes it again.
+      // Storage is full. This is only a cache, and the next change retries.
     }
   }
 }
@@ -95,8 +95,8 @@ async function keepFollowing() {
   }
 }
 
-// Another tab wrote or pushed something. It may be closed before it has a network again, so this one pushes too.
-// A push of many ops is as many events, and one refresh serves them all.
+// Another tab wrote or pushed something. It may close while offline, so this one pushes too.
+// Each op fires an event, so refreshes are batched.
 let timer;
 addEventListener('storage', () => {
   timer ??= setTimeout(() => {

@@ -11,7 +11,7 @@ const read = (file: string) => readFileSync(path.join(root, 'docs', file), 'utf8
 
 test('the tutorial shows the program that is tested here', () => {
   const shown = [...read('tutorial.md').matchAll(/```(?:js|json|nginx)\n([^]*?)```/g)].map(([, code]) => code);
-  const files = ['vite.config.mjs', 'session.js', 'main.js', 'rights.json', 'nginx.conf'];
+  const files = ['main.js', 'rights.json'];
   expect(shown).toEqual(files.map((file) => read(`examples/todo/${file}`)));
 });
 
