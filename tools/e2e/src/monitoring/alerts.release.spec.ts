@@ -73,7 +73,8 @@ async function followRunbook(alert: string, { site }: Installation): Promise<voi
   const blocks = commandsIn(SECTIONS.find((section) => section.startsWith(`${alert}\n`)) ?? '');
   expect(blocks).not.toEqual([]);
   const { relay: RELAY, ingest: INGEST, fold: FOLD } = site.urls;
-  const env = { ...process.env, RELAY, INGEST, FOLD, PROMETHEUS: services.prometheus };
+  const ports = { RELAY_ADDR: new URL(RELAY).host, INGEST_ADDR: new URL(INGEST).host, FOLD_ADDR: new URL(FOLD).host };
+  const env = { ...process.env, ...ports, RELAY, INGEST, FOLD, PROMETHEUS: services.prometheus };
   for (const block of blocks)
     for (const command of block.trimEnd().split('\n')) {
       const script = `tidemark() { tools/launcher/tidemark.mjs "$@"; }\n${commandsIn(INTRODUCTION).join('')}${command}`;
