@@ -73,7 +73,7 @@ export const sharedSettings = {
     .default(0)
     .describe(
       'seconds that `/readyz` stays 200 while a store is unavailable; ' +
-        'see docs/operating/running.md#when-a-store-is-away',
+        'see docs/operating/running.md#when-a-store-is-unavailable',
     ),
   TIDEMARK_DRAIN_SECS: z.coerce
     .number()
