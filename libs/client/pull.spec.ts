@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import { encodePage } from '@tidemark/wire';
 import fc from 'fast-check';
 import { EventStreamParser, type StreamItem } from './pull.ts';
@@ -114,7 +115,7 @@ test('an abort ends the tail, whether it waits for an event or for the next atte
   expect(await ended).toEqual({ done: true, value: undefined });
   const failing = tailOf(() => answer(503, '', { 'retry-after': '20' }));
   const next = failing.next();
-  while (failing.service.waits.length < 1) await new Promise(setImmediate);
+  await until(() => failing.service.waits.length >= 1);
   failing.ends.abort();
   expect(await next).toEqual({ done: true, value: undefined });
 });

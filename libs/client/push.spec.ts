@@ -1,4 +1,5 @@
 import { PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
+import { until } from '@tidemark/kernel/testing';
 import type { Op } from '@tidemark/wire';
 import type { PushOutcome } from './push.ts';
 import { connectRelay } from './relay-client.ts';
@@ -199,7 +200,7 @@ test('an abort between attempts ends the push without another', async () => {
   const ends = new AbortController();
   const service = new ScriptedService(() => answer(503, '', { 'retry-after': '20', 'tidemark-outcome': 'not-done' }));
   const work = connectRelay(service.options).push('s', letters(1), { signal: ends.signal });
-  while (service.waits.length === 0) await new Promise(setImmediate);
+  await until(() => service.waits.length !== 0);
   ends.abort();
   expect(await work).toMatchObject({ kind: 'interrupted', unknown: 0, error: { message: 'aborted' } });
   expect(service.seen).toHaveLength(1);

@@ -8,6 +8,8 @@ const { shareCompiledModules } = require('./compile-once.cjs');
  */
 module.exports = class PlainGlobals extends TestEnvironment {
   #stopSharing;
+  /** An error for each call of `until` in progress. A call ends when its error is removed. */
+  #openWaits = new Set();
 
   constructor(config, context) {
     const { createContext } = vm;
@@ -18,17 +20,24 @@ module.exports = class PlainGlobals extends TestEnvironment {
     } finally {
       vm.createContext = createContext;
     }
+    this.global.openWaits = this.#openWaits;
     // Coverage counts by positions in the source as Jest has wrapped it.
     if (!config.globalConfig.collectCoverage) this.#stopSharing = shareCompiledModules();
   }
 
-  /** Jest cannot skip a test that has begun, and would count one that lacks its server as passed. */
-  handleTestEvent({ name, test }) {
+  handleTestEvent({ name, test, error }, state) {
+    if (name.endsWith('_failure') && String(error?.message ?? error).startsWith('Exceeded timeout')) {
+      (test?.errors ?? state.unhandledErrors).push(...this.#openWaits);
+      // Some may belong to the tests that run beside a concurrent one.
+      if (!test?.concurrent) this.#openWaits.clear();
+    }
+    // Jest cannot skip a test that has begun, and would count one that lacks its server as passed.
     if (name === 'test_start') this.global.isTestSkipped = false;
     if (name === 'test_done' && this.global.isTestSkipped && test.errors.length === 0) test.status = 'skip';
   }
 
   async teardown() {
+    this.#openWaits.clear();
     this.#stopSharing?.();
     resetSqliteAddon();
     await super.teardown();

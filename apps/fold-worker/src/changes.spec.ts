@@ -1,4 +1,5 @@
 import { Fault } from '@tidemark/kernel';
+import { until } from '@tidemark/kernel/testing';
 import { STREAM, startFold } from './testing/fold.ts';
 
 let fold: Awaited<ReturnType<typeof startFold>>;
@@ -35,7 +36,7 @@ test('LIF-18: pages are a snapshot and then changes', async () => {
   const second = await page(`?limit=1&since=${first.next}`);
   expect(second).toMatchObject({ reset: false, documents: [{ id: 'b' }], complete: true, folded_through: 2 });
   const waiting = page(`?since=${second.next}&wait=50`);
-  while (fold.counts.waiting === 0) await new Promise(setImmediate);
+  await until(() => fold.counts.waiting !== 0);
   await append('b', 'c');
   expect(await waiting).toMatchObject({ reset: false, documents: [{ id: 'b' }, { id: 'c' }], folded_through: 4 });
   expect(await page('?prefix=c')).toMatchObject({ documents: [{ id: 'c' }], complete: true });
@@ -57,7 +58,7 @@ test('LIF-18: events are the same pages, and resume at Last-Event-ID', async () 
   const [, id, data] = /^id: (.*)\ndata: (.*"b.*)$/m.exec(text)!;
   expect(JSON.parse(data!)).toMatchObject({ documents: [{ id: 'b\n' }], next: id });
   await reader.cancel();
-  while (fold.counts.waiting > 0) await new Promise(setImmediate);
+  await until(() => fold.counts.waiting === 0);
 });
 
 test.each([
@@ -76,7 +77,7 @@ test('OPS-4: a subscriber too many is told when to come again', async () => {
   const all = Array.from({ length: 5 }, () =>
     fetch(`${fold.url}/v1/streams/${STREAM}/changes/events?since=${next}&wait=50`, { signal: leaving.signal }),
   );
-  while (fold.counts.waiting < 5) await new Promise(setImmediate);
+  await until(() => fold.counts.waiting >= 5);
   const deferred = await ask('', { accept: 'text/event-stream' });
   expect([deferred.status, await deferred.text()]).toEqual([200, 'retry: 5000\n\n']);
   const refused = await ask(`?since=${next}&wait=50`);

@@ -1,6 +1,7 @@
 import { connect } from 'node:net';
 import * as zlib from 'node:zlib';
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
+import { until } from '@tidemark/kernel/testing';
 import { loadOf } from '@tidemark/service-kit';
 import { startIngest } from './testing/ingest.ts';
 
@@ -31,7 +32,7 @@ const head = (headers: readonly string[], path = '/v1/ingest?table=events') =>
 const JSON_TYPE = 'Content-Type: application/json';
 const requests = () => loadOf(ingest.app).traffic.requests;
 async function nothingIsOpen(): Promise<void> {
-  while (requests() > 0) await new Promise(setImmediate);
+  await until(() => requests() === 0);
 }
 
 test.each([

@@ -2,7 +2,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import path from 'node:path';
 import { PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
-import { sharedData, testWith } from '@tidemark/kernel/testing';
+import { sharedData, testWith, until } from '@tidemark/kernel/testing';
 import { anOp, someOps } from '@tidemark/op-store/testing';
 import { JsonNumber, JsonObject, type JsonValue, decodeUtf8, encodeOp, encodePush, readJson } from '@tidemark/wire';
 import { type SpecHttp, type Told, startHttp } from './testing/http.ts';
@@ -102,7 +102,7 @@ describe('bodies that are refused', () => {
     const [header, bytes] = framed(encodePush(someOps(3)));
     for (let end = 0; end < bytes.length; end += 7) await cutAfter(header, bytes.slice(0, end));
     await cutAfter(header, bytes.slice(0, -1));
-    while (relay.traffic.requests > 0) await new Promise((resolve) => setImmediate(resolve));
+    await until(() => relay.traffic.requests === 0);
     expect(await relay.stored()).toEqual([]);
   });
 
@@ -127,9 +127,9 @@ describe('bodies that are refused', () => {
           'POST /streams/s/ops HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{"op',
         );
       }
-      while (relay.traffic.requests < 10) await new Promise((resolve) => setImmediate(resolve));
+      await until(() => relay.traffic.requests >= 10);
       for (const socket of sockets) socket.resetAndDestroy();
-      while (relay.traffic.requests > 0) await new Promise((resolve) => setImmediate(resolve));
+      await until(() => relay.traffic.requests === 0);
     }
     expect(openFiles()).toBeLessThan(before + 10);
     expect(await relay.pull()).toBe('{"ops":[],"next":0}');

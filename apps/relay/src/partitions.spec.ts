@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import { connectConsumer, type Page } from '@tidemark/libs-client';
 import { Layouts } from '@tidemark/op-store';
 import { anOp, MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
@@ -45,12 +46,6 @@ const cursors = async () => (await relay.consumers.list(null, 10)).consumers.map
 async function split(): Promise<void> {
   await writeLayout(relay.appends, TABLE, 2);
   await relay.appends.append(FIRST, someOps(3, 'first'));
-}
-
-/** Also ends with its relay, so that a failed test does not keep the process alive. */
-async function until(isDone: () => boolean): Promise<void> {
-  const { signal } = relay.stop;
-  while (!signal.aborted && !isDone()) await new Promise(setImmediate);
 }
 
 test('PAR-6: pulls, waiting pulls and event streams serve the old ops, and then end with a 409', async () => {

@@ -2,9 +2,9 @@ import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { type IncomingMessage, type Server, request as httpRequest } from 'node:http';
 import { type Socket, connect } from 'node:net';
-import { ManualTime } from '@tidemark/kernel/testing';
+import { ManualTime, until } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
-import { Metrics, createLog, guardOf, openJwt, readJwtKey, systemSleeper } from '@tidemark/service-kit';
+import { Metrics, createLog, guardOf, openJwt, readJwtKey } from '@tidemark/service-kit';
 import { relayAccess } from './access.ts';
 import { type SpecRelay, type SpecRelayOptions, startRelay } from './testing/relay.ts';
 
@@ -75,7 +75,7 @@ class Answer {
 }
 
 async function waiting(readers: number): Promise<void> {
-  while (relay.counts.waiting !== readers) await new Promise(setImmediate);
+  await until(() => relay.counts.waiting === readers);
 }
 
 const get = async (path: string, headers: Record<string, string> = {}) => {
@@ -253,7 +253,7 @@ describe('stream of events', () => {
     socket.write('GET /streams/s/ops HTTP/1.0\r\nAccept: text/event-stream\r\n\r\n');
     await waiting(1);
     await append('s', 'a');
-    while (!/\nid: 1\n/.test(text)) await new Promise(setImmediate);
+    await until(() => /\nid: 1\n/.test(text));
     relay.stop.abort();
     await ended;
     expect(text).toMatch(/\r\n\r\nretry: \d+\n\nid: 1\ndata: .*\n\n$/);
@@ -319,14 +319,14 @@ test('OPS-4, RLY-14: readers that leave while they are asked who they are keep n
     );
     const client = connect(Number(new URL(relay.url).port), '127.0.0.1');
     client.write(`GET /streams/s/ops?wait=55 HTTP/1.1\r\nHost: x\r\nAccept: ${accept}\r\n\r\n`);
-    while (asked.length === 0) await systemSleeper.sleep(1);
+    await until(() => asked.length !== 0);
     client.destroy();
     await closed;
     asked.pop()?.();
   }
   // What the two would have done by now, this one has.
   const last = get('/streams/s/ops?wait=1');
-  while (asked.length === 0) await systemSleeper.sleep(1);
+  await until(() => asked.length !== 0);
   asked.pop()?.();
   await last;
   expect(relay.counts.waiting).toBe(0);

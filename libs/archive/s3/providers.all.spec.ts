@@ -6,7 +6,7 @@ import path from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { Surroundings } from '@tidemark/driver/aws/testing';
-import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
+import { ManualTime, SeededRandom, until } from '@tidemark/kernel/testing';
 import { type Archive, ColdFile } from '../port.ts';
 import { connectS3Archive, type S3ArchiveOptions } from './index.ts';
 
@@ -52,7 +52,7 @@ const fails = (call: Promise<unknown>, text: RegExp) =>
 
 /** Until a call waits for its next attempt, beside the timer of its end. */
 async function untilItWaits(): Promise<void> {
-  while (time.sleepers < 2) await new Promise(setImmediate);
+  await until(() => time.sleepers >= 2);
 }
 
 test('LIF-7: a file in Glacier is named with its cure, and is no passing fault', async () => {

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
+import { ManualTime, SeededRandom, until } from '@tidemark/kernel/testing';
 import { Notifications } from './notify.ts';
 
 let folder: string;
@@ -54,7 +54,7 @@ test('RLY-14: the socket of a killed process is removed by the first sender that
   sender.notify('t', 'a');
   sender.notify('t', 'b');
   expect(await received).toEqual(['a', 'b']);
-  while (sockets().includes('dead.sock')) await new Promise(setImmediate);
+  await until(() => !sockets().includes('dead.sock'));
   expect(sockets()).toHaveLength(1);
 });
 

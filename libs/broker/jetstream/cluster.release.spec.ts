@@ -1,4 +1,4 @@
-import { ManualTime } from '@tidemark/kernel/testing';
+import { ManualTime, until } from '@tidemark/kernel/testing';
 import { clusterTests } from '@tidemark/tools-services/testing';
 import {
   LONG_MS,
@@ -11,7 +11,6 @@ import {
   publish,
   storedIn,
 } from '../testing/jetstream/broker.ts';
-import { until } from '../testing/real-time.ts';
 
 const clusterTest = clusterTests();
 
@@ -109,7 +108,7 @@ clusterTest(
     const other = await elsewhere.consume(TENANT, { name: 'worker', ackWaitMs: LONG_MS });
     holder.server.pause();
     // The queue and its other consumer get another leader.
-    while ((await other.pending().catch(() => null)) === null);
+    await until(async () => (await other.pending().catch(() => null)) !== null);
     const outcome = await publish(elsewhere, '4'.padEnd(30_000));
     holder.server.resume();
     expect(outcome.kind).not.toBe('stored');

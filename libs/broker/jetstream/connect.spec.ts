@@ -1,12 +1,12 @@
 import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { makeCertificates, serverTests, startedHere } from '@tidemark/tools-services/testing';
 import { nkeys } from 'nats';
 import { checkVersion, versionWarnings } from './connect.ts';
 import type { JetStreamBrokerOptions } from './index.ts';
 import { LONG_MS, SpecBroker, TENANT, drain, publish } from '../testing/jetstream/broker.ts';
-import { until } from '../testing/real-time.ts';
 
 let access: Access;
 beforeAll(async () => {

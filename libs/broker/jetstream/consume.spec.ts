@@ -1,4 +1,4 @@
-import { ManualTime } from '@tidemark/kernel/testing';
+import { ManualTime, until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import type { Msg } from 'nats';
 import type { Link } from './connect.ts';
@@ -13,7 +13,6 @@ import {
   publish,
   textsOf,
 } from '../testing/jetstream/broker.ts';
-import { until } from '../testing/real-time.ts';
 
 const natsTest = serverTests('nats');
 
@@ -25,7 +24,7 @@ natsTest('OPS-4: a fetch returns a few megabytes at most, and later ones the res
   const { broker, worker } = await spec.start();
   for (let n = 0; n < 24; n++) await publish(broker, `${n}`.padEnd(1_000_000));
   // A server updates its consumers a moment after it answered the publisher.
-  while ((await worker.pending()) < 24n);
+  await until(async () => (await worker.pending()) >= 24n);
   const first = await worker.fetch(1000, 0);
   expect(first.length).toBeGreaterThan(10);
   expect(first.length).toBeLessThan(20);
@@ -49,7 +48,7 @@ natsTest('BRK-5: a short fetch that is aborted returns what the server has sent 
   spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start();
   await publish(broker, 'a');
-  while ((await worker.pending()) < 1n);
+  await until(async () => (await worker.pending()) >= 1n);
   const leave = new AbortController();
   const fetched = worker.fetch(10, 500, leave.signal);
   leave.abort();

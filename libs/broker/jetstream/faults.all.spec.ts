@@ -1,7 +1,7 @@
 import type { Sleeper } from '@tidemark/kernel';
-import { ManualTime } from '@tidemark/kernel/testing';
+import { ManualTime, until } from '@tidemark/kernel/testing';
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
-import { realTime, until } from '../testing/real-time.ts';
+import { realTime } from '../testing/real-time.ts';
 import {
   LONG_MS,
   Publishing,

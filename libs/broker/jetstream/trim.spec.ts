@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import {
   LONG_MS,
@@ -10,7 +11,6 @@ import {
   storedIn,
   textsOf,
 } from '../testing/jetstream/broker.ts';
-import { until } from '../testing/real-time.ts';
 import { AckedRuns } from './trim.ts';
 
 const natsTest = serverTests('nats');

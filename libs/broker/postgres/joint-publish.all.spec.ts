@@ -1,11 +1,11 @@
 import { Proxy, ScratchSchema, closeAfterTest, requireStandby } from '@tidemark/driver/postgres/testing';
+import { until } from '@tidemark/kernel/testing';
 import { serverTests, startedHere, type PresentService } from '@tidemark/tools-services/testing';
 import pg from 'pg';
 import type { Broker } from '../port.ts';
 import { drain, join } from '../testing/conformance/harness.ts';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 import { CREATE_IDS, jointMessage, specIds } from '../testing/postgres/joint.ts';
-import { until } from '../testing/real-time.ts';
 import type { PostgresBrokerOptions } from './index.ts';
 
 const TOPIC = { tenant: 'acme', table: 'clicks' };

@@ -1,9 +1,10 @@
 import { Proxy, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import type { Sleeper } from '@tidemark/kernel';
+import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import type { Broker, Consumer, Delivery, PublishOutcome } from '../port.ts';
 import { LONG_MS } from '../testing/conformance/timers.ts';
-import { realTime, until } from '../testing/real-time.ts';
+import { realTime } from '../testing/real-time.ts';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 import { PUBLISH } from './statements.ts';
 
@@ -82,7 +83,7 @@ brokerTest(
     await setBack();
     // A relay asks only for a lease that is not listed.
     expect((await other.heldLeases(50)).has('dead')).toBe(false);
-    while ((await other.acquireLease('dead', 'other', 50)) === null);
+    await until(async () => (await other.acquireLease('dead', 'other', 50)) !== null);
     expect(await one.leaseOwner('dead')).toBe('other');
   },
 );

@@ -1,4 +1,5 @@
 import { requireStandby, ScratchSchema } from '@tidemark/driver/postgres/testing';
+import { until } from '@tidemark/kernel/testing';
 import { standbyTests } from '@tidemark/tools-services/testing';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 import { realTime } from '../testing/real-time.ts';
@@ -18,10 +19,10 @@ standbyTest(
     const oldConsumer = await old.consume('acme', RELAY);
     const first = await old.publish(TOPIC, Buffer.from('both have it'), { idempotencyKey: 'first' });
     const copy = new ScratchSchemaCopy(schema, standby);
-    while (!(await copy.has('queue_batches', 2)));
+    await until(() => copy.has('queue_batches', 2));
     await copy.query(`ALTER SYSTEM SET primary_conninfo = ''`);
     await copy.query('SELECT pg_reload_conf()');
-    while (await copy.isReceiving());
+    await until(async () => !(await copy.isReceiving()));
     const lost = await old.publish(TOPIC, Buffer.from('lost'), { idempotencyKey: 'lost' });
     const deliveries = await oldConsumer.fetch(10, 0);
     expect(deliveries).toHaveLength(2);

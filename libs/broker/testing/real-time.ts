@@ -10,15 +10,3 @@ export const realTime: Clock & Sleeper = {
 };
 
 export const chance: Random = { bytes: (n) => randomBytes(n), fraction: () => Math.random() };
-
-/** Longer than the timeout of any test that polls, so that the polling of a failed test ends too. */
-const POLL_MS_MAX = 120_000;
-
-/** Polls until the condition holds. */
-export async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
-  const endsAtMs = performance.now() + POLL_MS_MAX;
-  while (!(await holds())) {
-    if (performance.now() > endsAtMs) throw new Error(`this never became true: ${holds.toString()}`);
-    await wait(10);
-  }
-}

@@ -1,4 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import {
   type FaultProxy,
   callsOf,
@@ -128,7 +128,7 @@ describe('a reserve', () => {
       }
       await expect(reserving).rejects.toMatchObject({ ...UNAVAILABLE, cause: { name: 'DeadlinePassed' } });
       attempts[0]!.release();
-      while ((await table.items()).length === 0) await setImmediate();
+      await until(async () => (await table.items()).length !== 0);
       expect(statuses(await store.reserve([keyOf('a')], LEASE_MS))).toEqual(['in_flight']);
       table.time.advance(LEASE_MS + 1000);
       expect(statuses(await store.reserve([keyOf('a')], LEASE_MS))).toEqual(['claimed']);
@@ -255,7 +255,7 @@ describe('the start', () => {
         remove();
         await expect(store.ping()).rejects.toMatchObject(UNAVAILABLE);
         table.time.advance(2000);
-        while (log.infos.length === 0) await setImmediate();
+        await until(() => log.infos.length !== 0);
         await store.ping();
         await store.close();
       }
@@ -277,10 +277,10 @@ describe('the start', () => {
           () => 'open',
           (fault) => fault.code,
         );
-      while ((await codeOf()) !== 'misconfigured') await setImmediate();
+      await until(async () => (await codeOf()) === 'misconfigured');
       denied();
       table.time.advance(30_000);
-      while ((await codeOf()) !== 'open') await setImmediate();
+      await until(async () => (await codeOf()) === 'open');
     },
   );
 

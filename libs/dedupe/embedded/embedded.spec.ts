@@ -1,4 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { type DedupeManifest, casesFor } from '../testing/index.ts';
 import { ClassicLevel } from 'classic-level';
 import { SpecFolder, keyOf, statuses, windowOf } from '../testing/embedded/store.ts';
@@ -128,7 +129,7 @@ describe('an id that comes again', () => {
     batches.mockImplementationOnce(() => onDisk.promise);
     let answered = false;
     const reserving = store.reserve(windowOf(0, 256), LEASE_MS, RETENTION_MS).then(() => (answered = true));
-    while (batches.mock.calls.length === 0) await setImmediate();
+    await until(() => batches.mock.calls.length !== 0);
     await setImmediate();
     expect(answered).toBe(false);
     onDisk.resolve();

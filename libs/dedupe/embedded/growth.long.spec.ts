@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setImmediate } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import type { DedupeKey, Deduplicator } from '../index.ts';
 import type { Sleeper } from '@tidemark/kernel';
 import { SpecFolder, keyOf, statuses, windowOf } from '../testing/embedded/store.ts';
@@ -30,7 +30,7 @@ test('DDP-5: with a finite retention the disk space stays bounded, however many 
     const keys = longKeys(hour);
     await store.commit(await store.reserve(keys, LEASE_MS), HOUR_MS);
     const pass = new Promise<void>((resolve) => (swept = resolve));
-    while (folder.time.sleepers === 0) await setImmediate();
+    await until(() => folder.time.sleepers !== 0);
     folder.time.advance(HOUR_MS);
     await pass;
     bytes.push(await bytesOf(folder.path));

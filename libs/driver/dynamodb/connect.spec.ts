@@ -1,7 +1,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { DynamoDBClient, GetItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb';
-import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
+import { ManualTime, SeededRandom, until } from '@tidemark/kernel/testing';
 import { Surroundings } from '../testing/aws/index.ts';
 import type { DynamoClient, SendingOptions } from './client.ts';
 import { clientSettings, connect, openWith, placeSettings } from './connect.ts';
@@ -94,7 +94,7 @@ async function withOneConnection(
 }
 
 const isAsked = async (asked: readonly string[], n: number) => {
-  while (asked.length < n) await new Promise((done) => setImmediate(done));
+  await until(() => asked.length >= n);
 };
 
 test('OPS-4: a call is sent when there is a connection for it, in its turn', async () => {
@@ -107,7 +107,7 @@ test('OPS-4: a call is sent when there is a connection for it, in its turn', asy
     await isAsked(asked, 1);
     const write = client.send(PUT, sending('write'));
     const both = Promise.allSettled([read, write]);
-    while (told.length < 3) await new Promise((done) => setImmediate(done));
+    await until(() => told.length >= 3);
     expect([told, asked]).toEqual([['read false', 'read true', 'write false'], ['GetItem']]);
     answerReads();
     expect((await both).map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled']);

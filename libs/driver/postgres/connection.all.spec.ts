@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import pg from 'pg';
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
 import { parseAddress } from './address.ts';
@@ -79,7 +80,7 @@ describe('a connection', () => {
       for (const settled of await Promise.allSettled([connection.read(PID), connection.read(PID)]))
         if (settled.status === 'rejected') expect(settled.reason).toMatchObject(UNAVAILABLE);
       proxy.lastWords = null;
-      while ((await connection.read(PID).catch(() => [])).length !== 1);
+      await until(async () => (await connection.read(PID).catch(() => [])).length === 1);
       await connection.close();
       await proxy.close();
     },
@@ -140,7 +141,7 @@ describe('a connection', () => {
       await pinged;
       for (const one of given) expect(one).toMatchObject({ status: 'rejected', reason: { outcome: 'unknown' } });
       const waiting = `SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'`;
-      while ((await admin.query(waiting)).rowCount !== 0);
+      await until(async () => (await admin.query(waiting)).rowCount === 0);
       const synced = connection.write([insert], { answerMsMax: 500 });
       await expect(synced).rejects.toMatchObject({ outcome: 'unknown' });
       // Nobody may see it before the standby has it.

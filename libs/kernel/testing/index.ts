@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import type { Clock, Random, Sleeper } from '../environment.ts';
 
 export * from './conformance.ts';
+export { until } from './until.ts';
 
 /** A clock and sleeper whose time moves only by `advance`. */
 export class ManualTime implements Clock, Sleeper {

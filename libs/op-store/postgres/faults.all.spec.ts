@@ -1,6 +1,7 @@
 import { mapError } from '@tidemark/driver/postgres';
 import { Proxy } from '@tidemark/driver/postgres/testing';
 import type { Fault } from '@tidemark/kernel';
+import { until } from '@tidemark/kernel/testing';
 import { anOp, readAll, someOps } from '../testing/index.ts';
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
 import { WRITER } from './index.ts';
@@ -23,7 +24,7 @@ describe('a connection that breaks', () => {
       await holder.query(`SELECT pg_advisory_xact_lock(1, hashtext('s'))`);
       const appended = expect(opStore.append('s', someOps(1))).rejects.toMatchObject(UNAVAILABLE);
       const end = `SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted`;
-      while ((await holder.query(end)).rowCount === 0);
+      await until(async () => (await holder.query(end)).rowCount !== 0);
       await appended;
       await holder.query('COMMIT');
       expect(await opStore.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 1n }]);
@@ -42,7 +43,7 @@ describe('a connection that breaks', () => {
     proxy.isDeaf = true;
     const { opStore: direct } = await scratch.open();
     const appended = expect(opStore.append('s', someOps(2))).rejects.toMatchObject(UNKNOWN);
-    while ((await direct.head('s')) !== 2n);
+    await until(async () => (await direct.head('s')) === 2n);
     proxy.drop();
     await appended;
     expect(await direct.append('s', someOps(2))).toEqual([
@@ -67,7 +68,7 @@ describe('a connection that breaks', () => {
       await holder.query('BEGIN; SELECT pg_advisory_xact_lock(9, 9)');
       const appended = expect(opStore.append('s', someOps(1))).rejects.toMatchObject({ code: 'unknown_outcome' });
       const cancel = `SELECT pg_cancel_backend(pid) FROM pg_locks WHERE locktype = 'advisory' AND classid = 9 AND NOT granted`;
-      while ((await holder.query(cancel)).rowCount === 0);
+      await until(async () => (await holder.query(cancel)).rowCount !== 0);
       await appended;
       await holder.query('COMMIT');
       expect(await opStore.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 1n }]);

@@ -1,6 +1,6 @@
 import type { Statement } from '@tidemark/driver/postgres';
 import { Fault } from '@tidemark/kernel';
-import { SeededRandom } from '@tidemark/kernel/testing';
+import { SeededRandom, until } from '@tidemark/kernel/testing';
 import { NO_LIFETIME } from '../lifetime.ts';
 import { anOp, MemoryOpStore, readAll, someOps } from '../testing/index.ts';
 import { type PresentService, serverTests } from '@tidemark/tools-services/testing';
@@ -73,7 +73,7 @@ async function foreignAppend(client: pg.Client, stream: string, opId: string): P
 /** Resolves once as many backends wait for an advisory lock in this server. */
 async function untilWaiting(client: pg.Client, many: number): Promise<void> {
   const waiting = `SELECT count(*)::integer AS n FROM pg_locks WHERE locktype = 'advisory' AND NOT granted`;
-  while ((await client.query(waiting)).rows[0].n < many);
+  await until(async () => (await client.query(waiting)).rows[0].n >= many);
 }
 
 describe('the op store in Postgres', () => {
@@ -454,7 +454,7 @@ describe('the op store in Postgres', () => {
     const heard = new Set<string>();
     const watch = await opStore.watch((stream) => heard.add(stream));
     const listeners = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'`;
-    while ((await admin.query(listeners)).rowCount !== 1);
+    await until(async () => (await admin.query(listeners)).rowCount === 1);
     while (scratch.time.sleepers === 0) await writer.ping();
     await writer.append('missed', someOps(1));
     expect(heard.has('missed')).toBe(false);
@@ -472,7 +472,7 @@ describe('the op store in Postgres', () => {
     const heard = new Set<string>();
     const listening = `FROM pg_stat_activity WHERE query LIKE 'LISTEN%'`;
     const untilListening = async (many: number): Promise<void> => {
-      while ((await admin.query(`SELECT ${listening}`)).rowCount !== many);
+      await until(async () => (await admin.query(`SELECT ${listening}`)).rowCount === many);
     };
     const untilAsleep = async (): Promise<void> => {
       while (scratch.time.sleepers === 0) await writer.ping();

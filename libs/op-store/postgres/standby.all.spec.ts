@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import { anOp, someOps } from '../testing/index.ts';
 import { standbyTests } from '@tidemark/tools-services/testing';
 import { Scratch } from '../testing/postgres/scratch.ts';
@@ -13,12 +14,12 @@ standbyTest(
     const { opStore: before } = await scratch.open();
     await before.append('s', someOps(1));
     const url = scratch.through(standby);
-    while ((await scratch.open({ url }).catch(() => null)) === null);
+    await until(async () => (await scratch.open({ url }).catch(() => null)) !== null);
     const [{ opStore }, { opStore: reader }] = [
       await scratch.open({ url }),
       await scratch.open({ url, readsOnly: true }),
     ];
-    while ((await opStore.head('s')) === 0n);
+    await until(async () => (await opStore.head('s')) !== 0n);
     await Promise.all(Array.from({ length: 8 }, () => opStore.head('s')));
     await expect(opStore.ping()).rejects.toMatchObject(UNAVAILABLE);
     await expect(opStore.append('s', someOps(2))).rejects.toMatchObject(UNAVAILABLE);

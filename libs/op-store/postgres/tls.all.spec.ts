@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { Proxy } from '@tidemark/driver/postgres/testing';
+import { until } from '@tidemark/kernel/testing';
 import { type Certificates, makeCertificates, serverTests } from '@tidemark/tools-services/testing';
 import { Scratch } from '../testing/postgres/scratch.ts';
 
@@ -54,7 +55,7 @@ describe('TLS to Postgres', () => {
         expect((await look.query(SESSIONS)).rows).toEqual([{ encrypted: true, many: 2 }]);
         await watch?.close();
         await close();
-        while ((await look.query(SESSIONS)).rows[0].many > 0);
+        await until(async () => (await look.query(SESSIONS)).rows[0].many === 0);
       }
       expect(scratch.warnings).toEqual([]);
     },

@@ -1,4 +1,5 @@
 import * as zlib from 'node:zlib';
+import { until } from '@tidemark/kernel/testing';
 import { BODY_CODINGS } from './bodies.ts';
 import { SpecServer } from '../testing/server.ts';
 
@@ -28,7 +29,7 @@ async function post(body: Uint8Array, coding: string, path = '/things/a') {
 const held = () => server.metric('tidemark_http_held_bytes{kind="bodies"');
 /** What is held once every request has ended, the rest of refused bodies included. */
 async function heldAfterwards(): Promise<number> {
-  while (server.requests > 0) await new Promise(setImmediate);
+  await until(() => server.requests === 0);
   return held();
 }
 
@@ -151,7 +152,7 @@ test('ING-10: a sender that goes away in the middle frees what its body held', a
     `POST /things/a HTTP/1.1\r\nHost: x\r\nContent-Encoding: gzip\r\nContent-Length: ${body.length}\r\n\r\n`,
   );
   client.write(body.subarray(0, body.length - 20));
-  while ((await held()) === 0) await new Promise(setImmediate);
+  await until(async () => (await held()) !== 0);
   client.cut();
   expect(await heldAfterwards()).toBe(0);
 });

@@ -1,7 +1,7 @@
 import { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import { ManualTime } from '@tidemark/kernel/testing';
+import { ManualTime, until } from '@tidemark/kernel/testing';
 import 'reflect-metadata';
 import { BodyPace } from './body-pace.ts';
 import { HTTP_BOUNDS, type HttpBounds } from './http-server.ts';
@@ -37,7 +37,7 @@ async function give(client: SpecClient, text: string | Uint8Array): Promise<void
 /** Seconds go by, and whoever looks once a second has looked. */
 async function pass(seconds: number): Promise<void> {
   for (let i = 0; i < seconds; i++) {
-    while (time.sleepers === 0) await new Promise(setImmediate);
+    await until(() => time.sleepers !== 0);
     time.advance(1000);
     await new Promise(setImmediate);
   }
@@ -65,7 +65,7 @@ async function expectSlow(client: SpecClient): Promise<void> {
 test('OPS-4: 32 clients that announce 8 MiB and send nearly nothing get a 408 after the grace period, and free their memory', async () => {
   const { port } = await start();
   const clients = await Promise.all(Array.from({ length: 32 }, () => open(`${sized(8 * MIB)}x`)));
-  while ((await server!.metric(HELD)) < 256 * MIB) await new Promise(setImmediate);
+  await until(async () => (await server!.metric(HELD)) >= 256 * MIB);
   const push = () => fetch(`http://127.0.0.1:${port}/things/a`, { method: 'POST', body: 'x'.repeat(1000) });
   expect((await push()).status).toBe(503);
   for (let seconds = 0; seconds < 5; seconds++) {
@@ -171,14 +171,14 @@ test('OPS-4: a body that arrives with its head is not checked, nor one that was 
   const cut = await open(`${sized(3)}a`);
   await pass(1);
   cut.cut();
-  while (server!.requests > 0) await new Promise(setImmediate);
+  await until(() => server!.requests === 0);
   await pass(1);
   expect(time.sleepers).toBe(0);
   await server!.close();
   sentBytes = 0;
   await start({ bodyBytesPerSecMin: 0 });
   const client = await open(`${sized(3)}a`);
-  while ((await server!.metric(HELD)) < 3) await new Promise(setImmediate);
+  await until(async () => (await server!.metric(HELD)) >= 3);
   expect(time.sleepers).toBe(0);
   await give(client, 'bc');
   await client.until(/\r\n\r\n3$/);

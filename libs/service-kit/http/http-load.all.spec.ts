@@ -1,6 +1,5 @@
 import 'reflect-metadata';
-import { setTimeout as after } from 'node:timers/promises';
-import { ManualTime } from '@tidemark/kernel/testing';
+import { ManualTime, until } from '@tidemark/kernel/testing';
 import { LARGE_BYTES, type SpecClient, SpecServer } from '../testing/server.ts';
 
 // Thousands of requests can take half a minute with coverage.
@@ -25,7 +24,7 @@ const heldBytes = (kind: string) => server.metric(`tidemark_http_held_bytes{kind
 
 /** Resolves when the metric has the value; the test's time limit is the bound. */
 async function becomes(metric: () => Promise<number>, value: number): Promise<void> {
-  while ((await metric()) !== value) await after(5);
+  await until(async () => (await metric()) === value);
 }
 
 async function expectRefused(client: SpecClient, words: string): Promise<void> {
@@ -87,7 +86,7 @@ describe('bodies', () => {
       await server.waiting(left + 1);
       client.cut();
     }
-    while (server.requests > 0) await after(5);
+    await until(() => server.requests === 0);
     server.finish();
     const last = ask(post('/things/a', 5));
     await last.until(/\r\n\r\n5$/);
@@ -260,7 +259,7 @@ describe('answers', () => {
     await becomes(() => heldBytes('answers'), LARGE_BYTES);
     ask(get('/large')).socket.pause();
     await server.received(get('/slow').length + 2 * get('/large').length);
-    while (server.requests > 2) await after(5);
+    await until(() => server.requests <= 2);
     server.finish();
     await waiting.until(/"late"$/);
   });

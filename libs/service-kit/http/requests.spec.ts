@@ -1,4 +1,4 @@
-import { setTimeout as after } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { requestTarget } from './requests.ts';
 import 'reflect-metadata';
 import { SpecServer } from '../testing/server.ts';
@@ -180,7 +180,7 @@ describe('refused and gone', () => {
         client.write(`GET /slow HTTP/1.1\r\nHost: x\r\nX-Refuse: 1\r\n${body}`);
         await client.until(/^HTTP\/1\.1 403 [^]*not you/);
         client.socket.resetAndDestroy();
-        while (server.requests > 0) await after(5);
+        await until(() => server.requests === 0);
         await server.talk('GET /things/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n');
       }
       expect(server.entered).toBe(0);

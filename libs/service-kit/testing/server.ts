@@ -2,6 +2,7 @@ import { connect, type Socket } from 'node:net';
 import { Controller, type DynamicModule, Get, Module, Param, Post, Req, Res } from '@nestjs/common';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import type { Clock, Sleeper } from '@tidemark/kernel';
+import { until } from '@tidemark/kernel/testing';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { json, send, sendJson } from '../http/answer.ts';
 import { bodyOf } from '../http/bodies.ts';
@@ -79,7 +80,7 @@ export class SpecServer {
   /** Resolves when so many bytes have come on one connection after another. */
   async received(bytes: number): Promise<void> {
     const sum = () => this.#sockets.reduce((total, { bytesRead }) => total + bytesRead, 0);
-    while (sum() < bytes) await new Promise(setImmediate);
+    await until(() => sum() >= bytes);
   }
 
   /** Requests without an answer yet. */

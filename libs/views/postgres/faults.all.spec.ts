@@ -1,5 +1,6 @@
 import { mapError } from '@tidemark/driver/postgres';
 import { Proxy } from '@tidemark/driver/postgres/testing';
+import { until } from '@tidemark/kernel/testing';
 import { NOTHING_FOLDED } from '../port.ts';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { VIEWS, connectPostgresViews } from './index.ts';
@@ -59,7 +60,7 @@ scratchTest('FLD-9: a write whose answer is lost may be stored, and may be repea
   await views.mark(STREAM);
   proxy.isDeaf = true;
   const lost = expect(views.apply(STREAM, 1, [change('a', 1)])).rejects.toMatchObject({ code: 'unknown_outcome' });
-  while ((await bodyOf(direct, 'a')) === undefined);
+  await until(async () => (await bodyOf(direct, 'a')) !== undefined);
   proxy.drop();
   await lost;
   proxy.isDeaf = false;
@@ -92,7 +93,7 @@ scratchTest('FLD-7: a switch waits for a concurrent save of the shown mark, and 
   const waits = `SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%view_marks%'`;
   // Not through the saver: inside a transaction the first look at this view is what all later ones show.
   const look = await scratch.client();
-  while ((await look.query(waits)).rowCount === 0);
+  await until(async () => (await look.query(waits)).rowCount !== 0);
   await saver.query('COMMIT');
   expect(await switched).toBe('conflict');
   expect((await views.mark(STREAM))?.epoch).toBe(1);

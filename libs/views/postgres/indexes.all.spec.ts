@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { NOTHING_FOLDED, type Views } from '../port.ts';
 import { noise } from '../testing/conformance/filters.ts';
@@ -52,7 +53,7 @@ scratchTest(
     const stop = new AbortController();
     const making = views.setIndexes(WHO, stop.signal).catch(() => 'stopped');
     const watcher = await scratch.client();
-    while ((await watcher.query(INDEXES)).rowCount === 0);
+    await until(async () => (await watcher.query(INDEXES)).rowCount !== 0);
 
     const other = await scratch.open();
     expect(await other.setIndexes(WHO, never)).toBe('busy');
@@ -63,7 +64,7 @@ scratchTest(
     expect(await making).toBe('stopped');
     await writer.query('COMMIT');
     expect(await scratch.look(INDEXES)).toEqual([expect.stringMatching(/ false$/)]);
-    while ((await other.setIndexes(WHO, never)) === 'busy');
+    await until(async () => (await other.setIndexes(WHO, never)) !== 'busy');
     expect(await scratch.look(INDEXES)).toEqual([expect.stringMatching(/ true$/)]);
     expect(await idsOf(other, 'Bo')).toEqual(['a']);
     await other.setIndexes([], never);
@@ -84,7 +85,7 @@ scratchTest(
     try {
       const views = await scratch.open({ url: url.href });
       await expect(views.setIndexes(WHO, never)).rejects.toMatchObject({ code: 'misconfigured' });
-      while ((await owner.setIndexes(WHO, never)) === 'busy');
+      await until(async () => (await owner.setIndexes(WHO, never)) !== 'busy');
       expect(await views.setIndexes(WHO, never)).toBe('done');
       await views.apply(STREAM, 1, [change('a', 1, { value: '{"who":"Bo"}' })]);
       expect(await idsOf(views, 'Bo')).toEqual(['a']);

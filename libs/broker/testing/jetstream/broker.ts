@@ -1,11 +1,12 @@
 /** Shared by the specs of this folder: brokers on a real server, with a prefix of their own, in real time. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { connect } from 'nats';
 import { drain, publish, TENANT, textsOf, TOPIC } from '../conformance/harness.ts';
 import { LONG_MS } from '../conformance/timers.ts';
 import type { Broker, PublishOutcome } from '../../port.ts';
-import { chance, realTime, until } from '../real-time.ts';
+import { chance, realTime } from '../real-time.ts';
 import type { BrokerHarness } from '../index.ts';
 import { isNoResponders } from '../../jetstream/errors.ts';
 import { type JetStreamBrokerOptions, connectJetStreamBroker } from '../../jetstream/index.ts';

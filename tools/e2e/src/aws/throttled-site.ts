@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { parseEnv } from 'node:util';
 import { QueryCommand } from '@aws-sdk/client-dynamodb';
+import { until } from '@tidemark/kernel/testing';
 import { type FaultProxy, limitWriteUnits, type Match, startFaultProxy, throttle } from '@tidemark/tools-services';
 import type { ServiceName } from '../testing/launcher.ts';
 import { ask, eagerRetention, start } from '../testing/lifetime-drill.ts';
@@ -12,7 +12,6 @@ import { closedAfterTest, newFolder } from '../testing/lifetime-places.ts';
 import { operatorCommand, type Said } from '../testing/operator-command.ts';
 
 export const STREAM = '0.usage';
-const POLL_MS = 100;
 const BATCH_EVENTS = 100;
 
 export interface Load {
@@ -35,10 +34,6 @@ export async function expectBulkWorkToFinish(endpoint: string, load: Load): Prom
   expect(rows.filter(({ throttled, needed }) => throttled === 0 || needed < unitsMin)).toEqual([]);
   expect(rows.filter(({ units, needed }) => units > 1.2 * needed)).toEqual([]);
   return rows.map((row) => `${row.work}: ${row.units} write units for ${row.needed}, ${row.throttled} calls throttled`);
-}
-
-export async function until(isMet: () => Promise<boolean>): Promise<void> {
-  while (!(await isMet())) await setTimeout(POLL_MS);
 }
 
 /** Writes of the stream's ops and documents, and of ids. Leases and the like cost by time, not by work. */
@@ -121,7 +116,7 @@ export class ThrottledSite {
     await this.#measure('rebuild', async () => {
       const { epoch } = await ask<{ epoch: number }>(`${this.url('fold-worker')}/v1/streams/${STREAM}/watermark`);
       await ask(`${this.url('fold-worker')}/v1/streams/${STREAM}/rebuild`, '{}');
-      await until(async () => !(await this.#hasDocuments(String(epoch).padStart(10, '0'))));
+      await until(async () => !(await this.#hasDocuments(String(epoch).padStart(10, '0'))), 100);
       await this.untilCounted(events);
     });
     await this.#measure('erasure', () => this.succeeds('erase', STREAM, '--yes'));
@@ -157,7 +152,7 @@ export class ThrottledSite {
     Object.assign(this.env, { RELAY_RETENTION_FILE });
     await this.#measure('cut', async () => {
       await this.start('relay');
-      await until(async () => (await this.#firstSeq()) === String(2 * load.events));
+      await until(async () => (await this.#firstSeq()) === String(2 * load.events), 100);
     });
     await this.#stop();
     Object.assign(this.env, original, backup);
@@ -221,13 +216,16 @@ export class ThrottledSite {
       const body = JSON.stringify(numbers.map((n) => ({ event_id: `e${n}`, city: 'Oslo', n, text })));
       expect(await ask(`${this.url('ingest')}/v1/ingest?table=usage`, body)).toMatchObject({ failed: 0 });
     }
-    await until(async () => (await ask<{ pending: number }>(`${this.url('relay')}/v1/intake?wait=10`)).pending === 0);
+    await until(
+      async () => (await ask<{ pending: number }>(`${this.url('relay')}/v1/intake?wait=10`)).pending === 0,
+      100,
+    );
   }
 
   async untilCounted(count: number): Promise<void> {
     const { head } = await ask<{ head: number }>(`${this.url('relay')}/v1/streams/${STREAM}/head`);
     const route = `${this.url('fold-worker')}/v1/streams/${STREAM}`;
-    await until(async () => (await ask<{ folded_through: number }>(`${route}/watermark`)).folded_through >= head);
+    await until(async () => (await ask<{ folded_through: number }>(`${route}/watermark`)).folded_through >= head, 100);
     expect(await ask(`${route}/documents/all`)).toMatchObject({
       documents: [{ fields: { body: { count, sum: { n: (count * (count + 1)) / 2 } } } }],
     });

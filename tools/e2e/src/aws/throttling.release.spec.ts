@@ -1,9 +1,10 @@
+import { until } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { serverTests, throttle } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
 import { ask } from '../testing/lifetime-drill.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { bulkWrites, expectBulkWorkToFinish, STREAM, ThrottledSite, until } from './throttled-site.ts';
+import { bulkWrites, expectBulkWorkToFinish, STREAM, ThrottledSite } from './throttled-site.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 const ON_DYNAMODB = { RELAY_STORE: 'dynamodb', FOLD_OP_STORE: 'dynamodb', FOLD_VIEWS: 'dynamodb' };
@@ -54,12 +55,12 @@ dynamodbTest(
         throttle((call) => bulkWrites(call) && String(call.actions[0]?.item?.['sk']?.['S']).startsWith('0')),
       );
       await begin();
-      await until(isStuck);
+      await until(isStuck, 100);
       for (const command of ['status', 'doctor'])
         expect((await site.tidemark(command)).stdout).toMatch(/0\.usage is stuck.* is throttled/);
       expect(await oldestSecs()).toBeGreaterThan(0);
       site.proxy.clear();
-      await until(async () => !(await isStuck()) && (await oldestSecs()) === 0);
+      await until(async () => !(await isStuck()) && (await oldestSecs()) === 0, 100);
       await site.untilCounted(3);
     }
   },

@@ -4,8 +4,8 @@ import { cpSync, readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
-import { setTimeout as after } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { until } from '@tidemark/kernel/testing';
 import { connectFold, connectRelay, type Op, valueOf, writer } from '@tidemark/libs-client/plain';
 import { SECOND_RELEASE, type Service, startGateway } from '@tidemark/tools-services';
 import { skipped, type StartedService } from '@tidemark/tools-services/testing';
@@ -173,7 +173,7 @@ async function outliveTokens(user: string, thenSecs: number | null): Promise<voi
       () => 200,
       ({ status }) => status as number,
     );
-  while ((await statusOfRead()) !== 401) await after(100);
+  await until(async () => (await statusOfRead()) === 401, 100);
 }
 
 gatewayTest('a page reads and writes on when its token has expired', async (browser) => {

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { push } from '../testing/relay-tails.ts';
@@ -95,17 +96,17 @@ test('FLD-6, FLD-7: npm run fold shows what is parked, retries and drops it, and
   expect(JSON.parse((await run('mark', STREAM, ...to)).stdout)).toMatchObject({ folded_through: 3, build: null });
 
   expect((await run('rebuild', STREAM, ...to)).stdout).toBe(`${STREAM}: building epoch 2\n1 begun\n`);
-  while ((await folded(3)).epoch !== 2);
+  await until(async () => (await folded(3)).epoch === 2);
   expect(await things()).toEqual({ a: { price: 12 } });
   expect((await run('parked', STREAM, ...to)).stdout).toContain('2 parked ops');
   expect((await run('rebuild', '--all', ...to)).stdout).toBe('1 rebuilds begun\n');
-  while ((await folded(3)).epoch !== 3);
+  await until(async () => (await folded(3)).epoch === 3);
 }, 120_000);
 
 test('FLD-7: a worker with a higher revision folds anew, and shows the new view when it is complete', async () => {
   await fold.stop();
   await startFold(2, 1);
-  while ((await folded(3)).epoch !== 4);
+  await until(async () => (await folded(3)).epoch === 4);
   expect(await things()).toEqual({ a: { price: 12 }, b: { price: 5 } });
   expect((await run('parked', STREAM, '--fold', url)).stdout).toMatch(/^3 {2}.*\n1 parked ops\n$/);
 }, 120_000);

@@ -1,11 +1,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Archive } from '@tidemark/archive';
+import { until } from '@tidemark/kernel/testing';
 import { type ExportSite, range } from './export-site.ts';
-
-async function until(isMet: () => Promise<boolean>): Promise<void> {
-  while (!(await isMet())) await sleep(10);
-}
 
 /** What must hold of the table `calls` in any kind of place. Each case needs a new site, with `unheld` too. */
 export class ExactlyOnce {
@@ -22,7 +18,7 @@ export class ExactlyOnce {
     await this.#at.post('calls', range(1, 200));
     for (const files of [5, 15]) {
       const exporters = range(1, 3).map(() => this.#at.begin(this.#line));
-      await until(async () => (await this.#files()).length >= files);
+      await until(async () => (await this.#files()).length >= files, 10);
       for (const exporter of exporters) exporter.signal('SIGKILL');
       await Promise.all(exporters.map(({ ended }) => ended));
       const ids = await this.#ids();
@@ -36,7 +32,7 @@ export class ExactlyOnce {
     // One exporter sleeps through the erasure, with erased events in its hands.
     await this.#at.post('calls', range(201, 400));
     const sleeper = this.#at.begin(this.#line);
-    await until(async () => (await this.#files()).length > 41);
+    await until(async () => (await this.#files()).length > 41, 10);
     sleeper.signal('SIGSTOP');
     try {
       expect((await this.#at.ok('erase calls --yes --no-fold')).stderr).toContain('exported files keep their events');

@@ -2,7 +2,7 @@
  * Fold-workers in processes of their own divide the streams of one Postgres.
  * libs/fold/worker/division.spec.ts has the rules.
  */
-import { setTimeout } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
@@ -33,7 +33,7 @@ async function metricOf({ url }: Worker, name: string): Promise<number> {
 const workOf = (workers: readonly Worker[]) => Promise.all(workers.map((one) => metricOf(one, 'reduced_ops_total')));
 
 async function untilDivided(workers: readonly Worker[]): Promise<void> {
-  for (const worker of workers) while ((await metricOf(worker, 'workers')) !== workers.length) await setTimeout(20);
+  for (const worker of workers) await until(async () => (await metricOf(worker, 'workers')) === workers.length);
 }
 
 serverTests('postgres')(

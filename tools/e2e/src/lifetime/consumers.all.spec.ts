@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { pathToFileURL } from 'node:url';
+import { until } from '@tidemark/kernel/testing';
 import { connectRelay } from '@tidemark/libs-client';
 import { Rig } from '@tidemark/lifetime/testing';
 import { afterTest } from '@tidemark/lifetime/testing/sqlite';
@@ -14,7 +15,6 @@ import { jsonOf } from '../testing/monitored-services.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { root } from '../testing/root.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { until } from '../webhooks/webhook-site.ts';
 import { consumerCases, wrongKeepings } from './consumer-cases.ts';
 
 jest.setTimeout(180_000);

@@ -1,4 +1,4 @@
-import { setTimeout } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { connectPostgres } from '@tidemark/op-store/postgres';
 import { idsOf, someOps } from '@tidemark/op-store/testing';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
@@ -19,8 +19,7 @@ standbyTests()(
     const client = new pg.Client({ connectionString: standby });
     await client.connect();
     closedAfterTest({ close: () => client.end() });
-    while ((await client.query(`SELECT FROM pg_class WHERE relname = 'log_lifetime'`)).rowCount === 0)
-      await setTimeout(20);
+    await until(async () => (await client.query(`SELECT FROM pg_class WHERE relname = 'log_lifetime'`)).rowCount !== 0);
     expect(await (await open(standby)).lifetime.beginTimeline()).toBe(false);
     await client.query('SELECT pg_promote()');
     await client.query(

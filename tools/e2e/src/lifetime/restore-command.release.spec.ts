@@ -1,5 +1,5 @@
 /** What follows the restore or failover of a database. restore-command.all.spec.ts has the backups of SQLite. */
-import { setTimeout } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
@@ -41,7 +41,7 @@ postgresTest(
     const plain = await start('relay', successor);
     expect(await erase(plain.url)).toBe(409);
     await Promise.all([1, 2].map(() => start('relay', { ...successor, RELAY_AUTO_RECOVER: 'on' })));
-    while ((await erase(plain.url)) === 409) await setTimeout(50);
+    await until(async () => (await erase(plain.url)) !== 409, 50);
     expect((await pullAll(plain.url, 's')).ops).toEqual([]);
   },
   CASE_MS,

@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, renameSync } from 'node:fs';
 import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { postgresAndDynamodbTests } from '@tidemark/tools-services/testing';
 import { ask } from '../testing/lifetime-drill.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -94,7 +94,7 @@ bothTest(
     const refused = await post();
     expect([refused.status, refused.headers.get('Tidemark-Outcome')]).toEqual([503, 'not-done']);
     expect(await refused.text()).toContain('this queue was sealed');
-    while (!(await readiness()).includes('this queue was sealed')) await setTimeout(POLL_MS);
+    await until(async () => (await readiness()).includes('this queue was sealed'), POLL_MS);
     expect(await site.tidemark('log', 'move', 'sqlite', '--cancel')).toMatchObject(failure('--cancel --give-up'));
     expect((await post()).status).toBe(503);
 

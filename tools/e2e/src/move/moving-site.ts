@@ -7,6 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { parseEnv } from 'node:util';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectPostgresDeduplicator } from '@tidemark/dedupe/postgres';
+import { until } from '@tidemark/kernel/testing';
 import { anOp, someOps } from '@tidemark/op-store/testing';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
 import { encodePush } from '@tidemark/wire';
@@ -87,7 +88,7 @@ export class MovingSite {
         const { streams } = await ask<{ streams: { stream: string; floor: number }[] }>(`${relay}/v1/log/readers`);
         return streams.filter(({ stream, floor }) => this.#read.has(stream) && floor > 0).length === this.#read.size;
       };
-      while (!(await isCut())) await setTimeout(POLL_MS);
+      await until(() => isCut(), POLL_MS);
     });
     await this.start(['fold-worker']);
     expect((await fetch(`${relay}/v1/streams/0.secrets`, { method: 'DELETE' })).status).toBe(200);
@@ -196,7 +197,7 @@ export class MovingSite {
     const command = spawn(process.execPath, args, { env, stdio: ['ignore', 'ignore', 'inherit'] });
     const ended = once(command, 'exit');
     const waits = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE '%unnest%'`;
-    while (command.exitCode === null && (await watcher.query(waits)).rowCount === 0) await setTimeout(POLL_MS);
+    await until(async () => command.exitCode !== null || (await watcher.query(waits)).rowCount !== 0, POLL_MS);
     command.kill('SIGKILL');
     const [, signal] = await ended;
     await watcher.query(waits.replace('SELECT', 'SELECT pg_terminate_backend(pid)'));

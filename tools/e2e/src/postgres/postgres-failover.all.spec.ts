@@ -1,4 +1,4 @@
-import { SeededRandom } from '@tidemark/kernel/testing';
+import { SeededRandom, until } from '@tidemark/kernel/testing';
 import { standbyTests } from '@tidemark/tools-services/testing';
 import { Address, query } from '../testing/postgres-address.ts';
 import { type Site, withSite } from './postgres-alone.ts';
@@ -6,8 +6,8 @@ import { buildServices } from '../testing/service-process.ts';
 
 beforeAll(buildServices, 60_000);
 
-async function until(endpoint: string, condition: string): Promise<void> {
-  while ((await query(endpoint, `SELECT ${condition} AS holds`)).rows[0].holds !== true);
+async function untilSql(endpoint: string, condition: string): Promise<void> {
+  await until(async () => (await query(endpoint, `SELECT ${condition} AS holds`)).rows[0].holds === true);
 }
 
 let address: Address | undefined;
@@ -27,7 +27,7 @@ standbyTest(
   'BRK-4, DDP-2, RLY-4, OPS-1: a failover to a synchronous standby under load loses, doubles and reorders nothing',
   async (standby, primary) => {
     await query(primary, `ALTER SYSTEM SET synchronous_standby_names = '*'`, 'SELECT pg_reload_conf()');
-    await until(primary, `EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync')`);
+    await untilSql(primary, `EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync')`);
     address = await Address.of(primary);
     await withSite({ databaseUrl: address.url, random: new SeededRandom(1) }, async (site) => {
       await site.underLoad(async () => {
@@ -51,7 +51,7 @@ otherStandbyTest(
       await site.underLoad(() => site.untilAnswered(50));
       await site.verify();
       await query(standby, `ALTER SYSTEM SET primary_conninfo = ''`, 'SELECT pg_reload_conf()');
-      await until(standby, 'NOT EXISTS (SELECT FROM pg_stat_wal_receiver)');
+      await untilSql(standby, 'NOT EXISTS (SELECT FROM pg_stat_wal_receiver)');
       await site.underLoad(() => site.untilAnswered(100));
       await site.verify();
       await failOver(site, standby);

@@ -4,6 +4,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { AS_AURORA, serverTests } from '@tidemark/tools-services/testing';
 import { newFolder } from '../testing/lifetime-places.ts';
 import { pushOf } from '../testing/monitored-services.ts';
@@ -54,11 +55,11 @@ postgresTest(
       `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'`,
     );
     for (const { ask } of services)
-      while (!(await ask('/readyz')).includes('no longer accepts the user or the password'));
+      await until(async () => (await ask('/readyz')).includes('no longer accepts the user or the password'));
     const refused = await fetch(`${relay.url}/streams/s/ops`, pushOf('x'));
     expect([refused.status, refused.headers.get('tidemark-outcome')]).toEqual([503, 'not-done']);
     mount('second');
-    for (const { url } of services) while (!(await fetch(`${url}/readyz`)).ok);
+    for (const { url } of services) await until(async () => (await fetch(`${url}/readyz`)).ok);
     await relay.ask('/streams/s/ops', pushOf('c'));
     expect(await relay.idsIn('s')).toEqual([...'abc']);
     expect(relay.service.warnings().filter((line) => line.includes('RELAY_RESTORED'))).toHaveLength(1);

@@ -2,6 +2,7 @@
  * The databases of released builds on a managed server: what this build adds to them, and that those builds still open
  * them.
  */
+import { until } from '@tidemark/kernel/testing';
 import { LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { AS_AURORA, serverTests } from '@tidemark/tools-services/testing';
 import { pushOf } from '../testing/monitored-services.ts';
@@ -72,12 +73,12 @@ postgresTest(
     await relay.ask('/streams/s/ops', pushOf('a'));
 
     await query(url, PUBLISH_ALL, FAIL_OVER);
-    while (!(await relay.ask('/readyz')).includes('a timeline cannot begin'));
+    await until(async () => (await relay.ask('/readyz')).includes('a timeline cannot begin'));
     await relay.service.logs(({ reason }) => String(reason).includes('REPLICA IDENTITY FULL'));
     await query(url, 'ALTER TABLE op_store_format REPLICA IDENTITY FULL');
     await relay.ask('/streams/s/ops', pushOf('b'));
     expect(await relay.idsIn('s')).toEqual([...'ab']);
-    while (!(await fetch(`${relay.url}/readyz`)).ok);
+    await until(async () => (await fetch(`${relay.url}/readyz`)).ok);
   },
   CASE_MS,
 );

@@ -1,7 +1,7 @@
+import { until } from '@tidemark/kernel/testing';
 import { serverTests, snapshotOf, startedHere } from '@tidemark/tools-services/testing';
 import { connect } from 'nats';
 import { buildServices } from '../testing/service-process.ts';
-import { until } from './queue-shares.ts';
 import { LOSS, QueueSite, expectNewEventsAfter, expectRepeatsAfter } from './queue-site.ts';
 
 const natsTest = serverTests('nats');

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 import { withOrderedEvents } from './ordered-table.ts';
@@ -93,5 +94,5 @@ async function metricOf(url: string, name: string): Promise<number> {
 
 /** Until the long poll has its seat. */
 async function waitsFor(url: string): Promise<void> {
-  while ((await metricOf(url, 'tidemark_tail_readers')) === 0);
+  await until(async () => (await metricOf(url, 'tidemark_tail_readers')) !== 0);
 }

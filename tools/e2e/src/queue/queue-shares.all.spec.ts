@@ -1,7 +1,8 @@
+import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { postgresPlace } from '../testing/lifetime-places.ts';
 import { publish } from './queue-order.ts';
-import { Relays, expectEvenShares, holdersOf, postgresBroker, tenantsOf, until } from './queue-shares.ts';
+import { Relays, expectEvenShares, holdersOf, postgresBroker, tenantsOf } from './queue-shares.ts';
 
 const CASE_MS = 120_000;
 const postgresTest = serverTests('postgres');

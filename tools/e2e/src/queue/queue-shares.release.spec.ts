@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import type { Broker } from '@tidemark/broker';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
+import { until } from '@tidemark/kernel/testing';
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { connect } from 'nats';
@@ -11,7 +12,7 @@ import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { start } from '../upgrade/start-build.ts';
 import { publish, world } from './queue-order.ts';
-import { Flow, Relays, expectEvenShares, holdersOf, postgresBroker, tenantsOf, until } from './queue-shares.ts';
+import { Flow, Relays, expectEvenShares, holdersOf, postgresBroker, tenantsOf } from './queue-shares.ts';
 
 const CASE_MS = 180_000;
 const EVEN = 'BRK-8: two and four relays divide the queues evenly and in order';

@@ -1,23 +1,17 @@
 /** What the tests of many tenants and relays share. */
 import type { Broker } from '@tidemark/broker';
 import { type PostgresQueues, connectPostgresBroker } from '@tidemark/broker/postgres';
+import { until } from '@tidemark/kernel/testing';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { Intake, QUEUE_LEASE_MS } from '@tidemark/relay';
 import { routerOf } from '@tidemark/relay/testing';
 import { closedAfterTest } from '../testing/lifetime-places.ts';
 import { metrics, publish, world } from './queue-order.ts';
 
-const POLL_MS = 20;
-
 export const tenantsOf = (count: number): string[] => Array.from({ length: count }, (_, n) => `t${n}`);
 
 export async function postgresBroker(url: string): Promise<PostgresQueues> {
   return closedAfterTest(await connectPostgresBroker({ ...world, url, warn() {}, caFileSetting: 'SPEC_CA_FILE' }));
-}
-
-/** The timeout of the test ends it otherwise. */
-export async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await holds())) await world.sleeper.sleep(POLL_MS);
 }
 
 /** The owner of each queue that is leased. */
@@ -76,7 +70,7 @@ export class Flow {
       await Promise.all(this.#tenants.map((tenant) => publish(this.#broker, id, tenant)));
       this.#ids.push(id);
       return holds();
-    });
+    }, 20);
   }
 }
 

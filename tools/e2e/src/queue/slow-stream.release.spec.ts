@@ -6,6 +6,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { Broker } from '@tidemark/broker';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
+import { until } from '@tidemark/kernel/testing';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { Intake } from '@tidemark/relay';
 import { routerOf } from '@tidemark/relay/testing';
@@ -52,7 +53,7 @@ async function run(open: () => Promise<Broker>): Promise<void> {
     const intake = new Intake({ ...world, router: routerOf(opStore), log, metrics, opStore, broker: own, owner });
     const running = intake.run(stop.signal);
     if (owner === 'first') {
-      while ((await opStore.head('0.calm')) === 0n) await wait(50);
+      await until(async () => (await opStore.head('0.calm')) !== 0n, 50);
       expect(await opStore.head('0.hot')).toBeLessThan(BigInt(HOT));
     } else {
       expect(await intake.waitUntilIdle(60_000, stop.signal)).toBe(0n);

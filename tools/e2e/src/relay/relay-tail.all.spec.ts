@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { EventReader } from '../testing/event-reader.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
@@ -60,7 +61,7 @@ test('OPS-4: a reader of events that takes nothing is cut off, and resumes with 
   events.pause();
   // More than the kernel's buffers hold.
   for (const opId of names(OPS)) await push(impatient, 'slow', { opId, value: 'x'.repeat(1_000_000) });
-  while ((await metric(impatient, 'tidemark_tail_dropped_total\\{.*\\}')) === 0);
+  await until(async () => (await metric(impatient, 'tidemark_tail_dropped_total\\{.*\\}')) !== 0);
   events.resume();
   await events.untilEnded();
   expect(events.ids.length).toBeLessThan(OPS);
@@ -80,7 +81,7 @@ test('RLY-14: after kill -9 in the middle of a stream of events its reader resum
 test('OPS-3: a relay that is told to stop answers 100 readers that wait, and exits', async () => {
   const events = await Promise.all(Array.from({ length: 50 }, () => EventReader.open(b.url, 's')));
   const polls = Array.from({ length: 50 }, () => fetch(`${b.url}/streams/s/ops?wait=55`));
-  while ((await metric(b, 'tidemark_tail_readers\\{.*\\}')) < 100);
+  await until(async () => (await metric(b, 'tidemark_tail_readers\\{.*\\}')) >= 100);
   b.kill('SIGTERM');
   const pages = await Promise.all(polls.map(async (polled) => (await polled).text()));
   expect(pages).toEqual(polls.map(() => '{"ops":[],"next":0}'));

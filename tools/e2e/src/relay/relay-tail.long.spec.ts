@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { type Socket, connect } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { EventReader } from '../testing/event-reader.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -59,7 +60,7 @@ test(`RLY-14, OPS-4: ${READERS} idle readers, half of either kind, take less tha
       (_, m) => new Reader(relay.url, `s${(n + m) % STREAMS}`, since, m % 2 === 0),
     );
     readers.push(...some);
-    while ((await metric(relay, 'tidemark_tail_readers\\{.*\\}')) < readers.length);
+    await until(async () => (await metric(relay, 'tidemark_tail_readers\\{.*\\}')) >= readers.length);
   }
   const moreMb = ((await metric(relay, 'process_resident_memory_bytes\\{.*\\}')) - before) / 1e6;
   process.stdout.write(

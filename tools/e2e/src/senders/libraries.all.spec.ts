@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import pg from 'pg';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { buildServices } from '../testing/service-process.ts';
@@ -46,7 +47,7 @@ describe('on Postgres', () => {
       await database.connect();
       await database.query(HOLD_REJECTS);
       const answered = postWithToken(site.address('killed'), BODY).catch(() => 'no response');
-      while ((await database.query(`SELECT ${WAITING}`)).rowCount === 0);
+      await until(async () => (await database.query(`SELECT ${WAITING}`)).rowCount !== 0);
       await site.service('ingest').destroy();
       await database.query(`SELECT pg_terminate_backend(pid, 10000) ${WAITING}`);
       await database.end();

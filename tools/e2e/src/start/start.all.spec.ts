@@ -1,6 +1,7 @@
 import { createServer } from 'node:net';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { Launcher, type Site, hardKill, newSite, servicePids } from '../testing/launcher.ts';
 import { getJson } from '../testing/whole-path.ts';
 
@@ -115,5 +116,5 @@ test('OPS-2: a bad setting is one clear line naming it and exit 1', async () => 
 
 /** Resolves when no service of the site runs any more; the test's time limit is the bound. */
 async function gone(site: Site): Promise<void> {
-  while (servicePids(site).size > 0) await new Promise((resolve) => setImmediate(resolve));
+  await until(() => servicePids(site).size === 0);
 }

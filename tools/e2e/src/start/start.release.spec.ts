@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { Launcher, type Site, hardKill, newSite, servicePids } from '../testing/launcher.ts';
 import { getJson } from '../testing/whole-path.ts';
 
@@ -156,5 +157,5 @@ test('an unreadable demo file is told before anything starts', async () => {
 
 /** Resolves when no service of the site runs any more; the test's time limit is the bound. */
 async function gone(site: Site): Promise<void> {
-  while (servicePids(site).size > 0) await new Promise((resolve) => setImmediate(resolve));
+  await until(() => servicePids(site).size === 0);
 }

@@ -1,9 +1,8 @@
 import { renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import { dumpAndRestore } from '@tidemark/tools-services';
-import { SeededRandom } from '@tidemark/kernel/testing';
+import { SeededRandom, until } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { dynamodbFoldEnv } from './fold-tables.ts';
@@ -118,8 +117,10 @@ export async function pullAll(relay: string, stream: string, since = 0) {
 
 /** Waits until the floor of the log's only stream reaches the seq. */
 export async function untilFloor(relay: string, seq: number): Promise<void> {
-  while (((await ask<{ streams: { floor: number }[] }>(`${relay}/v1/log/readers`)).streams[0]?.floor ?? 0) < seq)
-    await setTimeout(10);
+  await until(
+    async () =>
+      ((await ask<{ streams: { floor: number }[] }>(`${relay}/v1/log/readers`)).streams[0]?.floor ?? 0) >= seq,
+  );
 }
 
 /** Kills a relay again and again while it cuts, and checks the whole log after each kill. */

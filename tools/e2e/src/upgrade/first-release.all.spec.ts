@@ -1,6 +1,7 @@
 /** The client of the first release works with this build, and its services are locked out of a cut log. */
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { FIRST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { newFolder } from '../testing/lifetime-places.ts';
@@ -35,7 +36,7 @@ describe('a cut', () => {
       expect(await old.idsIn('s')).toEqual([...'abc']);
       await old.service.stop();
     }
-    while (!/^tidemark_retention_cut_total\S* 2$/m.test(await relay.ask('/metrics')));
+    await until(async () => /^tidemark_retention_cut_total\S* 2$/m.test(await relay.ask('/metrics')));
     expect(await relay.idsIn('s')).toEqual([...'abc']);
     if (!waits) {
       const answers = [await fetch(`${old.url}/streams/s/ops`), await fetch(`${old.url}/streams/s/ops`, pushOf('x'))];

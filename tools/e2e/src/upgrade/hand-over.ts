@@ -2,6 +2,7 @@
 import { globSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { until } from '@tidemark/kernel/testing';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { ask, eagerRetention, logFileOf, start } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
@@ -144,7 +145,7 @@ export async function handOverFirstStores({ from, to }: HandOver, env: NodeJS.Pr
 
   const next = await startAll(to, env);
   // The notes get their documents by a rebuild.
-  while ((await contentOf(next, NOTES)).documents.length === 0);
+  await until(async () => (await contentOf(next, NOTES)).documents.length !== 0);
   const found = await expectRounds(next, ['a'], ['a', 'waiting']);
   expect(found.events.ops.slice(0, 2)).toEqual(written.ops);
   expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });

@@ -1,5 +1,6 @@
 /** What users write to the services of a build, and all that they can read back. */
 import { setTimeout } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { connectRelay, worldOf } from '@tidemark/libs-client';
 import { anOp } from '@tidemark/op-store/testing';
 import { type Op, encodePush } from '@tidemark/wire';
@@ -85,7 +86,7 @@ export async function write({ relay, ingest }: Writers, round: string): Promise<
 }
 
 export async function untilDrained(relay: Service): Promise<void> {
-  while ((await ask<{ pending: number }>(`${relay.url}/v1/intake?wait=50`)).pending > 0);
+  await until(async () => (await ask<{ pending: number }>(`${relay.url}/v1/intake?wait=50`)).pending === 0);
 }
 
 export const headOf = async (relay: Service, stream: string): Promise<number> =>

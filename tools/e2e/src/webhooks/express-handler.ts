@@ -5,10 +5,10 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
+import { until } from '@tidemark/kernel/testing';
 import { onDemand } from '../testing/application.ts';
 import { freePorts } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
-import { until } from './webhook-site.ts';
 
 export interface ExpressHandler {
   readonly url: string;

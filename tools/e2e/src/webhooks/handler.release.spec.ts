@@ -1,10 +1,11 @@
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { buildServices } from '../testing/service-process.ts';
 import { type ExpressHandler, startHandler } from './express-handler.ts';
 import { endLeases } from './mishaps.ts';
-import { type Relay, STREAM, until, WebhookSite } from './webhook-site.ts';
+import { type Relay, STREAM, WebhookSite } from './webhook-site.ts';
 
 beforeAll(buildServices, 60_000);
 

@@ -1,6 +1,7 @@
+import { until } from '@tidemark/kernel/testing';
 import { connectSqlite } from '@tidemark/op-store/sqlite';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
-import { type Relay, secretOf, until, type WebhookSite } from './webhook-site.ts';
+import { type Relay, secretOf, type WebhookSite } from './webhook-site.ts';
 
 /**
  * Loses a response, kills the relay that sends within a request, and changes the secret. `successor` returns the relay

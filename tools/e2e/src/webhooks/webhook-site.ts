@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import type { Certificates } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
@@ -18,10 +18,6 @@ export const STREAM = 'acme.orders';
 
 export const secretOf = (name: string): string =>
   `whsec_${Buffer.from(`the ${name} secret of the webhook`).toString('base64')}`;
-
-export async function until(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isTrue())) await sleep(20);
-}
 
 interface Payload {
   readonly ops: readonly { readonly op: { readonly op_id: string } }[];

@@ -1,9 +1,10 @@
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { makeCertificates } from '@tidemark/tools-services/testing';
 import { SenderSite } from '../senders/sender-site.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { deliverThroughMishaps, endLeases } from './mishaps.ts';
-import { Receiver, secretOf, STREAM, until, WebhookSite } from './webhook-site.ts';
+import { Receiver, secretOf, STREAM, WebhookSite } from './webhook-site.ts';
 
 beforeAll(buildServices, 60_000);
 

@@ -1,4 +1,5 @@
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { postgresAndDynamodbTests, serverTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
 import { newDatabase } from '../testing/lifetime-places.ts';
@@ -7,7 +8,7 @@ import { dynamodbEnv } from '../testing/relay-dynamodb.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { getJson } from '../testing/whole-path.ts';
 import { deliverThroughMishaps } from './mishaps.ts';
-import { until, WebhookSite } from './webhook-site.ts';
+import { WebhookSite } from './webhook-site.ts';
 
 beforeAll(buildServices, 60_000);
 
