@@ -1,8 +1,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { ask } from '../testing/http.ts';
 import { newSite, type ServiceName, type Site } from '../testing/launcher.ts';
-import { ask, start } from '../testing/lifetime-drill.ts';
+import { start } from '../testing/lifetime-drill.ts';
 import { closedAfterTest } from '../testing/lifetime-places.ts';
 import { operatorCommand, type Said } from '../testing/operator-command.ts';
 import type { ServiceProcess } from '../testing/service-process.ts';

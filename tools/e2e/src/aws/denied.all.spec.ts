@@ -2,9 +2,9 @@ import { readdirSync } from 'node:fs';
 import { someOps } from '@tidemark/op-store/testing';
 import { deny, roleKey, startFaultProxy } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { encodePush } from '@tidemark/wire';
 import { dynamodbFoldEnv } from '../testing/fold-tables.ts';
-import { ask, pullAll, start } from '../testing/lifetime-drill.ts';
+import { ask, pullAll, push } from '../testing/http.ts';
+import { start } from '../testing/lifetime-drill.ts';
 import { closedAfterTest, newFolder } from '../testing/lifetime-places.ts';
 import { dynamodbEnv } from '../testing/relay-dynamodb.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -47,7 +47,7 @@ dynamodbTest(
     const proxy = closedAfterTest(await startFaultProxy(endpoint));
     const [env, archive] = [await dynamodbEnv(proxy.endpoint), newFolder()];
     const { url } = await start('relay', { ...env, ...RELAY, TIDEMARK_ARCHIVE: `file://${archive}` });
-    await ask(`${url}/streams/s/ops`, encodePush(someOps(3, 'a')));
+    await push(url, 's', someOps(3, 'a'));
     const erase = () => fetch(`${url}/v1/streams/s`, { method: 'DELETE' });
     const files = () => readdirSync(archive, { recursive: true }).join();
     for (const table of [env.RELAY_DYNAMODB_TABLE, env.RELAY_DYNAMODB_REGISTRY_TABLE]) {

@@ -2,7 +2,7 @@ import { until } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { serverTests, throttle } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
-import { ask } from '../testing/lifetime-drill.ts';
+import { ask } from '../testing/http.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { bulkWrites, expectBulkWorkToFinish, STREAM, ThrottledSite } from './throttled-site.ts';
 
@@ -48,9 +48,9 @@ dynamodbTest(
     const isStuck = async () => (await ask<{ stuck: unknown[] }>(`${fold}/v1/fold`)).stuck.length > 0;
     const oldestSecs = async () =>
       Number(/^tidemark_fold_oldest_seconds\S* (.*)/m.exec(await (await fetch(`${fold}/metrics`)).text())![1]);
-    const post = () => site.post({ events: 3, eventBytes: 300 });
+    const postEvents = () => site.post({ events: 3, eventBytes: 300 });
     const rebuild = () => ask(`${fold}/v1/streams/${STREAM}/rebuild`, '{}');
-    for (const begin of [post, rebuild]) {
+    for (const begin of [postEvents, rebuild]) {
       site.proxy.add(
         throttle((call) => bulkWrites(call) && String(call.actions[0]?.item?.['sk']?.['S']).startsWith('0')),
       );

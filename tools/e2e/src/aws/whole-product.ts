@@ -6,7 +6,7 @@ import { anOp, someOps } from '@tidemark/op-store/testing';
 import { startServices } from '@tidemark/tools-services';
 import { skipped } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
-import { ask, pullAll } from '../testing/lifetime-drill.ts';
+import { ask, pullAll } from '../testing/http.ts';
 import { type DynamodbPlace, dynamodbPlace } from '../testing/lifetime-dynamodb.ts';
 import { closedAfterTest } from '../testing/lifetime-places.ts';
 import { jsonOf } from '../testing/monitored-services.ts';

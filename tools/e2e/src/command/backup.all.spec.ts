@@ -1,6 +1,7 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { post } from '../testing/http.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
@@ -27,13 +28,8 @@ async function start(data: string): Promise<Pair> {
 }
 
 /** Posts an event without an id, whose op is named by its place in the queue. */
-async function post({ ingest }: Pair, text: string): Promise<void> {
-  const headers = { 'content-type': 'application/json' };
-  const answer = await fetch(`${ingest}/v1/ingest?table=events`, {
-    method: 'POST',
-    headers,
-    body: `{"text":"${text}"}`,
-  });
+async function postText({ ingest }: Pair, text: string): Promise<void> {
+  const answer = await post(`${ingest}/v1/ingest?table=events`, `{"text":"${text}"}`);
   expect(await answer.json()).toMatchObject({ ok: true });
 }
 
@@ -55,7 +51,7 @@ test('a backup under writes ends, and holds each event that was answered before 
     Array.from({ length: 4 }, async () => {
       while (!isOver) {
         const text = String(next++);
-        await post(services, text);
+        await postText(services, text);
         answered.push(text);
       }
     }),
@@ -72,7 +68,7 @@ test('a backup under writes ends, and holds each event that was answered before 
   expect(await backup(copies[0]!.copy)).toMatchObject({ code: 1, stderr: expect.stringContaining('already exists') });
   for (const { copy, before } of copies) {
     const restored = await start(copy);
-    await post(restored, 'new');
+    await postText(restored, 'new');
     const found = await texts(restored);
     expect(new Set(found).size).toBe(found.length);
     expect(before.filter((text) => !found.includes(text))).toEqual([]);

@@ -1,7 +1,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { ask, post } from '../testing/http.ts';
 import { type Ended, Launcher, newSite, type Site, TIDEMARK } from '../testing/launcher.ts';
-import { getJson, readViews } from '../testing/whole-path.ts';
+import { readViews } from '../testing/whole-path.ts';
 
 const RIDES = { id_field: 'ride_no', require_id: true, sender: { format: 'json' } };
 const PER_CUSTOMER = { per_customer: { by: ['customer'], sum: ['minutes'] } };
@@ -56,8 +57,7 @@ export class EraseSite {
   }
 
   async post(url: string, body: object): Promise<void> {
-    const headers = { 'content-type': 'application/json' };
-    const answer = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) });
+    const answer = await post(url, JSON.stringify(body));
     if (!answer.ok) throw new Error(`${url}: ${answer.status} ${await answer.text()}`);
   }
 
@@ -81,8 +81,8 @@ export async function correctsAnImport(at: EraseSite, stored: () => Promise<stri
   expect(await at.minutes()).toEqual({ Ana: 10, Bo: 2015, Cy: 7 });
   expect(await stored()).toContain('Cy');
   const changes = `${fold}/v1/streams/0.rides/changes/per_customer`;
-  const { next } = await getJson<{ next: string }>(changes);
-  const subscribed = getJson(`${changes}?since=${next}&wait=55`);
+  const { next } = await ask<{ next: string }>(changes);
+  const subscribed = ask(`${changes}?since=${next}&wait=55`);
 
   expect(await at.tidemark('erase rides --yes')).toMatchObject({
     code: 0,
@@ -96,8 +96,8 @@ export async function correctsAnImport(at: EraseSite, stored: () => Promise<stri
   });
   expect(await stored()).not.toMatch(/Ana|Bo|Cy/);
   expect(await subscribed).toMatchObject({ reset: true, documents: [], complete: true });
-  expect(await getJson(`${relay}/streams/0.rides/machines`)).toMatchObject({ machines: [] });
-  expect(await getJson(`${relay}/streams/0.rides/ops`)).toMatchObject({ ops: [] });
+  expect(await ask(`${relay}/streams/0.rides/machines`)).toMatchObject({ machines: [] });
+  expect(await ask(`${relay}/streams/0.rides/ops`)).toMatchObject({ ops: [] });
 
   await at.load(RIGHT);
   expect(await at.ids('0.rides', 'rides')).toEqual(['r1', 'r2', 'r3']);

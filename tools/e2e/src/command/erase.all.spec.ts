@@ -8,7 +8,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectFold, connectIngest, connectRelay, writer } from '@tidemark/libs-client/plain';
 import Database from 'better-sqlite3';
-import { getJson } from '../testing/whole-path.ts';
+import { ask } from '../testing/http.ts';
 import { correctsAnImport, EraseSite } from './erase-site.ts';
 
 jest.setTimeout(180_000);
@@ -35,7 +35,7 @@ async function writeNote(stream: string): Promise<void> {
   const me = writer();
   me.set('note', 'a', 'text', 'private');
   const { highestSeq } = await me.push(connectRelay({ url: at.site.urls.relay }), stream);
-  await getJson(`${at.site.urls.fold}/v1/streams/${stream}/watermark?min_seq=${highestSeq}&wait=55`);
+  await ask(`${at.site.urls.fold}/v1/streams/${stream}/watermark?min_seq=${highestSeq}&wait=55`);
 }
 
 /** Queues for each table a body that is not an event, so that it becomes a dead letter. */
@@ -66,8 +66,8 @@ test('ERA-1: queued events, dead letters and rejects of the table go too, and th
   ]);
   expect(stdout).toContain('{"stream":"0.rides_rejected","erased":"ops and ids","count":1}');
   expect(await storedViews()).toBe('[]');
-  expect(await getJson(`${at.site.urls.relay}/streams/0.rides_rejected/ops`)).toMatchObject({ ops: [] });
-  expect(await getJson(`${at.site.urls.relay}/v1/dead-letters/0`)).toMatchObject({
+  expect(await ask(`${at.site.urls.relay}/streams/0.rides_rejected/ops`)).toMatchObject({ ops: [] });
+  expect(await ask(`${at.site.urls.relay}/v1/dead-letters/0`)).toMatchObject({
     dead_letters: [{ table: 'stock' }],
   });
 });
@@ -81,21 +81,21 @@ function filesWith(text: string): string[] {
 }
 
 test('ERA-4: no file has an erased value, and the command fails while a reader keeps one in a file', async () => {
-  const post = async (round: number) => {
+  const postRides = async (round: number) => {
     // Values in a page, and values that have pages of their own.
     const rides = [1, 2000].map((n) => ({ ride_no: `${round}/${n}`, customer: 'Ed', note: 'a secret'.repeat(n) }));
     await at.post(`${at.site.urls.ingest}/v1/ingest?table=rides`, rides);
-    await getJson(`${at.site.urls.relay}/v1/intake?wait=55`);
-    const { head } = await getJson<{ head: number }>(`${at.site.urls.relay}/v1/streams/0.rides/head`);
-    await getJson(`${at.site.urls.fold}/v1/streams/0.rides/watermark?min_seq=${head}&wait=55`);
+    await ask(`${at.site.urls.relay}/v1/intake?wait=55`);
+    const { head } = await ask<{ head: number }>(`${at.site.urls.relay}/v1/streams/0.rides/head`);
+    await ask(`${at.site.urls.fold}/v1/streams/0.rides/watermark?min_seq=${head}&wait=55`);
   };
   const FILES = ['queue/queue.sqlite', 'relay.sqlite', 'views.sqlite'];
-  await post(1);
+  await postRides(1);
   expect(filesWith('a secret')).toEqual(FILES);
   expect(await at.tidemark('erase 0.rides --yes')).toMatchObject({ code: 0 });
   expect(filesWith('a secret')).toEqual([]);
 
-  await post(2);
+  await postRides(2);
   const readers = ['relay.sqlite', 'views.sqlite'].map((name) => new Database(dataFile(name)));
   for (const reader of readers) reader.exec('BEGIN; SELECT count(*) FROM sqlite_schema');
   expect(await at.tidemark('erase 0.rides --yes')).toMatchObject({
@@ -167,8 +167,8 @@ test('RLY-20: a new writer deletes records of a table, and later events bring th
   for (const left of [10, 9, 8]) {
     const records = wares.map((ware) => ({ event_id: `${ware}/${left}`, ware, left }));
     await connectIngest({ url: urls.ingest, table: 'stock' }).post(records);
-    await getJson(`${urls.relay}/v1/intake?wait=55`);
-    const { head } = await getJson<{ head: number }>(`${urls.relay}/v1/streams/0.stock/head`);
+    await ask(`${urls.relay}/v1/intake?wait=55`);
+    const { head } = await ask<{ head: number }>(`${urls.relay}/v1/streams/0.stock/head`);
     const page = await fold.documents('0.stock', 'stock', { minSeq: head });
     expect(page.documents).toHaveLength(20);
     const me = writer();

@@ -2,6 +2,7 @@ import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { euros, RIDES, runFirstJob, sumOf } from '../testing/first-job.ts';
+import { post } from '../testing/http.ts';
 import { Launcher, newSite, type Site } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
 import { buildServices, ServiceProcess } from '../testing/service-process.ts';
@@ -34,9 +35,8 @@ function save(name: string, text: string): void {
   renameSync(inSite('.fresh'), inSite(name));
 }
 
-async function post(body: string): Promise<void> {
-  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
-  expect((await fetch(`${site.urls.ingest}/v1/ingest?table=rides`, request)).status).toBe(200);
+async function postRide(body: string): Promise<void> {
+  expect((await post(`${site.urls.ingest}/v1/ingest?table=rides`, body)).status).toBe(200);
 }
 
 /** Asks until the answer has the pattern. */
@@ -113,7 +113,7 @@ test('status and doctor name broken files, and meanwhile events are counted with
   ]);
   expect(doctor.code).toBe(1);
 
-  await post('{"ride_no":"X","customer":"Di"}');
+  await postRide('{"ride_no":"X","customer":"Di"}');
   await answered(`${site.urls.fold}/v1/streams/0.rides/documents/per_customer/Di`, /"count":1\b/);
   save(RIDES_FILE, before);
   for (const url of [site.urls.ingest, site.urls.fold]) await answered(`${url}/v1/table-files`, /"problems":\[\]/);
@@ -128,7 +128,7 @@ test('doctor names a fold-worker without the folder, beside which the totals sta
       code: 1,
       stdout: like(/0\.rides has totals or indexes, but the fold-worker reads no folder.*\n.*TIDEMARK_TABLES_DIR/),
     });
-    await post('{"ride_no":"Y","customer":"Di"}');
+    await postRide('{"ride_no":"Y","customer":"Di"}');
     await answered(`${url}/v1/streams/0.rides/documents/per_customer/Di`, /"count":2\b/);
   } finally {
     await worker.destroy();

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
-import { push } from '../testing/relay-tails.ts';
+import { pushOps } from '../testing/relay-tails.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const run = operatorCommand('fold');
@@ -59,7 +59,7 @@ afterAll(async () => {
 });
 
 const price = (thing: string, value: string) =>
-  push(relay, STREAM, {
+  pushOps(relay, STREAM, {
     opId: `${thing}-${value}`,
     domain: 'shop',
     targetKind: 'thing',

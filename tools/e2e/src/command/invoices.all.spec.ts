@@ -26,7 +26,7 @@ async function restart(name: ServiceName, time?: string): Promise<void> {
 }
 
 /** Each event has its own power of ten, so a sum shows how often each was counted. */
-async function post(...events: [power: number, day: string][]): Promise<void> {
+async function ingestCalls(...events: [power: number, day: string][]): Promise<void> {
   const records = events.map(([power, day]) => {
     const data = `{ "customer": "=1+1", "price": ${10 ** power}.00, "seats": ${power}, "note": "\\u00e9\\n" }`;
     return `{"event_id":${power},"time":"2025-${day}","data":${data}}\n`;
@@ -72,18 +72,18 @@ test('table total writes a total for billing, and table index says that totals d
 test('QRY-5: an invoice stays the same after late events, kills and a rebuild, and each event is on one', async () => {
   await Promise.all([restart('ingest', '2025-04-17T23:00Z'), restart('relay')]);
   await restart('fold-worker');
-  await post([0, '04-16']);
+  await ingestCalls([0, '04-16']);
   await running.get('relay')!.destroy();
-  await post([1, '03-17'], [2, '04-17']);
+  await ingestCalls([1, '03-17'], [2, '04-17']);
   for (const line of [INVOICES[0]!, 'documents 0.calls usage --wait --csv'])
     expect(await run(line)).toMatchObject({ code: 3, stdout: '' });
   await restart('relay');
   expect(await tidemark(INVOICES[0]!)).toBe(EXPECTED[0]);
 
   await restart('ingest', '2025-04-18T00:00Z');
-  await post([1, '03-17'], [3, '04-16']);
+  await ingestCalls([1, '03-17'], [3, '04-16']);
   await Promise.all([restart('ingest', '2025-05-18T00:00Z'), restart('relay'), restart('fold-worker')]);
-  await post([3, '04-16'], [4, '03-20'], [5, '05-01']);
+  await ingestCalls([3, '04-16'], [4, '03-20'], [5, '05-01']);
   expect(await Promise.all(INVOICES.map((line) => tidemark(line)))).toEqual(EXPECTED);
 
   const fold = connectFold({ url: site.urls.fold });

@@ -26,7 +26,7 @@ async function start(name: ConstructorParameters<typeof ServiceProcess>[0], env:
 }
 
 /** Posts the first events, so that each call repeats those of the last one. */
-function post(length: number): Promise<string> {
+function ingestCalls(length: number): Promise<string> {
   const lines = Array.from({ length }, (_, id) => `{"event_id":"e${id}","customer":"c${id % 2}","price":0.10}\n`);
   return tidemark('ingest - --table calls --wait', lines.join(''));
 }
@@ -39,12 +39,12 @@ beforeAll(async () => {
   await tidemark('table total calls usage --by customer --sum price');
   await Promise.all([start('ingest', site.env), start('relay', site.env)]);
   await start('fold-worker', site.env);
-  await post(10);
+  await ingestCalls(10);
   await running[0]!.destroy();
   const file = path.join(site.folder, 'tables/0/tables/calls.json');
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), partitions: 4 }));
   await start('ingest', site.env);
-  await post(100);
+  await ingestCalls(100);
 }, 300_000);
 
 afterAll(async () => {
@@ -97,7 +97,7 @@ test(
 test('--follow polls a split table, and prints only what has changed', async () => {
   const following = launch('documents 0.calls usage --follow --json --limit 3');
   await following.says(/"c1"/);
-  await post(101);
+  await ingestCalls(101);
   expect((await following.ended).stdout.match(/(?<="count":)\d+/g)).toEqual(['50', '50', '51']);
 }, 120_000);
 

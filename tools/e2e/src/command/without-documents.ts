@@ -1,5 +1,5 @@
 import type { Watermark } from '@tidemark/wire/responses';
-import { getJson } from '../testing/whole-path.ts';
+import { ask } from '../testing/http.ts';
 import { EraseSite } from './erase-site.ts';
 
 const HEAD = 'ride_no,customer,minutes\n';
@@ -12,7 +12,7 @@ export async function livesWithoutDocuments(settings: Record<string, string> = {
   const run = async (line: string) => expect(await at.tidemark(line)).toMatchObject({ code: 0 });
   let since = '';
   const follow = async () => {
-    const page = await getJson<{ next: string; documents: { id: string }[] }>(
+    const page = await ask<{ next: string; documents: { id: string }[] }>(
       `${stream}/changes/per_customer?since=${since}&wait=55`,
     );
     since = page.next;
@@ -20,7 +20,7 @@ export async function livesWithoutDocuments(settings: Record<string, string> = {
   };
   const turn = async (state: string, revision: number) => {
     await run(`table documents rides ${state}`);
-    while ((await getJson<Pick<Watermark, 'revisions'>>(`${stream}/watermark`)).revisions['(totals)'] !== revision)
+    while ((await ask<Pick<Watermark, 'revisions'>>(`${stream}/watermark`)).revisions['(totals)'] !== revision)
       await follow();
   };
   try {
@@ -29,7 +29,7 @@ export async function livesWithoutDocuments(settings: Record<string, string> = {
     await at.load(`${HEAD}r2,Bo,20\n`);
     expect(await at.minutes()).toEqual({ Ana: 10, Bo: 20 });
     expect(await follow()).toContain('Bo');
-    expect(await getJson(`${stream}/documents`)).toEqual({ kinds: ['per_customer'] });
+    expect(await ask(`${stream}/documents`)).toEqual({ kinds: ['per_customer'] });
     for (const route of ['documents/rides', 'documents/rides/r1', 'parts/rides/r1', 'changes/rides'])
       for (const accept of ['application/json', 'text/event-stream']) {
         const response = await fetch(`${stream}/${route}`, { headers: { accept } });
@@ -41,7 +41,7 @@ export async function livesWithoutDocuments(settings: Record<string, string> = {
     await run('log verify --views');
     await run('erase rides --yes');
     await at.load(`${HEAD}r1,Ana,5\n`);
-    expect(await getJson(`${stream}/documents`)).toEqual({ kinds: ['per_customer'] });
+    expect(await ask(`${stream}/documents`)).toEqual({ kinds: ['per_customer'] });
     await turn('on', 2);
     expect([await at.ids('0.rides', 'rides'), await at.minutes()]).toEqual([['r1'], { Ana: 5 }]);
   } finally {

@@ -7,6 +7,7 @@ import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit'
 import { serverTests } from '@tidemark/tools-services/testing';
 import { type Browser, type Page, sharedBrowser } from '../testing/application.ts';
 import { dynamodbFoldEnv } from '../testing/fold-tables.ts';
+import { ask } from '../testing/http.ts';
 import { Launcher, type ServiceName, newSite } from '../testing/launcher.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { type RefusingReceiver, startRefusingReceiver } from '../testing/refusing-receiver.ts';
@@ -82,30 +83,28 @@ async function start(name: ServiceName | 'console', env: NodeJS.ProcessEnv): Pro
   return (await service.listening()).url;
 }
 
-async function ask(url: string, body?: object | string): Promise<Record<string, unknown>> {
-  const headers = { authorization: 'Bearer admin', 'content-type': 'application/json' };
-  const text = typeof body === 'object' ? JSON.stringify(body) : body;
-  const answer = await fetch(url, { headers, ...(text && { method: 'POST', body: text }) });
-  if (!answer.ok) throw new Error(`${url}: ${await answer.text()}`);
-  return (await answer.json()) as Record<string, unknown>;
+function askAsAdmin(url: string, body?: object | string): Promise<Record<string, unknown>> {
+  return ask(url, typeof body === 'object' ? JSON.stringify(body) : body, { authorization: 'Bearer admin' });
 }
 
 /** Posts the orders from the first on. */
-const post = (length: number) =>
-  ask(
+const postOrders = (length: number) =>
+  askAsAdmin(
     `${ingest}/v1/ingest?table=events`,
     Array.from({ length }, (_, i) => ({ event_id: `order-${i + 1}` })),
   );
 
 async function fill(): Promise<void> {
-  await post(1000);
-  await ask(`${ingest}/v1/ingest?table=rides`, RIDES);
+  await postOrders(1000);
+  await askAsAdmin(`${ingest}/v1/ingest?table=rides`, RIDES);
   const ops = [
     { domain: 'plain', op_type: 'set', value: `{"n":9007199254740993,"x":1.10,"__proto__":"${HOSTILE}\u202e"}` },
     ...['twice', 'never', 'never'].map((type) => ({ domain: 'picky', op_type: type, value: HOSTILE })),
   ];
-  await ask(`${relay}/streams/${ODD}/ops`, { ops: ops.map((op, i) => ({ ...OP, ...op, op_id: `op-${i}` })) });
-  await ask(`${relay}/streams/uncovered/ops`, { ops: [{ ...OP, op_id: 'a', domain: 'odd', op_type: 'shuffle' }] });
+  await askAsAdmin(`${relay}/streams/${ODD}/ops`, { ops: ops.map((op, i) => ({ ...OP, ...op, op_id: `op-${i}` })) });
+  await askAsAdmin(`${relay}/streams/uncovered/ops`, {
+    ops: [{ ...OP, op_id: 'a', domain: 'odd', op_type: 'shuffle' }],
+  });
   const broker = await connectEmbeddedBroker({
     folder: path.join(folder, 'queue'),
     clock: systemClock,
@@ -115,11 +114,11 @@ async function fill(): Promise<void> {
   await broker.openQueue('0', 1n << 30n);
   for (const table of [HOSTILE, 'events']) await broker.publish({ tenant: '0', table }, Buffer.from(HOSTILE));
   await broker.close();
-  await ask(`${relay}/v1/intake?wait=55`);
-  await ask(`${fold}/v1/streams/0.events/watermark?min_seq=1000&wait=55`);
-  await ask(`${fold}/v1/streams/0.rides/watermark?min_seq=3&wait=55`);
-  await ask(`${fold}/v1/streams/uncovered/watermark?min_seq=1&wait=55`);
-  await ask(`${fold}/v1/streams/${ODD}/watermark?min_seq=4&wait=55`);
+  await askAsAdmin(`${relay}/v1/intake?wait=55`);
+  await askAsAdmin(`${fold}/v1/streams/0.events/watermark?min_seq=1000&wait=55`);
+  await askAsAdmin(`${fold}/v1/streams/0.rides/watermark?min_seq=3&wait=55`);
+  await askAsAdmin(`${fold}/v1/streams/uncovered/watermark?min_seq=1&wait=55`);
+  await askAsAdmin(`${fold}/v1/streams/${ODD}/watermark?min_seq=4&wait=55`);
 }
 
 beforeAll(async () => {
@@ -182,18 +181,23 @@ async function showsFacts(page: Page, facts: Record<string, number | string>): P
 
 browserTest('the numbers on the page are those of the services, and follow them', async (browser) => {
   const page = await open(browser, 'observer', '#/');
-  const { streams } = (await ask(`${relay}/v1/streams`)) as { streams: { head: number }[] };
+  const { streams } = (await askAsAdmin(`${relay}/v1/streams`)) as { streams: { head: number }[] };
   const ops = streams.reduce((sum, { head }) => sum + head, 0);
   expect(ops).toBe(1008);
   await showsFacts(page, { Ingest: 1003, Queue: 0, Log: ops, Fold: ops, Streams: streams.length, Lag: 0 });
   await showsFacts(page, { Duplicates: 0, 'Dead letters': 2, 'Parked ops': 3, 'Without a reducer': 1 });
   expect(await textsOf(page, '.states')).toEqual(['3 parked', '1 without a reducer', 'caught up', 'caught up']);
   expect(await textsOf(page, '.top nav a')).not.toContain('Shards');
-  const { duplicates } = await post(250);
+  const { duplicates } = await postOrders(250);
   await showsFacts(page, { Ingest: 1003, Duplicates: Number(duplicates), 'Dedupe hit rate': '20%' });
   await page.waitForSelector('[aria-label="Folded through 1000 of 1000, 0 holes"]');
-  expect((await ask(`${relay}/v1/stats`)).counters).toMatchObject({ dead_letters: 2, pushes: 2 });
-  expect((await ask(`${fold}/v1/stats`)).counters).toEqual({ folded: 1004, not_folded: 1, parked: 3, truncated: 0 });
+  expect((await askAsAdmin(`${relay}/v1/stats`)).counters).toMatchObject({ dead_letters: 2, pushes: 2 });
+  expect((await askAsAdmin(`${fold}/v1/stats`)).counters).toEqual({
+    folded: 1004,
+    not_folded: 1,
+    parked: 3,
+    truncated: 0,
+  });
   await page.click('text="Streams"');
   await find(page, '0.r');
   await shows(page, '.card:has-text("begin with 0.r") footer', '1 found in 1 searched');
@@ -327,15 +331,15 @@ browserTest(
     await page.press('dialog :focus', 'Escape');
     await page.waitForSelector('dialog', { state: 'detached' });
     await confirm(page, 'Retry op 2', 'Op 2 is folded.');
-    expect((await ask(`${fold}/v1/streams/${ODD}/documents/picked/one`)).fields).toEqual({ done: true });
+    expect((await askAsAdmin(`${fold}/v1/streams/${ODD}/documents/picked/one`)).fields).toEqual({ done: true });
     await confirm(page, 'Retry op 3', `Parked again: ${HOSTILE}`);
     await confirm(page, 'Drop op 3', 'Op 3 is dropped.');
     await page.waitForSelector('[aria-label^="Drop op 3"]', { state: 'detached' });
-    expect((await ask(`${fold}/v1/streams/${ODD}/parked`)).parked).toMatchObject([{ seq: 4 }]);
+    expect((await askAsAdmin(`${fold}/v1/streams/${ODD}/parked`)).parked).toMatchObject([{ seq: 4 }]);
     await page.click('text="Dead letters"');
     await confirm(page, 'Retry dead letter 1', 'Not done: ');
     await confirm(page, 'Drop dead letter 1', 'Dead letter 1 is dropped.');
-    expect((await ask(`${relay}/v1/dead-letters/0`)).dead_letters).toMatchObject([{ id: 2 }]);
+    expect((await askAsAdmin(`${relay}/v1/dead-letters/0`)).dead_letters).toMatchObject([{ id: 2 }]);
   },
 );
 
@@ -402,9 +406,9 @@ browserTest(
 );
 
 browserTest('rejected records are on the overview and the page of their table, with their reason', async (browser) => {
-  const { results } = await ask(`${ingest}/v1/in/0/rides`, [{ no: 5, customer: HOSTILE }]);
+  const { results } = await askAsAdmin(`${ingest}/v1/in/0/rides`, [{ no: 5, customer: HOSTILE }]);
   const [{ error }] = results as [{ error: string }];
-  await ask(`${fold}/v1/streams/0.rides_rejected/watermark?min_seq=1&wait=55`);
+  await askAsAdmin(`${fold}/v1/streams/0.rides_rejected/watermark?min_seq=1&wait=55`);
   const page = await open(browser, 'admin', '#/');
   await shows(page, '[aria-label=Rejects]:has-text("1 rejected record in 0.rides")', error);
   await page.click('[aria-label=Rejects] a');
@@ -415,8 +419,8 @@ browserTest('rejected records are on the overview and the page of their table, w
 });
 
 browserTest('a list that is not read to its end has no exact count until all of it is counted', async (browser) => {
-  await post(1060);
-  await ask(`${fold}/v1/streams/0.events/watermark?min_seq=1060&wait=55`);
+  await postOrders(1060);
+  await askAsAdmin(`${fold}/v1/streams/0.events/watermark?min_seq=1060&wait=55`);
   const page = await open(browser, 'reader', '#/streams/0.events/documents/events?row=950');
   await showsFacts(page, { Count: 'At least 1,000 documents' });
   expect(await textsOf(page, 'th a')).toEqual([]);
@@ -452,7 +456,7 @@ browserTest(
       await showsFacts(page, { Log: folded, Fold: folded, Queue: 0, Lag: 0 });
       let posted = 0;
       while ((await page.evaluate('document.querySelectorAll(".flow.moving").length')) !== 3)
-        await ask(`${site.urls.ingest}/v1/ingest?table=events`, { event_id: `more-${++posted}` });
+        await askAsAdmin(`${site.urls.ingest}/v1/ingest?table=events`, { event_id: `more-${++posted}` });
       await showsFacts(page, { Ingest: posted, Log: folded + posted, Fold: folded + posted });
     } finally {
       await launcher.destroy(site);
@@ -472,13 +476,13 @@ serverTests('dynamodb')(
         start('relay', { ...env, RELAY_ADDR: '127.0.0.1:0' }),
         start('fold-worker', { ...env, FOLD_ADDR: '127.0.0.1:0', FOLD_ADD_ERA_GRACE_SECS: '3600' }),
       ]);
-      const push = (...seqs: number[]) =>
-        ask(`${log}/streams/torn/ops`, {
+      const pushSeqs = (...seqs: number[]) =>
+        askAsAdmin(`${log}/streams/torn/ops`, {
           ops: seqs.map((seq) => ({ ...OP, op_id: `${seq}`, op_type: 'set', value: `${seq}` })),
         });
-      await push(1, 2, 3);
+      await pushSeqs(1, 2, 3);
       await burnSeq(endpoint, stores.RELAY_DYNAMODB_TABLE, 'torn');
-      await push(5, 6);
+      await pushSeqs(5, 6);
       const urls = { CONSOLE_RELAY_URL: log, CONSOLE_INGEST_URL: ingest, CONSOLE_FOLD_URL: worker };
       const page = await open(
         browser,

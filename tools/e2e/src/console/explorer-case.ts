@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import os from 'node:os';
 import path from 'node:path';
 import type { Browser, Page } from '../testing/application.ts';
+import { post } from '../testing/http.ts';
 import { root } from '../testing/root.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
@@ -63,8 +64,7 @@ async function fill(ingest: string, fold: string, customers: number) {
       price: (cents / 100).toFixed(2),
       ...rest,
     }));
-    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(batch) };
-    expect(await (await fetch(`${ingest}/v1/ingest?table=calls`, request)).json()).toMatchObject({
+    expect(await (await post(`${ingest}/v1/ingest?table=calls`, JSON.stringify(batch))).json()).toMatchObject({
       succeeded: batch.length,
     });
     expect((await fetch(`${fold}/v1/streams/0.calls/watermark?min_seq=${at + batch.length}&wait=55`)).status).toBe(200);

@@ -6,8 +6,8 @@ import { until } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { encodePush } from '@tidemark/wire';
-import { ask, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { ask, push } from '../testing/http.ts';
+import { start, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { newDatabase, newFolder } from '../testing/lifetime-places.ts';
 import { buildRelease } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -54,7 +54,7 @@ serverTests('postgres')(
     async function foldRound(): Promise<void> {
       const ops = someOps(ROUND_OPS, `from-${head}-`);
       head += ROUND_OPS;
-      for (const stream of STREAMS) await ask(`${relay.url}/streams/${stream}/ops`, encodePush(ops));
+      for (const stream of STREAMS) await push(relay.url, stream, ops);
       for (const stream of STREAMS) await ask(`${asked.url}/v1/streams/${stream}/watermark?min_seq=${head}&wait=55`);
     }
 

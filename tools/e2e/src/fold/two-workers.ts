@@ -4,7 +4,7 @@ import path from 'node:path';
 import { Follower } from './follower.ts';
 import { RIDES, awaitTotal, checkedList, expectedTotal, rideOp, writeRidesTable } from './rides.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
-import { push } from '../testing/relay-tails.ts';
+import { pushOps } from '../testing/relay-tails.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
 
 const STREAMS = 8;
@@ -72,9 +72,9 @@ export async function runOn(env: Record<string, string>): Promise<void> {
           lamport: BigInt(n),
         };
       });
-      await push(relay, stream, ...ops);
+      await pushOps(relay, stream, ...ops);
     }
-    await push(relay, RIDES, ...Array.from({ length: BATCH }, (_, nth) => rideOp(round * BATCH + nth + 1)));
+    await pushOps(relay, RIDES, ...Array.from({ length: BATCH }, (_, nth) => rideOp(round * BATCH + nth + 1)));
     const total = await fetch(`${steady.url}/v1/streams/${RIDES}/documents/per_customer`);
     // If the other worker folded the first rides, the total is computed afterwards.
     if (total.status !== 503) checkedList('per_customer', await total.text());

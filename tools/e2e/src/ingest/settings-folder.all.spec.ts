@@ -57,7 +57,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-async function post(body: string, query = 'table=orders', headers: Record<string, string> = {}) {
+async function postOrder(body: string, query = 'table=orders', headers: Record<string, string> = {}) {
   const known = { 'content-type': 'application/json', authorization: `Bearer ${TOKEN}`, 'x-tenant-id': 'acme' };
   const answer = await fetch(`${url}/v1/ingest?${query}`, { method: 'POST', headers: { ...known, ...headers }, body });
   return [answer.status, await answer.json()] as const;
@@ -68,26 +68,26 @@ const told = (message: string, tenant: string) =>
   ingest.logs((line) => line.tenant === tenant && String(line.message).startsWith(message));
 
 test('ING-9: a running service takes its tables, roles and claims from files, and follows their changes', async () => {
-  expect(await post('{"order_id":"a","total":1}')).toEqual([200, { ok: true }]);
-  expect(await post('{"order_id":"b","org":"o2"}')).toEqual([403, { error: 'check failed for column "org"' }]);
-  expect(await post('{"total":1}')).toEqual([400, { error: 'missing dedupe id field "order_id"' }]);
-  expect(await post('{"order_id":"c","total":-1}')).toEqual([400, { error: '/total: must be >= 0' }]);
-  expect((await post('{"event_id":"a"}', 'table=events'))[0]).toBe(404);
+  expect(await postOrder('{"order_id":"a","total":1}')).toEqual([200, { ok: true }]);
+  expect(await postOrder('{"order_id":"b","org":"o2"}')).toEqual([403, { error: 'check failed for column "org"' }]);
+  expect(await postOrder('{"total":1}')).toEqual([400, { error: 'missing dedupe id field "order_id"' }]);
+  expect(await postOrder('{"order_id":"c","total":-1}')).toEqual([400, { error: '/total: must be >= 0' }]);
+  expect((await postOrder('{"event_id":"a"}', 'table=events'))[0]).toBe(404);
 
   write('acme/tables/orders.json', '{"id_field":');
   await told('tenant settings are invalid; the last valid ones are still used', 'acme');
-  expect(await post('{"order_id":"a"}')).toEqual([200, { duplicate: true }]);
+  expect(await postOrder('{"order_id":"a"}')).toEqual([200, { duplicate: true }]);
 
   write('later/tenant.json', { budget: 1_000_000 });
   write('later/tables/t%2Es.json', {});
   await told('tenant settings loaded', 'later');
   const later = { 'x-tenant-id': 'later' };
-  expect(await post('{"event_id":"a"}', 'table=t.s', later)).toEqual([200, { ok: true }]);
-  expect(await post('{"event_id":"a"}', 'table=t.s', later)).toEqual([200, { duplicate: true }]);
+  expect(await postOrder('{"event_id":"a"}', 'table=t.s', later)).toEqual([200, { ok: true }]);
+  expect(await postOrder('{"event_id":"a"}', 'table=t.s', later)).toEqual([200, { duplicate: true }]);
 
   rmSync(path.join(settings, 'later'), { recursive: true });
   await told('tenant removed', 'later');
-  expect(await post('{}', 'table=t.s', later)).toEqual([404, { error: 'unknown tenant: later' }]);
+  expect(await postOrder('{}', 'table=t.s', later)).toEqual([404, { error: 'unknown tenant: later' }]);
 }, 60_000);
 
 /** Stands in every place where content of an event can stand; no line of the log may hold it. */
@@ -110,14 +110,14 @@ const HOSTILE = [
 test('SEC-2: no line of the log holds content of an event, and each is one JSON object whatever was sent', async () => {
   for (const body of HOSTILE) {
     for (const type of ['application/json', 'application/x-ndjson']) {
-      const [status] = await post(body, 'table=orders', { 'content-type': type });
+      const [status] = await postOrder(body, 'table=orders', { 'content-type': type });
       expect([200, 400, 403, 413]).toContain(status);
     }
   }
   const odd = encodeURIComponent(`${CONTENT}\n{"level":"fatal"}`);
-  for (const query of [`table=${odd}`, `table=orders&${odd}=${odd}`]) await post('{"order_id":"z"}', query);
+  for (const query of [`table=${odd}`, `table=orders&${odd}=${odd}`]) await postOrder('{"order_id":"z"}', query);
   for (const header of ['x-request-id', 'traceparent', 'user-agent', 'content-type', 'x-tenant-id'])
-    await post('{"order_id":"y"}', 'table=orders', { [header]: `"${CONTENT}\t{} %0a` });
+    await postOrder('{"order_id":"y"}', 'table=orders', { [header]: `"${CONTENT}\t{} %0a` });
   const { code, stdout, stderr } = await ingest.stop();
   expect([code, stderr]).toEqual([0, '']);
   const lines = stdout.split('\n').slice(0, -1);

@@ -3,10 +3,11 @@ import { cpSync } from 'node:fs';
 import path from 'node:path';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { FIRST_RELEASE } from '@tidemark/tools-services';
+import { ask, pullAll } from '../testing/http.ts';
 import { buildRelease } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { NO_LIFETIME, forReleased, push } from '../upgrade/every-release.ts';
-import { ask, backedUp, eagerRetention, logFileOf, pullAll, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { NO_LIFETIME, forReleased, pushEvents } from '../upgrade/every-release.ts';
+import { backedUp, eagerRetention, logFileOf, start, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 
 const TEST_MS = 600_000;
@@ -21,7 +22,7 @@ test(
   async () => {
     const env = { ...eagerRetention(), ...NO_LIFETIME } as NodeJS.ProcessEnv;
     await createUnpackedLog(logFileOf(env));
-    await push((await start('relay', env)).url, 'a');
+    await pushEvents((await start('relay', env)).url, 'a');
     await expect(start('relay', forReleased(await backedUp(env)), released)).rejects.toThrow(/has format 4/);
   },
   TEST_MS,
@@ -31,17 +32,17 @@ test(
   'LIF-16: copies fit together in the order queue, views, log, also with newer ids, and each wrong order is caught',
   async () => {
     const env = { ...eagerRetention(), ...NO_LIFETIME } as NodeJS.ProcessEnv;
-    const post = (url: string, id: string) =>
+    const postEvent = (url: string, id: string) =>
       ask<{ duplicate?: true }>(`${url}/v1/ingest?table=events`, `{"event_id":"${id}"}`);
     const [ingest, fold] = await Promise.all([start('ingest', env), start('fold-worker', env)]);
     await (await start('relay', env)).service.stop();
-    await post(ingest.url, 'answered');
+    await postEvent(ingest.url, 'answered');
     const early = await backedUp(env);
     const relay = await start('relay', env);
     await ask(`${relay.url}/v1/intake?wait=50`);
     await ask(`${fold.url}/v1/streams/0.events/watermark?min_seq=1&wait=50`);
     const late = await backedUp(env);
-    await post(ingest.url, 'lost');
+    await postEvent(ingest.url, 'lost');
     await Promise.all([ingest.service.stop(), relay.close(), fold.close()]);
 
     const problemsOf = async (...copies: NodeJS.ProcessEnv[]) => {
@@ -51,7 +52,7 @@ test(
           recursive: true,
         });
       const [again, intake] = await Promise.all([start('relay', restored), start('ingest', restored)]);
-      const { duplicate } = await post(intake.url, 'lost');
+      const { duplicate } = await postEvent(intake.url, 'lost');
       await ask(`${again.url}/v1/intake?wait=50`);
       const { length } = (await pullAll(again.url, '0.events')).ops.filter(({ value }) => value.includes('answered'));
       await Promise.all([again.close(), intake.close()]);

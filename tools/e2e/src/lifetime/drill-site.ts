@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { SeededRandom } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
-import { encodePush } from '@tidemark/wire';
+import { ask, pullAll, push } from '../testing/http.ts';
 import type { ServiceName } from '../testing/launcher.ts';
-import { ask, type Installation, pullAll, start } from '../testing/lifetime-drill.ts';
+import { type Installation, start } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 import { operatorCommand, type Said } from '../testing/operator-command.ts';
 
@@ -75,7 +75,7 @@ export class Site {
   /** Under load: makes the copies, erases a stream, goes on for a while, and kills all services. */
   async liveAndDie(copy: 'backup' | 'snapshot' | 'dump'): Promise<void> {
     await this.#start(['relay', 'ingest']);
-    await ask(`${this.#relay.url}/streams/${ERASED}/ops`, encodePush(someOps(3, 'secret')));
+    await push(this.#relay.url, ERASED, someOps(3, 'secret'));
     const load = this.#send(this.#running[1]!.url);
     await this.#goOn();
     if (this.#hasArchive) {
@@ -97,7 +97,7 @@ export class Site {
   /** Until ingest is killed. */
   async #send(ingest: string): Promise<void> {
     try {
-      for (; ; this.#sent++) await Promise.all([post(ingest, this.#sent), setTimeout(PACE_MS)]);
+      for (; ; this.#sent++) await Promise.all([postEvent(ingest, this.#sent), setTimeout(PACE_MS)]);
     } catch (error) {
       // A refusal is a plain Error.
       if ((error as Error).name !== 'TypeError') throw error;
@@ -198,7 +198,7 @@ export class Site {
 
   /** On the running relay, while new records arrive. */
   async recover(): Promise<void> {
-    const posts = [-101, -102, -103].map((n) => post(this.#running[1]!.url, n));
+    const posts = [-101, -102, -103].map((n) => postEvent(this.#running[1]!.url, n));
     await Promise.all([this.succeeds('log', 'recover', '--relay', this.#relay.url), ...posts]);
   }
 
@@ -216,7 +216,7 @@ export class Site {
     expect({ archived: await missingOf(this.#archived) }).toEqual({ archived: [] });
 
     const [again, fresh] = [range(this.#sent + 1).filter(hasId), [-1, -2, -3, -4]];
-    for (const n of fresh) await post(ingest, n);
+    for (const n of fresh) await postEvent(ingest, n);
     await ask(`${ingest}/v1/ingest?table=events`, JSON.stringify(again.map(recordOf)));
     expect({ postedAgain: await missingOf(again) }).toEqual({ postedAgain: [] });
     expect({ unseenByReader: await missingOf(fresh, this.#cursor) }).toEqual({ unseenByReader: [] });
@@ -242,4 +242,4 @@ const hasId = (n: number): boolean => n % 2 === 0;
 
 const recordOf = (n: number): object => (hasId(n) ? { n, event_id: `e${n}` } : { n });
 
-const post = (ingest: string, n: number) => ask(`${ingest}/v1/ingest?table=events`, JSON.stringify(recordOf(n)));
+const postEvent = (ingest: string, n: number) => ask(`${ingest}/v1/ingest?table=events`, JSON.stringify(recordOf(n)));

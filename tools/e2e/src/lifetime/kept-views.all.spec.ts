@@ -2,9 +2,9 @@
 import { cpSync } from 'node:fs';
 import path from 'node:path';
 import { anOp } from '@tidemark/op-store/testing';
-import { encodePush } from '@tidemark/wire';
 import { eventually } from '../aws/aws-site.ts';
-import { ask, backedUp, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { ask, push } from '../testing/http.ts';
+import { backedUp, start, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -16,15 +16,15 @@ beforeAll(buildServices);
 async function olderLog(beforeBackup?: (relay: string) => Promise<unknown>): Promise<NodeJS.ProcessEnv> {
   const env = { TIDEMARK_DATA: newFolder(), RELAY_ADDR: '127.0.0.1:0', FOLD_ADDR: '127.0.0.1:0' };
   const [relay, fold] = await Promise.all([start('relay', env), start('fold-worker', env)]);
-  const push = async (stream: string, id: string): Promise<void> => {
+  const pushAndFold = async (stream: string, id: string): Promise<void> => {
     const op = anOp({ opId: id, targetKind: 'item', targetId: id, opType: 'set' });
-    await ask(`${relay.url}/streams/${stream}/ops`, encodePush([op]));
+    await push(relay.url, stream, [op]);
     await ask(`${fold.url}/v1/streams/${stream}/documents/item/${id}?min_op=${id}&wait=50`);
   };
-  for (const stream of ['old', 'quiet']) await push(stream, 'kept');
+  for (const stream of ['old', 'quiet']) await pushAndFold(stream, 'kept');
   await beforeBackup?.(relay.url);
   const older = await backedUp(env);
-  for (const stream of ['old', 'new']) await push(stream, 'lost');
+  for (const stream of ['old', 'new']) await pushAndFold(stream, 'lost');
   await Promise.all([relay.service.stop(), fold.service.stop()]);
   cpSync(path.join(env.TIDEMARK_DATA, 'views.sqlite'), path.join(older.TIDEMARK_DATA!, 'views.sqlite'));
   return older;

@@ -2,8 +2,8 @@ import { globSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { someOps } from '@tidemark/op-store/testing';
-import { encodePush } from '@tidemark/wire';
-import { ask, backedUp, eagerRetention, killLoop, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { ask, push } from '../testing/http.ts';
+import { backedUp, eagerRetention, killLoop, start, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { sqlitePlace } from '../testing/lifetime-places.ts';
 import { buildServices } from '../testing/service-process.ts';
 
@@ -27,7 +27,7 @@ test(
         field: 'body',
         value: '{}',
       }));
-      await ask(`${relay.url}/streams/${stream}/ops`, encodePush(ops));
+      await push(relay.url, stream, ops);
       const page = await ask<{ documents: [] }>(
         `${fold.url}/v1/streams/${stream}/documents/item?min_seq=${count}&wait=50`,
       );

@@ -4,10 +4,10 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Rig } from '@tidemark/lifetime/testing';
 import { someOps } from '@tidemark/op-store/testing';
-import { encodePush } from '@tidemark/wire';
 import { S3_BUCKET, S3_CREDENTIALS, s3Tests, skipped } from '@tidemark/tools-services/testing';
 import { startServices } from '@tidemark/tools-services';
-import { ask, eagerRetention, killLoop, start, untilFloor, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { ask, push } from '../testing/http.ts';
+import { eagerRetention, killLoop, start, untilFloor, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { closedAfterTest, postgresPlace, sqlitePlace } from '../testing/lifetime-places.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -60,7 +60,7 @@ test(
     const env = eagerRetention();
     const relay = await start('relay', env);
     const ops = someOps(3).map((op) => ({ ...op, domain: 'event', targetId: op.opId, field: 'body', value: '{}' }));
-    await ask(`${relay.url}/streams/s/ops`, encodePush(ops));
+    await push(relay.url, 's', ops);
     await untilFloor(relay.url, 2);
     // A fold that ran earlier would hold the ops until its next report.
     const fold = await start('fold-worker', env);

@@ -7,6 +7,7 @@ import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { FIRST_RELEASE, LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { postgresAndDynamodbTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
+import { post } from '../testing/http.ts';
 import { dynamodbPlace } from '../testing/lifetime-dynamodb.ts';
 import { newFolder, postgresPlace, sqlitePlace } from '../testing/lifetime-places.ts';
 import { buildRelease, current } from '../testing/release.ts';
@@ -141,12 +142,7 @@ describe('relays', () => {
     builds.second = await buildRelease(SECOND_RELEASE);
   }, CASE_MS);
 
-  const push = (url: string) =>
-    fetch(`${url}/streams/s/ops`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: encodePush([anOp({ opId: 'late' })]),
-    });
+  const pushLate = (url: string) => post(`${url}/streams/s/ops`, encodePush([anOp({ opId: 'late' })]));
 
   for (const store of ['sqlite', 'postgres'] as const)
     moveTest('CPY-2: those of every build that run on refuse, and log why', store, 'sqlite', async (rig, env) => {
@@ -156,10 +152,10 @@ describe('relays', () => {
         relays.push(await start(build, 'relay', { ...env, RELAY_INTAKE: 'off' }));
       await rig.move();
       for (const { url, service } of relays) {
-        expect((await push(url)).status).toBeGreaterThanOrEqual(500);
+        expect((await pushLate(url)).status).toBeGreaterThanOrEqual(500);
         await service.logs((line) => JSON.stringify(line).includes('was moved to another store'));
       }
-      const refusal = await push(relays[0]!.url);
+      const refusal = await pushLate(relays[0]!.url);
       expect([refusal.status, refusal.headers.get('tidemark-outcome')]).toEqual([503, 'not-done']);
       expect(await refusal.text()).toContain(SEALED);
       expect((await fetch(`${relays[0]!.url}/readyz`)).status).toBe(503);
@@ -185,7 +181,7 @@ describe('relays', () => {
         await expect(start(current, 'relay', env)).rejects.toThrow(FILLING.split('"')[0]);
         await rig.move();
         const { url } = await start(builds.last, 'relay', env);
-        expect((await push(url)).headers.get('tidemark-seq')).toBe('3');
+        expect((await pushLate(url)).headers.get('tidemark-seq')).toBe('3');
       },
       CASE_MS,
     );

@@ -2,9 +2,10 @@
 import path from 'node:path';
 import { connectFold } from '@tidemark/libs-client';
 import { FIRST_RELEASE } from '@tidemark/tools-services';
+import { ask, pullAll } from '../testing/http.ts';
 import { buildRelease } from '../testing/release.ts';
-import { NO_LIFETIME, forReleased, push } from '../upgrade/every-release.ts';
-import { type Installation, ask, pullAll, random, start, tidemarkLog, untilFloor } from '../testing/lifetime-drill.ts';
+import { NO_LIFETIME, forReleased, pushEvents } from '../upgrade/every-release.ts';
+import { type Installation, random, start, tidemarkLog, untilFloor } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 
 interface RestoreCase {
@@ -20,10 +21,10 @@ export const drill: RestoreCase = {
     const [relay, ingest] = await Promise.all([start('relay', env), start('ingest', env)]);
     let answered = 0;
     // Every other event has no id, so its op is named by its place in the queue.
-    const post = (url: string, n: number) =>
+    const postEvent = (url: string, n: number) =>
       ask(`${url}/v1/ingest?table=events`, JSON.stringify({ n, ...(n % 2 === 0 && { event_id: `e${n}` }) }));
     const load = (async () => {
-      for (; answered < 100_000; answered++) await post(ingest.url, answered);
+      for (; answered < 100_000; answered++) await postEvent(ingest.url, answered);
     })().catch(() => 'killed');
     await untilFloor(relay.url, 20 + 50 * random.fraction());
     const restored = await copy(relay.service);
@@ -49,7 +50,7 @@ export const drill: RestoreCase = {
     const lamports = async () => (await pullAll(again.url, '0.events')).ops.map(({ lamport }) => lamport);
     const recovered = Math.max(...(await lamports()));
     const newest = answered - (answered % 2);
-    for (const n of [0, newest, -1, -3]) await post(intake.url, n);
+    for (const n of [0, newest, -1, -3]) await postEvent(intake.url, n);
     const all = await numbers(0);
     expect(new Set(all).size).toBe(all.length);
     expect(all).toEqual(expect.arrayContaining([...Array(archived).keys(), newest]));
@@ -88,11 +89,11 @@ export const foldCase: RestoreCase = {
       throw new Error('the changes ended');
     };
     const relay = await start('relay', env);
-    await push(relay.url, 'abc');
+    await pushEvents(relay.url, 'abc');
     await untilFloor(relay.url, 2);
     const fold = await startFold(env);
     const restored = await copy(relay.service);
-    await push(relay.url, 'x');
+    await pushEvents(relay.url, 'x');
     await ask(`${fold.url}/v1/streams/s/watermark?min_seq=4&wait=50`);
     const before = await nextDocuments(fold.url, null);
     expect(before.ids).toBe('abcx');
@@ -102,7 +103,7 @@ export const foldCase: RestoreCase = {
     const { url } = await startFold(restored);
     const pages = await Promise.all([nextDocuments(url, before.next), nextDocuments(url, null)]);
     expect(pages).toMatchObject(Array(2).fill({ ids: 'abc', reset: true }));
-    await push(again.url, 'd');
+    await pushEvents(again.url, 'd');
     expect(await nextDocuments(url, pages[0].next)).toMatchObject({ ids: 'd', reset: false });
   },
 };
@@ -112,11 +113,11 @@ export const firstReleaseCases: readonly RestoreCase[] = [
     title: 'LIF-12, LIF-22: a copy is recognised without any setting, and the first release is not ready on it',
     run: async ({ env, copy }) => {
       const relay = await start('relay', { ...env, ...NO_LIFETIME });
-      await push(relay.url, 'a');
+      await pushEvents(relay.url, 'a');
       const restored = { ...(await copy(relay.service)), ...NO_LIFETIME };
-      await push(relay.url, 'x');
+      await pushEvents(relay.url, 'x');
       const { url } = await start('relay', restored);
-      await push(url, 'b');
+      await pushEvents(url, 'b');
       expect((await pullAll(url, 's', 2)).ops).toMatchObject([{ op_id: 'b' }]);
       await ask(`${url}/readyz`);
       expect(await tidemarkLog(restored, 'verify')).toMatchObject({ code: 0 });

@@ -3,8 +3,8 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } fr
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { someOps } from '@tidemark/op-store/testing';
-import { encodePush } from '@tidemark/wire';
-import { ask, eagerRetention, pullAll, start, untilFloor } from '../testing/lifetime-drill.ts';
+import { ask, pullAll, push } from '../testing/http.ts';
+import { eagerRetention, start, untilFloor } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -15,7 +15,7 @@ beforeAll(buildServices, CASE_MS);
 const tidemark = (env: NodeJS.ProcessEnv, ...args: string[]) =>
   operatorCommand('tidemark', { ...process.env, ...env })(...args);
 
-const push = (relay: string, prefix: string) => ask(`${relay}/streams/s/ops`, encodePush(someOps(10, prefix)));
+const pushTen = (relay: string, prefix: string) => push(relay, 's', someOps(10, prefix));
 const idsOf = (...prefixes: string[]) => prefixes.flatMap((prefix) => someOps(10, prefix).map(({ opId }) => opId));
 const idsIn = async (relay: string) => (await pullAll(relay, 's')).ops.map(({ op_id }) => op_id);
 const refused = (why: string) => ({ code: 1, stderr: expect.stringContaining(why) });
@@ -37,15 +37,17 @@ test(
     const data = env.TIDEMARK_DATA!;
     const backup = path.join(newFolder(), 'backup');
     const [relay, ingest] = await Promise.all([start('relay', env), start('ingest', env)]);
-    const post = (url: string, id: string) => ask(`${url}/v1/ingest?table=events`, JSON.stringify({ event_id: id }));
-    await post(ingest.url, 'before');
-    await push(relay.url, 'a');
+    const postEvent = (url: string, id: string) =>
+      ask(`${url}/v1/ingest?table=events`, JSON.stringify({ event_id: id }));
+    await postEvent(ingest.url, 'before');
+    await pushTen(relay.url, 'a');
     const made = await tidemark(env, 'backup', backup);
     expect(made).toMatchObject({ code: 0, stdout: expect.stringContaining('copy it too, after the log') });
     const content = contentOf(backup);
-    await push(relay.url, 'b');
-    while (!JSON.stringify(await ask(`${relay.url}/v1/log/readers`)).includes('"floor":19')) await push(relay.url, 'b');
-    await post(ingest.url, 'lost');
+    await pushTen(relay.url, 'b');
+    while (!JSON.stringify(await ask(`${relay.url}/v1/log/readers`)).includes('"floor":19'))
+      await pushTen(relay.url, 'b');
+    await postEvent(ingest.url, 'lost');
 
     const elsewhere = { ...env, TIDEMARK_DATA: path.join(newFolder(), 'data') };
     expect(await tidemark(elsewhere, 'restore', backup)).toMatchObject(refused('would lose its archive'));
@@ -62,8 +64,8 @@ test(
     expect(contentOf(backup)).toEqual(content);
     const [next, nextIngest] = await Promise.all([start('relay', env), start('ingest', env)]);
     expect(await idsIn(next.url)).toEqual(idsOf('a', 'b').slice(0, -1));
-    for (const id of ['before', 'lost']) expect(await post(nextIngest.url, id)).toEqual({ ok: true });
-    expect(await post(nextIngest.url, 'lost')).toEqual({ duplicate: true });
+    for (const id of ['before', 'lost']) expect(await postEvent(nextIngest.url, id)).toEqual({ ok: true });
+    expect(await postEvent(nextIngest.url, 'lost')).toEqual({ duplicate: true });
     expect(await ask(`${next.url}/v1/intake?wait=20`)).toEqual({ pending: 0 });
     const events = (await pullAll(next.url, '0.events')).ops.map(({ value }) => JSON.parse(value).event_id);
     expect(events).toEqual(['before', 'lost']);

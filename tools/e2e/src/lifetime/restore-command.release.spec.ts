@@ -2,8 +2,8 @@
 import { until } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
-import { encodePush } from '@tidemark/wire';
-import { ask, onPostgres, pullAll, start, untilFloor } from '../testing/lifetime-drill.ts';
+import { pullAll, push } from '../testing/http.ts';
+import { onPostgres, start, untilFloor } from '../testing/lifetime-drill.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { buildServices } from '../testing/service-process.ts';
 
@@ -33,7 +33,7 @@ postgresTest(
   async ({ endpoint }) => {
     const { env, copy } = await onPostgres(endpoint);
     const relay = await start('relay', env);
-    await ask(`${relay.url}/streams/s/ops`, encodePush(someOps(3, 'a')));
+    await push(relay.url, 's', someOps(3, 'a'));
     await untilFloor(relay.url, 2);
     await relay.service.stop();
     const successor = await copy(relay.service);

@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, renameSync } from 'node:fs';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { postgresAndDynamodbTests } from '@tidemark/tools-services/testing';
-import { ask } from '../testing/lifetime-drill.ts';
+import { ask } from '../testing/http.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { MovingSite } from './moving-site.ts';
 

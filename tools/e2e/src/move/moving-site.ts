@@ -15,8 +15,9 @@ import pg from 'pg';
 import { tableSettings } from '../aws/aws-templates.ts';
 import { Follower } from '../fold/follower.ts';
 import { overridingEnvFile } from '../testing/env-file.ts';
+import { ask, post, pullAll, push } from '../testing/http.ts';
 import type { ServiceName } from '../testing/launcher.ts';
-import { ask, eagerRetention, pullAll, start } from '../testing/lifetime-drill.ts';
+import { eagerRetention, start } from '../testing/lifetime-drill.ts';
 import { newDatabase, newFolder } from '../testing/lifetime-places.ts';
 import { operatorCommand, type Said } from '../testing/operator-command.ts';
 import { underPolicies } from '../testing/relay-dynamodb.ts';
@@ -160,8 +161,7 @@ export class MovingSite {
   }
 
   async #post(table: string, record: object): Promise<{ answer: unknown; op: string | null }> {
-    const request = { method: 'POST', body: JSON.stringify(record), headers: { 'content-type': 'application/json' } };
-    const response = await fetch(`${this.url('ingest')}/v1/ingest?table=${table}`, request);
+    const response = await post(`${this.url('ingest')}/v1/ingest?table=${table}`, JSON.stringify(record));
     return { answer: await response.json(), op: response.headers.get('Tidemark-Op') };
   }
 
@@ -182,7 +182,7 @@ export class MovingSite {
       value: `title ${nth}`,
       wallClock: dayOf(nth),
     });
-    await ask(`${this.url('relay')}/streams/tasks/ops`, encodePush([op]));
+    await push(this.url('relay'), 'tasks', [op]);
   }
 
   /** Kills `--finish` when the old log is sealed, and the ids are on their way to or from Postgres. */
@@ -264,12 +264,9 @@ export class MovingSite {
     expect(other).toMatchObject({ content: 'different' });
     expect((await this.#post('secrets', { event_id: 'again' })).answer).toEqual({ duplicate: true });
     if (this.#moves === 1) expect((await this.#post('secrets', { event_id: 'gone' })).answer).toEqual({ ok: true });
-    const request = {
-      method: 'POST',
-      body: encodePush(someOps(5, 'batch-0-')),
-      headers: { 'content-type': 'application/json' },
-    };
-    expect((await fetch(`${relay}/streams/pushed/ops`, request)).headers.get('Tidemark-Seq')).toBe('5');
+    expect(
+      (await post(`${relay}/streams/pushed/ops`, encodePush(someOps(5, 'batch-0-')))).headers.get('Tidemark-Seq'),
+    ).toBe('5');
     const claim = `{"prefix":"ab","replica_uuid":"later-${this.#moves}"}`;
     expect(await ask(`${relay}/streams/pushed/register`, claim)).toMatchObject({ outcome: 'reassigned' });
   }

@@ -9,6 +9,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { Random } from '@tidemark/kernel';
 import { decodePage } from '@tidemark/wire';
+import { post } from '../testing/http.ts';
 import type { ServiceName } from '../testing/launcher.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
 
@@ -155,11 +156,10 @@ export class Site {
 
   async #post(id: string): Promise<void> {
     for (const startMs = performance.now(); performance.now() < startMs + GIVE_UP_MS; await after(20)) {
-      const answer = await fetch(`${this.#urlOf('ingest')}/v1/ingest?table=events`, {
-        method: 'POST',
-        headers: { 'content-type': 'application/json' },
-        body: JSON.stringify({ event_id: id, note: `event ${id}` }),
-      }).catch(() => null);
+      const answer = await post(
+        `${this.#urlOf('ingest')}/v1/ingest?table=events`,
+        JSON.stringify({ event_id: id, note: `event ${id}` }),
+      ).catch(() => null);
       // Who repeats an event is told so.
       if (answer?.status === 200) return void (await answer.text().catch(() => {}));
       if (answer?.status === 503) this.refused++;

@@ -1,3 +1,4 @@
+import { post } from '../testing/http.ts';
 import { query } from '../testing/postgres-address.ts';
 import { start } from '../testing/lifetime-drill.ts';
 import { current } from '../testing/release.ts';
@@ -25,18 +26,18 @@ export async function postSameIds(databaseUrl: string, released: string): Promis
   const replicas = await Promise.all([current, current, released].map((build) => start('ingest', env, build)));
   const [first, second, old] = replicas.map(({ url }) => url) as [string, string, string];
 
-  const [stored] = await post(first, [{ event_id: 'new', n: 1 }]);
+  const [stored] = await postWithRetry(first, [{ event_id: 'new', n: 1 }]);
   expect(await countsIn(databaseUrl)).toEqual({ queued: 1, unclaimed: 1 });
-  expect(await post(old, [{ event_id: 'new', n: 1 }])).toMatchObject([{ duplicate: true, op: stored!.op }]);
+  expect(await postWithRetry(old, [{ event_id: 'new', n: 1 }])).toMatchObject([{ duplicate: true, op: stored!.op }]);
   const again = [1, 2].map((n) => ({ event_id: 'new', n }));
-  expect(await post(second, again)).toMatchObject([{ content: 'same' }, { content: 'different' }]);
-  expect(await post(old, [{ event_id: 'old' }])).toMatchObject([{ ok: true }]);
-  expect(await post(first, [{ event_id: 'old' }])).toMatchObject([{ duplicate: true }]);
+  expect(await postWithRetry(second, again)).toMatchObject([{ content: 'same' }, { content: 'different' }]);
+  expect(await postWithRetry(old, [{ event_id: 'old' }])).toMatchObject([{ ok: true }]);
+  expect(await postWithRetry(first, [{ event_id: 'old' }])).toMatchObject([{ duplicate: true }]);
 
   for (let round = 0; round < ROUNDS; round++) {
     const records = [0, 1, 2].map((n) => ({ event_id: `${round}-${n}` }));
     const urls = round % 2 === 0 ? [first, second, first] : [old, first, second];
-    const answers = await Promise.all(urls.map((url) => post(url, records)));
+    const answers = await Promise.all(urls.map((url) => postWithRetry(url, records)));
     for (const at of records.keys()) {
       const results = answers.map((all) => all[at]!);
       expect(results.map(({ ok }) => (ok ? 'ok' : 'duplicate')).sort()).toEqual(['duplicate', 'duplicate', 'ok']);
@@ -49,10 +50,9 @@ export async function postSameIds(databaseUrl: string, released: string): Promis
 }
 
 /** Posts again for as long as another request holds an id. */
-async function post(url: string, records: readonly object[]): Promise<Result[]> {
+async function postWithRetry(url: string, records: readonly object[]): Promise<Result[]> {
   for (;;) {
-    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(records) };
-    const answer = await fetch(`${url}/v1/ingest?table=events&details=1`, request);
+    const answer = await post(`${url}/v1/ingest?table=events&details=1`, JSON.stringify(records));
     const text = await answer.text();
     if (answer.status === 503 && text.includes('in flight')) continue;
     if (answer.status !== 200) throw new Error(`${answer.status} ${text}`);

@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { serverTests } from '@tidemark/tools-services/testing';
+import { post } from '../testing/http.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const natsTest = serverTests('nats');
@@ -29,12 +30,11 @@ async function start(name: 'relay' | 'ingest', env: NodeJS.ProcessEnv) {
 }
 
 /** Posts one event while the broker is that one; without a relay it stays in the queue. */
-async function post(left: number, broker: NodeJS.ProcessEnv): Promise<void> {
+async function postStock(left: number, broker: NodeJS.ProcessEnv): Promise<void> {
   const settings = { INGEST_SETTINGS_DIR: path.join(folder, 'settings'), INGEST_QUEUE_BYTES: '40000000' };
   const { service, url } = await start('ingest', { ...settings, ...broker });
   const body = JSON.stringify({ event_id: `e${left}`, ware: 'flour', left });
-  const headers = { 'content-type': 'application/json' };
-  const answer = await fetch(`${url}/v1/ingest?table=stock`, { method: 'POST', headers, body });
+  const answer = await post(`${url}/v1/ingest?table=stock`, body);
   expect(await answer.json()).toEqual({ ok: true });
   await service.stop();
 }
@@ -55,12 +55,12 @@ natsTest(
   'events that are queued when the broker is changed, and changed back, reach the log in the order in which they came',
   async ({ endpoint }) => {
     const [embedded, nats] = [{}, { TIDEMARK_BROKER: 'nats', NATS_URL: endpoint, TIDEMARK_NATS_PREFIX: 'changed' }];
-    await post(10, embedded);
-    await post(9, nats);
+    await postStock(10, embedded);
+    await postStock(9, nats);
     expect(await drain(nats)).toHaveLength(2);
-    await post(8, embedded);
+    await postStock(8, embedded);
     await drain(embedded);
-    await post(7, nats);
+    await postStock(7, nats);
     const refused = new ServiceProcess('relay', { RELAY_ADDR: '127.0.0.1:0', TIDEMARK_DATA: folder });
     running.push(refused);
     expect(await refused.exited).toMatchObject({

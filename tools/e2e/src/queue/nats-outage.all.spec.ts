@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { post } from '../testing/http.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 import { withOrderedEvents } from './ordered-table.ts';
 
@@ -47,11 +48,10 @@ async function sendUntilStored(ingest: string, from: number, to: number): Promis
 const checksOf = async (url: string) =>
   ((await (await fetch(`${url}/readyz`)).json()) as { checks: Record<string, string> }).checks;
 
-async function push(relay: string, opId: string): Promise<number> {
+async function statusOfPush(relay: string, opId: string): Promise<number> {
   const op = { envelope_version: 1, op_id: opId, lamport: 1, site: 1, target_kind: 'k', target_id: 't', field: 'f' };
   const body = JSON.stringify({ ops: [{ ...op, op_type: 'set', value: null, author: '', wall_clock: '' }] });
-  const headers = { 'content-type': 'application/json' };
-  return (await fetch(`${relay}/streams/own/ops`, { method: 'POST', headers, body })).status;
+  return (await post(`${relay}/streams/own/ops`, body)).status;
 }
 
 async function targetsOf(relay: string, stream: string): Promise<string[]> {
@@ -71,7 +71,7 @@ natsTest(
     const sending = sendUntilStored(ingest, EVENTS / 2, EVENTS);
     await nats.server.crash();
     await service.logs(({ message }) => message === 'lost the connection to the broker, reconnecting');
-    expect(await push(relay, 'during')).toBe(200);
+    expect(await statusOfPush(relay, 'during')).toBe(200);
     expect(await targetsOf(relay, 'own')).toEqual(['t']);
     expect((await checksOf(relay)).broker).not.toBe('ok');
     expect((await checksOf(ingest)).broker).not.toBe('ok');
@@ -82,7 +82,7 @@ natsTest(
     expect(await (await fetch(`${relay}/v1/intake?wait=50`)).json()).toEqual({ pending: 0 });
     const ids = await targetsOf(relay, '0.events');
     expect(ids).toEqual(Array.from({ length: EVENTS }, (_, n) => `e${n}`));
-    expect(await push(relay, 'after')).toBe(200);
+    expect(await statusOfPush(relay, 'after')).toBe(200);
     expect(await checksOf(relay)).toMatchObject({ broker: 'ok' });
   },
   180_000,

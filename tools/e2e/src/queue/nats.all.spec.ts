@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
+import { post } from '../testing/http.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 import { withOrderedEvents } from './ordered-table.ts';
 
@@ -59,7 +60,7 @@ natsTest(
     const waiting = fetch(`${second}/streams/s/ops?since=0&wait=50`);
     await waitsFor(second);
     const body = JSON.stringify({ ops: [{ ...OP, op_id: 'told' }] });
-    await fetch(`${first}/streams/s/ops`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+    await post(`${first}/streams/s/ops`, body);
     expect(((await (await waiting).json()) as Page).ops.map(({ op_id }) => op_id)).toEqual(['told']);
     expect(await metricOf(second, 'tidemark_tail_wakeups_total{source="broker"}')).toBeGreaterThan(0);
   },

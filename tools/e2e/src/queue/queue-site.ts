@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { connect } from 'nats';
+import { ask } from '../testing/http.ts';
 import { type Said, operatorCommand } from '../testing/operator-command.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
-import { getJson } from '../testing/whole-path.ts';
 
 const APPS = { relay: 'relay', ingest: 'ingest', fold: 'fold-worker' } as const;
 type Name = keyof typeof APPS;
@@ -56,16 +56,16 @@ export class QueueSite {
 
   /** The records in the log, once the queue is drained. */
   async stored(): Promise<object[]> {
-    expect(await getJson(`${this.#urls.relay}/v1/intake?wait=50`)).toEqual({ pending: 0 });
-    const { ops } = await getJson<{ ops: { value: string }[] }>(`${this.#urls.relay}/streams/0.usage/ops`);
+    expect(await ask(`${this.#urls.relay}/v1/intake?wait=50`)).toEqual({ pending: 0 });
+    const { ops } = await ask<{ ops: { value: string }[] }>(`${this.#urls.relay}/streams/0.usage/ops`);
     return ops.map(({ value }) => JSON.parse(value) as object);
   }
 
   /** The count of the total, once the log is folded. */
   async counted(): Promise<number> {
-    const { next } = await getJson<{ next: number }>(`${this.#urls.relay}/streams/0.usage/ops`);
+    const { next } = await ask<{ next: number }>(`${this.#urls.relay}/streams/0.usage/ops`);
     const url = `${this.#urls.fold}/v1/streams/0.usage/documents/all?min_seq=${next}&wait=50`;
-    const { documents } = await getJson<{ documents: { fields: { body: { count: number } } }[] }>(url);
+    const { documents } = await ask<{ documents: { fields: { body: { count: number } } }[] }>(url);
     return documents[0]?.fields.body.count ?? 0;
   }
 

@@ -19,6 +19,7 @@ import {
   startFaultProxy,
 } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
+import { post } from '../testing/http.ts';
 import { burnSeq, dynamodbEnv, underPolicies } from '../testing/relay-dynamodb.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { wakeups } from '../testing/relay-tails.ts';
@@ -70,14 +71,14 @@ function relayTest(title: string, run: (scene: Scene) => Promise<void>): void {
 const another = async () => (other ??= await RelayProcess.start({ TIDEMARK_DATA: folder, ...env }));
 
 const transactions = callsOf('TransactWriteItems');
-const post = ({ url }: RelayProcess, where: string, body: string | Uint8Array) =>
-  fetch(`${url}/streams/${where}`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
-const push = (to: RelayProcess, stream: string, ...opIds: string[]) =>
-  post(to, `${stream}/ops`, encodePush(opIds.map((opId) => anOp({ opId }))));
+const postTo = ({ url }: RelayProcess, where: string, body: string | Uint8Array) =>
+  post(`${url}/streams/${where}`, body);
+const pushIds = (to: RelayProcess, stream: string, ...opIds: string[]) =>
+  postTo(to, `${stream}/ops`, encodePush(opIds.map((opId) => anOp({ opId }))));
 const register = (to: RelayProcess, stream: string, prefix: string, uuid = 'uuid-A') =>
-  post(to, `${stream}/register`, JSON.stringify({ prefix, replica_uuid: uuid }));
+  postTo(to, `${stream}/register`, JSON.stringify({ prefix, replica_uuid: uuid }));
 const announce = (to: RelayProcess, stream: string, id: string) =>
-  post(to, `${stream}/machines`, JSON.stringify({ machine_id: id, name: 'a machine', interval_secs: 300 }));
+  postTo(to, `${stream}/machines`, JSON.stringify({ machine_id: id, name: 'a machine', interval_secs: 300 }));
 const pull = async ({ url }: RelayProcess, stream: string) => {
   const answer = await fetch(`${url}/streams/${stream}/ops?since=0`);
   const { ops } = (await answer.json()) as { ops: { op_id: string }[] };
@@ -96,7 +97,7 @@ const ofStream =
     JSON.stringify(call.body).includes(`{"S":"${stream}"}`) ? rule(call, forward) : forward(call);
 
 relayTest('RLY-1: a relay on DynamoDB takes and gives ops, prefixes and presence', async ({ relay }) => {
-  expect(told(await push(relay, 'whole', 'a', 'b'))).toEqual([200, null, '2']);
+  expect(told(await pushIds(relay, 'whole', 'a', 'b'))).toEqual([200, null, '2']);
   expect(await pull(relay, 'whole')).toEqual(['a', 'b']);
   expect(await (await register(relay, 'whole', 'aaaa')).json()).toEqual({ outcome: 'registered' });
   expect((await announce(relay, 'whole', 'm')).status).toBe(204);
@@ -120,13 +121,13 @@ relayTest(
       '"domain":"fact","target_kind":"no-such","target_id":"q7w2.k3f9","field":"title","op_type":"warp","value":"a\\u0000b",' +
       '"author":"mira","wall_clock":"","key_id":"ed25519:AbC","sig":7,"x":1.0}';
     for (const seq of ['1', '1'])
-      expect(told(await post(scene.relay, 'nxs%2Fserved/ops', `{"ops":[${op}]}`))).toEqual([200, null, seq]);
+      expect(told(await postTo(scene.relay, 'nxs%2Fserved/ops', `{"ops":[${op}]}`))).toEqual([200, null, seq]);
     expect(await get('nxs%2Fserved/ops')).toBe(`{"ops":[${op}],"next":1}`);
     expect(await get('nxs%2Fserved/ops?since=1')).toBe('{"ops":[],"next":1}');
     expect(await get('nxs%2Fserved/ops?since=-5&limit=0')).toBe('{"ops":[],"next":-5}');
     expect(await get('served/ops?since=-5')).toBe('{"ops":[],"next":-5}');
     const long = 's'.repeat(2049);
-    expect(told(await push(scene.relay, long, 'a'))).toEqual([400, 'not-done', null]);
+    expect(told(await pushIds(scene.relay, long, 'a'))).toEqual([400, 'not-done', null]);
     expect(await get(`${long}/ops`)).toBe('{"ops":[],"next":0}');
   },
 );
@@ -144,7 +145,7 @@ relayTest('RLY-15: prefixes and machines are those of every store, and move no c
   };
   expect([machines.map(({ machine_id }) => machine_id).sort(), truncated]).toEqual([['m1', 'uuid-A'], false]);
   expect(await pull(relay, 'named')).toEqual([]);
-  expect(told(await push(relay, 'named', 'a'))).toEqual([200, null, '1']);
+  expect(told(await pushIds(relay, 'named', 'a'))).toEqual([200, null, '1']);
 });
 
 relayTest(
@@ -152,8 +153,8 @@ relayTest(
   async ({ relay, proxy }) => {
     const v1 = (method: string, where: string) => fetch(`${relay.url}/v1/streams${where}`, { method });
     const listed = '?after=operated&limit=2';
-    await push(relay, 'operated-1', 'a', 'b');
-    await push(relay, 'operated-2', 'a');
+    await pushIds(relay, 'operated-1', 'a', 'b');
+    await pushIds(relay, 'operated-2', 'a');
     expect(await (await v1('GET', listed)).text()).toBe(
       '{"streams":[{"stream":"operated-1","head":2},{"stream":"operated-2","head":1}],"next":"operated-2"}',
     );
@@ -161,12 +162,12 @@ relayTest(
     proxy.add(deny('DeleteItem'));
     expect(told(await v1('GET', listed))).toEqual([500, 'not-done', null]);
     expect(told(await v1('DELETE', '/operated-1'))).toEqual([500, 'not-done', null]);
-    expect(told(await push(relay, 'operated-1', 'c'))).toEqual([200, null, '3']);
+    expect(told(await pushIds(relay, 'operated-1', 'c'))).toEqual([200, null, '3']);
     proxy.clear();
     expect(await (await v1('DELETE', '/operated-1')).text()).toBe('{"stream":"operated-1","erased":3,"head":3}');
     expect(await pull(relay, 'operated-1')).toEqual([]);
     expect(await (await v1('GET', '/operated-1')).text()).toBe('{"stream":"operated-1","head":3,"burned":3}');
-    expect(told(await push(relay, 'operated-1', 'a'))).toEqual([200, null, '4']);
+    expect(told(await pushIds(relay, 'operated-1', 'a'))).toEqual([200, null, '4']);
     expect(await pull(relay, 'operated-1')).toEqual(['a']);
   },
 );
@@ -175,7 +176,7 @@ relayTest('RLY-14: an append of another relay wakes a reader that waits, found b
   const waiting = fetch(`${relay.url}/streams/waited/ops?since=0&wait=55`);
   // Past the relay, so that nothing tells it of the append; it starts while the reader waits already.
   const other = await another();
-  expect((await push(other, 'waited', 'a')).status).toBe(200);
+  expect((await pushIds(other, 'waited', 'a')).status).toBe(200);
   expect(await (await waiting).text()).toContain('"a"');
   expect(await wakeups(relay, 'poll')).toBeGreaterThan(0);
 });
@@ -184,14 +185,14 @@ relayTest(
   'RLY-3: a relay that is stopped while its transaction is on the way stores above the one that overtook it',
   async ({ relay, proxy }) => {
     const other = await another();
-    await push(relay, 'stopped', 'a');
+    await pushIds(relay, 'stopped', 'a');
     const held = hold(first(1, transactions));
     proxy.add(ofStream('stopped', held.rule));
-    const late = push(relay, 'stopped', 'b');
+    const late = pushIds(relay, 'stopped', 'b');
     await held.arrived;
     relay.kill('SIGSTOP');
     try {
-      expect(told(await push(other, 'stopped', 'c'))).toEqual([200, null, '2']);
+      expect(told(await pushIds(other, 'stopped', 'c'))).toEqual([200, null, '2']);
       expect(await pull(other, 'stopped')).toEqual(['a', 'c']);
       held.release();
     } finally {
@@ -199,7 +200,7 @@ relayTest(
     }
     // Stored by now, or past its deadline.
     expect([200, 503]).toContain((await late).status);
-    expect(told(await push(other, 'stopped', 'b'))).toEqual([200, null, '3']);
+    expect(told(await pushIds(other, 'stopped', 'b'))).toEqual([200, null, '3']);
     expect(await pull(relay, 'stopped')).toEqual(['a', 'c', 'b']);
   },
 );
@@ -207,53 +208,53 @@ relayTest(
 relayTest(
   'OPS-6: a right that is taken away is a 500 that did nothing, and the rest goes on',
   async ({ relay, proxy }) => {
-    await push(relay, 'rights', 'a');
+    await pushIds(relay, 'rights', 'a');
     for (const action of ['PutItem', 'UpdateItem', 'ConditionCheckItem']) {
       const allow = proxy.add(deny(action));
-      expect(told(await push(relay, 'rights', 'b'))).toEqual([500, 'not-done', null]);
+      expect(told(await pushIds(relay, 'rights', 'b'))).toEqual([500, 'not-done', null]);
       expect(await pull(relay, 'rights')).toEqual(['a']);
       allow();
     }
     const allow = proxy.add(deny('Query'));
     expect((await fetch(`${relay.url}/streams/rights/ops?since=0`)).status).toBe(500);
     allow();
-    expect(told(await push(relay, 'rights', 'b'))).toEqual([200, null, '2']);
+    expect(told(await pushIds(relay, 'rights', 'b'))).toEqual([200, null, '2']);
   },
 );
 
 relayTest(
   'RLY-9, RLY-13: seqs that another relay took and never used are passed, and not where the right to look is missing',
   async ({ relay, proxy }) => {
-    await push(relay, 'burned', 'a');
+    await pushIds(relay, 'burned', 'a');
     for (let n = 0; n < 2; n++) await burnSeq(proxy.endpoint, env.RELAY_DYNAMODB_TABLE, 'burned');
-    expect(told(await push(relay, 'burned', 'b'))).toEqual([200, null, '4']);
+    expect(told(await pushIds(relay, 'burned', 'b'))).toEqual([200, null, '4']);
     const allow = proxy.add(deny('GetItem'));
     expect((await fetch(`${relay.url}/streams/burned/ops?since=0`)).status).toBe(500);
     allow();
     expect(await pull(relay, 'burned')).toEqual(['a', 'b']);
-    expect(told(await push(relay, 'burned', 'c'))).toEqual([200, null, '5']);
+    expect(told(await pushIds(relay, 'burned', 'c'))).toEqual([200, null, '5']);
   },
 );
 
 relayTest('D1, RLY-5: a transaction whose answer is lost is answered as it was stored', async ({ relay, proxy }) => {
-  await push(relay, 'lost', 'a');
+  await pushIds(relay, 'lost', 'a');
   proxy.add(loseAnswer(first(1, transactions)));
-  expect(told(await push(relay, 'lost', 'b', 'c'))).toEqual([200, null, '3']);
-  expect(told(await push(relay, 'lost', 'c'))).toEqual([200, null, '3']);
+  expect(told(await pushIds(relay, 'lost', 'b', 'c'))).toEqual([200, null, '3']);
+  expect(told(await pushIds(relay, 'lost', 'c'))).toEqual([200, null, '3']);
   expect(await pull(relay, 'lost')).toEqual(['a', 'b', 'c']);
 });
 
 relayTest(
   'D4, D7, D8, RLY-11: a stream of which the table takes no more is a 503 that says when to come back; others go on',
   async ({ relay, proxy }) => {
-    await push(relay, 'full', 'a');
+    await pushIds(relay, 'full', 'a');
     proxy.add(ofStream('full', cancel(transactions, ['None', 'ThrottlingError'])));
-    const refused = await push(relay, 'full', 'b');
+    const refused = await pushIds(relay, 'full', 'b');
     expect(told(refused)).toEqual([503, 'not-done', null]);
     expect(Number(refused.headers.get('retry-after'))).toBeGreaterThan(0);
-    expect(told(await push(relay, 'free', 'a'))).toEqual([200, null, '1']);
+    expect(told(await pushIds(relay, 'free', 'a'))).toEqual([200, null, '1']);
     proxy.clear();
-    expect(told(await push(relay, 'full', 'b'))).toEqual([200, null, '2']);
+    expect(told(await pushIds(relay, 'full', 'b'))).toEqual([200, null, '2']);
   },
 );
 
@@ -264,12 +265,12 @@ relayTest(
     const ids = Array.from({ length: 60 }, (_, i) => `late-${i}`);
     const held = hold(every(2, transactions));
     proxy.add(ofStream('late', held.rule));
-    const late = push(relay, 'late', ...ids);
+    const late = pushIds(relay, 'late', ...ids);
     await held.arrived;
     expect(told(await late)).toEqual([503, 'unknown', null]);
     expect(await pull(relay, 'late')).toEqual(ids.slice(0, 49));
     held.release();
-    expect(told(await push(relay, 'late', ...ids, 'new'))).toEqual([200, null, '61']);
+    expect(told(await pushIds(relay, 'late', ...ids, 'new'))).toEqual([200, null, '61']);
     expect(await pull(relay, 'late')).toEqual([...ids, 'new']);
   },
 );
@@ -277,17 +278,17 @@ relayTest(
 relayTest(
   'D2, OPS-6: a transaction that DynamoDB says is in progress is a 503 of unknown outcome, whatever it was for',
   async ({ relay, proxy }) => {
-    await push(relay, 'progress', 'a');
+    await pushIds(relay, 'progress', 'a');
     proxy.add(ofStream('progress', fail(transactions, 'TransactionInProgressException')));
     const answers = await Promise.all([
-      push(relay, 'progress', 'b'),
+      pushIds(relay, 'progress', 'b'),
       register(relay, 'progress', 'aaaa'),
       fetch(`${relay.url}/v1/streams/progress`, { method: 'DELETE' }),
     ]);
     expect(answers.map(told)).toEqual(answers.map(() => [503, 'unknown', null]));
     for (const answer of answers) expect(Number(answer.headers.get('retry-after'))).toBeGreaterThan(0);
     proxy.clear();
-    expect(told(await push(relay, 'progress', 'b'))).toEqual([200, null, '2']);
+    expect(told(await pushIds(relay, 'progress', 'b'))).toEqual([200, null, '2']);
     expect(await (await register(relay, 'progress', 'aaaa')).json()).toEqual({ outcome: 'registered' });
   },
 );
@@ -296,11 +297,11 @@ relayTest(
   'RLY-12: an op that no item can hold is a 413 that names it, and those before it are stored',
   async ({ relay }) => {
     const ops = [anOp({ opId: 'fits' }), anOp({ opId: 'huge', value: 'x'.repeat(420_000) }), anOp({ opId: 'after' })];
-    const refused = await post(relay, 'large/ops', encodePush(ops));
+    const refused = await postTo(relay, 'large/ops', encodePush(ops));
     expect(refused.status).toBe(413);
     expect(await refused.text()).toContain('huge');
     expect(await pull(relay, 'large')).toEqual(['fits']);
-    expect(told(await push(relay, 'large', 'huge'))).toEqual([200, null, '2']);
+    expect(told(await pushIds(relay, 'large', 'huge'))).toEqual([200, null, '2']);
   },
 );
 

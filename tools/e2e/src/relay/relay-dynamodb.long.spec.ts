@@ -16,6 +16,7 @@ import {
   startFaultProxy,
   throttle,
 } from '@tidemark/tools-services/testing';
+import { post } from '../testing/http.ts';
 import { dynamodbEnv } from '../testing/relay-dynamodb.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -38,10 +39,9 @@ onDynamodb(
     const proxy = await startFaultProxy(endpoint);
     const env = await dynamodbEnv(endpoint, proxy.endpoint);
     const relay = await RelayProcess.start({ TIDEMARK_DATA: folder, ...env });
-    const push = async (opId: string) => {
-      const headers = { 'content-type': 'application/json' };
+    const pushId = async (opId: string) => {
       const body = encodePush([anOp({ opId })]);
-      const answer = await fetch(`${relay.url}/streams/s/ops`, { method: 'POST', headers, body });
+      const answer = await post(`${relay.url}/streams/s/ops`, body);
       return [answer.status, answer.headers.get('tidemark-seq')];
     };
     try {
@@ -49,13 +49,13 @@ onDynamodb(
       const again = hold(every(2, writes));
       proxy.add(held.rule);
       proxy.add(again.rule);
-      const pushed = push('a');
+      const pushed = pushId('a');
       expect((await again.arrived).body).toEqual((await held.arrived).body);
       held.release();
       again.release();
       expect(await pushed).toEqual([200, '1']);
-      expect(await push('a')).toEqual([200, '1']);
-      expect(await push('b')).toEqual([200, '2']);
+      expect(await pushId('a')).toEqual([200, '1']);
+      expect(await pushId('b')).toEqual([200, '2']);
     } finally {
       await relay.stop();
       await proxy.close();

@@ -3,6 +3,7 @@ import { SeededRandom } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { decodePage, encodePush } from '@tidemark/wire';
 import { type PresentService, serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { post } from '../testing/http.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { buildServices } from '../testing/service-process.ts';
 
@@ -17,12 +18,9 @@ async function start({ endpoint }: PresentService, env: NodeJS.ProcessEnv = {}):
   relays.push(relay);
   return relay;
 }
-
-const JSON_TYPE = { 'content-type': 'application/json' };
-const post = ({ url }: RelayProcess, path: string, body: string) =>
-  fetch(url + path, { method: 'POST', headers: JSON_TYPE, body });
-const push = (relay: RelayProcess, stream: string, ops: Parameters<typeof anOp>[0][]) =>
-  post(relay, `/streams/${stream}/ops`, encodePush(ops.map((op) => anOp(op))));
+const postTo = ({ url }: RelayProcess, path: string, body: string) => post(url + path, body);
+const tryPush = (relay: RelayProcess, stream: string, ops: Parameters<typeof anOp>[0][]) =>
+  postTo(relay, `/streams/${stream}/ops`, encodePush(ops.map((op) => anOp(op))));
 
 async function pull({ url }: RelayProcess, stream: string): Promise<string[]> {
   const ids: string[] = [];
@@ -39,25 +37,25 @@ postgresTest(
   'RLY-15, RLY-12: presence, a NUL in a push, and a replica that joins after kill -9 of the relay, over HTTP on Postgres',
   async (postgres) => {
     const relay = await start(postgres);
-    expect((await post(relay, '/streams/s/machines', '{"machine_id":"m","name":"é","interval_secs":300}')).status).toBe(
-      204,
-    );
-    expect((await post(relay, '/streams/s/machines', '{"machine_id":"m","name":" ","interval_secs":300}')).status).toBe(
-      400,
-    );
-    expect((await post(relay, '/streams/s/register', '{"prefix":"aaaa","replica_uuid":"m"}')).status).toBe(200);
-    const refused = await push(relay, 's', [{ opId: 'a' }, { opId: 'b', value: 'x\0' }, { opId: 'c' }]);
+    expect(
+      (await postTo(relay, '/streams/s/machines', '{"machine_id":"m","name":"é","interval_secs":300}')).status,
+    ).toBe(204);
+    expect(
+      (await postTo(relay, '/streams/s/machines', '{"machine_id":"m","name":" ","interval_secs":300}')).status,
+    ).toBe(400);
+    expect((await postTo(relay, '/streams/s/register', '{"prefix":"aaaa","replica_uuid":"m"}')).status).toBe(200);
+    const refused = await tryPush(relay, 's', [{ opId: 'a' }, { opId: 'b', value: 'x\0' }, { opId: 'c' }]);
     expect([refused.status, refused.headers.get('tidemark-outcome')]).toEqual([422, 'partly']);
     expect(await refused.text()).toMatch(/op "b": its value holds U\+0000/);
-    expect((await push(relay, 's', [{ opId: 'd' }])).status).toBe(200);
+    expect((await tryPush(relay, 's', [{ opId: 'd' }])).status).toBe(200);
     await relay.stop();
     const next = await start(postgres);
-    expect((await push(next, 's', [{ opId: 'd' }, { opId: 'e' }])).headers.get('tidemark-seq')).toBe('3');
+    expect((await tryPush(next, 's', [{ opId: 'd' }, { opId: 'e' }])).headers.get('tidemark-seq')).toBe('3');
     expect(await pull(next, 's')).toEqual(['a', 'd', 'e']);
     expect(await (await fetch(`${next.url}/streams/s/machines`)).json()).toMatchObject({
       machines: [{ machine_id: 'm', name: 'é' }],
     });
-    const again = await post(next, '/streams/s/register', '{"prefix":"bbbb","replica_uuid":"m"}');
+    const again = await postTo(next, '/streams/s/register', '{"prefix":"bbbb","replica_uuid":"m"}');
     expect(await again.json()).toEqual({ outcome: 'reassigned', new_prefix: 'aaaa' });
   },
   120_000,
@@ -73,7 +71,7 @@ postgresTest(
       const mine = [0, 1, 2].map((n) => [0, 1, 2].map((k) => `stopped-${round}-${n}-${k}`));
       const value = 'v'.repeat(900_000);
       const under = mine.map((ids) =>
-        push(
+        tryPush(
           stopped,
           'overtaken',
           ids.map((opId) => ({ opId, value })),
@@ -85,7 +83,7 @@ postgresTest(
       for (const ids of theirs)
         expect(
           (
-            await push(
+            await tryPush(
               other,
               'overtaken',
               ids.map((opId) => ({ opId })),
@@ -97,7 +95,7 @@ postgresTest(
       for (const ids of mine)
         expect(
           (
-            await push(
+            await tryPush(
               other,
               'overtaken',
               ids.map((opId) => ({ opId })),
@@ -122,10 +120,10 @@ postgresTest(
     await postgres.server.crash();
     const port = new URL(postgres.endpoint).port;
     const answers = [
-      await push(relay, 's', [{ opId: 'x' }]),
+      await tryPush(relay, 's', [{ opId: 'x' }]),
       await fetch(`${relay.url}/streams/s/ops`),
       await fetch(`${relay.url}/v1/streams`),
-      await post(relay, '/streams/s/register', '{"prefix":"aaaa","replica_uuid":"m"}'),
+      await postTo(relay, '/streams/s/register', '{"prefix":"aaaa","replica_uuid":"m"}'),
       await fetch(`${relay.url}/readyz`),
     ];
     await postgres.server.restart();

@@ -6,7 +6,7 @@ import { serverTests } from '@tidemark/tools-services/testing';
 import { EventReader } from '../testing/event-reader.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { LATE_POLLS, expectResumes, expectWakes, metric, names, push } from '../testing/relay-tails.ts';
+import { LATE_POLLS, expectResumes, expectWakes, metric, names, pushOps } from '../testing/relay-tails.ts';
 
 jest.setTimeout(240_000);
 
@@ -60,8 +60,8 @@ test('OPS-4: a reader of events that takes nothing is cut off, and resumes with 
   const events = await EventReader.open(impatient.url, 'slow');
   events.pause();
   // More than the kernel's buffers hold.
-  for (const opId of names(OPS)) await push(impatient, 'slow', { opId, value: 'x'.repeat(1_000_000) });
-  await until(async () => (await metric(impatient, 'tidemark_tail_dropped_total\\{.*\\}')) !== 0);
+  for (const opId of names(OPS)) await pushOps(impatient, 'slow', { opId, value: 'x'.repeat(1_000_000) });
+  await until(async () => (await metric(impatient!, 'tidemark_tail_dropped_total\\{.*\\}')) !== 0);
   events.resume();
   await events.untilEnded();
   expect(events.ids.length).toBeLessThan(OPS);

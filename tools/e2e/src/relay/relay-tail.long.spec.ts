@@ -6,7 +6,7 @@ import { until } from '@tidemark/kernel/testing';
 import { EventReader } from '../testing/event-reader.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { expectResumes, metric, push, wakeups } from '../testing/relay-tails.ts';
+import { expectResumes, metric, pushOps, wakeups } from '../testing/relay-tails.ts';
 
 jest.setTimeout(600_000);
 
@@ -38,7 +38,7 @@ test('RLY-14: where no relay tells the other, polling finds the append', async (
   const writer = await start({ RELAY_SQLITE_FILE: file, TIDEMARK_DATA: elsewhere });
   const reading = await start({ RELAY_SQLITE_FILE: file, RELAY_TAIL_TOLD_POLL_MS: '50' });
   const events = await EventReader.open(reading.url, 's');
-  await push(writer, 's', { opId: 'op-1' });
+  await pushOps(writer, 's', { opId: 'op-1' });
   await events.until(1);
   events.close();
   expect([events.ids, (await wakeups(reading, 'poll')) > 0]).toEqual([['op-1'], true]);
@@ -50,7 +50,7 @@ const MORE_MB_MAX = 200;
 
 test(`RLY-14, OPS-4: ${READERS} idle readers, half of either kind, take less than ${MORE_MB_MAX} MB, and each is woken`, async () => {
   const relay = await start();
-  for (let n = 0; n < 200; n++) await push(relay, `s${n % STREAMS}`, { opId: `warm-${n}` });
+  for (let n = 0; n < 200; n++) await pushOps(relay, `s${n % STREAMS}`, { opId: `warm-${n}` });
   const since = 200 / STREAMS;
   const before = await metric(relay, 'process_resident_memory_bytes\\{.*\\}');
   const readers: Reader[] = [];
@@ -66,7 +66,7 @@ test(`RLY-14, OPS-4: ${READERS} idle readers, half of either kind, take less tha
   process.stdout.write(
     `${READERS} idle readers: ${moreMb.toFixed(0)} MB more, ${((moreMb * 1000) / READERS).toFixed(0)} kB each\n`,
   );
-  for (let n = 0; n < STREAMS; n++) await push(relay, `s${n}`, { opId: `woken-${n}` });
+  for (let n = 0; n < STREAMS; n++) await pushOps(relay, `s${n}`, { opId: `woken-${n}` });
   for (const reader of readers) await reader.heard;
   for (const reader of readers) reader.close();
   expect(moreMb).toBeLessThan(MORE_MB_MAX);

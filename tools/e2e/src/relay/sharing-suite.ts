@@ -1,6 +1,7 @@
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { decodePage, encodePush } from '@tidemark/wire';
+import { post } from '../testing/http.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { conditionalCases } from './conditional-cases.ts';
 
@@ -47,18 +48,17 @@ async function withPair(env: NodeJS.ProcessEnv, run: (pair: Pair) => Promise<voi
 }
 
 /** The highest seq of the push. */
-async function push(relay: RelayProcess, stream: string, ...opIds: string[]): Promise<bigint> {
+async function pushIds(relay: RelayProcess, stream: string, ...opIds: string[]): Promise<bigint> {
   const body = encodePush(
     opIds.map((opId) => anOp({ opId, value: opId.startsWith('large') ? 'v'.repeat(300_000) : opId })),
   );
-  const headers = { 'content-type': 'application/json' };
-  const answer = await fetch(`${relay.url}/streams/${stream}/ops`, { method: 'POST', headers, body });
+  const answer = await post(`${relay.url}/streams/${stream}/ops`, body);
   if (answer.status !== 200) throw new Error(`${answer.status} ${await answer.text()}`);
   return BigInt(answer.headers.get('tidemark-seq') as string);
 }
 
 /** Op ids of the stream in order, from the cursor on, in pages of `limit`. */
-async function pullAll(relay: RelayProcess, stream: string, limit = 500, from = 0n): Promise<string[]> {
+async function pullIds(relay: RelayProcess, stream: string, limit = 500, from = 0n): Promise<string[]> {
   const ids: string[] = [];
   for (let since = from; ;) {
     const page = await pullPage(relay, stream, limit, since);
@@ -75,9 +75,8 @@ async function pullPage(relay: RelayProcess, stream: string, limit: number, sinc
 }
 
 async function register(relay: RelayProcess, stream: string, prefix: string, uuid: string): Promise<string> {
-  const headers = { 'content-type': 'application/json' };
   const body = JSON.stringify({ prefix, replica_uuid: uuid });
-  const answer = await fetch(`${relay.url}/streams/${stream}/register`, { method: 'POST', headers, body });
+  const answer = await post(`${relay.url}/streams/${stream}/register`, body);
   const { outcome, new_prefix } = (await answer.json()) as { outcome: string; new_prefix?: string };
   return outcome === 'registered' ? prefix : (new_prefix as string);
 }
@@ -93,32 +92,32 @@ const suite: readonly { title: string; run(pair: Pair, stream: string): Promise<
       const seqs = await Promise.all(
         range(1, 8).map(async (writer) => {
           const mine: bigint[] = [];
-          for (const n of range(1, 50)) mine.push(await push(writer % 2 === 0 ? a : b, stream, `${writer}-${n}`));
+          for (const n of range(1, 50)) mine.push(await pushIds(writer % 2 === 0 ? a : b, stream, `${writer}-${n}`));
           return mine;
         }),
       );
       for (const mine of seqs) expect(mine).toEqual(sorted(mine));
       expect(sorted(seqs.flat())).toEqual(range(1, 400).map(BigInt));
-      expect(await pullAll(a, stream)).toEqual(await pullAll(b, stream, 33));
+      expect(await pullIds(a, stream)).toEqual(await pullIds(b, stream, 33));
     },
   },
   {
     title: 'RLY-18, RLY-5: one op pushed to both at once has one seq, is stored once, and the next op follows it',
     async run({ a, b }, stream) {
       for (const round of range(1, 10)) {
-        const seqs = await Promise.all(range(1, 8).map((racer) => push(racer % 2 ? a : b, stream, `op-${round}`)));
+        const seqs = await Promise.all(range(1, 8).map((racer) => pushIds(racer % 2 ? a : b, stream, `op-${round}`)));
         expect(new Set(seqs)).toEqual(new Set([BigInt(round)]));
       }
-      expect(await pullAll(b, stream)).toEqual(range(1, 10).map((round) => `op-${round}`));
+      expect(await pullIds(b, stream)).toEqual(range(1, 10).map((round) => `op-${round}`));
     },
   },
   {
     title: 'RLY-18, RLY-5: 8 writers that push the same 50 ops leave each once',
     async run({ a, b }, stream) {
       const ids = range(1, 50).map((n) => `op-${n}`);
-      const seqs = await Promise.all(range(1, 8).map((writer) => push(writer % 2 ? a : b, stream, ...ids)));
+      const seqs = await Promise.all(range(1, 8).map((writer) => pushIds(writer % 2 ? a : b, stream, ...ids)));
       expect(new Set(seqs)).toEqual(new Set([50n]));
-      expect(await pullAll(a, stream)).toEqual(ids);
+      expect(await pullIds(a, stream)).toEqual(ids);
     },
   },
   {
@@ -151,14 +150,14 @@ const suite: readonly { title: string; run(pair: Pair, stream: string): Promise<
         range(1, 6).map(async (writer) => {
           for (const n of range(1, 25)) {
             const relay = (writer + n) % 2 === 0 ? a : b;
-            if (writer === 1) await push(relay, stream, `large-${n}`, `after-large-${n}`);
-            else await push(relay, stream, `${writer}-${n}`);
+            if (writer === 1) await pushIds(relay, stream, `large-${n}`, `after-large-${n}`);
+            else await pushIds(relay, stream, `${writer}-${n}`);
           }
         }),
       );
       writing = false;
       const [first, second] = await Promise.all(followers);
-      expect(first).toEqual(await pullAll(a, stream));
+      expect(first).toEqual(await pullIds(a, stream));
       expect(second).toEqual(first);
       expect(new Set(first).size).toBe(6 * 25 + 25);
     },
@@ -176,7 +175,7 @@ const suite: readonly { title: string; run(pair: Pair, stream: string): Promise<
             range(1, 6).map(async (writer) => {
               for (const n of range(1, 25)) {
                 const opId = `${round}-${writer}-${n}`;
-                const seq = await push(writer % 2 ? pair.a : pair.b, stream, opId).catch(() => null);
+                const seq = await pushIds(writer % 2 ? pair.a : pair.b, stream, opId).catch(() => null);
                 if (seq !== null) acked.set(opId, seq);
                 if (++answered.count === until) resolve();
               }
@@ -190,7 +189,7 @@ const suite: readonly { title: string; run(pair: Pair, stream: string): Promise<
           range(1, 6).map(async (writer) => {
             for (const n of range(1, 25)) {
               const opId = `${round}-${writer}-${n}`;
-              const seq = await push(pair.b, stream, opId);
+              const seq = await pushIds(pair.b, stream, opId);
               expect(acked.get(opId) ?? seq).toBe(seq);
               acked.set(opId, seq);
             }
@@ -198,7 +197,7 @@ const suite: readonly { title: string; run(pair: Pair, stream: string): Promise<
         );
       }
       expect(sorted([...acked.values()])).toEqual(range(1, 2 * 6 * 25).map(BigInt));
-      const stored = await pullAll(pair.a, stream);
+      const stored = await pullIds(pair.a, stream);
       expect(stored).toEqual([...acked].sort(([, x], [, y]) => Number(x - y)).map(([opId]) => opId));
     },
   },

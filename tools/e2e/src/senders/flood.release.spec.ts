@@ -3,7 +3,7 @@ import { request } from 'node:http';
 import { sign } from '@octokit/webhooks-methods';
 import { servicePids } from '../testing/launcher.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { post, postWithToken } from './library-cases.ts';
+import { statusOfPost, postWithToken } from './library-cases.ts';
 import { SenderSite } from './sender-site.ts';
 
 const FORGED = 1000;
@@ -43,7 +43,7 @@ function forge(length: object): { written: Promise<unknown>; status: Promise<num
 /** A webhook and a request with a token, each at the first attempt. */
 async function sendReal(id: string): Promise<number[]> {
   const body = JSON.stringify({ commits: 'x'.repeat(25_000) });
-  const signed = post(addressOf('hook'), headersOf(id, await sign('the secret', body)), body);
+  const signed = statusOfPost(addressOf('hook'), headersOf(id, await sign('the secret', body)), body);
   return Promise.all([signed, postWithToken(addressOf('plain'), { event_id: id })]);
 }
 

@@ -4,7 +4,7 @@ import { Analytics } from '@segment/analytics-node';
 import { CloudEvent, HTTP, Mode, emitterFor, httpTransport } from 'cloudevents';
 import { Webhook } from 'standardwebhooks';
 import Stripe from 'stripe';
-import { getJson } from '../testing/whole-path.ts';
+import { ask } from '../testing/http.ts';
 import { type SenderSite, TOKEN } from './sender-site.ts';
 
 const secretOf = (name: string): string => `whsec_${Buffer.from(`the ${name} secret of the test`).toString('base64')}`;
@@ -71,14 +71,18 @@ export function writeTables(site: SenderSite): void {
   }
 }
 
-export async function post(address: string, headers: Given, body?: string | Uint8Array<ArrayBuffer>): Promise<number> {
+export async function statusOfPost(
+  address: string,
+  headers: Given,
+  body?: string | Uint8Array<ArrayBuffer>,
+): Promise<number> {
   const answer = await fetch(address, { method: 'POST', headers: { ...JSON_TYPE, ...headers }, body: body ?? null });
   await answer.arrayBuffer();
   return answer.status;
 }
 
 export const postWithToken = (address: string, body: unknown, headers: Given = {}): Promise<number> =>
-  post(address, { ...BEARER, ...headers }, JSON.stringify(body));
+  statusOfPost(address, { ...BEARER, ...headers }, JSON.stringify(body));
 
 /** Ingest stores the first attempt, whose response is lost, and then gets the second. */
 async function twice({ proxy }: SenderSite, attempt: () => Promise<unknown>): Promise<void> {
@@ -122,7 +126,7 @@ const CLOUDEVENTS: readonly SenderCase[] = [
       // The transport of the SDK cannot send an empty body, and does not encode headers.
       const empty = new CloudEvent<unknown>({ source: 'kinds', type: 't', id: '€ "empty"' });
       const headers = { ...(HTTP.binary(empty).headers as Given), 'ce-id': encodeURIComponent(empty.id) };
-      await twice(site, () => post(site.address('ce'), { ...headers, ...BEARER }));
+      await twice(site, () => statusOfPost(site.address('ce'), { ...headers, ...BEARER }));
       for (const event of [...events, empty]) await emit(site, event, Mode.STRUCTURED);
       const records = (await site.records('0.ce')).filter(({ source }) => source === 'kinds');
       expect(records.map(({ id, data, data_base64 }) => ({ id, data, data_base64 }))).toEqual([
@@ -170,10 +174,10 @@ const WEBHOOKS = Object.entries(SIGNERS).map(([format, signer]): SenderCase => [
   `SND-2, SND-4: a webhook of ${format} is stored once, and only with a valid signature of a current secret`,
   async (site) => {
     const deliver = async (id: string, secret: string, { at = new Date(), sent = bodyOf(id) } = {}) =>
-      post(site.address(format), await signer(id, bodyOf(id), secret, at), sent);
+      statusOfPost(site.address(format), await signer(id, bodyOf(id), secret, at), sent);
     expect(await deliver('a', WRONG)).toBe(401);
     expect(await deliver('a', OLD, { sent: bodyOf('a').replace('.10', '.11') })).toBe(401);
-    expect(await post(site.address(format), BEARER, bodyOf('a'))).toBe(401);
+    expect(await statusOfPost(site.address(format), BEARER, bodyOf('a'))).toBe(401);
     // GitHub signs no time.
     if (format !== 'github') expect(await deliver('a', OLD, { at: new Date(Date.now() - 360_000) })).toBe(401);
     expect(await site.ops(`0.${format}`)).toEqual([]);
@@ -209,7 +213,7 @@ const OTHERS: readonly SenderCase[] = [
         /stripe\.json: sender\.secret: the file stripe in INGEST_SECRETS_DIR is empty/,
       );
       const headers = await SIGNERS['stripe']!('d', bodyOf('d'), NEW, new Date());
-      expect(await post(site.address('stripe'), headers, bodyOf('d'))).toBe(503);
+      expect(await statusOfPost(site.address('stripe'), headers, bodyOf('d'))).toBe(503);
       await site.change('secrets/stripe', NEW);
     },
   ],
@@ -228,11 +232,11 @@ const OTHERS: readonly SenderCase[] = [
       expect(await postWithToken(site.address('ce'), envelope)).toBe(415);
       const signed = await Promise.all(Object.values(SIGNERS).map((signer) => signer('x', '{"id":', NEW, new Date())));
       for (const [at, format] of Object.keys(SIGNERS).entries()) {
-        expect(await post(site.address(format), signed[at]!, '{"id":')).toBe(200);
-        expect(await post(site.address(format), signed[at]!, '{}')).toBe(401);
+        expect(await statusOfPost(site.address(format), signed[at]!, '{"id":')).toBe(200);
+        expect(await statusOfPost(site.address(format), signed[at]!, '{}')).toBe(401);
         expect(await site.ops(`0.${format}_rejected`)).toHaveLength(1);
       }
-      const { streams } = await getJson<{ streams: { stream: string }[] }>(`${site.site.urls.relay}/v1/streams`);
+      const { streams } = await ask<{ streams: { stream: string }[] }>(`${site.site.urls.relay}/v1/streams`);
       const ops = await Promise.all(streams.map(({ stream }) => site.ops(stream)));
       const stored = JSON.stringify(ops, (_, value: unknown) => (typeof value === 'bigint' ? 0 : value));
       const { stdout, stderr } = await site.service('ingest').stop();

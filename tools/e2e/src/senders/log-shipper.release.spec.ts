@@ -4,8 +4,8 @@ import { readdirSync } from 'node:fs';
 import path from 'node:path';
 import { ServerAbsent, systemPackage } from '@tidemark/tools-services';
 import { skipped } from '@tidemark/tools-services/testing';
+import { ask } from '../testing/http.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { getJson } from '../testing/whole-path.ts';
 import { codeOf, environmentOf, shell } from './recipes.ts';
 import { SenderSite } from './sender-site.ts';
 
@@ -68,7 +68,7 @@ async function ship(site: SenderSite, packages: readonly string[]): Promise<void
   const ended = once(shipper, 'exit');
   try {
     const last = `${site.site.urls.relay}/streams/0.logs/ops?since=${lines.length - 1}&wait=55`;
-    await Promise.race([getJson(last), ended]);
+    await Promise.race([ask(last), ended]);
   } finally {
     shipper.kill();
     await ended;

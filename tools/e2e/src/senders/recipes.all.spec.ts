@@ -1,5 +1,5 @@
+import { ask } from '../testing/http.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { getJson } from '../testing/whole-path.ts';
 import { postWithToken } from './library-cases.ts';
 import { RECIPES, codeOf, runProgram, shell } from './recipes.ts';
 import { SenderSite } from './sender-site.ts';
@@ -40,7 +40,7 @@ test('SND-2, TOT-1: usage events that are sent twice become an exact total for e
   await runProgram(site, 'CloudEvents');
   expect(site.proxy.statuses).toEqual(Array(9).fill(200));
   expect(await site.ops('0.usage')).toHaveLength(4);
-  await getJson(`${site.site.urls.fold}/v1/streams/0.usage/watermark?min_seq=4&wait=20`);
+  await ask(`${site.site.urls.fold}/v1/streams/0.usage/watermark?min_seq=4&wait=20`);
   const table = await shell(site, codeOf('CloudEvents', 'sh')[1]!);
   expect(table.replaceAll('\r', '')).toBe(codeOf('CloudEvents', 'csv')[0]?.trim());
 });

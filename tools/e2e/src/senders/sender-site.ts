@@ -2,9 +2,10 @@ import { hash } from 'node:crypto';
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Op } from '@tidemark/wire';
+import { ask } from '../testing/http.ts';
 import { type ServiceName, type Site, newSite } from '../testing/launcher.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
-import { getJson, pullAll } from '../testing/whole-path.ts';
+import { opsOf } from '../testing/whole-path.ts';
 import { LosingProxy } from './losing-proxy.ts';
 
 /** May write to every table, and see the state of ingest. */
@@ -77,9 +78,9 @@ export class SenderSite {
 
   /** The ops of a stream, when the relay has emptied all queues. */
   async ops(stream: string): Promise<Op[]> {
-    const { pending } = await getJson<{ pending: number }>(`${this.site.urls.relay}/v1/intake?wait=25`);
+    const { pending } = await ask<{ pending: number }>(`${this.site.urls.relay}/v1/intake?wait=25`);
     if (pending > 0) throw new Error(`${pending} events are still queued`);
-    return pullAll(this.site, stream);
+    return opsOf(this.site, stream);
   }
 
   async records<T = Record<string, unknown>>(stream: string): Promise<T[]> {

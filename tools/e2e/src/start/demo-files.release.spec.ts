@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { sharedData, testWith } from '@tidemark/kernel/testing';
 import { Launcher, countsOf, type Site, newSite } from '../testing/launcher.ts';
-import { foldOf, pullAll, readViews } from '../testing/whole-path.ts';
+import { foldOf, opsOf, readViews } from '../testing/whole-path.ts';
 
 jest.setTimeout(120_000);
 
@@ -28,7 +28,7 @@ function start(...args: string[]): Launcher {
 async function lookAt(site: Site, stream = '0.events') {
   const launcher = start();
   await launcher.says(/Try:/);
-  const ops = await pullAll(site, stream);
+  const ops = await opsOf(site, stream);
   const views = await readViews(site, stream, 'events');
   launcher.signal('SIGTERM');
   await launcher.ended;

@@ -4,7 +4,8 @@ import { connect } from 'node:net';
 import { anOp } from '@tidemark/op-store/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
-import { ask, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { ask } from '../testing/http.ts';
+import { start, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { closedAfterTest, newDatabase, newFolder } from '../testing/lifetime-places.ts';
 import { type ServiceProcess, buildServices } from '../testing/service-process.ts';
 

@@ -7,6 +7,7 @@ import { anOp } from '@tidemark/op-store/testing';
 import { serverTests, startedHere } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
 import pg from 'pg';
+import { post } from '../testing/http.ts';
 import type { ServiceName } from '../testing/launcher.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
@@ -118,8 +119,7 @@ postgresTest(
     await postgres.server.crash();
     expect(await ask(`${url}/readyz`)).toEqual([200, expect.stringMatching(/"op_store":"temporarily unavail/), null]);
     expect((await ask(`${other.url}/readyz`))[0]).toBe(503);
-    const push = { method: 'POST', body: encodePush([anOp()]), headers: { 'content-type': 'application/json' } };
-    const refused = await fetch(`${url}/streams/s/ops`, push);
+    const refused = await post(`${url}/streams/s/ops`, encodePush([anOp()]));
     expect([refused.status, refused.headers.get('tidemark-outcome')]).toEqual([503, 'not-done']);
     expect(Number(refused.headers.get('retry-after'))).toBeGreaterThan(0);
     await postgres.server.restart();

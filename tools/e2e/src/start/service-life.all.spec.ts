@@ -4,13 +4,13 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
+import { post } from '../testing/http.ts';
 import { RawClient } from './raw-client.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const PUSH = '/streams/s/ops';
 const BODY = '{"ops":[]}';
 const ANSWER = '{"appended":0}';
-const JSON_TYPE = { 'content-type': 'application/json' };
 const LIVEZ = 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n';
 
 let folder: string;
@@ -59,7 +59,7 @@ test('OPS-3: a service reports not ready, serves on for a while, answers open re
   const slow = await Promise.all(Array.from({ length: 10 }, () => slowPush(url)));
   signal();
   while (!(await draining(url)));
-  const late = await fetch(url + PUSH, { method: 'POST', body: BODY, headers: JSON_TYPE });
+  const late = await post(url + PUSH, BODY);
   expect([late.status, late.headers.get('connection'), await late.text()]).toEqual([200, 'close', ANSWER]);
   idle[0]?.write(LIVEZ);
   expect(await idle[0]?.all()).toMatch(/connection: close\r\n[^]*"ok"\}$/);
@@ -137,7 +137,7 @@ test('OPS-4: bodies of 480 MB that come together are read one by one or refused,
 
 test('OPS-4: 32 clients that announce 8 MiB and send a byte now and then are sent away, and pushes go on', async () => {
   const { url } = await start({ RELAY_INTAKE: 'off' });
-  const push = () => fetch(url + PUSH, { method: 'POST', body: BODY, headers: JSON_TYPE });
+  const push = () => post(url + PUSH, BODY);
   const clients = Array.from({ length: 32 }, () => new RawClient(url));
   for (const client of clients) client.write(`${pushHead(PUSH_BODY_BYTES_MAX)}\r\n `);
   while ((await push()).status !== 503);

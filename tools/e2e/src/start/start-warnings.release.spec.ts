@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectIngest, worldOf } from '@tidemark/libs-client';
+import { ask } from '../testing/http.ts';
 import { Launcher, type Site, newSite } from '../testing/launcher.ts';
-import { getJson } from '../testing/whole-path.ts';
 import { root } from '../testing/root.ts';
 
 jest.setTimeout(60_000);
@@ -40,7 +40,7 @@ test('FLD-7: a start without the reducers of the last one says so on the termina
   launcher = new Launcher({ ...site, env: { ...site.env, FOLD_REDUCERS: TASKS } });
   await launcher.says(new RegExp(`folds events and what ${TASKS} declares[^]*Try:`));
   await post('x1');
-  await getJson(`${site.urls.fold}/v1/streams/0.events/watermark?min_seq=1&wait=20`);
+  await ask(`${site.urls.fold}/v1/streams/0.events/watermark?min_seq=1&wait=20`);
   launcher.signal('SIGTERM');
   expect(await launcher.ended).toMatchObject({ code: 0, stderr: '' });
 
@@ -48,7 +48,7 @@ test('FLD-7: a start without the reducers of the last one says so on the termina
   const warning =
     /some documents were folded with reducers that this worker does not have \(.*task \d+\).*set FOLD_REDUCERS/;
   await launcher.complains(new RegExp(`^fold-worker: ${warning.source}`, 'm'));
-  expect(await getJson(`${site.urls.fold}/readyz`)).toMatchObject({
+  expect(await ask(`${site.urls.fold}/readyz`)).toMatchObject({
     status: 'ok',
     warnings: [expect.stringMatching(warning)],
   });
@@ -64,12 +64,12 @@ test('FLD-7: a declaration that changed without a higher revision is on the term
   launcher = start('last');
   await launcher.says(/Try:/);
   await post('x1');
-  await getJson(`${site.urls.fold}/v1/streams/0.events/watermark?min_seq=1&wait=20`);
+  await ask(`${site.urls.fold}/v1/streams/0.events/watermark?min_seq=1&wait=20`);
   launcher.signal('SIGTERM');
   expect(await launcher.ended).toMatchObject({ code: 0, stderr: '' });
 
   launcher = start('first');
   const warning = /the declaration of domain "bills" changed, but its revision did not.*Raise the revision/;
   await launcher.complains(new RegExp(`^fold-worker: ${warning.source}`, 'm'));
-  expect(await getJson(`${site.urls.fold}/readyz`)).toMatchObject({ warnings: [expect.stringMatching(warning)] });
+  expect(await ask(`${site.urls.fold}/readyz`)).toMatchObject({ warnings: [expect.stringMatching(warning)] });
 });

@@ -2,8 +2,8 @@ import { createServer } from 'node:net';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
+import { ask, post } from '../testing/http.ts';
 import { Launcher, type Site, hardKill, newSite, servicePids } from '../testing/launcher.ts';
-import { getJson } from '../testing/whole-path.ts';
 
 jest.setTimeout(60_000);
 
@@ -25,7 +25,7 @@ const complaint = ({ stderr }: { stderr: string }) => stderr.trim().split('\n');
 test('OPS-3: npm start says where everything is and what to try, refuses a second start on its folder, and drains at SIGTERM', async () => {
   start();
   const [stdout] = await launcher.says(/[\s\S]*Try:\n(.*\n){2}.*\n/);
-  for (const url of Object.values(site.urls)) expect(await getJson(`${url}/readyz`)).toMatchObject({ status: 'ok' });
+  for (const url of Object.values(site.urls)) expect(await ask(`${url}/readyz`)).toMatchObject({ status: 'ok' });
   for (const url of Object.values(site.urls)) expect(stdout).toContain(url);
   expect(stdout.match(/^ {2}curl /gm)).toHaveLength(3);
 
@@ -64,14 +64,9 @@ test('FLD-8: an op that is pushed to a plain npm start becomes a document', asyn
     field: 'title',
     value: 'Order 2 kg',
   };
-  const headers = { 'content-type': 'application/json' };
-  await fetch(`${site.urls.relay}/streams/groceries/ops`, {
-    method: 'POST',
-    headers,
-    body: JSON.stringify({ ops: [op] }),
-  });
+  await post(`${site.urls.relay}/streams/groceries/ops`, JSON.stringify({ ops: [op] }));
   const document = `${site.urls.fold}/v1/streams/groceries/documents/item/flour?min_op=first&wait=20`;
-  expect(await getJson(document)).toMatchObject({ fields: { title: 'Order 2 kg' }, folded_through: 1 });
+  expect(await ask(document)).toMatchObject({ fields: { title: 'Order 2 kg' }, folded_through: 1 });
 });
 
 // One for all: the launcher watches each of them in the same way, and tests of other things kill the others.

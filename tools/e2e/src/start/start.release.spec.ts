@@ -3,8 +3,8 @@ import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from '
 import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { until } from '@tidemark/kernel/testing';
+import { ask } from '../testing/http.ts';
 import { Launcher, type Site, hardKill, newSite, servicePids } from '../testing/launcher.ts';
-import { getJson } from '../testing/whole-path.ts';
 
 jest.setTimeout(60_000);
 
@@ -124,7 +124,7 @@ test('a demo runs beside npm start in a place of its own, and says by its exit c
     stderr: expect.stringMatching(/^no record of .*bad was accepted\n$/),
   });
   expect(left()).toEqual(before);
-  expect(await getJson(`${site.urls.relay}/v1/streams`)).toMatchObject({ streams: [] });
+  expect(await ask(`${site.urls.relay}/v1/streams`)).toMatchObject({ streams: [] });
 });
 
 test('with tokens npm start shows commands that carry one', async () => {

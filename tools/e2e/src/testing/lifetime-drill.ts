@@ -4,8 +4,8 @@ import { useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import { dumpAndRestore } from '@tidemark/tools-services';
 import { SeededRandom, until } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';
-import { encodePush } from '@tidemark/wire';
 import { dynamodbFoldEnv } from './fold-tables.ts';
+import { ask, pullAll, push } from './http.ts';
 import type { ServiceName } from './launcher.ts';
 import { dynamodbPlace } from './lifetime-dynamodb.ts';
 import { closedAfterTest, newDatabase, newFolder } from './lifetime-places.ts';
@@ -44,15 +44,6 @@ export async function start(name: ServiceName, env: NodeJS.ProcessEnv, build?: s
 
 export const tidemarkLog = (env: NodeJS.ProcessEnv, ...args: string[]) =>
   operatorCommand('tidemark', { ...process.env, ...env })('log', ...args);
-
-export async function ask<T>(url: string, body?: string): Promise<T> {
-  const answer = await fetch(
-    url,
-    body === undefined ? {} : { method: 'POST', body, headers: { 'content-type': 'application/json' } },
-  );
-  if (!answer.ok) throw new Error(`${url}: ${answer.status} ${await answer.text()}`);
-  return (await answer.json()) as T;
-}
 
 /**
  * The settings of new stores, and how an operator copies them while the relay runs. `copy` returns the settings of the
@@ -104,17 +95,6 @@ export async function onDynamodb(endpoint: string): Promise<Installation> {
   };
 }
 
-/** As a client that knows only the protocol, and reads numbers as doubles. */
-export async function pullAll(relay: string, stream: string, since = 0) {
-  const ops: { op_id: string; value: string; lamport: number }[] = [];
-  for (let cursor = since; ;) {
-    const page = await ask<{ ops: typeof ops; next: number }>(`${relay}/streams/${stream}/ops?since=${cursor}`);
-    if (page.next === cursor) return { ops, cursor };
-    ops.push(...page.ops);
-    cursor = page.next;
-  }
-}
-
 /** Waits until the floor of the log's only stream reaches the seq. */
 export async function untilFloor(relay: string, seq: number): Promise<void> {
   await until(
@@ -132,8 +112,7 @@ export async function killLoop(env: NodeJS.ProcessEnv, kills: number, batch = 10
     const relay = await start('relay', { ...env, RELAY_INTAKE: 'off' });
     expect((await pullAll(relay.url, 's')).ops.map(({ op_id }) => op_id)).toEqual(ids);
     // The first batch is repeated in every round.
-    for (const prefix of ['0a', `${round}a`, `${round}b`])
-      await ask(`${relay.url}/streams/s/ops`, encodePush(someOps(batch, prefix)));
+    for (const prefix of ['0a', `${round}a`, `${round}b`]) await push(relay.url, 's', someOps(batch, prefix));
     await untilFloor(relay.url, ids.length + 1 + 1.5 * batch * random.fraction());
     await relay.close();
     ids.push(...[`${round}a`, `${round}b`].flatMap((prefix) => someOps(batch, prefix).map(({ opId }) => opId)));

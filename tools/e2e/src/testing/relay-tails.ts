@@ -1,14 +1,19 @@
 /** What the tail's tests do with relays in processes of their own. */
 import { anOp } from '@tidemark/op-store/testing';
-import { encodePush } from '@tidemark/wire';
 import { EventReader } from './event-reader.ts';
+import { push } from './http.ts';
 import type { RelayProcess } from './relay-process.ts';
 
-export async function push({ url }: RelayProcess, stream: string, ...ops: Parameters<typeof anOp>[0][]): Promise<void> {
-  const body = encodePush(ops.map((op) => anOp(op)));
-  const headers = { 'content-type': 'application/json' };
-  const answer = await fetch(`${url}/streams/${stream}/ops`, { method: 'POST', body, headers });
-  if (!answer.ok) throw new Error(`the push is answered ${answer.status}`);
+export async function pushOps(
+  { url }: RelayProcess,
+  stream: string,
+  ...ops: Parameters<typeof anOp>[0][]
+): Promise<void> {
+  await push(
+    url,
+    stream,
+    ops.map((op) => anOp(op)),
+  );
 }
 
 export const names = (count: number, from = 1) => Array.from({ length: count }, (_, n) => `op-${from + n}`);
@@ -30,7 +35,7 @@ export async function expectWakes(writer: RelayProcess, reading: RelayProcess, s
   const events = await EventReader.open(reading.url, 'woken');
   for (let n = 0; n < 20; n++) {
     const polled = fetch(`${reading.url}/streams/woken/ops?since=${n}&wait=55`);
-    await push(writer, 'woken', { opId: `op-${n + 1}` });
+    await pushOps(writer, 'woken', { opId: `op-${n + 1}` });
     expect(await (await polled).text()).toContain(`"op-${n + 1}"`);
   }
   await events.until(20);
@@ -51,7 +56,7 @@ export async function expectResumes(
   let over = false;
   const pushing = (async () => {
     for (let size = 1; !over; size = 1 + (size % 7)) {
-      await push(writer, 'resumed', ...names(size, pushed + 1).map((opId) => ({ opId, value: 'x'.repeat(200) })));
+      await pushOps(writer, 'resumed', ...names(size, pushed + 1).map((opId) => ({ opId, value: 'x'.repeat(200) })));
       pushed += size;
     }
   })();

@@ -1,9 +1,10 @@
 import { connectRelay, worldOf } from '@tidemark/libs-client';
 import type { Op } from '@tidemark/wire';
+import { ask } from './http.ts';
 import type { Site } from './launcher.ts';
 
 /** Every op of a stream, pulled as a client would. */
-export async function pullAll(site: Site, stream: string): Promise<Op[]> {
+export async function opsOf(site: Site, stream: string): Promise<Op[]> {
   const relay = connectRelay({ ...worldOf(globalThis), url: site.urls.relay });
   const ops: Op[] = [];
   for await (const page of relay.pages(stream, 0n)) ops.push(...page.ops);
@@ -21,7 +22,7 @@ export async function readViews(site: Site, stream: string, kind: string): Promi
   for (let after: string | null = null; ;) {
     const query: string = after === null ? '' : `&after=${encodeURIComponent(after)}`;
     const url = `${site.urls.fold}/v1/streams/${stream}/documents/${kind}?limit=500${query}`;
-    const page: { documents: FoldedDocument[]; next: string | null } = await getJson(url);
+    const page: { documents: FoldedDocument[]; next: string | null } = await ask(url);
     for (const document of page.documents) documents.set(document.id, document);
     if (page.next === null) return documents;
     after = page.next;
@@ -31,10 +32,4 @@ export async function readViews(site: Site, stream: string, kind: string): Promi
 /** What the views must hold: of each document the body of its last op. */
 export function foldOf(ops: readonly Op[]): Map<string, unknown> {
   return new Map(ops.map((op) => [op.targetId, JSON.parse(op.value ?? 'null')]));
-}
-
-export async function getJson<T>(url: string): Promise<T> {
-  const answer = await fetch(url);
-  if (!answer.ok) throw new Error(`${url}: ${answer.status} ${await answer.text()}`);
-  return (await answer.json()) as T;
 }

@@ -3,7 +3,8 @@ import { connectRelay } from '@tidemark/libs-client';
 import { anOp } from '@tidemark/op-store/testing';
 import { run } from '@tidemark/tools-services';
 import { encodePush } from '@tidemark/wire';
-import { type Installation, ask, pullAll, start, untilFloor } from '../testing/lifetime-drill.ts';
+import { ask, pullAll } from '../testing/http.ts';
+import { type Installation, start, untilFloor } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { current, runWithClient } from '../testing/release.ts';
@@ -23,7 +24,7 @@ export const forReleased = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => ({
 });
 
 /** An op and a document in the stream `s` for each letter. */
-export const push = (relay: string, ids: string): Promise<unknown> =>
+export const pushEvents = (relay: string, ids: string): Promise<unknown> =>
   ask(
     `${relay}/streams/s/ops`,
     encodePush([...ids].map((id) => anOp({ opId: id, domain: 'event', targetId: id, field: 'body', value: '{}' }))),
@@ -75,18 +76,18 @@ export async function continuesLogOf(released: string, { env, copy }: Installati
     ['abcd', { ...env, RELAY_RETENTION_FILE: undefined }, current],
   ] as const) {
     const { url, service } = await start('relay', settings, build);
-    await push(url, ids);
+    await pushEvents(url, ids);
     expect((await pullAll(url, 's')).cursor).toBe(ids.length);
     await service.stop();
   }
   const relay = await start('relay', env);
   await untilFloor(relay.url, 3);
   const restored = await copy(relay.service);
-  await push(relay.url, 'x');
+  await pushEvents(relay.url, 'x');
   await reads(relay.url, 0, 'abcdx');
   await relay.close();
   const { url } = await start('relay', { ...restored, RELAY_STRICT_CURSOR: '1' });
-  await push(url, 'efg');
+  await pushEvents(url, 'efg');
   await reads(url, 5, 'efg');
   await reads(url, 0, 'abcdefg');
   expect((await pullAll(url, 's')).ops).toHaveLength(7);

@@ -9,13 +9,14 @@ import { until } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import type { Op } from '@tidemark/wire';
 import { RIDES, expectedTotal, rideOp, writeRidesTable } from '../fold/rides.ts';
-import { type Installation, ask } from '../testing/lifetime-drill.ts';
+import { ask } from '../testing/http.ts';
+import type { Installation } from '../testing/lifetime-drill.ts';
 import { closedAfterTest, newFolder } from '../testing/lifetime-places.ts';
 import { current } from '../testing/release.ts';
 import { secretOf } from '../webhooks/webhook-site.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import type { HandOver } from './hand-over.ts';
-import { type Services, headOf, opsOf, push, startAll, stop, tidemark, untilDrained } from './traffic.ts';
+import { type Services, headOf, opsOf, pushCounted, startAll, stop, tidemark, untilDrained } from './traffic.ts';
 
 interface Site {
   /** The settings for tables and webhooks. */
@@ -96,7 +97,7 @@ async function newSite(): Promise<Site> {
 
 async function beginTotals(build: string, env: NodeJS.ProcessEnv): Promise<void> {
   const services = await startAll(build, env);
-  await push(services.relay, RIDES, ridesAfter(0).slice(0, 4));
+  await pushCounted(services.relay, RIDES, ridesAfter(0).slice(0, 4));
   await expectTotals(services, 4);
   await stop(services.relay, services.ingest, services.fold);
 }
@@ -168,7 +169,7 @@ const ridesAfter = (count: number): Op[] =>
   Array.from({ length: ROUND_RIDES }, (_, nth) => anOp(rideOp(count + nth + 1)));
 
 const pushRides = ({ relay }: Services, after: number): Promise<unknown> =>
-  Promise.all([RIDES, HOOKED].map((stream) => push(relay, stream, ridesAfter(after))));
+  Promise.all([RIDES, HOOKED].map((stream) => pushCounted(relay, stream, ridesAfter(after))));
 
 const postOrder = ({ ingest }: Services, amount: number): Promise<unknown> =>
   ask(`${ingest.url}/v1/ingest?table=orders&details=1`, JSON.stringify([{ event_id: 'order', amount }]));

@@ -3,6 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import Sqlite from 'better-sqlite3';
 import { ClassicLevel } from 'classic-level';
+import { post } from '../testing/http.ts';
 import type { ServiceName } from '../testing/launcher.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
@@ -109,8 +110,7 @@ test('OPS-5, FLD-7: documents of the first release are read at once, and get tho
     ...more,
   });
   const ops = [op('a', { domain: 'event' }), op('b', { domain: 'todo' })];
-  const headers = { 'content-type': 'application/json' };
-  await fetch(`${log}/streams/s/ops`, { method: 'POST', headers, body: JSON.stringify({ ops }) });
+  await post(`${log}/streams/s/ops`, JSON.stringify({ ops }));
   await fetch(`${views}/v1/streams/s/watermark?min_seq=2&wait=50`);
   await fold.stop();
   // What that release has stored.

@@ -4,7 +4,8 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { until } from '@tidemark/kernel/testing';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
-import { ask, eagerRetention, logFileOf, start } from '../testing/lifetime-drill.ts';
+import { ask } from '../testing/http.ts';
+import { eagerRetention, logFileOf, start } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 import { current } from '../testing/release.ts';
 import { NO_LIFETIME } from './every-release.ts';
@@ -19,7 +20,7 @@ import {
   notesOf,
   postAgain,
   postRound,
-  push,
+  pushCounted,
   startAll,
   startWriters,
   stop,
@@ -44,7 +45,7 @@ export async function handOverCutLog({ from, to, resetsSubscribers }: HandOver, 
   const writers = await startWriters(from, env);
   await write(writers, 'a');
   await write(writers, 'b');
-  await push(writers.relay, ERASED, notesOf('a'));
+  await pushCounted(writers.relay, ERASED, notesOf('a'));
   await untilCut(writers.relay);
   // Only now, because a fold holds ops back until it reports, which takes many seconds.
   const old = { ...writers, fold: await start('fold-worker', env, from) };
@@ -60,9 +61,9 @@ export async function handOverCutLog({ from, to, resetsSubscribers }: HandOver, 
   const next = await startAll(to, env);
   expect(await expectRounds(next, ['a', 'b'])).toEqual(written);
   expect(await contentOf(next, ERASED)).toEqual({ ...ofErased, ops: [] });
-  expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
+  expect(await pushCounted(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
   expect(await postAgain(next.ingest, 'a')).toEqual({ duplicate: true });
-  expect(await push(next.relay, ERASED, notesOf('a'))).toEqual({ seq: 10, repeated: 0 });
+  expect(await pushCounted(next.relay, ERASED, notesOf('a'))).toEqual({ seq: 10, repeated: 0 });
   await write(next, 'c');
   await expectRounds(next, ['a', 'b', 'c']);
   await expectToGoOn(next.fold, cursors, resetsSubscribers);
@@ -90,7 +91,7 @@ export async function handOverBackup({ from, to }: HandOver): Promise<void> {
     start('relay', { ...env, RELAY_INTAKE: 'off' }, from),
     tidemark(from, env, 'backup', backup),
   ]);
-  const lost = await push(relay, NOTES, notesOf('lost'));
+  const lost = await pushCounted(relay, NOTES, notesOf('lost'));
   await stop(relay, old.ingest, old.fold);
 
   const restored = { ...env, TIDEMARK_DATA: path.join(newFolder(), 'data') };
@@ -99,7 +100,7 @@ export async function handOverBackup({ from, to }: HandOver): Promise<void> {
   const found = await expectRounds(next, ['a'], ['a', 'waiting']);
   expect(found.notes).toEqual(written.notes);
   expect(found.events.ops.slice(0, 2)).toEqual(written.events.ops);
-  expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
+  expect(await pushCounted(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
   // A backup has no ids, so it is the log that recognises these.
   for (const round of ['a', 'waiting']) await postAgain(next.ingest, round);
   await write(next, 'b');
@@ -126,7 +127,7 @@ export async function handOverStores({ from, to, resetsSubscribers }: HandOver, 
   const found = await expectRounds(next, ['a', 'b'], ['a', 'b', 'waiting']);
   expect(found.notes).toEqual(written.notes);
   expect(found.events.ops.slice(0, 4)).toEqual(written.events.ops);
-  expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
+  expect(await pushCounted(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
   for (const round of ['a', 'waiting']) expect(await postAgain(next.ingest, round)).toEqual({ duplicate: true });
   await write(next, 'c');
   await expectRounds(next, ['a', 'b', 'c'], ['a', 'b', 'waiting', 'c']);
@@ -148,7 +149,7 @@ export async function handOverFirstStores({ from, to }: HandOver, env: NodeJS.Pr
   await until(async () => (await contentOf(next, NOTES)).documents.length !== 0);
   const found = await expectRounds(next, ['a'], ['a', 'waiting']);
   expect(found.events.ops.slice(0, 2)).toEqual(written.ops);
-  expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
+  expect(await pushCounted(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
   for (const round of ['a', 'waiting']) expect(await postAgain(next.ingest, round)).toEqual({ duplicate: true });
 }
 

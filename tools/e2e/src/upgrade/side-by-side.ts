@@ -8,7 +8,7 @@ import {
   notesOf,
   opsOf,
   postAgain,
-  push,
+  pushCounted,
   startWriters,
   tidemark,
   untilCut,
@@ -32,8 +32,8 @@ export async function runSideBySide(released: string, env: NodeJS.ProcessEnv): P
   const old = { ...oldWriters, fold: oldFold };
   const next = { ...newWriters, fold: newFold };
 
-  expect(await push(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
-  expect(await push(old.relay, NOTES, notesOf('b'))).toEqual({ seq: 10, repeated: 5 });
+  expect(await pushCounted(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
+  expect(await pushCounted(old.relay, NOTES, notesOf('b'))).toEqual({ seq: 10, repeated: 5 });
   expect(await postAgain(next.ingest, 'a')).toEqual({ duplicate: true });
   expect(await postAgain(old.ingest, 'b')).toEqual({ duplicate: true });
   await write(old, 'c');

@@ -6,7 +6,7 @@ import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
 import { RIDES, awaitTotal, checkedList, rideOp, writeRidesTable } from '../fold/rides.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
-import { push } from '../testing/relay-tails.ts';
+import { pushOps } from '../testing/relay-tails.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
@@ -41,7 +41,8 @@ async function startWorker(from: string, env: NodeJS.ProcessEnv = {}) {
   return { worker, url: (await worker.listening()).url };
 }
 
-const ride = (from: number, stream = RIDES) => push(relay, stream, ...[0, 1, 2, 3, 4].map((nth) => rideOp(from + nth)));
+const ride = (from: number, stream = RIDES) =>
+  pushOps(relay, stream, ...[0, 1, 2, 3, 4].map((nth) => rideOp(from + nth)));
 const reaches = async (url: string, stream: string, seq: number) =>
   expect((await fetch(`${url}/v1/streams/${stream}/watermark?min_seq=${seq}&wait=55`)).status).toBe(200);
 

@@ -4,7 +4,8 @@ import { until } from '@tidemark/kernel/testing';
 import { connectRelay, worldOf } from '@tidemark/libs-client';
 import { anOp } from '@tidemark/op-store/testing';
 import { type Op, encodePush } from '@tidemark/wire';
-import { ask, start } from '../testing/lifetime-drill.ts';
+import { ask, post } from '../testing/http.ts';
+import { start } from '../testing/lifetime-drill.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 
 export type Service = Awaited<ReturnType<typeof start>>;
@@ -57,9 +58,12 @@ export function notesOf(round: string): Op[] {
   ].map((op, nth) => anOp({ ...op, opId: `${round}-${nth}` }));
 }
 
-export async function push(relay: Service, stream: string, ops: Op[]): Promise<{ seq: number; repeated: number }> {
-  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: encodePush(ops) };
-  const answer = await fetch(`${relay.url}/streams/${stream}/ops`, request);
+export async function pushCounted(
+  relay: Service,
+  stream: string,
+  ops: Op[],
+): Promise<{ seq: number; repeated: number }> {
+  const answer = await post(`${relay.url}/streams/${stream}/ops`, encodePush(ops));
   expect(await answer.json()).toEqual({ appended: ops.length });
   return { seq: Number(answer.headers.get('tidemark-seq')), repeated: Number(answer.headers.get('tidemark-repeated')) };
 }
@@ -69,18 +73,18 @@ const eventWithId = (round: string) => `{"event_id":"${round}"}`;
 /** One event with an id and one without. */
 export const eventsOf = (round: string): string[] => [eventWithId(round), `{"round":"${round}"}`];
 
-const post = (ingest: Service, event: string) => ask(`${ingest.url}/v1/ingest?table=events`, event);
+const postEvent = (ingest: Service, event: string) => ask(`${ingest.url}/v1/ingest?table=events`, event);
 
 export async function postRound(ingest: Service, round: string): Promise<void> {
-  for (const event of eventsOf(round)) expect(await post(ingest, event)).toEqual({ ok: true });
+  for (const event of eventsOf(round)) expect(await postEvent(ingest, event)).toEqual({ ok: true });
 }
 
 /** Posts the event with an id of an earlier round, and resolves to the answer. */
-export const postAgain = (ingest: Service, round: string): Promise<unknown> => post(ingest, eventWithId(round));
+export const postAgain = (ingest: Service, round: string): Promise<unknown> => postEvent(ingest, eventWithId(round));
 
 /** Pushes the notes and posts the events of a round, and resolves when all are in the log. */
 export async function write({ relay, ingest }: Writers, round: string): Promise<void> {
-  expect(await push(relay, NOTES, notesOf(round))).toMatchObject({ repeated: 0 });
+  expect(await pushCounted(relay, NOTES, notesOf(round))).toMatchObject({ repeated: 0 });
   await postRound(ingest, round);
   await untilDrained(relay);
 }

@@ -2,6 +2,7 @@ import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
+import { post } from '../testing/http.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { type ExpressHandler, startHandler } from './express-handler.ts';
 import { endLeases } from './mishaps.ts';
@@ -24,8 +25,7 @@ const withBacklog = (options: object, work: (site: WebhookSite, handler: Express
     site.write('hooks.json', '{"webhooks":[]}');
     const { url, service } = await site.start();
     const body = encodePush(SEQS.map((seq) => anOp({ opId: `op-${seq}`, value: `{"body":${payloadOf(seq)}}` })));
-    const headers = { 'content-type': 'application/json' };
-    expect((await fetch(`${url}/streams/${STREAM}/ops`, { method: 'POST', headers, body })).status).toBe(200);
+    expect((await post(`${url}/streams/${STREAM}/ops`, body)).status).toBe(200);
     await service.stop();
     const handler = await startHandler(site.folder);
     const crm = { name: 'crm', stream: STREAM, url: handler.url, secret_file: 'secret', from: 0, ...options };

@@ -11,8 +11,8 @@ import { anOp } from '@tidemark/op-store/testing';
 import type { Certificates } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
 import { Webhook } from 'standardwebhooks';
+import { ask, post } from '../testing/http.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
-import { getJson } from '../testing/whole-path.ts';
 
 export const STREAM = 'acme.orders';
 
@@ -128,13 +128,12 @@ export class WebhookSite {
     const ids = Array.from({ length: count }, (_, at) => `op-${this.pushed.length + at + 1}`);
     this.pushed.push(...ids);
     const body = encodePush(ids.map((opId) => anOp({ opId })));
-    const headers = { 'content-type': 'application/json' };
-    expect((await fetch(`${url}/streams/${STREAM}/ops`, { method: 'POST', headers, body })).status).toBe(200);
+    expect((await post(`${url}/streams/${STREAM}/ops`, body)).status).toBe(200);
   }
 
   /** The row of a webhook, as the relay shows it. */
   async row({ url }: Relay, name = 'crm'): Promise<string> {
-    return JSON.stringify(await getJson(`${url}/v1/streams/${STREAM}/consumers/${name}`));
+    return JSON.stringify(await ask(`${url}/v1/streams/${STREAM}/consumers/${name}`));
   }
 
   /** Waits until the webhook has no lag. */

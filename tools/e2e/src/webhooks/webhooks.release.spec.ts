@@ -2,11 +2,11 @@ import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { postgresAndDynamodbTests, serverTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
+import { ask } from '../testing/http.ts';
 import { newDatabase } from '../testing/lifetime-places.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { dynamodbEnv } from '../testing/relay-dynamodb.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { getJson } from '../testing/whole-path.ts';
 import { deliverThroughMishaps } from './mishaps.ts';
 import { WebhookSite } from './webhook-site.ts';
 
@@ -48,7 +48,7 @@ const drill = (store: NodeJS.ProcessEnv, copy: (site: WebhookSite) => Promise<No
     const cure = 'tidemark log resume-webhooks';
     await until(async () => (await site.row(relay)).includes(cure));
     await relay.service.logs(({ message }) => String(message).includes(cure));
-    expect(await getJson(`${relay.url}/readyz`)).toMatchObject({ warnings: [expect.stringContaining(cure)] });
+    expect(await ask(`${relay.url}/readyz`)).toMatchObject({ warnings: [expect.stringContaining(cure)] });
     expect(await (await fetch(`${relay.url}/metrics`)).text()).toMatch(/^tidemark_webhooks_held\S* 1$/m);
     expect([site.receiver.effects.length, site.receiver.counts.repeats]).toEqual([5, 0]);
     const resumed = await operatorCommand('tidemark')('log', 'resume-webhooks', '--relay', relay.url);

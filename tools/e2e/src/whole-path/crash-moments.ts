@@ -13,7 +13,7 @@ import {
   ownLines,
   servicePids,
 } from '../testing/launcher.ts';
-import { foldOf, pullAll, readViews } from '../testing/whole-path.ts';
+import { foldOf, opsOf, readViews } from '../testing/whole-path.ts';
 
 const RECORDS = 2000;
 const SERVICES: readonly ServiceName[] = ['relay', 'ingest', 'fold-worker'];
@@ -96,7 +96,7 @@ async function demoLength(): Promise<number> {
 async function everythingOnce(every: readonly number[]): Promise<void> {
   const launcher = start();
   await launcher.says(/Try:/);
-  const ops = await pullAll(site, '0.events');
+  const ops = await opsOf(site, '0.events');
   const expected = every.flatMap((moment) => Array.from({ length: RECORDS }, (_, n) => `m${moment}-${n}`));
   expect(ops.map(({ targetId }) => targetId).sort()).toEqual(expected.sort());
   expect(new Set(ops.map(({ opId }) => opId)).size).toBe(ops.length);
