@@ -34,12 +34,8 @@ try {
   await stopPostgres();
 }
 
-/** Returns 1 or more if the figure is within its bound. */
-const marginOf = ({ value, goal }: Finding): number => ('atLeast' in goal ? value / goal.atLeast : goal.atMost / value);
-const goalOf = ({ goal }: Finding): string =>
-  'atLeast' in goal ? `at least ${goal.atLeast}` : `at most ${goal.atMost}`;
 printMarkdown(
-  ['What', 'Figure', 'Goal', 'Met', 'From'],
-  findings.map((one) => [one.what, figure(one.value), goalOf(one), marginOf(one) >= 1 ? 'yes' : 'NO', one.from]),
+  ['What', 'Figure', 'From'],
+  findings.map((one) => [one.what, figure(one.value), one.from]),
 );
-printJson('consumers', new Map(findings.map(({ what, value }) => [what, value])), Math.min(...findings.map(marginOf)));
+printJson('consumers', new Map(findings.map(({ what, value }) => [what, value])), NaN);

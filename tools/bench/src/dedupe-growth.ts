@@ -10,7 +10,6 @@ import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
 const WINDOW = 256;
-const GOAL = 1.3;
 const quick = process.argv.includes('--quick');
 const sizes = quick ? [1e4, 1e5] : [1e4, 1e6, 1e7];
 const rounds = quick ? 40 : 200;
@@ -39,7 +38,7 @@ try {
   printTable(`reserve of ${WINDOW} known ids`, known, smallest);
   const slower = (medians: ReadonlyMap<string, number>) =>
     medians.get(`${sizes.at(-1)} stored`)! / medians.get(smallest)!;
-  console.log(`new: the largest takes ${slower(fresh).toFixed(2)} x of the smallest (goal: at most ${GOAL})`);
+  console.log(`new: the largest takes ${slower(fresh).toFixed(2)} x of the smallest`);
   console.log(`known: the largest takes ${slower(known).toFixed(2)} x of the smallest`);
   const named = (what: string, medians: ReadonlyMap<string, number>) =>
     [...medians].map(([name, ms]) => [`${what}: ${name}`, ms] as const);

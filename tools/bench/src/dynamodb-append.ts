@@ -13,7 +13,6 @@ const DELAY_MS = 15;
 const KEY_UNITS_PER_SECOND = 1000;
 /** A round of 49: the counter, the check, and a claim and an op for each, at two units. */
 const UNITS_PER_OP = (2 + 2 + 49 * 4) / 49;
-const GOALS = { single: 30, ceiling: 0.8 };
 
 const quick = process.argv.includes('--quick');
 const rounds = quick ? 1 : 5;
@@ -63,8 +62,8 @@ const ratios = {
   single: (medians.get(single.name) as number) / (medians.get(many.name) as number),
   ceiling: median(bounded) / ceiling,
 };
-console.log(`\nagainst rounds of one op: ${ratios.single.toFixed(1)} x (goal: at least ${GOALS.single})`);
-console.log(`against the ceiling: ${ratios.ceiling.toFixed(2)} x (goal: at least ${GOALS.ceiling})`);
+console.log(`\nagainst rounds of one op: ${ratios.single.toFixed(1)} x`);
+console.log(`against the ceiling: ${ratios.ceiling.toFixed(2)} x`);
 const figures = new Map([...medians, ['bounded', perThousand(median(bounded))], ['of ceiling', ratios.ceiling]]);
 printJson('dynamodb-append', figures, ratios.single);
 process.exit();

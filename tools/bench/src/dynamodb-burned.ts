@@ -15,7 +15,6 @@ import { opsOf } from './dynamodb/pushed-chains.ts';
 import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
-const GOAL = 1.3;
 const quick = process.argv.includes('--quick');
 const burned = quick ? 20_000 : 1_000_000;
 const rounds = quick ? 40 : 200;
@@ -69,7 +68,7 @@ await place.close();
 const medians = new Map([...times].map(([name, all]) => [name, median(all)]));
 printTable(`read of the op after ${burned} burned seqs`, medians, 'none burned');
 const [none, gap] = [...medians.values()] as [number, number];
-console.log(`\nit takes ${(gap / none).toFixed(2)} x (goal: at most ${GOAL}); memory grew by ${known.toFixed(1)} MB`);
+console.log(`\nit takes ${(gap / none).toFixed(2)} x; memory grew by ${known.toFixed(1)} MB`);
 printJson('dynamodb-burned', medians, gap / none);
 process.exit();
 

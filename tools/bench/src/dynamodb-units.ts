@@ -14,7 +14,6 @@ import { PushedChains, opsOf } from './dynamodb/pushed-chains.ts';
 import { UnitMeter } from './dynamodb/unit-meter.ts';
 
 const DELAY_MS = 15;
-const GOAL = 0.55;
 const quick = process.argv.includes('--quick');
 /**
  * The number of pushes of each writer, and the ops of each push. A round of one op costs the same however many are
@@ -66,9 +65,7 @@ const ratioWith = (writers: number) =>
   (results.get(nameOf('rounds of up to 49 ops', writers)) as Result).unitsPerOp /
   (results.get(nameOf('rounds of one op', writers)) as Result).unitsPerOp;
 const ratios = [1, 4].map(ratioWith);
-console.log(
-  `\nagainst the single-op protocol: ${ratios.map((ratio) => ratio.toFixed(2)).join(' x and ')} x (goal: at most ${GOAL})`,
-);
+console.log(`\nagainst the single-op protocol: ${ratios.map((ratio) => ratio.toFixed(2)).join(' x and ')} x`);
 const medians = Object.fromEntries(
   [...results].map(([name, { unitsPerOp }]) => [name, Number(unitsPerOp.toPrecision(4))]),
 );

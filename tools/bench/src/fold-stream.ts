@@ -73,7 +73,7 @@ streams.destroy();
 await stop();
 console.log(`each time ${made.ops} ops, and every document as the last op of its id left it`);
 const medians = new Map([...times].map(([name, all]) => [name, median(all)]));
-printTable(`1000 ops from the stream of the table (goal: at least 0.4 x)`, medians, DRAINED);
+printTable('1000 ops from the stream of the table', medians, DRAINED);
 printJson('fold-stream', medians, (medians.get(DRAINED) as number) / (medians.get(FOLDED) as number));
 process.exit();
 

@@ -15,7 +15,6 @@ import { GrownFile } from './sqlite/grown-file.ts';
 
 const PAGE = 500;
 const BURNED = 1_000_000;
-const GOAL = 1.3;
 const WARM_APPENDS = 500;
 const quick = process.argv.includes('--quick');
 const sizes = quick ? [1e3, 1e4, 1e5] : [1e3, 1e5, 1e7];
@@ -61,7 +60,7 @@ printTable(`read of the op after ${BURNED} burned seqs`, gaps, 'none burned');
 const slower = (medians: ReadonlyMap<string, number>) => [...medians.values()].at(-1)! / [...medians.values()][0]!;
 const ratios = { append: slower(appends), random: slower(randomAppends), page: slower(pages), burned: slower(gaps) };
 for (const [name, ratio] of Object.entries(ratios))
-  console.log(`${name}: the largest takes ${ratio.toFixed(2)} x of the smallest (goal: at most ${GOAL})`);
+  console.log(`${name}: the largest takes ${ratio.toFixed(2)} x of the smallest`);
 const named = (what: string, medians: ReadonlyMap<string, number>) =>
   [...medians].map(([name, ms]) => [`${what}: ${name}`, ms] as const);
 printJson(

@@ -30,8 +30,8 @@ for (const [name, ingest] of ways) console.log(`${name}: ${await ingest.verify()
 for (const ingest of ways.values()) await ingest.close();
 
 const medians = new Map([...times].map(([name, all]) => [name, median(all)]));
-printTable(`a batch of ${RECORDS} records (goal: at least 15 x)`, medians, ONE_BY_ONE);
+printTable(`a batch of ${RECORDS} records`, medians, ONE_BY_ONE);
 const syncs = syncsOfBatch(path.join(import.meta.dirname, 'ingest', 'send-batches.ts'), RECORDS);
 const told = syncs === null ? 'not counted: there is no strace' : `${syncs.dedupe} dedupe, ${syncs.queue} queue`;
-console.log(`\nsyncs of a batch (goal: 4 dedupe, 4 queue): ${told}`);
+console.log(`\nsyncs of a batch: ${told}`);
 printJson('ingest-batch', medians, (medians.get(ONE_BY_ONE) as number) / (medians.get(WINDOWED) as number));

@@ -45,7 +45,7 @@ const row = (name: string, rate: number, of: number) =>
   console.log(
     `${name.padEnd(34)}${Math.round(rate).toLocaleString('en').padStart(10)} records/s  ${(rate / of).toFixed(2)} x`,
   );
-console.log('\nrecords of 200 bytes (goals: new 0.9 x of bare, known 2 x of new)');
+console.log('\nrecords of 200 bytes');
 row('bare publishes', perSecond.raw, perSecond.raw);
 row('ingest, all ids new', perSecond.fresh, perSecond.raw);
 row('ingest, all ids known', perSecond.known, perSecond.fresh);

@@ -15,7 +15,6 @@ import pg from 'pg';
 import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 
-const GOAL = 1.3;
 const FASTER = 50;
 const DUPLICATE_WINDOW_MS = 120_000 / FASTER;
 const BATCH = 1000;
@@ -149,6 +148,6 @@ printTable('one event from publish to ack', took, cases[0]!.name);
 const [jointFew, jointMany, aloneFew, aloneMany] = [...took.values()] as [number, number, number, number];
 const [diskRatio, timeRatio] = [disk[1]! / disk[0]!, Math.max(jointMany / jointFew, aloneMany / aloneFew)];
 console.log(`disk: ${disk.map((mb) => `${mb.toFixed(1)} MB`).join(', then ')}`);
-console.log(`disk ${diskRatio.toFixed(2)} x, time ${timeRatio.toFixed(2)} x (goal: at most ${GOAL})`);
+console.log(`disk ${diskRatio.toFixed(2)} x, time ${timeRatio.toFixed(2)} x`);
 printJson('queue-growth', took, timeRatio);
 process.exit();

@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util';
 import { machineLine, printJson } from './measure/report.ts';
 import { startCountingPostgres } from './scale/database.ts';
 import { Deployment } from './scale/deployment.ts';
-import { Goals } from './scale/goals.ts';
+import { Figures } from './scale/figures.ts';
 import { idle } from './scale/idle.ts';
 import { pages } from './scale/pages.ts';
 import { idlePartitions, partitions } from './scale/partitions.ts';
@@ -47,18 +47,18 @@ if (values.help || !positionals.every((name) => Object.hasOwn(PARTS, name))) {
 
 console.log(machineLine());
 await thisBuild();
-const goals = new Goals();
+const figures = new Figures();
 const postgres = await startCountingPostgres();
 const failures: { readonly part: string; readonly reason: string }[] = [];
 for (const [part, run] of Object.entries(PARTS)) {
   if (positionals.length > 0 && !positionals.includes(part)) continue;
-  await run({ postgres, goals, isQuick: values.quick }).catch((thrown: unknown) => {
+  await run({ postgres, figures, isQuick: values.quick }).catch((thrown: unknown) => {
     console.error(`\nFAIL ${part}, so its figures are not verified:`, thrown);
     failures.push({ part, reason: String(thrown) });
   });
   await Deployment.stopAll();
 }
 await postgres.stop();
-goals.print();
-printJson('scale', goals.figures, goals.worst, failures);
+figures.print();
+printJson('scale', figures.values, NaN, failures);
 process.exit(failures.length > 0 ? 1 : 0);

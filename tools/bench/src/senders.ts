@@ -85,7 +85,7 @@ rmSync(folder, { recursive: true });
 const medians = new Map([...times].map(([name, all]) => [name, median(all)]));
 const ratios = Object.keys(FORMATS).map((name) => {
   const own = new Map([...medians].filter(([way]) => way.startsWith(name)));
-  printTable(`a batch of ${RECORDS} records of ${name} (goal: at least 0.8 x)`, own, `${name} on /v1/ingest`);
+  printTable(`a batch of ${RECORDS} records of ${name}`, own, `${name} on /v1/ingest`);
   return own.get(`${name} on /v1/ingest`)! / own.get(`${name} on /v1/in`)!;
 });
 printJson('senders', medians, Math.min(...ratios));

@@ -70,7 +70,7 @@ for (let turn = 0; turn < TURNS; turn++) {
 }
 for (const client of clients) client.close();
 const appends = new Map(Object.entries({ 'beside the cut': p99(beside), alone: p99(alone) }));
-printTable('p99 of a push (goal: at least 0.5 x)', appends, 'alone');
+printTable('p99 of a push', appends, 'alone');
 console.error(`beside the pushes, ${Math.round((1000 * cutBeside) / TURNS / TURN_MS)} ops were cut a second`);
 retain({});
 const [restAtMs, rest] = [performance.now(), size - kept - cell(CUT)];
@@ -96,9 +96,9 @@ await relay.stop();
 rmSync(folder, { recursive: true });
 
 const pulls = new Map(Object.entries({ 'from the archive': median(below), 'from the database': median(above) }));
-printTable(`${RANGE} ops of ${size}, in pages of 500 (goal: at least 0.67 x)`, pulls, 'from the database');
+printTable(`${RANGE} ops of ${size}, in pages of 500`, pulls, 'from the database');
 console.log(`
-database against the ops and ids that it keeps (goal: at most 1.2 x)
+database against the ops and ids that it keeps
   with all ids           ${(withIds / (keptPages + idPages)).toFixed(2)} x; ${(withIds / keptPages).toFixed(2)} x of the ops alone
   after \`ids\` has ended  ${(withoutIds / keptPages).toFixed(2)} x`);
 printJson('sqlite-archive', new Map([...pulls, ...appends]), median(above) / median(below));

@@ -15,7 +15,6 @@ import { median } from './measure/median.ts';
 import { printJson, printTable } from './measure/report.ts';
 import { freshOps } from './postgres/writers.ts';
 
-const GOAL = 'appends reach at least 0.95 x of the speed without overwriting';
 const STREAMS = 64;
 const BATCH = 500;
 const QUICK_ROUNDS = 60;
@@ -47,7 +46,6 @@ const ratios = {
   'queued events of 8 KB': await compare('queued events of 8 KB', (place) => queue(place, 8000), QUICK_ROUNDS),
 };
 rmSync(folder, { recursive: true });
-console.log(`\ngoal: ${GOAL}`);
 const worst = Math.min(ratios['single appends'], ratios['large appends']);
 printJson('sqlite-overwrite', new Map([...figures, ...Object.entries(ratios)]), worst);
 

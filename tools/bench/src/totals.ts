@@ -13,13 +13,13 @@ console.log(machineLine());
 const folds = await measureFoldCost(events);
 const ratios = [...folds].map(([name, ms]) => ({ name, ms, ratio: ms / folds.get(WITHOUT_TOTALS)! }));
 printMarkdown(
-  [`Folding ${count(events)} events`, 'Seconds', 'Ratio (goal: at most 1.5)'],
+  [`Folding ${count(events)} events`, 'Seconds', 'Ratio'],
   ratios.map(({ name, ms, ratio }) => [name, figure(ms / 1000), figure(ratio)]),
 );
 
 const [few, many] = await measureGroupGrowth(inOneGroup);
 printMarkdown(
-  ['Events in one group', count(FEW), count(inOneGroup), 'Ratio (goal: at most 1.3)'],
+  ['Events in one group', count(FEW), count(inOneGroup), 'Ratio'],
   [
     ['µs for an event', ...[1000 * few.eventMs, 1000 * many.eventMs, many.eventMs / few.eventMs].map(figure)],
     ['bytes of the total', ...[few.bytes, many.bytes, many.bytes / few.bytes].map(figure)],
@@ -29,10 +29,7 @@ printMarkdown(
 const filters = await measureIndexedFilter(quick);
 printMarkdown(
   ['Filter on an indexed member', 'Milliseconds'],
-  [
-    ...[...filters.medians].map(([name, ms]) => [name, figure(ms)]),
-    ['highest ratio (goal: at most 2)', figure(filters.ratio)],
-  ],
+  [...[...filters.medians].map(([name, ms]) => [name, figure(ms)]), ['highest ratio', figure(filters.ratio)]],
 );
 
 printJson('totals', new Map([...folds, ...filters.medians]), Math.max(...ratios.map(({ ratio }) => ratio)));

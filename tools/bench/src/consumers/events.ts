@@ -30,7 +30,7 @@ export const singleEvents: Part = async (quick) => {
       return inTurns(quick ? 3 : 7, deliver, post).finally(() => loop.terminate());
     });
     const what = `${store}: speed of a webhook with single events, against a loop that posts and syncs a cursor`;
-    findings.push({ what, value: 1 / compared.ratio, goal: { atLeast: 0.5 }, from: ratesOf(count, compared) });
+    findings.push({ what, value: 1 / compared.ratio, from: ratesOf(count, compared) });
   }
   receiver.close();
   return findings;
@@ -54,7 +54,7 @@ export const filteredEvents: Part = async (quick) => {
       return inTurns(quick ? 3 : 7, deliver, () => timed(() => pull(site, ids)));
     });
     const what = `${store}: speed of a filter that matches 1 event in ${ONE_IN}, against plain pulls`;
-    findings.push({ what, value: 1 / compared.ratio, goal: { atLeast: 0.5 }, from: ratesOf(count, compared) });
+    findings.push({ what, value: 1 / compared.ratio, from: ratesOf(count, compared) });
   }
   receiver.close();
   return findings;

@@ -35,13 +35,11 @@ export const hangingReceivers: Part = async (quick) => {
       {
         what: `speed of a webhook beside ${HANGING} that hang, against alone`,
         value: 1 / ratio,
-        goal: { atLeast: 0.9 },
         from: `${figure(workMs)} and ${figure(yardstickMs)} ms for ${figure(ops)} ops`,
       },
       {
         what: 'memory of the relay after their backlog has tripled, against before',
         value: afterMib / beforeMib,
-        goal: { atMost: 1.25 },
         from: `${figure(afterMib)} and ${figure(beforeMib)} MiB, with ${figure(addedMib)} MiB more for each to send`,
       },
     ];

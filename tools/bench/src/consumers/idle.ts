@@ -36,7 +36,6 @@ export const idleConsumers: Part = async (quick) => {
     findings.push({
       what,
       value: ratio,
-      goal: { atMost: 1.05 },
       from: `${figure(workMs)} and ${figure(yardstickMs)} ms`,
     });
   }
@@ -71,7 +70,7 @@ async function idleStatements(cycles: number): Promise<Finding> {
     return (counter.count() - before) / cycles;
   }).finally(counter.close);
   const what = `Postgres: statements in ${CYCLE_MS / 1000} s for each of ${IDLE} idle consumers and webhooks`;
-  return { what, value: statements / IDLE, goal: { atMost: 0.1 }, from: `${figure(statements)} of the whole relay` };
+  return { what, value: statements / IDLE, from: `${figure(statements)} of the whole relay` };
 }
 
 const COMMAND_COMPLETE = 'C'.charCodeAt(0);

@@ -16,7 +16,6 @@ import { freshOps } from '../postgres/writers.ts';
 export interface Finding {
   readonly what: string;
   readonly value: number;
-  readonly goal: { readonly atLeast: number } | { readonly atMost: number };
   /** The measurements behind the value. */
   readonly from: string;
 }

@@ -32,7 +32,7 @@ export const consumerReads: Part = async (quick) => {
   for (const store of STORES) {
     const compared = await withSite(await settingsOf(store), [], (site) => compareReads(site, ops, quick ? 3 : 7));
     const what = `${store}: speed of a consumer that commits every ${PAGE_OPS} ops, against plain pulls`;
-    findings.push({ what, value: 1 / compared.ratio, goal: { atLeast: 0.8 }, from: ratesOf(ops, compared) });
+    findings.push({ what, value: 1 / compared.ratio, from: ratesOf(ops, compared) });
   }
   return findings;
 };
@@ -84,7 +84,7 @@ export const webhookPosts: Part = async (quick) => {
       return inTurns(quick ? 3 : 7, deliver.once, post).finally(() => loop.terminate());
     });
     const what = `${store}: speed of a webhook with batches of ${BATCH_OPS}, against a bare loop`;
-    findings.push({ what, value: 1 / compared.ratio, goal: { atLeast: 0.5 }, from: ratesOf(ops, compared) });
+    findings.push({ what, value: 1 / compared.ratio, from: ratesOf(ops, compared) });
   }
   receiver.close();
   return findings;
@@ -128,7 +128,6 @@ export const conditionalPushes: Part = async (quick) => {
         findings.push({
           what,
           value: ratio,
-          goal: { atMost: 1.2 },
           from: `${figure(workMs)} and ${figure(yardstickMs)} ms`,
         });
       }

@@ -10,7 +10,7 @@ export function printTable(title: string, medians: ReadonlyMap<string, number>, 
   }
 }
 
-/** The one line that a machine reads. It has `failures` only if there are any. */
+/** The one line that a machine reads. It has `failures` only if there are any. A `ratio` of NaN is printed as null. */
 export function printJson(
   name: string,
   medians: ReadonlyMap<string, number>,

@@ -30,7 +30,7 @@ const jsonOf = ({ lines }: Output) => JSON.parse(lines.at(-1) as string);
 const FIGURE = expect.stringMatching(/^[\d,.]+$/);
 const RATES = [FIGURE, FIGURE, FIGURE, FIGURE, FIGURE];
 const UNCHECKED = ['not checked', 'not checked', 'not checked'];
-const VERDICT = expect.stringMatching(/^[\d.]+ x(, \*\*missed\*\*)?$/);
+const RATIO = expect.stringMatching(/^[\d.]+ x$/);
 
 describe('when systems fail', () => {
   let output: Output;
@@ -55,7 +55,7 @@ describe('when systems fail', () => {
   test('the others are measured and verified, and so is one whose clean-up failed', () => {
     for (const name of [SQLITE, DURABLE_STREAMS])
       expect(rowOf(output, name)).toEqual([...RATES, FIGURE, '0', '0', '0']);
-    expect(rowOf(output, `${SQLITE} / ${DURABLE_STREAMS}: 64 writers`)).toEqual(['at least 2 x', VERDICT]);
+    expect(rowOf(output, `${SQLITE} / ${DURABLE_STREAMS}: 64 writers`)).toEqual([RATIO]);
     expect(rowOf(output, FASTIFY)).toBeDefined();
   });
 
@@ -65,7 +65,7 @@ describe('when systems fail', () => {
     expect(rowOf(output, `${REDIS} (not verified)`)).toEqual([...RATES, FIGURE, ...UNCHECKED]);
     expect(rowOf(output, `${POSTGRES} (not verified)`)).toEqual([...RATES, FIGURE, '1', '0', '0']);
     expect(rowOf(output, REDIS)).toBeUndefined();
-    expect(rowOf(output, `${SQLITE} / ${REDIS}: 64 writers`)?.[1]).toMatch(/^[\d.]+ x \(not verified\)$/);
+    expect(rowOf(output, `${SQLITE} / ${REDIS}: 64 writers`)?.[0]).toMatch(/^[\d.]+ x \(not verified\)$/);
     const { medians, ratio } = jsonOf(output);
     expect(medians[`${REDIS} (not verified): 64 writers`]).toBeGreaterThan(0);
     expect([medians[`${REDIS}: 64 writers`], ratio]).toEqual([undefined, null]);

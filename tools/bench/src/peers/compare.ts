@@ -39,7 +39,7 @@ export async function compare(contest: Contest, starts: readonly Start[], pace: 
   console.log(`\n${machine}\nMedians of ${pace.rounds} rounds. ${versions}`);
   printRates(contest);
   printCosts(contest, syncs);
-  printGoals(contest);
+  printRatios(contest);
   contest.printFailures();
   const medians = contest.contenders.flatMap((one) =>
     JOBS.map((job) => [`${contest.labelOf(one)}: ${job.title}`, one.median(job)] as const),
@@ -90,19 +90,17 @@ function printCosts(contest: Contest, syncs: Syncs): void {
   printMarkdown(['For each event', ...costs, 'Events a second, all rounds'], contest.contenders.map(rowOf));
 }
 
-function printGoals(contest: Contest): void {
-  const atLeast = (least: number, ours: string, theirs: string, job: Job): string[][] => {
-    const ratio = ratioOf(contest, ours, theirs, job);
-    return goal(`${ours} / ${theirs}: ${job.title}`, `at least ${least} x`, ratio, ratio.value >= least);
-  };
+function printRatios(contest: Contest): void {
+  const rate = (ours: string, theirs: string, job: Job): string[][] =>
+    ratioRows(`${ours} / ${theirs}: ${job.title}`, ratioOf(contest, ours, theirs, job));
   const main = ratioOf(contest, SQLITE, FASTIFY, SINGLES, 'mainUs');
   printMarkdown(
-    ['Ratio', 'Goal', 'Measured'],
+    ['Ratio', 'Measured'],
     [
-      ...JOBS.flatMap((job) => atLeast(2, SQLITE, DURABLE_STREAMS, job)),
-      ...atLeast(0.4, SQLITE, REDIS, SINGLES),
-      ...JOBS.flatMap((job) => atLeast(0.8, POSTGRES, EMMETT, job)),
-      ...goal(`${SQLITE} / bare Fastify: main-thread time, 64 writers`, 'at most 1.6 x', main, main.value <= 1.6),
+      ...JOBS.flatMap((job) => rate(SQLITE, DURABLE_STREAMS, job)),
+      ...rate(SQLITE, REDIS, SINGLES),
+      ...JOBS.flatMap((job) => rate(POSTGRES, EMMETT, job)),
+      ...ratioRows(`${SQLITE} / bare Fastify: main-thread time, 64 writers`, main),
     ],
   );
 }
@@ -114,8 +112,7 @@ function ratioOf(contest: Contest, ours: string, theirs: string, ...measured: Pa
   return { value, isVerified: contest.isVerified(a) && contest.isVerified(b) };
 }
 
-function goal(title: string, wanted: string, { value, isVerified }: Ratio, isMet: boolean): string[][] {
+function ratioRows(title: string, { value, isVerified }: Ratio): string[][] {
   if (Number.isNaN(value)) return [];
-  const verdict = isMet ? '' : ', **missed**';
-  return [[title, wanted, `${value.toFixed(2)} x${isVerified ? verdict : ' (not verified)'}`]];
+  return [[title, `${value.toFixed(2)} x${isVerified ? '' : ' (not verified)'}`]];
 }

@@ -12,16 +12,13 @@ const root = path.resolve(import.meta.dirname, '../../../..');
 const built = new Set<string>();
 
 /** Relays on one store, or `apart` with a file each. A stream always goes to the same one. */
-export async function relay(
-  store: Store,
-  { processes = 1, apart = false, connectRelay = client.connectRelay } = {},
-): Promise<System> {
+export async function relay(store: Store, { processes = 1, apart = false } = {}): Promise<System> {
   const database = store === 'postgres' ? [await ownServer('postgres')] : [];
   const relays: Server[] = [];
   while (relays.length < processes) relays.push(await service('relay', database[0], apart ? undefined : relays[0]));
   const endpointOf = (stream: number) => (relays[stream % processes] as Server).endpoint;
   const read = (stream: number) => pullAll(endpointOf(stream), `s${stream}`);
-  const share = async () => sharing(connectRelay({ url: endpointOf(0), retry: { attemptsMax: 1 } }));
+  const share = async () => sharing(client.connectRelay({ url: endpointOf(0), retry: { attemptsMax: 1 } }));
   return { servers: [...database, ...relays], endpointOf, connect: pusher, share, read };
 }
 

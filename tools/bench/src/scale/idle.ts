@@ -3,7 +3,7 @@ import type { Server } from '@tidemark/tools-services';
 import { median } from '../measure/median.ts';
 import { figure, printMarkdown } from '../measure/report.ts';
 import { APPS, Deployment } from './deployment.ts';
-import type { Run } from './goals.ts';
+import type { Run } from './figures.ts';
 import { runRetention } from './pages.ts';
 
 /** Retention, the sweep and the report to retention each run at the start, and then once in this time. */
@@ -27,7 +27,7 @@ type Pair<T> = [small: T, large: T];
 /**
  * Two deployments with two replicas of each service and a retention rule: one nearly empty, one with much that is idle.
  */
-export async function idle({ postgres, goals, isQuick }: Run): Promise<void> {
+export async function idle({ postgres, figures, isQuick }: Run): Promise<void> {
   const size = isQuick ? QUICK : FULL;
   const both: Pair<Deployment> = await Promise.all([
     prepare(postgres, 'small', 1, 0),
@@ -75,10 +75,10 @@ export async function idle({ postgres, goals, isQuick }: Run): Promise<void> {
   const shown = slowest.map(([at, ms]) => `push ${(at % size.pushesAfterStart) + 1}: ${figure(ms)} ms`);
   console.log(`\nThe slowest after a start of the large one: ${shown.join(', ')}.`);
   const ratio = ([small, large]: readonly number[]) => large! / small!;
-  goals.atMost('Idle statements a second, large / small', 3, ratio(quiet));
-  goals.atMost('The same over ten minutes, with the start and its periodic work', 3, ratio(mean));
-  goals.atMost('Push to document, p99, large / ten streams', 2, ratio(running.map(p99)));
-  goals.atMost('The same right after a start', 2, ratio(afterStart.map(p99)));
+  figures.add('Idle statements a second, large / small', ratio(quiet));
+  figures.add('The same over ten minutes, with the start and its periodic work', ratio(mean));
+  figures.add('Push to document, p99, large / ten streams', ratio(running.map(p99)));
+  figures.add('The same right after a start', ratio(afterStart.map(p99)));
 }
 
 /** Stopped, as after its first retention run. The part `pages` measures that run. */

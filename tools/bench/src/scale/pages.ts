@@ -6,13 +6,10 @@ import { promisify } from 'node:util';
 import { figure, printMarkdown } from '../measure/report.ts';
 import { getJson } from '../peers/processes.ts';
 import { Deployment, metricOf, ROOT } from './deployment.ts';
-import type { Run } from './goals.ts';
-
-/** A statement for each stream would be ten times as many. */
-const STATEMENTS_MAX = 100;
+import type { Run } from './figures.ts';
 
 /** The statements of each walk over all streams. Those of the idle services during it count too. */
-export async function pages({ postgres, goals, isQuick }: Run): Promise<void> {
+export async function pages({ postgres, figures, isQuick }: Run): Promise<void> {
   const streams = isQuick ? 3000 : 20_000;
   const deployment = await Deployment.start(postgres, 'pages', 1);
   const { database } = deployment;
@@ -24,7 +21,7 @@ export async function pages({ postgres, goals, isQuick }: Run): Promise<void> {
     assert.equal(await walk(), streams, `the streams of ${what}`);
     const statements = (await database.statements()) - before;
     rows.push([what, figure(statements), figure((performance.now() - startedAtMs) / 1000)]);
-    goals.atMost(`Statements for 1,000 streams: ${what}`, STATEMENTS_MAX, (1000 * statements) / streams);
+    figures.add(`Statements for 1,000 streams: ${what}`, (1000 * statements) / streams);
   };
 
   await count('the start of a relay with its first retention run', async () => {

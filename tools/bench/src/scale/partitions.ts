@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { figure, printMarkdown } from '../measure/report.ts';
 import { Database } from './database.ts';
-import type { Run } from './goals.ts';
+import type { Run } from './figures.ts';
 import { PartitionedTable, type Turn } from './partitioned-table.ts';
 
 const PARTITIONS = 16;
@@ -14,7 +14,7 @@ const SETTLE_MS = 6000;
 const REST_MS = 17_000;
 
 /** One table from POST to total on DynamoDB and NATS, behind a scaled-down write limit for each partition key. */
-export async function partitions({ postgres, goals, isQuick }: Run): Promise<void> {
+export async function partitions({ postgres, figures, isQuick }: Run): Promise<void> {
   const { streamEvents } = isQuick ? QUICK : FULL;
   const whole = await PartitionedTable.run(0, (table) => table.measure(streamEvents));
   const turn = async (table: PartitionedTable, relays: number, workers: number): Promise<Turn> => {
@@ -40,15 +40,15 @@ export async function partitions({ postgres, goals, isQuick }: Run): Promise<voi
       ...[rate, rate / whole.rate, logRate, logUnits, viewUnits].map(figure),
     ]),
   );
-  goals.atMost('12 x the rate of one stream / that of 16 partitions with two relays', 1, (12 * whole.rate) / two.rate);
-  goals.atMost('Write units of the log for an event', 4.2, two.logUnits);
-  goals.atMost('Rate of one relay / that of two', 1, one.rate / two.rate);
-  goals.atMost('Four relays: work of the busiest / an equal share', 1.5, largestShare(four.appended));
-  goals.atMost('Four workers: work of the busiest / an equal share', 1.5, largestShare(four.folded));
-  goals.atMost('The same with log and views in Postgres', 1.5, largestShare(onPostgres.folded));
+  figures.add('Rate of 16 partitions with two relays / that of one stream', two.rate / whole.rate);
+  figures.add('Write units of the log for an event', two.logUnits);
+  figures.add('Rate of one relay / that of two', one.rate / two.rate);
+  figures.add('Four relays: work of the busiest / an equal share', largestShare(four.appended));
+  figures.add('Four workers: work of the busiest / an equal share', largestShare(four.folded));
+  figures.add('The same with log and views in Postgres', largestShare(onPostgres.folded));
 }
 
-export async function idlePartitions({ goals, isQuick }: Run): Promise<void> {
+export async function idlePartitions({ figures, isQuick }: Run): Promise<void> {
   const idle = (count: number) =>
     PartitionedTable.run(count, async (table) => {
       await sleep(REST_MS);
@@ -60,7 +60,7 @@ export async function idlePartitions({ goals, isQuick }: Run): Promise<void> {
     (['nats', 'dynamodb'] as const).map((store) => [store, figure(whole[store]), figure(split[store])]),
   );
   const ratio = (split.nats + split.dynamodb) / (whole.nats + whole.dynamodb);
-  goals.atMost('Idle requests, 64 partitions / one stream', 2, ratio);
+  figures.add('Idle requests, 64 partitions / one stream', ratio);
 }
 
 const largestShare = (work: readonly number[]): number =>

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { figure, printMarkdown } from '../measure/report.ts';
 import { usageOf } from '../whole-path/usage.ts';
 import { type App, Deployment, metricOf } from './deployment.ts';
-import type { Run } from './goals.ts';
+import type { Run } from './figures.ts';
 
 /** What counts the work of a replica, and the default lease. Ingest gets its part from the load balancer. */
 const SHARING: Partial<Record<App, { readonly metric: string; readonly leaseMs: number }>> = {
@@ -24,7 +24,7 @@ interface Turn {
 /** The same events from POST to document, while replicas of one service join. Then one of them is killed. */
 export const replicas =
   (app: App) =>
-  async ({ postgres, goals, isQuick }: Run): Promise<void> => {
+  async ({ postgres, figures, isQuick }: Run): Promise<void> => {
     const size = isQuick ? QUICK : FULL;
     const sharing = SHARING[app];
     const deployment = await Deployment.start(postgres, app.replace('-', '_'), size.tenants);
@@ -42,20 +42,15 @@ export const replicas =
     if (sharing) {
       for (const count of [2, 4]) {
         const { work } = turns.get(count)!;
-        goals.atMost(`${app} x ${count}: work of all / work of one`, 1.2, sum(work) / sum(alone.work));
-        goals.atMost(
-          `${app} x ${count}: work of the busiest / an equal share`,
-          1.5,
-          (count * Math.max(...work)) / sum(work),
-        );
+        figures.add(`${app} x ${count}: work of all / work of one`, sum(work) / sum(alone.work));
+        figures.add(`${app} x ${count}: work of the busiest / an equal share`, (count * Math.max(...work)) / sum(work));
       }
       await servers.pop()!.stop();
       const killedAtMs = performance.now();
       await deployment.post(1);
       await deployment.folded();
-      goals.atMost(
+      figures.add(
         `${app}: from a kill until every tenant has a new document / the lease`,
-        1,
         (performance.now() - killedAtMs) / sharing.leaseMs,
       );
     }

@@ -4,12 +4,12 @@ import { anOp } from '@tidemark/op-store/testing';
 import { world } from '../ingest/bench-ingest.ts';
 import { figure, printMarkdown } from '../measure/report.ts';
 import { connect, Database } from './database.ts';
-import type { Run } from './goals.ts';
+import type { Run } from './figures.ts';
 
 const COUNTED_APPENDS = 50;
 
 /** The pages that an append reads, early and late in a snapshot such as that of pg_dump. */
-export async function snapshot({ postgres, goals, isQuick }: Run): Promise<void> {
+export async function snapshot({ postgres, figures, isQuick }: Run): Promise<void> {
   const database = await Database.make(postgres, 'snapshot');
   const { opStore } = await connectPostgres({ url: database.url, ...world, warn: console.error });
   let appends = 0;
@@ -40,5 +40,5 @@ export async function snapshot({ postgres, goals, isQuick }: Run): Promise<void>
     [`After ${figure(late)} appends`, figure(many)],
   ];
   printMarkdown(['Beside an open snapshot', 'Pages that an append reads'], rows);
-  goals.atMost(`Pages of an append beside a snapshot, after ${figure(late)} appends / after 100`, 1.5, many / few);
+  figures.add(`Pages of an append beside a snapshot, after ${figure(late)} appends / after 100`, many / few);
 }
