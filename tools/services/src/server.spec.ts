@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { until } from '@tidemark/kernel/testing';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { OwnFolder } from './own-folder.ts';
 import { descendantsOf, isAlive, type ProcessEntry } from './process-tree.ts';
 import { Server } from './server.ts';
@@ -26,6 +26,10 @@ async function serverOf(script: string, file = 'sh'): Promise<Server> {
   });
   await server.restart();
   return server;
+}
+
+async function until(isTrue: () => boolean): Promise<void> {
+  while (!isTrue()) await sleep(5);
 }
 
 test('a crash ends a child and a grandchild that have left the session and closed what they inherited', async () => {
