@@ -1,12 +1,12 @@
 // node tools/launcher/serve.mjs apps/relay: rebuilds on every change and restarts the app after each good build.
-// A build that fails is shown and leaves the running app alone.
+// A build that fails is shown and leaves the running app alone. Further arguments, such as --inspect, go to Node.
 import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { watch } from 'rolldown';
 import { input, output } from './bundle.mjs';
 import { NODE_FLAGS, outDir } from './paths.mjs';
 
-const project = process.argv[2];
+const [project, ...nodeArgs] = process.argv.slice(2);
 const entry = path.join(outDir(project), 'main.js');
 let app;
 let stopping = false;
@@ -30,7 +30,7 @@ async function restartApp(buildMs) {
   await stopApp();
   if (stopping) return;
   console.log(`[serve] built in ${buildMs} ms, starting ${project}`);
-  const started = spawn(process.execPath, [...NODE_FLAGS, entry], { stdio: 'inherit' });
+  const started = spawn(process.execPath, [...NODE_FLAGS, ...nodeArgs, entry], { stdio: 'inherit' });
   started.once('exit', (code) => {
     if (app === started) console.error(`[serve] ${project} ended (exit code ${code}); waiting for a change`);
   });

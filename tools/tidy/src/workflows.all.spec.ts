@@ -8,7 +8,7 @@ const read = (file: string) => readFileSync(path.join(root, file), 'utf8');
 
 programTests('actionlint')('actionlint accepts the GitHub workflows', async ({ file }) => {
   const workflows = readdirSync(path.join(root, '.github/workflows')).map((name) => `.github/workflows/${name}`);
-  expect(workflows).toHaveLength(2);
+  expect(workflows).toHaveLength(3);
   expect(await run('sh', ['-c', '"$@" || echo refused', 'sh', file, ...workflows], { cwd: root })).toBe('');
 });
 
