@@ -8,6 +8,7 @@ import { rolldown } from 'rolldown';
 import { input, nodeCheck, threads } from './bundle.mjs';
 import { pageAssets } from './page-assets.mjs';
 import { outDir, root } from './paths.mjs';
+import { packageFolders, sbom } from './sbom.mjs';
 
 const folder = outDir('package');
 const NATIVE = ['better-sqlite3', 'classic-level'];
@@ -27,18 +28,26 @@ const natives = {
 
 export async function buildPackage() {
   const apps = readdirSync(path.join(root, 'apps')).filter((app) => existsSync(input(`apps/${app}`).input));
+  const bundled = [];
+  const inventory = {
+    name: 'inventory',
+    generateBundle(_options, files) {
+      for (const id of Object.values(files).flatMap((file) => file.moduleIds ?? []))
+        bundled.push(id, ...(this.getModuleInfo(id)?.meta.pageInputs ?? []));
+    },
+  };
   const build = await rolldown({
     ...input('apps/cli'),
     cwd: root,
     input: Object.fromEntries(apps.map((app) => [app, input(`apps/${app}`).input])),
     external: [],
     transform: { target: 'node24', define: { PACKAGE_CHUNKS: 'import.meta.dirname' } },
-    plugins: [threads, pageAssets, natives, ...apps.map((app) => nodeCheck(app, `${app}/main.js`))],
+    plugins: [threads, pageAssets, natives, inventory, ...apps.map((app) => nodeCheck(app, `${app}/main.js`))],
     // Nest and TypeORM name many optional packages that we do not use.
     onLog: (level, log, print) => (log.id?.includes('node_modules') ? undefined : print(level, log)),
   });
   rmSync(folder, { recursive: true, force: true });
-  const { output } = await build.write({
+  await build.write({
     dir: folder,
     format: 'esm',
     keepNames: true,
@@ -49,10 +58,9 @@ export async function buildPackage() {
   await build.close();
   const copy = (from, to) => cpSync(from, path.join(folder, to), { recursive: true });
   for (const name of NATIVE) copy(installed(`${name}/prebuilds`), `native/${name}/prebuilds`);
-  writeFileSync(
-    path.join(folder, 'THIRD-PARTY-LICENSES.txt'),
-    licences(output.flatMap((file) => file.moduleIds ?? [])),
-  );
+  const packages = packageFolders(bundled);
+  writeFileSync(path.join(folder, 'THIRD-PARTY-LICENSES.txt'), licences(packages));
+  writeFileSync(path.join(folder, 'sbom.cdx.json'), sbom(packages));
   execFileSync(process.execPath, [
     path.join(import.meta.dirname, 'build-client.mjs'),
     `${folder}/client`,
@@ -60,10 +68,9 @@ export async function buildPackage() {
   ]);
 }
 
-/** Name, version and licence texts of every package that has one of these files. */
-function licences(files) {
-  const packages = files.flatMap((file) => /^[^\0]*node_modules[/\\](@[^/\\]+[/\\])?[^/\\]+/.exec(file)?.[0] ?? []);
-  const sections = [...new Set(packages)].sort().map((place) => {
+/** Name, version and licence texts of the packages in these folders. */
+function licences(packages) {
+  const sections = packages.map((place) => {
     const read = (file) => readFileSync(path.join(place, file), 'utf8');
     const { name, version, license } = JSON.parse(read('package.json'));
     // LevelDB and Snappy, which are compiled in, have their own.

@@ -7,21 +7,23 @@ const asset = /new URL\('\.\.\/(page\/[\w.-]+)', import\.meta\.url\)/g;
 
 /**
  * A file of an app's web page, `new URL('../page/x', import.meta.url)`, goes to `page/` of its build. A script is
- * bundled with its libraries.
+ * bundled with its libraries. The module's `meta.pageInputs` lists the files that went in.
  */
 export const pageAssets = {
   name: 'page-assets',
   async transform(text, id) {
     let code = text;
+    const pageInputs = [];
     for (const [found, name] of text.matchAll(asset)) {
       const file = path.join(path.dirname(id), '..', name);
       const { source, inputs } = name.endsWith('.tsx') ? await script(file) : plain(file);
       for (const input of inputs) this.addWatchFile(input);
+      pageInputs.push(...inputs);
       const emitted = this.emitFile({ type: 'asset', fileName: name.replace(/\.tsx$/, '.js'), source });
       code = code.replace(found, () => `new URL(import.meta.ROLLUP_FILE_URL_${emitted})`);
     }
     // No line moves, so the old source map is right.
-    return code === text ? null : { code, map: null };
+    return code === text ? null : { code, map: null, meta: { pageInputs } };
   },
 };
 
