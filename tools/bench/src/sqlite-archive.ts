@@ -31,7 +31,7 @@ const [file, rules] = [path.join(folder, 'relay.sqlite'), path.join(folder, 'ret
 const retain = (rule: object) =>
   writeFileSync(rules, JSON.stringify({ rules: [{ streams: ['s'], ops: kept, ...rule }] }));
 retain({ streams: ['none'] });
-const relay = await IdleProcess.start(await buildRelay('archive', null), {
+const relay = await IdleProcess.start(await buildRelay(), {
   RELAY_SQLITE_FILE: file,
   TIDEMARK_ARCHIVE: `file://${folder}/archive`,
   RELAY_RETENTION_FILE: rules,

@@ -1,22 +1,6 @@
 import { anOp } from '@tidemark/op-store/testing';
 import type { Op } from '@tidemark/wire';
 
-export interface Shape {
-  readonly connections: number;
-  readonly streams: number;
-  /** Ops in a push, or rows in a transaction. */
-  readonly batch: number;
-}
-
-export interface Writers {
-  readonly name: string;
-  /** Writes on every connection until then; returns how many ops. */
-  write(untilMs: number): Promise<number>;
-  /** Reads back whatever was answered; returns how many ops. */
-  verify(): Promise<number>;
-  close(): Promise<void>;
-}
-
 let made = 0;
 
 /** About 300 bytes each as JSON, with ids as long as real ones. */
@@ -28,18 +12,4 @@ export function freshOps(n: number): Op[] {
       value: 'v'.repeat(60),
     }),
   );
-}
-
-/** The work on all connections, each again and again until then. */
-export async function onAll(
-  connections: number,
-  untilMs: number,
-  work: (connection: number) => Promise<number>,
-): Promise<number> {
-  const counts = Array.from({ length: connections }, async (_, connection) => {
-    let ops = 0;
-    while (performance.now() < untilMs) ops += await work(connection);
-    return ops;
-  });
-  return (await Promise.all(counts)).reduce((sum, ops) => sum + ops, 0);
 }
