@@ -19,6 +19,8 @@ export class Chain {
   at = 0n;
   #value = CHAIN_START;
   #ops = 0;
+  /** The last problem of an op. Those of a damaged pack have the same one, which names them all. */
+  #unreadable = '';
   #provedThrough = 0n;
   readonly #bases: readonly bigint[];
   readonly #found: Found;
@@ -47,8 +49,9 @@ export class Chain {
       if (one.seq > expected) this.#found(expected, `the ops from here to ${one.seq - 1n} are missing`);
       if (one.seq < expected) this.#found(one.seq, 'the op is out of order');
       const line = lineOrFault(one);
-      if (line instanceof Fault) this.#found(one.seq, line.message);
-      else [this.#value, bytes] = [chained(this.#value, line), bytes + line.length];
+      if (!(line instanceof Fault)) [this.#value, bytes] = [chained(this.#value, line), bytes + line.length];
+      else if (one.op !== null || line.message !== this.#unreadable)
+        this.#found(one.seq, (this.#unreadable = line.message));
       this.at = one.seq;
     }
     this.#ops += ops.length;

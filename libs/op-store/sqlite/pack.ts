@@ -1,10 +1,10 @@
 /**
- * A row may carry a pack: the `pack_ops` ops at the seqs right before its own. `pack` is one zstd frame with a checksum,
+ * A row may carry a pack: the `pack_ops` ops at the seqs right before its own. `pack` is a zstd frame with a checksum,
  * of `pack_bytes` bytes of UTF-8. Its first record has the seq of the row and the cells that the ops share, and each
  * further one has the other cells of one op. See docs/internals/adr/0012-packs.md.
  */
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import { Fault, lowest } from '@tidemark/kernel';
+import { Fault } from '@tidemark/kernel';
 import { type Cell, OP_COLUMNS, type OpRow, textUnits } from '../op-columns.ts';
 
 /** The cells of one op, in the order of OP_COLUMNS. */
@@ -66,22 +66,26 @@ export function packOf(seq: bigint, ops: readonly OpCells[]): PackCells {
   return [BigInt(ops.length), BigInt(text.length), zstdCompressSync(text, { params: COMPRESSION })];
 }
 
+export function damagedPack(stream: string, first: bigint, seq: bigint): never {
+  const where = `stream ${JSON.stringify(stream)}, seqs ${first} to ${seq - 1n}`;
+  throw new Fault('corrupt', `${where}: the stored pack is damaged; put it back from a backup (row ${seq})`);
+}
+
 /**
- * Opens the pack of the row at `seq`, and returns a function that reads one of its ops. Each is decoded by itself, so
- * that a string which a reader keeps does not hold the whole pack in memory. If the pack is damaged, that function
- * throws `corrupt`.
+ * Opens the pack of the row at `seq`. Returns a function that reads one of its ops, or null if it is damaged. Each op
+ * is decoded by itself, so that a string which a reader keeps does not hold the whole pack in memory.
  */
-export function unpack(stream: string, seq: bigint, [ops, bytes, pack]: PackCells): (at: bigint) => OpRow {
+export function unpack(seq: bigint, [ops, bytes, pack]: PackCells): ((at: bigint) => OpRow) | null {
+  if (!(ops > 0n && ops <= PACK_OPS_MAX)) return null;
   try {
     const bounds = { maxOutputLength: BYTES_MAX, params: { [ZSTD_d_windowLogMax]: 20 } };
     const text = zstdDecompressSync(pack!, { ...bounds, chunkSize: Math.min(Number(bytes), BYTES_MAX) + 64 });
     const ends = [-1];
-    while (ends.length < lowest(ops, PACK_OPS_MAX + 1n) + 2n)
-      ends.push(text.indexOf(RECORD_END.charCodeAt(0), ends.at(-1)! + 1));
+    while (ends.length < ops + 2n) ends.push(text.indexOf(RECORD_END.charCodeAt(0), ends.at(-1)! + 1));
     const record = (nth: number): string[] => text.toString('utf8', ends[nth]! + 1, ends[nth + 1]).split(CELL_END);
     const [last, version, site, domain, kind, field, type, author] = record(0);
     const isWhole = text.length === Number(bytes) && ends.indexOf(text.length - 1) === ends.length - 1;
-    if (!isWhole || last !== String(seq)) throw new Error('it does not match its row');
+    if (!isWhole || last !== String(seq)) return null;
     const [envelope, from] = [BigInt(version!), BigInt(site!)];
     return (at) => {
       const [id, lamport, time, extra, value, target] = record(Number(at - seq + ops) + 1);
@@ -102,10 +106,7 @@ export function unpack(stream: string, seq: bigint, [ops, bytes, pack]: PackCell
         extra,
       ] as OpRow;
     };
-  } catch (cause) {
-    const where = `stream ${JSON.stringify(stream)}, seqs ${seq - ops} to ${seq - 1n}`;
-    return () => {
-      throw new Fault('corrupt', `${where}: the stored pack is damaged; put its row back from a backup`, { cause });
-    };
+  } catch {
+    return null;
   }
 }

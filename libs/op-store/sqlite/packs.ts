@@ -3,7 +3,7 @@ import { type Cell, TEXT_BYTES } from '../op-columns.ts';
 import type { SeenOp } from '../port.ts';
 import { sql, type SqlPacks } from '../sql-lifetime.ts';
 import type { SqliteConnection } from './connection.ts';
-import { PACK_COLUMNS, PACK_OPS_MAX, type PackCells, packOf, unpack } from './pack.ts';
+import { damagedPack, PACK_COLUMNS, PACK_OPS_MAX, type PackCells, packOf, unpack } from './pack.ts';
 import type { IdPart } from './packed-ids.ts';
 import { type Fitted, inAnyFormat } from './raised-format.ts';
 import { prepareOpsAbove } from './read.ts';
@@ -61,12 +61,12 @@ export function sqlitePacks(connection: SqliteConnection): SqlPacks {
   };
 }
 
-/** The writer calls this in its transaction. It writes the pack that has the op at `through` again, from the next on. */
+/** The writer calls this in its transaction. It rewrites the pack that has the op at `through`, from the next on. */
 export function trimPack({ cached }: Fitted, stream: string, through: bigint): void {
   const row = cached(`SELECT seq, ${PACK_COLUMNS} FROM ${AROUND}`).raw().get({ stream, through });
   if (row === undefined) return;
   const [seq, ...pack] = row as [bigint, ...PackCells];
-  const rowAt = unpack(stream, seq, pack);
+  const rowAt = unpack(seq, pack) ?? damagedPack(stream, seq - pack[0], seq);
   const kept: Cell[][] = [];
   for (let at = through + 1n; at < seq; at++) kept.push(rowAt(at).slice(1));
   const update = cached(

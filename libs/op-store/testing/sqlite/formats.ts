@@ -15,7 +15,7 @@ export async function createUnpackedLog(file: string): Promise<void> {
 }
 
 /**
- * Makes a new or existing log pack 2 to `opsMax` ops of any domain, with levels of 2, 4 and 8 ids. This is stored in the
+ * Makes a new or existing log pack 2 to `opsMax` ops of any domain, with levels of 2, 4 and 8 ids. This is kept in the
  * file, so it holds for real services that start afterwards, and for backups.
  */
 export async function useTinyPacks(file: string, opsMax = 2): Promise<void> {
@@ -63,7 +63,7 @@ function unpackAll(db: Database.Database): void {
     `INSERT INTO stream_rows (stream_id, seq, ${OP_COLUMN_NAMES}) VALUES (?, ?, ${OP_COLUMNS.map(() => '?')})`,
   );
   for (const [stream, seq, ...pack] of packs.all() as [string, bigint, ...PackCells][])
-    for (let at = seq - pack[0]; at < seq; at++) insert.run(stream, unpack(stream, seq, pack)(at));
+    for (let at = seq - pack[0]; at < seq; at++) insert.run(stream, unpack(seq, pack)!(at));
   db.exec('UPDATE stream_rows SET pack_ops = 0, pack_bytes = 0, pack = NULL; UPDATE packed_levels SET ids = 0');
   for (const level of [0, 1, 2, 3]) db.exec(`DELETE FROM packed_ids_${level}`);
 }

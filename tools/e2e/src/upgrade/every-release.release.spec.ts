@@ -5,6 +5,7 @@ import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME, clientPushes, commandWorksWith, continuesLogOf, forReleased } from './every-release.ts';
 import { type HandOver, handOverBackup, handOverCutLog, handOverFirstStores, handOverStores } from './hand-over.ts';
 import { CASE_MS, storeTests } from './on-stores.ts';
+import { packBeside } from './packs.ts';
 import { handOverWriterState } from './writer-state.ts';
 
 const on = storeTests();
@@ -37,6 +38,8 @@ describe.each(RELEASES)('release %s', (release) => {
         ? handOverFirstStores(upgrade, forFirst(env))
         : handOverStores(upgrade, { ...env, ...NO_LIFETIME }),
     );
+
+  test('PAK-2: its services refuse a log with packs, also while they run', () => packBeside(upgrade.from), CASE_MS);
 
   // The first release has no retention, command or writer.
   if (release === FIRST_RELEASE) return;

@@ -11,6 +11,7 @@ import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import { handOverFeatures } from './features.ts';
 import { type HandOver, handOverBackup, handOverCutLog, handOverStores } from './hand-over.ts';
+import { packBeside } from './packs.ts';
 import { handOverWriterState } from './writer-state.ts';
 
 const CASE_MS = 300_000;
@@ -46,6 +47,8 @@ postgresTest(
   async ({ endpoint }) => postSameIds(await newDatabase(endpoint), released),
   CASE_MS,
 );
+
+test('PAK-2: the last release refuses a log with packs, also while it runs', () => packBeside(released), CASE_MS);
 
 const FEATURES = 'OPS-5: totals, fingerprints, rejects, consumers and parked batches of the last release open';
 
