@@ -169,6 +169,14 @@ export interface SeqRange {
   readonly through: bigint;
 }
 
+export interface Pace {
+  readonly ops: number;
+  /** How many ops a cut can remove instead because they are in packs. At most 64 if none is. */
+  readonly packedOps: number;
+  /** True while batches are appended faster than the steps follow them. A cut should not pause then. */
+  readonly isBehind: boolean;
+}
+
 /** The ops of a listed segment. */
 export type ArchiveReader = (stream: string, segment: Segment) => Promise<Iterable<SequencedOp>>;
 
@@ -203,9 +211,9 @@ export interface TransactionalLifetimeStore extends LifetimeRecords {
   seqsOfEach(ids: readonly { readonly stream: string; readonly opId: string }[]): Promise<bigint[][]>;
   /**
    * Returns how many ops the next read or transaction of a cut should have. Call it once before each. It only exists
-   * where all appends wait for a cut (SQLite).
+   * where all appends wait for a cut (SQLite). `from` is where a cut begins.
    */
-  pace?(step: 'read' | 'cut'): Promise<number>;
+  pace?(step: 'read' | 'cut', from?: Omit<SeqRange, 'through'>): Promise<Pace>;
   /**
    * Returns one line on the restores that this server hides and on what to do after them, or null if it hides none. It
    * only exists where that depends on the server (Postgres). Call it after `enable` and `beginTimeline`.

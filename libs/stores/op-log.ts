@@ -30,6 +30,8 @@ export interface OpLog {
   readonly isLocal: boolean;
   /** The maximum number of ops in one transaction, if the store has one. */
   readonly transactionOps?: number | undefined;
+  /** True if it stores batches of events as packs, which are cheap to append and to cut. */
+  readonly hasPacks?: boolean;
   /** Connections to Postgres that the broker may share. */
   readonly pool?: Pool;
 }

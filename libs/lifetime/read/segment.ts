@@ -7,7 +7,7 @@ import { createHash, type Hash, hash, subtle } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { promisify } from 'node:util';
-import { createGunzip, createGzip, gunzip, gunzipSync, gzipSync } from 'node:zlib';
+import { createGunzip, createGzip, gunzip, gunzipSync, gzip, gzipSync } from 'node:zlib';
 import type { EncodedPage, Gap, Segment, SequencedOp } from '@tidemark/op-store';
 import { encodeOp } from '@tidemark/wire';
 
@@ -84,14 +84,17 @@ export class SegmentDraft {
     return { after, last, ops, bytes, prev, chain, digest: null };
   }
 
-  async pack(stream: string): Promise<{ readonly segment: Segment; readonly file: Buffer }> {
+  /** In a hurry it compresses less, and in one piece, since each slice waits for a turn of a busy event loop. */
+  async pack(stream: string, isHurried = false): Promise<{ readonly segment: Segment; readonly file: Buffer }> {
     const { after, last, ops, prev, chain } = this;
     const seqs = `"after":${after},"last":${last},"ops":${ops},"burned":[${this.burned.map((gap) => `[${gap}]`)}]`;
     const first = `{"format":1,"stream":${JSON.stringify(stream)},${seqs},"prev":"${prev}","chain":"${chain}"}\n`;
     const digest = createHash('sha256');
     const slices = hashedSlices([Buffer.from(first), this.#text.subarray(0, this.bytes)], digest);
-    const file =
-      this.bytes < SMALL_BYTES ? gzipSync(Buffer.concat([...slices])) : await pipeline(slices, createGzip(), buffer);
+    let file: Buffer;
+    if (this.bytes < SMALL_BYTES) file = gzipSync(Buffer.concat([...slices]));
+    else if (isHurried) file = await promisify(gzip)(Buffer.concat([...slices]), { level: 1, chunkSize: CHUNK_BYTES });
+    else file = await pipeline(slices, createGzip(), buffer);
     return { segment: { ...this.withoutFile(), digest: digest.digest('hex') }, file };
   }
 }
@@ -111,7 +114,7 @@ export async function unpackToDigest(file: Buffer): Promise<Pick<SegmentText, 'd
   if (file.length < SMALL_BYTES) return SegmentText.unpack(file);
   const digest = createHash('sha256');
   try {
-    for await (const slice of createGunzip({ chunkSize: SLICE_BYTES }).end(file)) digest.update(slice);
+    for await (const slice of createGunzip({ chunkSize: CHUNK_BYTES / 2 }).end(file)) digest.update(slice);
     return { digest: digest.digest('hex') };
   } catch {
     return null;

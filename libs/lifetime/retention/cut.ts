@@ -5,6 +5,7 @@ import {
   type ConsumerStore,
   Layouts,
   type LifetimeEffect,
+  type Pace,
   type Segment,
   type SequencedOp,
   type StreamLifetime,
@@ -77,6 +78,7 @@ export class StreamCut {
   #compared: Compared | null = null;
   #drafted: SegmentDraft | undefined;
   #hasUnlisted = false;
+  #isBehind = false;
   /** Why some ops could not be listed. The ops before them are still cut. */
   #unreadable: Fault | null = null;
 
@@ -186,9 +188,9 @@ export class StreamCut {
         return { holders };
       }
       case 'agedDraft':
-        return { agedDraft: await this.#draft(life, this.#aged, this.#segmentOps) };
+        return { agedDraft: await this.#draft(life, this.#aged, await this.#draftOps(life)) };
       case 'longestDraft':
-        return { longestDraft: await this.#draft(life, this.#head - 1n, this.#segmentOps) };
+        return { longestDraft: await this.#draft(life, this.#head - 1n, await this.#draftOps(life)) };
     }
   }
 
@@ -253,7 +255,8 @@ export class StreamCut {
 
   async #cut(life: StreamLifetime, segment: Segment, seqs: readonly bigint[]): Promise<void> {
     const first = seqs.findIndex((seq) => seq > life.floor);
-    const partOps = this.#parts.partOps ?? (await this.#pacedOps('cut'));
+    const { ops, packedOps } = await this.#pace('cut', life.floor);
+    const partOps = this.#parts.partOps ?? Math.max(ops, packedOps);
     const part = seqs.slice(first, this.#parts.lifetime.kind === 'two_phase' ? undefined : first + partOps);
     const next = { ...raised(life, segment, part.at(-1)!), archivedOps: life.archivedOps + part.length };
     if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('archived', part.length);
@@ -279,6 +282,13 @@ export class StreamCut {
       archivedOps: 0,
     };
     if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('deleted', segment.ops);
+  }
+
+  /** To catch up, a deleting rule takes larger segments of ops that are in packs, which are cheap to remove. */
+  async #draftOps({ listed }: StreamLifetime): Promise<number> {
+    const isPaced = this.#rule.deletes && this.#parts.partOps === undefined;
+    const packedOps = isPaced ? (await this.#pace('cut', listed)).packedOps : 0;
+    return Math.max(this.#segmentOps, this.#isBehind ? packedOps : 0);
   }
 
   async #draft(life: StreamLifetime, through: bigint, opsMax: number): Promise<SegmentDraft> {
@@ -322,7 +332,7 @@ export class StreamCut {
 
   async #writeFile(draft: SegmentDraft): Promise<Segment> {
     const { archive } = this.#parts;
-    const { segment, file } = await draft.pack(this.#stream);
+    const { segment, file } = await draft.pack(this.#stream, this.#isBehind);
     await archive?.put(fileOf(this.#stream, segment), file);
     this.hasWrittenFiles = true;
     await checkSegment(archive, this.#stream, segment);
@@ -357,23 +367,26 @@ export class StreamCut {
     const { lifetime, clock, sleeper } = this.#parts;
     for (let from = after; from < through;) {
       const startedAtMs = clock.monotonic();
-      const limit = Number(lowest(BigInt(await this.#pacedOps('read')), through - from));
+      const limit = Number(lowest(BigInt((await this.#pace('read')).ops), through - from));
       const page = await provedPage(this.#parts, this.#stream, from, limit, SEGMENT_BYTES);
       for (const seen of page) {
         if (seen.seq > through) return;
         if (seen.op === null) throw new Fault('corrupt', seen.problem);
         if (!visit(seen)) return;
         // A push needs several turns of the event loop, and would wait for a whole page in each.
-        if (seen.seq % 16n === 0n) await sleeper.sleep(0);
+        if (!this.#isBehind && seen.seq % 16n === 0n) await sleeper.sleep(0);
       }
       from = page.at(-1)?.seq ?? through;
       await (lifetime.kind === 'transactional' && lifetime.pace ? this.#rest(startedAtMs) : sleeper.sleep(0));
     }
   }
 
-  async #pacedOps(step: 'read' | 'cut'): Promise<number> {
+  async #pace(step: 'read' | 'cut', after?: bigint): Promise<Omit<Pace, 'isBehind'>> {
     const { lifetime } = this.#parts;
-    return lifetime.kind === 'transactional' && lifetime.pace ? lifetime.pace(step) : PART_OPS;
+    if (lifetime.kind !== 'transactional' || !lifetime.pace) return { ops: PART_OPS, packedOps: 0 };
+    const pace = await lifetime.pace(step, after === undefined ? undefined : { stream: this.#stream, after });
+    this.#isBehind = pace.isBehind;
+    return pace;
   }
 
   async #save(life: StreamLifetime, effect?: LifetimeEffect): Promise<boolean> {
@@ -383,10 +396,10 @@ export class StreamCut {
     return isSaved;
   }
 
-  /** Pauses for as long as the step took, at most a second, to leave the log to appends. */
+  /** Pauses for as long as the step took, at most a second, to leave the log to appends, unless they outrun the cut. */
   #rest(startedAtMs: number): Promise<void> {
     const { clock, sleeper } = this.#parts;
-    return sleeper.sleep(Math.min(clock.monotonic() - startedAtMs, 1000));
+    return sleeper.sleep(this.#isBehind ? 0 : Math.min(clock.monotonic() - startedAtMs, 1000));
   }
 }
 

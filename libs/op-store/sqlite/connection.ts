@@ -91,8 +91,8 @@ export class SqliteConnection {
   }
 
   /** Gives the rest of this process a turn. */
-  turn(): Promise<void> {
-    return this.#options.sleeper.sleep(0);
+  turn(ms = 0): Promise<void> {
+    return this.#options.sleeper.sleep(ms);
   }
 
   /** The write is on disk when this resolves, together with other writes that waited. */

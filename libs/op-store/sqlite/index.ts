@@ -7,8 +7,9 @@ import { prepareChanges } from './changes.ts';
 import { SqliteConnection, type SqliteOptions } from './connection.ts';
 import { sqliteConsumers } from './consumers.ts';
 import { sqliteLifetime } from './lifetime.ts';
+import { Pacer } from './pacer.ts';
 import { sqlitePacks } from './packs.ts';
-import { type Fitted, inAnyFormat } from './raised-format.ts';
+import { type Fitted, fittedTo, inAnyFormat } from './raised-format.ts';
 import { prepareRead } from './read.ts';
 import { prepareReadEncoded } from './read-encoded.ts';
 import { sqlitePrefixRegistry, sqlitePresenceBoard } from './replicas.ts';
@@ -23,6 +24,8 @@ export { startPacking } from './schema.ts';
 export interface SqliteStores extends WriterStores {
   readonly opStore: IndexedOpStore;
   readonly lifetime: TransactionalLifetimeStore;
+  /** Whether the log had the format of packs when it was opened. */
+  readonly hasPacks: boolean;
   /** Rejects, with a fault that says why, when nothing can be written any more: the process should end. Reads go on. */
   readonly failed: Promise<never>;
   /**
@@ -44,13 +47,16 @@ export async function connectSqlite(options: SqliteOptions): Promise<SqliteStore
 }
 
 export function storesOn(connection: SqliteConnection, clock: Clock): SqliteStores {
-  const log = { opStore: sqliteOpStore(connection, clock), lifetime: sqliteLifetime(connection, clock) };
+  const [pacer, hasPacks] = [new Pacer(clock), fittedTo(connection.handle).ids !== null];
+  const opStore = sqliteOpStore(connection, clock, hasPacks ? pacer : undefined);
+  const log = { opStore, lifetime: sqliteLifetime(connection, clock, pacer) };
   return {
     ...log,
     transfer: sqliteTransfer(connection, log, clock),
     prefixRegistry: sqlitePrefixRegistry(connection),
     presenceBoard: sqlitePresenceBoard(connection),
     consumers: sqliteConsumers(connection),
+    hasPacks,
     failed: connection.failed,
     close: () => connection.close(),
   };
@@ -69,14 +75,19 @@ function prepareReads(log: Fitted) {
   };
 }
 
-export function sqliteOpStore(connection: SqliteConnection, clock: Clock): IndexedOpStore {
+export function sqliteOpStore(connection: SqliteConnection, clock: Clock, pacer?: Pacer): IndexedOpStore {
   const using = inAnyFormat(connection.handle, prepareReads);
   const read = <T>(work: (log: ReturnType<typeof prepareReads>) => T): Promise<T> => connection.read(() => using(work));
   const packs = sqlitePacks(connection);
   const nowSecs = (): bigint => BigInt(Math.floor(clock.now() / 1000));
   return {
     refusal: () => null,
-    append: (stream, ops) => append(connection, stream, ops),
+    async append(stream, ops) {
+      const outcomes = await append(connection, stream, ops);
+      // Further events wait in their queue. A wait before the write could change the order of appends.
+      if (ops[0]?.domain === 'event') await pacer?.giveWay(ops.length, (ms) => connection.turn(ms));
+      return outcomes;
+    },
     appendIf: (stream, ops, expected) => appendIf(connection, stream, ops, expected),
     read: (stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX) =>
       read((log) => log.page(stream, after, limit, bytesMax)),

@@ -17,7 +17,7 @@ test('a cut takes small steps beside few appends, outruns many, and hurries when
   }
   await close();
   await scratch.remove();
-  expect(steps).toEqual([32, 8, 8, 400, 1000, 8, 1000]);
+  expect(steps.map(({ ops }) => ops)).toEqual([32, 8, 8, 400, 1000, 8, 1000]);
 });
 
 test.each([
@@ -34,5 +34,23 @@ test.each([
   while (steps.length <= large.length) steps.push(await lifetime.pace!('cut'));
   await close();
   await scratch.remove();
-  expect(steps).toEqual([...large, 8]);
+  expect(steps.map(({ ops }) => ops)).toEqual([...large, 8]);
+});
+
+test('a cut takes whole packs, and is behind until its steps have made up for the ops in them', async () => {
+  const scratch = new Scratch();
+  const { opStore, lifetime } = await scratch.open();
+  await lifetime.pace!('cut');
+  await opStore.append(
+    's',
+    someOps(3000).map((op) => ({ ...op, domain: 'event' })),
+  );
+  const steps = [];
+  while (steps.length < 13) steps.push(await lifetime.pace!('cut', { stream: 's', after: 0n }));
+  await scratch.remove();
+  expect(steps.slice(10)).toEqual([
+    { ops: 1000, packedOps: 3000, isBehind: true },
+    { ops: 1000, packedOps: 3000, isBehind: false },
+    { ops: 8, packedOps: 8 * 256, isBehind: false },
+  ]);
 });

@@ -1,10 +1,11 @@
 import type { Handle } from '@tidemark/driver/sqlite';
 import type { Clock } from '@tidemark/kernel';
-import type { TransactionalLifetimeStore } from '../lifetime.ts';
-import { sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
+import type { Pace, SeqRange, TransactionalLifetimeStore } from '../lifetime.ts';
+import { type Sql, sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
 import { REMEMBER_ROWID } from './changes.ts';
 import type { Statements } from './commands.ts';
 import type { SqliteConnection } from './connection.ts';
+import type { Pacer } from './pacer.ts';
 import { sqlitePacks, TRIM_PACK, trimPack } from './packs.ts';
 import { type Fitted, fittedTo, inAnyFormat, raiseForCuts } from './raised-format.ts';
 
@@ -68,45 +69,27 @@ export function sqliteDatabase(connection: SqliteConnection): SqlDatabase {
   return database;
 }
 
-export function sqliteLifetime(connection: SqliteConnection, clock: Clock): TransactionalLifetimeStore {
+export function sqliteLifetime(connection: SqliteConnection, clock: Clock, pacer: Pacer): TransactionalLifetimeStore {
   const database = sqliteDatabase(connection);
   const newest = sql`SELECT coalesce(max(rowid), 0) FROM stream_ops`;
-  const pace = pacing(clock);
+  const cell = async (statement: Sql) => (await database.read(statement))[0]![0] as bigint;
   return Object.assign(new SqlLifetimeStore(database, clock), {
-    pace: async (step: keyof typeof STEP_OPS_MIN) =>
-      Math.max(pace((await database.read(newest))[0]![0] as bigint), STEP_OPS_MIN[step]),
+    async pace(step: keyof typeof STEP_OPS_MIN, from?: Omit<SeqRange, 'through'>): Promise<Pace> {
+      const paced = pacer.step(await cell(newest));
+      const ops = Math.max(paced.ops, STEP_OPS_MIN[step]);
+      const inRows =
+        from &&
+        sql`
+          SELECT sum(ops) FROM (SELECT 1 + pack_ops AS ops FROM stream_ops
+            WHERE stream_id = ${from.stream} AND seq > ${from.after} ORDER BY seq LIMIT ${Math.min(ops, STEP_PACKS_MAX)})`;
+      return { ...paced, ops, packedOps: inRows ? Number(await cell(inRows)) : 0 };
+    },
   });
 }
 
 /** Such a step takes about as long as an append, also if each op id is on another page of its indexes. */
 const STEP_OPS_MIN = { read: 32, cut: 8 };
-const STEP_OPS_MAX = 1000;
-/** A cut reads each op twice and then removes it, and has to be faster than appends. */
-const STEPS_PER_OP = 4;
-const QUIET_MS = 10_000;
-/**
- * What batches earn beyond one step goes to the next steps, but not across a pause: beside single appends a run would
- * begin with many large ones.
- */
-const CREDIT_OPS_MAX = 40 * STEP_OPS_MAX;
-const PAUSE_MS = 1000;
-
-/** Returns the size of a step for the newest rowid: small beside few appends, and large beside many or none. */
-function pacing(clock: Clock): (rowid: bigint) => number {
-  let last: { readonly rowid: bigint; readonly atMs: number } | undefined;
-  let [credit, askedAtMs] = [0, -Infinity];
-  return (rowid) => {
-    const nowMs = clock.monotonic();
-    // An erasure may lower the rowid.
-    const appended = Math.max(Number(rowid - (last?.rowid ?? rowid)), 0);
-    if (last?.rowid !== rowid) last = { rowid, atMs: nowMs };
-    credit = Math.min(credit + STEPS_PER_OP * appended, nowMs - askedAtMs < PAUSE_MS ? CREDIT_OPS_MAX : STEP_OPS_MAX);
-    askedAtMs = nowMs;
-    const step = Math.min(credit, STEP_OPS_MAX);
-    credit -= step;
-    return nowMs - last.atMs >= QUIET_MS ? STEP_OPS_MAX : step;
-  };
-}
+const STEP_PACKS_MAX = 64;
 
 /**
  * Makes a copy of a log begin a timeline when a relay opens it. Version 0.1.0 would not, so it gets a format that 0.1.0
