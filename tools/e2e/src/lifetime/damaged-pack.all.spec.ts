@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { changeRows } from '@tidemark/op-store/sqlite/testing';
-import { ask, eagerRetention, logFileOf, pullAll, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { ask, pullAll } from '../testing/http.ts';
+import { eagerRetention, logFileOf, start, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
 import { current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';

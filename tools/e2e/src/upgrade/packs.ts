@@ -1,5 +1,6 @@
 import { packedOpsIn } from '@tidemark/op-store/sqlite/testing';
-import { ask, eagerRetention, logFileOf, pullAll, start, tidemarkLog } from '../testing/lifetime-drill.ts';
+import { ask, pullAll } from '../testing/http.ts';
+import { eagerRetention, logFileOf, start, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { pushOf } from '../testing/monitored-services.ts';
 import { forReleased } from './every-release.ts';
 import { EVENTS, type Service, untilDrained } from './traffic.ts';
