@@ -18,7 +18,7 @@ services:
     image: tidemark-test-ingest
     deploy: { replicas: 2 }
     restart: 'no'
-    volumes: !override ['./settings:/settings:ro']
+    volumes: !override ['${TEST_TABLES:-./settings}:/settings:ro']
     ports: !override ['127.0.0.1::8788']
     healthcheck: *patient
     # A stand-in for DynamoDB on a machine that is busy with all of this is slower than DynamoDB.
@@ -28,7 +28,7 @@ services:
     image: tidemark-test-fold-worker
     deploy: { replicas: 2 }
     restart: 'no'
-    volumes: !override ['./settings:/settings:ro']
+    volumes: !override ['${TEST_TABLES:-./settings}:/settings:ro']
     depends_on: !reset {}
     ports: !override ['127.0.0.1::8789']
     healthcheck: *patient

@@ -52,3 +52,6 @@ function integer(
   const value = Number(given);
   return value >= min && value <= max ? value : null;
 }
+
+/** The previous release has no partitions. */
+export const hasPartitions = ({ stores, release }: Arguments): boolean => stores === 'mixed' && release === null;

@@ -1,6 +1,6 @@
 import path from 'node:path';
 import { composeCommand, run } from '@tidemark/tools-services';
-import type { Arguments, Stores } from './arguments.ts';
+import { type Arguments, type Stores, hasPartitions } from './arguments.ts';
 import type { Engine } from './engine.ts';
 import type { Guardian } from './held.ts';
 import { type App, apps, imageOf, releasedImageOf, root } from './images.ts';
@@ -45,7 +45,12 @@ export class System {
   }
 
   /** Nothing runs yet. Everything that will, the guardian takes down. */
-  static async plan({ stores, release }: Arguments, { env }: Engine, guardian: Guardian): Promise<System> {
+  static async plan(args: Arguments, engine: Engine, guardian: Guardian): Promise<System> {
+    const { stores, release } = args;
+    const env = {
+      ...engine.env,
+      TEST_TABLES: hasPartitions(args) ? path.join(import.meta.dirname, '../settings') : '',
+    };
     const command = await composeCommand(env);
     const compose = [
       ...command,

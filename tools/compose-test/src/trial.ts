@@ -1,7 +1,7 @@
-import { connectFold, connectIngest, connectRelay, worldOf } from '@tidemark/libs-client';
+import { type IngestClient, connectFold, connectIngest, connectRelay, worldOf } from '@tidemark/libs-client';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { aborted, unlessAborted } from './aborts.ts';
-import type { Arguments } from './arguments.ts';
+import { type Arguments, hasPartitions } from './arguments.ts';
 import { byWork } from './busiest.ts';
 import { type Outside, addDemo, folded, intakeDone, readLog, readView } from './checks.ts';
 import { FRONT, frontFetch } from './front.ts';
@@ -9,6 +9,7 @@ import type { ComposeHands, Step } from './hands.ts';
 import { type App, apps } from './images.ts';
 import { Ledger } from './ledger.ts';
 import { Load } from './load.ts';
+import { checkCalls, postCalls } from './partitioned-load.ts';
 import type { System } from './system.ts';
 
 /** The share of the load after which a replica of each service is killed. */
@@ -58,12 +59,8 @@ async function ready(url: string, signal: AbortSignal): Promise<void> {
 }
 
 /** Load, three kills, and what is broken in the end: a line for each. */
-export async function underLoad(
-  { events }: Arguments,
-  system: System,
-  step: Step,
-  signal: AbortSignal,
-): Promise<string[]> {
+export async function underLoad(args: Arguments, system: System, step: Step, signal: AbortSignal): Promise<string[]> {
+  const { events } = args;
   const outside = await fronts(system, signal);
   const ledger = new Ledger();
   await addDemo(outside, ledger);
@@ -72,7 +69,8 @@ export async function underLoad(
   const load = new Load({ clients: outside.clients, ledger, count: events, signal });
   const startedMs = performance.now();
   const killing = killOneOfEach(system, load, events, step, signal);
-  await Promise.race([Promise.all([load.run(), killing]), aborted(signal)]);
+  const calling = hasPartitions(args) ? postCalls(outside.calls, () => load.ended, signal) : null;
+  await Promise.race([Promise.all([load.run(), killing, calling]), aborted(signal)]);
   const seconds = (performance.now() - startedMs) / 1000;
   step(`${load.accepted} accepted in ${seconds.toFixed(1)} s, ${Math.round(load.accepted / seconds)} a second`);
   if (load.problems.length > 0) return load.problems;
@@ -80,7 +78,7 @@ export async function underLoad(
   step('every event is in the log');
   await folded(outside, ledger);
   step('every op is folded; reading all of it back');
-  const problems: string[] = [];
+  const problems = calling === null ? [] : await checkCalls(await calling, outside, outside.foldFetch, step);
   for (const stream of ledger.streams) {
     const [log, view] = [await readLog(outside, stream), await readView(outside, stream)];
     step(`${stream}: ${log.length} ops in the log, ${view.size} documents in the view`);
@@ -110,7 +108,10 @@ async function killOneOfEach(
 }
 
 /** Clients that go through one front for each service. */
-async function fronts(system: System, signal: AbortSignal): Promise<Outside> {
+async function fronts(
+  system: System,
+  signal: AbortSignal,
+): Promise<Outside & { calls: IngestClient; foldFetch: typeof fetch }> {
   const world = worldOf(globalThis);
   const front = async (app: App) => {
     const urls = (await system.replicas(app)).map(({ url }) => url);
@@ -118,5 +119,11 @@ async function fronts(system: System, signal: AbortSignal): Promise<Outside> {
   };
   const [relay, ingest, fold] = [await front('relay'), await front('ingest'), await front('fold-worker')];
   const clients = { relay: connectRelay(relay), ingest: connectIngest(ingest), fold: connectFold(fold) };
-  return { clients, relayFetch: relay.fetch, signal };
+  return {
+    clients,
+    relayFetch: relay.fetch,
+    foldFetch: fold.fetch,
+    calls: connectIngest({ ...ingest, table: 'calls' }),
+    signal,
+  };
 }
