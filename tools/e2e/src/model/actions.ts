@@ -1,11 +1,23 @@
 import { strict as assert } from 'node:assert';
 import path from 'node:path';
+import { useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import { Webhook } from 'standardwebhooks';
+import { duckDbEnv } from '../export/export-site.ts';
 import { root } from '../testing/root.ts';
-import { TOTAL, check, endsOf, pull, routeOf } from './check.ts';
+import { TOTAL, byId, check, endsOf, existing, pull, routeOf, same } from './check.ts';
 import { type Deployment, SERVICES, until } from './deployment.ts';
 import * as rules from './model.ts';
-import { type Entry, type Model, type Reader, STORES, STREAMS, type StreamName } from './model.ts';
+import {
+  type Entry,
+  type Model,
+  type Reader,
+  STORES,
+  STREAMS,
+  type Source,
+  type StreamName,
+  entriesOf,
+  has,
+} from './model.ts';
 import { SECRET } from './receiver.ts';
 import { copyStores, createStore, settingsOf } from './stores.ts';
 
@@ -24,12 +36,12 @@ export interface Action {
 /** Features meet more often if most actions choose the same stream. */
 const BUSY = ['0.sales', '0.sales', '0.sales', ...STREAMS] as const;
 
-const usedStreams = ({ streams }: Model): StreamName[] => STREAMS.filter((name) => streams[name].entries.length > 0);
+const usedStreams = (model: Model): Source[] => STREAMS.filter((name) => entriesOf(model, name).length > 0);
 const hasEntries = (model: Model): boolean => usedStreams(model).length > 0;
 /** Moves and restores take a log that never had an op for a mistake in the settings. */
 const hasLog = (model: Model): boolean => hasEntries(model) || STREAMS.some((name) => model.streams[name].erasures > 0);
 
-const sending = (stream: StreamName, weight: number): Action => ({
+const sending = (stream: Source, weight: number): Action => ({
   weight,
   isConcurrent: true,
   run: (model, site, pick) => send(site, stream, rules.addEntries(model, stream, pick([2, 1, 5]))),
@@ -40,7 +52,7 @@ const repeating = (change: Partial<Entry>): Action => ({
   isPossible: hasEntries,
   run(model, site, pick) {
     const stream = pick(usedStreams(model));
-    return send(site, stream, [{ ...pick(model.streams[stream].entries), ...change }]);
+    return send(site, stream, [{ ...pick(byId(entriesOf(model, stream))), ...change }]);
   },
 });
 
@@ -48,8 +60,7 @@ const adding = (kind: Reader['kind'], weight: number): Action => ({
   weight,
   async run(model, site, pick) {
     const stream = pick(BUSY);
-    const { entries, deleted } = model.streams[stream];
-    const from = deleted > 0 ? 'head' : pick(['head', 0, 'head'] as const);
+    const from = has(model, stream, 'deleted') ? 'head' : pick(['head', 0, 'head'] as const);
     const hasOptions = kind === 'webhook' && model.isUpgraded;
     const options = { isSingle: pick([false, hasOptions]), customer: pick([false, hasOptions]) ? 'c1' : null };
     const reader = {
@@ -58,7 +69,7 @@ const adding = (kind: Reader['kind'], weight: number): Action => ({
       kind,
       stream,
       from,
-      cursor: from === 0 ? 0 : entries.length,
+      cursors: rules.cursorsAt(model, from),
     };
     model.readers.push(reader);
     if (kind === 'consumer') return createConsumer(site, reader);
@@ -70,8 +81,7 @@ const adding = (kind: Reader['kind'], weight: number): Action => ({
 /** A stream keeps one kind of rule. The newest op always stays, and a failing webhook keeps ops from being deleted. */
 function cutting(then: 'archive' | 'delete', weight: number): Action {
   const [own, other] = then === 'archive' ? (['archived', 'deleted'] as const) : (['deleted', 'archived'] as const);
-  const due = ({ streams }: Model) =>
-    (then === 'archive' ? BUSY : STREAMS).filter((name) => streams[name][other] === 0);
+  const due = (model: Model) => (then === 'archive' ? BUSY : STREAMS).filter((name) => !has(model, name, other));
   return {
     weight,
     isPossible: (model) => due(model).length > 0 && (then === 'archive' || model.isReceiverUp),
@@ -79,26 +89,30 @@ function cutting(then: 'archive' | 'delete', weight: number): Action {
       const name = pick(due(model));
       await send(site, name, rules.addEntries(model, name, 2));
       await check(model, site);
-      const count = model.streams[name].entries.length - 1;
-      const seq = await seqAfter(model, site, name, count);
+      const floors = new Map<StreamName, number>();
+      for (const stream of rules.streamsOf(name)) {
+        const count = model.streams[stream].entries.length - 1;
+        if (count > 0) floors.set(stream, await seqAfter(model, site, stream, count));
+      }
       site.write('retention.json', { rules: [{ streams: [name], age: '1s', ['then' as string]: then }] });
       const consumers = model.readers.filter(({ kind, stream }) => kind === 'consumer' && stream === name);
       if (then === 'delete') for (const reader of consumers) await consume(model, site, reader);
-      site.steps.push(`# wait until tidemark log readers shows the floor ${seq}`);
-      await until(async () => {
-        const { streams } = await site.get<{ streams: { stream: string; floor: number }[] }>(
-          'relay',
-          '/v1/log/readers',
-        );
-        assert.ok(
-          streams.some(({ stream, floor }) => stream === name && floor >= seq),
-          `retention does not reach ${seq}: ${JSON.stringify(streams)}`,
-        );
-      });
+      for (const [stream, seq] of floors) await untilCut(site, stream, seq);
       site.write('retention.json', { rules: [] });
-      model.streams[name][own] = count;
+      for (const [stream] of floors) model.streams[stream][own] = model.streams[stream].entries.length - 1;
     },
   };
+}
+
+async function untilCut(site: Deployment, name: StreamName, seq: number): Promise<void> {
+  site.steps.push(`# wait until tidemark log readers shows the floor ${seq} for ${name}`);
+  await until(async () => {
+    const { streams } = await site.get<{ streams: { stream: string; floor: number }[] }>('relay', '/v1/log/readers');
+    assert.ok(
+      streams.some(({ stream, floor }) => stream === name && floor >= seq),
+      `retention does not reach ${seq} in ${name}: ${JSON.stringify(streams)}`,
+    );
+  });
 }
 
 export const ACTIONS: Readonly<Record<string, Action>> = {
@@ -109,8 +123,9 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
   'post other content': repeating({ amount: 1_000_000 }),
   'change the total': {
     isConcurrent: true,
-    async run(model, site) {
+    async run(model, site, pick) {
       model.fileRevision++;
+      if (pick([false, false, model.isUpgraded])) model.withoutDocuments.push(model.fileRevision);
       writeTable(model, site);
       rules.applyTableFile(model);
     },
@@ -121,12 +136,20 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
     isPossible: ({ readers }) => readers.length > 0,
     async run(model, site, pick) {
       const reader = pick(model.readers);
-      const { entries, deleted } = model.streams[reader.stream];
-      reader.cursor = pick([...entries.keys(), entries.length].slice(deleted));
-      const hasTime = model.isUpgraded && reader.stream !== 'notes' && reader.cursor < entries.length;
+      const streams = await existing(site, reader.stream);
+      const stream = pick(streams);
+      const { entries, deleted } = model.streams[stream];
+      const cursor = (reader.cursors[stream] = pick([...entries.keys(), entries.length].slice(deleted)));
+      if (streams.length > 1 && stream === reader.stream) {
+        const to = has(model, stream, 'deleted') ? 'head' : pick([0, 'head'] as const);
+        reader.cursors = rules.cursorsAt(model, to);
+        await site.tidemark('consumers', 'move', stream, reader.name, String(to));
+        return;
+      }
+      const hasTime = model.isUpgraded && streams.length === 1 && stream !== 'notes' && cursor < entries.length;
       if (pick([false, hasTime]) && (await moveByTime(model, site, reader))) return;
-      const seq = await seqAfter(model, site, reader.stream, reader.cursor);
-      await site.tidemark('consumers', 'move', reader.stream, reader.name, String(seq));
+      const seq = await seqAfter(model, site, stream, cursor);
+      await site.tidemark('consumers', 'move', stream, reader.name, String(seq));
     },
   },
   'stop or start the receiver': {
@@ -172,7 +195,7 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
     isPossible: hasEntries,
     async run(model, site, pick) {
       const stream = pick(usedStreams(model));
-      if (model.streams[stream].deleted === 0) return site.tidemark('fold', 'rebuild', stream);
+      if (!has(model, stream, 'deleted')) return site.tidemark('fold', 'rebuild', stream);
       return assert.rejects(site.tidemark('fold', 'rebuild', stream), /cannot be rebuilt/);
     },
   },
@@ -187,13 +210,16 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
       ]);
     },
   },
+  split: { weight: 2, isPossible: ({ isUpgraded, isSplit }) => isUpgraded && !isSplit, run: split },
+  export: { weight: 3, isPossible: ({ isUpgraded }) => isUpgraded, run: exportSales },
   upgrade: {
     weight: 3,
     isConcurrent: true,
     isPossible: ({ isUpgraded }) => !isUpgraded,
-    async run(model, site) {
+    async run(model, site, pick) {
       await site.stop();
       [site.build, model.isUpgraded] = [root, true];
+      if (pick([true, true, false])) await shrinkPacks(model, site);
       await site.start();
     },
   },
@@ -222,12 +248,18 @@ export async function install(model: Model, site: Deployment): Promise<void> {
   site.write('retention.json', { rules: [] });
   writeTable(model, site);
   writeWebhooks(model, site);
+  await shrinkPacks(model, site);
   await site.start();
 }
 
-function writeTable({ fileRevision: revision }: Model, site: Deployment): void {
+function writeTable({ fileRevision: revision, isSplit, withoutDocuments }: Model, site: Deployment): void {
   const revenue = { by: ['customer'], sum: ['amount'], where: { amount: { gte: revision } } };
-  site.write('tables/0/tables/sales.json', { ordered: true, revision, totals: { revenue } });
+  site.write('tables/0/tables/sales.json', {
+    ...(isSplit ? { partitions: rules.PARTITIONS.length } : { ordered: true }),
+    ...(withoutDocuments.includes(revision) && { documents: false }),
+    revision,
+    totals: { revenue },
+  });
 }
 
 function writeWebhooks({ readers, serial }: Model, site: Deployment): void {
@@ -248,7 +280,7 @@ function writeWebhooks({ readers, serial }: Model, site: Deployment): void {
   site.write('webhooks.json', { webhooks });
 }
 
-async function send(site: Deployment, stream: StreamName, entries: readonly Entry[]): Promise<void> {
+async function send(site: Deployment, stream: Source, entries: readonly Entry[]): Promise<void> {
   if (entries.length === 0) return;
   if (stream === '0.sales') return site.post('ingest', '/v1/ingest?table=sales', { body: entries });
   if (stream === 'notes') return site.post('relay', '/streams/notes/ops', { body: { ops: entries.map(opOf) } });
@@ -286,11 +318,11 @@ async function seqAfter(model: Model, site: Deployment, stream: StreamName, coun
 async function moveByTime(model: Model, site: Deployment, reader: Reader): Promise<boolean> {
   const [{ deleted }, { floor }] = [model.streams[reader.stream], await endsOf(site, reader.stream)];
   const { times } = await pull(site, reader.stream, floor);
-  const time = times[reader.cursor - deleted]!;
+  const time = times[reader.cursors[reader.stream] - deleted]!;
   const first = times.findIndex((one) => Date.parse(one) >= Date.parse(time));
   const moved = site.tidemark('consumers', 'move', reader.stream, reader.name, time);
   if (first === 0 && floor > 0) return assert.rejects(moved, /nothing was moved/).then(() => false);
-  reader.cursor = deleted + first;
+  reader.cursors[reader.stream] = deleted + first;
   return moved.then(() => true);
 }
 
@@ -299,13 +331,56 @@ function createConsumer(site: Deployment, { stream, name, from }: Reader): Promi
 }
 
 async function consume(model: Model, site: Deployment, reader: Reader): Promise<void> {
-  const claim = await site.post<{ lease: string; cursor: number }>('relay', `${routeOf(reader)}/claim`, {
-    body: { worker: 'w' },
-  });
-  const { entries, cursor } = await pull(site, reader.stream, claim.cursor);
-  assert.deepEqual(entries, rules.unread(model, reader));
-  await site.post('relay', `${routeOf(reader)}/commit`, { body: { lease: claim.lease, cursor, release: true } });
-  reader.cursor += entries.length;
+  for (const stream of await existing(site, reader.stream)) {
+    const route = routeOf(reader, stream);
+    const claim = await site.post<{ lease: string; cursor: number }>('relay', `${route}/claim`, {
+      body: { worker: 'w' },
+    });
+    const { entries, cursor } = await pull(site, stream, claim.cursor);
+    assert.deepEqual(entries, rules.unread(model, reader, stream));
+    await site.post('relay', `${route}/commit`, { body: { lease: claim.lease, cursor, release: true } });
+    reader.cursors[stream] += entries.length;
+  }
+}
+
+/** Ingest is restarted, so that the model knows which event is the first of the partitions. */
+async function split(model: Model, site: Deployment, pick: Pick): Promise<void> {
+  const hasBacklog = pick([false, true]);
+  if (hasBacklog) await site.stop(['relay']);
+  if (hasBacklog) await send(site, '0.sales', rules.addEntries(model, '0.sales', 2));
+  await site.stop(['ingest']);
+  model.isSplit = true;
+  writeTable(model, site);
+  await site.start(['ingest']);
+  await send(site, '0.sales', rules.addEntries(model, '0.sales', pick([1, 5])));
+  if (hasBacklog) await site.start(['relay']);
+}
+
+async function exportSales(model: Model, site: Deployment): Promise<void> {
+  const [met, command] = [rules.exportSales(model), ['export', 'sales', 'lake']];
+  // The relay has a new address after each start, so files of erased events need the flag too.
+  const flags = met.has('lost') || met.has('erased') ? ['--rewind'] : [];
+  if (met.has('deleted')) flags.push('--skip-missing');
+  if (met.has('lost') || met.has('deleted'))
+    await assert.rejects(site.tidemark(...command), new RegExp(flags.join('|')), `the export needs ${flags}`);
+  await site.tidemark(...command, ...flags);
+  if (site.env.XDG_CACHE_HOME === undefined) site.set(await duckDbEnv(site.folder));
+  const query = "SELECT _record->>'event_id' AS id, customer, amount::INT AS amount FROM sales ORDER BY id";
+  const printed = site.tidemark('sql', 'lake', query, '--csv');
+  if (model.files.length === 0) return assert.rejects(printed, /export/, 'SQL on a folder without files');
+  const expected = byId(model.files.flatMap(({ entries }) => entries));
+  same(
+    (await printed).trim().split(/\r?\n/).slice(1),
+    expected.map(({ event_id, customer, amount }) => `${event_id},${customer},${amount}`),
+    'the exported events',
+  );
+}
+
+/** With packs of two ops, even these few events meet the edges of a pack. The services must be stopped. */
+async function shrinkPacks({ isUpgraded, stores }: Model, site: Deployment): Promise<void> {
+  if (!isUpgraded || stores.at(-1) !== 'sqlite') return;
+  site.steps.push('# call useTinyPacks for data/relay.sqlite');
+  await useTinyPacks(`${site.folder}/data/relay.sqlite`);
 }
 
 /** The previous release cannot be fixed any more, so it restores only a backup after which nothing has changed. */
@@ -315,7 +390,7 @@ function canRestore({ backup, isUpgraded, streams, readers, revision }: Model): 
 }
 
 async function restore(model: Model, site: Deployment, pick: Pick): Promise<void> {
-  const canRebuild = STREAMS.every((name) => model.streams[name].deleted === 0);
+  const canRebuild = STREAMS.every((name) => !has(model, name, 'deleted'));
   const [sendsAgain, keepsViews] = [pick([false, true, true]), pick([false, canRebuild])];
   await site.stop();
   await site.tidemark('restore', ...(await site.putBack!(keepsViews)));
@@ -328,9 +403,9 @@ async function restore(model: Model, site: Deployment, pick: Pick): Promise<void
   await site.tidemark('log', 'resume-webhooks');
   if (!sendsAgain) return;
   if (pick([false, true])) await check(model, site);
-  for (const [stream, entries] of lost) {
-    model.streams[stream].entries.push(...entries);
-    await send(site, stream, model.streams[stream].entries);
+  for (const source of STREAMS) {
+    for (const entry of rules.streamsOf(source).flatMap((name) => lost[name])) rules.place(model, source, entry);
+    await send(site, source, entriesOf(model, source));
   }
 }
 
@@ -343,5 +418,6 @@ async function move(model: Model, site: Deployment, pick: Pick): Promise<void> {
   site.set(JSON.parse(printed.trim().split('\n').at(-1)!).settings);
   model.stores.push(store);
   model.backup = null;
+  await shrinkPacks(model, site);
   await site.start();
 }

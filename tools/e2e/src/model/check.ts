@@ -6,14 +6,18 @@ import {
   type Model,
   type Reader,
   STREAMS,
+  type Source,
   type StreamName,
+  cursorsAt,
+  entriesOf,
   isHealthy,
+  streamsOf,
   totalOf,
   unread,
   wantedBy,
 } from './model.ts';
 
-type Ends = { head: number; floor: number; bases?: number[] };
+type Ends = { head: number; floor: number; bases?: number[]; partitions?: number };
 type Consumer = { cursor: number; lag: number; failure: object | null };
 type Batch = { ops: { op: { value: string } }[] };
 type Documents = { documents: { fields: { body: object } }[] };
@@ -25,9 +29,17 @@ const OLD_NATS = /nats-server 2\.10\.\d+ may skip/;
 /** The record of a signed webhook has its payload in `body`. */
 const entryOf = (record: object): Entry => ('body' in record ? record.body : record) as Entry;
 
-export const routeOf = ({ stream, name }: Reader): string => `/v1/streams/${stream}/consumers/${name}`;
+export const routeOf = (reader: Reader, stream: StreamName = reader.stream): string =>
+  `/v1/streams/${stream}/consumers/${reader.name}`;
 export const endsOf = (site: Deployment, stream: StreamName): Promise<Ends> =>
   site.get<Ends>('relay', `/v1/streams/${stream}/head`);
+
+/** A table has no partitions before its split, nor after a restore from before it. */
+export const existing = async (site: Deployment, source: Source): Promise<StreamName[]> =>
+  (await endsOf(site, source)).partitions === undefined ? [source] : streamsOf(source);
+
+export const byId = (entries: readonly Entry[]): Entry[] =>
+  entries.toSorted((a, b) => a.event_id.localeCompare(b.event_id));
 
 /** Returns up to `limit` entries after a cursor, their times of arrival, and the cursor that follows them. */
 export async function pull(
@@ -37,10 +49,11 @@ export async function pull(
   limit = 1000,
 ): Promise<{ entries: Entry[]; times: string[]; cursor: number }> {
   if (limit === 0) return { entries: [], times: [], cursor: since };
-  const { ops, next } = await site.get<{ ops: { value: string; wall_clock: string }[]; next: number }>(
-    'relay',
-    `/streams/${stream}/ops?since=${since}&limit=${limit}`,
-  );
+  const response = await site.fetch('relay', `/streams/${stream}/ops?since=${since}&limit=${limit}`);
+  const text = await response.text();
+  if (response.status === 409 && response.headers.has('tidemark-partitions')) return pull(site, stream, since, 0);
+  assert.equal(response.status, 200, `a pull of ${stream} after ${since}: ${text}`);
+  const { ops, next } = JSON.parse(text) as { ops: { value: string; wall_clock: string }[]; next: number };
   if (next === since) return { entries: [], times: [], cursor: since };
   const rest = await pull(site, stream, next, limit - ops.length);
   return {
@@ -50,7 +63,7 @@ export async function pull(
   };
 }
 
-function same(actual: unknown, expected: unknown, what: string): void {
+export function same(actual: unknown, expected: unknown, what: string): void {
   assert.deepEqual(
     actual,
     expected,
@@ -60,7 +73,10 @@ function same(actual: unknown, expected: unknown, what: string): void {
 
 export async function check(model: Model, site: Deployment): Promise<void> {
   await until(() => caughtUp(model, site));
-  for (const stream of STREAMS) await checkStream(model, site, stream);
+  for (const stream of STREAMS) {
+    for (const name of streamsOf(stream)) await checkLog(model, site, name);
+    await checkDocuments(model, site, stream);
+  }
   await checkTotal(model, site);
   for (const reader of model.readers) await checkReader(model, site, reader);
   same(site.receiver.problems, [], 'the receiver');
@@ -68,39 +84,52 @@ export async function check(model: Model, site: Deployment): Promise<void> {
 
 async function caughtUp(model: Model, site: Deployment): Promise<void> {
   same((await site.get<{ pending: number }>('relay', '/v1/intake?wait=5')).pending, 0, 'queued events');
-  for (const stream of STREAMS) {
-    const { head, bases = [] } = await endsOf(site, stream);
+  for (const stream of [...(await existing(site, '0.sales')), '0.hooks', 'notes'] as const) {
+    const { head, bases = [], partitions } = await endsOf(site, stream);
     const markAt = (seq: number) =>
       site.get<{ folded_through: number; build: object | null; revisions: Record<string, number> }>(
         'fold-worker',
-        `/v1/streams/${stream}/watermark?min_seq=${seq}&wait=5`,
+        `/v1/streams/${stream}/watermark?min_seq=${partitions === undefined ? seq : 'head'}&wait=5`,
       );
     if (model.streams[stream].entries.length === 0 && (await markAt(0)).folded_through === 0) continue;
-    const { build, revisions } = await markAt(Math.max(head, ...bases));
+    const { build, revisions, folded_through } = await markAt(Math.max(head, ...bases));
+    assert.ok(folded_through >= Math.max(head, ...bases), `${stream} stays at ${folded_through}`);
     same(build, null, `the rebuild of ${stream}`);
-    if (stream === '0.sales') same(revisions['(totals)'], model.revision, 'the revision of the total');
+    if (stream.startsWith('0.sales')) same(revisions['(totals)'], model.revision, 'the revision of the total');
   }
+  // An empty table has no watermark that shows whether its file was reloaded.
+  if (entriesOf(model, '0.sales').length === 0) await checkDocuments(model, site, '0.sales');
   if (model.revision < model.fileRevision)
     assert.ok((await site.get('fold-worker', TOTAL)).warning, 'an outdated total has no warning');
   for (const reader of model.readers.filter(({ kind }) => kind === 'webhook')) {
-    const { lag, failure } = await site.get<Consumer>('relay', routeOf(reader));
-    assert.ok(
-      lag === 0 || (!model.isReceiverUp && failure !== null),
-      `${reader.name} keeps a lag of ${lag}: ${JSON.stringify(failure)}`,
-    );
+    for (const stream of await existing(site, reader.stream)) {
+      const { lag, failure } = await site.get<Consumer>('relay', routeOf(reader, stream));
+      assert.ok(
+        lag === 0 || (!model.isReceiverUp && failure !== null),
+        `${reader.name} keeps a lag of ${lag} in ${stream}: ${JSON.stringify(failure)}`,
+      );
+    }
   }
 }
 
-async function checkStream(model: Model, site: Deployment, stream: StreamName): Promise<void> {
+async function checkLog(model: Model, site: Deployment, stream: StreamName): Promise<void> {
   const { entries, deleted } = model.streams[stream];
   if (deleted > 0)
     same((await site.fetch('relay', `/streams/${stream}/ops`)).status, 410, `a pull of the deleted ops of ${stream}`);
   const since = deleted > 0 ? (await endsOf(site, stream)).floor : 0;
-  same((await pull(site, stream, since)).entries, entries.slice(deleted), `the log of ${stream}`);
-  const { documents, warning } = await site.get<Documents>(
-    'fold-worker',
-    `/v1/streams/${stream}/documents/${stream.replace('0.', '')}?limit=1000`,
-  );
+  const found = (await pull(site, stream, since)).entries;
+  if (!stream.includes('~')) return same(found, entries.slice(deleted), `the log of ${stream}`);
+  // A partition may store events in any order. Cursors and retention then follow that order.
+  same(byId(found), byId(entries.slice(deleted)), `the log of ${stream}`);
+  entries.splice(deleted, Infinity, ...found);
+}
+
+async function checkDocuments(model: Model, site: Deployment, stream: Source): Promise<void> {
+  const route = `/v1/streams/${stream}/documents/${stream.replace('0.', '')}?limit=1000`;
+  const entries = byId(entriesOf(model, stream));
+  if (stream === '0.sales' && model.withoutDocuments.includes(model.revision))
+    return assert.rejects(site.get('fold-worker', route), /409.*documents\W+false/, 'documents that are turned off');
+  const { documents, warning } = await site.get<Documents>('fold-worker', route);
   same(
     [documents.map(({ fields }) => entryOf(fields.body)), warning],
     [entries, null],
@@ -116,7 +145,7 @@ async function checkTotal(model: Model, site: Deployment): Promise<void> {
     expected,
     `the total, with the warning ${listed.warning}`,
   );
-  const matchesNothing = expected.length === 0 && model.streams['0.sales'].entries.length > 0;
+  const matchesNothing = expected.length === 0 && entriesOf(model, '0.sales').length > 0;
   same(listed.warning !== null, isOutdated || matchesNothing, `whether the total warns: ${listed.warning}`);
   if (!model.isUpgraded) return;
   const { rows, warning } = await site.get<{ rows: { missing?: object | null }[] }>(
@@ -137,20 +166,23 @@ async function checkReader(model: Model, site: Deployment, reader: Reader): Prom
   if (kind === 'webhook' && model.isReceiverUp) {
     const bodies = site.receiver.applied.get(name)?.splice(0) ?? [];
     const inBatch = (body: string) => (JSON.parse(body) as Batch).ops.map(({ op }) => entryOf(JSON.parse(op.value)));
+    const delivered = bodies.flatMap((body): Entry[] => (reader.isSingle ? [JSON.parse(body)] : inBatch(body)));
+    const expected = streamsOf(stream).map((one) => unread(model, reader, one));
+    const streamOf = ({ amount }: Entry) => expected.findIndex((own) => own.some((one) => one.amount === amount));
     same(
-      bodies.flatMap((body) => (reader.isSingle ? JSON.parse(body) : inBatch(body))),
-      unread(model, reader),
+      delivered.sort((a, b) => streamOf(a) - streamOf(b)),
+      expected.flat(),
       `what ${name} has delivered`,
     );
-    reader.cursor = model.streams[stream].entries.length;
+    reader.cursors = cursorsAt(model, 'head');
   }
-  const { cursor, lag } = await site.get<Consumer>('relay', routeOf(reader));
-  const { entries } = await pull(site, stream, cursor);
-  same(
-    [wantedBy(reader, entries), lag],
-    [unread(model, reader), entries.length],
-    `what ${name} has yet to get, and its lag`,
-  );
+  let waiting = 0;
+  for (const one of await existing(site, stream)) {
+    const { entries } = await pull(site, one, (await site.get<Consumer>('relay', routeOf(reader, one))).cursor);
+    same(wantedBy(reader, entries), unread(model, reader, one), `what ${name} has yet to get of ${one}`);
+    waiting += entries.length;
+  }
+  same((await site.get<Consumer>('relay', routeOf(reader))).lag, waiting, `the lag of ${name}`);
 }
 
 /** Warnings follow the state after a delay. `doctor` takes a second, so it is asked only at the end of a sequence. */

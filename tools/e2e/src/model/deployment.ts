@@ -81,9 +81,9 @@ export class Deployment {
     await Promise.all(starts);
   }
 
-  async stop(): Promise<void> {
-    this.steps.push('# stop all services');
-    await Promise.all([...this.#running.values()].map((service) => service.stop()));
+  async stop(names: readonly ServiceName[] = SERVICES): Promise<void> {
+    this.steps.push(`# stop ${names.join(', ')}`);
+    await Promise.all(names.map((name) => this.#running.get(name)!.stop()));
   }
 
   async kill(name: ServiceName): Promise<void> {
@@ -110,7 +110,7 @@ export class Deployment {
 
   /** Runs a command that must succeed. */
   async tidemark(...args: string[]): Promise<string> {
-    this.steps.push(`tidemark ${args.join(' ')}`);
+    this.steps.push(`tidemark ${args.map((one) => (one.includes(' ') ? `"${one}"` : one)).join(' ')}`);
     const { code, stdout, stderr } = await this.run(...args);
     assert.equal(code, 0, `tidemark ${args.join(' ')} failed:\n${stdout}${stderr}`);
     return stdout;

@@ -46,7 +46,10 @@ function* seedsToRun(): Generator<number> {
   for (let nth = 1; nth < whole(values.seeds ?? '1') || Date.now() < endMs; nth++) yield given.at(-1)! + nth;
 }
 
-/** For each action, in how many passing sequences each other one came later. Only a second upgrade is impossible. */
+/** A second split, and an upgrade after an upgrade, a split or an export. */
+const IMPOSSIBLE_PAIRS = 4;
+
+/** For each action, in how many passing sequences each other one came later. */
 function pairLines(passed: readonly Sequence[]): string[] {
   const names = Object.keys(ACTIONS);
   const counts = names.map((first) =>
@@ -67,7 +70,7 @@ function pairLines(passed: readonly Sequence[]): string[] {
       names.map((_, at) => at + 1),
     ),
     ...names.map((name, at) => row(`${String(at + 1).padStart(2)} ${name}`, counts[at]!)),
-    `ordered pairs: ${counts.flat().filter(Boolean).length} of ${names.length ** 2 - 1} possible, ${adjacent.size} with no action between`,
+    `ordered pairs: ${counts.flat().filter(Boolean).length} of ${names.length ** 2 - IMPOSSIBLE_PAIRS} possible, ${adjacent.size} with no action between`,
   ];
 }
 

@@ -1,11 +1,21 @@
-// What a user may expect, as plain data. It imports nothing, so it cannot share a mistake with the product.
+// What a user may expect, as plain data. It imports nothing of the product, so it cannot share a mistake with it.
+import { hash } from 'node:crypto';
 
 export const STORES = ['sqlite', 'postgres', 'dynamodb'] as const;
 export type Store = (typeof STORES)[number];
 
 /** A table with a total, a table for signed webhooks, and a stream of pushed ops. */
 export const STREAMS = ['0.sales', '0.hooks', 'notes'] as const;
-export type StreamName = (typeof STREAMS)[number];
+export type Source = (typeof STREAMS)[number];
+
+/** They stay empty until the table is split. */
+export const PARTITIONS = ['0.sales~1of2', '0.sales~2of2'] as const;
+export type StreamName = Source | (typeof PARTITIONS)[number];
+
+export const streamsOf = (source: Source): StreamName[] => (source === '0.sales' ? [source, ...PARTITIONS] : [source]);
+
+const perStream = <T>(valueOf: (name: StreamName) => T): Record<StreamName, T> =>
+  Object.fromEntries(STREAMS.flatMap(streamsOf).map((name) => [name, valueOf(name)])) as Record<StreamName, T>;
 
 /** An id is used again after an erasure or a loss, but an amount never is. */
 export interface Entry {
@@ -26,14 +36,22 @@ export interface Stream {
 export interface Reader {
   readonly name: string;
   readonly kind: 'consumer' | 'webhook';
-  readonly stream: StreamName;
+  readonly stream: Source;
   readonly from: 0 | 'head';
   /** It gets one entry per request, as it was sent. */
   readonly isSingle: boolean;
   /** It gets only the entries of this customer. */
   readonly customer: string | null;
   /** How many entries it has handled. */
-  cursor: number;
+  cursors: Record<StreamName, number>;
+}
+
+/** What one export wrote for one stream: its entries up to the `end`th, without deleted ones. */
+interface ExportedFile {
+  readonly stream: StreamName;
+  readonly entries: Entry[];
+  readonly end: number;
+  state: 'valid' | 'erased' | 'lost';
 }
 
 /** The total counts the sales whose amount is at least `revision`. */
@@ -50,6 +68,11 @@ export interface Model extends Stored {
   readonly beganOnRelease: boolean;
   isReceiverUp: boolean;
   fileRevision: number;
+  /** The revisions in which the table has no documents. */
+  readonly withoutDocuments: number[];
+  /** The table's file has partitions. */
+  isSplit: boolean;
+  files: ExportedFile[];
   backup: Stored | null;
   serial: number;
 }
@@ -57,7 +80,7 @@ export interface Model extends Stored {
 const emptyStream = (erasures = 0): Stream => ({ entries: [], archived: 0, deleted: 0, erasures });
 
 export function newModel(store: Store, isUpgraded: boolean): Model {
-  const streams = { '0.sales': emptyStream(), '0.hooks': emptyStream(), notes: emptyStream() };
+  const streams = perStream(() => emptyStream());
   const stored = { streams, readers: [], revision: 1 };
   return {
     ...stored,
@@ -66,26 +89,48 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
     beganOnRelease: !isUpgraded,
     isReceiverUp: true,
     fileRevision: 1,
+    withoutDocuments: [],
+    isSplit: false,
+    files: [],
     backup: null,
     serial: 0,
   };
 }
 
-export function addEntries(model: Model, name: StreamName, count: number): Entry[] {
-  const { entries } = model.streams[name];
-  for (let nth = 0; nth < count; nth++)
-    entries.push({ event_id: `e${100 + entries.length}`, amount: ++model.serial, customer: `c${model.serial % 3}` });
-  return entries.slice(-count);
+export const entriesOf = ({ streams }: Stored, source: Source): Entry[] =>
+  streamsOf(source).flatMap((name) => streams[name].entries);
+
+export const has = ({ streams }: Stored, source: Source, what: 'archived' | 'deleted'): boolean =>
+  streamsOf(source).some((name) => streams[name][what] > 0);
+
+export const cursorsAt = ({ streams }: Stored, from: 0 | 'head'): Reader['cursors'] =>
+  perStream((name) => (from === 0 ? 0 : streams[name].entries.length));
+
+export function place(model: Model, source: Source, entry: Entry): Entry {
+  const partition = PARTITIONS[Number.parseInt(hash('sha256', `0/sales/${entry.event_id}`).slice(0, 8), 16) % 2]!;
+  model.streams[source === '0.sales' && model.isSplit ? partition : source].entries.push(entry);
+  return entry;
+}
+
+export function addEntries(model: Model, source: Source, count: number): Entry[] {
+  const used = new Set(entriesOf(model, source).map(({ event_id }) => event_id));
+  const free = Array.from({ length: used.size + count }, (_, at) => `e${100 + at}`).filter((id) => !used.has(id));
+  return free
+    .slice(0, count)
+    .map((event_id) => place(model, source, { event_id, amount: ++model.serial, customer: `c${model.serial % 3}` }));
 }
 
 /** A changed total takes effect unless it would need deleted events. */
 export function applyTableFile(model: Model): void {
-  if (model.streams['0.sales'].deleted === 0) model.revision = model.fileRevision;
+  if (!has(model, '0.sales', 'deleted')) model.revision = model.fileRevision;
 }
 
-export function erase(model: Model, name: StreamName): void {
-  model.streams[name] = emptyStream(model.streams[name].erasures + 1);
-  for (const reader of model.readers) if (reader.stream === name) reader.cursor = 0;
+export function erase(model: Model, source: Source): void {
+  for (const name of streamsOf(source)) {
+    model.streams[name] = emptyStream(model.streams[name].erasures + 1);
+    for (const reader of model.readers) reader.cursors[name] = 0;
+    for (const file of model.files) if (file.stream === name) file.state = 'erased';
+  }
   applyTableFile(model);
 }
 
@@ -94,28 +139,48 @@ export function backUp(model: Model): void {
 }
 
 /** A restore keeps the backup, the archive and all erasures. It returns the entries that are lost. */
-export function restore(model: Model, backup: Stored): Map<StreamName, Entry[]> {
+export function restore(model: Model, backup: Stored): Record<StreamName, Entry[]> {
   const isErased = (name: StreamName) => backup.streams[name].erasures < model.streams[name].erasures;
   const saved = (name: StreamName) => (isErased(name) ? emptyStream() : backup.streams[name]);
-  const lost = new Map<StreamName, Entry[]>();
-  for (const name of STREAMS) {
+  const lost = perStream((name) => {
     const stream = model.streams[name];
-    lost.set(name, stream.entries.splice(Math.max(saved(name).entries.length, stream.archived)));
     stream.deleted = saved(name).deleted;
-  }
-  // A reader that is newer than the backup is created again, by its worker or from its file.
-  model.readers = model.readers.map((reader) => {
-    const old = backup.readers.find(({ name }) => name === reader.name);
-    const cursor = old?.cursor ?? (reader.from === 0 ? 0 : saved(reader.stream).entries.length);
-    return { ...reader, cursor: isErased(reader.stream) ? 0 : cursor };
+    return stream.entries.splice(Math.max(saved(name).entries.length, stream.archived));
   });
+  // A reader that is newer than the backup is created again, by its worker or from its file.
+  for (const reader of model.readers) {
+    const cursors = backup.readers.find(({ name }) => name === reader.name)?.cursors ?? cursorsAt(backup, reader.from);
+    reader.cursors = perStream((name) => (isErased(name) ? 0 : cursors[name]));
+  }
+  // Entries that return from the archive get new seqs.
+  for (const file of model.files)
+    if (file.state === 'valid' && file.end > saved(file.stream).entries.length) file.state = 'lost';
   model.revision = backup.revision;
   applyTableFile(model);
   return lost;
 }
 
-export function totalOf({ streams, revision }: Model): object[] {
-  const counted = streams['0.sales'].entries.filter(({ amount }) => amount >= revision);
+/** Returns what the export meets. It must fail without consent if entries were `lost` or `deleted`. */
+export function exportSales(model: Model): Set<ExportedFile['state'] | 'deleted'> {
+  const met = new Set<ExportedFile['state'] | 'deleted'>(model.files.map(({ state }) => state));
+  model.files = model.files.filter(({ state }) => state === 'valid');
+  for (const stream of streamsOf('0.sales')) {
+    const { entries, deleted } = model.streams[stream];
+    const done = model.files.findLast((file) => file.stream === stream)?.end ?? 0;
+    if (done < deleted) met.add('deleted');
+    if (done < entries.length)
+      model.files.push({
+        stream,
+        entries: entries.slice(Math.max(done, deleted)),
+        end: entries.length,
+        state: 'valid',
+      });
+  }
+  return met;
+}
+
+export function totalOf(model: Model): object[] {
+  const counted = entriesOf(model, '0.sales').filter(({ amount }) => amount >= model.revision);
   return [...Map.groupBy(counted, ({ customer }) => customer)].sort().map(([customer, own]) => ({
     customer,
     count: own.length,
@@ -126,10 +191,11 @@ export function totalOf({ streams, revision }: Model): object[] {
 export const wantedBy = ({ customer }: Reader, entries: Entry[]): Entry[] =>
   entries.filter((entry) => customer === null || entry.customer === customer);
 
-export const unread = ({ streams }: Model, reader: Reader): Entry[] =>
-  wantedBy(reader, streams[reader.stream].entries.slice(reader.cursor));
+export const unread = ({ streams }: Model, reader: Reader, name: StreamName): Entry[] =>
+  wantedBy(reader, streams[name].entries.slice(reader.cursors[name]));
 
 export function isHealthy(model: Model): boolean {
-  const isStuck = (reader: Reader) => reader.kind === 'webhook' && unread(model, reader).length > 0;
+  const isStuck = (reader: Reader) =>
+    reader.kind === 'webhook' && streamsOf(reader.stream).some((name) => unread(model, reader, name).length > 0);
   return model.revision === model.fileRevision && !model.readers.some(isStuck);
 }
