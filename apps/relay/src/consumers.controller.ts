@@ -58,7 +58,7 @@ export class ConsumersController {
 
   @Get(ONE)
   async show(@Req() request: Request): Promise<ConsumerStatus> {
-    return this.#consumers.status(await this.#consumers.rows.find(keyOf(request)));
+    return this.#consumers.status(await this.#consumers.find(keyOf(request)));
   }
 
   @Delete(ONE)

@@ -143,6 +143,7 @@ test('PAR-7: a missing row of a partition counts as cursor 0, and keeps the owne
   await ask('PUT', billing(), { from: 'head', owner: 'noor' });
   await split();
   expect(await jsonOf('GET', billing())).toMatchObject({ lag: 3 });
+  expect(await jsonOf('GET', billing(SECOND))).toMatchObject({ stream: SECOND, cursor: 0 });
   expect(await statusOf('POST', `${billing(SECOND)}/claim`, { worker: 'a' })).toBe(403);
   expect([await statusOf('PUT', billing(), { from: 'head' }), await cursors()]).toEqual([200, [2, 0, 0]]);
 });

@@ -59,12 +59,16 @@ export class TableConsumers {
     await mapConcurrent(await this.#partitionsOf(key), ROWS_AT_ONCE, (one) => this.rows.remove(one));
   }
 
+  async find(key: ConsumerKey): Promise<Consumer> {
+    const ofTable = await this.#rowOfTable(key);
+    if (ofTable === null) return this.rows.find(key);
+    const webhook = ofTable.webhook && { generation: '', sending: null, parked: [], failure: null };
+    return (await this.rows.get(key)) ?? { ...ofTable, ...key, cursor: 0n, lease: null, webhook };
+  }
+
   /** The `lag` of a split table is that of all its streams. */
   async status(consumer: Consumer): Promise<ConsumerStatus> {
-    const webhook = consumer.webhook && { generation: '', sending: null, parked: [], failure: null };
-    const rows = await mapConcurrent(await this.#partitionsOf(consumer), ROWS_AT_ONCE, async (key) => {
-      return (await this.rows.get(key)) ?? { ...consumer, ...key, cursor: 0n, lease: null, webhook };
-    });
+    const rows = await mapConcurrent(await this.#partitionsOf(consumer), ROWS_AT_ONCE, (key) => this.find(key));
     const [own, ...others] = await this.rows.statuses([consumer, ...rows]);
     if (others.length === 0) return own!;
     const lag = others.reduce((sum, one) => sum + one.lag, own!.lag);
