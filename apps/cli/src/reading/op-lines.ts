@@ -26,8 +26,8 @@ export async function linesWithSeqs({ ops, next }: Page, since: bigint, probe: P
 }
 
 /**
- * A page only gives the seq of its last op. If it spans a gap, as after a restore, its first half is read again until
- * no part has a gap. A seq is null if the log has changed in the meantime.
+ * A page only gives the seq where it ends, and only a full page surely ends at an op. If it spans a gap, as after a
+ * restore, its first half is read again until no part has a gap. A seq is null if the log has changed in the meantime.
  */
 export async function seqsOf(
   ops: readonly Op[],
@@ -36,9 +36,10 @@ export async function seqsOf(
   probe: Probe,
 ): Promise<(bigint | null)[]> {
   const count = BigInt(ops.length);
-  if (count <= 1n || last - since === count) return ops.map((_, at) => last - count + BigInt(at + 1));
-  const half = await probe(since, ops.length >> 1);
+  if (count === 0n || last - since === count) return ops.map((_, at) => last - count + BigInt(at + 1));
+  const half = await probe(since, Math.ceil(ops.length / 2));
   if (!half?.ops.length || half.ops.at(-1)?.opId !== ops[half.ops.length - 1]?.opId) return ops.map(() => null);
+  if (count === 1n) return [half.next];
   return [
     ...(await seqsOf(ops.slice(0, half.ops.length), since, half.next, probe)),
     ...(await seqsOf(ops.slice(half.ops.length), half.next, last, probe)),
