@@ -1,5 +1,5 @@
 import type { Archive } from '@tidemark/archive';
-import { type JsonValue, parseStreamName, quoteJson, writeJson } from '@tidemark/wire';
+import { type JsonValue, parsePartitionName, parseStreamName, quoteJson, writeJson } from '@tidemark/wire';
 import type { Call, Command } from '../kit/command.ts';
 import { complain, EXIT, flush, Problem, sayAll, sayRaw, usage, withProgress } from '../kit/terminal.ts';
 import { csvCell } from '../reading/csv.ts';
@@ -57,6 +57,9 @@ async function viewsOf(place: Archive): Promise<Map<string, string[]>> {
   for (const [table, parts] of Map.groupBy(streams, (one) => one.table)) {
     if (new Set(parts.map(({ columns }) => JSON.stringify(columns))).size > 1)
       throw new Problem(`the partitions of ${table} have different columns: export it to a new place`);
+    const split = parts.flatMap(({ stream }) => parsePartitionName(stream)?.partitions ?? []);
+    if (split.length < (split[0] ?? 0))
+      complain(`${table} has files of ${split.length} of ${split[0]} partitions; the others are empty or not exported`);
     const isShared = streams.some(
       (one) => one.table !== table && nameOf(one.table).toLowerCase() === nameOf(table).toLowerCase(),
     );

@@ -28,6 +28,9 @@ test('a split table is one view with the first columns, also when a restore undo
   expect((await at.ok('export calls lake')).stderr).toBe('');
   expect(at.files('lake')).toEqual(['0.calls', '0.calls~1of2', '0.calls~2of2']);
   expect(await ids()).toEqual(range(1, 40));
+  expect((await at.ok('sql lake --json', 'FROM calls')).stderr).toBe('');
+  rmSync(at.path('lake/0.calls~2of2'), { recursive: true });
+  expect((await at.ok('sql lake --json', 'FROM calls')).stderr).toContain('0.calls has files of 1 of 2 partitions');
 
   await at.stopServices();
   rmSync(at.path('data'), { recursive: true });
