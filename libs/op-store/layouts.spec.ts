@@ -10,7 +10,7 @@ test('PAR-2: the first layout is final, and only its names belong to the table',
   await writeLayout(log, '0.calls', 3);
   expect(await layouts.streamsOf('0.calls')).toEqual(['0.calls', '0.calls~1of2', '0.calls~2of2']);
   expect(await layouts.tableOfPartition('0.calls~1of2')).toBe('0.calls');
-  expect(await layouts.tableOfLayout('0.calls~layout')).toBe('0.calls');
+  expect(await layouts.tableOfPart('0.calls~layout')).toBe('0.calls');
   for (const name of ['0.calls', '0.calls~1of3', '0.calls~3of2', '0.calls~01of2', '0.calls~layout'])
     expect(await layouts.tableOfPartition(name)).toBeNull();
 });

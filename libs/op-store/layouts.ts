@@ -61,9 +61,9 @@ export class Layouts {
     return name !== null && (await this.of(name.table))?.partitions === name.partitions ? name.table : null;
   }
 
-  /** Returns the table if the stream holds its layout, else null. */
-  async tableOfLayout(stream: string): Promise<string | null> {
+  /** Returns the table if the stream is one of its partitions or holds its layout, else null. */
+  async tableOfPart(stream: string): Promise<string | null> {
     const table = parseLayoutName(stream);
-    return table !== null && (await this.of(table)) !== null ? table : null;
+    return table !== null && (await this.of(table)) !== null ? table : this.tableOfPartition(stream);
   }
 }

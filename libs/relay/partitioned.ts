@@ -1,7 +1,7 @@
 /** What the relay refuses on a table with partitions, because it would reach only the old stream (PAR-6). */
 import { Fault, type FaultDetail } from '@tidemark/kernel';
 import type { Layouts, OpStore } from '@tidemark/op-store';
-import { idempotencyKey, type Op, parseStreamName, partitionName, partitionOfKey } from '@tidemark/wire';
+import { idempotencyKey, type Op, parseLayoutName, parseStreamName, partitionName } from '@tidemark/wire';
 import { type EventLog, withAppend } from './stream-intake.ts';
 
 /** A 409 that sends the caller to the partitions. */
@@ -32,7 +32,7 @@ export async function refuseIfSplit(
 /** Wraps the log of pushes. Of plain pushes to a table, only those that change a record cost a read. */
 export function guardingPartitions(log: EventLog, layouts: Layouts, ids: Pick<OpStore, 'seqOf'>): EventLog {
   const refuseLayout = async (stream: string): Promise<void> => {
-    if ((await layouts.tableOfLayout(stream)) !== null)
+    if ((await layouts.of(parseLayoutName(stream) ?? '')) !== null)
       throw new Fault('conflict', `${stream} holds the layout of a table, and takes no pushes: nothing was stored`);
   };
   const guarded = withAppend(log, async (stream, ops, unwanted) => {
@@ -48,7 +48,10 @@ export function guardingPartitions(log: EventLog, layouts: Layouts, ids: Pick<Op
   return { ...guarded, appendIf };
 }
 
-/** In the old stream, an op that deletes or replaces a partition's record would succeed without any effect. */
+/**
+ * In the old stream, an op on a partition's record would succeed without any effect. An op id in the old stream proves
+ * that its event is in no partition (PAR-1). If ids expire, a record's id does not tell its op id, so the caller must.
+ */
 async function refuseMisplaced(
   layouts: Layouts,
   ids: Pick<OpStore, 'seqOf'>,
@@ -57,17 +60,13 @@ async function refuseMisplaced(
 ): Promise<void> {
   const topic = parseStreamName(stream);
   if (topic === null) return;
-  const changes = ops.filter((op) => op.targetKind === topic.table && (op.opType === 'delete' || op.field === 'body'));
-  const [, ...partitions] = changes.length > 0 ? await layouts.streamsOf(stream) : [];
-  if (partitions.length === 0) return;
-  for (const { targetId } of changes) {
-    const key = idempotencyKey(topic.tenant, topic.table, targetId);
-    const places: [stream: string, opId: string][] = [[partitionOfKey(stream, key, partitions.length), key]];
+  const changes = ops.filter((op) => op.targetKind === topic.table && !op.extra.includes('"old_stream":true'));
+  if (changes.length === 0 || (await layouts.of(stream)) === null) return;
+  for (const id of new Set(changes.map(({ targetId }) => targetId))) {
     // A record with a very long id, or with none, is named by its op id.
-    if (/^[0-9a-f]{32}$/.test(targetId)) places.push([partitionOfKey(stream, targetId, partitions.length), targetId]);
-    else if (/:[\d-]+$/.test(targetId)) for (const partition of partitions) places.push([partition, targetId]);
-    for (const [partition, opId] of places)
-      if ((await ids.seqOf(partition, opId)) !== null)
-        throw new Fault('invalid', `the record ${JSON.stringify(targetId)} is in ${partition}: push its op there`);
+    if ((await ids.seqOf(stream, idempotencyKey(topic.tenant, topic.table, id))) ?? (await ids.seqOf(stream, id)))
+      continue;
+    const fix = `push to the "stream" that the record names; if that is ${stream}, add "old_stream": true to the op`;
+    throw new Fault('invalid', `nothing was stored, because ${JSON.stringify(id)} may be in a partition: ${fix}`);
   }
 }

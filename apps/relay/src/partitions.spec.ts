@@ -3,7 +3,7 @@ import { connectConsumer, type Page } from '@tidemark/libs-client';
 import { Layouts } from '@tidemark/op-store';
 import { anOp, MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
 import { createLog, guardOf, Metrics, systemClock } from '@tidemark/service-kit';
-import { encodeOp, idempotencyKey, type Op, partitionOfKey } from '@tidemark/wire';
+import { encodeOp, idempotencyKey, occurrenceKey, type Op, partitionOfKey } from '@tidemark/wire';
 import { mayNameTable } from '@tidemark/wire/checks';
 import { relayAccess } from './access.ts';
 import { type SpecRelay, startRelay } from './testing/relay.ts';
@@ -90,17 +90,22 @@ test('PAR-6: a push that would miss its record or the head of the table is refus
   await split();
   const opId = idempotencyKey('0', 'calls', 'c1');
   const partition = partitionOfKey(TABLE, opId, 2);
-  await relay.opStore.append(partition, [anOp({ opId }), anOp({ opId: 'queue:7' })]);
-  const deletion = (targetId: string) => bodyOf(anOp({ opType: 'delete', targetKind: 'calls', targetId }));
-  for (const id of ['c1', opId, 'queue:7']) {
-    const refused = await ask('POST', `/streams/${TABLE}/ops`, deletion(id));
-    expect([refused.status, await refused.text()]).toEqual([422, expect.stringContaining(partition)]);
+  const expiring = occurrenceKey(idempotencyKey('0', 'calls', 'expires'), 86_400_000);
+  await relay.opStore.append(partition, [anOp({ opId }), anOp({ opId: 'queue:7' }), anOp({ opId: expiring })]);
+  const deletion = (targetId: string, more: Partial<Op> = {}) =>
+    bodyOf(anOp({ opId: `of-${targetId}`, opType: 'delete', targetKind: 'calls', targetId, ...more }));
+  const note = deletion('c1', { opType: 'set', field: 'note' });
+  for (const body of [note, ...['c1', opId, 'queue:7', 'expires'].map((id) => deletion(id))]) {
+    const refused = await ask('POST', `/streams/${TABLE}/ops`, body);
+    expect([refused.status, await refused.text()]).toEqual([422, expect.stringContaining('may be in a partition')]);
   }
   expect(refusalOf(await ask('POST', `/v1/streams/${TABLE}/ops?head=2`, bodyOf(anOp())))).toEqual([409, '2']);
   expect(await statusOf('POST', `/streams/${TABLE}~layout/ops`, bodyOf(anOp()))).toBe(409);
   expect(await statusOf('POST', `/v1/streams/${TABLE}~layout/ops?head=1`, bodyOf(anOp()))).toBe(409);
   expect(await statusOf('POST', `/streams/${partition}/ops`, deletion('c1'))).toBe(200);
-  expect(await statusOf('POST', `/streams/${TABLE}/ops`, deletion('older'))).toBe(200);
+  await relay.opStore.append(TABLE, [anOp({ opId: idempotencyKey('0', 'calls', 'older') }), anOp({ opId: 'queue:1' })]);
+  for (const body of [deletion('older'), deletion('queue:1'), deletion('any', { extra: '{ "old_stream": true }' })])
+    expect(await statusOf('POST', `/streams/${TABLE}/ops`, body)).toBe(200);
 });
 
 test('PAR-8: a partition has the permissions of its table, and a stream that is only named like one has not', async () => {

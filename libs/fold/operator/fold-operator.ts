@@ -76,7 +76,7 @@ export class FoldOperator {
     const counts = await views.parkedCounts(standings, PARKED_COUNT_MAX);
     const streams: FoldedStream[] = [];
     for (const [at, { stream, mark, build }] of standings.entries()) {
-      const table = await this.#tableOf(stream);
+      const table = await this.#options.worker.partitions.layouts.tableOfPart(stream);
       streams.push({
         stream,
         ...(table !== null && { table }),
@@ -248,7 +248,7 @@ export class FoldOperator {
    */
   async erase(name: string, asked: bigint | 'last' | null): Promise<ViewErasure> {
     const { timelines, worker } = this.#options;
-    const table = await this.#tableOf(name);
+    const table = await worker.partitions.layouts.tableOfPart(name);
     if (table !== null)
       throw new Fault('conflict', `${name} is a part of ${table}: only the whole table can be erased`);
     const floors = new Map<string, bigint | null>();
@@ -269,11 +269,6 @@ export class FoldOperator {
 
   #streamsOf(stream: string): Promise<string[]> {
     return this.#options.worker.partitions.layouts.streamsOf(stream);
-  }
-
-  async #tableOf(stream: string): Promise<string | null> {
-    const { layouts } = this.#options.worker.partitions;
-    return (await layouts.tableOfPartition(stream)) ?? layouts.tableOfLayout(stream);
   }
 
   async #parkedAt(
