@@ -6,6 +6,7 @@ import {
   type Consumer,
   type ConsumerKey,
   type ConsumerStore,
+  type FilterState,
   type ParkedBatch,
   randomToken,
   type WebhookState,
@@ -170,6 +171,11 @@ export class Delivery {
     this.#news.wakeAll();
   }
 
+  confirmFields(states: readonly FilterState[]): void {
+    this.#filter?.confirm(states);
+    if (this.missesField && !this.#filter?.state?.missing) this.wake();
+  }
+
   /** Goes on at once, also after a failure. */
   interrupt(): void {
     this.#news.wakeAll();
@@ -231,7 +237,7 @@ export class Delivery {
     const last = mayBeErased ? await opStore.burnedThrough(stream, cursor) : batch.last;
     if (last === cursor) {
       if (this.#faults > 0) await this.#change(({ webhook }) => ({ webhook: { ...webhook, failure: null } }));
-      if (this.missesField && !this.#filter?.state) await this.#change(() => ({}));
+      if (this.missesField && !this.#filter?.state?.missing) await this.#change(() => ({}));
       this.#faults = 0;
       return 'idle';
     }

@@ -33,6 +33,11 @@ export class Filter {
     return this.#state;
   }
 
+  /** Takes over the state of the same filter on another stream, if that has seen the fields. */
+  confirm(states: readonly FilterState[]): void {
+    this.#state = states.find(({ digest, missing }) => digest === this.#digest && missing === null) ?? this.#state;
+  }
+
   /**
    * Returns the next matches, in a range from the first to the last. It reads at most one page of the log, so
    * there may be none yet: the next call continues where this one ended.

@@ -457,6 +457,18 @@ describe('payload and where', () => {
     expect(await seen()).toEqual([undefined, 0]);
   });
 
+  test('a field is reported only until some stream of a split table has it', async () => {
+    const site = new Site();
+    const [first, second] = await writeLayout(site.log, '0.calls', 2);
+    await site.push(1, first);
+    const relay = await site.start({ ...entry({ where: { rare: 1 } }), stream: '0.calls' });
+    await site.pass(11);
+    expect(relay.warnings()).toHaveLength(1);
+    await site.log.append(second!, [{ ...someOps(1, 'rare')[0]!, value: '{"rare":1}' }]);
+    await site.pass(21);
+    expect([site.sent(), relay.warnings()]).toEqual([[[1]], []]);
+  });
+
   test('a field that only the awaited type of event has is not reported', async () => {
     const site = new Site();
     await site.events({ type: 'paid' });

@@ -192,6 +192,12 @@ export class Webhooks {
     const ends = await opStore.ends([...new Set(own.map(({ stream }) => stream))]);
     const heads = new Map(ends.map(({ stream, head }) => [stream, head]));
     for (const row of own) this.#deliveryOf(row)?.notice(entries.get(keyOf(row))!, row, heads.get(row.stream) ?? 0n);
+    // A field that one stream of a table has is not missing in the others, only rare.
+    const tables = Map.groupBy(rows, (row) => keyOf({ ...row, stream: entries.get(keyOf(row))?.table ?? row.stream }));
+    for (const ofTable of tables.values()) {
+      const states = ofTable.flatMap(({ webhook }) => webhook.filter ?? []);
+      for (const row of ofTable) this.#deliveryOf(row)?.confirmFields(states);
+    }
   }
 
   /** Null if the row has changed, and the next sweep decides again. */
