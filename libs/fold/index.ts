@@ -11,7 +11,7 @@ export {
 } from './read/documents.ts';
 export { FoldOperator } from './operator/fold-operator.ts';
 export { FoldWorker } from './worker/fold-worker.ts';
-export { waitForOp } from './read/mark-watch.ts';
+export { waitForHeads, waitForOp } from './read/mark-watch.ts';
 export { refusedForTable } from './read/merge.ts';
 export { TableMarks } from './read/table-marks.ts';
 export { ReducedRules } from './move/cell-rules.ts';

@@ -1,5 +1,5 @@
 import { type Clock, Fault, type Sleeper } from '@tidemark/kernel';
-import type { OpStore } from '@tidemark/op-store';
+import { type OpStore, headsOf } from '@tidemark/op-store';
 import type { StoredMark, Views } from '@tidemark/views';
 
 export interface Waited {
@@ -7,6 +7,14 @@ export interface Waited {
   readonly reached: boolean;
   /** The mark as it is currently stored, or null if the stream has none. */
   readonly mark: StoredMark | null;
+}
+
+interface WaitParts {
+  readonly clock: Clock;
+  readonly waitFor: MarkWatch['waitFor'];
+  readonly timelines?: { readonly base: bigint } | undefined;
+  /** Called for each search for an op, because that may be the event that splits its table. */
+  readonly streamsOf?: () => Promise<readonly string[]>;
 }
 
 interface Waiter {
@@ -175,18 +183,7 @@ const SEARCH_MS = 500;
  * An op id does not tell the partition, so all are searched, after pauses that grow up to that.
  */
 export async function waitForOp(
-  {
-    opStore,
-    clock,
-    waitFor,
-    streamsOf,
-  }: {
-    readonly opStore: Pick<OpStore, 'seqOf'>;
-    readonly clock: Clock;
-    readonly waitFor: MarkWatch['waitFor'];
-    /** Called for each search, because the op may be the event that splits its table. */
-    readonly streamsOf?: () => Promise<readonly string[]>;
-  },
+  { opStore, clock, waitFor, streamsOf }: WaitParts & { readonly opStore: Pick<OpStore, 'seqOf'> },
   stream: string,
   opId: string,
   waitMs: number,
@@ -204,4 +201,25 @@ export async function waitForOp(
     if (leftMs <= 0 || signal?.aborted) return { seq, reached: false, mark };
     beyond = (mark?.watermark.foldedThrough ?? 0n) + 1n;
   }
+}
+
+/** Waits for the heads that the streams have now (PAR-5). `seq` is the first that was not reached. */
+export async function waitForHeads(
+  { opStore, views, timelines, clock, waitFor }: WaitParts & { opStore: OpStore; views: Pick<Views, 'mark'> },
+  streams: readonly string[],
+  waitMs: number,
+  signal?: AbortSignal,
+): Promise<{ reached: boolean; seq: bigint | null; heads: bigint[] }> {
+  const endsAtMs = clock.monotonic() + waitMs;
+  const heads = [...(await headsOf(opStore, streams))];
+  // After a restore even a stream without ops has a head, which no worker ever folds it to.
+  for (const [at, stream] of streams.entries()) {
+    const isUnfolded = heads[at]! > 0n && heads[at] === timelines?.base && (await views.mark(stream)) === null;
+    if (isUnfolded && (await opStore.readAhead(stream, 0n, 1)).length === 0) heads[at] = 0n;
+  }
+  for (const [at, seq] of heads.entries()) {
+    const { reached } = await waitFor(streams[at]!, seq, endsAtMs - clock.monotonic(), signal);
+    if (!reached) return { reached, seq, heads };
+  }
+  return { reached: true, seq: null, heads };
 }
