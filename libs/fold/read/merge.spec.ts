@@ -277,6 +277,21 @@ describe('a table with rides before and after its split', () => {
     expect(await table.query(NAME)).toMatchObject({ rows: [{ count: 8 }], warnings: undefined });
   });
 
+  test('QRY-7: if ops are deleted between the switches of two streams, undoing the change ends the 409', async () => {
+    const changed = definitionText({ table: 'events', totals: [MAXIMA] });
+    await table.rig.views.saveMark(`${S}~2of2`, 1, NOTHING_FOLDED, 0, new Map([...REVISIONS, [changed, 2]]));
+    await fill();
+    await table.rig.opStore.erase(S);
+    table.tables.set(S, 2, MAXIMA);
+    await rest(table.worker);
+    await expect(table.query(NAME)).rejects.toThrow(/differently.*undo the change/);
+    table.tables.set(S, 1, PER_CUSTOMER);
+    await expect(table.query(NAME)).rejects.toThrow('set "revision" to 3');
+    table.tables.set(S, 3, PER_CUSTOMER);
+    await rest(table.worker);
+    expect(await table.query(NAME)).toMatchObject({ rows: [{ count: 8, sum: { fare: 255 } }] });
+  });
+
   const earlier = (why: string) => ({
     rows: [{ count: 8, sum: { fare: 255 } }],
     warnings: expect.arrayContaining([expect.stringContaining(why)]),
