@@ -1,3 +1,4 @@
+import { parsePartitionName } from '../partitions.ts';
 import type { ConsumerStatus } from '../responses/index.ts';
 import { type Facts, note, quoted, type Seen, type Trouble, warning } from './check.ts';
 
@@ -6,10 +7,16 @@ type Consumer = Seen<ConsumerStatus>;
 const STALLED_MS = 15 * 60_000;
 
 export function* stalled({ consumers, nowMs }: Facts): Iterable<Trouble> {
-  for (const one of consumers ?? []) {
-    const { kind, lag, holder, failure, moved_at } = one;
-    // A failure stays in the row until the next attempt, even if its ops were erased meanwhile.
-    if (BigInt(lag) === 0n) continue;
+  const isIdle = (one: Consumer) => one.kind === 'consumer' && nowMs - Date.parse(one.moved_at) > STALLED_MS;
+  const tableOf = ({ stream, partitions }: Consumer) => (partitions && parsePartitionName(stream)?.table) || stream;
+  // A failure stays in the row until the next attempt, even if its ops were erased meanwhile.
+  const behind = consumers?.filter(({ lag }) => BigInt(lag) > 0n) ?? [];
+  // The rows of a split table with the same trouble make one finding.
+  const alike = Map.groupBy(behind, (one) => [tableOf(one), one.name, !one.holder, !one.failure, isIdle(one)].join());
+  for (const rows of alike.values()) {
+    const one = { ...rows[0]!, stream: tableOf(rows[0]!) };
+    const { kind, holder, failure, moved_at } = one;
+    const lag = rows.reduce((sum, row) => sum + BigInt(row.lag), 0n);
     const waits = `${titleOf(one)} has ${lag} ops waiting`;
     const orRemove = `or remove it: ${command('remove', one)}`;
     if (kind === 'webhook' && holder === null)
@@ -19,7 +26,7 @@ export function* stalled({ consumers, nowMs }: Facts): Iterable<Trouble> {
         `${waits}, and attempt ${failure.attempts} failed: ${failure.reason}`,
         'fix that: the relay retries',
       );
-    else if (kind === 'consumer' && nowMs - Date.parse(moved_at) > STALLED_MS) {
+    else if (isIdle(one)) {
       const what = `${waits}, and has not moved since ${moved_at}`;
       // A running worker may just have received the first op after a quiet time.
       if (holder !== null) yield note(what, `if this lasts, read the log of its worker ${holder.worker}`);

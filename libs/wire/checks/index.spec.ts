@@ -41,6 +41,10 @@ const found = (change: Partial<Facts>): string[] =>
 test.each<[RegExp, Partial<Facts>]>([
   [/^warning TidemarkConsumerStalled: the webhook crm of acme.events has 3 ops .* 500/, row({ failure })],
   [/^warning .* no relay sends them -> .*RELAY_WEBHOOKS_FILE/, row({ holder: null, failure })],
+  [
+    /crm of 0.t has 6 ops waiting.*remove 0.t crm$/,
+    { consumers: ['0.t~1of2', '0.t~2of2'].map((stream) => ({ ...webhook, stream, partitions: 2, holder: null })) },
+  ],
   [/^warning TidemarkWebhookParked: .* 1 parked .*show acme.events crm$/, row({ lag: 0n, parked: [batch] })],
   [/^warning TidemarkConsumerMisnamed: .* the stream acme.events/, row({ stream: 'events', head: 0n, lag: 0n })],
   [/^warning .* field typ .*move acme.events crm 2$/, row({ lag: 0n, missing_field: { field: 'typ', after: 2n } })],
