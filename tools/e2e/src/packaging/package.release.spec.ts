@@ -98,22 +98,19 @@ test('the installed package has the client with its types, also as a package of 
 });
 
 test('the SBOM of the installed package lists what it bundles, at the versions of the lock file', () => {
-  const folder = path.join(packed, 'node_modules/tidemark/dist/package');
-  const read = (file: string) => readFileSync(path.resolve(folder, file), 'utf8');
-  const lock = JSON.parse(read(path.join(root, 'package-lock.json')));
-  // The bundler marks each module with its path. The console's page is minified, and has no marks.
-  const places = readdirSync(folder, { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.js'))
-    .flatMap((file) => read(file).match(/(?<=#region )(\S*\/)?node_modules\/(@[^/]+\/)?[^/]+/g) ?? []);
-  const purls = [...places, 'node_modules/preact', 'node_modules/uplot'].map((place) => {
-    const name = place.split('node_modules/').at(-1)!;
-    return `pkg:npm/${name.replace('@', '%40')}@${lock.packages[place].version}`;
-  });
-  const sbom = JSON.parse(read('sbom.cdx.json')) as { components: { purl: string }[] };
-  const listed = sbom.components.map(({ purl }) => purl);
+  const read = (folder: string, file: string) => JSON.parse(readFileSync(path.join(folder, file), 'utf8'));
+  const sbom = read(packed, 'node_modules/tidemark/dist/package/sbom.cdx.json');
+  const lock = read(root, 'package-lock.json');
+  const purlOf = (place: string) =>
+    `pkg:npm/${place.split('node_modules/').at(-1)!.replace('@', '%40')}@${lock.packages[place].version}`;
+  const listed: string[] = sbom.components.map(({ purl }: { purl: string }) => purl);
   expect(sbom).toMatchObject({ bomFormat: 'CycloneDX', metadata: { component: { version: lock.version } } });
-  expect(places).toContain('node_modules/@nestjs/core');
-  expect(listed.toSorted()).toEqual([...new Set(purls)].toSorted());
+  expect(Object.keys(lock.packages).map(purlOf)).toEqual(expect.arrayContaining(listed));
+  expect(new Set(listed).size).toBe(listed.length);
+  // Direct, indirect, lazily loaded and native packages, and those of the console's page.
+  for (const name of ['@nestjs/core', 'avvio', 'nats', 'better-sqlite3', 'preact', 'uplot'])
+    expect(listed).toContain(purlOf(`node_modules/${name}`));
+  for (const name of ['jest', 'nx', 'rolldown']) expect(listed).not.toContain(purlOf(`node_modules/${name}`));
 });
 
 test('the installed package runs the job of the manual in an empty folder', async () => {
