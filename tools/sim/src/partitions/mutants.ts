@@ -1,7 +1,9 @@
-/** Routings and splits that are tempting and wrong, each as a change to what the real code is given. */
+/** Routings, splits and merges that are tempting and wrong, each as a change to what the real code is given. */
 import type { Consumer } from '@tidemark/broker';
+import { waitForHeads, waitForOp } from '@tidemark/fold';
 import { Router, type RouterOptions } from '@tidemark/relay';
 import { decodeEvent, decodeMarker, type Layout, partitionName } from '@tidemark/wire';
+import type { ReadMutant } from './reader.ts';
 import { type Call, overriding, type PartitionMutant, TABLE } from './world.ts';
 
 const TWICE = /is stored 2 times/;
@@ -17,7 +19,7 @@ const changed =
     return overriding(router, changesOf(router));
   };
 
-export const PARTITION_MUTANTS: Readonly<Record<string, PartitionMutant>> = {
+export const PARTITION_MUTANTS: Readonly<Record<string, PartitionMutant & ReadMutant>> = {
   'partitions by customer': {
     by: TWICE,
     router: changed(() => ({ partitionOf: ({ body }, { partitions }) => nth(callIn(body).customer, partitions) })),
@@ -75,5 +77,27 @@ export const PARTITION_MUTANTS: Readonly<Record<string, PartitionMutant>> = {
         return overriding(consumer, { fetch });
       },
     }),
+  },
+  "filters each partition's totals": {
+    by: /the filtered total differs/,
+    documents: (views, _, where) => (stream, kind, after, limit, bytes) =>
+      views.documents(stream, kind, after, limit, bytes, where),
+  },
+  'ends a page at the highest next': {
+    by: /the pages differ/,
+    documents: (views, streams) => async (stream, kind, after) => {
+      // A store may end a page before its limit.
+      const pages = await Promise.all(streams.map((one) => views.documents(one, kind, after, 6)));
+      const ends = pages.flatMap(({ next }) => next ?? []);
+      return { ...pages[streams.indexOf(stream)]!, next: ends.sort().at(-1) ?? null };
+    },
+  },
+  'has one watermark for the table': {
+    by: /after the wait/,
+    wait: (parts, _, waitMs) => waitForHeads(parts, [TABLE], waitMs),
+  },
+  "waits for a batch's last op": {
+    by: /after the wait/,
+    wait: (parts, lastOp, waitMs) => waitForOp(parts, TABLE, lastOp, waitMs),
   },
 };

@@ -5,7 +5,7 @@ const SEEDS = Array.from({ length: 6 }, (_, seed) => seed);
 const MUTANT_SEEDS = 100;
 
 test.each(PARTITION_CASES)(
-  'PAR-1, PAR-2, PAR-3: $name: every event is stored once, whatever goes wrong',
+  'PAR-1, PAR-2, PAR-3, PAR-5: $name: every event is stored and read once, whatever goes wrong',
   async (one) => {
     const { anomalies, failures } = await runPartitionSeeds(one, SEEDS);
     expect(failures).toEqual([]);

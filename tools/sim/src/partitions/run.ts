@@ -5,6 +5,7 @@ import { type ConsumerRun, seedRunner } from '../consumers/run.ts';
 import { SeededChoices } from '../scheduler/choices.ts';
 import { Scheduler } from '../scheduler/scheduler.ts';
 import { Trace } from '../scheduler/trace.ts';
+import { misreads, type ReadMutant } from './reader.ts';
 import { type Call, NUMBERS, type PartitionMutant, PartitionWorld, TABLE } from './world.ts';
 
 export interface PartitionCase {
@@ -20,7 +21,7 @@ export const PARTITION_CASES: readonly PartitionCase[] = [
 ];
 
 interface RunOptions {
-  readonly mutant?: PartitionMutant;
+  readonly mutant?: PartitionMutant & ReadMutant;
   readonly traceLines?: number;
 }
 
@@ -30,7 +31,7 @@ const STORM_MS = 35_000;
 const CALM_MS = 95_000;
 const END_MS = 600_000;
 
-/** Senders post new and repeated ids while the table is split. After the storm every event must be stored once. */
+/** Senders post new and repeated ids while the table is split. After the storm every event must count once. */
 export async function runPartitions(one: PartitionCase, seed: number, options: RunOptions = {}): Promise<ConsumerRun> {
   const scheduler = new Scheduler(new SeededChoices(seed), 'timed', new Trace(options.traceLines));
   const world = new PartitionWorld(scheduler, options.mutant ?? {});
@@ -42,6 +43,12 @@ export async function runPartitions(one: PartitionCase, seed: number, options: R
   await scheduler.run(() => scheduler.nowMs > END_MS || (scheduler.nowMs > STORM_MS + CALM_MS && isDrained()));
   const violations = await Array.fromAsync(violationsOf(world, await sending));
   if (!isDrained()) violations.push('PAR-3: events are still queued');
+  if (violations.length === 0) {
+    let isRead = false;
+    const reading = Array.fromAsync(misreads(world, scheduler, options.mutant ?? {})).finally(() => (isRead = true));
+    await Promise.all([reading, scheduler.run(() => isRead)]);
+    violations.push(...(await reading));
+  }
   const { steps: events, trace } = scheduler;
   return { violations, anomalies: world.network.anomalies, events, hash: trace.hash, trace: trace.lines() };
 }
