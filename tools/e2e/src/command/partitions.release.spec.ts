@@ -1,3 +1,8 @@
+import { setTimeout as wait } from 'node:timers/promises';
+import { INTAKE_CONSUMER } from '@tidemark/broker';
+import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
+import { SeededRandom } from '@tidemark/kernel/testing';
+import { idempotencyKey, partitionOfKey } from '@tidemark/wire';
 import { Deployment } from '../model/deployment.ts';
 import { startServers } from '../model/servers.ts';
 import { createStore } from '../model/stores.ts';
@@ -15,6 +20,28 @@ const lag = async () => (await site.get<{ lag: number }>('relay', '/v1/streams/0
 async function send(table: string, count: number): Promise<void> {
   site.write('events.ndjson', Array.from({ length: count }, (_, nth) => `{"event_id":"e${nth}"}\n`).join(''));
   await lines(`ingest events.ndjson --table ${table} --wait`);
+}
+
+/** Leaves the event in its queue, and the services stopped. */
+async function enqueue(event_id: string): Promise<void> {
+  await site.stop();
+  await site.start(['ingest']);
+  await site.post('ingest', '/v1/ingest?table=calls', { body: { event_id } });
+  await site.stop();
+}
+
+async function makeDeadLetter(id: string): Promise<void> {
+  await enqueue(id);
+  const clock = { now: () => Date.now(), monotonic: () => performance.now() };
+  const sleeper = { sleep: (ms: number, signal?: AbortSignal) => wait(ms, undefined, { signal }).catch(() => {}) };
+  const parts = { clock, sleeper, random: new SeededRandom(1) };
+  const broker = await connectEmbeddedBroker({ folder: `${site.folder}/data/queue`, ...parts });
+  const queue = partitionOfKey('0.calls', idempotencyKey('0', 'calls', id), 12);
+  const consumer = await broker.consume(queue, { name: INTAKE_CONSUMER, ackWaitMs: 30_000 });
+  const events = await consumer.fetch(1, 0);
+  await consumer.deadLetter(events[0]!, 'refused');
+  await consumer.ack(events);
+  await broker.close();
 }
 
 /** `calls` has 3 events from before its split and 17 later ones. `fresh` begins with partitions. */
@@ -57,6 +84,21 @@ test('PAR-7: a consumer moves in all streams', async () => {
   }
 });
 
+test("PAR-1: a partition's dead letter stops a move, and is stored once if it is replayed after an erasure", async () => {
+  await makeDeadLetter('e20');
+  await createStore(site, 'postgres');
+  expect(await run('log move postgres --finish')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('dead letter'),
+  });
+  await site.start();
+  await fetch(`http://${site.env.RELAY_ADDR}/v1/streams/0.calls`, { method: 'DELETE' });
+  await lines('dlq replay all');
+  expect(await lines('pull 0.calls')).toHaveLength(1);
+  await send('calls', 21);
+  expect(await lines('pull 0.calls')).toHaveLength(21);
+});
+
 test.each(['calls', 'fresh'])('PAR-8: erase removes the events, documents and ids of %s', async (table) => {
   await lines(`erase ${table} --yes`);
   await lines(`erase ${table} --documents-only`);
@@ -65,13 +107,16 @@ test.each(['calls', 'fresh'])('PAR-8: erase removes the events, documents and id
   expect(await lines(`documents 0.${table} --json`)).toHaveLength(6);
 });
 
-test.each(['postgres', 'dynamodb'] as const)('PAR-1: a move to %s keeps layout, ids and cursors', async (store) => {
+test.each([
+  ['postgres', 7],
+  ['dynamodb', 8],
+] as const)('PAR-1: a move to %s keeps layout, ids, cursors and queued events', async (store, events) => {
   await createStore(site, store);
-  await site.stop();
+  await enqueue(store);
   const moved = JSON.parse((await lines(`log move ${store} --finish --forget-ids --json`)).at(-1)!);
-  expect(moved.ids).toBe(12);
+  expect(moved.ids).toBe(6 + events);
   site.set(moved.settings);
   await site.start();
-  expect([(await lines('pull 0.calls')).length, await lag()]).toEqual([6, 6]);
+  expect([(await lines('pull 0.calls')).length, await lag()]).toEqual([events, events]);
   await lines('log verify');
 });
