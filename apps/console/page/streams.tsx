@@ -1,16 +1,12 @@
-import { type List, list, path } from './api.ts';
+import { path } from './api.ts';
 import { route, useLoad, useRight } from './state.ts';
-import { type Progress, type StreamRow, parkedText } from './summary.ts';
+import { type Progress, type StreamRow, parkedText, streamsOf } from './summary.ts';
 import { count, counted, duration } from './text.ts';
 import { Badge, Card, type Column, Go, Heading, Link, Listing, Loaded, Search } from './widgets.tsx';
 
-/** Lists the streams from the fold-worker, because the relay's list scans the whole table on DynamoDB. */
-const streamsOf = (prefix: string): List<StreamRow> =>
-  list<StreamRow>('fold-worker', '/v1/fold/streams', 'streams', 'stream', { prefix });
-
 export const STREAM_COLUMNS: readonly Column<StreamRow>[] = [
   ['Stream', ({ stream }) => <Link to={path`#/streams/${stream}`} text={stream} />],
-  ['Progress', (row) => <Strip {...row} />, 'wide'],
+  ['Progress', (row) => <Strip {...row} holes={row.table === undefined ? row.holes : []} />, 'wide'],
   ['Watermark', (row) => count(row.folded_through), 'number'],
   ['Head', (row) => count(row.head), 'number'],
   ['Lag', (row) => count(row.lag_ops), 'number'],

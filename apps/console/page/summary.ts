@@ -1,6 +1,7 @@
+import { layoutName } from '@tidemark/wire/partitions';
 import type { FoldSummary, FoldedStream } from '@tidemark/wire/responses';
-import { get, type Read } from './api.ts';
-import { count } from './text.ts';
+import { get, type List, list, type Read, whole } from './api.ts';
+import { count, sum } from './text.ts';
 
 const SUMS = ['streams', 'heads', 'watermarks', 'lag_ops', 'holes', 'parked', 'not_folded'] as const;
 /** The fold-worker counts parked ops up to here in a stream. */
@@ -20,7 +21,39 @@ export async function summaryOfAll(): Promise<Summary> {
   const page = (after: string | null) => get<Summary>('fold-worker', '/v1/fold/summary', { after });
   let all = await page(null);
   for (let pages = 1; all.next !== null && pages < PAGES_MAX; pages++) all = joined(all, await page(all.next));
-  return all;
+  const distinct = new Map(all.foremost.map((row) => [row.table ?? row.stream, row]));
+  return { ...all, foremost: await Promise.all([...distinct.values()].map(wholeTable)) };
+}
+
+/** Lists the streams from the fold-worker, because the relay's list scans the whole table on DynamoDB. */
+const rowsOf = (prefix: string): List<StreamRow> =>
+  list<StreamRow>('fold-worker', '/v1/fold/streams', 'streams', 'stream', { prefix });
+
+/** A split table has one row, in the place of its layout. */
+export function streamsOf(prefix: string): List<StreamRow> {
+  const key = ({ stream, table }: StreamRow): string => (table === undefined ? stream : layoutName(table));
+  return {
+    key,
+    async page(after, limit) {
+      const { items, next } = await rowsOf(prefix).page(after, Math.max(limit, 100));
+      return { items: await Promise.all(items.filter((row) => row.stream === key(row)).map(wholeTable)), next };
+    },
+  };
+}
+
+/** Replaces any stream of a split table by the sums over the table. */
+async function wholeTable(row: StreamRow): Promise<StreamRow> {
+  const { table } = row;
+  if (table === undefined) return row;
+  const pages = await Promise.all([rowsOf(table).page(null, 1), whole(rowsOf(`${table}~`))]);
+  const all = new Map(pages.flatMap(({ items }) => items).map((one) => [one.stream, one]));
+  const parts = [...all.values()].filter((one) => one.table === table && one.stream !== layoutName(table));
+  const sums = (['head', 'folded_through', 'lag_ops', 'parked', 'not_folded'] as const).map((name) => [
+    name,
+    sum(parts, (one) => one[name]),
+  ]);
+  const build = parts.find((one) => one.build !== null)?.build ?? null;
+  return { ...row, ...parts.sort(byNeed)[0], ...Object.fromEntries(sums), stream: table, build };
 }
 
 function joined(a: Summary, b: Summary): Summary {

@@ -2,6 +2,7 @@ import { asFault, compareUtf8, Fault, highest, type Logger } from '@tidemark/ker
 import { type Gap, headsOf } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
 import type { ParkedOp, Revisions, ViewState, StoredMark, StreamMark } from '@tidemark/views';
+import { layoutName } from '@tidemark/wire';
 import type { FoldSummary, FoldedStream, Paged, ParkedCount, StreamHoles } from '@tidemark/wire/responses';
 import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
@@ -74,9 +75,14 @@ export class FoldOperator {
       standings.map(({ stream }) => stream),
     );
     const counts = await views.parkedCounts(standings, PARKED_COUNT_MAX);
+    const { layouts } = this.#options.worker.partitions;
+    // Only the last names of a page can have their layout on a later one.
+    const listed = new Set(standings.map(({ stream }) => stream));
+    const mayExist = (name: string): boolean => listed.has(name) || (next !== null && compareUtf8(name, next) > 0);
     const streams: FoldedStream[] = [];
     for (const [at, { stream, mark, build }] of standings.entries()) {
-      const table = await this.#options.worker.partitions.layouts.tableOfPart(stream);
+      const isSplit = mayExist(layoutName(stream)) && (await layouts.of(stream)) !== null;
+      const table = isSplit ? stream : await layouts.tableOfPart(stream);
       streams.push({
         stream,
         ...(table !== null && { table }),

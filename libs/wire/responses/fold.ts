@@ -34,7 +34,7 @@ export interface Watermark extends StreamMark {
 }
 
 export interface FoldedStream extends StreamMark {
-  /** Set for a partition or a layout. */
+  /** Set for the old stream, the partitions and the layout of a split table. */
   table?: string;
   head: bigint;
   /** Seqs up to the head that are neither folded nor burned. */

@@ -56,7 +56,7 @@ function streamRow([name, all]: [string, Stream[]]): (string | bigint)[] {
   const figures = (['head', 'folded_through', 'lag', 'parked'] as const).map((key) =>
     streams.some((one) => one[key] === null) ? '?' : sum(streams.map((one) => one[key]!)),
   );
-  const partition = streams.find(({ table }) => table !== undefined);
+  const partition = streams.find(({ stream }) => stream !== name);
   if (partition === undefined) return [name, ...figures];
   const slowest = streams.reduce((most, one) => ((one.lag ?? 0n) > (most.lag ?? 0n) ? one : most));
   const behind = slowest.lag ? `, slowest: ${slowest.stream} with lag ${slowest.lag}` : '';

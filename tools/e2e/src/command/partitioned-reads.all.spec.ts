@@ -84,6 +84,11 @@ test(
       const urls = { CONSOLE_RELAY_URL: relay, CONSOLE_INGEST_URL: ingest, CONSOLE_FOLD_URL: fold };
       const home = await start('console', { ...urls, CONSOLE_ADDR: '127.0.0.1:0' });
       const page = await (await browser.newContext()).newPage();
+      for (const route of ['', 'streams']) {
+        await page.goto(`${home}/#/${route}`);
+        await page.waitForSelector('tr:has(a:text-is("0.calls")) [aria-label^="Folded through 100 of 100"]');
+        expect(await page.textContent('body')).not.toContain('0.calls~');
+      }
       await page.goto(`${home}/#/tables/0/calls`);
       for (const text of ['5.00', 'Partition 4']) await page.waitForSelector(`text=${text}`);
       await page.goto(`${home}/#/streams/0.calls/ops`);
