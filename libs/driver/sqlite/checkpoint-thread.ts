@@ -1,4 +1,4 @@
-/** For each message, this thread moves the write-ahead log of a file to the main file. It blocks no reader or writer. */
+/** For each message, this thread moves the write-ahead log of a file to the main file. It blocks nobody. */
 import { parentPort, workerData } from 'node:worker_threads';
 import Database from 'better-sqlite3';
 
