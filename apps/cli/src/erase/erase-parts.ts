@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseStreamName, partitionNames } from '@tidemark/wire';
+import { layoutName, parseLayoutName, parsePartitionName, parseStreamName, partitionNames } from '@tidemark/wire';
 import type {
   DeadLetter,
   Documents,
@@ -59,6 +59,7 @@ const OVERWRITES_MAX = 20;
  */
 export async function fetchStreamContents(holders: Holders, stream: string): Promise<Holdings> {
   const { relay, fold } = holders;
+  await refusePart(relay, stream);
   const { head, floor } = await endsOf(relay, stream);
   const { machines } = await relay.request<Machines>('GET', `/streams/${segment(stream)}/machines`);
   const deadLetters = (await deadLettersOf(holders, stream)).length;
@@ -67,6 +68,15 @@ export async function fetchStreamContents(holders: Holders, stream: string): Pro
   };
   const isKnown = head > 0n || deadLetters + machines.length + kinds.length > 0;
   return { stream, floor, ops: head - floor, deadLetters, machines: machines.length, kinds, isKnown };
+}
+
+/** The relay refuses this too, but only after the confirmation. A caller may lack permission for the table's name. */
+async function refusePart(relay: Api, stream: string): Promise<void> {
+  const table = parsePartitionName(stream)?.table ?? parseLayoutName(stream);
+  if (table === null) return;
+  const ends = await relay.request<StreamEnds>('GET', `${streamRoute(table)}/head`).catch(() => null);
+  if (ends?.partitions && [layoutName(table), ...partitionNames(table, Number(ends.partitions))].includes(stream))
+    throw new Problem(`${stream} is part of a split table, which is erased only as a whole: tidemark erase ${table}`);
 }
 
 /**

@@ -118,3 +118,8 @@ test("PAR-6: fold retry on the table's name reaches a parked op in a partition",
   expect(await launch('fold retry 0.calls all').ended).toMatchObject({ code: 1 });
   expect(await tidemark('fold parked 0.calls')).toMatch(/^0\.calls~2of4 \d+ .* bad {2}tried 2/);
 }, 120_000);
+
+test('PAR-8: erase refuses one partition, and names the table', async () => {
+  const { code, stderr } = await launch('erase 0.calls~2of4 --yes').ended;
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/tidemark erase 0\.calls\n.*nothing was erased/)]);
+}, 120_000);
