@@ -38,7 +38,7 @@ export interface Archive {
 export class ColdFile extends Fault {
   constructor(name: string, where: string, cause?: unknown) {
     const cure =
-      'restore it and copy it onto itself in a class that can be read at once, and change the lifecycle rule that has moved it';
+      'restore it and copy it onto itself in a class that can be read immediately, and change the lifecycle rule that has moved it';
     super('misconfigured', `${name} in ${where} is in cold storage, such as Glacier: ${cure}`, { cause });
   }
 }

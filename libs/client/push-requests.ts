@@ -136,7 +136,7 @@ export async function sendJoined(service: Service, wanted: readonly Attempt[]): 
   };
   try {
     const { status } = await exchange(service.world, url, { ...ask, body, read });
-    if (!areEnded()) throw new ServiceError('the answer lacks a push', { status, outcome: 'unknown' });
+    if (!areEnded()) throw new ServiceError('the response lacks a push', { status, outcome: 'unknown' });
   } catch (thrown) {
     if (!areEnded()) throw thrown;
   }

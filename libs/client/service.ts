@@ -200,7 +200,7 @@ export function readAs<T>(read: () => T, status: number): T {
     return read();
   } catch (thrown) {
     if (!(thrown instanceof Fault)) throw thrown;
-    const message = `status ${status}, but not an answer of this service: ${thrown.message}`;
+    const message = `status ${status}, but not a response of this service: ${thrown.message}`;
     throw new ServiceError(message, { status, outcome: 'unknown', cause: thrown });
   }
 }
@@ -281,7 +281,7 @@ export function following(given: AbortSignal | undefined): AbortController {
 export async function within<T>(sleeper: Sleeper, ms: number, work: Promise<T>): Promise<T> {
   const ended = new AbortController();
   const late = sleeper.sleep(ms, ended.signal).then((): never => {
-    throw new ServiceError(`no answer within ${ms} ms`, { status: null, outcome: 'unknown' });
+    throw new ServiceError(`no response within ${ms} ms`, { status: null, outcome: 'unknown' });
   });
   try {
     return await Promise.race([work, late]);

@@ -15,7 +15,7 @@ function slowSources() {
   const isLate = async (): Promise<void> => {
     const asking = credentials();
     time.advance(CREDENTIALS_MS_MAX);
-    await expect(asking).rejects.toThrow('did not answer within 10 s');
+    await expect(asking).rejects.toThrow('did not respond within 10 s');
   };
   return { time, sources, credentials, isLate };
 }

@@ -83,7 +83,7 @@ export function boundedCredentials(newSource: () => CredentialsSource, sleeper: 
       hanging.add(source);
       current = null;
     }
-    throw new NoCredentialsInTime(`the source of AWS credentials did not answer within ${CREDENTIALS_MS_MAX / 1000} s`);
+    throw new NoCredentialsInTime(`the AWS credential provider did not respond within ${CREDENTIALS_MS_MAX / 1000} s`);
   };
 }
 

@@ -3,9 +3,9 @@ import { IngestWorld, NDJSON, ndjson } from './testing/world.ts';
 import { ARRAY_IN_LINE, COMMA_AFTER_LINE, SEVERAL_DOCUMENTS, SEVERAL_IN_LINE, misreading } from './misread.ts';
 
 const problemOf = (body: string | Uint8Array) => misreading(Buffer.from(body), () => Promise.resolve());
-const AS_JSON = 'invalid json: the record goes over several lines: send it as application/json';
+const AS_JSON = 'invalid json: the record spans several lines: send it as application/json';
 const atLine = (line: number) =>
-  `invalid json: the record at line ${line} goes over several lines: write each on a line of its own, as jq -c does`;
+  `invalid json: the record at line ${line} spans several lines: write each on a line of its own, as jq -c does`;
 const ORDER = { event_id: 'o-1', items: [{ sku: 'A' }, { sku: 'B' }] };
 
 test('ING-11: nothing is stored of a body with a record that spans several lines', async () => {

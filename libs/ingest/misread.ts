@@ -132,9 +132,9 @@ function errorOfLines(body: Uint8Array, first: number, start: number): string {
   const text = textOf(body, first, body.length);
   const end = endOfValue(text);
   if (typeof end === 'string' || text.slice(end).trim() === '')
-    return 'invalid json: the record goes over several lines: send it as application/json';
+    return 'invalid json: the record spans several lines: send it as application/json';
   const line = lineAt(textOf(body, 0, start), start);
-  return `invalid json: the record at line ${line} goes over several lines: write each on a line of its own, as jq -c does`;
+  return `invalid json: the record at line ${line} spans several lines: write each on a line of its own, as jq -c does`;
 }
 
 /** Each byte as one character: the tokens of JSON are ASCII, and the content of strings does not matter here. */

@@ -57,7 +57,7 @@ export class QueueLosses {
       .filter(({ lostBy, atMs }) => lostBy !== undefined && this.#parts.clock.now() < atMs + WARNING_MS)
       .map(
         ({ lostBy, atMs }) =>
-          `the queue of tenant ${lostBy} was replaced, purged or set back before ${new Date(atMs).toISOString()}, and ` +
+          `the queue of tenant ${lostBy} was replaced, purged or rolled back before ${new Date(atMs).toISOString()}, and ` +
           'events that waited in it are lost: send them again; those with an id are stored once. If the queue is an ' +
           'older copy, repeat the erasures since. This warning ends after a day',
       );

@@ -176,5 +176,5 @@ export function keyOfToken(token: string): ConsumerKey {
   const slash = text.indexOf('/');
   const key = { name: text.slice(0, slash), stream: text.slice(slash + 1) };
   if (slash > 0 && pageToken(key) === token) return key;
-  throw new Fault('invalid', '"after" must be the "next" of the page before');
+  throw new Fault('invalid', '"after" must be the "next" of the previous page');
 }

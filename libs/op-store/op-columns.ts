@@ -41,7 +41,7 @@ export function toSequencedOp(stream: string, row: OpRow): SequencedOp {
   for (let at = 0; at < KINDS.length; at++)
     if (!isOfKind(row[at + 1], KINDS[at] as OpFieldKind))
       throw corrupt(stream, row, `${OP_COLUMNS[at]?.name} is of the wrong type`);
-  if (!isObjectText(row[13] as string)) throw corrupt(stream, row, 'extra is no JSON object');
+  if (!isObjectText(row[13] as string)) throw corrupt(stream, row, 'extra is not a JSON object');
   return {
     seq: row[0],
     op: {

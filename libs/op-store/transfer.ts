@@ -106,7 +106,7 @@ export function assertUnmoved(mark: MoveMark | null): void {
 export function assertServes(mark: MoveMark | null): void {
   assertUnmoved(mark);
   if (mark?.state === 'returning')
-    throw new Fault('misconfigured', `the way back from ${mark.other} was broken off: run that command again`);
+    throw new Fault('misconfigured', `the rollback from ${mark.other} was interrupted: run that command again`);
 }
 
 /**

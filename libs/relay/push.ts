@@ -361,7 +361,7 @@ export class StreamWriter {
       return this.#failed(push, new Fault('deadline', `timed out: waited ${secs} s for earlier pushes to this stream`));
     this.#dropRest(push);
     this.#options.metrics.late();
-    const unclear = `the store did not answer within ${secs} s: the push may be stored`;
+    const unclear = `the store did not respond within ${secs} s: the push may be stored`;
     if (this.#mayAnswer(push)) push.reject(new Fault('deadline', unclear, { outcome: 'unknown' }));
     if (round.pieces.every((piece) => piece.push.isAnswered)) round.unwanted?.abort();
   }

@@ -25,5 +25,5 @@ export function readBackupNote(folder: string): BackupNote | null {
   } catch {
     // This is reported below.
   }
-  throw new Error(`${file} is damaged: put it back from a copy, or remove it to do without its checks`);
+  throw new Error(`${file} is damaged: restore it from a copy, or remove it to continue without its checks`);
 }

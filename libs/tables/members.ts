@@ -9,8 +9,8 @@ const OTHER_PATH = /^(?:\$[.[]|\.|#\/)/;
 /** Names a member of a record. */
 export const field = z.string().transform((text, context): Field => {
   if (OTHER_PATH.test(text))
-    return refuse(context, 'is neither the name of a member nor a JSON pointer; write a nested member as "/order/id"');
-  return parseField(text) ?? refuse(context, 'must be a member, or a JSON pointer to one');
+    return refuse(context, 'is neither the name of a field nor a JSON pointer; write a nested field as "/order/id"');
+  return parseField(text) ?? refuse(context, 'must be a field, or a JSON pointer to one');
 });
 
 /** Reports from a transform that the value is refused, and why. */

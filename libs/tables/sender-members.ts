@@ -45,6 +45,6 @@ export function checkSenderId(
 ): void {
   const id = file.id_field;
   if (file.sender?.format !== 'json' || id === undefined || 'fields' in id || id.path.length === 1) return;
-  const message = 'must be a top-level member for the sender json, which puts the Idempotency-Key there';
+  const message = 'must be a top-level field for the sender json, which puts the Idempotency-Key there';
   context.addIssue({ code: 'custom', path: ['id_field'], message });
 }

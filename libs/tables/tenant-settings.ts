@@ -49,7 +49,7 @@ export function parseTenant<Compiled>(
     const table = tableOf(name);
     if (content.kind === 'unreadable') report(content.problem);
     else if (name === 'tenant.json') budget = parse(() => tenantFile, content.text, report)?.budget ?? null;
-    else if (table === null) report('not a settings file; the files of tables are tables/<table>.json');
+    else if (table === null) report('not a settings file; table files are tables/<table>.json');
     else if (table === '') report('the name of the table is missing');
     else if (tableFileName(table) !== name) report(`must be named ${tableFileName(table)}`);
     else {

@@ -42,7 +42,7 @@ function conditionsOn(field: string, value: JsonValue): readonly Condition[] {
     const test = TESTS.find((one) => one === name);
     if (test !== undefined) return { field, test, value: scalarText(field, bound) };
     const outer = field === 'body' ? [] : placeOf(field).path;
-    const cure = `a member of a record is named like ${JSON.stringify(spellingOf([...outer, name]))}`;
+    const cure = `a field of a record is named like ${JSON.stringify(spellingOf([...outer, name]))}`;
     throw refused(`${JSON.stringify(name)} is none of ${TESTS.join(', ')}; ${cure}`);
   });
 }

@@ -68,7 +68,7 @@ function reasonOf({ place, tests }: Demand, documents: readonly Document[], none
 function cureOfAbsence(place: Place, documents: readonly Document[]): string {
   const records = documents.map(recordOf).filter((record) => record !== undefined);
   if (records.some((record) => findIn(record, place).kind === 'repeated'))
-    return ' once, and a member that is given twice never matches';
+    return ' once, and a field that is given twice never matches';
   const steps = place.text.startsWith('/') ? place.path : place.text.replaceAll(/\[(\d+)\]/g, '.$1').split(/[./]/);
   // In a total, the pointer of a nested member is a name: at the top, or below `sum`, `min` or `max`.
   const inTotal = [[`/${steps.join('/')}`], [steps[0]!, `/${steps.slice(1).filter(Boolean).join('/')}`]];
@@ -80,7 +80,7 @@ function cureOfAbsence(place: Place, documents: readonly Document[]): string {
   const names = namesOf(documents[0]!);
   const listed = names.slice(0, NAMES_MAX).map(shown).join(', ') + (names.length > NAMES_MAX ? ' and more' : '');
   const nested =
-    steps.length > 1 ? ` (a nested member of a record is written ${shown(spellingOf(guesses.at(-1)!))})` : '';
+    steps.length > 1 ? ` (a nested field of a record is written ${shown(spellingOf(guesses.at(-1)!))})` : '';
   return names.length === 0 ? nested : `${nested}, and the first has ${listed}`;
 }
 
@@ -101,7 +101,7 @@ function described(value: JsonValue): string {
 function cureOfType(place: Place, bound: Scalar, other: JsonValue): string {
   if (other instanceof JsonObject) {
     const [name] = other.members.keys();
-    return name === undefined ? '' : `, whose members are written like ${shown(spellingOf([...place.path, name]))}`;
+    return name === undefined ? '' : `, whose fields are written like ${shown(spellingOf([...place.path, name]))}`;
   }
   if (typeof other === 'string' && typeof bound !== 'string') return `, so write ${shown(writeJson(bound))} in quotes`;
   const isSpelled = typeof bound === 'string' && /^(true|false|-?(0|[1-9]\d*)(\.\d+)?)$/.test(bound);

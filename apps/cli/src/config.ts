@@ -46,7 +46,7 @@ function readEnvFile(file: string): NodeJS.Dict<string> {
     return parseEnv(fileText(readFileSync(file)));
   } catch (error) {
     throw usage(
-      `cannot read the settings in ${file}: ${messageOf(error)}; mend the file, or run this in another folder`,
+      `cannot read the settings in ${file}: ${messageOf(error)}; fix the file, or run this in another folder`,
     );
   }
 }

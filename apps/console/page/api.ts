@@ -53,7 +53,7 @@ export async function exchange<Body>(
   const token = sessionStorage.getItem(TOKEN_KEY);
   const headers = { 'tidemark-console': '1', ...(token && { authorization: `Bearer ${token}` }) };
   const lost = (): never => {
-    throw new Refusal('the console does not answer', 0, 'unknown');
+    throw new Refusal('the console does not respond', 0, 'unknown');
   };
   const url = withQuery(`api/${service}`, { path: place, tenant: sent.tenant });
   const signal = AbortSignal.timeout(30_000);

@@ -102,7 +102,7 @@ function Move({ of }: { of: Consumer }) {
         aria-label={`New cursor of ${of.name} of ${of.stream}`}
         placeholder="New cursor"
         pattern="[0-9]{1,19}"
-        title="The seq of the last op that is done"
+        title="The last processed seq"
         size={10}
         autocomplete="off"
         required
@@ -116,8 +116,8 @@ function moveOf(consumer: Consumer, cursor: bigint): Change {
   const { stream, name } = consumer;
   const ops =
     cursor > consumer.cursor
-      ? `It skips the ops up to ${cursor} that it has not got yet.`
-      : `It gets the ops after ${cursor}, also those that it has got before.`;
+      ? `It skips the ops up to ${cursor} that it has not received yet.`
+      : `It gets the ops after ${cursor}, including those already received.`;
   return {
     verb: 'Move',
     what: `${name} of ${stream} from ${consumer.cursor} to ${cursor}`,
@@ -148,8 +148,8 @@ function BatchButtons({ batch: { of, last } }: { batch: Parked }) {
   const retry: Change = {
     verb: 'Retry',
     what,
-    effect: 'The relay sends it once more, out of order. It stays parked until the receiver accepts it.',
-    run: () => call('POST', 'relay', `${place}/retry`).then(() => `Batch ${last} will be sent once more.`),
+    effect: 'The relay retries it, out of order. It stays parked until the receiver accepts it.',
+    run: () => call('POST', 'relay', `${place}/retry`).then(() => `Batch ${last} will be retried.`),
   };
   const drop: Change = {
     verb: 'Drop',

@@ -155,7 +155,7 @@ function Nothing({ found: { warning, next, read }, isSearch }: { found: Found<Do
   if (!isSearch) return <p class="empty">No such documents.</p>;
   return (
     <p class="empty">
-      This text is not in the {counted(read, 'document')} searched. To compare a member, write a filter such as{' '}
+      This text is not in the {counted(read, 'document')} searched. To compare a field, write a filter such as{' '}
       <code>{'{"customer":"Bo"}'}</code>.
     </p>
   );
@@ -220,7 +220,7 @@ function Grid({ found, placeOf }: { found: Found<Document>; placeOf: (id: string
           </tbody>
         </table>
       </div>
-      {omitted > 0 && <p class="note">No room for {counted(omitted, 'more member')}. Open a document to see all.</p>}
+      {omitted > 0 && <p class="note">No room for {counted(omitted, 'more field')}. Open a document to see all.</p>}
     </>
   );
 }
@@ -230,7 +230,7 @@ function Cell({ of }: { of: unknown }) {
   if (typeof of === 'string' && of !== '') return <Text of={of} max={CELL_CHARS} />;
   const [text, type] = [jsonText(of), typeOf(of)];
   const { length } = membersOf(of);
-  const size = type === 'array' ? `[ ${counted(length, 'item')} ]` : `{ ${counted(length, 'member')} }`;
+  const size = type === 'array' ? `[ ${counted(length, 'item')} ]` : `{ ${counted(length, 'field')} }`;
   return (
     <span class={`json-${type}`}>
       <Text of={length > 0 && text.length > 40 ? size : text} max={CELL_CHARS} />

@@ -79,7 +79,7 @@ function problemsOf(
       </>,
     );
   if (mark.holes.length > 0) problems.push(`The watermark waits at ${counted(mark.holes.length, 'hole')} in the log.`);
-  if (mark.build !== null) problems.push('The stream is being folded again. Until then you see the former documents.');
+  if (mark.build !== null) problems.push('The stream is being rebuilt. Until then you see the former documents.');
   return problems;
 }
 

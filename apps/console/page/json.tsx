@@ -88,7 +88,7 @@ function Node(props: { name: string | null; value: unknown; depth: number; isLas
       <button class="fold" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
         {label}
         {opening}
-        {!isOpen && <small> {counted(members.length, isArray ? 'item' : 'member')} </small>}
+        {!isOpen && <small> {counted(members.length, isArray ? 'item' : 'field')} </small>}
         {!isOpen && `${closing}${comma}`}
       </button>
       {isOpen && (

@@ -215,7 +215,7 @@ function Changeable<Row>(props: {
   const { title, source, columns, empty, isAdmin, changes } = props;
   const buttons = (row: Row) => changes(row).map((change) => <ChangeButton change={change} />);
   return (
-    <Card title={title} aside={!isAdmin && <Badge>Read-only: retry and drop need the right admin</Badge>}>
+    <Card title={title} aside={!isAdmin && <Badge>Read-only: retry and drop need the permission admin</Badge>}>
       <Listing
         source={source}
         empty={empty}

@@ -116,7 +116,7 @@ export function Shards() {
           ) : (
             <Card>
               <p class="empty">
-                This log has no shards: every fold-worker hears of every change. Only DynamoDB Streams is divided by
+                This log has no shards: every fold-worker receives every change. Only DynamoDB Streams is divided by
                 leases.
               </p>
             </Card>

@@ -41,7 +41,7 @@ export function Streams() {
         <Found wanted={route().query.get('q') ?? ''} />
       ) : (
         <Card title="All streams">
-          <p class="empty">The list needs the right to observe all streams. Open a stream by its id.</p>
+          <p class="empty">The list needs permission to observe all streams. Open a stream by its id.</p>
         </Card>
       )}
     </>

@@ -150,7 +150,7 @@ function Definition({ table }: { table: TableFile }) {
       <Facts
         of={{
           Id: <Text of={idOf(table)} />,
-          'Ids are remembered':
+          'Dedupe window':
             typeof secs === 'bigint'
               ? `for ${duration(1000n * secs)}`
               : secs === null

@@ -29,7 +29,7 @@ export const consoleSettings = {
     .regex(/^[\w.-]+(, *[\w.-]+)*$/, 'must be comma-separated host names without scheme or port')
     .transform((text) => text.toLowerCase().split(/, */))
     .optional()
-    .describe('with `TIDEMARK_AUTH=none`: comma-separated host names under which browsers may open the console'),
+    .describe("with `TIDEMARK_AUTH=none`: the console's allowed host names, comma-separated"),
   TIDEMARK_AUTH: sharedSettings.TIDEMARK_AUTH,
   TIDEMARK_LOG_LEVEL: sharedSettings.TIDEMARK_LOG_LEVEL,
   TIDEMARK_PRESTOP_SECS: sharedSettings.TIDEMARK_PRESTOP_SECS,

@@ -65,7 +65,7 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
   const signal = AbortSignal.timeout(CALL_MS_MAX);
   const ask = (one: Call) =>
     exchange(new URL(settings[service.setting]), one, signal).catch(({ code, message }: NodeJS.ErrnoException) => {
-      const reason = signal.aborted ? `no answer within ${CALL_MS_MAX / 1000} s` : (code ?? message);
+      const reason = signal.aborted ? `no response within ${CALL_MS_MAX / 1000} s` : (code ?? message);
       const isUndone = one.method === 'GET' || code === 'ECONNREFUSED' || code === 'ENOTFOUND';
       const error = `cannot reach ${name} (${reason}): check that it runs at ${service.setting}`;
       return refusal(502, error, isUndone ? 'not-done' : 'unknown');
@@ -98,7 +98,7 @@ async function exchange(base: URL, call: Call, signal: AbortSignal): Promise<Htt
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > ANSWER_BYTES_MAX) return refusal(502, 'the answer has more than 32 MiB: ask the service directly');
+    if (bytes > ANSWER_BYTES_MAX) return refusal(502, 'the response exceeds 32 MiB: call the service directly');
     chunks.push(chunk);
   }
   // No other header is passed on: WWW-Authenticate would open the browser's own dialog.

@@ -21,13 +21,11 @@ export const foldSettings = {
     .string()
     .min(1)
     .optional()
-    .describe(
-      'JSON file or module that declares what ops become, in addition to what is folded anyway; see docs/reducers.md',
-    ),
+    .describe('JSON file or module that declares additional reducers; see docs/reducers.md'),
   FOLD_UNDECLARED: z
     .enum(['on', 'off'])
     .default('on')
-    .describe('`off`: ops of domains without a reducer of their own are not folded, as in 0.1.0'),
+    .describe('`off`: domains without their own reducer are not folded, as in 0.1.0'),
   FOLD_NAME: z
     .string()
     .regex(/^[\w.-]{1,64}$/, 'must be 1 to 64 letters, digits, or one of . _ -')
@@ -40,10 +38,10 @@ export const foldSettings = {
     .max(604_800)
     .optional()
     .describe(
-      'seconds between two comparisons of every watermark with the head of its stream; unset: 600, on DynamoDB at least 1 for every 4 streams',
+      'seconds between comparisons of all watermarks with their heads; unset: 600, on DynamoDB at least 1 per 4 streams',
     ),
   FOLD_SUBSCRIBERS: integer({ min: 1, max: 1_000_000, default: 8000 }).describe(
-    'maximum number of readers that wait for changes of documents; beyond it a reader gets a 503',
+    'maximum readers waiting for document changes; 503 beyond it',
   ),
   FOLD_WATCH_POLL_MS: z.coerce
     .number()
@@ -52,7 +50,7 @@ export const foldSettings = {
     .max(60_000)
     .optional()
     .describe(
-      'milliseconds between polls for the progress of other workers, while readers wait; unset: 100, on DynamoDB 1000',
+      "milliseconds between polls for other workers' progress, while readers wait; unset: 100, on DynamoDB 1000",
     ),
 };
 

@@ -49,15 +49,15 @@ test.each([
   ['{"/body/type":"paid"}', 'no document has "/body/type", so write "type"'],
   ['{"order.id":7}', 'no document has "order.id", so write "/order/id"'],
   ['{"body.tags[0]":"a"}', 'no document has "body.tags[0]", so write "/tags/0"'],
-  ['{"order.no":7}', `no document has "order.no" (a nested member of a record is written "/order/no"), and ${MEMBERS}`],
+  ['{"order.no":7}', `no document has "order.no" (a nested field of a record is written "/order/no"), and ${MEMBERS}`],
   ['{"minutes":5}', 'no document has "minutes" as a number, but one has the text "5", so write "5" in quotes'],
   ['{"fare":"5"}', 'no document has "fare" as a text, but one has the number 5, so write 5 without quotes'],
   ['{"note":"x"}', 'no document has "note" as a text, but one has null'],
   [
     '{"order":7}',
-    'no document has "order" as a number, but one has an object, whose members are written like "/order/id"',
+    'no document has "order" as a number, but one has an object, whose fields are written like "/order/id"',
   ],
-  ['{"twice":1}', 'no document has "twice" once, and a member that is given twice never matches'],
+  ['{"twice":1}', 'no document has "twice" once, and a field that is given twice never matches'],
 ])('FLD-8: the filter %s finds nothing, and says why if it is at fault', async (where, why) => {
   expect(await list('rides', where)).toEqual({ status: 200, ids: [], warning: why && `where: ${why}` });
 });

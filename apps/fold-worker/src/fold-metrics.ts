@@ -11,30 +11,28 @@ export function foldMetrics({ metrics }: ServiceContext): FoldMetrics {
   );
   const reduced = metrics.counter(
     'tidemark_fold_reduced_ops_total',
-    'Ops that this worker folded, also in rebuilds, and also if another worker folded them too.',
+    'Ops this worker folded, including rebuilds and work duplicated by others.',
   );
-  const replayed = metrics.counter('tidemark_fold_replayed_ops_total', 'Ops that a rebuild folded again.');
+  const replayed = metrics.counter('tidemark_fold_replayed_ops_total', 'Ops refolded by rebuilds.');
   const seqs = metrics.counter(
     'tidemark_fold_seqs_total',
     'Missing ops, by their state; alert on `late` and `truncated`. See docs/operating/fold.md#missing-ops.',
     ['end'],
   );
-  const epochs = metrics.counter(
-    'tidemark_fold_epochs_total',
-    'Changes of epochs: `build`, `switched` or `abandoned`.',
-    ['event'],
-  );
+  const epochs = metrics.counter('tidemark_fold_epochs_total', 'Epoch changes: `build`, `switched` or `abandoned`.', [
+    'event',
+  ]);
   const conflicts = metrics.counter(
     'tidemark_fold_mark_conflicts_total',
     'Watermarks that another worker saved first; harmless.',
   );
   const bounds = metrics.counter(
     'tidemark_fold_bounds_total',
-    'How often folding ahead of missing ops stopped, because it would have left too many gaps.',
+    'How often folding ahead of missing ops stopped at the gap limit.',
   );
   const gaps = metrics.counter(
     'tidemark_fold_total_gaps_total',
-    'Events that a bill may overlook, once for each total and field: `undated`, `ungrouped`, `missing` or ' +
+    'Events that a bill may overlook, per total and field: `undated`, `ungrouped`, `missing` or ' +
       '`unreadable` amount, `mistyped` for a `where`. `tidemark status` names them.',
     ['reason'],
   );
@@ -55,15 +53,15 @@ export function foldMetrics({ metrics }: ServiceContext): FoldMetrics {
 }
 
 export function subscriptionMetrics({ metrics }: ServiceContext): SubscriptionsOptions['metrics'] {
-  const waiting = metrics.gauge('tidemark_fold_subscribers', 'Readers that wait for changes of documents.');
+  const waiting = metrics.gauge('tidemark_fold_subscribers', 'Readers waiting for document changes.');
   const delivered = metrics.histogram(
     'tidemark_fold_delivery_seconds',
-    'Time from when the worker noticed that a document changed until a waiting reader got it.',
+    'Latency from noticing a document change to delivering it.',
     [0.001, 0.005, 0.01, 0.05, 0.1, 0.25, 0.5, 1, 5],
   );
   const dropped = metrics.counter(
     'tidemark_fold_subscribers_dropped_total',
-    'Event streams of documents cut off because their client read nothing.',
+    'Event streams of documents closed for stalled clients.',
   );
   return {
     waiting: (readers) => waiting.set(readers),
@@ -77,7 +75,7 @@ export function watchStatus(worker: Pick<FoldWorker, 'status' | 'teammates'>, { 
   const status = () => worker.status();
   metrics.gaugeOf(
     'tidemark_fold_workers',
-    'Workers that divide the streams on Postgres, this one included; 1 on other stores.',
+    'Workers sharing the streams on Postgres, this one included; 1 on other stores.',
     () => 1 + (worker.teammates()?.length ?? 0),
   );
   metrics.gaugeOf(
@@ -85,8 +83,8 @@ export function watchStatus(worker: Pick<FoldWorker, 'status' | 'teammates'>, { 
     'Streams that have, or may have, unfolded ops.',
     () => status().pending,
   );
-  metrics.gaugeOf('tidemark_fold_lag_ops', 'Known ops that are not folded.', () => Number(status().lagOps));
-  metrics.gaugeOf('tidemark_fold_held_ops', 'Known unfolded ops that wait for an op that is not visible yet.', () =>
+  metrics.gaugeOf('tidemark_fold_lag_ops', 'Known unfolded ops.', () => Number(status().lagOps));
+  metrics.gaugeOf('tidemark_fold_held_ops', 'Known unfolded ops waiting for an op to become visible.', () =>
     Number(status().heldOps),
   );
   metrics.gaugeOf(
@@ -101,7 +99,7 @@ export function watchStatus(worker: Pick<FoldWorker, 'status' | 'teammates'>, { 
   );
   metrics.gaugeOf(
     'tidemark_fold_oldest_seconds',
-    'Age of the oldest known change that is not folded: the lag in time. A failing rebuild counts from its first failure.',
+    'Age of the oldest known unfolded change. A failing rebuild counts from its first failure.',
     () => status().oldestMs / 1000,
   );
   metrics.gaugeOf(
@@ -128,12 +126,12 @@ export function streamsMetrics({ metrics }: ServiceContext) {
   const records = metrics.counter(
     'tidemark_feed_records_total',
     'Records of DynamoDB Streams: `op` and `counter` trigger a fold, `claim` and ' +
-      '`removed` do not, and `unknown` is an item of another program.',
+      "`removed` do not, and `unknown` is another program's item.",
     ['kind'],
   );
   const shards = metrics.counter(
     'tidemark_feed_shard_events_total',
-    'Events of shards: `ended`, `trimmed` or `vanished` (followed by a ' +
+    'Shard events: `ended`, `trimmed` or `vanished` (followed by a ' +
       'census), `iterator_expired`, `throttled`, `fault`.',
     ['event'],
   );
@@ -149,7 +147,7 @@ export function streamsMetrics({ metrics }: ServiceContext) {
   );
   const age = metrics.gauge(
     'tidemark_feed_record_age_seconds',
-    'Age of the newest record of the last read, 0 if there was none. DynamoDB deletes records at 86400.',
+    "Age of the last read's newest record, or 0. DynamoDB deletes records at 86400.",
   );
   const named = metrics.counter('tidemark_feed_census_streams_total', 'Streams that censuses listed.');
   return {

@@ -46,7 +46,7 @@ test('TOT-1: a total is read and filtered as a document, with its digits and the
 
 test('TOT-1: a member that no record has is named in a header', async () => {
   expect((await get('documents/typo')).headers.get('tidemark-warning')).toContain(
-    String.raw`has the member "gr\u00f6\u00dfe": correct it`,
+    String.raw`has the field "gr\u00f6\u00dfe": correct it`,
   );
 });
 

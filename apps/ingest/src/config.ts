@@ -17,12 +17,10 @@ export const ingestSettings = {
     .string()
     .min(1)
     .optional()
-    .describe('folder with a file for each signing secret of senders; unset: `secrets`, beside the folder of tables'),
+    .describe("folder of senders' signing secrets, one per file; unset: `secrets`, beside the tables folder"),
   ...ingestStoreSettings,
   INGEST_DEDUPE_LEASE_SECS: integer({ min: 1, max: 3600, default: 30 }).describe(
-    'seconds that a request holds the ids that it claims. Twice the lease plus one second ' +
-      'must fit into the 2 minutes in which the queue drops repeats, so the real maximum is ' +
-      '59, or 57 with `dynamodb`, where clocks may differ by 5 seconds',
+    "seconds a request holds its claimed ids. Twice this plus one must fit the queue's 2-minute dedupe window: at most 59, or 57 with `dynamodb` (5 seconds of clock skew)",
   ),
   INGEST_QUEUE_BYTES: z
     .string()

@@ -16,13 +16,13 @@ export function ingestMetrics(metrics: Metrics): IngestMetrics {
   ]);
   const publishes = metrics.counter(
     'tidemark_ingest_published_total',
-    'Events by the response of the queue: `stored`, `duplicate`, `full`, ' +
+    'Events by queue response: `stored`, `duplicate`, `full`, ' +
       '`too_large`, `sealed`, `unavailable` or `unknown` (may be stored).',
     ['tenant', 'table', 'outcome'],
   );
   const kept = metrics.counter(
     'tidemark_ingest_rejects_kept_total',
-    'Records of senders that were stored as rejects, by reason; repeats do not count.',
+    "Senders' records stored as rejects, by reason; repeats do not count.",
     ['tenant', 'table', 'reason'],
   );
   const unsigned = metrics.counter(
@@ -32,7 +32,7 @@ export function ingestMetrics(metrics: Metrics): IngestMetrics {
   );
   const windows = metrics.histogram(
     'tidemark_ingest_window_seconds',
-    'Time from reading the records of a window to committing their ids, without failed windows.',
+    "Time from reading a window's records to committing their ids, without failed windows.",
     [0.001, 0.005, 0.02, 0.1, 0.5, 2, 10, 60],
   );
   return {
@@ -47,30 +47,25 @@ export function ingestMetrics(metrics: Metrics): IngestMetrics {
 
 /** Metrics of the dedupe store on DynamoDB. */
 export function dedupeTableMetrics(metrics: Metrics) {
-  const requests = metrics.counter(
-    'tidemark_dedupe_dynamodb_requests_total',
-    'Calls to the DynamoDB table of ids, by outcome.',
-    ['operation', 'outcome'],
-  );
+  const requests = metrics.counter('tidemark_dedupe_dynamodb_requests_total', 'DynamoDB dedupe calls, by outcome.', [
+    'operation',
+    'outcome',
+  ]);
   const seconds = metrics.histogram(
     'tidemark_dedupe_dynamodb_request_seconds',
-    'Time of a call to the DynamoDB table of ids, with its retries.',
+    'DynamoDB dedupe latency, including retries.',
     [0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 1],
     ['operation'],
   );
   const unprocessed = metrics.counter(
     'tidemark_dedupe_dynamodb_unprocessed_items_total',
-    'Items of commits that DynamoDB did not process; they are sent again.',
+    'Commit items retried because DynamoDB left them unprocessed.',
   );
   const shortCircuits = metrics.counter(
     'tidemark_dedupe_dynamodb_short_circuits_total',
-    'Reserves refused without a call, because the table failed five times in a row.',
+    'Reserves refused by the circuit breaker, after five consecutive failures.',
   );
-  const hashed = metrics.counter(
-    'tidemark_dedupe_hashed_ids_total',
-    'Ids that are stored as a hash because they are too long.',
-    ['table'],
-  );
+  const hashed = metrics.counter('tidemark_dedupe_hashed_ids_total', 'Overlong ids stored as hashes.', ['table']);
   return {
     request: (operation: string, outcome: string, ms: number) => {
       requests.inc({ operation, outcome });

@@ -107,21 +107,15 @@ function queueGauges(metrics: Metrics): QueueGauges {
   const gauges = {
     messages: metrics.gauge(
       'tidemark_queue_messages',
-      'Events in the queue that not every durable consumer has acknowledged.',
+      'Queued events that not every durable consumer has acknowledged.',
       ['tenant'],
     ),
-    bytes: metrics.gauge(
-      'tidemark_queue_bytes',
-      'Size of the events in the queue, including the overhead of the broker.',
-      ['tenant'],
-    ),
-    bytesMax: metrics.gauge('tidemark_queue_bytes_max', 'Budget of the queue; when it is full, ingest returns 503.', [
-      'tenant',
-    ]),
+    bytes: metrics.gauge('tidemark_queue_bytes', 'Size of queued events, including broker overhead.', ['tenant']),
+    bytesMax: metrics.gauge('tidemark_queue_bytes_max', 'Queue budget; when full, ingest returns 503.', ['tenant']),
     deadLetters: metrics.gauge('tidemark_queue_dead_letters', 'Dead letters; `tidemark dlq` lists them.', ['tenant']),
     oldest: metrics.gauge(
       'tidemark_queue_oldest_seconds',
-      'Age of the oldest event in the queue, or 0. It rises if events are not consumed fast enough.',
+      'Age of the oldest queued event, or 0. Rises when consumers lag.',
       ['tenant'],
     ),
   };

@@ -24,7 +24,7 @@ export function refuseBackup(settings: RelaySettings, log: Pick<Logger, 'warn'>)
       `TIDEMARK_DATA: ${folder} is a backup, in which a relay would repeat all later erasures: ${cure}, or remove ${note} to use the backup up`,
     ]);
   rmSync(note, { force: true });
-  log.warn({ folder }, 'the relay runs in a backup, which is none any more: `tidemark restore` would have copied it');
+  log.warn({ folder }, 'the relay runs in a backup, which invalidates it: `tidemark restore` would have copied it');
 }
 
 /** Refuses a data folder into which only a part of a backup was copied (LIF-27). Call it before any store is opened. */
@@ -44,7 +44,7 @@ export async function refusePartOfBackup(settings: RelaySettings): Promise<void>
   if (problem === null) return removeStamps(files);
   const cure = 'run `tidemark restore FOLDER --replace` with that backup';
   throw new SettingsProblem([
-    `TIDEMARK_DATA: ${problem}: ${cure}; or to go on with these files, run \`tidemark restore --in-place\``,
+    `TIDEMARK_DATA: ${problem}: ${cure}; or to keep these files, run \`tidemark restore --in-place\``,
   ]);
 }
 

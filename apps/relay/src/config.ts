@@ -17,14 +17,13 @@ export const relaySettings = {
   RELAY_ADDR: address.prefault('127.0.0.1:8787').describe('listen address'),
   ...relayStoreSettings,
   RELAY_PUSH_DEADLINE_SECS: integer({ min: 1, max: 300, default: 20 }).describe(
-    'seconds after which every push gets a response, finished or not; ' +
-      'keep it below the timeouts of clients and proxies',
+    'push timeout in seconds; keep it below client and proxy timeouts',
   ),
   RELAY_QUEUE_PUSHES: integer({ min: 1, max: 1_000_000, default: 4096 }).describe(
-    'maximum number of pushes waiting to be written; beyond it a push gets a 503',
+    'maximum queued pushes; 503 beyond it',
   ),
   RELAY_QUEUE_BYTES: integer({ min: 1, max: Number.MAX_SAFE_INTEGER, default: 64 * 1024 * 1024 }).describe(
-    'maximum total size of the waiting pushes; beyond it a push gets a 503',
+    'maximum bytes of queued pushes; 503 beyond it',
   ),
   RELAY_STRICT_CURSOR: z
     .enum(['0', '1'])
@@ -32,40 +31,31 @@ export const relaySettings = {
     .prefault('0')
     .describe('a pull with a cursor above the head gets an empty page (`0`) or a 409 (`1`)'),
   RELAY_TAIL_READERS: integer({ min: 1, max: 1_000_000, default: 8000 }).describe(
-    'maximum number of long polls and event streams; beyond it a reader gets a 503',
+    'maximum long polls and event streams; 503 beyond it',
   ),
   RELAY_TAIL_POLL_MS: integer({ min: 10, max: 60_000, default: 200 }).describe(
-    'milliseconds between polls for appends of other relays, while readers wait and nothing notifies the relay',
+    "milliseconds between polls for other relays' appends, while readers wait without notifications",
   ),
   RELAY_TAIL_TOLD_POLL_MS: integer({ min: 10, max: 600_000, default: 2000 }).describe(
     'the same, while Postgres or the broker notifies the relay',
   ),
   RELAY_TAIL_HEARTBEAT_MS: integer({ min: 100, max: 60_000, default: 15_000 }).describe(
-    'milliseconds without an event after which an event stream sends a heartbeat',
+    'idle milliseconds before an event stream sends a heartbeat',
   ),
   RELAY_TAIL_SLOW_SECS: integer({ min: 1, max: 3600, default: 30 }).describe(
-    'seconds after which an event stream is cut off if its client reads nothing; the client can resume',
+    'seconds before an unread event stream is closed; clients can resume',
   ),
   RELAY_CORS_ORIGINS: corsOrigins.optional().describe('overrides TIDEMARK_CORS_ORIGINS for the relay'),
   RELAY_RETENTION_FILE: z
     .string()
     .optional()
-    .describe(
-      'JSON file with the rules by which old ops leave the database; ' +
-        'unset: none do; see docs/operating/retention.md#rules',
-    ),
-  RELAY_RETENTION_SECS: integer({ min: 1, max: 86_400, default: 600 }).describe('seconds between two retention runs'),
-  RELAY_WEBHOOKS_FILE: z
-    .string()
-    .optional()
-    .describe('JSON file with the webhooks that this relay sends; see docs/webhooks.md'),
+    .describe('JSON file of retention rules; unset: keep all ops; see docs/operating/retention.md#rules'),
+  RELAY_RETENTION_SECS: integer({ min: 1, max: 86_400, default: 600 }).describe('seconds between retention runs'),
+  RELAY_WEBHOOKS_FILE: z.string().optional().describe("JSON file of this relay's webhooks; see docs/webhooks.md"),
   RELAY_RESTORED: z
     .string()
     .optional()
-    .describe(
-      'any text; a new one tells the relay that its log was restored ' +
-        'from a copy; see docs/operating/backup.md#timelines',
-    ),
+    .describe('any text; a new value signals a restored log; see docs/operating/backup.md#timelines'),
   RELAY_AUTO_RECOVER: onOff('off').describe(
     '`on`: take the archive over after a failover, without `tidemark log recover`; never for ' +
       'a copy beside its original; see docs/operating/backup.md#after-a-failover',

@@ -33,8 +33,7 @@ export function watchConsumers(consumers: Pick<Consumers, 'list'>, parts: Parts)
   const gauges = new ConsumerGauges(consumers, parts);
   parts.metrics.gaugeOf(
     'tidemark_consumers_age_seconds',
-    'Age of the gauges of consumers. A scrape updates them for the next one, at ' +
-      'most every 10 seconds. While the store fails they keep their values.',
+    'Age of the consumer gauges. A scrape refreshes them for the next, at most every 10 s, unless the store fails.',
     () => {
       gauges.refreshIfDue();
       return gauges.ageMs / 1000;
@@ -79,7 +78,7 @@ class ConsumerGauges {
       this.#surveyedAtMs = startedMs;
       this.#isFailing = false;
     } catch (thrown) {
-      if (!this.#isFailing) log.warn({ reason: asFault(thrown).message }, 'the gauges of consumers cannot be updated');
+      if (!this.#isFailing) log.warn({ reason: asFault(thrown).message }, 'the consumer gauges cannot be updated');
       this.#isFailing = true;
     }
     const tookMs = clock.monotonic() - startedMs;
@@ -108,10 +107,7 @@ class ConsumerGauges {
 }
 
 function gaugesOfEach(metrics: Metrics): Shown[] {
-  const cursor = metrics.gauge('tidemark_consumer_cursor', 'The seq of the last op that is done.', [
-    'stream',
-    'consumer',
-  ]);
+  const cursor = metrics.gauge('tidemark_consumer_cursor', 'The last processed seq.', ['stream', 'consumer']);
   const lag = metrics.gauge('tidemark_consumer_lag_ops', 'Ops above the cursor.', ['stream', 'consumer']);
   const stalled = metrics.gauge(
     'tidemark_consumer_stalled_seconds',
@@ -121,14 +117,13 @@ function gaugesOfEach(metrics: Metrics): Shown[] {
   const held = metrics.gauge('tidemark_consumer_held', '1: a worker or relay has the lease.', ['stream', 'consumer']);
   const failed = metrics.gauge(
     'tidemark_consumer_failed_attempts',
-    'Failed requests of a webhook in a row; `tidemark consumers` shows the reason.',
+    'Consecutive failed webhook requests; `tidemark consumers` shows the reason.',
     ['stream', 'consumer'],
   );
-  const parked = metrics.gauge(
-    'tidemark_consumer_parked_batches',
-    'Batches that the receiver of a webhook has refused.',
-    ['stream', 'consumer'],
-  );
+  const parked = metrics.gauge('tidemark_consumer_parked_batches', "Batches refused by a webhook's receiver.", [
+    'stream',
+    'consumer',
+  ]);
   return [
     [cursor, (one) => Number(one.cursor)],
     [lag, (one) => Number(one.lag)],

@@ -101,7 +101,7 @@ export class ConsumersController {
     const { seq } = request.params;
     const consumer = await this.#consumers.rows.retryParked(keyOf(request), parseParkedSeq(seq));
     this.#webhooks?.sweepSoon();
-    this.#note(request, 'parked batch is sent again', { seq });
+    this.#note(request, 'parked batch retry requested', { seq });
     return this.#changed(consumer);
   }
 

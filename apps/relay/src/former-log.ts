@@ -86,12 +86,12 @@ async function check({ place, name, wayOut }: Former, doubt: string, options: Fo
   const refusal = (problem: string): SettingsProblem =>
     new SettingsProblem([
       `RELAY_STORE: the log in ${store} ${doubt}, and ${problem}: run \`tidemark log move ${store}\` with the ` +
-        `former settings, or ${wayOut} to go on without it`,
+        `former settings, or ${wayOut} to continue without it`,
     ]);
   const hasOps = await isLeftBehind(place, doubt, options).catch((thrown: unknown) => {
     throw refusal(`the one in ${name} cannot be checked for ops (${asFault(thrown).message})`);
   });
-  if (hasOps) throw refusal(`the one in ${name} has ops, whose seqs would be given again`);
+  if (hasOps) throw refusal(`the one in ${name} has ops, whose seqs would be reused`);
 }
 
 async function isLeftBehind(place: Place, doubt: string, options: FormerLogOptions): Promise<boolean> {

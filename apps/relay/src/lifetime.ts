@@ -106,8 +106,7 @@ function openRetention(
   );
   metrics.gaugeOf(
     'tidemark_retention_run_seconds',
-    'Duration of the current retention run, or of the last one if that is longer, including ' +
-      'interrupted runs before it. 0 in a relay that leaves the work to another.',
+    'Duration of the current or last retention run, whichever is longer, including preceding interrupted runs. 0 if another relay runs retention.',
     () => retention.runMs / 1000,
   );
   if (parts.archive !== null)

@@ -14,7 +14,7 @@ export function wakeupsMetrics(metrics: Metrics): WakeupsOptions['metrics'] {
   );
   const delivered = metrics.histogram(
     'tidemark_tail_delivery_seconds',
-    'Time from when the relay noticed an append until a waiting reader got its page.',
+    'Latency from noticing an append to delivering it.',
     [0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.2, 1, 5],
   );
   return {
@@ -25,17 +25,14 @@ export function wakeupsMetrics(metrics: Metrics): WakeupsOptions['metrics'] {
 }
 
 export function liveTailMetrics(metrics: Metrics) {
-  const dropped = metrics.counter(
-    'tidemark_tail_dropped_total',
-    'Event streams cut off because their client read nothing.',
-  );
+  const dropped = metrics.counter('tidemark_tail_dropped_total', 'Event streams closed for stalled clients.');
   return { dropped: () => dropped.inc() };
 }
 
 export function cursorMetrics(metrics: Metrics) {
   const above = metrics.counter(
     'tidemark_cursors_above_head_total',
-    'Pulls and event streams whose cursor was above the head of their stream.',
+    'Pulls and event streams with a cursor above the head.',
   );
   return { aboveHead: () => above.inc() };
 }
@@ -43,26 +40,23 @@ export function cursorMetrics(metrics: Metrics) {
 export function pushMetrics(metrics: Metrics): StreamWriterOptions['metrics'] {
   const rounds = metrics.histogram(
     'tidemark_push_round_pushes',
-    'Pushes written together by one append to a stream; above 1 they shared a transaction.',
+    'Pushes batched per append; above 1 they shared a transaction.',
     [1, 2, 4, 8, 16, 32, 64, 128, 256],
     [],
   );
-  const late = metrics.counter(
-    'tidemark_push_late_total',
-    'Pushes that reached their deadline while they were being written.',
-  );
+  const late = metrics.counter('tidemark_push_late_total', 'Pushes that timed out during their write.');
   return { round: (pushes) => rounds.observe(pushes), late: () => late.inc() };
 }
 
 export function watchPushes({ load }: Pick<StreamWriter, 'load'>, metrics: Metrics): void {
   metrics.gaugeOf(
     'tidemark_push_queue_pushes',
-    'Pushes that wait or are being written. RELAY_QUEUE_PUSHES limits them.',
+    'Queued and in-flight pushes. RELAY_QUEUE_PUSHES limits them.',
     () => load.pushes,
   );
   metrics.gaugeOf(
     'tidemark_push_queue_bytes',
-    'Bytes of the pushes that wait or are being written. RELAY_QUEUE_BYTES limits them.',
+    'Bytes of queued and in-flight pushes. RELAY_QUEUE_BYTES limits them.',
     () => load.bytes,
   );
 }
@@ -71,11 +65,11 @@ export function intakeMetrics(metrics: Metrics): IntakeOptions['metrics'] {
   const appended = metrics.counter('tidemark_intake_appended_total', 'Events that became ops.');
   const repeated = metrics.counter(
     'tidemark_intake_repeated_total',
-    'Events that were delivered again after they had become ops; harmless.',
+    'Events redelivered after becoming ops; harmless.',
   );
   const parked = metrics.counter(
     'tidemark_intake_parked_total',
-    'Events that can never become ops and were parked as dead letters; investigate them.',
+    'Events dead-lettered because they cannot become ops; investigate them.',
   );
   return {
     appended: (count) => appended.inc(count),
@@ -86,9 +80,7 @@ export function intakeMetrics(metrics: Metrics): IntakeOptions['metrics'] {
 
 /** Registers the metrics of a log in DynamoDB. docs/operating/metrics.md explains how a round can end. */
 export function dynamodbMetrics(metrics: Metrics) {
-  const rounds = metrics.counter('tidemark_dynamodb_rounds_total', 'Transactions that append ops, by how they ended.', [
-    'end',
-  ]);
+  const rounds = metrics.counter('tidemark_dynamodb_rounds_total', 'Append transactions, by outcome.', ['end']);
   const ops = metrics.histogram('tidemark_dynamodb_round_ops', 'Ops per stored transaction.', [1, 2, 4, 8, 16, 32, 49]);
   const holes = metrics.counter(
     'tidemark_dynamodb_hole_seqs_total',
@@ -99,7 +91,7 @@ export function dynamodbMetrics(metrics: Metrics) {
   const collisions = metrics.counter(
     'tidemark_dynamodb_claim_collisions_total',
     'Ops stored without a claim, because its key belongs to another op id, or it ' +
-      'names the seq of another op. A repeat of such an op is stored again.',
+      'names the seq of another op. These are not deduplicated.',
   );
   return {
     round: (end: string, count: number) => {

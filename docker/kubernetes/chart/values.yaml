@@ -16,7 +16,7 @@ image:
 # 1000, unless TIDEMARK_METRICS_ADDR is set.
 settings:
   RELAY_ADDR: 0.0.0.0:8787
-  # With an archive on Postgres, in production only: the relays go on with retention and erasures after a switchover.
+  # With an archive on Postgres, in production only: the relays continue with retention and erasures after a switchover.
   # A copy for a drill must not have it. See docs/operating/backup.md#after-a-failover.
   # RELAY_AUTO_RECOVER: 'on'
   INGEST_ADDR: 0.0.0.0:8788
@@ -26,7 +26,7 @@ settings:
   # Callers get our 503 with Retry-After while a shared store restarts, instead of "connection refused".
   TIDEMARK_STORE_GRACE_SECS: 60
 
-# Settings whose values are in Secrets or ConfigMaps that exist already. They are mounted as files:
+# Settings whose values are in Secrets or ConfigMaps that already exist. They are mounted as files:
 #   DATABASE_URL: {secret: tidemark, key: database-url}
 #   TIDEMARK_TOKENS_FILE: {secret: tidemark, key: tokens.json}
 #   FOLD_REDUCERS: {configMap: reducers, key: reducers.json}
@@ -40,15 +40,15 @@ files: {}
 # Empty: tenant 0 with one open table, events.
 tenants: {}
 
-# The name of a Secret that exists already, with the signing secrets of senders (docs/senders.md). The `secret` of a
-# table is one of its keys. Only ingest gets it, and takes its changes without a restart.
+# The name of a Secret that already exists, with the signing secrets of senders (docs/senders.md). The `secret` of a
+# table is one of its keys. Only ingest gets it, and reloads it without a restart.
 senderSecrets: ''
 
 # The entries of the relay's webhooks file (docs/webhooks.md). The network policy lets the relay call their URLs.
 #   - {name: crm, stream: acme.orders, url: 'https://crm.example/in', secret_file: crm}
 webhooks: []
-# The name of a Secret that exists already, with their signing secrets. The `secret_file` of a webhook is one of its
-# keys. Only the relay gets it, and takes changes of both without a restart.
+# The name of a Secret that already exists, with their signing secrets. The `secret_file` of a webhook is one of its
+# keys. Only the relay gets it, and reloads both without a restart.
 webhookSecrets: ''
 
 # A CronJob for each export of a table to a bucket, by a short name (docs/export.md).
@@ -70,7 +70,7 @@ pod:
   # by: cpu (a HorizontalPodAutoscaler), or lag (a ScaledObject of KEDA, which asks the service how many replicas help).
   #   Relays share the queues of the tenants, so lag adds at most one relay for each tenant with queued events.
   # cpuPercent: of resources.requests.cpu, so raise that to what one replica should carry, such as 500m.
-  # token: for lag with authentication, a token with the right `observe`: {secret: NAME, key: KEY}
+  # token: for lag with authentication, a token with the permission `observe`: {secret: NAME, key: KEY}
   autoscaling: { by: none, min: 2, max: 6, cpuPercent: 70, token: null }
   resources:
     requests: { cpu: 50m, memory: 192Mi }
@@ -89,7 +89,7 @@ pod:
     seccompProfile: { type: RuntimeDefault }
   annotations: {}
   labels: {}
-  # More environment variables, as in a container. Settings of Tidemark belong into `settings` and `files`. A setting
+  # More environment variables, as in a container. Settings of Tidemark belong in `settings` and `files`. A setting
   # can refer to one of these as $(NAME).
   env: []
   volumes: []
@@ -118,7 +118,7 @@ console:
 # The volume of embedded stores. `helm uninstall` keeps it.
 persistence: { size: 10Gi, storageClassName: null, accessModes: [ReadWriteOnce] }
 
-# The only traffic that is allowed. The stores and other URLs in the settings determine the way out.
+# The only traffic that is allowed. The stores and other URLs in the settings determine the egress rules.
 networkPolicy:
   enabled: true
   # Who may call the services, besides the pods of this namespace, as peers of a NetworkPolicy. Your gateway, for
@@ -128,14 +128,14 @@ networkPolicy:
   # Who may read the metrics.
   metricsClients:
     - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
-  # Who resolves names: `anywhere`, because on many clusters the resolver is no pod, or a list of peers. For example:
+  # Who resolves names: `anywhere`, because on many clusters the resolver is not a pod, or a list of peers. For example:
   #   - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-system}}
   dns: anywhere
   # The ports of the resolver, for UDP and TCP. Those of OpenShift listen on 5353.
   dnsPorts: [53, 5353]
   # The port in a DATABASE_URL that is in a Secret.
   databasePort: 5432
-  # Other rules for the way to a URL, by its setting, such as
+  # Custom egress rules for a URL, by its setting, such as
   #   DATABASE_URL: [{to: [{podSelector: {matchLabels: {app: postgres}}}], ports: [{port: 5432}]}]
   egress: {}
 

@@ -137,7 +137,7 @@ test('OPS-4: a call fails after 10 s if the source of credentials hangs, and the
   const reading = archive.get('a');
   await hangs;
   time.advance(10_000);
-  await fails(reading, /no AWS credentials are available now .*did not answer within 10 s/);
+  await fails(reading, /no AWS credentials are available now .*did not respond within 10 s/);
   expect(await archive.get('a')).toEqual(FILE);
 });
 

@@ -61,7 +61,7 @@ clusterTest(
     const { broker } = await spec.start({}, 1_000_000n);
     expect(await broker.verifyQueues()).toEqual([]);
     expect(broker.warnings!()).toEqual([
-      expect.stringMatching(/and 2 more: one copy .*TIDEMARK_NATS_REPLICAS=3/),
+      expect.stringMatching(/and 2 more: a single replica .*TIDEMARK_NATS_REPLICAS=3/),
       expect.stringContaining(`${name}: persist_mode "async"`),
     ]);
   },

@@ -48,7 +48,7 @@ const NOT_ALLOWED = new Map<number, string>([
   [10026, 'allow the account a consumer for each queue'],
   [10027, 'allow the account more streams, two for each tenant and one'],
   [10113, 'set max_bytes of the stream'],
-  [10120, 'give the account limits for streams of so many copies'],
+  [10120, 'give the account limits for streams with that many replicas'],
   [10121, 'allow the account as many, or create the consumer yourself'],
   [10122, 'allow the account larger streams, or give the queue a smaller budget'],
 ]);
@@ -57,7 +57,7 @@ const CURES = new Map<number, string>([
   [10047, 'each tenant reserves 110 % of its budget; raise max_file_store of NATS, or lower INGEST_QUEUE_BYTES'],
   [
     10005,
-    'each copy needs a server that has joined the cluster and has room; start or restart the missing one, or ask for fewer copies',
+    'each replica needs a server that has joined the cluster and has room; start or restart the missing one, or use fewer replicas',
   ],
 ]);
 
@@ -180,8 +180,8 @@ function textOf(thrown: unknown): string {
   const number = refusalNumber(thrown);
   const cure = CURES.get(number ?? 0);
   if (number !== undefined) return `${descriptionOf(thrown)} (${number})${cure === undefined ? '' : `: ${cure}`}`;
-  if (thrown.code === ErrorCode.Timeout) return 'timed out waiting for an answer';
-  if (thrown.code === ErrorCode.NoResponders) return 'no server is ready to answer';
+  if (thrown.code === ErrorCode.Timeout) return 'timed out waiting for a response';
+  if (thrown.code === ErrorCode.NoResponders) return 'no server is ready to respond';
   if (thrown.code === ErrorCode.ServerOptionNotAvailable) return `the server does not offer ${thrown.message}`;
   return thrown.message.toLowerCase().replaceAll('_', ' ');
 }

@@ -215,7 +215,7 @@ export function differences(actual: StreamConfig, wanted: WantedStream): string[
 export function risksOf(config: StreamConfig & { readonly persist_mode?: string }, isCluster: boolean): string[] {
   const risks: string[] = [];
   if (isCluster && config.num_replicas === 1)
-    risks.push('one copy on a NATS cluster is lost with its server: set TIDEMARK_NATS_REPLICAS=3');
+    risks.push('a single replica on a NATS cluster is lost with its server: set TIDEMARK_NATS_REPLICAS=3');
   if (config.persist_mode === 'async')
     risks.push('persist_mode "async" loses acknowledged events in a crash: drain the stream and create it without');
   return risks;

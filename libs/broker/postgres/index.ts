@@ -309,7 +309,7 @@ class PostgresBroker implements PostgresQueues {
     const { sleeper, warn } = this.#options;
     const { signal } = this.#stopping;
     const complain = (thrown: unknown): void =>
-      warn(`settled messages could not be removed, which is tried again: ${asFault(thrown).message}`);
+      warn(`settled messages could not be removed, and will be retried: ${asFault(thrown).message}`);
     const removal = new Removal(this.#connection, this.duplicateWindowMs, complain);
     for (;;) {
       await sleeper.sleep(REMOVE_EVERY_MS, signal);

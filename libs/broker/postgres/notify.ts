@@ -73,7 +73,7 @@ export class Notifications {
     if (this.#isClosed) throw new Fault('unavailable', 'the broker is closed');
     const { connection } = this.#options;
     if (!(await this.listen()))
-      throw new Fault('unavailable', `${connection.where} does not pass on LISTEN, like a pooler in transaction mode`);
+      throw new Fault('unavailable', `${connection.where} does not forward LISTEN, like a pooler in transaction mode`);
     const listeners = this.#listeners.get(topic) ?? new Set();
     this.#listeners.set(topic, listeners.add(listener));
     return { close: async () => void listeners.delete(listener) };

@@ -29,8 +29,8 @@ const BACKOFF = { baseMs: 20, ceilingMs: 1000 };
 const WRITE: RowWrite = { statements: PUBLISH, values: [], options: { sync: 'after', msMax: PUBLISH_MS_MAX } };
 
 /**
- * Publishes to one queue. What waits while a batch is on its way goes out together after it. A repeat is answered only
- * after the database has confirmed that nothing is missing here.
+ * Publishes to one queue. Group commit: messages that arrive during a write form the next batch. A duplicate is
+ * reported only after the database has confirmed that nothing is missing here.
  */
 export class Publisher {
   readonly tail: QueueTail;

@@ -48,7 +48,7 @@ export async function joinQueue(
     if (row !== undefined) return row[0];
     await joinNew(connection, id, Buffer.from(consumer));
   }
-  throw new Fault('unavailable', `${name} did not take the consumer`);
+  throw new Fault('unavailable', `${name} did not accept the consumer`);
 }
 
 async function joinNew(connection: PostgresConnection, queueId: number, consumer: Buffer): Promise<void> {

@@ -166,7 +166,7 @@ describe('mapError', () => {
     );
     expect(texts).toEqual([
       'the dedupe table "ids" is throttled (ThrottlingException)',
-      'the dedupe table "ids" does not answer (ECONNREFUSED)',
+      'the dedupe table "ids" does not respond (ECONNREFUSED)',
     ]);
   });
 

@@ -126,7 +126,7 @@ async function withinTimeout<T>(sleeper: Sleeper, ms: number, work: (late: Abort
   const passed = async (): Promise<never> => {
     await sleeper.sleep(ms, over.signal);
     late.abort();
-    throw new DeadlinePassed(`no answer within ${ms} ms`);
+    throw new DeadlinePassed(`no response within ${ms} ms`);
   };
   try {
     return await Promise.race([work(late.signal), passed()]);

@@ -249,7 +249,7 @@ describe('the start', () => {
         const log = new RecordedLog();
         const remove = proxy.add(rule);
         const store = await table.open({ log });
-        expect(log.warnings).toEqual(['the dedupe table cannot be used yet, and is tried again']);
+        expect(log.warnings).toEqual(['the dedupe table cannot be used yet, and will be retried']);
         for (const call of [() => store.reserve([keyOf('a')], LEASE_MS), () => store.ping()])
           await expect(call()).rejects.toMatchObject(UNAVAILABLE);
         remove();
@@ -298,7 +298,7 @@ describe('the start', () => {
     const store = await table.open();
     await expect(store.reserve([keyOf('a')], LEASE_MS)).rejects.toMatchObject({
       ...UNAVAILABLE,
-      message: expect.stringMatching(/^the dedupe table "[\w-]+" does not answer \(\w+\)$/),
+      message: expect.stringMatching(/^the dedupe table "[\w-]+" does not respond \(\w+\)$/),
     });
     await store.close();
   });

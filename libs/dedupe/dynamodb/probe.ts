@@ -40,7 +40,7 @@ export class TableProbe {
     await probe.#probe();
     if (probe.#fault === undefined) return probe;
     if (probe.#fault.code !== 'unavailable') throw probe.#fault;
-    parts.log.warn({ reason: probe.#fault.message }, 'the dedupe table cannot be used yet, and is tried again');
+    parts.log.warn({ reason: probe.#fault.message }, 'the dedupe table cannot be used yet, and will be retried');
     probe.#running = probe.#repeat();
     return probe;
   }

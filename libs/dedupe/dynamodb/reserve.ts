@@ -144,7 +144,7 @@ export class ReserveBreaker {
   refusal(): Fault {
     this.#onRefusal();
     const retryAfterMs = Math.ceil(openForMs(this.#state, this.#clock.monotonic()));
-    const message = 'the dedupe table did not answer the last reserves, so none are sent for a moment';
+    const message = 'the dedupe table did not respond to recent reserves, so calls are paused briefly';
     return new Fault('unavailable', message, { retryAfterMs, cause: this.#last });
   }
 

@@ -15,6 +15,6 @@ export async function addFingerprintColumns(
 ): Promise<boolean> {
   const cure = await changeIfPossible(connection, SCHEMA.lockClass, HAS_COLUMNS, ADD_COLUMNS, 'ingest');
   if (cure !== null)
-    warn(`a repeat cannot be told from another record with its id, since dedupe_ids lacks two columns: ${cure}`);
+    warn(`duplicates cannot be compared with the stored record, since dedupe_ids lacks two columns: ${cure}`);
   return cure === null;
 }

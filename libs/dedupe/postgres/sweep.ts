@@ -23,7 +23,7 @@ export async function sweepForEver(parts: SweepParts, stopping: AbortSignal): Pr
     try {
       await sweep(parts, stopping);
     } catch (thrown) {
-      warn(`expired ids could not be removed, which is tried again: ${asFault(thrown).message}`);
+      warn(`expired ids could not be removed, and will be retried: ${asFault(thrown).message}`);
     }
     await sleeper.sleep(PASS_EVERY_MS, stopping);
   }

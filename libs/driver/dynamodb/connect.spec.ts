@@ -129,7 +129,7 @@ test('OPS-6: a write that is given up while it waits for a connection is certain
     expect(await write).toMatchObject({
       code: 'unavailable',
       outcome: 'not-done',
-      message: expect.stringMatching(/^the DynamoDB table "tab" was not asked: all connections are in use/),
+      message: expect.stringMatching(/^the DynamoDB table "tab" was not called: all connections are in use/),
     });
     answerReads();
     await read;
@@ -157,7 +157,7 @@ describe('a store', () => {
     expect(await write).toMatchObject({
       code: 'unavailable',
       outcome: 'not-done',
-      message: expect.stringContaining('the source of AWS credentials did not answer within 10 s'),
+      message: expect.stringContaining('the AWS credential provider did not respond within 10 s'),
     });
     await expect(store.client.send(PUT)).rejects.toMatchObject({ $metadata: { httpStatusCode: 403 } });
     expect([...asked]).toEqual([new URL(endpoint).host]);

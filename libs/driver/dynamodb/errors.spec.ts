@@ -96,10 +96,10 @@ describe('what DynamoDB, the SDK or the network said', () => {
   it('FLD-4: what is no table is called as the caller calls it', () => {
     const failing = thrown('InternalServerError', { $metadata: { httpStatusCode: 500 } });
     expect(faultOf(failing, 'the stream s').message).toMatch(
-      /^the stream s answered with a server error \(InternalServerError: /,
+      /^the stream s responded with a server error \(InternalServerError: /,
     );
     const broken = thrown('Error', { code: 'ECONNRESET' });
-    expect(faultOf(broken, 'the stream s').message).toMatch(/^the stream s does not answer \(/);
+    expect(faultOf(broken, 'the stream s').message).toMatch(/^the stream s does not respond \(/);
   });
 });
 

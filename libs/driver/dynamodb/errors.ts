@@ -68,9 +68,9 @@ const NO_CREDENTIALS: Meaning = {
   answer: 'refused',
 };
 const BAD_REQUEST: Meaning = { code: 'internal', what: 'rejected the request', answer: 'refused' };
-const SERVER_ERROR: Meaning = { code: 'unavailable', what: 'answered with a server error', answer: 'none' };
+const SERVER_ERROR: Meaning = { code: 'unavailable', what: 'responded with a server error', answer: 'none' };
 
-export const NO_ANSWER: Meaning = { code: 'unavailable', what: 'does not answer', answer: 'none' };
+export const NO_ANSWER: Meaning = { code: 'unavailable', what: 'does not respond', answer: 'none' };
 export const INVALID: Meaning = {
   code: 'misconfigured',
   what: 'rejected the request as invalid',
@@ -91,7 +91,7 @@ const MEANINGS: Readonly<Record<string, Meaning>> = {
   BandwidthLimitExceeded: THROTTLED,
   SlowDown: THROTTLED,
   TransactionConflictException: { ...THROTTLED, what: 'is busy with another transaction' },
-  NoConnection: { ...THROTTLED, what: 'was not asked: all connections are in use' },
+  NoConnection: { ...THROTTLED, what: 'was not called: all connections are in use' },
   // A global table refuses the write because another region is writing the item.
   ReplicatedWriteConflictException: { ...THROTTLED, what: 'is busy with a write in another region' },
   // The first attempt of the same transaction is still running.

@@ -13,7 +13,7 @@ import { USE } from '../testing/postgres/database.ts';
 describe('the URL', () => {
   it('OPS-2: what cannot be used is refused in one line without the password', () => {
     for (const [text, why] of [
-      ['hello', /no URL/],
+      ['hello', /not a URL/],
       ['mysql://u:secret@h/d', /postgres:\/\//],
       ['postgres://u:secret@h/d?sslmode=often', /sslmode/],
       ['postgres://u:secret@h/d?sslmode=constructor', /sslmode/],
@@ -153,10 +153,10 @@ describe('CA certificates of a file', () => {
   it('OPS-2: a file that is missing or holds none is refused with the setting and the path', async () => {
     const files = {
       'cannot be read \\(ENOENT\\)': path.join(folder, 'missing.pem'),
-      'is no PEM file': file('text.pem', 'hello'),
-      'is no PEM file: not UTF-8 but UTF-16: save it as UTF-8': file('utf-16.pem', '\0-\0-'),
+      'is not a PEM file': file('text.pem', 'hello'),
+      'is not a PEM file: not UTF-8 but UTF-16: save it as UTF-8': file('utf-16.pem', '\0-\0-'),
       'holds no CERTIFICATE block': file('key.pem', certificates.server.key),
-      'that is no certificate': file('broken.pem', '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n'),
+      'that is not a certificate': file('broken.pem', '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n'),
     };
     for (const [why, caFile] of Object.entries(files)) {
       for (const mode of ['require', 'disable']) {
@@ -195,7 +195,7 @@ test('OPS-2: the file of the URL gives each connection its login, but not anothe
   }
   rmSync(path.join(folder, 'url'));
   expect(urlNow()).toBe(second);
-  expect(warnings).toEqual([/it is no URL/, /needs a restart/, /ENOENT/].map((one) => expect.stringMatching(one)));
+  expect(warnings).toEqual([/it is not a URL/, /needs a restart/, /ENOENT/].map((one) => expect.stringMatching(one)));
   expect(warnings.join()).not.toMatch(/first|second|third/);
 });
 

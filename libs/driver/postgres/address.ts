@@ -89,7 +89,7 @@ function parseUrl(text: string): URL {
     // URL refuses one without a host, which is what a Unix socket has.
     url = new URL(text.replace(/^postgres(?:ql)?:\/\/(?:[^/?#]*@)?(?=\/|\?|$)/, '$&localhost'));
   } catch {
-    throw refused('it is no URL');
+    throw refused('it is not a URL');
   }
   if (!/^postgres(ql)?:$/.test(url.protocol)) throw refused('it must begin with postgres://');
   return url;

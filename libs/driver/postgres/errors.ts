@@ -120,7 +120,7 @@ export function mapError(thrown: unknown, where: string, use: PostgresUse): Faul
 
 function mapWrite({ cause, stage }: WriteFailed, where: string, use: PostgresUse): Fault {
   if (isServerError(cause) && isRolledBack(cause, stage)) return mapError(cause, where, use);
-  const message = `${where} did not answer a write, which may be stored (${textOf(cause)})`;
+  const message = `${where} did not acknowledge a write, which may be stored (${textOf(cause)})`;
   return new Fault(use.unanswered ?? 'unknown_outcome', message, { outcome: 'unknown', cause });
 }
 

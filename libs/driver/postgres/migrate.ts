@@ -106,7 +106,7 @@ export async function changeIfPossible(
   const cures: Readonly<Record<string, string>> = {
     '42501': `start ${service} once with the owner of that table`,
     '55P03': `the table is locked, as by a dump; start ${service} again later`,
-    '25006': `the database takes no writes; start ${service} again when it does`,
+    '25006': `the database is read-only; restart ${service} when it is writable`,
   };
   try {
     await changeOnce(

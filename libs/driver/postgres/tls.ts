@@ -56,16 +56,16 @@ function certificatesOf(file: string, setting: string): string[] {
   try {
     text = fileText(readFileSync(file));
   } catch (thrown) {
-    if (thrown instanceof Fault) throw unusable(`is no PEM file: ${thrown.message}`);
+    if (thrown instanceof Fault) throw unusable(`is not a PEM file: ${thrown.message}`);
     throw unusable(`cannot be read (${(thrown as NodeJS.ErrnoException).code})`, thrown);
   }
-  if (!/-----BEGIN [A-Z0-9 ]+-----/.test(text)) throw unusable('is no PEM file');
+  if (!/-----BEGIN [A-Z0-9 ]+-----/.test(text)) throw unusable('is not a PEM file');
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g);
   if (blocks === null) throw unusable('holds no CERTIFICATE block');
   try {
     for (const block of blocks) new X509Certificate(block);
   } catch (thrown) {
-    throw unusable('holds a CERTIFICATE block that is no certificate', thrown);
+    throw unusable('holds a CERTIFICATE block that is not a certificate', thrown);
   }
   return blocks;
 }

@@ -20,7 +20,7 @@ export function followUrlFile(file: string, first: Address, warn: (message: stri
       [url, lastProblem] = [now.url, ''];
     } catch (thrown) {
       const { message: problem } = asFault(thrown);
-      if (problem !== lastProblem) warn(`DATABASE_URL_FILE: ${file}: ${problem}; the URL from before stays in use`);
+      if (problem !== lastProblem) warn(`DATABASE_URL_FILE: ${file}: ${problem}; the previous URL stays in use`);
       lastProblem = problem;
     }
     return url;

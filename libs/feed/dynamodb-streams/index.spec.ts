@@ -207,7 +207,7 @@ test('FLD-4: a read says that nothing can be read while nothing can, and goes on
     throw awsError('InternalServerError');
   };
   await rig.pass(3000);
-  expect(worker.faults.at(-1)).toMatch(/answered with a server error/);
+  expect(worker.faults.at(-1)).toMatch(/responded with a server error/);
   await expect(worker.feed.ping()).rejects.toMatchObject({ code: 'unavailable' });
   rig.streams.between = (_, pass) => pass();
   rig.streams.append(rig.streams.shards.get('a')!, 's', 2n);

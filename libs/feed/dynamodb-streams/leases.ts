@@ -136,7 +136,7 @@ export class Leases {
     metrics.lease(event);
     const fields = { lease: row.key, event, epoch: row.epoch, checkpoint: row.checkpoint, switches: row.switches };
     if (event === 'lost') log.warn({ ...fields, reason }, 'a lease was lost');
-    else log.info(fields, 'a lease changed hands');
+    else log.info(fields, 'a lease changed owner');
   }
 
   #count(isSegment: boolean): number {

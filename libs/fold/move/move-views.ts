@@ -140,7 +140,7 @@ class StreamCopy {
     if (saved === 'conflict' || (await target.switchTo(stream, epoch)) === 'conflict')
       throw this.#fault(
         'conflict',
-        'the target is in use, or is further than the source: stop its workers, or empty its views',
+        'the target is in use, or is ahead of the source: stop its workers, or empty its views',
       );
     return epoch;
   }

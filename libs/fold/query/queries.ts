@@ -157,7 +157,7 @@ function ownValues(own: Total['rule']['own'], claimOf: (name: string) => unknown
     if (values.length > 0 && values.every(isExact)) return [field, values.map(String)] as const;
     throw new Fault(
       'denied',
-      `the token needs the claim ${JSON.stringify(claim)} as a text, an integer or a list of them`,
+      `the token needs the claim ${JSON.stringify(claim)} as a string, an integer or a list of them`,
     );
   });
   return new Map(entries);

@@ -286,7 +286,7 @@ describe('a declaration', () => {
     [
       'a rank of three texts',
       { [`${WRITE}/rank`]: { equal: ['a', 'b', 'c'], then: 0, else: 1 } },
-      `/${WRITE}/rank/equal: expected two texts`,
+      `/${WRITE}/rank/equal: expected two strings`,
     ],
     [
       'two ops that take the same',

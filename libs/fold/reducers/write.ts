@@ -77,7 +77,7 @@ function compileRank(spot: Spot, scope: Scope): (frame: Frame) => bigint {
 function rankOfTwo(spot: Spot, scope: Scope): (frame: Frame) => bigint {
   const members = spot.members(['equal', 'then', 'else']);
   const [a, b, ...more] = members.equal.items().map((side) => textOf(side, parseTemplate(side, scope)));
-  if (a === undefined || b === undefined || more.length > 0) return members.equal.fail('expected two texts');
+  if (a === undefined || b === undefined || more.length > 0) return members.equal.fail('expected two strings');
   const [whenEqual, otherwise] = [BigInt(members.then.integer()), BigInt(members.else.integer())];
   return (frame) => (a(frame) === b(frame) ? whenEqual : otherwise);
 }

@@ -8,7 +8,7 @@ import { BODY, type Figures, type Total } from './total.ts';
 /** A warning is a header, and proxies allow a few kilobytes for all of them. */
 const DOUBTS_MAX = 3;
 const NAME_UNITS_MAX = 60;
-const RESPELL = 'correct it in the file of the table, and raise "revision"';
+const RESPELL = 'correct it in the table file, and raise "revision"';
 
 /**
  * Signs in the documents of a total that it does not measure what its author meant, each with the member and the cure.
@@ -33,7 +33,7 @@ export function doubtsAbout(total: Total, documents: readonly Document[], isAll:
   const absent = sum.count > 0n && (isAll || documents.length > 1) ? absentMembers(total, sum, values) : [];
   for (const member of absent) sum.missing?.delete(member);
   const doubts = [
-    ...absent.map((member) => `no event of these groups has the member ${named(member)}: ${RESPELL}`),
+    ...absent.map((member) => `no event of these groups has the field ${named(member)}: ${RESPELL}`),
     ...figureDoubts(total, sum),
     ...(documents.some(({ id }) => isTooLong(id)) ? [shortenedText(total)] : []),
     ...values.map(equalNumbersIn).flatMap((pair, at) => (pair ? [equalNumbersText(total.by[at]!.name, pair)] : [])),
@@ -114,10 +114,10 @@ const eventsText = (events: bigint): string => `${events} ${events === 1n ? 'eve
 function unreadableText({ by }: Total, member: string, events: bigint): string {
   const which = `in ${eventsText(events)} ${named(member)}`;
   const grouping = by.find(({ name, field }) => (field?.text ?? name) === member);
-  if (grouping?.periods) return `${which} is no time, and counts as missing: send times such as "2026-03-01T10:00:00Z"`;
-  if (grouping) return `${which} is given twice or is no number, and counts as missing: send it once`;
+  if (grouping?.periods) return `${which} is not a time, and counts as missing: send times like "2026-03-01T10:00:00Z"`;
+  if (grouping) return `${which} is given twice or is not a number, and counts as missing: send it once`;
   const cure = `send numbers such as 12.50, with at most ${AMOUNT_DIGITS_MAX} digits, or null`;
-  return `${which} is no number, and adds nothing: ${cure}`;
+  return `${which} is not a number, and adds nothing: ${cure}`;
 }
 
 export function shortenedText({ by }: Total): string {

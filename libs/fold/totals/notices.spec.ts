@@ -98,7 +98,7 @@ describe('a higher revision', () => {
     expect((await list(KIND)).warning).toBe('this is still the total of revision 1, until revision 2 is computed');
     const computing = {
       code: 'deadline',
-      message: 'the total "all_rides" of stream "0.events" is still being computed from the log: ask again',
+      message: 'the total "all_rides" of stream "0.events" is still being computed from the log: retry',
     };
     await expect(list(ALL.name)).rejects.toMatchObject(computing);
     await expect(findDocument(rig.views, S, ALL.name, 'all', worker.totals)).rejects.toMatchObject(computing);
@@ -127,11 +127,11 @@ describe('the totals of a stream go on as they began', () => {
   it.each([
     [
       2,
-      'the totals in the file of table "events" changed, but its revision did not, so the earlier ones go on; set "revision" to 3 to compute those of the file',
+      'the totals in the file of table "events" changed, but its revision did not, so the earlier ones stay active; set "revision" to 3 to compute those of the file',
     ],
     [
       1,
-      'the file of table "events" has revision 1, so the totals of revision 2 go on; bring back the newer file, or set "revision" to 3 to compute those of the file',
+      'the file of table "events" has revision 1, so the totals of revision 2 stay active; restore the newer file, or set "revision" to 3 to compute those of the file',
     ],
   ])(
     'TOT-4: if the file has others with revision %i, which readers and operators are told',
@@ -225,15 +225,15 @@ test('TOT-1: totals that began after ops were deleted say so, until the stream i
   ]);
 });
 
-const RESPELL = 'correct it in the file of the table, and raise "revision"';
+const RESPELL = 'correct it in the table file, and raise "revision"';
 const day = (name: string) => ({ kind: 'period', field: field(name), every: 'day', zone: 'UTC' }) as const;
 
 test.each<[TotalRule, string | null]>([
   [aTotal('t', { by: ['customer'], sum: ['tip'] }), 'in 1 event "tip" is missing, and adds nothing'],
-  [aTotal('t', { by: ['costumer'] }), `no event of these groups has the member "costumer": ${RESPELL}`],
+  [aTotal('t', { by: ['costumer'] }), `no event of these groups has the field "costumer": ${RESPELL}`],
   [
     aTotal('t', { by: ['customer'], sum: ['fair'], max: ['fair'] }),
-    `no event of these groups has the member "fair": ${RESPELL}`,
+    `no event of these groups has the field "fair": ${RESPELL}`,
   ],
   [
     aTotal('t', { where: '{"payed":true}' }),
@@ -241,11 +241,11 @@ test.each<[TotalRule, string | null]>([
   ],
   [
     aTotal('t', { sum: ['fare'] }),
-    'in 2 events "fare" is no number, and adds nothing: send numbers such as 12.50, with at most 1000 digits, or null',
+    'in 2 events "fare" is not a number, and adds nothing: send numbers such as 12.50, with at most 1000 digits, or null',
   ],
   [
     aTotal('t', { by: [day('at')] }),
-    'in 1 event "at" is no time, and counts as missing: send times such as "2026-03-01T10:00:00Z"; the total has 2 events without a time in "at", which no range includes',
+    'in 1 event "at" is not a time, and counts as missing: send times like "2026-03-01T10:00:00Z"; the total has 2 events without a time in "at", which no range includes',
   ],
   [
     aTotal('t', { by: ['note'] }),

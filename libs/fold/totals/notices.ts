@@ -114,7 +114,7 @@ export class TotalsNotices {
     }
     const what = this.ruleInFile(stream, kind) ? 'total' : 'kind';
     const named = `the ${what} ${JSON.stringify(kind)} of stream ${JSON.stringify(stream)}`;
-    throw new Fault('deadline', `${named} is still being computed from the log: ask again`, { retryAfterMs: 1000 });
+    throw new Fault('deadline', `${named} is still being computed from the log: retry`, { retryAfterMs: 1000 });
   }
 
   /** Whether the streams define the total differently (PAR-4). Throws `conflict` if no rebuild will end that. */
@@ -264,7 +264,7 @@ export class TotalsNotices {
     const rules = this.partitions.rulesOf(stream);
     if (rules === null) return null;
     if (rules === 'invalid' || this.partitions.isStale(stream))
-      return 'the file of the table has a mistake, so this is its earlier total: run tidemark doctor';
+      return 'the table file is invalid, so this is its earlier total: run tidemark doctor';
     const alone = ({ table, totals }: Pick<FoldRules, 'table' | 'totals'>) =>
       definitionText({ table, totals: totals.filter(({ name }) => name === kind) });
     const entry = entryIn(mark.revisions)!;
@@ -288,8 +288,8 @@ export class TotalsNotices {
     if (entry === null) return null;
     const cure = `set "revision" to ${entry.revision + 1} to compute those of the file`;
     return rules.revision === entry.revision
-      ? `${what} in ${file} changed, but its revision did not, so the earlier ones go on; ${cure}`
-      : `${file} has revision ${rules.revision}, so the totals of revision ${entry.revision} go on; bring back the newer file, or ${cure}`;
+      ? `${what} in ${file} changed, but its revision did not, so the earlier ones stay active; ${cure}`
+      : `${file} has revision ${rules.revision}, so the totals of revision ${entry.revision} stay active; restore the newer file, or ${cure}`;
   }
 
   async #isKept(stream: string, mark: StoredMark): Promise<boolean> {
@@ -303,9 +303,9 @@ export class TotalsNotices {
 }
 
 const NO_FILE =
-  'its totals go on, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
+  'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
 const OPS_DELETED =
-  'because ops were deleted from the log, so the earlier totals go on; undo the change, or import the events into a new table';
+  'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
 
 /** Returns null if the totals of the epoch have every event up to its watermark. */
 function lackOf(mark: StoredMark): string | null {

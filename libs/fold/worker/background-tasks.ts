@@ -61,7 +61,7 @@ export class BackgroundTasks {
       chore.dueAtMs = this.#clock.monotonic() + nextMs;
     } catch (thrown) {
       const fields = { chore: chore.name, reason: asFault(thrown).message };
-      this.#log.warn(fields, 'background work failed and will be tried again');
+      this.#log.warn(fields, 'background work failed and will be retried');
       chore.dueAtMs = this.#clock.monotonic() + backoffMs(++chore.failures, RETRY, this.#random);
     }
     this.#pending.set(chore.name, chore);

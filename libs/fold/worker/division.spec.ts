@@ -157,7 +157,7 @@ describe('FLD-11: workers that divide the streams', () => {
     await appendTo(STREAMS);
     await pass(1000);
     expect(await behind()).toEqual([]);
-    expect(rig.logged.filter(({ message }) => message.startsWith('the list of workers failed'))).toHaveLength(2);
+    expect(rig.logged.filter(({ message }) => message.startsWith('listing the workers failed'))).toHaveLength(2);
   });
 
   it('stay right beside a worker that folds every stream', async () => {

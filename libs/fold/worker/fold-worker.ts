@@ -431,7 +431,7 @@ export class FoldWorker {
     const nowMs = clock.monotonic();
     const fields = { stream: task.stream, attempt: task.attempt, reason: trouble.message };
     if (trouble.kind === 'fault' || (trouble.kind === 'held' && task.attempt === 0))
-      this.#log.warn(fields, 'folding the stream made no progress and will be tried again');
+      this.#log.warn(fields, 'folding the stream made no progress and will be retried');
     if (nowMs - task.addedAtMs >= ALARM_MS && !task.isAlarmed) {
       task.isAlarmed = true;
       this.#log.warn(
@@ -508,7 +508,7 @@ export class FoldWorker {
       return null;
     } catch (thrown) {
       const fault = asFault(thrown);
-      this.#log.warn({ reason: fault.message }, 'the feed failed and will be tried again');
+      this.#log.warn({ reason: fault.message }, 'the feed failed and will be retried');
       return fault;
     }
   }

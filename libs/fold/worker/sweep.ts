@@ -133,7 +133,7 @@ export class Sweep {
       if (backlog.room >= 2 * PAGE_STREAMS && (await this.#advance(walk)) === 'done') pauseMs = 0;
       this.#failures = 0;
     } catch (thrown) {
-      log.warn({ chore: 'sweep', reason: asFault(thrown).message }, 'background work failed and will be tried again');
+      log.warn({ chore: 'sweep', reason: asFault(thrown).message }, 'background work failed and will be retried');
       pauseMs = backoffMs(++this.#failures, RETRY, random);
     }
     this.#pausedUntilMs = clock.monotonic() + pauseMs;

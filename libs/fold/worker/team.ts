@@ -58,7 +58,7 @@ export class Team {
     const hasChanged = others.length !== this.#others.length || place !== this.#place;
     this.#others = others;
     this.#place = place;
-    if (hasChanged) log.info({ workers: others.length + 1 }, 'the streams are divided anew');
+    if (hasChanged) log.info({ workers: others.length + 1 }, 'streams rebalanced across workers');
     return hasChanged;
   }
 
@@ -77,7 +77,7 @@ export class Team {
       return others;
     } catch (thrown) {
       const { message: reason } = asFault(thrown);
-      if (reason !== this.#problem) log.warn({ reason }, 'the list of workers failed, so this one folds every stream');
+      if (reason !== this.#problem) log.warn({ reason }, 'listing the workers failed, so this one folds every stream');
       this.#problem = reason;
       return [];
     }

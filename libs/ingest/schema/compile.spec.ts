@@ -140,7 +140,7 @@ test('SEC-2: a large array is compared in linear time', () => {
 });
 
 test('SEC-2: an endless schema is refused; one that is endless only for some record refuses that record', () => {
-  const endless = 'the schema refers to itself without end';
+  const endless = 'the schema has an infinite reference cycle';
   const loop = { $defs: { a: { $ref: '#/$defs/b' }, b: { $ref: '#/$defs/a' } }, $ref: '#/$defs/a' };
   for (const schema of [{ $ref: '#' }, { anyOf: [{ $ref: '#' }] }, loop])
     expect(compileSchema(schema)).toEqual({ kind: 'refused', reason: endless });

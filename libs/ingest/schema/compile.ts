@@ -78,7 +78,7 @@ function engine(): Ajv2020 {
 const patterns = Object.assign((source: string) => new Pattern(source), { code: 'patterns' });
 
 /** A schema that refers to itself without going deeper into the record never ends. That can depend on the record. */
-const ENDLESS = 'the schema refers to itself without end';
+const ENDLESS = 'the schema has an infinite reference cycle';
 
 function refusing(judge: () => SchemaVerdict): SchemaVerdict {
   try {

@@ -68,8 +68,8 @@ test('ING-9: any pattern of sets, choices, repetitions and assertions matches li
 
 test('SEC-2: a pattern that cannot be checked in a single pass, or that grows too large, is refused', () => {
   for (const pattern of ['(?=a)', '(?!a)', '(?<=a)', '(?<!a)'])
-    expect(() => new Pattern(pattern)).toThrow('look ahead or behind');
-  for (const pattern of ['(a)\\1', '(?<n>a)\\k<n>']) expect(() => new Pattern(pattern)).toThrow('refer back');
+    expect(() => new Pattern(pattern)).toThrow('lookahead or lookbehind');
+  for (const pattern of ['(a)\\1', '(?<n>a)\\k<n>']) expect(() => new Pattern(pattern)).toThrow('backreferences');
   for (const pattern of ['(', 'a{2,1}', '[b-a]']) expect(() => new Pattern(pattern)).toThrow(SyntaxError);
   for (const pattern of ['a{5000}', '((a{100}){100}){100}']) expect(() => new Pattern(pattern)).toThrow('steps');
 });

@@ -225,12 +225,12 @@ class PatternReader {
     if (first === '(') return this.#group();
     const source = this.#match(first === '\\' ? ESCAPE : first === '[' ? CLASS : LITERAL)![0];
     if (source === '\\b' || source === '\\B') return { kind: 'assert', what: source === '\\b' ? 'word' : 'notWord' };
-    if (/^\\[1-9k]/.test(source)) throw new Error(`a pattern cannot refer back to a group: ${this.#source}`);
+    if (/^\\[1-9k]/.test(source)) throw new Error(`a pattern cannot use backreferences: ${this.#source}`);
     return { kind: 'set', source };
   }
 
   #group(): PatternNode {
-    if (this.#match(GROUP) === null) throw new Error(`a pattern cannot look ahead or behind: ${this.#source}`);
+    if (this.#match(GROUP) === null) throw new Error(`a pattern cannot use lookahead or lookbehind: ${this.#source}`);
     const inner = this.choice();
     this.#at++;
     return inner;

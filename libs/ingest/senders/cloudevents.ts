@@ -27,7 +27,7 @@ function attributesOf(headers: Headers): Map<string, string> {
   const attributes = new Map<string, string>();
   for (const name of Object.keys(headers).filter((header) => header.startsWith('ce-'))) {
     if (name === 'ce-data' || name === 'ce-data_base64')
-      throw new Fault('malformed', `the header ${quoted(name)} is no attribute: send the data as the body`);
+      throw new Fault('malformed', `the header ${quoted(name)} is not an attribute: send the data as the body`);
     attributes.set(name.slice('ce-'.length), attributeOf(headerOf(headers, name) ?? ''));
   }
   for (const name of ['ce-id', 'ce-source']) requiredHeader(headers, name);

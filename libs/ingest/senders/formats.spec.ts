@@ -113,7 +113,7 @@ describe('cloudevents', () => {
     [{ ...CE, 'ce-id': '' }, /^400 the header ce-id is missing/],
     [{ 'ce-specversion': '1.0', 'ce-id': 'a' }, /^400 the header ce-source is missing/],
     [{ ...CE, 'ce-id': ['a', 'b'] }, /^400 the header ce-id is sent more than once/],
-    [{ ...CE, 'ce-data': '1' }, /^400 .*is no attribute/],
+    [{ ...CE, 'ce-data': '1' }, /^400 .*is not an attribute/],
   ])('%j is refused', async (headers, refusal) => {
     expect(await read('cloudevents', headers, '{}')).toMatch(refusal);
   });

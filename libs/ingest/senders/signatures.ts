@@ -40,7 +40,7 @@ export function verify(signature: Signature, body: Uint8Array, keys: readonly Ke
     const right = createHmac('sha256', key).update(signature.prefix, 'latin1').update(body).digest();
     if (signature.digests.some((digest) => timingSafeEqual(digest, right))) return null;
   }
-  const error = 'the signature does not match: the sender has another secret, or the body was changed on its way';
+  const error = 'the signature does not match: the sender has another secret, or the body was modified in transit';
   return { kind: 'bad', reason: 'mismatch', error };
 }
 

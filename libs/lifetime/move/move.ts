@@ -84,7 +84,7 @@ class Move {
     const { source, target, finishes, note, beforeSeal, beforeOpen } = this.#options;
     const wasSealed = this.#marks.source.state === 'sealed';
     if (wasSealed && !finishes)
-      throw new Fault('conflict', `${source.name} is sealed already: finish the move, or take the seal back`);
+      throw new Fault('conflict', `${source.name} is sealed already: finish the move, or unseal it`);
     // Postgres refuses ops below the base of a timeline, so the target gets the timelines last.
     if ((await target.lifetime.log()) !== null) await this.#enable();
     if (!wasSealed) {
@@ -183,13 +183,13 @@ class Move {
 
   #report(): void {
     const { signal, onProgress } = this.#options;
-    if (signal?.aborted) throw new Fault('deadline', 'the move was broken off: run it again', { outcome: 'partly' });
+    if (signal?.aborted) throw new Fault('deadline', 'the move was interrupted: run it again', { outcome: 'partly' });
     onProgress?.({ phase: this.#phase, ...this.#counts });
   }
 }
 
 const CURES: Partial<Record<FaultCode, string>> = {
-  invalid: 'the source is still the log: unless another cure is named, cut or erase these ops, and run the move again',
+  invalid: 'the source is still the log: unless another fix is named, cut or erase these ops, and run the move again',
   corrupt: 'the source is still the log: remove the target, and move to an empty store',
 };
 

@@ -29,7 +29,7 @@ async function checked<Text extends Pick<SegmentText, 'digest'>>(
   const text = file && (await unpack(file));
   if (text !== null && text.digest === segment.digest) return text;
   const what = file === null ? 'is missing' : text === null ? 'is truncated or damaged' : 'was altered';
-  const cure = 'put it back from a copy of the archive, or see `tidemark log give-up --help`';
+  const cure = 'restore it from a copy of the archive, or see `tidemark log give-up --help`';
   throw new Fault('corrupt', `${name} in ${archive.where} ${what}: ${cure}`);
 }
 

@@ -47,7 +47,7 @@ export class AutoRecover {
       return await this.#recover(signal);
     } catch (thrown) {
       const reason = asFault(thrown).message;
-      log.warn({ reason }, 'the relay did not recover by itself: if the original is gone, run `tidemark log recover`');
+      log.warn({ reason }, 'automatic recovery failed: if the original is gone, run `tidemark log recover`');
       return 'refused';
     }
   }
@@ -60,7 +60,7 @@ export class AutoRecover {
       if (signal?.aborted || !(await this.#lease())) return 'waiting';
       await this.#assertSuccessor();
       const step = await recover(this.#parts, { after });
-      for (const warning of step.warnings) log.warn({ warning }, 'the recovery found something to look at');
+      for (const warning of step.warnings) log.warn({ warning }, 'the recovery needs review');
       appended += step.appended;
       after = step.next ?? undefined;
     } while (after !== undefined);

@@ -41,5 +41,5 @@ async function notedLayout(archive: Archive, folder: string): Promise<PartitionN
   const { stream, partitions } = membersOf(file);
   const first = parsePartitionName(`${stream}~1of${partitions}`);
   if (first !== null && folderOf(first.table) === folder) return first;
-  throw new Fault('corrupt', `${folder}/${LAYOUT_FILE} in the archive is damaged: put it back from a copy`);
+  throw new Fault('corrupt', `${folder}/${LAYOUT_FILE} in the archive is damaged: restore it from a copy`);
 }

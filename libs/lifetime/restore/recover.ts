@@ -80,7 +80,7 @@ async function takeArchive(parts: LifetimeParts, archive: Archive, adopt?: strin
   if (marker?.id !== log.id && adopt !== id) {
     const what =
       marker === null
-        ? 'has no archive.json: mount it, or correct TIDEMARK_ARCHIVE; only if it is lost for good'
+        ? 'has no archive.json: mount it, or correct TIDEMARK_ARCHIVE; only if it is lost permanently'
         : 'belongs to another log: if this log replaces that one';
     throw new Fault('conflict', `the archive ${what}, recover with --adopt ${id}`);
   }
@@ -283,7 +283,7 @@ class Recovery {
     }
     throw new Fault(
       'corrupt',
-      `${place} in the archive is damaged: put it back from a copy, or move it away to do without its ops`,
+      `${place} in the archive is damaged: restore it from a copy, or move it away to continue without its ops`,
     );
   }
 
@@ -303,7 +303,7 @@ class Recovery {
         .map(({ op }) => op);
       if (ops.length === 0 || (await isErased())) continue;
       const outcomes = await appendRestored(this.#log, this.#parts.lifetime, stream, ops);
-      if (await isErased()) this.#warnings.set(stream, 'ops from the archive were appended at the same time');
+      if (await isErased()) this.#warnings.set(stream, 'ops from the archive were appended concurrently');
       this.#step.appended += outcomes.filter(({ kind }) => kind === 'stored').length;
     }
   }
@@ -322,7 +322,7 @@ function assertWhole(folder: string, names: readonly string[], end: bigint): voi
   let reached = end;
   for (const { after, last } of names.map((name) => rangeOf(name)!)) {
     if (after > reached) {
-      const cure = 'put it back from a copy, or recover with --skip-missing to do without its ops';
+      const cure = 'restore it from a copy, or recover with --skip-missing to continue without its ops';
       throw new Fault('corrupt', `${folder} in the archive has no file for seqs ${reached + 1n} to ${after}: ${cure}`);
     }
     reached = highest(reached, last);

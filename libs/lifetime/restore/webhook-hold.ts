@@ -5,7 +5,7 @@ import { changeLog, enabledLog, type LifetimeParts } from '../parts.ts';
 type Parts = Pick<LifetimeParts, 'lifetime' | 'log'> & { readonly database: Pick<OpStore, 'streams'> };
 
 export const WEBHOOKS_HELD =
-  'webhooks send nothing, because this log was restored or has failed over: in production, run `tidemark log resume-webhooks`; in a drill, leave it so';
+  'webhooks send nothing, because this log was restored or has failed over: in production, run `tidemark log resume-webhooks`; if this is a restore drill, no action is needed';
 
 /** Whether the log has begun a timeline that nobody has declared to be production. */
 export const holdsWebhooks = ({ bases, webhooksBase = 0n }: LogLifetime): boolean =>
@@ -26,7 +26,7 @@ export async function resumeWebhooks({ lifetime }: Pick<Parts, 'lifetime'>): Pro
  */
 export class WebhookHold {
   readonly #parts: Parts;
-  #reason: string | null = 'the relay has not yet found out whether its log is a copy';
+  #reason: string | null = 'the relay has not yet determined whether its log is a copy';
   #hasServedOriginal = false;
 
   constructor(parts: Parts) {
@@ -51,7 +51,7 @@ export class WebhookHold {
     }
     this.#reason = null;
     if (log !== null && holdsWebhooks(log) && (await resumeWebhooks(this.#parts)))
-      this.#parts.log.warn({}, 'the log has begun a timeline while this relay ran, as in a failover: webhooks go on');
+      this.#parts.log.warn({}, 'the log began a timeline while this relay ran, as in a failover: webhooks continue');
   }
 
   /** DynamoDB restores only into new tables, and lists streams by a scan, which a relay need not be allowed. */

@@ -55,5 +55,5 @@ export async function notedErasure(archive: Archive, folder: string): Promise<Er
   const isSeq = (text: unknown): text is string => typeof text === 'string' && /^\d{1,19}$/.test(text);
   if (typeof stream === 'string' && folderOf(stream) === folder && isSeq(through) && isSeq(base))
     return { stream, through: BigInt(through), base: BigInt(base), atMs: Number(atMs) };
-  throw new Fault('corrupt', `${folder}/${ERASED} in the archive is damaged: put it back from a copy`);
+  throw new Fault('corrupt', `${folder}/${ERASED} in the archive is damaged: restore it from a copy`);
 }

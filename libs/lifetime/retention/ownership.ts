@@ -23,7 +23,7 @@ export async function readMarker(archive: Archive): Promise<Marker | null> {
   const { format, log, run, base = '0' } = membersOf(file);
   if (format === 1 && typeof log === 'string' && typeof run === 'number' && /^\d+$/.test(String(base)))
     return { id: log, run, base: BigInt(String(base)) };
-  throw new Fault('corrupt', `${MARKER} in ${archive.where} is damaged, or of a newer build: put it back from a copy`);
+  throw new Fault('corrupt', `${MARKER} in ${archive.where} is damaged, or of a newer build: restore it from a copy`);
 }
 
 export function writeMarker(archive: Archive, { id, run, bases }: LogLifetime): Promise<void> {

@@ -164,7 +164,7 @@ export class Retention {
     }
     return withoutIdle(this.#options, ruled).catch((thrown: unknown) => {
       const reason = asFault(thrown).message;
-      this.#options.log.warn({ reason }, 'retention could not read a page of streams at once, and visits each of them');
+      this.#options.log.warn({ reason }, 'retention could not batch-read a page of streams, and reads each one');
       return ruled;
     });
   }

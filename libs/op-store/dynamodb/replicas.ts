@@ -158,7 +158,7 @@ function refused(reasons: readonly CancellationReason[]): Fault {
 }
 
 function contended(): Fault {
-  const what = `the claim of a prefix met other transactions ${CLAIM_RETRIES_MAX + 1} times in a row`;
+  const what = `the claim of a prefix conflicted with other transactions ${CLAIM_RETRIES_MAX + 1} times in a row`;
   return new Fault('unavailable', what, { retryAfterMs: 1000 });
 }
 

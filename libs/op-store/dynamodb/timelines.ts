@@ -150,7 +150,7 @@ export class LogState {
     for (let looks = 0; ; looks++) {
       const known = this.#known;
       if (known !== null && this.#parts.clock.monotonic() - known.readAtMs < FRESH_MS) return known.base;
-      if (looks === 2) throw new Fault('unavailable', `DynamoDB took over ${FRESH_MS} ms to tell the log's timeline`);
+      if (looks === 2) throw new Fault('unavailable', `DynamoDB took over ${FRESH_MS} ms to return the log's timeline`);
       await (this.#refreshing ??= this.begin().finally(() => (this.#refreshing = null)));
     }
   }

@@ -105,7 +105,7 @@ export async function watchAppends(
     };
   }
   warn(
-    `${connection.where} does not pass on LISTEN, like a pooler in transaction mode: appends of other processes are found by polling`,
+    `${connection.where} does not forward LISTEN, like a pooler in transaction mode: appends of other processes are found by polling`,
   );
   return null;
 }

@@ -25,7 +25,7 @@ const HAS_TABLES = sql`
 
 const NO_TABLES =
   'the tables of consumers cannot be created: create the first consumer through a relay whose role owns stream_ops, ' +
-  'while the database takes writes';
+  'while the database is writable';
 
 export function postgresConsumers(connection: PostgresConnection): ConsumerStore {
   return new SqlConsumerStore({

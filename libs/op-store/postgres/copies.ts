@@ -135,14 +135,14 @@ export async function copyMark(connection: PostgresConnection): Promise<CopyMark
 
 const SERVER = `SELECT '${UNTOLD}' = ANY (string_to_array(store_id, ' ')) OR ${IS_AURORA}, ${IS_NEON} FROM log_lifetime`;
 
-const AFTER_EACH = 'after each, start the relays with a new value of RELAY_RESTORED, or seqs are given twice';
+const AFTER_EACH = 'after each, start the relays with a new value of RELAY_RESTORED, or seqs will be reused';
 
 /** Like TransactionalLifetimeStore.unrecognised. */
 export async function unrecognised(connection: PostgresConnection): Promise<string | null> {
   const [row] = await connection.read<[hidesTimeline: boolean, isNeon: boolean]>({ text: SERVER, values: [] });
   const [hidesTimeline, isNeon] = row!;
   if (hidesTimeline)
-    return `this Postgres, like Aurora, does not tell its history, so a restore from a snapshot or to a point in time, and a failover that loses writes, are not recognised: ${AFTER_EACH}`;
+    return `this Postgres, like Aurora, does not expose its history, so a restore from a snapshot or to a point in time, and a failover that loses writes, are not recognised: ${AFTER_EACH}`;
   if (!isNeon) return null;
   return (await isCurrent(connection))
     ? `on Neon a restore or reset of the branch is recognised only if it changes neon.timeline_id, which is not proven: ${AFTER_EACH}`

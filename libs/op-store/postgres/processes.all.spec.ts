@@ -77,7 +77,7 @@ serverTest(
     for (let i = 0; i < 20; i++) await opStore.ping();
     scratch.time.advance(5000);
     expect(await watching).toBeNull();
-    expect(scratch.warnings).toEqual([expect.stringMatching(/^Postgres .* does not pass on LISTEN.*polling$/)]);
+    expect(scratch.warnings).toEqual([expect.stringMatching(/^Postgres .* does not forward LISTEN.*polling$/)]);
     await scratch.remove();
   },
 );

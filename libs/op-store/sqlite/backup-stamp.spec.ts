@@ -35,8 +35,8 @@ test.each<[log: State, queue: State, problem: string | null]>([
   ['monday', 'used', 'the 3 events that were queued'],
   ['monday', 'missing', 'the 3 events that were queued'],
   ['monday', 'idle tuesday', 'the 3 events that were queued'],
-  ['used', 'idle tuesday', 'taken for repeats'],
-  ['missing', 'monday', 'taken for repeats'],
+  ['used', 'idle tuesday', 'treated as duplicates'],
+  ['missing', 'monday', 'treated as duplicates'],
 ])('LIF-27: a log (%s) beside a queue (%s) has the problem %s, until the stamps are removed', (log, queue, problem) => {
   const files = { log: fileIn(log, 'log'), queue: fileIn(queue, 'queue') };
   expect(stampProblem(files)).toEqual(problem && expect.stringContaining(problem));

@@ -39,7 +39,7 @@ export function stampProblem({ log, queue }: LogAndQueue): string | null {
   if (ofLog !== null && !ofLog.seen && ofLog.queued > 0 && queueBefore?.backup !== ofLog.backup)
     return `${log} is from the backup ${ofLog.backup}, but ${queue} is not, so the ${ofLog.queued} events that were queued then would be lost`;
   if (ofLog === null && queueAfter !== null)
-    return `${queue} is from the backup ${queueAfter.backup}, but ${log} is not, so records would be lost or taken for repeats`;
+    return `${queue} is from the backup ${queueAfter.backup}, but ${log} is not, so records would be lost or treated as duplicates`;
   return null;
 }
 

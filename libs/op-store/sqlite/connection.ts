@@ -306,7 +306,7 @@ export class ThreadWriter implements Writer {
     if (this.#thread === undefined || this.#ended !== undefined) return;
     const what = `the thread that writes ${this.#settings.file} has ended`;
     this.#ended = new Fault('unavailable', `${what}: ${why}`);
-    const unknown = `${what} before it answered this write, which may be stored: ${why}`;
+    const unknown = `${what} before it acknowledged this write, which may be stored: ${why}`;
     for (const { reject } of this.#sent.splice(0)) reject(new Fault('unknown_outcome', unknown));
     this.#fail(this.#ended);
   }

@@ -75,7 +75,7 @@ export class Router {
     if (queue?.partitions === partitions) return topic.tenant;
     const [table, event] = [tableStreamOf(topic), eventIn(body)];
     if (queue !== null || Date.parse(event?.receivedTimestamp ?? '') > this.#splitAtMs.get(table)! + ROLLOUT_MS) {
-      const what = `a table has ${partitions} partitions for good, and is slower because ingest uses ${queue?.partitions ?? 'none'}`;
+      const what = `a table has ${partitions} partitions (final), and is slower because ingest uses ${queue?.partitions ?? 'none'}`;
       this.#warn(table, table, `${what}: write "partitions": ${partitions} into its file`);
     }
     if (event?.id == null) return partitionName(table, 1 + Number(seq % BigInt(partitions)), partitions);

@@ -277,7 +277,7 @@ export class Delivery {
     if (verdict.kind === 'failed') return this.#afterFailure(batch, reply, verdict.reason);
     const { after, last } = batch;
     if (verdict.kind === 'accepted') {
-      if (this.#row.webhook.failure !== null) log.info(this.#fields, 'the webhook delivers again');
+      if (this.#row.webhook.failure !== null) log.info(this.#fields, 'webhook delivery recovered');
       await this.#pass(batch, await following(), null);
     } else {
       const parked = { after, last, id, status: verdict.status, atMs: clock.now(), wantsRetry: false };
@@ -295,7 +295,7 @@ export class Delivery {
     if (mayWithdraw && ops > 1 && content.kind === 'unfit') return this.#withdraw();
     if (mayWithdraw && ops > 1 && content.kind === 'ready' && isTooLarge(reply)) {
       this.#bytesMax = Math.floor(content.body.length / 2);
-      log.info({ ...this.#fields, bytes: this.#bytesMax }, 'the receiver answered 413, so batches are now smaller');
+      log.info({ ...this.#fields, bytes: this.#bytesMax }, 'the receiver returned 413, so batches are now smaller');
       return this.#withdraw();
     }
     // A backlog grows while the receiver is down. A relay that takes over must be free to cut it to size.

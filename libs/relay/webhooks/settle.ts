@@ -34,7 +34,7 @@ export const PARKED_MAX = 100;
 export function verdictOf(reply: Reply, parkOn: readonly number[], parked: number): Verdict {
   if (reply.kind !== 'answered') return { kind: 'failed', reason: reply.reason };
   const { status } = reply;
-  const answered = `the receiver answered ${status}`;
+  const answered = `the receiver returned ${status}`;
   if (status >= 200 && status < 300) return { kind: 'accepted' };
   if (status >= 300 && status < 400)
     return { kind: 'failed', reason: `${answered}, and redirects are not followed: set url to the final address` };

@@ -22,7 +22,7 @@ export function streamProblem(pattern: string, namesTenants: boolean): string | 
   if (shape.includes('.') && !namesTenants)
     return 'a name with a dot can be the stream of a table: use / or :, or give the grant its tenants';
   if (/^\{\}(?!\.)/.test(shape))
-    return 'must not begin with a claim, which could name any stream: give it a beginning, as in u-{sub}';
+    return 'must not begin with a claim, which could name any stream: give it a prefix, as in u-{sub}';
   return patternProblem(pattern);
 }
 

@@ -21,7 +21,7 @@ const wanted = z.union([z.string(), z.int(), z.boolean()]);
 
 const rule = z.strictObject({
   when: z
-    .record(z.string(), z.union([wanted, z.array(wanted).min(1)], 'must be a text or a list of texts'))
+    .record(z.string(), z.union([wanted, z.array(wanted).min(1)], 'must be a string or a list of strings'))
     .refine((claims) => Object.keys(claims).length > 0, 'must name a claim; without it the rule is for every user')
     .optional(),
   grants: z.array(grantWithClaims).max(1000).default([]),
@@ -40,7 +40,7 @@ export const ruleList = z
       for (const member of ['streams', 'tenants'] as const) {
         const pair = overlapIn(grants.flatMap((grant) => listed(grant[member])));
         if (pair === null) continue;
-        const message = `the ${member} ${pair.join(' and ')} can be the same for different users: let them begin differently`;
+        const message = `the ${member} ${pair.join(' and ')} can be the same for different users: give them different prefixes`;
         context.addIssue({ code: 'custom', message });
       }
     },

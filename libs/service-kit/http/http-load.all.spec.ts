@@ -225,7 +225,7 @@ describe('answers', () => {
     stalled.socket.pause();
     stalled.write(get('/large'));
     await becomes(() => heldBytes('answers'), LARGE_BYTES);
-    await expectRefused(ask(get('/large')), 'too many answers');
+    await expectRefused(ask(get('/large')), 'too many unread responses');
     await ask(get('/things/a')).until(/"a"\}$/);
     await ask(post('/things/a', 3)).until(/\r\n\r\n3$/);
     stalled.cut();
@@ -275,7 +275,7 @@ describe('answers', () => {
     for (const answer of refused) {
       expect(answer).toMatch(/^retry-after: 1\r$/m);
       expect(answer).toMatch(/^tidemark-outcome: not-done\r$/m);
-      expect(answer).toMatch(/\r\n\r\n\{"error":"too many answers that clients have not read"\}$/);
+      expect(answer).toMatch(/\r\n\r\n\{"error":"too many unread responses"\}$/);
     }
     for (const client of clients) client.cut();
     await becomes(() => heldBytes('answers'), 0);

@@ -63,8 +63,7 @@ export class HttpLoad {
     const held = () => ({ bodies: this.#bodies.held, answers: this.#answers.bytes });
     metrics.gaugesOf(
       'tidemark_http_held_bytes',
-      'Bytes of request `bodies` in progress, and of `answers` that ' +
-        'clients have not read. TIDEMARK_BODIES_BYTES limits each.',
+      'Bytes of in-flight request `bodies` and of unread responses (`answers`). TIDEMARK_BODIES_BYTES limits each.',
       'kind',
       held,
     );
@@ -193,7 +192,7 @@ const WORDS: Readonly<Record<Bound, string>> = {
   requests: 'too many concurrent requests',
   pipelined: 'too many concurrent requests on this connection',
   bodies: 'too many concurrent request bodies',
-  answers: 'too many answers that clients have not read',
+  answers: 'too many unread responses',
 };
 
 export const bodyBytesMax = (request: FastifyRequest): number =>

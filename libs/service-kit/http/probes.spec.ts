@@ -72,7 +72,7 @@ describe('health', () => {
     const { readiness, time } = startReadiness({ store: () => new Promise(() => {}) });
     const answer = readiness.answer();
     time.advance(2000);
-    const body = '{"status":"not ready","checks":{"store":"no answer within 2000 ms"}}';
+    const body = '{"status":"not ready","checks":{"store":"no response within 2000 ms"}}';
     expect(await answer).toEqual({ status: 503, body, headers });
   });
 

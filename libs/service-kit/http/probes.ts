@@ -149,7 +149,7 @@ export class Readiness {
       return { result: fault.summary ?? publicText(fault), isOutage: fault.code === 'unavailable' };
     };
     const bound = new AbortController();
-    const late = { result: `no answer within ${CHECK_MS_MAX} ms`, isOutage: true };
+    const late = { result: `no response within ${CHECK_MS_MAX} ms`, isOutage: true };
     const answered = check().then((): Checked => ({ result: 'ok' }), failed);
     const checked = await Promise.race([answered, sleeper.sleep(CHECK_MS_MAX, bound.signal).then(() => late)]);
     bound.abort();

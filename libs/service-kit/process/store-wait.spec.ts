@@ -52,7 +52,7 @@ test('OPS-8: a store that is away at the start is tried again until it responds,
   const waits = attempts.slice(1).map((atMs, i) => atMs - (attempts[i] ?? 0));
   expect(Math.max(...waits)).toBeLessThanOrEqual(10_100);
   expect(Math.min(...waits)).toBeGreaterThanOrEqual(200);
-  expect(told).toEqual([`DATABASE_URL: ${AWAY.message}; trying again until it responds`]);
+  expect(told).toEqual([`DATABASE_URL: ${AWAY.message}; retrying until it responds`]);
   expect(logged.length).toBeLessThanOrEqual(12);
   expect(logged.at(-1)).toEqual({ store: 'op_store', attempts: attempts.length });
 });

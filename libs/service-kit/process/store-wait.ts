@@ -101,7 +101,7 @@ export class StoreWait {
   #report(name: string, reason: string): void {
     const { log, warn } = this.#parts;
     if (!this.#away.has(name)) {
-      warn(`${reason}; trying again until it responds`);
+      warn(`${reason}; retrying until it responds`);
       this.#parts.report(name, false);
     }
     this.#away.add(name);
@@ -111,4 +111,4 @@ export class StoreWait {
 }
 
 /** The reason may name hosts and databases, so only the log has it. */
-const AWAY = 'cannot be reached since the start: trying again, the log has the reason';
+const AWAY = 'cannot be reached since the start: retrying, the log has the reason';

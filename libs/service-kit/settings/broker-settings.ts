@@ -14,14 +14,14 @@ export const brokerSettings = {
     .enum(['embedded', 'postgres', 'nats'])
     .default(STORE_DEFAULTS.TIDEMARK_BROKER)
     .describe(
-      'where the queue is: files in TIDEMARK_DATA (for one host), tables in DATABASE_URL, or ' +
+      "the queue's store: files in TIDEMARK_DATA (for one host), tables in DATABASE_URL, or " +
         'NATS JetStream; to change it, see docs/operating/running.md#another-broker',
     ),
   NATS_URL: z
     .string()
     .regex(
       /^(nats|tls):\/\/[^\s/@,]+(?:,\1:\/\/[^\s/@,]+)*,?$/,
-      'must be nats://host:port or tls://host:port, or several of one kind with commas between',
+      'must be nats://host:port or tls://host:port, or several of one kind, comma-separated',
     )
     .optional()
     .describe(
@@ -32,7 +32,7 @@ export const brokerSettings = {
     .string()
     .regex(/^[a-z0-9_-]{1,32}$/, 'must be 1 to 32 characters of a-z, 0-9, _ and -')
     .default('tidemark')
-    .describe('prefix of every name on the NATS server: installations with different prefixes do not see each other'),
+    .describe('prefix of all NATS names, to isolate installations'),
   TIDEMARK_NATS_MANAGE_STREAMS: z
     .enum(['0', '1'])
     .transform((digit) => digit === '1')
@@ -44,16 +44,14 @@ export const brokerSettings = {
     .min(1)
     .max(5)
     .optional()
-    .describe(
-      'copies of each stream; 3 for a cluster. If unset, an installation keeps its number, and a new one has 1',
-    ),
+    .describe('replicas per stream; 3 for a cluster; unset: unchanged, initially 1'),
   TIDEMARK_NATS_CREDS_FILE: file().describe('NATS credentials file (JWT and seed)'),
   TIDEMARK_NATS_NKEY_FILE: file().describe('file with an nkey seed'),
   TIDEMARK_NATS_USER: z.string().min(1).optional().describe('NATS user; requires TIDEMARK_NATS_PASSWORD_FILE'),
   TIDEMARK_NATS_PASSWORD_FILE: file().describe('file with the password of TIDEMARK_NATS_USER'),
   TIDEMARK_NATS_CA_FILE: file().describe('PEM file with the trusted CA certificates; unset: those of Node'),
   TIDEMARK_NATS_CERT_FILE: file().describe('PEM file with a client certificate, if the server requires one'),
-  TIDEMARK_NATS_KEY_FILE: file().describe('PEM file with the key of that certificate'),
+  TIDEMARK_NATS_KEY_FILE: file().describe('PEM file with its key'),
 } satisfies SettingsShape;
 
 const WAYS_IN = ['TIDEMARK_NATS_CREDS_FILE', 'TIDEMARK_NATS_NKEY_FILE', 'TIDEMARK_NATS_USER'];

@@ -18,26 +18,21 @@ export const sharedSettings = {
   ...authSettings,
   TIDEMARK_METRICS_ADDR: address
     .optional()
-    .describe('separate listen address for `/metrics`; unset: it is a route of the service'),
+    .describe("separate listen address for `/metrics`; unset: the service's address"),
   TIDEMARK_CORS_ORIGINS: corsOrigins
     .optional()
-    .describe(
-      'comma-separated origins whose web pages may use the services, such as `https://app.example.org`, or `*`',
-    ),
+    .describe('comma-separated CORS origins, such as `https://app.example.org`, or `*`'),
   TIDEMARK_LOG_LEVEL: z
     .enum(['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'])
     .default('info')
-    .describe('minimum level of log lines'),
+    .describe('minimum log level'),
   TIDEMARK_BODIES_BYTES: z.coerce
     .number()
     .int()
     .min(16 * 1024 * 1024)
     .max(1024 ** 4)
     .default(HTTP_BOUNDS.bodiesBytesMax)
-    .describe(
-      'limit for request bodies in progress, and separately for responses ' +
-        'that clients have not read; beyond it requests get a 503',
-    ),
+    .describe('limit for in-flight request bodies, and separately for unread responses; 503 beyond it'),
   TIDEMARK_BODY_RATE: z.coerce
     .number()
     .int()
@@ -52,8 +47,7 @@ export const sharedSettings = {
     .max(1_000_000)
     .default(HTTP_BOUNDS.connectionsMax)
     .describe(
-      'limit for connections, and for requests on all of them; beyond it requests ' +
-        'get a 503, and above 110 % of it connections are not accepted',
+      'limit for connections, and for concurrent requests; 503 beyond it, and above 110 % connections are refused',
     ),
   TIDEMARK_PRESTOP_SECS: z.coerce
     .number()
@@ -61,10 +55,7 @@ export const sharedSettings = {
     .min(0)
     .max(600)
     .default(0)
-    .describe(
-      'seconds between a stop signal, when `/readyz` starts to return 503, ' +
-        'and the shutdown; use 5 or more behind a load balancer',
-    ),
+    .describe('seconds of 503 from `/readyz` between stop signal and shutdown; use 5 or more behind a load balancer'),
   TIDEMARK_STORE_GRACE_SECS: z.coerce
     .number()
     .int()

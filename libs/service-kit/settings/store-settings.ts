@@ -30,7 +30,7 @@ export const postgresSettings = {
   DATABASE_URL_FILE: z
     .string()
     .optional()
-    .describe('file with DATABASE_URL; it is read for each new connection, so a new password needs no restart'),
+    .describe('file with DATABASE_URL; reread for each connection, so password rotation needs no restart'),
 } satisfies SettingsShape;
 
 /** There is no default database. */
@@ -45,12 +45,12 @@ export const dynamodbSettings = {
   DYNAMODB_ENDPOINT: z
     .url({ protocol: /^https?$/, error: 'must be a URL such as http://127.0.0.1:8000' })
     .optional()
-    .describe('URL of DynamoDB Local or another stand-in; unset: AWS'),
+    .describe('URL of DynamoDB Local or another emulator; unset: AWS'),
   AWS_REGION: z
     .string()
     .min(1)
     .optional()
-    .describe('region of the tables; unset: that of the AWS profile, or `us-east-1` if DYNAMODB_ENDPOINT is set'),
+    .describe("region of the tables; unset: the AWS profile's, or `us-east-1` if DYNAMODB_ENDPOINT is set"),
   AWS_ACCESS_KEY_ID: z.string().optional().describe('read by the AWS SDK'),
   AWS_PROFILE: z.string().optional().describe('read by the AWS SDK'),
   AWS_WEB_IDENTITY_TOKEN_FILE: z.string().optional().describe('read by the AWS SDK'),

@@ -212,9 +212,7 @@ const text = () => z.string().optional();
 export const tracingSettings = {
   OTEL_SDK_DISABLED: text().describe('`true`: do not send spans'),
   OTEL_TRACES_EXPORTER: text().describe('`none`: do not send spans; `otlp` is the only exporter'),
-  OTEL_EXPORTER_OTLP_ENDPOINT: text().describe(
-    'URL of the collector that receives spans by OTLP/HTTP; unset: no tracing',
-  ),
+  OTEL_EXPORTER_OTLP_ENDPOINT: text().describe('OTLP/HTTP collector URL; unset: no tracing'),
   OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: text().describe('the same for traces only, including the path'),
   OTEL_EXPORTER_OTLP_PROTOCOL: text().describe('protocol for spans; only `http/json` is supported'),
   OTEL_EXPORTER_OTLP_TRACES_PROTOCOL: text().describe('the same for traces only; takes precedence'),

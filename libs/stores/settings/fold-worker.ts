@@ -26,23 +26,21 @@ export const foldStoreSettings = {
     .describe('where documents and watermarks are stored'),
   FOLD_VIEWS_TABLE: tableName.default('tidemark_views').describe('DynamoDB table of documents and watermarks'),
   FOLD_DOCUMENT_BYTES: integer({ min: 2 ** 20, max: 2 ** 28, default: 2 ** 24 }).describe(
-    'size of the largest document that is served whole; a larger one is served ' +
-      'only in parts. Each reader needs memory of a few times its document',
+    "larger documents are served only in parts. Each reader needs a few times its document's size in memory",
   ),
   FOLD_LEASES_TABLE: tableName.default('tidemark_leases').describe('DynamoDB table of shard leases and checkpoints'),
   FOLD_LEASE_SECS: integer({ min: 3, max: 600, default: 15 }).describe(
-    'seconds until another worker takes over the streams or shards of a worker that does not respond',
+    "seconds until an unresponsive worker's streams or shards are reassigned",
   ),
   FOLD_CENSUS_SECS: integer({ min: 0, max: 31_536_000, default: 604_800 }).describe(
-    'seconds between two scans of a DynamoDB log for streams whose changes were missed; 0: scan only when changes were lost',
+    'seconds between scans of a DynamoDB log for missed changes; 0: scan only when changes were lost',
   ),
   FOLD_ADD_ERA_GRACE_SECS: integer({ min: 0, max: 604_800, default: 0 }).describe(
-    'seconds to wait for a missing op while relays of an older design, ' +
-      'which take seqs by `ADD`, still write; 0: there are none',
+    'seconds to wait for a missing op while legacy relays, which allocate seqs by `ADD`, still write; 0: there are none',
   ),
   ...postgresSettings,
   FOLD_PG_POOL_MAX: integer({ min: 1, max: 1000, default: 8 }).describe(
-    'connections to Postgres, for the log and for the views each',
+    'Postgres pool size, for the log and for the views each',
   ),
   FOLD_PG_CA_FILE: z.string().min(1).optional().describe('PEM file with extra CA certificates for Postgres'),
   ...dynamodbSettings,

@@ -16,18 +16,18 @@ export const ingestStoreSettings = {
   INGEST_DEDUPE: z
     .enum(DEDUPE_STORES)
     .default(STORE_DEFAULTS.INGEST_DEDUPE)
-    .describe('where ids are remembered; `embedded` (in TIDEMARK_DATA) serves one process, the others any number'),
+    .describe('the dedupe store; `embedded` (in TIDEMARK_DATA) serves one process, the others any number'),
   INGEST_DEDUPE_TABLE: tableName.default('tidemark_dedupe').describe('DynamoDB table of ids'),
   INGEST_DEDUPE_TIMEOUT_MS: integer({ min: 10, max: 60_000, default: 250 }).describe(
-    'milliseconds for each attempt of a call to the DynamoDB table; after three the request gets a 503',
+    'timeout per DynamoDB attempt, in milliseconds; 503 after three',
   ),
   INGEST_DEDUPE_CONCURRENCY: integer({ min: 1, max: 10_000, default: 64 }).describe(
-    'calls to the DynamoDB table that may claim ids at the same time',
+    'maximum concurrent DynamoDB calls claiming ids',
   ),
   ...dynamodbSettings,
   ...postgresSettings,
   INGEST_PG_POOL_MAX: integer({ min: 1, max: 1000, default: 4 }).describe(
-    'connections to Postgres, for ids and queue together',
+    'Postgres pool size, for ids and queue together',
   ),
   INGEST_PG_CA_FILE: z.string().min(1).optional().describe('PEM file with extra CA certificates for Postgres'),
 };

@@ -23,15 +23,15 @@ export const relayStoreSettings = {
     .describe('file with the op log, prefixes and presence; unset: `relay.sqlite` in TIDEMARK_DATA'),
   ...postgresSettings,
   RELAY_PG_POOL_MAX: integer({ min: 1, max: 1000, default: 16 }).describe(
-    'connections to Postgres; up to two more listen for notifications',
+    'Postgres pool size; up to two more listen for notifications',
   ),
   RELAY_PG_ACQUIRE_TIMEOUT_SECS: integer({ min: 1, max: 300, default: 30 }).describe(
-    'seconds that a request waits for a connection to Postgres; then it gets a 503',
+    'seconds to wait for a Postgres connection before a 503',
   ),
   RELAY_PG_CA_FILE: z.string().min(1).optional().describe('PEM file with extra CA certificates for Postgres'),
   RELAY_DYNAMODB_TABLE: tableName
     .default(STORE_DEFAULTS.RELAY_DYNAMODB_TABLE)
-    .describe('DynamoDB table of ops, claims and counters; use an ARN for a table of another account'),
+    .describe('DynamoDB table of ops, claims and counters; an ARN for cross-account access'),
   RELAY_DYNAMODB_REGISTRY_TABLE: tableName
     .default('tidemark_registry')
     .describe('DynamoDB table of prefixes and presence'),
@@ -40,17 +40,17 @@ export const relayStoreSettings = {
       'reader uses the table; see docs/operating/migrating.md#dynamodb',
   ),
   RELAY_CONTENTION_ROUNDS: integer({ min: 1, max: 10_000, default: 100 }).describe(
-    'transactions in a row that a push to DynamoDB may lose to other writers; then it gets a 503',
+    'consecutive DynamoDB write conflicts before a push gets a 503',
   ),
   RELAY_DYNAMODB_LEGACY_HOLES: z
     .enum(['hold', 'pass'])
     .default('hold')
     .describe(
       'where ops are missing above a lost counter, `hold` ends pages and `pass` continues ' +
-        '(only for a table of Tidemark alone); see docs/operating/dynamodb.md#holes',
+        '(Tidemark-only tables); see docs/operating/dynamodb.md#holes',
     ),
   RELAY_DYNAMODB_LONG_RUNS: onOff('off').describe(
-    '`on`: check only the end of a long run of missing ops (only for a table of Tidemark alone)',
+    '`on`: check only the end of a long run of missing ops (Tidemark-only tables)',
   ),
   ...dynamodbSettings,
 };

@@ -110,7 +110,7 @@ function plain(value: JsonValue): unknown {
   if (Array.isArray(value)) return value.map(plain);
   if (!(value instanceof JsonObject)) return value;
   const [twice] = value.repeated;
-  if (twice !== undefined) throw new Fault('misconfigured', `the member ${JSON.stringify(twice)} is given twice`);
+  if (twice !== undefined) throw new Fault('misconfigured', `the field ${JSON.stringify(twice)} is given twice`);
   const members = Object.fromEntries([...value.members].map(([name, member]) => [name, plain(member)]));
   const where = value.members.get('where');
   return where === undefined ? members : { ...members, where: writeJson(where) };

@@ -79,7 +79,7 @@ export function* withoutOps(facts: Facts): Iterable<Trouble> {
   const byTable = streamsByTable(facts);
   for (const one of facts.consumers?.filter(mayNameTable) ?? [])
     if (!byTable.has(one.stream) && facts.nowMs - Date.parse(one.moved_at) > STALLED_MS)
-      yield note(`${titleOf(one)} waits for the first op of its stream`, 'check that the stream is spelt right');
+      yield note(`${titleOf(one)} waits for the first op of its stream`, 'check that the stream is spelled correctly');
 }
 
 const titleOf = ({ kind, name, stream }: Consumer): string => `the ${kind} ${name} of ${stream}`;

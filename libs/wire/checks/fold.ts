@@ -17,7 +17,7 @@ export function* lagging({ worker }: Facts): Iterable<Trouble> {
   if (worker === null) return;
   const { stuck, pending, oldest_ms, lag_ops } = worker;
   for (const { stream, kind, message } of stuck)
-    yield error(`${stream} is stuck (${kind}): ${message}`, 'fix that reason: the worker retries by itself');
+    yield error(`${stream} is stuck (${kind}): ${message}`, 'fix that reason: the worker retries automatically');
   if (Number(oldest_ms) > WAITING_MS_MAX && (Number(pending) > 0 || stuck.length === 0))
     yield warning(`${lag_ops} ops wait, for up to ${seconds(oldest_ms)}`, 'see tidemark fold holes, or add workers');
 }

@@ -28,7 +28,7 @@ const webhook: ConsumerStatus = {
   failure: null,
   parked: [],
 };
-const failure = { at: NOW, reason: 'the receiver answered 500', attempts: 2 };
+const failure = { at: NOW, reason: 'the receiver returned 500', attempts: 2 };
 const batch = { after: 0n, last: 1n, id: 'a', status: 422, at: NOW, retry: false };
 const row = (change: Partial<ConsumerStatus>) => ({ consumers: [{ ...webhook, ...change }] });
 const warns = (app: string, text: string) => ({ services: [{ app, outage: null, checks: {}, warnings: [text] }] });

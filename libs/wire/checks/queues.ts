@@ -7,7 +7,7 @@ export function* misconfigured({ services }: Facts): Iterable<Trouble> {
     if ((checks.queues ?? 'ok') !== 'ok')
       yield error(
         `${app}: the configuration of a queue was changed in the broker`,
-        `restore what the line "queue misconfigured" in the log of ${app} names; ${app} then becomes ready by itself`,
+        `restore what the line "queue misconfigured" in the log of ${app} names; ${app} then becomes ready automatically`,
       );
 }
 

@@ -19,7 +19,7 @@ export function* warnings(facts: Facts): Iterable<Trouble> {
   if (facts.consumers?.some((one) => one.missing_field)) covered.add(`relay: ${MISSING_FIELD}`);
   for (const { app, warnings: texts } of facts.services)
     for (const what of texts.map((text) => `${app}: ${text}`))
-      if (!covered.has(what)) yield warning(what, `do as it says, and restart ${app} if you change a setting`);
+      if (!covered.has(what)) yield warning(what, `follow that advice, and restart ${app} if you change a setting`);
 }
 
 /** The settings that locate the store of each health check. */
@@ -34,7 +34,7 @@ function cureOf(app: string, name: string, result: string): string {
   const inLog = `the log of ${app} has the full reason`;
   // Such a result is a summary of the service, which says more than a general cure.
   if (result.endsWith(LOGIN_REFUSED) || result.startsWith(SERVICE_DENIED) || result === TIMELINE_BLOCKED)
-    return `${inLog}, and the cure`;
+    return `${inLog}, and the fix`;
   const store = `the store${name in PLACES ? ` (${PLACES[name]})` : ''}`;
   if (result === DISK_FULL) return `free space on the disk of ${store}; ${inLog}`;
   if (result === INTERNAL_ERROR)

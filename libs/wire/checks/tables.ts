@@ -1,7 +1,7 @@
 import { FOLDER_PROBLEM } from '@tidemark/kernel/texts';
 import { error, type Facts, note, quoted, type Trouble, warning } from './check.ts';
 
-export const MEND_FILE = 'mend the file, which is read again by itself; until then its changes are not used';
+export const MEND_FILE = 'fix the file; it is reloaded automatically, and until then its changes are ignored';
 
 export function* invalidFiles({ table_files: { ingest, fold } }: Facts): Iterable<Trouble> {
   const [ofIngest, ofFold] = [ingest?.problems ?? [], fold?.problems ?? []];
@@ -25,7 +25,7 @@ export function* differentRules(facts: Facts): Iterable<Trouble> {
     if (ingest.rules[stream] === fold.rules[stream]) continue;
     const what =
       fold.folder === null
-        ? `${stream} has totals or indexes, but the fold-worker reads no folder of tables`
+        ? `${stream} has totals or indexes, but the fold-worker reads no tables folder`
         : `ingest (${ingest.folder ?? 'no folder'}) and the fold-worker (${fold.folder}) have different totals or indexes for ${stream}`;
     yield error(
       what,

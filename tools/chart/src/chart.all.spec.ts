@@ -608,7 +608,7 @@ const REFUSED: readonly (readonly [string, object, readonly RegExp[]])[] = [
       /^httpRoute\.parentRefs: must name the gateway/m,
       /^hosts: must have a name for each service to publish/m,
       /^settings\.NATS_URL: must be set, because TIDEMARK_BROKER is nats$/m,
-      /^relay\.autoscaling\.token: must name the Secret with a token that has the right observe/m,
+      /^relay\.autoscaling\.token: must name the Secret with a token that has the permission observe/m,
     ],
   ],
   [

@@ -20,12 +20,12 @@ import type { Call, Command } from '../kit/command.ts';
 import { messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const backup: Command = {
-  summary: 'copy the embedded queue, views and op log to a new folder; the services can keep running',
+  summary: 'copy the embedded queue, views and op log to a new folder, online',
   args: 'FOLDER',
   notes: [
-    'Set TIDEMARK_DATA, RELAY_SQLITE_FILE and the settings that choose the stores as for the services.',
-    'A store that is not embedded is not copied: back it up there.',
-    'The archive is not copied either, and has the only copy of cut ops: copy it too, after everything else.',
+    'Set TIDEMARK_DATA, RELAY_SQLITE_FILE and the store settings as for the services.',
+    'Back up external stores separately.',
+    'Copy the archive yourself, last: only it has the cut ops.',
     'To restore, run tidemark restore FOLDER. Do not start the services in FOLDER: they would change it.',
     'Example: tidemark backup /backups/today && cp -a /var/lib/tidemark-archive /backups/today-archive',
   ],

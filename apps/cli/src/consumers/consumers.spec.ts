@@ -58,7 +58,7 @@ test('what was not done does not look like success', async () => {
   expect(await consumers('remove s typo')).toMatchObject({ code: 5, asked: ['GET /v1/streams/s/consumers/typo'] });
   expect(await consumers('drop s crm 7')).toMatchObject({ code: 5, stdout: '0 dropped, 1 not\n' });
   expect(await consumers('create s crm --from head --owner me', json(CRM))).toMatchObject({
-    stdout: `crm exists already, and was left as it is: cursor ${LARGE}, lag 0\n`,
+    stdout: `crm already exists, and was not changed: cursor ${LARGE}, lag 0\n`,
     asked: ['PUT /v1/streams/s/consumers/crm {"from":"head","owner":"me"}'],
   });
   const onEmptyStream = { status: 201, body: CRM.replaceAll(LARGE, '0') };

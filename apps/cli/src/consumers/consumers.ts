@@ -14,8 +14,8 @@ export const consumers: Group = {
   options: targetOptions('relay'),
   bare: { ...LIST, options: targetOptions('relay') },
   notes: [
-    'A cursor is the seq of the last op that is done. A parked batch is named by its last seq.',
-    'A move to a TIME reads the stream from its start, and stops before the first op of that time or later.',
+    'A cursor is the last processed seq. A parked batch is named by its last seq.',
+    'Moving to a TIME scans from the start, stopping before the first op at or after it.',
     'Examples:',
     '  tidemark consumers create acme.orders billing --from 0',
     '  tidemark consumers move acme.orders billing head',
@@ -26,7 +26,7 @@ export const consumers: Group = {
     list: LIST,
     show: { summary: 'show one, with each parked batch', args: 'STREAM NAME', run: show },
     create: {
-      summary: 'create a consumer; an existing one is left as it is',
+      summary: 'create a consumer; an existing one is unchanged',
       args: 'STREAM NAME',
       options: {
         'from SEQ|head': 'its cursor: 0 for all ops, head for new ones only; required',
@@ -40,12 +40,12 @@ export const consumers: Group = {
       run: move,
     },
     retry: {
-      summary: 'send parked batches once more; fix the reason first',
+      summary: 'resend parked batches; fix the cause first',
       args: 'STREAM NAME SEQ...|all',
       run: retry,
     },
-    drop: { summary: 'give up parked batches for good', args: 'STREAM NAME SEQ...', run: drop },
-    remove: { summary: 'forget its cursor and parked batches', args: 'STREAM NAME', run: remove },
+    drop: { summary: 'discard parked batches permanently', args: 'STREAM NAME SEQ...', run: drop },
+    remove: { summary: 'delete its cursor and parked batches', args: 'STREAM NAME', run: remove },
   },
 };
 
@@ -113,7 +113,7 @@ const batchText = ({ after, last, id, status, at, retry: isAsked }: Read<ParkedB
 function cursorIn(text: string | undefined, what: string): bigint | 'head' {
   if (text === 'head') return text;
   if (text !== undefined && /^\d{1,19}$/.test(text)) return BigInt(text);
-  throw usage(`${what}: give the seq of the last op that is done, 0 for all ops, or head for new ones only`);
+  throw usage(`${what}: give the last processed seq, 0 for all ops, or head for new ones only`);
 }
 
 async function create(call: Call): Promise<void> {
@@ -127,7 +127,7 @@ async function create(call: Call): Promise<void> {
   const consumer = api.jsonOf<ConsumerStatus>(answer);
   const created = answer.status === 201;
   if (call.json) return sayJson({ created, ...consumer });
-  say(`${name} ${created ? 'was created' : 'exists already, and was left as it is'}: ${positionOf(consumer)}`);
+  say(`${name} ${created ? 'was created' : 'already exists, and was not changed'}: ${positionOf(consumer)}`);
   if (String(consumer.head) === '0' && !consumer.partitions)
     say(
       `the stream ${consumer.stream} has no ops yet: check its name; that of a table is TENANT.TABLE, such as 0.orders`,
@@ -186,7 +186,7 @@ async function retry(call: Call): Promise<number> {
       routes.set(at === 0 ? String(last) : `${last} of ${stream}`, `${routeOf(stream, name)}/parked/${last}`);
   return forEach([...routes.keys()], { done: 'queued', key: 'of', json: call.json }, async (batch) => {
     await api.request('POST', `${routes.get(batch)}/retry`);
-    return { line: 'will be sent once more, and stays parked until the receiver accepts it' };
+    return { line: 'will be retried, and stays parked until the receiver accepts it' };
   });
 }
 

@@ -18,16 +18,16 @@ type Context = Partial<Record<(typeof MEMBERS)[number], string>>;
 export function targetOptions(...services: readonly Service[]): Options {
   const addresses = services.map((service) => {
     const { setting, port } = SERVICES[service];
-    return [`${service} URL`, `default: from the context; without one ${setting}, or http://127.0.0.1:${port}`];
+    return [`${service} URL`, `default: the context, else ${setting}, or http://127.0.0.1:${port}`];
   });
   return {
     'context NAME': 'the deployment, see tidemark context; default TIDEMARK_CONTEXT',
     ...Object.fromEntries(addresses),
-    'token-file FILE': 'file with a token; default: from the context; without one the token in TIDEMARK_TOKEN',
+    'token-file FILE': 'default: the context, else the token in TIDEMARK_TOKEN',
   };
 }
 
-export const TENANT_OPTION: Options = { 'tenant ID': 'default: from the context, or 0' };
+export const TENANT_OPTION: Options = { 'tenant ID': "default: the context's, or 0" };
 
 /** The deployment that a command works on. */
 export interface Target {
@@ -98,9 +98,9 @@ function tokenOf(chosen: Context): string | undefined {
 }
 
 export const context: Group = {
-  summary: 'name a deployment: its addresses, and where its token comes from',
+  summary: 'name a deployment: its addresses and token source',
   notes: [
-    'Select a context with --context NAME, or for a whole shell with TIDEMARK_CONTEXT=NAME.',
+    'Select a context with --context NAME, or TIDEMARK_CONTEXT=NAME.',
     'They are kept in ~/.config/tidemark/contexts.json (XDG_CONFIG_HOME). The token itself is never stored.',
   ],
   commands: {
@@ -113,11 +113,11 @@ export const context: Group = {
         'tenant ID': 'the tenant for ingest and dlq',
         'token-file FILE': 'read the token from this file',
         'token-env NAME': 'or from this environment variable',
-        'token-command COMMAND': 'or from the output of this shell command',
+        'token-command COMMAND': "or from this shell command's output",
       },
       run: set,
     },
-    remove: { summary: 'forget a context', args: 'NAME', run: remove },
+    remove: { summary: 'delete a context', args: 'NAME', run: remove },
   },
 };
 
@@ -184,7 +184,7 @@ function readContexts(): Map<string, Context> {
 }
 
 function membersOf(what: string, value: unknown): [string, unknown][] {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Error(`${what} is no JSON object`);
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Error(`${what} is not an object`);
   return Object.entries(value);
 }
 

@@ -7,12 +7,12 @@ import { sayJson, usage } from '../kit/terminal.ts';
 export const dlq: Group = {
   summary: 'list, replay and drop dead letters: events that could not become ops',
   options: { ...TENANT_OPTION, ...targetOptions('relay') },
-  notes: ['A replay keeps the op id, so you can repeat it safely. What cannot be replayed stays a dead letter.'],
+  notes: ['Replays are idempotent: they keep the op id. A failed replay keeps the dead letter.'],
   commands: {
     list: { summary: 'list dead letters, oldest first', run: list },
     show: { summary: 'show a dead letter with its event', args: 'ID', run: show },
-    replay: { summary: 'append the events to their streams; fix the reason first', args: 'ID...|all', run: replay },
-    drop: { summary: 'delete dead letters for good', args: 'ID...', run: drop },
+    replay: { summary: 'append the events to their streams; fix the cause first', args: 'ID...|all', run: replay },
+    drop: { summary: 'delete dead letters permanently', args: 'ID...', run: drop },
   },
 };
 

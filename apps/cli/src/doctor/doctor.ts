@@ -30,16 +30,16 @@ import { EXIT, messageOf, type Progress, sayAll, sayJson, sayTable, withProgress
 import { NOT_CHECKED } from '../log/verify-summary.ts';
 
 export const doctor: Command = {
-  summary: 'check stores, rights, clocks, settings, tables, queues and webhooks, and say what to do',
+  summary: 'check stores, permissions, clocks, settings, tables, queues and webhooks, and suggest fixes',
   options: {
     all: 'check every stream, as --json does; default: the first 5,000',
-    strict: 'exit with 1 after warnings too, not only after errors',
+    strict: 'exit with 1 on warnings too',
     ...targetOptions(...ALL_SERVICES),
   },
   notes: [
-    'It changes nothing. Without a context or addresses it also checks the settings in its own environment, the data folder',
-    'and Postgres, even if no service runs. In an image it checks the service of that image.',
-    'Exit codes: 0 no errors, 1 errors, 2 a service or file that it asked did not let it check everything.',
+    'Read-only. Without a context or addresses it also checks local settings, the data folder',
+    "and Postgres, even if no service runs. In an image it checks that image's service.",
+    'Exit codes: 0 no errors, 1 errors, 2 a service or file prevented some checks.',
   ],
   run,
 };
@@ -189,7 +189,7 @@ function checkFolder(given: string): Finding {
       ? ok('stores', what)
       : warning('stores', what, 'free space: a full disk refuses writes');
   } catch (thrown) {
-    const cure = 'give this user the right, or set TIDEMARK_DATA to another folder';
+    const cure = 'give this user write permission, or set TIDEMARK_DATA to another folder';
     return error('rights', `cannot write to ${folder}: ${messageOf(thrown)}`, cure);
   }
 }
@@ -237,7 +237,7 @@ async function checkDatabase(services: readonly Service[], env: NodeJS.ProcessEn
 async function checkRetention(relay: Api, report: Progress, stopsEarly = false): Promise<Finding[]> {
   const answer = await relay.send('GET', '/v1/log/retention');
   if (answer.status === 401 || answer.status === 403)
-    return [skipped('stores', 'relay does not show you its archive', 'use a token with the right observe')];
+    return [skipped('stores', 'relay does not show you its archive', 'use a token with the permission observe')];
   if (answer.status === 404)
     return [skipped('stores', 'relay does not report on its archive', 'run tidemark log verify')];
   if (answer.status !== 200)
@@ -271,4 +271,4 @@ async function checkSegments(relay: Api, report: Progress, stopsEarly = false): 
   return [ok('stores', 'relay owns its archive, and no reader lacks a file there; tidemark log verify reads them')];
 }
 
-const RETENTION_CURES = 'do as it says; docs/operating/retention.md lists the cures under "The archive"';
+const RETENTION_CURES = 'follow that advice; docs/operating/retention.md lists the fixes under "The archive"';

@@ -56,7 +56,7 @@ describe('documents', () => {
       '2 documents',
       like(/^warning: per_customer cannot read fare in 4 of the events/),
       like(/^warning: per_customer is only complete through seq 7: 5 ops/),
-      like(/^warning: 0.rides is being folded again/),
+      like(/^warning: 0.rides is being rebuilt/),
       like(/^warning: per_customer may lack events up to seq 3/),
       like(/^warning: .*skipped seqs/),
     ]);
@@ -67,7 +67,7 @@ describe('documents', () => {
       document(id, `{"custmer":null,"count":1,"sum":{"fre":null,"tip":${tip}}}`);
     const routes = { '/per': page([total('a', '1'), total('b', 'null')]) };
     const { stderr } = await tidemark('documents 0.rides per --json', routes);
-    expect(stderr.match(/(?<=no event of per has the member )\w+/g)).toEqual(['custmer', 'fre']);
+    expect(stderr.match(/(?<=no event of per has the field )\w+/g)).toEqual(['custmer', 'fre']);
     expect((await tidemark('documents 0.rides per --json --after 0', routes)).stderr).toBe('');
   });
 
@@ -146,7 +146,7 @@ describe('documents', () => {
   test('refuses CSV with more columns than a spreadsheet has, and options that exclude each other', async () => {
     const wide = document('a', JSON.stringify({ ...Array(16_384).fill(0) }));
     const refused = await tidemark('documents 0.rides --csv', { '/rides': page([wide]) });
-    expect(refused).toMatchObject({ code: 1, stdout: '', stderr: like(/more than 16384 members; use --json/) });
+    expect(refused).toMatchObject({ code: 1, stdout: '', stderr: like(/more than 16384 fields; use --json/) });
     for (const options of ['--csv --json', '--csv --follow', '--follow --after a', '--follow --where 1'])
       expect(await tidemark(`documents 0.rides ${options}`)).toMatchObject({ code: 2, stderr: like(/--\w+/) });
   });

@@ -14,11 +14,11 @@ export const documents: Command = {
   summary: 'show the records of a table, a total, or other documents',
   args: 'STREAM [KIND] [ID]',
   options: {
-    'where JSON': 'conditions on members or fields, such as {"shop":"corner","/size/cm":{"gte":2}}',
-    follow: 'go on, and print each document that changes, until Ctrl-C',
-    csv: 'print CSV, with a column for each member',
-    records: 'print only the JSON of each record, which tidemark ingest reads back',
-    columns: 'print a table also into a pipe, and however wide it is',
+    'where JSON': 'conditions on fields, such as {"shop":"corner","/size/cm":{"gte":2}}',
+    follow: 'keep printing changed documents until Ctrl-C',
+    csv: 'print CSV, one column per field',
+    records: "print only each record's JSON, for tidemark ingest",
+    columns: 'print a table, even if piped or wide',
     'after ID': 'begin after this id',
     'limit N': 'stop after this many documents',
     'min-seq SEQ': 'first wait up to 25 seconds until the stream is folded through this seq, or head',
@@ -26,8 +26,8 @@ export const documents: Command = {
     ...targetOptions('fold', 'relay'),
   },
   notes: [
-    'The kind is the name of a total, or the target_kind of ops. Without it, the stream of a table shows its records.',
-    'A terminal gets a column for each member. A pipe gets the id and the JSON of each record; programs should use --json.',
+    "The kind is a total's name or a target_kind; default: the table's records.",
+    "A terminal gets one column per field, a pipe each record's id and JSON; programs should use --json.",
     'Examples:',
     `  tidemark documents 0.rides --where '{"customer":"Bo"}'`,
     '  tidemark documents 0.rides per_customer --follow',
@@ -61,7 +61,7 @@ function refuseConflicts({ args, flags, values }: Call): void {
   const both = CONFLICTS.find((pair) => pair.every(isGiven));
   if (both !== undefined) throw usage(`give --${both[0]} or --${both[1]}, not both`);
   if (flags.has('csv') && flags.has('follow'))
-    throw usage('give --csv or --follow, not both: a header cannot name members that come later; --json can follow');
+    throw usage('give --csv or --follow, not both: a header cannot name fields that come later; --json can follow');
   const idle = ['where', 'after', ...(flags.has('follow') ? [] : ['limit'])].find(isGiven);
   if (args.length === 3 && idle !== undefined) throw usage(`--${idle} is for lists: leave it or the id out`);
 }

@@ -26,14 +26,14 @@ import {
 } from '../kit/terminal.ts';
 
 export const erase: Command = {
-  summary: 'empty a table or stream for good: its events, ids, documents and totals',
+  summary: 'empty a table or stream permanently: its events, ids, documents and totals',
   args: 'STREAM|TABLE',
   options: {
     'table NAME': 'instead of the argument: a table',
     'stream ID': 'instead of the argument: a stream',
-    yes: 'do not ask; needed without a terminal',
-    'no-ingest': 'this deployment takes no events: skip queues, dead letters and rejects',
-    'no-fold': 'this deployment has no fold-worker: skip documents',
+    yes: 'skip confirmation; required without a terminal',
+    'no-ingest': 'for deployments without ingest: skip queues, dead letters and rejects',
+    'no-fold': 'for deployments without fold-worker: skip documents',
     'documents-only': 'finish an earlier erasure in documents and totals; later events stay',
     ...TENANT_OPTION,
     ...targetOptions('relay', 'fold'),
@@ -43,8 +43,8 @@ export const erase: Command = {
     '  tidemark erase rides            the table rides and its rejects, after a confirmation',
     '  tidemark erase acme.rides --yes',
     '',
-    'Stop the senders first: what arrives later stays. The file of the table stays too.',
-    'If this is interrupted, run it again.',
+    'Stop the senders first: later events stay, as does the table file.',
+    'If interrupted, rerun it.',
   ],
   run,
 };
@@ -120,7 +120,7 @@ async function rejectsOf(holders: Holders, stream: string): Promise<Holdings[]> 
 }
 
 async function confirm(holders: Holders, found: Found): Promise<void> {
-  complain(`This erases for good, at ${holders.relay.url}:`);
+  complain(`This erases permanently, at ${holders.relay.url}:`);
   for (const one of found) complain(`  ${one.stream}: ${describe(holders, one)}`);
   const { stream } = found[0];
   await confirmByTyping(stream);
@@ -154,9 +154,8 @@ async function eraseAll({ json }: Call, holders: Holders, found: Found, report: 
     if (json) sayJson({ stream, erased: part.name, count });
     else say(`${stream}: erased ${part.name}${count === undefined ? '' : ` (${count})`}`);
   }
-  if (holders.fold === null) complain('documents were not looked for, because of --no-fold');
-  if (!holders.hasIngest)
-    complain('queued events, dead letters and rejects were not looked for, because of --no-ingest');
+  if (holders.fold === null) complain('documents were not checked, because of --no-fold');
+  if (!holders.hasIngest) complain('queued events, dead letters and rejects were not checked, because of --no-ingest');
   if (!json && parseStreamName(found[0].stream) !== null)
     complain('exported files keep their events until the next tidemark export');
   if (oldBytes.size > 0) throw new Problem([...oldBytes, 'run the command again when that has ended']);

@@ -24,6 +24,6 @@ test('an erasure names the receivers of its streams, with what they will miss', 
 });
 
 test('a list that cannot be read is not taken for an empty one', async () => {
-  expect(await effects(403, '0.t')).toEqual([expect.stringContaining('needs the right observe'), FORGET]);
+  expect(await effects(403, '0.t')).toEqual([expect.stringContaining('needs the permission observe'), FORGET]);
   await expect(effects(503, '0.t')).rejects.toThrow('503');
 });

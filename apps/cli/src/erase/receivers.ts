@@ -23,7 +23,7 @@ export async function effectsOnReceivers(relay: Api, streams: readonly string[])
   } catch (problem) {
     // The admin of one tenant may erase without the permission for this list.
     if (!(problem instanceof Problem) || problem.exitCode !== EXIT.denied) throw problem;
-    lines.push('consumers and webhooks will skip the erased ops; listing them needs the right observe on all streams');
+    lines.push('consumers and webhooks will skip the erased ops; listing needs the permission observe on all streams');
   }
   return lines.length === 0 ? [] : [...lines, FORGET];
 }

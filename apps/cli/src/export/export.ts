@@ -16,9 +16,9 @@ export const exportTable: Command = {
   refusesRepeats: true,
   options: {
     'columns LIST': `more columns for a new export, as FIELD:TYPE; types: ${TYPES.join(', ')}`,
-    'rows N': 'events in a file, at most; default 100000',
-    'hold NAME': 'keep ops from retention until they are exported, for 30 days after each run',
-    'skip-missing': 'continue although retention has deleted ops before their export',
+    'rows N': 'maximum events per file; default 100000',
+    'hold NAME': 'protect unexported ops from retention for 30 days after each run',
+    'skip-missing': 'continue past ops that retention deleted',
     rewind: 'first remove files that disagree with the log, as after a restore; stop other exporters before',
     'endpoint URL': 'an S3-compatible server; default TIDEMARK_ARCHIVE_ENDPOINT, or AWS',
     ...TENANT_OPTION,

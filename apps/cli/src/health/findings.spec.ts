@@ -72,7 +72,10 @@ test.each<[RegExp, Partial<Survey>]>([
     tables({ short_keys: [{ stream: '0.pay', secret: 'live' }] }, {}),
   ],
   [/^error tables: fold-worker: the folder: .*TIDEMARK_TABLES_DIR/, tables({}, NO_FOLDER)],
-  [/^error tables: 0\.rides has totals .* reads no folder .* -> .*TIDEMARK_TABLES_DIR/, tables({}, WITHOUT_FOLDER)],
+  [
+    /^error tables: 0\.rides has totals .* reads no tables folder.* -> .*TIDEMARK_TABLES_DIR/,
+    tables({}, WITHOUT_FOLDER),
+  ],
   [
     /^error tables: ingest \(\/tables\) and the fold-worker \(\/b\) .* 0\.rides/,
     tables({}, { folder: '/b', rules: {} }),

@@ -60,7 +60,7 @@ export function judge(found: Survey): Finding[] {
         `replace it at the sender and in the file ${secret} in INGEST_SECRETS_DIR; if the line is a comment, begin it with "# "`,
       ),
     ),
-    ...ifClean(table_files.ingest ?? table_files.fold, 'tables', 'all files of tables are in use'),
+    ...ifClean(table_files.ingest ?? table_files.fold, 'tables', 'all table files are loaded'),
     ...ifClean(queues, 'queues', 'no old events and no dead letters'),
     ...ifClean(worker, 'fold', 'nothing is stuck or parked'),
     ...ifClean(consumers?.length, 'consumers', 'no consumer or webhook is failing or stalled'),
@@ -69,7 +69,7 @@ export function judge(found: Survey): Finding[] {
 
 const AREA_OF_GAP = { relay: 'queues', ingest: 'tables', fold: 'fold' } as const;
 
-const OBSERVE = "use a token with the right observe: tidemark token --name doctor --actions observe --tenants '*'";
+const OBSERVE = "use a token with the permission observe: tidemark token --name doctor --actions observe --tenants '*'";
 
 function factsOf({ service, url, status, checks, warnings, error: failure }: Health): ServiceFacts {
   const { app } = SERVICES[service];
@@ -78,7 +78,7 @@ function factsOf({ service, url, status, checks, warnings, error: failure }: Hea
     const cure = `start it (tidemark start), or give its address with --${service} or --context`;
     return { ...facts, outage: { what: `${app}: ${failure.replace(/; start .*/, '')}`, cure } };
   }
-  const cure = 'fix its failing checks, or wait until its start or stop is over';
+  const cure = 'fix its failing checks, or wait until it has started or stopped';
   return { ...facts, outage: status === 'ok' ? null : { what: `${app} at ${url} is ${status}`, cure } };
 }
 
@@ -113,7 +113,7 @@ export function* judgeDatabase(facts: DatabaseFacts, fromMs: number, untilMs: nu
   if (denied.length > 0)
     yield error(
       'rights',
-      `the role ${role} lacks rights on ${denied.join(', ')}`,
+      `the role ${role} lacks privileges on ${denied.join(', ')}`,
       `as their owner: GRANT SELECT, INSERT, UPDATE, DELETE ON ${denied.join(', ')} TO ${role}`,
     );
   else if (tables === 0 && !facts.mayCreate)

@@ -73,7 +73,7 @@ const OWN_CHECK: Readonly<Record<string, Service>> = { dedupe: 'ingest', views: 
 
 /** Surveys the services, and changes nothing. A service that fails does not hide the others. */
 export async function survey(apis: readonly Api[], report: Progress, readsAll: boolean): Promise<Survey> {
-  report('asking the services');
+  report('querying the services');
   const services = await Promise.all(apis.map((api) => healthOf(api)));
   const gaps = new Map<Service, Problem>();
   async function part<T>(service: Service, read: (api: Api) => Promise<T>): Promise<T | null> {

@@ -21,7 +21,7 @@ test.each<[string | string[], string | undefined, string, string]>([
   ['id', 'order.id', '{"order":{"id":1}}', "give --id '/order/id'"],
   ['id', 'order', '{"order":{"n":2,"id":1}}', "as in --id '/order/id'"],
   ['_id', undefined, '{"_id":{"$oid":"65"}}', '"id_field": "/_id/$oid"'],
-  ['id', 'a,b', '{"a":1,"b":""}', 'no id in b: name another member'],
+  ['id', 'a,b', '{"a":1,"b":""}', 'no id in b: name another field'],
   [['a', 'b'], undefined, '{"b":1}', 'no id in a'],
   ['id', 'a', '{"a":1,"id":2}', '--id would replace its id'],
 ])('with the id field %j and --id %s, %s is refused with a cure', (idField, given, text, cure) => {

@@ -97,7 +97,7 @@ export class Ids {
     const inner = pointerOf([...field.path, ...pathToScalar(value)]);
     const cure =
       this.#given === null ? `"id_field": ${JSON.stringify(inner)} in the file of the table` : `--id '${inner}'`;
-    return `${field.text}: ${reason}; a JSON pointer names a member inside of it, as in ${cure}`;
+    return `${field.text}: ${reason}; a JSON pointer names a field inside of it, as in ${cure}`;
   }
 }
 
@@ -145,8 +145,8 @@ function cureOfMissing(record: JsonObject, { text }: Field): string {
     .replace(/\[(\d+)\]/g, '.$1')
     .split(/[./]/);
   if (valueAt(record, { text, path }) !== null && path.join() !== text)
-    return `a nested member is named by a JSON pointer: give --id '${pointerOf(path)}'`;
+    return `a nested field is named by a JSON pointer: give --id '${pointerOf(path)}'`;
   const [list] = [...record.members].find(([, value]) => Array.isArray(value) && value[0] instanceof JsonObject) ?? [];
   const unwrap = list === undefined ? '' : `; if the records are in ${JSON.stringify(list)}, post only that array`;
-  return `name another member with --id, or give --allow-missing-ids${unwrap}`;
+  return `name another field with --id, or give --allow-missing-ids${unwrap}`;
 }

@@ -16,11 +16,11 @@ export const ingest: Command = {
   options: {
     'table NAME': 'default events',
     ...TENANT_OPTION,
-    'id LIST': 'copy these columns or members to the id field of the table; a nested one is a JSON pointer',
+    'id LIST': "copy these columns, fields or JSON pointers to the table's id field",
     'allow-missing-ids': 'also post records without an id; a second run stores them again',
     'format json|csv': 'default: csv for files named .csv or .tsv, otherwise json',
     'encoding NAME': 'such as windows-1252; default UTF-8, and UTF-16 is recognised',
-    'numbers LIST': 'columns of a CSV file that are numbers, beside those that the schema of the table names',
+    'numbers LIST': "numeric CSV columns, besides those in the table's schema",
     'decimal comma|point': 'the decimal mark of these numbers: 1.234,5 or 1,234.5',
     'from-line N': 'skip the records above this line of the first file',
     'dry-run': 'store nothing; show the columns, the first records as they would be stored, and all problems',
@@ -28,8 +28,8 @@ export const ingest: Command = {
     ...targetOptions('ingest', 'relay', 'fold'),
   },
   notes: [
-    'The file - is standard input. gzip is unpacked. A bad record is named by its line, and the others are posted.',
-    'A record that has the id of a different one is a bad record. A repeat is a duplicate, so after any failure you can',
+    'The file - is standard input. gzip is decompressed. Bad records are reported by line and skipped.',
+    'Reusing an id for different content is an error. Exact repeats are deduplicated, so after any failure you can',
     'run the command again.',
     '',
     'Examples:',
@@ -118,11 +118,11 @@ function howToGoOn({ reached, sending }: Upload, left: readonly Input[]): string
   if (input === undefined) return ['interrupted while waiting: all records are posted, and will reach the documents'];
   const files = left.map(({ name }) => (name === 'stdin' ? '-' : name)).join(' ');
   if (reached?.file !== input.name)
-    return [`interrupted before ${input.name}: to go on, run the command with ${files}`];
+    return [`interrupted before ${input.name}: to continue, run the command with ${files}`];
   const unsure = sending === null ? '' : ', and some from there on may be stored';
   return [
     `interrupted at ${input.name}:${reached.line}: the records before that line are counted${unsure}`,
-    `to go on, run the command with ${files} --from-line ${reached.line}; records with ids are not stored twice`,
+    `to continue, run the command with ${files} --from-line ${reached.line}; records with ids are not stored twice`,
   ];
 }
 

@@ -124,7 +124,7 @@ async function doubtsOfTotals(fold: Api, stream: string, { totals }: Table): Pro
 async function parkedIn(fold: Api, stream: string, hasNew: boolean): Promise<string[]> {
   const answer = await fold.send('GET', `${streamRoute(stream)}/parked?limit=${PAGE}`);
   if (answer.status === 403)
-    return hasNew ? [`whether ops of ${stream} were parked is only told to the right observe`] : [];
+    return hasNew ? [`whether ops of ${stream} were parked is only shown with the permission observe`] : [];
   if (answer.status !== 200) throw fold.refusal(answer);
   const { parked, next } = fold.jsonOf<ParkedOps>(answer);
   const [first] = parked;

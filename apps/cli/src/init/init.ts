@@ -6,7 +6,7 @@ import { ENV_FILE } from '../config.ts';
 import { messageOf, Problem, sayAll, sayJson } from '../kit/terminal.ts';
 
 export const init: Command = {
-  summary: 'prepare this folder for tables of your own: write ./.env, and ./tables with the table events',
+  summary: 'set up this folder: write ./.env, and ./tables with the table events',
   notes: [
     'It overwrites nothing, and adds one setting to an existing ./.env. Every command in this folder reads that file.',
     '',
@@ -26,7 +26,7 @@ export const init: Command = {
 
 const FOLDER = './tables';
 
-const SETTING = `# Tenants and their tables, for ingest and the fold-worker. They take changes in this folder without a restart.
+const SETTING = `# Tenants and their tables, for ingest and the fold-worker. They reload this folder without a restart.
 TIDEMARK_TABLES_DIR=${FOLDER}
 `;
 
@@ -49,18 +49,18 @@ ${SETTING}
 const ABOUT = `# Tenants and tables
 
 Each table has one file, \`TENANT/tables/TABLE.json\`. The tenant is \`0\` unless a request names another. You can edit the
-files, or let \`tidemark table\` do it. Running services take changes by themselves, and \`tidemark doctor\` finds mistakes.
+files, or let \`tidemark table\` do it. Running services reload them, and \`tidemark doctor\` finds mistakes.
 
-| Member     | Meaning                                                              |
+| Field      | Meaning                                                              |
 | ---------- | -------------------------------------------------------------------- |
-| \`id_field\` | the member with the id of a record; a known id is a duplicate        |
+| \`id_field\` | the field with the id of a record; a known id is a duplicate         |
 | \`sender\`   | the format of a sender such as CloudEvents, Segment or Stripe        |
 | \`schema\`   | a JSON Schema for every record; CSV cells get their types from it    |
-| \`indexed\`  | members that records are found by quickly                            |
-| \`totals\`   | counts, sums, minima and maxima by members and periods               |
-| \`revision\` | raise it when you change \`totals\`: the records are then counted anew |
+| \`indexed\`  | fields to index for fast filters                                     |
+| \`totals\`   | counts, sums, minima and maxima by fields and periods                |
+| \`revision\` | raise it when you change \`totals\`: the records are then recounted    |
 
-All members are described in docs/operating/tables.md of the package.
+All fields are described in docs/operating/tables.md of the package.
 `;
 
 /**

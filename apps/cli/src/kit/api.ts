@@ -161,7 +161,7 @@ const OUTCOMES: Readonly<Record<string, string>> = {
 
 const CURES: Readonly<Record<number, string>> = {
   401: '; give a valid token with --token-file, TIDEMARK_TOKEN or a context',
-  403: '; tidemark doctor shows the rights of your token',
+  403: "; tidemark doctor shows your token's permissions",
 };
 
 function exitCodeOf(status: number | null): number {

@@ -132,7 +132,7 @@ const bar = (share: number): string =>
 /** Throws unless the user types the name. */
 export async function confirmByTyping(name: string): Promise<void> {
   if (!process.stdin.isTTY) throw usage('there is no terminal to confirm on: add --yes');
-  complain(`To go on, type ${name}`);
+  complain(`To continue, type ${name}`);
   const lines = createInterface({ input: process.stdin, terminal: false });
   const { value: answer = '' } = await lines[Symbol.asyncIterator]().next();
   lines.close();

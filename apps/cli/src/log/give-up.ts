@@ -5,9 +5,9 @@ import { targetOf, targetOptions } from '../context/contexts.ts';
 import { Problem, say, sayJson, usage } from '../kit/terminal.ts';
 
 export const giveUp: Command = {
-  summary: 'give up archived ops whose files are lost, so that readers get a 410 and folds go on',
+  summary: 'give up archived ops whose files are lost, so that readers get a 410 and folds continue',
   args: 'STREAM...',
-  options: { yes: 'give them up; without it they are only listed', ...targetOptions('relay') },
+  options: { yes: 'give them up; default: only list them', ...targetOptions('relay') },
   notes: [
     'tidemark log recover names the streams. Move a damaged file out of the archive first. Nothing is removed: if a file',
     'turns up, put it back and run tidemark log recover. Documents and totals that lack the ops come with a warning.',

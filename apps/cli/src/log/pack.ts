@@ -3,10 +3,10 @@ import type { Call, Command } from '../kit/command.ts';
 import { Problem, say, sayJson } from '../kit/terminal.ts';
 
 export const pack: Command = {
-  summary: 'let an existing SQLite log store new batches of events as compressed packs, as a new log does',
+  summary: 'let an existing SQLite log store new event batches as compressed packs, like new logs',
   options: { yes: 'change the format; builds before 0.3.0 and other relays can never use the log again' },
   notes: [
-    'Opens the log itself: run it with the settings of the relay. The services can keep running. Stored ops stay as they are.',
+    "Opens the log directly: use the relay's settings. Services can keep running. Stored ops are unchanged.",
     'Example: tidemark backup /backups/before-packs && tidemark log pack --yes',
   ],
   run,

@@ -34,21 +34,21 @@ import {
 } from '../kit/terminal.ts';
 
 export const push: Command = {
-  summary: 'append the ops of a file or of standard input to a stream',
+  summary: 'append ops from a file or standard input to a stream',
   args: 'STREAM [FILE]',
   options: { 'encoding NAME': 'such as windows-1252; default UTF-8', ...targetOptions('relay') },
   notes: [
     'It reads one op per line, as pull --json prints them, an array of ops, or {"ops":[...]}. An op looks like this:',
     '  {"envelope_version":1,"op_id":"first","lamport":1,"site":1,"domain":"todo","target_kind":"item","target_id":"flour",',
     '   "field":"title","op_type":"set","value":"Order 2 kg","author":"mira","wall_clock":""}',
-    'It stops at the first bad op, so that none overtakes another. Run it again at any time: an op_id is stored once.',
+    'It stops at the first bad op, to preserve order. Safe to rerun: an op_id is stored once.',
   ],
   run: pushInput,
 };
 
 const READING: Options = {
   'limit N': 'stop after this many ops',
-  columns: 'print seq and time first also into a pipe, which otherwise gets the op id',
+  columns: 'lead with seq and time, not op id, even if piped',
   pages: 'print {"ops":[...],"next":SEQ} per line, for programs that keep the cursor',
   ...targetOptions('relay'),
 };
@@ -62,14 +62,14 @@ export const pull: Command = {
 };
 
 export const tail: Command = {
-  summary: 'print the last ops of a stream, and new ones as they arrive, until Ctrl-C',
+  summary: "print a stream's last ops, and follow it until Ctrl-C",
   args: 'STREAM',
   options: {
     'last N': 'begin this many seqs before the head; default 10',
     'since SEQ': 'or after this seq',
     ...READING,
   },
-  notes: ['If the relay goes away, it waits and continues where it was.', 'Example: tidemark tail 0.events --last 3'],
+  notes: ['It reconnects and resumes automatically.', 'Example: tidemark tail 0.events --last 3'],
   run: (call) => print(call, { follow: true }),
 };
 
@@ -250,7 +250,7 @@ async function patiently<T>(work: () => Promise<T>): Promise<T> {
       return await work();
     } catch (error) {
       if (!(error instanceof ServiceError && error.transient)) throw error;
-      if (attempt === 1) complain(`relay: ${error.message}; trying again until it responds`);
+      if (attempt === 1) complain(`relay: ${error.message}; retrying until it responds`);
       await sleep(error.retryAfterMs ?? RECONNECT_MS);
     }
   }

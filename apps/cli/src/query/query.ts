@@ -13,17 +13,17 @@ import { Stall } from '../kit/queue.ts';
 import { waitForEvents, waitForRebuild } from '../reading/wait.ts';
 
 export const query: Command = {
-  summary: 'add up a total: over a range, by window or field, with top N and distinct counts',
+  summary: 'aggregate a total: over a range, by window or field, with top N and distinct counts',
   args: 'TABLE|STREAM TOTAL',
   refusesRepeats: true,
   options: {
-    'from TIME': 'start of the range; a date is midnight in the zone of the total',
+    'from TIME': "start of the range; a date is midnight in the total's zone",
     'to TIME': 'end of the range, exclusive',
     'arrived-from TIME': 'only events that arrived since then, such as the previous cutoff',
     'arrived-to TIME': 'the cutoff: only events that arrived before it',
-    'window PERIOD': 'a row for each minute, hour, day or month',
-    'by LIST': 'a row for each value of these fields, spelled as in the table file',
-    'distinct LIST': 'count the different values of these fields',
+    'window PERIOD': 'one row per minute, hour, day or month',
+    'by LIST': 'group by these fields, spelled as in the table file',
+    'distinct LIST': 'count distinct values of these fields',
     'where JSON': 'a value, null or a list for each field, such as {"customer":"acme"}',
     'order RESULT': 'such as count; descending with --order=-sum.price',
     'limit N': 'print only the first N rows',

@@ -51,7 +51,7 @@ function failOfSpool(error: unknown): never {
 function spooled(row: Row, columns: Columns): string {
   columns.add(row);
   if (columns.names.size > COLUMNS_MAX)
-    throw new Problem(`--csv: the documents have more than ${COLUMNS_MAX} members; use --json. Nothing was printed`);
+    throw new Problem(`--csv: the documents have more than ${COLUMNS_MAX} fields; use --json. Nothing was printed`);
   const cells = [...columns.names.keys()].map((pointer) => csvCell(row.get(pointer) ?? null));
   // A reader of lines would also break at these two, which JSON leaves as they are.
   const line = JSON.stringify([cells.length, cells.join(',')]).replaceAll('\u2028', '\\u2028');

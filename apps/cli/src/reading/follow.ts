@@ -95,7 +95,7 @@ async function* changesOf(source: Source, prefix: string): AsyncGenerator<Page> 
   for (let isAway = false; ;) {
     const page = await (poll ?? nextChanges)().catch((error: unknown) => {
       if (!(error instanceof Problem) || error.exitCode !== EXIT.unavailable) throw error;
-      if (!isAway) complain(`${error.message}; trying again until it responds`);
+      if (!isAway) complain(`${error.message}; retrying until it responds`);
       return null;
     });
     isAway = page === null;

@@ -103,7 +103,7 @@ export class Doubts {
   sayAbsent(): void {
     for (const [member, hasValue] of this.#hasValue)
       if (!hasValue && !this.#unreadable.has(member))
-        this.warn(`no event of ${this.#source.kind} has the member ${member}: check its name in the file of the table`);
+        this.warn(`no event of ${this.#source.kind} has the field ${member}: check its name in the file of the table`);
   }
 
   sayWatermark(foldedThrough: bigint, isSplit: boolean): void {
@@ -130,7 +130,7 @@ export class Doubts {
     const extent = mark?.partitions ? 'incomplete' : `only complete through seq ${foldedThrough}`;
     if (!this.#hasWaited && BigInt(lag?.lag_ops ?? 0) > 0n)
       this.warn(`${kind} is ${extent}: ${lag?.lag_ops} ops are not folded yet`);
-    if (mark?.build) this.warn(`${stream} is being folded again: new and changed totals and reducers show after that`);
+    if (mark?.build) this.warn(`${stream} is being rebuilt: new and changed totals and reducers show after that`);
     if (this.#hasTotals && BigInt(mark?.floor ?? 0) > 0n)
       this.warn(`${kind} may lack events up to seq ${mark?.floor}, which were deleted before they were folded`);
     if (this.#hasTotals && mark?.skipped?.length)

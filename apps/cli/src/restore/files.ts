@@ -124,7 +124,7 @@ function refuseUnused(folder: string, copies: readonly Copy[], settings: Command
     isLog || (to === queueFile(settings) ? settings.TIDEMARK_BROKER === 'embedded' : settings.FOLD_VIEWS === 'sqlite');
   if (!copies.some(isUsed))
     throw new Error(
-      `these settings use none of the stores in ${folder}: put the database back, and run tidemark restore --in-place`,
+      `these settings use none of the stores in ${folder}: restore the database, and run tidemark restore --in-place`,
     );
 }
 

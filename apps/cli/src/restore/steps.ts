@@ -34,7 +34,7 @@ export async function restoreAll(call: Call): Promise<number> {
   const { args, flags, json } = call;
   const [folder] = args;
   if ((folder === undefined) !== flags.has('in-place'))
-    throw usage('give the folder of a backup, or --in-place if the stores are back already; see --help');
+    throw usage('give the folder of a backup, or --in-place if the stores are already restored; see --help');
   if (folder === undefined && flags.has('replace')) throw usage('--replace needs the folder of a backup; see --help');
   const settings = commandSettings(process.env);
   try {
@@ -52,7 +52,7 @@ export async function restoreAll(call: Call): Promise<number> {
     const drill = flags.has('leave-archive') ? ' --leave-archive' : '';
     throw new Problem([
       `the restore is not finished: ${messageOf(error)}`,
-      `when that is fixed, go on with: tidemark restore --in-place${drill}`,
+      `when that is fixed, continue with: tidemark restore --in-place${drill}`,
     ]);
   }
   const verifying = { ...call, args: [], flags: new Set([...flags, 'restored']), values: { rate: VERIFY_MIB_PER_SEC } };
@@ -99,7 +99,7 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
     const log = await lifetime.log();
     const leavesArchive = call.flags.has('leave-archive');
     if (archive === null && !leavesArchive && log !== null && log.run > 0)
-      throw new Error('this log has an archive: set TIDEMARK_ARCHIVE, or add --leave-archive to do without it');
+      throw new Error('this log has an archive: set TIDEMARK_ARCHIVE, or add --leave-archive to continue without it');
     // Most likely the settings name another database than the one that was restored.
     if (call.flags.has('in-place') && archive === null && (await database.streams(null, 1, 'store')).length === 0)
       throw new Error('the log has no ops: restore the database first, and set the stores as for the relay');

@@ -25,8 +25,8 @@ export const start: Command = {
   args: '[FILE]',
   options: { demo: 'instead: post FILE or a sample, wait for the documents, print counts and a total, and exit' },
   notes: [
-    'Data is kept in ./data (TIDEMARK_DATA), and logs in its subfolder logs. RELAY_ADDR, INGEST_ADDR, FOLD_ADDR and CONSOLE_ADDR',
-    'set the addresses, as host:port. All settings are environment variables, also from ./.env: docs/operating/configuration.md',
+    'Data is in ./data (TIDEMARK_DATA), logs in its subfolder logs. RELAY_ADDR, INGEST_ADDR, FOLD_ADDR and CONSOLE_ADDR',
+    'set the addresses, as host:port. Settings are environment variables, also from ./.env: docs/operating/configuration.md',
   ],
   stopsItself: true,
   run: (call) => (call.flags.has('demo') ? runDemo(call) : serve(call)),
@@ -34,7 +34,7 @@ export const start: Command = {
 
 export const demo: Command = {
   summary:
-    'start services of its own, post FILE or a sample, wait for the documents, print counts and a total, and exit',
+    'start temporary services, post FILE or a sample, wait for the documents, print counts and a total, and exit',
   args: '[FILE]',
   notes: [
     'It uses free ports and a temporary folder, unless settings such as TIDEMARK_DATA name others. It does not read ./.env.',
@@ -168,7 +168,7 @@ function stopAsked({ host, json }: Call, supervisor: Supervisor): Promise<undefi
     firstMs ??= performance.now();
     if (performance.now() - firstMs <= ECHO_MS) return;
     supervisor.kill();
-    complain('stopped at once');
+    complain('stopped immediately');
     process.exit(EXIT.failed);
   };
   process.on('SIGINT', signalled).on('SIGTERM', signalled);

@@ -9,11 +9,11 @@ import { complain, EXIT, say, sayJson, sayTable, shortened, withProgress } from 
 export const status: Command = {
   summary: 'show services, queues and streams, and whatever stops or drops data, on one screen',
   options: {
-    'rows N': 'rows of each table; default 10, and --json has all',
+    'rows N': 'rows per table; default 10, and --json has all',
     all: 'read every stream, as --json does; default: the first 5,000',
     ...targetOptions(...ALL_SERVICES),
   },
-  notes: ['What needs attention comes first. With tokens it needs the right observe on all tenants and streams.'],
+  notes: ['Problems come first. Tokens need observe on all tenants and streams.'],
   async run(call) {
     const rows = Number(wholeOption(call, 'rows') ?? 10n);
     const { apis } = apisOf(call);
@@ -74,7 +74,7 @@ function show(found: Survey, rowsMax: number): void {
   if (found.has_more_streams) say(`${unreadStreams(found)} (--all)`);
   table(
     ['REJECTED RECORDS', 'COUNT', 'LAST REASON'],
-    found.rejects?.map((one) => [one.stream, one.count ?? '?', shortened(one.error ?? '? (needs the right read)')]),
+    found.rejects?.map((one) => [one.stream, one.count ?? '?', shortened(one.error ?? '? (no read permission)')]),
   );
   table(
     ['TENANT', 'QUEUED', 'OLDEST', 'DEAD LETTERS'],

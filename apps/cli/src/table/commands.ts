@@ -23,7 +23,7 @@ export function folderOfTables(): string {
   const place = tablesFolderOf(process.env);
   if (place !== null) return place.folder;
   const cure = 'run this in the folder with your .env, or begin with tidemark init';
-  throw new Problem(`there is no folder of tables, because TIDEMARK_TABLES_DIR is not set: ${cure}`, EXIT.notFound);
+  throw new Problem(`there is no tables folder, because TIDEMARK_TABLES_DIR is not set: ${cure}`, EXIT.notFound);
 }
 
 export async function add(call: Call): Promise<void> {
@@ -41,7 +41,7 @@ export async function add(call: Call): Promise<void> {
   const { written } = prepareFolder();
   const files = new Set([...written, ...(sender === null ? [] : ensureSecret(sender)), writeTable(place, members)]);
   const restart =
-    named === undefined ? ['if tidemark start is running, restart it once: it has no folder of tables yet'] : [];
+    named === undefined ? ['if tidemark start is running, restart it once: it has no tables folder yet'] : [];
   const ofSender = sender && { address: sender.address, secret_file: sender.secretFile };
   if (call.json)
     return sayJson({ stream: streamName(place.tenant, name), written: [...files], notes, ...ofSender, ...members });
@@ -121,7 +121,7 @@ function ruleOf(call: Call, place: TablePlace, members: Members): Members {
 function ownerOf(text: string): [field: string, { claim: string }] {
   const [, field, claim] = /^(.+?)=(.+)$/.exec(text) ?? [];
   if (field && claim) return [field, { claim }];
-  throw usage('--own: give a grouped member and a claim, such as customer=org; nothing was written');
+  throw usage('--own: give a grouped field and a claim, such as customer=org; nothing was written');
 }
 
 function conditionsOf(text: string): Members {
@@ -146,7 +146,7 @@ function refuseUnlisted({ flags }: Call, place: TablePlace, members: Members, na
   if (unlisted === undefined) return;
   const listed = Object.keys(properties).join(', ');
   throw usage(
-    `the schema in ${fileOf(place)} has no member ${JSON.stringify(unlisted)}, and nothing was written: ` +
+    `the schema in ${fileOf(place)} has no field ${JSON.stringify(unlisted)}, and nothing was written: ` +
       `use one of ${listed}, or give --force if records have it`,
   );
 }
@@ -157,12 +157,12 @@ function warnOfType(members: Members, amount: string): void {
   const types = [schema?.type ?? 'number'].flat();
   if (types.includes('number') || types.includes('integer')) return;
   const effect = 'a value that is not a plain decimal such as 1234.5 is not added, but counted as unreadable';
-  complain(`the schema says that ${amount} is no number: ${effect}`);
+  complain(`the schema says that ${amount} is not a number: ${effect}`);
 }
 
 export async function index(call: Call): Promise<void> {
   const [tableName, names] = call.args;
-  if (!tableName || !names) throw usage('index: give the table and its members, such as: rides customer,station');
+  if (!tableName || !names) throw usage('index: give the table and its fields, such as: rides customer,station');
   const place = { folder: folderOfTables(), tenant: tenantOf(call), table: tableName };
   const members = readTable(place);
   const [before, named] = [[members.indexed ?? []].flat() as string[], listOf(names)];
@@ -199,7 +199,7 @@ export async function list(call: Call): Promise<number> {
   const all = await settingsFolder(folder)
     .read()
     .catch((error: unknown) => {
-      throw new Problem(`cannot read the folder of tables: ${messageOf(error)}; tidemark init creates it`);
+      throw new Problem(`cannot read the tables folder: ${messageOf(error)}; tidemark init creates it`);
     });
   const tenants = new Map([...all].filter(([tenant]) => tenant === (call.values.tenant ?? tenant)));
   const tables = [...tenants].flatMap(([tenant, files]) =>

@@ -79,15 +79,12 @@ test.each<[name: string, lines: string[], id: unknown, options?: Options]>([
 });
 
 test.each<[lines: string[], problem: RegExp, options?: Options]>([
-  [['order_id,customer_id', 'A,1', 'A,2'], /order_id is no id: lines 2 and 3 have the same one, but differ.*--id/],
-  [['id,n', '1,1', ',2'], /id is no id: line 3 has none.*--allow-missing-ids/],
-  [
-    ['day,name,fare', '2026-01-01,Bo,1', '2026-01-02,Ada,2'],
-    /no member looks like an id; .*: day, name, fare; nothing/,
-  ],
+  [['order_id,customer_id', 'A,1', 'A,2'], /order_id is not an id: lines 2 and 3 have the same one, but differ.*--id/],
+  [['id,n', '1,1', ',2'], /id is not an id: line 3 has none.*--allow-missing-ids/],
+  [['day,name,fare', '2026-01-01,Bo,1', '2026-01-02,Ada,2'], /no field looks like an id; .*: day, name, fare; nothing/],
   [['date,weather', '2026-01-01,sun', '2026-01-02,sun'], /unique in the records that were tried: date; nothing.*--id/],
-  [['a,b', 'x,x', 'x,y', 'y,y'], /no member looks like an id; nothing was written/],
-  [['a,b', '1,1', '1,2'], /a is no id: lines 2 and 3.*tried: b;/, { id: ['a'] }],
+  [['a,b', 'x,x', 'x,y', 'y,y'], /no field looks like an id; nothing was written/],
+  [['a,b', '1,1', '1,2'], /a is not an id: lines 2 and 3.*tried: b;/, { id: ['a'] }],
   [['a,b', '1,1'], /no header has the column c/, { id: ['c'] }],
   [['id,n'], /has no records; nothing was written/],
   [['id,n', '1,2'], /if it is CSV, give --format csv/, { format: 'json' }],

@@ -88,11 +88,11 @@ async function noId(sample: Sample, trials: readonly IdTrial[], report: Progress
       .slice(0, MEMBERS_TRIED_MAX);
   const unique = (await tried(sample, others, false, report)).filter(({ objection }) => objection === null);
   const names = unique.flatMap(({ members }) => members).join(', ');
-  const reasons = trials.map(({ members, objection }) => `${file}: ${members.join()} is no id: ${objection}`);
+  const reasons = trials.map(({ members, objection }) => `${file}: ${members.join()} is not an id: ${objection}`);
   return new Problem([
-    ...(reasons.length > 0 ? reasons : [`${file}: no member looks like an id`]),
+    ...(reasons.length > 0 ? reasons : [`${file}: no field looks like an id`]),
     ...(unique.length > 0 ? [`${file}: unique in the records that were tried: ${names}`] : []),
-    'nothing was written: name the id with --id, which also takes several members such as order,sku, or give --allow-missing-ids',
+    'nothing was written: name the id with --id, which also takes several fields such as order,sku, or give --allow-missing-ids',
   ]);
 }
 
@@ -108,7 +108,7 @@ function schemaOf(types: Types): object | undefined {
 }
 
 function notesOnTypes(types: Types): string[] {
-  if (types === null) return ['no schema: a record has a member twice, and a table with a schema refuses those'];
+  if (types === null) return ['no schema: a record has a field twice, and a table with a schema refuses those'];
   const byType = Map.groupBy(types, ([, all]) => all.filter((type) => type !== 'null').join(' or ') || 'any type');
   return [...byType].map(([type, members]) => `${type}: ${members.map(([name]) => name).join(', ')}`);
 }

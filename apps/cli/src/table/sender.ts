@@ -103,7 +103,7 @@ export function nextSteps(sender: NewSender, { tenant, table }: TablePlace): str
   ];
 }
 
-const TOKEN = 'with authentication on, the sender needs a token with the right write (tidemark token)';
+const TOKEN = 'with authentication on, the sender needs a token with the permission write (tidemark token)';
 
 const chosenBy =
   (vendor: string, secret: string) =>

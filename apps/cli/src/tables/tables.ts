@@ -3,11 +3,11 @@ import type { Command } from '../kit/command.ts';
 import { EXIT, Problem, say, sayJson, usage } from '../kit/terminal.ts';
 
 export const tables: Command = {
-  summary: 'create the DynamoDB tables of the services on DynamoDB Local or another stand-in',
+  summary: "create the services' tables on DynamoDB Local or another emulator",
   options: { 'endpoint URL': 'such as http://127.0.0.1:8000; default DYNAMODB_ENDPOINT' },
   notes: [
-    'For tables of events, with their schemas and totals, see tidemark table.',
-    'Existing tables are not changed. The names come from the settings of the services, such as RELAY_DYNAMODB_TABLE.',
+    'For event tables, see tidemark table.',
+    'Existing tables are unchanged. Names come from settings such as RELAY_DYNAMODB_TABLE.',
     'On AWS, create the tables with your deployment. docker/aws has templates for Terraform and CloudFormation;',
     'in a checkout, npm run tables -- --templates FOLDER generates them.',
   ],

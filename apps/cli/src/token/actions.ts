@@ -4,7 +4,7 @@ import { EXIT, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/ter
 import { changeTokens, type Entry, readEntries } from './file.ts';
 import { make } from './make.ts';
 
-const IN_EFFECT = 'services that read this file follow within 3 seconds';
+const IN_EFFECT = 'services that read this file reload it within 3 seconds';
 
 export async function print({ values, json }: Call): Promise<void> {
   const made = make(values);

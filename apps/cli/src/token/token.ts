@@ -4,11 +4,10 @@ const OF_A_TOKEN: Options = {
   'name NAME': 'name of the caller, for logs',
   'actions LIST': 'comma-separated: read, write, observe, admin, query; default read,write',
   'tenants LIST': 'comma-separated tenants, or * for all',
-  'streams LIST':
-    'comma-separated streams, or * for all; a * at the end of a name matches every stream with that prefix',
+  'streams LIST': 'comma-separated streams, or * for all; a trailing * matches by prefix',
   'roles LIST': 'comma-separated roles, for the grants of ingest tables',
-  'claims JSON': 'claims for the checks of tables and the "own" of totals, such as {"org":"acme"}',
-  'expires TIME': 'a duration (15m, 12h, 30d, 8w), a day that begins in UTC (2030-01-31) or a time; default never',
+  'claims JSON': 'claims for table checks and the "own" of totals, such as {"org":"acme"}',
+  'expires TIME': 'a duration (15m, 12h, 30d, 8w), a UTC date (2030-01-31) or a time; default never',
 };
 
 const FILE = { 'file PATH': 'the tokens file; default TIDEMARK_TOKENS_FILE' };
@@ -31,14 +30,14 @@ const add: Command = {
 };
 
 const list: Command = {
-  summary: 'show the tokens in the file, and what they may do',
+  summary: 'list the tokens and their permissions',
   options: FILE,
   notes: ['Example: tidemark token list --file tokens.json'],
   run: async (call) => (await actions()).list(call),
 };
 
 const revoke: Command = {
-  summary: 'remove every token with this name, or the one with this id, from the file',
+  summary: 'remove every token with this name or id',
   args: 'NAME|ID',
   options: FILE,
   notes: ['Example: tidemark token revoke mobile'],
@@ -46,7 +45,7 @@ const revoke: Command = {
 };
 
 export const token: Group = {
-  summary: 'create, list and revoke the tokens of the file in TIDEMARK_TOKENS_FILE',
+  summary: 'create, list and revoke the tokens in TIDEMARK_TOKENS_FILE',
   commands: { add, list, revoke },
   bare: print,
   notes: [

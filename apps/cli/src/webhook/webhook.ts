@@ -1,10 +1,10 @@
 import type { Group } from '../kit/command.ts';
 
 export const webhook: Group = {
-  summary: 'add a webhook, which posts the events of a stream to a URL',
+  summary: "add a webhook, which posts a stream's events to a URL",
   notes: [
     'It writes RELAY_WEBHOOKS_FILE, or else ./webhooks.json and that setting in ./.env. Edit the file to change a webhook.',
-    'tidemark consumers shows and moves webhooks. The stream of a table is TENANT.TABLE.',
+    "tidemark consumers shows and moves webhooks. A table's stream is TENANT.TABLE.",
     '',
     'Example:',
     `  tidemark webhook add 0.orders shop http://127.0.0.1:3000/in --payload /body --where '{"/body/type":"order.paid"}'`,
@@ -16,9 +16,9 @@ export const webhook: Group = {
       options: {
         'payload FIELD': "send one event per request, with this field as the body; '' is the whole record",
         'headers JSON': 'with --payload: fields to send as headers, such as {"X-GitHub-Event":"event"}',
-        'where JSON': 'send only the events that meet these conditions, written as for tidemark documents',
+        'where JSON': 'send only matching events; syntax as in tidemark documents',
         'from SEQ|head': 'begin after this seq: 0 for all events; default head, for new ones only',
-        'batch N': 'without --payload: the maximum of ops per request; default 100',
+        'batch N': 'without --payload: maximum ops per request; default 100',
       },
       refusesRepeats: true,
       run: async (call) => (await import('./add.ts')).add(call),

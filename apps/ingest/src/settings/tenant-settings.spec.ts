@@ -96,13 +96,13 @@ test('ING-9: the budget is bytes', () => {
 
 test.each([
   [{ id_filed: 'x' }, 'id_filed: unknown member'],
-  [{ id_field: '' }, 'id_field: must be a member, or a JSON pointer to one'],
-  [{ id_field: '/a~2' }, 'id_field: must be a member, or a JSON pointer to one'],
+  [{ id_field: '' }, 'id_field: must be a field, or a JSON pointer to one'],
+  [{ id_field: '/a~2' }, 'id_field: must be a field, or a JSON pointer to one'],
   ...['$.order.id', "$['order'].id", '.order.id', '#/order/id'].map((path): [object, string] => [
     { id_field: path },
-    'id_field: is neither the name of a member nor a JSON pointer; write a nested member as "/order/id"',
+    'id_field: is neither the name of a field nor a JSON pointer; write a nested field as "/order/id"',
   ]),
-  [{ entity: '$.id' }, 'entity: is neither the name of a member'],
+  [{ entity: '$.id' }, 'entity: is neither the name of a field'],
   [{ id_field: null }, 'id_field: '],
   [{ entity: 7 }, 'entity: '],
   [{ require_id: 'yes' }, 'require_id: '],
@@ -116,7 +116,7 @@ test.each([
   [{ partitions: 2, entity: 'user' }, 'partitions: cannot be combined with ordered or entity'],
   [{ timestamps: 'at' }, 'timestamps: '],
   [{ timestamps: ['at', '/at'] }, 'timestamps: a field is given twice'],
-  [{ timestamps: [{ field: 'at', epoch: 'min' }] }, 'timestamps[0]: must be a member'],
+  [{ timestamps: [{ field: 'at', epoch: 'min' }] }, 'timestamps[0]: must be a field'],
   [{ schema: 'string' }, 'schema: must be a JSON Schema'],
   [{ schema: { tpye: 'object' } }, 'schema: strict mode: unknown keyword: "tpye"'],
   [{ grants: {} }, 'grants: must name a role'],
@@ -131,16 +131,13 @@ test.each([
     'grants.w.check.c: must have either eq or in',
   ],
   [{ grants: { w: { insert: true, check: { c: { _eq: 'a' } } } } }, 'grants.w.check.c._eq: unknown member'],
-  [
-    { grants: { w: { insert: true, check: { c: { eq: '' } } } } },
-    'grants.w.check.c.eq: must be a text that is not empty',
-  ],
+  [{ grants: { w: { insert: true, check: { c: { eq: '' } } } } }, 'grants.w.check.c.eq: must be a non-empty string'],
   [{ grants: { w: { insert: true, check: { c: { eq: null } } } } }, 'grants.w.check.c.eq: '],
   [{ grants: { w: { insert: true, check: { c: { eq: 2 ** 53 } } } } }, 'grants.w.check.c.eq: '],
   [{ grants: { w: { insert: true, check: { c: { eq: { claims: 'a' } } } } } }, 'grants.w.check.c.eq: '],
   [
     { grants: { w: { insert: true, check: { c: { in: [] } } } } },
-    'grants.w.check.c.in: must be a list of values that is not empty',
+    'grants.w.check.c.in: must be a non-empty list of values',
   ],
   [{ grants: { w: { insert: true, check: { c: { in: ['a', {}] } } } } }, 'grants.w.check.c.in: '],
   [

@@ -80,7 +80,7 @@ async function readKeys(file: string): Promise<readonly KeyObject[]> {
   });
   if (isUtf16(bytes)) throw refusal('is UTF-16: save it as UTF-8');
   const text = bytes.toString();
-  if (WRAPPED_SECRET.test(text)) throw refusal('has a secret that goes on in the next line: join the two');
+  if (WRAPPED_SECRET.test(text)) throw refusal('has a secret that continues on the next line: join the two');
   const found = keysIn(text, 'standard-webhooks');
   if (found.kind === 'unreadable') throw refusal(found.problem);
   return found.keys;

@@ -69,7 +69,10 @@ describe('the file', () => {
     [fileWith({ ...CRM, park_on: [200] }), 'webhooks[0].park_on[0]: must be a whole number from 400 to 599'],
     [fileWith({ ...CRM, secret_file: `whsec_${'A'.repeat(43)}=` }), 'webhooks[0].secret_file: must be the path of a'],
     [fileWith({ ...CRM, secret_file: 'wide' }), `webhooks[0].secret_file: ${folder}/wide is UTF-16`],
-    [fileWith({ ...CRM, secret_file: 'wrapped' }), `webhooks[0].secret_file: ${folder}/wrapped has a secret that goes`],
+    [
+      fileWith({ ...CRM, secret_file: 'wrapped' }),
+      `webhooks[0].secret_file: ${folder}/wrapped has a secret that continues`,
+    ],
     [fileWith({ ...CRM, payload: '/~' }), 'webhooks[0].payload: must be the name of a field'],
     [fileWith({ ...CRM, payload: '', batch: 2 }), 'webhooks[0].batch: remove it'],
     [fileWith({ ...CRM, headers: { 'X-A': 'a' } }), 'webhooks[0].headers: needs "payload"'],

@@ -1,5 +1,5 @@
 {{/*
-What cannot work, a line for each problem: where it is in the values, the reason and the cure. Takes `model`, its `services`, the values as `given`, and `known`, the names of all settings.
+What cannot work, a line for each problem: where it is in the values, the reason and the fix. Takes `model`, its `services`, the values as `given`, and `known`, the names of all settings.
 The services check the values of their settings themselves, except those that the chart depends on.
 */}}
 {{- define "tidemark.problems" }}
@@ -199,7 +199,7 @@ settings.{{ $name }}: must be empty, because the files of `tenants` have a folde
 {{- if and $hasOwnFile $.values.webhooks }}
 webhooks: must be empty, because RELAY_WEBHOOKS_FILE names another file
 {{- else if and $hasOwnFile $.values.networkPolicy.enabled (not (hasKey $.values.networkPolicy.egress "RELAY_WEBHOOKS_FILE")) }}
-networkPolicy.egress.RELAY_WEBHOOKS_FILE: must have the rules for the way to the receivers, because the chart cannot read their URLs; or list them in `webhooks`
+networkPolicy.egress.RELAY_WEBHOOKS_FILE: must have the egress rules for the receivers, because the chart cannot read their URLs; or list them in `webhooks`
 {{- end }}
 {{- range $.values.webhooks }}
 {{- if and (not $.values.webhookSecrets) (not (hasPrefix "/" .secret_file)) }}
@@ -236,7 +236,7 @@ senderSecrets: must name the Secret with the key {{ $file.sender.secret }}, with
 {{- end }}
 {{- end }}
 {{- if and (eq $options.autoscaling.by "lag") (ne $set.TIDEMARK_AUTH "none") (not $options.autoscaling.token) }}
-{{ .pod.at }}.autoscaling.token: must name the Secret with a token that has the right observe, because TIDEMARK_AUTH is {{ $set.TIDEMARK_AUTH }}
+{{ .pod.at }}.autoscaling.token: must name the Secret with a token that has the permission observe, because TIDEMARK_AUTH is {{ $set.TIDEMARK_AUTH }}
 {{- end }}
 {{- if and $.values.monitoring.podMonitor (not .service.metricsAddress) }}
 {{ .service.key }}.settings.TIDEMARK_METRICS_ADDR: must be set for monitoring.podMonitor, such as 0.0.0.0:9787

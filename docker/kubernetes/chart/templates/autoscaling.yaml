@@ -43,7 +43,7 @@ spec:
     {{- $stores := (first .services).stores }}
     {{- $divides := and (eq ($stores.FOLD_VIEWS | default "") "postgres") (eq ($stores.FOLD_OP_STORE | default "") "postgres") }}
     {{- if or (ne .component "fold-worker") $divides }}
-    # The higher number counts: that for requests and readers, or that for the backlog, which the service tells.
+    # The higher number counts: that for requests and readers, or that for the backlog, which the service reports.
     - { type: cpu, metricType: Utilization, metadata: { value: {{ $scaling.cpuPercent | quote }} } }
     {{- end }}
     {{- range .services }}

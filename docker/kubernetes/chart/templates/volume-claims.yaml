@@ -11,7 +11,7 @@ metadata:
   annotations: { helm.sh/resource-policy: keep }
 spec:
   accessModes: {{ toJson $model.values.persistence.accessModes }}
-  {{- /* An empty one has a meaning: a volume that exists already. */}}
+  {{- /* An empty one has a meaning: a volume that already exists. */}}
   {{- if not (kindIs "invalid" $model.values.persistence.storageClassName) }}
   storageClassName: {{ quote $model.values.persistence.storageClassName }}
   {{- end }}

@@ -113,7 +113,7 @@ test('tail outlives a restart of the relay without a gap or a repeat, and prints
   await tail.says(/^b /);
   services.signal('SIGTERM');
   await services.ended;
-  await tail.complains(/trying again/);
+  await tail.complains(/retrying/);
   await startServices();
   await tidemark('push live', {}, op('c') + op('d'));
   expect(await tail.ended).toMatchObject({

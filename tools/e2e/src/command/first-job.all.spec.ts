@@ -85,7 +85,7 @@ test.each<[line: string, code: number, problem: RegExp]>([
     /rides\.json: totals\.rides: a total cannot have the name of its table.*\nnothing was/,
   ],
   ['table total rides t --every day --zone Berlin', 2, /rides\.json: .*unknown zone "Berlin"/],
-  ['table total rides t --by custmer', 2, /rides\.json has no member "custmer".* use one of ride_no, customer/],
+  ['table total rides t --by custmer', 2, /rides\.json has no field "custmer".* use one of ride_no, customer/],
   ['table total trips t', 5, /no table trips .*tidemark table add/],
   ['table add rides --from rides.csv', 1, /the table rides exists, and was not changed/],
 ])('%s is refused, and changes nothing', async (line, code, problem) => {
@@ -126,7 +126,9 @@ test('doctor names a fold-worker without the folder, beside which the totals sta
     const { url } = await worker.listening();
     expect(await tidemark(`doctor --ingest ${site.urls.ingest} --fold ${url}`)).toMatchObject({
       code: 1,
-      stdout: like(/0\.rides has totals or indexes, but the fold-worker reads no folder.*\n.*TIDEMARK_TABLES_DIR/),
+      stdout: like(
+        /0\.rides has totals or indexes, but the fold-worker reads no tables folder.*\n.*TIDEMARK_TABLES_DIR/,
+      ),
     });
     await postRide('{"ride_no":"Y","customer":"Di"}');
     await answered(`${url}/v1/streams/0.rides/documents/per_customer/Di`, /"count":2\b/);

@@ -111,7 +111,7 @@ test('--wait names an op that was parked, and an amount that a total cannot read
   await tidemark('push 0.fees op.json');
   save('odd.csv', 'event_id,fee', 'x,1', 'y,free');
   const { stderr } = await tidemark('ingest odd.csv --table fees --wait');
-  expect(stderr).toMatch(/^warning: the total all: in 1 event "fee" is no number/m);
+  expect(stderr).toMatch(/^warning: the total all: in 1 event "fee" is not a number/m);
   expect(stderr).toMatch(/^warning: 1 op of 0.fees is parked.*too long.*tidemark fold parked 0.fees$/m);
 });
 

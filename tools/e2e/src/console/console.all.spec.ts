@@ -251,7 +251,7 @@ browserTest(
     await page.click('text="50 more"');
     await shows(page, '.tree', '248,249]');
     await page.click('text="Fold all"');
-    await shows(page, '.tree', '"pay": { 1 member },');
+    await shows(page, '.tree', '"pay": { 1 field },');
     await page.click('text="Copy"');
     await shows(page, '.json [role=status]', 'Copied');
     const copied = String(await page.evaluate('navigator.clipboard.readText()'));
@@ -356,10 +356,10 @@ browserTest('the command and the page show consumers and webhooks, and retry, dr
 
   receiver.reply.status = 204;
   await confirm(page, 'Drop batch 1', 'Batch 1 is dropped.');
-  await confirm(page, 'Retry batch 2', 'Batch 2 will be sent once more.');
+  await confirm(page, 'Retry batch 2', 'Batch 2 will be retried.');
   await shows(page, row('crm'), '2 parked');
   expect(await consumers('drop', HOSTILE, 'crm', '3')).toBe('3: dropped\n1 dropped\n');
-  expect(await consumers('retry', HOSTILE, 'crm', 'all')).toMatch(/^4: will be sent once more.*\n1 queued\n$/);
+  expect(await consumers('retry', HOSTILE, 'crm', 'all')).toMatch(/^4: will be retried.*\n1 queued\n$/);
   await page.waitForSelector('text=Parked batches', { state: 'detached' });
 
   receiver.reply.status = 500;
@@ -382,7 +382,7 @@ browserTest(
       open(browser, 'admin', '#/tables/0/rides'),
       open(browser, 'reader', '#/streams/0.rides/ops'),
     ]);
-    await shows(page, '.notice.warn', '"tip" is no number');
+    await shows(page, '.notice.warn', '"tip" is not a number');
     expect(await textsOf(page, '.bars b')).toEqual(['9,007,199,254,740,993', '0.30']);
     await page.waitForSelector('[title="2026-03-01: 0.10"] + [title="2026-03-02: 9,007,199,254,740,993.2"]');
     await page.selectOption('[aria-label="Measure of per_customer"]', 'count');
@@ -439,7 +439,7 @@ browserTest('a service that is down is named, and its numbers are withdrawn unti
   await start('ingest', { INGEST_ADDR: new URL(ingest).host });
   await showsFacts(page, { Ingest: 0 });
   expect((await running.get('console')?.stop())?.code).toBe(0);
-  await shows(page, '[role=alert]', 'the console does not answer');
+  await shows(page, '[role=alert]', 'the console does not respond');
 });
 
 browserTest(

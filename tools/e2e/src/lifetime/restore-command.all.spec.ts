@@ -119,5 +119,5 @@ test('LIF-24: a drill that fails names a command that still leaves the archive a
   const data = newFolder();
   writeFileSync(path.join(data, 'relay.sqlite'), 'This is not a database. '.repeat(200));
   const failed = await tidemark({ TIDEMARK_DATA: data }, 'restore', '--in-place', '--leave-archive');
-  expect(failed).toMatchObject(refused('go on with: tidemark restore --in-place --leave-archive'));
+  expect(failed).toMatchObject(refused('continue with: tidemark restore --in-place --leave-archive'));
 });

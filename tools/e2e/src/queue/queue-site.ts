@@ -97,7 +97,7 @@ export class QueueSite {
   }
 }
 
-export const LOSS = /the queue of tenant 0 was replaced, purged or set back .* send them again/;
+export const LOSS = /the queue of tenant 0 was replaced, purged or rolled back .* send them again/;
 
 /** Three events are in the log and four in the queue when `lose` runs. It must return with a running ingest. */
 export async function expectRepeatsAfter(site: QueueSite, lose: () => Promise<unknown>): Promise<void> {

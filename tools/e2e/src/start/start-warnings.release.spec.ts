@@ -31,7 +31,7 @@ test('OPS-8: npm start names the store that it waits for, and can be stopped mea
   unused.remove();
   const database = `postgres://nobody@${new URL(unused.urls.relay).host}/none`;
   launcher = new Launcher({ ...site, env: { ...site.env, TIDEMARK_STORE: 'postgres', DATABASE_URL: database } });
-  await launcher.complains(/^relay: DATABASE_URL: Postgres .* cannot be reached .*; trying again until it responds$/m);
+  await launcher.complains(/^relay: DATABASE_URL: Postgres .* cannot be reached .*; retrying until it responds$/m);
   launcher.signal('SIGTERM');
   expect(await launcher.ended).toMatchObject({ code: 0, stdout: expect.stringMatching(/stopped\n$/) });
 });

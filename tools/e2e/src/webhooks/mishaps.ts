@@ -34,7 +34,7 @@ export async function deliverThroughMishaps(
   // The wrong order: the receiver has its secret before the relay.
   receiver.secret = secretOf('newest');
   await site.push(second, 5);
-  await until(async () => (await site.row(second)).includes('the receiver answered 401'));
+  await until(async () => (await site.row(second)).includes('the receiver returned 401'));
   site.write('secret', secretOf('newest'));
   await site.expectAllOnce(second);
   return second;

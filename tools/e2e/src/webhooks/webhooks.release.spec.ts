@@ -52,7 +52,7 @@ const drill = (store: NodeJS.ProcessEnv, copy: (site: WebhookSite) => Promise<No
     expect(await (await fetch(`${relay.url}/metrics`)).text()).toMatch(/^tidemark_webhooks_held\S* 1$/m);
     expect([site.receiver.effects.length, site.receiver.counts.repeats]).toEqual([5, 0]);
     const resumed = await operatorCommand('tidemark')('log', 'resume-webhooks', '--relay', relay.url);
-    expect(resumed).toMatchObject({ code: 0, stdout: 'webhooks go on within 10 seconds\n' });
+    expect(resumed).toMatchObject({ code: 0, stdout: 'webhooks continue within 10 seconds\n' });
     await site.expectAllOnce(relay);
   });
 

@@ -87,7 +87,7 @@ export class Columns {
   #valueOf(line: number, { name, type, isId }: Column, given: string): CellValue {
     const cell = isId ? trimmed(given) : given;
     if (isId && ROUNDED.test(cell)) return { error: 'is a rounded id: export the column as text' };
-    if (isId && TOTAL.test(cell)) return { error: 'is taken for a row of sums, not for an id: remove the row' };
+    if (isId && TOTAL.test(cell)) return { error: 'is treated as a row of sums, not as an id: remove the row' };
     if (this.decimal === 'unsure' && !isId && type.types[0] === 'text' && isAmbiguous(cell)) {
       const cure = `if it means ${cell.replace('.', '')}, give --numbers ${name} --decimal comma`;
       this.#note(`point in ${name}`, line, `a total takes the point of ${quoted(cell)} for a decimal point; ${cure}`);
@@ -101,7 +101,7 @@ export class Columns {
     if (cell === '') return { json: null };
     if (at > 0 || !/^\d+$/.test(cell))
       return { error: `is in column ${at + 1}, which has no name: name it, or quote the cell before` };
-    this.#note('index', line, 'the first column has no name, and is skipped as the numbers of the rows');
+    this.#note('index', line, 'the first column has no name, and is skipped as row numbers');
     return { json: null };
   }
 }

@@ -52,7 +52,7 @@ export class Footer {
   /** Call this at the end of the table. It returns an error for each row that is still held back. */
   end(): Entry[] {
     return this.#held.splice(0).map(({ entry: { line }, label }) => {
-      const what = `${JSON.stringify(label.slice(0, 80))} is taken for a row of sums or a footer`;
+      const what = `${JSON.stringify(label.slice(0, 80))} is treated as a row of sums or a footer`;
       return { line, error: `${what}: remove the row, or move it up if it is a record` };
     });
   }

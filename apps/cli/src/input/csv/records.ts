@@ -123,7 +123,7 @@ class Table {
       this.#note(
         'header',
         header.line,
-        'this row is taken for the header, but looks like data; if it is, add a header',
+        'this row is treated as the header, but looks like data; if it is, add a header',
       );
   }
 

@@ -125,11 +125,11 @@ class Move {
       .log()
       .then(({ transfer }) => transfer.mark())
       .catch(() => undefined);
-    if (mark === undefined) return 'when that is mended, run the command again';
-    if (mark?.state !== 'sealed') return 'the old store is still the log; when that is mended, run the command again';
+    if (mark === undefined) return 'when that is fixed, run the command again';
+    if (mark?.state !== 'sealed') return 'the old store is still the log; when that is fixed, run the command again';
     if (this.#call.flags.has('cancel'))
-      return 'the old store still takes no writes: --cancel --give-up goes back without what the new store has taken';
-    return 'the old store takes no writes: when that is mended, run the command again, or go back with --cancel';
+      return 'the old store is still read-only: --cancel --give-up goes back without what the new store has taken';
+    return 'the old store is read-only: when that is fixed, run the command again, or go back with --cancel';
   }
 
   async #checkFiles(mustBeUnused: boolean): Promise<void> {
@@ -203,7 +203,7 @@ class Move {
       if (mark?.state === 'leaving') await unsealQueue(this.#source);
     } catch (error) {
       complain(
-        `the old queue may still be sealed (${messageOf(error)}): run this with --cancel before you go on with it`,
+        `the old queue may still be sealed (${messageOf(error)}): run this with --cancel before you continue with it`,
       );
     }
   }

@@ -22,7 +22,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Readers ask above the head. If the log was restored and the relays were not told, readers miss ops.'
+          summary: 'Readers have cursors above the head. If the log was restored and the relays were not told, readers miss ops.'
           runbook_url: docs/operating/alerts.md#tidemarkcursorsabovehead
 
       - alert: TidemarkArchiveNotOwned
@@ -66,7 +66,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.consumer }} of {{ $labels.stream }} has ops to do, and has not moved for {{ $value | humanizeDuration }}.'
+          summary: '{{ $labels.consumer }} of {{ $labels.stream }} has a backlog, and has not advanced for {{ $value | humanizeDuration }}.'
           runbook_url: docs/operating/alerts.md#tidemarkconsumerstalled
 
       - alert: TidemarkWebhookParked
