@@ -6,7 +6,7 @@ import { documentIn, type FoldedDocument, warningIn } from './folded-document.ts
 import { only } from './plain/values.ts';
 import { parametersOf, type Query, QUERY_OPTIONS, type QueryResult, resultIn } from './query.ts';
 import {
-  type Answer,
+  type HttpResponse,
   type CallOptions,
   type ConnectOptions,
   MISROUTED,
@@ -165,7 +165,7 @@ export class FoldClient {
   ): Promise<(QueryResult & { readonly kind: 'rows' }) | Late> {
     const path = `/v1/streams/${segment(stream)}/totals/${segment(total)}`;
     const parameters = parametersOf(only(options, `${QUERY_OPTIONS} waitSecs`));
-    const read = (answer: Answer) => ({ kind: 'rows' as const, ...resultIn(answer.body), ...warningIn(answer) });
+    const read = (answer: HttpResponse) => ({ kind: 'rows' as const, ...resultIn(answer.body), ...warningIn(answer) });
     return this.#read(path, parameters, options, [], read);
   }
 
@@ -205,7 +205,7 @@ export class FoldClient {
     query: Readonly<Record<string, string | number | null | undefined>>,
     options: ReadOptions,
     answers: readonly number[],
-    read: (answer: Answer) => T,
+    read: (answer: HttpResponse) => T,
   ): Promise<T | Late> {
     const { minSeq, minOp, waitSecs = WAIT_SECS, signal } = options;
     const waits = minSeq !== undefined || minOp !== undefined;
@@ -219,7 +219,7 @@ export class FoldClient {
   /**
    * A 504 of the fold-worker contains its watermark. One without comes from a proxy and is retried like other errors.
    */
-  #late(answer: Answer): Late {
+  #late(answer: HttpResponse): Late {
     try {
       const seq = parseInt64(answer.headers.get('tidemark-seq') ?? '');
       const foldedThrough = Members.of(answer.body).int64('folded_through');
@@ -235,7 +235,7 @@ function documentsPath(stream: string, kind: string): string {
 }
 
 /** Whether it is the fold-worker's own 404 for this very document. All releases word it like this. */
-function saysMissing({ body }: Answer, kind: string, id: string): boolean {
+function saysMissing({ body }: HttpResponse, kind: string, id: string): boolean {
   const words = `no document ${JSON.stringify(id)} of kind ${JSON.stringify(kind)}`;
   try {
     return Members.of(body).text('error').startsWith(words);
@@ -256,7 +256,7 @@ function whereText(value: unknown): string {
   return `{${members.join()}}`;
 }
 
-function pageIn(answer: Answer, stream: string): DocumentsPage {
+function pageIn(answer: HttpResponse, stream: string): DocumentsPage {
   const members = Members.of(answer.body);
   const foldedThrough = members.int64('folded_through');
   const documents = members.list('documents').map((one) => documentIn(one, foldedThrough, stream));

@@ -1,6 +1,6 @@
 import type { JsonValue } from '@tidemark/wire';
 import { Members } from './answer-json.ts';
-import type { Answer } from './service.ts';
+import type { HttpResponse } from './service.ts';
 
 export interface FoldedDocument {
   readonly kind: 'document';
@@ -29,7 +29,7 @@ export function documentIn(members: Members, foldedThrough: bigint, stream?: str
   return { kind: 'document', id: members.text('id'), ...partition, fields, lamport, foldedThrough };
 }
 
-export function warningIn({ headers }: Answer): { readonly warning?: string } {
+export function warningIn({ headers }: HttpResponse): { readonly warning?: string } {
   const warning = headers.get('tidemark-warning');
   return warning === null ? {} : { warning };
 }

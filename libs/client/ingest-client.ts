@@ -1,7 +1,7 @@
 import { Members } from './answer-json.ts';
 import { Post, type Refused } from './post.ts';
 import {
-  type Answer,
+  type HttpResponse,
   type CallOptions,
   type ConnectOptions,
   checkText,
@@ -73,7 +73,7 @@ export class IngestClient {
   async postOne(record: string, options: PostOptions = {}): Promise<RecordOutcome> {
     checkText('a record, as JSON text,', record);
     const request = { ...this.#request(this.#path, 'application/json', options), body: record };
-    const read = ({ headers, body }: Answer): RecordOutcome => {
+    const read = ({ headers, body }: HttpResponse): RecordOutcome => {
       const kind = Members.of(body).has('duplicate') ? 'duplicate' : 'stored';
       return { kind, op: headers.get('tidemark-op') };
     };

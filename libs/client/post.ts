@@ -1,7 +1,7 @@
 // Cuts the records of one call of `post` into requests.
 import { Fault, INGEST_BODY_BYTES_MAX, RESULTS_MAX } from '@tidemark/kernel';
 import { Members } from './answer-json.ts';
-import { type Answer, type Patience, type Request, type Service, ServiceError, utf8Length } from './service.ts';
+import { type HttpResponse, type Patience, type Request, type Service, ServiceError, utf8Length } from './service.ts';
 import type { Uplink } from './uplink.ts';
 
 export interface PostParts<Outcome> {
@@ -70,7 +70,7 @@ export class Post<Outcome> {
     const { service, uplink, request, repeats, read } = this.#parts;
     const body = lines.map(({ text }) => text).join('');
     const bytes = lines.reduce((sum, line) => sum + line.bytes, 0);
-    const outcomesIn = (answer: Answer) => resultsIn(answer, lines.length).map(read);
+    const outcomesIn = (answer: HttpResponse) => resultsIn(answer, lines.length).map(read);
     const send = () => service.attempt({ ...request, body }, outcomesIn, patience.tokenRefused);
     try {
       this.outcomes.push(...(await uplink.carry(bytes, request.signal, send)));
@@ -119,7 +119,7 @@ function lineOf(record: string): Line {
   return { text, bytes: utf8Length(text) };
 }
 
-function resultsIn({ body }: Answer, records: number): Members[] {
+function resultsIn({ body }: HttpResponse, records: number): Members[] {
   const results = Members.of(body).list('results');
   if (results.length !== records) throw new Fault('invalid', `results: ${results.length} of ${records}`);
   return results;

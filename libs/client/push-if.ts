@@ -3,7 +3,7 @@ import type { Op } from '@tidemark/wire';
 import { Members } from './answer-json.ts';
 import { encode } from './push.ts';
 import { storedIn } from './push-requests.ts';
-import { type Answer, type CallOptions, checkOps, segment, type Service, ServiceError } from './service.ts';
+import { type HttpResponse, type CallOptions, checkOps, segment, type Service, ServiceError } from './service.ts';
 
 /**
  * `pushed`: the stream has all ops, from this call or an earlier one with their ids. `head_differs`: none was stored.
@@ -36,7 +36,7 @@ export async function pushIf(
   });
 }
 
-function pushedIn(answer: Answer, ops: number): PushIfOutcome {
+function pushedIn(answer: HttpResponse, ops: number): PushIfOutcome {
   const { seq, repeated } = storedIn(answer, { ops });
   if (seq === null || repeated === null) throw new Fault('invalid', 'Tidemark-Seq or Tidemark-Repeated is missing');
   return { kind: 'pushed', highestSeq: seq, repeated };

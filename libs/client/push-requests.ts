@@ -4,7 +4,7 @@ import { parseInt64, quoteJson, readJson } from '@tidemark/wire';
 import { Members } from './answer-json.ts';
 import {
   aborted,
-  type Answer,
+  type HttpResponse,
   exchange,
   OUTCOMES,
   readAs,
@@ -89,7 +89,7 @@ export async function sendAlone(service: Service, attempt: Attempt): Promise<Sto
   return readAs(() => storedIn(answer, batch), answer.status);
 }
 
-export function storedIn({ headers, body }: Answer, batch: Pick<Batch, 'ops'>): Stored {
+export function storedIn({ headers, body }: HttpResponse, batch: Pick<Batch, 'ops'>): Stored {
   checkAppended(Members.of(body), batch);
   const repeated = headers.get('tidemark-repeated');
   return { seq: parseInt64(headers.get('tidemark-seq') ?? ''), repeated: repeated === null ? null : Number(repeated) };
@@ -129,7 +129,7 @@ export async function sendJoined(service: Service, wanted: readonly Attempt[]): 
     attempt.leaveRequest = leaveRequest;
     body += `{"stream":${quoteJson(attempt.stream)},"ops":[${attempt.batch.text}]}\n`;
   }
-  const read = async (response: Response): Promise<Answer> => {
+  const read = async (response: Response): Promise<HttpResponse> => {
     if (!response.ok) return whole(response);
     await readLines(response, (line) => readAs(() => endAttempt(attempts, line), response.status));
     return { status: response.status, headers: response.headers, body: new Uint8Array() };

@@ -93,7 +93,7 @@ export class Service {
    * decides after which failures to try again; default: whenever that may help. `read` decodes the answer, and throws a
    * Fault when it is not an answer of this service.
    */
-  async call<T>(request: Request, read: (answer: Answer) => T, repeats = isTransient): Promise<T> {
+  async call<T>(request: Request, read: (answer: HttpResponse) => T, repeats = isTransient): Promise<T> {
     const patience = this.patience(request.signal);
     for (;;) {
       try {
@@ -105,7 +105,7 @@ export class Service {
   }
 
   /** Sends a request once. */
-  async attempt<T>(request: Request, read: (answer: Answer) => T, tokenRefused: boolean): Promise<T> {
+  async attempt<T>(request: Request, read: (answer: HttpResponse) => T, tokenRefused: boolean): Promise<T> {
     const { url, ...ask } = await this.ask(request, tokenRefused);
     const answer = await exchange(this.world, url, ask);
     return readAs(() => read(answer), answer.status);
@@ -215,12 +215,12 @@ export interface Ask {
   /** Statuses other than 2xx that are answers, not errors. */
   readonly answers?: readonly number[];
   /** Reads the answer, within the time limit. Default: {@link whole}. */
-  readonly read?: (response: Response) => Promise<Answer>;
+  readonly read?: (response: Response) => Promise<HttpResponse>;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly body: Uint8Array;
@@ -233,7 +233,7 @@ export interface Wire {
 }
 
 /** Sends the request once. Every failure is a ServiceError whose outcome tells what is known about the work. */
-export async function exchange(wire: Wire, url: string, ask: Ask): Promise<Answer> {
+export async function exchange(wire: Wire, url: string, ask: Ask): Promise<HttpResponse> {
   const answer = await attempted(ask.signal, (signal) =>
     within(wire.sleeper, ask.timeoutMs, fetched(wire, url, ask, signal).then(ask.read ?? whole)),
   );
@@ -250,7 +250,7 @@ export function fetched(wire: Wire, url: string, ask: Ask, signal: AbortSignal):
   return wire.fetch(url, { method, headers, signal, ...(body !== undefined && { body }) });
 }
 
-export async function whole(response: Response): Promise<Answer> {
+export async function whole(response: Response): Promise<HttpResponse> {
   return { status: response.status, headers: response.headers, body: new Uint8Array(await response.arrayBuffer()) };
 }
 
@@ -311,7 +311,7 @@ function unanswered(thrown: unknown): ServiceError {
   return new ServiceError(`no answer: ${reason}`, { status: null, outcome, cause: thrown });
 }
 
-export function refused({ status, headers, body }: Answer, clock: Clock, advice = ''): ServiceError {
+export function refused({ status, headers, body }: HttpResponse, clock: Clock, advice = ''): ServiceError {
   const reason = reasonIn(new TextDecoder().decode(body));
   const retryAfterMs = retryAfter(headers.get('retry-after'), clock);
   const outcome = statedOutcome(headers) ?? impliedOutcome(status);
