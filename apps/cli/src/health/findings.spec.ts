@@ -61,7 +61,10 @@ test.each<[RegExp, Partial<Survey>]>([
   [/^error fold: .* beyond its head/, { streams: [{ ...stream, lag: -1n }] }],
   [/folded none .*FOLD_OP_STORE/, { streams: [{ ...stream, folded_through: 0n, lag: 5n }] }],
   [/^error fold: the change feed fails: x/, { worker: { ...worker, feed_fault: 'x' } }],
-  [/^error tables: ingest and fold-worker: acme\/tables\/t\.json: .*tenant acme.* -> mend/, tables(COMMA, COMMA)],
+  [
+    /^error tables: ingest and fold-worker: acme\/tables\/t\.json: .*tenant acme.* -> fix the file/,
+    tables(COMMA, COMMA),
+  ],
   [/^error tables: fold-worker: acme\/tables\/t\.json: /, tables({}, { ...COMMA, rules: {} })],
   [
     /^warning tables: 0\.pay refuses every delivery.* -> replace the line in the file live /,

@@ -57,7 +57,7 @@ describe('the file', () => {
   test.each([
     ['{"webhooks":[', ''],
     ['[]', 'the document: must be an object with the list "webhooks"'],
-    ['{"webhooks":[],"webhooks":[]}', 'the member "webhooks" is given twice'],
+    ['{"webhooks":[],"webhooks":[]}', 'the field "webhooks" is given twice'],
     [fileWith({ ...CRM, parkOn: [422] }), 'webhooks[0].parkOn: unknown member'],
     [fileWith({ ...CRM, name: undefined }), 'webhooks[0].name: must be 1 to 64'],
     [fileWith({ ...CRM, name: '..' }), 'webhooks[0].name: must be 1 to 64'],
