@@ -14,6 +14,8 @@ import { openViews } from '@tidemark/stores/views';
 import type { Views } from '@tidemark/views';
 import { complain, messageOf } from './kit/terminal.ts';
 
+export { openArchive };
+
 const SILENT = { info() {}, warn() {}, error() {} };
 const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: SILENT };
 export const PARTS: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain, isBulk: true };

@@ -32,7 +32,7 @@ export const isFinished = (name: string): boolean => /^\d{19}\.parquet$/.test(na
 
 /** Opens a folder or `s3://bucket/prefix` for the work, and turns its faults into problems. */
 export async function withPlace(text: string, endpoint: string | undefined, work: (place: Archive) => Promise<void>) {
-  const { openArchive } = await import('@tidemark/stores/archive');
+  const { openArchive } = await import('../wiring.ts');
   const TIDEMARK_ARCHIVE = /^\w+:\//.test(text) ? text : pathToFileURL(text).href;
   const settings = { TIDEMARK_ARCHIVE, TIDEMARK_ARCHIVE_ENDPOINT: endpoint, AWS_REGION: process.env.AWS_REGION };
   const place = await openArchive(settings, { random, sleeper }, 'export');

@@ -1,3 +1,4 @@
+import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { startPacking } from '@tidemark/stores/maintenance';
 import type { Call, Command } from '../kit/command.ts';
 import { Problem, say, sayJson } from '../kit/terminal.ts';
@@ -19,7 +20,7 @@ async function run({ flags, json }: Call): Promise<void> {
     throw new Problem('found no SQLite log: set TIDEMARK_DATA, RELAY_STORE and RELAY_SQLITE_FILE as for the relay');
   if (!flags.has('yes'))
     throw new Problem(`nothing was changed: packs end the rollback of ${file} to 0.2.0; run this again with --yes`);
-  (await import('@tidemark/stores/foreign-wal')).refuseForeignWal(file);
+  refuseForeignWal(file);
   const changed = await startPacking(file);
   if (json) sayJson({ file, changed });
   else say(changed ? `${file} stores packs from now on` : `nothing was changed: ${file} already stores packs`);
