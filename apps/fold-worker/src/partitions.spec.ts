@@ -74,7 +74,7 @@ test("PAR-6: reads on the table's name cover all its streams, and those on a par
   expect(await ask(`${STREAM}/documents/smus`)).toMatchObject({ warning: expect.stringContaining('totals are sums') });
   expect(await ask(`${FIRST}/totals/sums?min_seq=2`)).toMatchObject({ rows: [{ count: 2 }], last_seq: 2 });
   expect(await ask(`${LAYOUT}/documents`)).toMatchObject({ kinds: [] });
-  expect((await fold.operator.streams(null, 9)).streams.map(({ table }) => table)).toEqual([undefined, STREAM, STREAM]);
+  expect((await fold.operator.streams(null, 9)).streams.map(({ table }) => table)).toEqual([STREAM, STREAM, STREAM]);
 });
 
 test.each([

@@ -86,7 +86,7 @@ test(
       const page = await (await browser.newContext()).newPage();
       for (const route of ['', 'streams']) {
         await page.goto(`${home}/#/${route}`);
-        await page.waitForSelector('tr:has(a:text-is("0.calls")) [aria-label^="Folded through 100 of 100"]');
+        await page.waitForSelector('tr:has(a[href$="0.calls"]) [aria-label^="Folded through 100 of 100"]');
         expect(await page.textContent('body')).not.toContain('0.calls~');
       }
       await page.goto(`${home}/#/tables/0/calls`);
