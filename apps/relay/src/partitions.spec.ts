@@ -153,6 +153,16 @@ test('PAR-7: a missing row of a partition counts as cursor 0, and keeps the owne
   expect([await statusOf('PUT', billing(), { from: 'head' }), await cursors()]).toEqual([200, [2, 0, 0]]);
 });
 
+test('PAR-6: a webhook of the table shows the failure of a partition', async () => {
+  await split();
+  await ask('PUT', billing(), { from: 0 });
+  const row = await relay.consumers.find({ stream: FIRST, name: 'billing' });
+  const failure = { reason: 'status 503', attempts: 2, atMs: 0 };
+  const webhook = { generation: 'g', sending: null, parked: [], failure };
+  await relay.consumerStore.save({ ...row, webhook, version: 'next' }, row.version);
+  expect(await jsonOf('GET', billing())).toMatchObject({ failure: { reason: 'status 503', attempts: 2 } });
+});
+
 const worker = () => connectConsumer({ url: relay.url, token: tokenOf(ADMIN) });
 
 test('PAR-7: workers follow a split, each in its share, and handle one page at a time', async () => {

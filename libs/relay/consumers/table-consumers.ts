@@ -66,13 +66,14 @@ export class TableConsumers {
     return (await this.rows.get(key)) ?? { ...ofTable, ...key, cursor: 0n, lease: null, webhook };
   }
 
-  /** The `lag` of a split table is that of all its streams. */
+  /** The `lag` of a split table is that of all its streams, and its `failure` that of any. */
   async status(consumer: Consumer): Promise<ConsumerStatus> {
     const rows = await mapConcurrent(await this.#partitionsOf(consumer), ROWS_AT_ONCE, (key) => this.find(key));
     const [own, ...others] = await this.rows.statuses([consumer, ...rows]);
     if (others.length === 0) return own!;
     const lag = others.reduce((sum, one) => sum + one.lag, own!.lag);
-    return { ...own!, lag, partitions: others.length, partition_rows: others };
+    const { failure } = [own!, ...others].find((one) => one.failure !== null && one.lag > 0n) ?? own!;
+    return { ...own!, lag, failure, partitions: others.length, partition_rows: others };
   }
 
   /** Each row stands for itself. Those of a split table have `partitions`. */
