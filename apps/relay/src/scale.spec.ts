@@ -17,7 +17,7 @@ test('OPS-7: a relay for each part of the backlog, and no more than there are te
   expect(await scale(1)).toEqual({
     replicas: 2,
     reason:
-      '11 queued events, one replica for each 1, but more would not help: one relay drains the queue of a tenant, and 2 have events',
+      '11 queued events, one replica for each 1, but more would not help: one relay drains each queue, and 2 have events',
   });
   expect(await relayScale(broker, { RELAY_STORE: 'sqlite' })(1)).toMatchObject({ replicas: 1 });
 });

@@ -16,7 +16,7 @@ export function relayScale(
     const limit =
       RELAY_STORE === 'sqlite'
         ? { replicasMax: 1, because: 'a log in SQLite has one writer at a time' }
-        : { replicasMax: tenants, because: `one relay drains the queue of a tenant, and ${tenants} have events` };
+        : { replicasMax: tenants, because: `one relay drains each queue, and ${tenants} have events` };
     return scaleOf({ items, what: 'queued events', ...limit }, lagPerReplica);
   };
 }
