@@ -200,3 +200,6 @@ export class RunningCalls {
 
 /** Another process has the embedded store open. */
 export class StoreLocked extends Fault {}
+
+/** The table of the keys in which ingest saves the state of a queue. No table's file can have this name. */
+export const MARKER_TABLE = '/queue';

@@ -33,6 +33,7 @@ export interface ListedIds extends IdTarget {
 /** A store that has only hashes, so the caller has to know what to ask for. */
 export interface HashedIds extends IdTarget {
   readonly kind: 'hashed';
+  /** Leaves out the keys of MARKER_TABLE. */
   count(): Promise<number>;
   /** Returns what is known of each key, or null for a key that is unknown. */
   find(keys: readonly DedupeKey[]): Promise<readonly (KnownId | null)[]>;

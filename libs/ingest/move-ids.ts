@@ -1,5 +1,5 @@
 import { announceErasure, announceRestore, type Broker, erasuresOf, restoresOf, type Topic } from '@tidemark/broker';
-import type { HashedIds, IdTransfer, KnownId } from '@tidemark/dedupe';
+import { type HashedIds, type IdTransfer, type KnownId, MARKER_TABLE } from '@tidemark/dedupe';
 import {
   idempotencyKey,
   idText,
@@ -10,12 +10,11 @@ import {
   readJson,
   streamName,
 } from '@tidemark/wire';
-import { MARKER_TABLE, markerIds } from './queue-losses.ts';
 
 /** The broker counts the erasures and restores that are part of each key. */
 export interface IdsEnd {
   readonly ids: IdTransfer;
-  readonly broker: Pick<Broker, 'acquireLease' | 'leaseTerm' | 'leaseOwner' | 'queues'>;
+  readonly broker: Pick<Broker, 'acquireLease' | 'leaseTerm' | 'leaseOwner'>;
 }
 
 export interface MoveIdsOptions {
@@ -58,16 +57,7 @@ export async function moveIds(options: MoveIdsOptions): Promise<MovedIds> {
     onProgress?.(counts.ids);
   }
   if (source.ids.kind === 'listed') return counts;
-  const markers = await countMarkers(source.ids, await source.broker.queues(), bases);
-  return { ...counts, unnamed: Math.max(0, (await source.ids.count()) - markers - counts.ids) };
-}
-
-/** The markers of QueueLosses are no ids. In the embedded id store, they are named after the kind of broker. */
-async function countMarkers(ids: HashedIds, tenants: readonly string[], bases: readonly bigint[]): Promise<number> {
-  const names = ['embedded', 'postgres', 'nats'].flatMap(markerIds);
-  const ofTenant = names.flatMap((id) => bases.map((erasures) => ({ id, erasures })));
-  const keys = tenants.flatMap((tenant) => ofTenant.map((key) => ({ ...key, tenant, table: MARKER_TABLE })));
-  return (await ids.find(keys)).filter((found) => found !== null).length;
+  return { ...counts, unnamed: Math.max(0, (await source.ids.count()) - counts.ids) };
 }
 
 /**

@@ -1,13 +1,12 @@
 import {
   type Broker,
-  CHECKPOINTS_MAX,
   type Checkpoint,
   type QueueContinuity,
   type Restore,
   announceRestore,
   restoresOf,
 } from '@tidemark/broker';
-import { type DedupeKey, type Deduplicator, lapsedClaim, storedKeyOf } from '@tidemark/dedupe';
+import { type DedupeKey, type Deduplicator, lapsedClaim, MARKER_TABLE, storedKeyOf } from '@tidemark/dedupe';
 import { type Clock, LEASE_MS_DEFAULT, highest } from '@tidemark/kernel';
 import { idempotencyKey, tenantOfQueue } from '@tidemark/wire';
 
@@ -21,11 +20,6 @@ interface QueueLossesParts {
 
 type Marker = Checkpoint & { readonly key: DedupeKey };
 
-/** No table has this name, because a table is named after its file. */
-export const MARKER_TABLE = '/queue';
-/** Marker 0 is the identity of the queue, and the others are its checkpoints. */
-export const markerIds = (place: string): string[] =>
-  Array.from({ length: 1 + CHECKPOINTS_MAX }, (_, nth) => `${place} ${nth}`);
 const WARNING_MS = 24 * 3_600_000;
 const TENANTS_NAMED_MAX = 10;
 const MARKERS_TOGETHER = 256;
@@ -108,12 +102,13 @@ export class QueueLosses {
   }
 
   #markersOf(queues: ReadonlyMap<string, QueueContinuity>, erasures: bigint): Marker[] {
-    const ids = markerIds(this.#parts.place);
+    // The stores hash a long id, and a move would report it as lost.
+    const place = idempotencyKey('', MARKER_TABLE, this.#parts.place);
     return [...queues].flatMap(([tenant, { identity, checkpoints }]) => {
       const value = BigInt.asUintN(56, BigInt(`0x${idempotencyKey(tenant, MARKER_TABLE, identity ?? '')}`));
       const markers = [{ value, hasLostSince: (saved: bigint) => saved !== value }, ...checkpoints].map((one, nth) => ({
         ...one,
-        key: { tenant, table: MARKER_TABLE, id: ids[nth]!, erasures, fingerprint: one.value },
+        key: { tenant, table: MARKER_TABLE, id: `${place} ${nth}`, erasures, fingerprint: one.value },
       }));
       return identity === null ? markers.slice(1) : markers;
     });

@@ -2,7 +2,8 @@ import { Proxy, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
-import type { Claim, DedupeKey } from '../port.ts';
+import { type Claim, type DedupeKey, MARKER_TABLE } from '../port.ts';
+import type { HashedIds, MovableDeduplicator } from '../transfer.ts';
 import { PostgresHarness } from '../testing/postgres/harness.ts';
 import { connectPostgresDeduplicator } from './index.ts';
 
@@ -30,6 +31,13 @@ function storeTest(title: string, run: (harness: PostgresHarness, schema: Scratc
 
 const countOf = async (schema: ScratchSchema, table: string): Promise<number> =>
   Number((await schema.query(`SELECT count(*) FROM ${table}`)).rows[0].count);
+
+storeTest('MOV-3: the markers of queues do not count as ids', async ({ open }, schema) => {
+  const store = (await open()) as MovableDeduplicator;
+  const keys = [...keysOf('a'), ...keysOf('a', 'b').map((key) => ({ ...key, table: MARKER_TABLE }))];
+  await store.commit(await store.reserve(keys, LEASE_MS), 0);
+  expect([await (store.transfer as HashedIds).count(), await countOf(schema, 'dedupe_ids')]).toEqual([1, 3]);
+});
 
 storeTest('DDP-4: a window can be committed in part and released in part', async ({ open, time }) => {
   const store = await open();

@@ -1,13 +1,14 @@
 import { uuidArray } from '@tidemark/driver/postgres';
 import { type DedupeKey, storedKeyOf } from '../port.ts';
 import { type HashedIds, type KnownId, knownId } from '../transfer.ts';
-import { idKey } from './id-key.ts';
+import { idKey, LAST_MARKER_KEY } from './id-key.ts';
 import { claimWithoutRow, newClaim, type StoreParts } from './reserve.ts';
 
 const IS_KNOWN = `(claims.state IS NULL OR (claims.state = 1 AND claims.ends_at > clock_timestamp()))`;
 
 const COUNT = `
-  SELECT count(*) FROM dedupe_ids ids LEFT JOIN dedupe_claims claims ON claims.id = ids.claim WHERE ${IS_KNOWN}`;
+  SELECT count(*) FROM dedupe_ids ids LEFT JOIN dedupe_claims claims ON claims.id = ids.claim
+  WHERE ids.key > '${LAST_MARKER_KEY}' AND ${IS_KNOWN}`;
 const COUNT_MS_MAX = 3_600_000;
 
 const find = (hasFingerprints: boolean): string => `

@@ -83,7 +83,7 @@ export class Deployment {
 
   async stop(names: readonly ServiceName[] = SERVICES): Promise<void> {
     this.steps.push(`# stop ${names.join(', ')}`);
-    await Promise.all(names.map((name) => this.#running.get(name)!.stop()));
+    await Promise.all(names.map((name) => this.#running.get(name)?.stop()));
   }
 
   async kill(name: ServiceName): Promise<void> {

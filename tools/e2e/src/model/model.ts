@@ -72,6 +72,7 @@ export interface Model extends Stored {
   readonly withoutDocuments: number[];
   /** The table's file has partitions. */
   isSplit: boolean;
+  wasRestored: boolean;
   files: ExportedFile[];
   backup: Stored | null;
   serial: number;
@@ -91,6 +92,7 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
     fileRevision: 1,
     withoutDocuments: [],
     isSplit: false,
+    wasRestored: false,
     files: [],
     backup: null,
     serial: 0,
@@ -155,6 +157,7 @@ export function restore(model: Model, backup: Stored): Record<StreamName, Entry[
   // Entries that return from the archive get new seqs.
   for (const file of model.files)
     if (file.state === 'valid' && file.end > saved(file.stream).entries.length) file.state = 'lost';
+  model.wasRestored = true;
   model.revision = backup.revision;
   applyTableFile(model);
   return lost;

@@ -1,4 +1,3 @@
-import { idempotencyKey } from '@tidemark/wire';
 import { post } from '../testing/http.ts';
 import { query } from '../testing/postgres-address.ts';
 import { start } from '../testing/lifetime-drill.ts';
@@ -15,10 +14,8 @@ const ROUNDS = 30;
 
 /** How many events the queue has ever stored, and how many ids are marked without ever having had a claim. */
 export async function countsIn(databaseUrl: string): Promise<{ queued: number; unclaimed: number }> {
-  // Ingest keeps two markers of the queue among the ids. A key ends with 12 bytes of the id's hash.
-  const { host, pathname } = new URL(databaseUrl);
-  const markers = [0, 1].map((nth) => idempotencyKey('0', '/queue', `postgres ${host}${pathname} ${nth}`).slice(0, 24));
-  const isOfEvent = `replace(key::text, '-', '') !~ '(${markers.join('|')})$'`;
+  // Ingest keeps markers of the queue among the ids.
+  const isOfEvent = "key::text NOT LIKE '00000000-0000-0000-%'";
   const counts = `SELECT
     (SELECT max(nth + count - 1) FROM queue_batches)::integer AS queued,
     (SELECT count(*) FROM dedupe_ids WHERE claim < 0 AND ${isOfEvent})::integer AS unclaimed`;
