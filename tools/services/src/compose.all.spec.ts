@@ -80,7 +80,17 @@ test('SEC-3: compose.postgres.yaml runs two confined replicas of each app, which
   });
 }, 180_000);
 
-test.each(['compose.yaml', 'compose.postgres.yaml'])(
+test('SEC-3: compose.dynamodb.yaml runs confined apps, with a queue that is lost together with the log', async () => {
+  await unlessAbsent('compose.dynamodb.yaml', async () => {
+    const model = await composed('compose.dynamodb.yaml');
+    expect(composeViolations(model)).toEqual([]);
+    expect(model.services['nats']?.volumes?.filter(({ target }) => target === '/data')).toMatchObject([
+      { type: 'tmpfs' },
+    ]);
+  });
+}, 180_000);
+
+test.each(['compose.yaml', 'compose.postgres.yaml', 'compose.dynamodb.yaml'])(
   'OPS-2: every setting that %s gives to an app is one that the app declares, and two apps share the tables',
   async (file) => {
     await unlessAbsent(file, async () => {
