@@ -11,8 +11,10 @@ const read = (file: string) => readFileSync(path.join(root, 'docs', file), 'utf8
 
 test('the tutorial shows the program that is tested here', () => {
   const shown = [...read('tutorial.md').matchAll(/```(?:js|json|nginx)\n([^]*?)```/g)].map(([, code]) => code);
-  const files = ['main.js', 'rights.json'];
-  expect(shown).toEqual(files.map((file) => read(`examples/todo/${file}`)));
+  expect(shown.pop()).toBe(read('examples/todo/rights.json'));
+  expect(shown).toHaveLength(4);
+  for (const excerpt of shown.flatMap((code) => code!.split(/^ *\/\/ \.\.\.\n/m)))
+    expect(read('examples/todo/main.js')).toContain(excerpt);
 });
 
 let folder: string;
