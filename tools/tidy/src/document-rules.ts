@@ -92,7 +92,7 @@ function unreachable(documents: ReadonlyMap<string, SourceFile>): Violation[] {
 
 /**
  * Every dependency of the root package.json has an exact version and a row in docs/internals/dependencies.md, and every
- * row has a dependency.
+ * row has a dependency. Packages with the same reason share a row.
  */
 export function dependencyRules(files: readonly SourceFile[]): Violation[] {
   const manifest = JSON.parse(textOf(files, 'package.json')) as Record<string, Record<string, string> | undefined>;
@@ -107,9 +107,7 @@ export function dependencyRules(files: readonly SourceFile[]): Violation[] {
     ...manifest.optionalDependencies,
     ...manifest.onDemand,
   });
-  const rows = new Set(
-    [...textOf(files, 'docs/internals/dependencies.md').matchAll(/^\| *`([^`]+)`/gm)].map(([, name]) => name),
-  );
+  const rows = new Set(textOf(files, 'docs/internals/dependencies.md').match(/(?<=^\| *(?:`[^`]+`, )*`)[^`]+/gm));
   const missing = wanted
     .filter(([name]) => !rows.has(name))
     .map(([name]) => `docs/internals/dependencies.md: no row for ${name}`);

@@ -196,7 +196,7 @@ test('a dependency without a row, a row without a dependency and a loose version
       dependencies: { zod: '4.6.7', pino: '^10.0.0' },
       devDependencies: { jest: '30.5.2' },
     }),
-    'docs/internals/dependencies.md': '| `zod` | MIT |\n| `pino` | MIT |\n| `left-over` | MIT |\n',
+    'docs/internals/dependencies.md': '| `zod` | not `jest` |\n| `pino`, `left-over` | MIT |\n',
   });
   expect(dependencyRules(files)).toEqual([
     'docs/internals/dependencies.md: no row for jest',

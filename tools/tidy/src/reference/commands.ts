@@ -10,6 +10,8 @@ export interface CommandHelp {
 }
 
 const COMMON_OPTION = /^ {2}--(json|help|context|relay|ingest|fold|token-file) /;
+/** The page has one table of exit codes. */
+const EXIT_CODES = /^Exit codes: /;
 
 const squeezed = (line: string): string => line.replace(/ +/g, ' ');
 
@@ -19,7 +21,8 @@ const withoutOptions = (usage: string): string => usage.replace(/ \[options\]$/,
 /** The help of every command. Common options stand once, and a subcommand has only what its command does not say. */
 export function commandBlocks(commands: readonly CommandHelp[]): Blocks {
   const common = commonOptions(commands.flatMap(({ lines }) => lines));
-  const isCommon = (line: string) => common.some((option) => squeezed(option) === squeezed(line));
+  const isCommon = (line: string) =>
+    EXIT_CODES.test(line) || common.some((option) => squeezed(option) === squeezed(line));
   const sections = commands.map(({ name, lines, subcommands }) => {
     // Options and notes. A list of examples stays whole, with its heading.
     const said = new Set(lines.filter((line) => /^( {2}--|(?!Examples?:$)\S)/.test(line)).map(squeezed));

@@ -80,13 +80,13 @@ test('common options stand once, unless a command describes one differently', ()
   ]);
 });
 
-test('a subcommand keeps its own notes and examples, and loses the notes of its command', () => {
+test('a subcommand keeps its own notes and examples, and loses exit codes and the notes of its command', () => {
   const notes = ['Said by both.', 'Examples:', '  a b'];
   const { commands = '' } = commandBlocks([
     {
       name: 'a',
       lines: ['Usage: a [options]', '', 'summary', '', ...notes],
-      subcommands: [['Usage: a b [options]', '', 'summary', '', 'Its own.', ...notes]],
+      subcommands: [['Usage: a b [options]', '', 'summary', '', 'Its own.', 'Exit codes: 0 done.', ...notes]],
     },
   ]);
   expect(commands).toContain('```text\nUsage: a\n\nsummary\n\nSaid by both.\n');
