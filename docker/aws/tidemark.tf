@@ -1,4 +1,4 @@
-# Tidemark: its DynamoDB tables, and a policy with the least rights for each service.
+# Tidemark: its DynamoDB tables, and a least-privilege policy for each service.
 # Made by `npm run tables -- --templates docker/aws`.
 terraform {
   required_providers {

@@ -13,10 +13,10 @@ export const CONDITIONAL_OPS_MAX = 49;
 export const JOINED_PUSHES_MAX = 100;
 /** Relay: body of such a request, inclusive. Larger pushes gain nothing from being joined. */
 export const JOINED_BODY_BYTES_MAX = 1024 * 1024;
-/** Relay: unknown members of a pushed op, inclusive; repeated ones count. Ops that are already stored may have more. */
+/** Relay: unknown fields of a pushed op, inclusive; repeated ones count. Ops that are already stored may have more. */
 export const OP_EXTRA_MEMBERS_MAX = 1000;
 /**
- * Relay: unknown members of all ops of one push together, inclusive. They are the slowest part of a push to read and
+ * Relay: unknown fields of all ops of one push together, inclusive. They are the slowest part of a push to read and
  * write.
  */
 export const PUSH_EXTRA_MEMBERS_MAX = 20_000;

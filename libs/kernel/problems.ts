@@ -3,7 +3,7 @@ interface SchemaError {
   readonly issues: readonly {
     readonly path: readonly PropertyKey[];
     readonly message: string;
-    /** The names of unknown members. */
+    /** The names of unknown fields. */
     readonly keys?: readonly string[];
   }[];
 }
@@ -16,7 +16,7 @@ export function problemsOf(error: SchemaError): string[] {
   return error.issues.map((issue) => {
     const where = pathOf(issue.path);
     if (issue.keys === undefined) return `${where}: ${issue.message}`;
-    return issue.keys.map((key) => `${pathOf([...issue.path, key])}: unknown member`).join('; ');
+    return issue.keys.map((key) => `${pathOf([...issue.path, key])}: unknown field`).join('; ');
   });
 }
 

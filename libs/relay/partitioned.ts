@@ -33,7 +33,7 @@ export async function refuseIfSplit(
 export function guardingPartitions(log: EventLog, layouts: Layouts, ids: Pick<OpStore, 'seqOf'>): EventLog {
   const refuseLayout = async (stream: string): Promise<void> => {
     if ((await layouts.of(parseLayoutName(stream) ?? '')) !== null)
-      throw new Fault('conflict', `${stream} holds the layout of a table, and takes no pushes: nothing was stored`);
+      throw new Fault('conflict', `${stream} holds the layout of a table, and accepts no pushes: nothing was stored`);
   };
   const guarded = withAppend(log, async (stream, ops, unwanted) => {
     await refuseLayout(stream);

@@ -42,7 +42,7 @@ test('a bad file keeps the last valid rules, is logged once, and has no effect o
   const rules = ['0.a', '0.b', '0.c'].map((stream) => tables.rulesOf(stream));
   expect(rules).toMatchObject([{ revision: 1 }, 'invalid', { table: 'c' }]);
   expect(tables.problems()).toEqual([
-    '0/tables/a.json: revison: unknown member',
+    '0/tables/a.json: revison: unknown field',
     '0/tables/b.json: cannot be read (EACCES)',
   ]);
   expect(log.error).toHaveBeenCalledTimes(1);

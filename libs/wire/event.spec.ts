@@ -59,7 +59,7 @@ describe('event envelope', () => {
     expect(decodeEvent(encodeEvent(event))).toEqual(event);
   });
 
-  test('ING-1: unknown members are ignored and members may come in any order', () => {
+  test('ING-1: unknown fields are ignored and members may come in any order', () => {
     const text = '{"data":{"x":1},"scope":"","received_timestamp":"t","extra":[{"data":2}],"table_name":"a"}';
     expect(decodeEvent(bytesOf(text))).toEqual({
       table: 'a',

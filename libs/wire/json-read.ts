@@ -222,7 +222,7 @@ export function splitJsonMember(text: string, name: string): Iterable<string> | 
   let isFound = false;
   for (let more = scan.enter(OPEN_BRACE); more; more = scan.more(OPEN_BRACE)) {
     const isWanted = scan.key() === name;
-    if (isWanted && isFound) refuseJson(text, scan.at, `the member "${name}" is given twice`);
+    if (isWanted && isFound) refuseJson(text, scan.at, `the field "${name}" is given twice`);
     isFound ||= isWanted;
     if (isWanted && scan.peek() === OPEN_BRACKET) bounds = boundsOfElements(text, scan);
     else scan.skip();

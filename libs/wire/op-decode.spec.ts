@@ -125,23 +125,23 @@ describe('decodePush', () => {
     expect(decodeText(pushText(repeated))[0]?.extra).toBe('{"\\u0062":{"a":-0},"sig":{"b":2,"b":3}}');
   });
 
-  test('RLY-2, OPS-4: an op may have 1000 unknown members; one more is refused by place, while a stored one is read', () => {
+  test('RLY-2, OPS-4: an op may have 1000 unknown fields; one more is refused by place, while a stored one is read', () => {
     const unknown = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, i) => [`u${i}`, '1']));
     const full = decodeOne(unknown(OP_EXTRA_MEMBERS_MAX));
     expect(Object.keys(JSON.parse(full!.extra) as object)).toHaveLength(1000);
     const over = opText(unknown(OP_EXTRA_MEMBERS_MAX + 1));
-    const problem = 'invalid: ops[1]: more than 1000 unknown members';
+    const problem = 'invalid: ops[1]: more than 1000 unknown fields';
     expect(refuse(pushText(opText(), over, opText({ lamport: '"1"' })))).toBe(problem);
     expect(refuse(pushText(opText(), over.replace(/u\d+/g, 'u')))).toBe(problem);
     expect(decodePage(bytesOf(`{"ops":[${over}],"next":1}`)).ops[0]?.extra).toHaveLength(full!.extra.length + 10);
   });
 
-  test('RLY-2, OPS-4: the ops of a push may have 20,000 unknown members together; with more, fewer ops fit', () => {
+  test('RLY-2, OPS-4: the ops of a push may have 20,000 unknown fields together; with more, fewer ops fit', () => {
     const op = (members: number) =>
       opText(Object.fromEntries(Array.from({ length: members }, (_, i) => [`u${i}`, '1'])));
     const many = Array.from({ length: PUSH_EXTRA_MEMBERS_MAX / 1000 }, () => op(1000));
     expect(decodeText(pushText(...many, op(0)))).toHaveLength(21);
-    const problem = 'too_large: ops: more than 20000 unknown members in total';
+    const problem = 'too_large: ops: more than 20000 unknown fields in total';
     expect(refuse(pushText(...many, op(1), opText({ lamport: '"1"' })))).toBe(problem);
     expect(refuse(pushText(opText({ lamport: '"1"' }), ...many, op(1)))).toMatch(/^invalid: ops\[0\]/);
   });
@@ -168,7 +168,7 @@ describe('decodePush', () => {
     expect(refuse(text)).toBe(`invalid: ${reason}`);
   });
 
-  test('RLY-1: unknown members of the envelope are ignored and no ops are fine', () => {
+  test('RLY-1: unknown fields of the envelope are ignored and no ops are fine', () => {
     expect(decodeText('{"x":[{"ops":1}],"ops":[],"y":null}')).toEqual([]);
     expect(decodeText('\ufeff{"ops":[]}\n')).toEqual([]);
   });
@@ -234,7 +234,7 @@ describe('decodePush', () => {
 });
 
 describe('encodeOp', () => {
-  test('RLY-1: any unknown members are served after the fields, and the whole is read again as the same op', () => {
+  test('RLY-1: any unknown fields are served after the fields, and the whole is read again as the same op', () => {
     fc.assert(
       fc.property(anyOp, anyKey, anyJson, (op, key, value) => {
         if (OP_FIELDS.some(({ name }) => name === key)) return;

@@ -9,7 +9,7 @@ import { usualPage, usualPush } from './usual-ops.ts';
 /**
  * The ops of a push body. Faults, the first that applies: 'malformed' (400) when the body is not JSON, 'too_large'
  * (413) for more than PUSH_OPS_MAX ops, then whichever comes first in the body: 'invalid' (422) for a wrong shape,
- * 'too_large' for more than PUSH_EXTRA_MEMBERS_MAX unknown members in total, which fit when fewer ops are pushed at
+ * 'too_large' for more than PUSH_EXTRA_MEMBERS_MAX unknown fields in total, which fit when fewer ops are pushed at
  * once.
  */
 export function decodePush(body: Uint8Array): Op[] {
@@ -49,7 +49,7 @@ class PushReader {
     if (this.#count > PUSH_OPS_MAX)
       throw new Fault('too_large', `ops: ${this.#count} ops, but at most ${PUSH_OPS_MAX} are allowed`);
     if (this.#extraLeft < 0)
-      throw new Fault('too_large', `ops: more than ${PUSH_EXTRA_MEMBERS_MAX} unknown members in total`);
+      throw new Fault('too_large', `ops: more than ${PUSH_EXTRA_MEMBERS_MAX} unknown fields in total`);
     if (this.#problem !== null) throw new Fault('invalid', this.#problem);
     return this.#ops;
   }
@@ -159,7 +159,7 @@ class OpDraft {
   #expected = 0;
   #problem: string | null = null;
 
-  /** More than `extraMax` unknown members are a problem; those beyond are only skipped. */
+  /** More than `extraMax` unknown fields are a problem; those beyond are only skipped. */
   constructor(scan: JsonScanner, extraMax = Infinity) {
     this.#scan = scan;
     this.#extraMax = extraMax;
@@ -174,7 +174,7 @@ class OpDraft {
     this.#values[place] = this.#value(place);
   }
 
-  /** The position of the next member's field; null after an unknown member, which is read as a whole. */
+  /** The position of the next member's field; null after an unknown field, which is read as a whole. */
   #readKey(): number | null {
     const scan = this.#scan;
     scan.peek();
@@ -190,7 +190,7 @@ class OpDraft {
 
   #keep(key: string, source: string, compact: boolean): void {
     if (this.#extra.length < this.#extraMax) this.#extra.push({ key, text: compact ? source : compactJson(source) });
-    else this.#problem ??= `: more than ${this.#extraMax} unknown members`;
+    else this.#problem ??= `: more than ${this.#extraMax} unknown fields`;
   }
 
   /** Members nearly always come in order, and a comparison is cheaper than a hash lookup. */

@@ -60,14 +60,14 @@ test.each([
   '{"a":"\\ud800"}',
   '{,}',
 ])('RLY-1: an op whose stored extra is %j is refused as corrupt, naming the passthrough', (extra) => {
-  const reason = 'corrupt: the stored unknown members of the op (extra) are not a JSON object';
+  const reason = 'corrupt: the stored unknown fields of the op (extra) are not a JSON object';
   expect(refusal(() => encodeOp({ ...OP, extra }))).toBe(reason);
   expect(refusal(() => encodePage([OP, { ...OP, extra }], 2n))).toBe(reason);
 });
 
 test('RLY-1: a stored extra that would shadow a field of the op is corrupt', () => {
   expect(refusal(() => encodeOp({ ...OP, extra: '{"l\\u0061mport":1}' }))).toBe(
-    'corrupt: the stored unknown members of the op (extra) contain the field lamport',
+    'corrupt: the stored unknown fields of the op (extra) contain the field lamport',
   );
 });
 

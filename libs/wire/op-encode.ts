@@ -7,7 +7,7 @@ export const OP_FRAME_BYTES = 180;
 
 /**
  * Encodes one op as compact JSON: its fields in the order of OP_FIELDS, `domain` only when it is not `task`, `value`
- * always, then the unknown members. Throws `corrupt` if the stored extra is not a JSON object. It is written out
+ * always, then the unknown fields. Throws `corrupt` if the stored extra is not a JSON object. It is written out
  * instead of looping over OP_FIELDS, because every op served passes here.
  */
 export function encodeOp(op: Op): string {

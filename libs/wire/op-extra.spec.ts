@@ -22,7 +22,7 @@ const op = (extra: string): Op => ({
   extra,
 });
 
-test('OPS-1: an op carries its trace as an unknown member, through pushes and pages', () => {
+test('OPS-1: an op carries its trace as an unknown field, through pushes and pages', () => {
   const traced = op(tracedExtra(TRACEPARENT));
   const [read] = decodePush(bytesOf(new TextDecoder().decode(bytesOf(encodePush([traced])))));
   expect(read).toEqual(traced);

@@ -12,7 +12,7 @@ export interface ExtraMember {
 }
 
 /**
- * The stored form of an op's unknown members: the text of a compact JSON object with keys in UTF-8 order; a repeated
+ * The stored form of an op's unknown fields: the text of a compact JSON object with keys in UTF-8 order; a repeated
  * key has its last value. Values keep their source text: no number is rounded, no escape rewritten, no nested member
  * reordered.
  */
@@ -58,7 +58,7 @@ function shadowedField(extra: string): string | undefined {
 }
 
 function corrupt(why: string, cause?: unknown): Fault {
-  return new Fault('corrupt', `the stored unknown members of the op (extra) ${why}`, { cause });
+  return new Fault('corrupt', `the stored unknown fields of the op (extra) ${why}`, { cause });
 }
 
 /** The only accepted form. It is ASCII and needs no escapes in JSON. */

@@ -37,7 +37,7 @@ describe('decodeAnnouncement', () => {
   const decodeInterval = (token: string) =>
     refusal(() => decodeAnnouncement(bytesOf(`{"machine_id":"m","name":"n","interval_secs":${token}}`)));
 
-  test('RLY-1: unknown members are ignored', () => {
+  test('RLY-1: unknown fields are ignored', () => {
     const text = '{"machine_id":"01jb2r0machine","name":"Mac mini","interval_secs":300,"padding":["x"]}';
     expect(decodeAnnouncement(bytesOf(text))).toEqual({
       machineId: '01jb2r0machine',

@@ -136,7 +136,7 @@ function cloudFormation(tables) {
   ]);
   return {
     AWSTemplateFormatVersion: '2010-09-09',
-    Description: 'Tidemark: its DynamoDB tables, and a policy with the least rights for each service.',
+    Description: 'Tidemark: its DynamoDB tables, and a least-privilege policy for each service.',
     Parameters: Object.fromEntries(parameters),
     Conditions: { HasArchive: isSet('ArchiveBucket'), HasArchiveKey: isSet('ArchiveKey') },
     Resources: Object.fromEntries([...resources, ...policies]),
@@ -157,7 +157,7 @@ function managedPolicy(name, statements, Condition, keyActions) {
 
 const snake = (name) => name.replaceAll('-', '_');
 
-const HEAD = `# Tidemark: its DynamoDB tables, and a policy with the least rights for each service.
+const HEAD = `# Tidemark: its DynamoDB tables, and a least-privilege policy for each service.
 # Made by \`npm run tables -- --templates docker/aws\`.
 terraform {
   required_providers {

@@ -30,7 +30,8 @@ const dependencies = {};
 // of this app.
 for (const name of [...new Set([...external.map(packageName), ...(app.runtimeOnly ?? [])])].sort()) {
   const entry = lock.packages[`node_modules/${name}`];
-  if (entry === undefined) throw new Error(`${project} needs ${name}, which is no dependency of the root package.json`);
+  if (entry === undefined)
+    throw new Error(`${project} needs ${name}, which is not a dependency of the root package.json`);
   dependencies[name] = entry.version;
 }
 

@@ -12,7 +12,7 @@ npm run todo -- --help     show this text
 
 It uses the services of npm start, which must be running: RELAY_ADDR and FOLD_ADDR say where, if not on their usual ports.
 If they have TIDEMARK_JWT_SECRET, give this command the same one.
-docs/tutorial.md explains how it is made.`;
+docs/tutorial.md explains how it works.`;
 
 const addresses = {
   relay: process.env.RELAY_ADDR || '127.0.0.1:8787',

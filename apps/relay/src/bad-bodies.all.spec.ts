@@ -35,7 +35,7 @@ describe('bodies that are refused', () => {
     ['a lone surrogate in an op id', withToken('"op-1"', '"\\ud800"'), 400],
     ['a lone surrogate in a value', withToken('"hello"', '"a\\udc00b"'), 400],
     ['surrogates in the wrong order', withToken('"hello"', '"\\udc00\\ud800"'), 400],
-    ['a lone surrogate in an unknown member', withMember('"x":["\\uDBFF"]'), 400],
+    ['a lone surrogate in an unknown field', withMember('"x":["\\uDBFF"]'), 400],
     ['a lone surrogate in a name', withMember('"\\ud800":1'), 400],
     ['two byte order marks', '\ufeff\ufeff{"ops":[]}', 400],
     ['NUL after the end', '{"ops":[]}\0', 400],
@@ -160,7 +160,7 @@ describe('the JSON test suite', () => {
   });
 
   withSuite(
-    'RLY-2: every file as an unknown member of an op comes back as it was, to the digit, or is 400 and not stored',
+    'RLY-2: every file as an unknown field of an op comes back as it was, to the digit, or is 400 and not stored',
     async () => {
       const own = await startHttp();
       let accepted = 0;
@@ -181,7 +181,7 @@ describe('the JSON test suite', () => {
     },
   );
 
-  /** The unknown member of the one op of a page. */
+  /** The unknown field of the one op of a page. */
   function memberOf(page: string): JsonValue | undefined {
     const { members } = readJson(page) as JsonObject;
     const [op] = members.get('ops') as JsonObject[];

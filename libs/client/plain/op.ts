@@ -37,7 +37,7 @@ export type NewOp = Omit<Op, keyof typeof DEFAULTS> & Partial<Pick<Op, keyof typ
 
 export const plainOp = (op: ExactOp): Op => ({ ...op, lamport: int64(op.lamport), site: int64(op.site) });
 
-/** Throws a TypeError for an unknown member. What is missing is found by the push itself. */
+/** Throws a TypeError for an unknown field. What is missing is found by the push itself. */
 export function exactOp(op: NewOp, at: number): ExactOp {
   for (const unknown of unknownIn(op)) throw new TypeError(`ops[${at}]: ${unknown}`);
   const exact = { ...DEFAULTS, ...op } as unknown as ExactOp;

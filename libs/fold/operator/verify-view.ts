@@ -49,7 +49,7 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
     throw new Fault('conflict', 'it was folded with other reducers than those of FOLD_REDUCERS');
   const assertComparable = async () => {
     if (!(await canRebuild(opStore, stream, mark))) throw new Fault('conflict', 'ops were removed from its log');
-    if ((await views.mark(stream))?.epoch !== mark.epoch) throw new Fault('conflict', 'it was rebuilt meanwhile');
+    if ((await views.mark(stream))?.epoch !== mark.epoch) throw new Fault('conflict', 'it was rebuilt concurrently');
   };
   await assertComparable();
   const { foldedThrough } = mark.watermark;

@@ -79,7 +79,7 @@ test('const, enum and uniqueItems compare by value: members in any order, number
 });
 
 test('ING-7: a member given twice is refused wherever it stands, since a schema judges one of the two', () => {
-  expect(verdict({}, '{"a":{"b":1,"b":"x"}}')).toEqual({ kind: 'repeated', error: 'member "b" is given twice' });
+  expect(verdict({}, '{"a":{"b":1,"b":"x"}}')).toEqual({ kind: 'repeated', error: 'field "b" is given twice' });
 });
 
 test('ING-9: values that a permit adds are checked as if they had been sent', () => {

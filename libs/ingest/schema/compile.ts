@@ -86,7 +86,7 @@ function refusing(judge: () => SchemaVerdict): SchemaVerdict {
   } catch (thrown) {
     if (thrown instanceof RangeError) return { kind: 'schema', error: `the record: ${ENDLESS}` };
     if (!(thrown instanceof RepeatedMember)) throw thrown;
-    return { kind: 'repeated', error: `member ${quoted(thrown.member)} is given twice` };
+    return { kind: 'repeated', error: `field ${quoted(thrown.member)} is given twice` };
   }
 }
 
@@ -173,7 +173,7 @@ class RepeatedMember extends Error {
   readonly member: string;
 
   constructor(member: string) {
-    super('repeated member');
+    super('repeated field');
     this.member = member;
   }
 }

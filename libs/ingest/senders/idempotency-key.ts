@@ -9,7 +9,7 @@ import { objectOrNull, refusedRecord } from './record-text.ts';
 /** Each record of a batch gets a copy of the key. */
 const KEY_CHARS_MAX = 255;
 
-const NOT_ONE_MEMBER = 'the record has no id, and Idempotency-Key cannot stand for an id_field of several fields';
+const NOT_ONE_MEMBER = 'the record has no id, and Idempotency-Key cannot replace an id_field of several fields';
 
 /** Gives the header `Idempotency-Key` to each record without an id; in a batch `<key>/<index>`, counted from 1. */
 export function withIdempotencyKey(records: Records, headers: Headers, idField: IdField): Records {

@@ -213,7 +213,7 @@ export class SegmentText {
 const seqIn = (line: string): bigint => BigInt(line.slice('{"seq":'.length, line.indexOf(',')));
 
 /**
- * The inverse of `lineOf`. The decoder of pushes cannot be used here: it would sort unknown members, and refuse some
+ * The inverse of `lineOf`. The decoder of pushes cannot be used here: it would sort unknown fields, and refuse some
  * ops that other programs stored.
  */
 export function opIn(line: string): SequencedOp {

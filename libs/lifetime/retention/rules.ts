@@ -96,7 +96,7 @@ function objectAt(place: string, value: unknown, names: readonly string[]): Reco
   if (twice !== undefined) throw mistake(place, `${JSON.stringify(twice)} is given twice`);
   const unknown = [...value.members.keys()].find((name) => !names.includes(name));
   if (unknown === undefined) return Object.fromEntries(value.members);
-  throw mistake(place, `unknown member ${JSON.stringify(unknown)}; known are ${names.join(', ')}`);
+  throw mistake(place, `unknown field ${JSON.stringify(unknown)}; valid fields are ${names.join(', ')}`);
 }
 
 const mistake = (place: string, what: string) => new Fault('misconfigured', `${place}: ${what}`);

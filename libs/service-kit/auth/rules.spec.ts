@@ -189,7 +189,7 @@ test.each([
   [{ grants: [{ actions: ['read'], tenants: ['{org}', 'u-{sub}'] }] }, 'the tenants {org} and u-{sub} can be the same'],
   [{ when: {} }, 'rules[0].when: must name a claim'],
   [{ when: { roles: { any: 'a' } } }, 'rules[0].when.roles: must be a string or a list of strings'],
-  [{ if: { sub: 'a' } }, 'rules[0].if: unknown member'],
+  [{ if: { sub: 'a' } }, 'rules[0].if: unknown field'],
 ])('SEC-1: the rule %j is refused: %s', (rule, problem) => {
   expect(() => rulesOf(rule)).toThrow(problem);
 });

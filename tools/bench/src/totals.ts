@@ -1,4 +1,4 @@
-// What totals cost: folding with and without them, a group that grows, and a filter on an indexed member.
+// What totals cost: folding with and without them, a group that grows, and a filter on an indexed field.
 //   node tools/bench/src/totals.ts [--quick]
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { WITHOUT_TOTALS, measureFoldCost } from './totals/fold-cost.ts';
@@ -28,7 +28,7 @@ printMarkdown(
 
 const filters = await measureIndexedFilter(quick);
 printMarkdown(
-  ['Filter on an indexed member', 'Milliseconds'],
+  ['Filter on an indexed field', 'Milliseconds'],
   [...[...filters.medians].map(([name, ms]) => [name, figure(ms)]), ['highest ratio', figure(filters.ratio)]],
 );
 

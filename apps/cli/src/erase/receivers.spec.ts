@@ -6,7 +6,7 @@ const consumers = [
   { stream: '0.t_rejected', kind: 'consumer', name: 'audit', lag: 0, parked: [] },
   { stream: 'other', kind: 'consumer', name: 'billing', lag: 9, parked: [] },
 ];
-const FORGET = expect.stringContaining('forget the op ids');
+const FORGET = expect.stringContaining('delete the op ids');
 
 function effects(status: number, ...streams: string[]): Promise<string[]> {
   const relay = new Api('relay', 'http://service');

@@ -4,8 +4,8 @@ import type { Api } from '../kit/api.ts';
 import { EXIT, Problem } from '../kit/terminal.ts';
 
 const FORGET =
-  'Receivers are not told of the erasure. Make each forget the op ids of this stream and their effects: ' +
-  'a record that is sent again has its old op id, so they would drop it as a repeat.';
+  'Receivers are not notified of the erasure. In each, delete the op ids of this stream and their effects: ' +
+  'a record that is sent again has its old op id, so they would drop it as a duplicate.';
 
 /** Returns lines that say what erasing these streams does to their consumers and webhooks. */
 export async function effectsOnReceivers(relay: Api, streams: readonly string[]): Promise<string[]> {

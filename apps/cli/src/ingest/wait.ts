@@ -101,7 +101,7 @@ export async function warningsAbout(fold: Api, stream: string, table: Table, has
   const { not_folded = {} } = await markOf(fold, stream);
   const notFolded = Object.entries(not_folded).map(
     ([domain, ops]) =>
-      `${opsOf(ops, stream)} not folded, for lack of a reducer in the domain ${domain}; see tidemark fold status`,
+      `${opsOf(ops, stream)} not folded, because no reducer handles the domain ${domain}; see tidemark fold status`,
   );
   return [...notFolded, ...(await parkedIn(fold, stream, hasNew)), ...(await doubtsOfTotals(fold, stream, table))];
 }

@@ -29,7 +29,7 @@ export async function list(call: Call): Promise<void> {
   if (call.json) return entries.forEach((entry) => sayJson({ id: idOf(entry), ...entry }));
   if (entries.length === 0) return say(`${file} has no tokens`);
   const rows = entries.map((entry) => [entry.name, idOf(entry), expiryOf(entry), rightsOf(entry)]);
-  sayTable([['NAME', 'ID', 'EXPIRES', 'RIGHTS'], ...rows]);
+  sayTable([['NAME', 'ID', 'EXPIRES', 'PERMISSIONS'], ...rows]);
 }
 
 export async function revoke(call: Call): Promise<void> {

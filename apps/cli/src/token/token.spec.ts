@@ -31,7 +31,7 @@ test('SEC-1: tokens are added, listed, and revoked by their id or all of a name'
   await token('add --name app --streams b');
   await token('add --name job --streams * --actions observe');
   expect((await token('list')).stdout.split('\n')).toEqual([
-    like(/^NAME +ID +EXPIRES +RIGHTS$/),
+    like(/^NAME +ID +EXPIRES +PERMISSIONS$/),
     `app   ${id}  2999-01-01T00:00:00Z  read,write on streams a*`,
     like(/^app .* never +write on tenants acme; roles shop$/),
     like(/^app /),

@@ -93,7 +93,7 @@ test('ING-9: a bad file keeps the last valid settings, and is reported once; a t
   expect(directory.tenant('acme')).toBe(before);
   expect(events).toEqual([
     'loaded acme 1',
-    'refused bad false: tenant.json: bugdet: unknown member',
+    'refused bad false: tenant.json: bugdet: unknown field',
     expect.stringMatching(/^refused acme true: tables\/t\.json: invalid json: /),
   ]);
   write('acme/tables/t.json', { retention: '2h' });

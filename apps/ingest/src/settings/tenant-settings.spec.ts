@@ -95,7 +95,7 @@ test('ING-9: the budget is bytes', () => {
 });
 
 test.each([
-  [{ id_filed: 'x' }, 'id_filed: unknown member'],
+  [{ id_filed: 'x' }, 'id_filed: unknown field'],
   [{ id_field: '' }, 'id_field: must be a field, or a JSON pointer to one'],
   [{ id_field: '/a~2' }, 'id_field: must be a field, or a JSON pointer to one'],
   ...['$.order.id', "$['order'].id", '.order.id', '#/order/id'].map((path): [object, string] => [
@@ -122,7 +122,7 @@ test.each([
   [{ grants: {} }, 'grants: must name a role'],
   [{ grants: { 'a role': { insert: true } } }, 'grants.a role: '],
   [{ grants: { w: {} } }, 'grants.w.insert: '],
-  [{ grants: { w: { insert: true, column: ['a'] } } }, 'grants.w.column: unknown member'],
+  [{ grants: { w: { insert: true, column: ['a'] } } }, 'grants.w.column: unknown field'],
   [{ grants: { w: { insert: true, columns: [] } } }, 'grants.w.columns: '],
   [{ grants: { w: { insert: true, check: {} } } }, 'grants.w.check: must name a column'],
   [{ grants: { w: { insert: true, check: { c: {} } } } }, 'grants.w.check.c: must have either eq or in'],
@@ -130,7 +130,7 @@ test.each([
     { grants: { w: { insert: true, check: { c: { eq: 'a', in: ['a'] } } } } },
     'grants.w.check.c: must have either eq or in',
   ],
-  [{ grants: { w: { insert: true, check: { c: { _eq: 'a' } } } } }, 'grants.w.check.c._eq: unknown member'],
+  [{ grants: { w: { insert: true, check: { c: { _eq: 'a' } } } } }, 'grants.w.check.c._eq: unknown field'],
   [{ grants: { w: { insert: true, check: { c: { eq: '' } } } } }, 'grants.w.check.c.eq: must be a non-empty string'],
   [{ grants: { w: { insert: true, check: { c: { eq: null } } } } }, 'grants.w.check.c.eq: '],
   [{ grants: { w: { insert: true, check: { c: { eq: 2 ** 53 } } } } }, 'grants.w.check.c.eq: '],

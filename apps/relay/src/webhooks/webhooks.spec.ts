@@ -58,7 +58,7 @@ describe('the file', () => {
     ['{"webhooks":[', ''],
     ['[]', 'the document: must be an object with the list "webhooks"'],
     ['{"webhooks":[],"webhooks":[]}', 'the field "webhooks" is given twice'],
-    [fileWith({ ...CRM, parkOn: [422] }), 'webhooks[0].parkOn: unknown member'],
+    [fileWith({ ...CRM, parkOn: [422] }), 'webhooks[0].parkOn: unknown field'],
     [fileWith({ ...CRM, name: undefined }), 'webhooks[0].name: must be 1 to 64'],
     [fileWith({ ...CRM, name: '..' }), 'webhooks[0].name: must be 1 to 64'],
     [fileWith({ ...CRM, stream: 'acme.*' }), 'webhooks[0].stream: must be the id of one stream'],

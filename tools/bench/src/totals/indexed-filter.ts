@@ -1,4 +1,4 @@
-// A filter on an indexed member among 1,000,000 records, against the same among 10,000, on SQLite and on Postgres.
+// A filter on an indexed field among 1,000,000 records, against the same among 10,000, on SQLite and on Postgres.
 import { strict as assert } from 'node:assert';
 import { startServices } from '@tidemark/tools-services';
 import { FIRST_EPOCH, NOTHING_FOLDED, type ViewChange, type Views, parseWhere } from '@tidemark/views';
