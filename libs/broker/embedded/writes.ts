@@ -32,7 +32,7 @@ export interface Participant {
   finish(nowMs: number): void;
 }
 
-export interface JoinedWritesOptions {
+export interface QueueWriteBatcherOptions {
   readonly db: Handle;
   readonly queueClock: QueueClock;
   readonly participants: readonly Participant[];
@@ -53,7 +53,7 @@ interface Waiting {
  * order of the calls; each caller gets its own result. Callers wait for their writes, which bounds how many there are.
  */
 export class QueueWriteBatcher {
-  readonly #options: JoinedWritesOptions;
+  readonly #options: QueueWriteBatcherOptions;
   readonly #transact;
   #waiting: Waiting[] = [];
   #draining: Promise<void> | undefined;
@@ -61,7 +61,7 @@ export class QueueWriteBatcher {
   #durable: boolean | undefined;
   #mayHaveLostFrames = false;
 
-  constructor(options: JoinedWritesOptions) {
+  constructor(options: QueueWriteBatcherOptions) {
     this.#options = options;
     this.#transact = prepareTransaction(options.db);
   }

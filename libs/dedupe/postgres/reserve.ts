@@ -27,7 +27,7 @@ interface Freed {
   readonly occurrence: bigint | null;
 }
 
-type Standing = [
+type IdStateRow = [
   nth: number,
   status: Claim['status'] | 'free' | 'overlong',
   claim: bigint,
@@ -82,7 +82,7 @@ class Reserve {
     const { claim, rows: answers } = await this.#take<[number, bigint | null]>(reserve, asked);
     const [taken, occurrence] = answers[0] ?? [0, null];
     const isWhole = taken === asked.length;
-    const rows: Standing[] = isWhole
+    const rows: IdStateRow[] = isWhole
       ? asked.map((_, i) => [i + 1, 'claimed', claim, occurrence])
       : await this.#look(standing, [keysOf(asked), claim, this.#terms[0]]);
     await this.#shorten(rows.flatMap(([, status, holder]) => (status === 'overlong' ? [holder] : [])));
@@ -106,8 +106,8 @@ class Reserve {
     return [...open];
   }
 
-  #look(text: string, values: readonly unknown[]): Promise<Standing[]> {
-    return this.#parts.connection.read<Standing>({ text, values }, RESERVE_MS_MAX, ANSWER_MS_MAX);
+  #look(text: string, values: readonly unknown[]): Promise<IdStateRow[]> {
+    return this.#parts.connection.read<IdStateRow>({ text, values }, RESERVE_MS_MAX, ANSWER_MS_MAX);
   }
 
   /** After the database's clock was set back, the claims of a dead process would hold their ids longer by that step. */

@@ -133,7 +133,7 @@ export class FoldWorker {
   readonly #backlog = new Backlog(STREAMS_MAX);
   readonly #projector: StreamProjector;
   readonly #watch: MarkWatch;
-  readonly #chores: BackgroundTasks;
+  readonly #tasks: BackgroundTasks;
   readonly #sweep: Sweep;
   readonly #division: Division | undefined;
   readonly #wanted: StreamRevisions;
@@ -156,7 +156,7 @@ export class FoldWorker {
     this.#log = log;
     this.#yieldedAtMs = clock.monotonic();
     this.#watch = new MarkWatch({ ...options, onFirstPoll: (stream) => this.#findAhead(stream) });
-    this.#chores = new BackgroundTasks(clock, options.random, log);
+    this.#tasks = new BackgroundTasks(clock, options.random, log);
     this.#findings = new MarkFindings(reducers);
     const revisions = revisionsOf(reducers);
     const partitions = (this.partitions = new Partitions(options));
@@ -252,7 +252,7 @@ export class FoldWorker {
       }
     };
     const lanes = queue.some(({ stream }) => parsePartitionName(stream) !== null) ? PARTITION_LANES : LANES;
-    await Promise.all([this.#chores.tick(signal), ...Array.from({ length: lanes }, lane)]);
+    await Promise.all([this.#tasks.tick(signal), ...Array.from({ length: lanes }, lane)]);
     const checkpointFault = await this.#guardFeed(() => this.#checkpoint());
     this.#feedFault = readFault ?? checkpointFault;
     return { ...tally, feedFault: this.#feedFault };
@@ -321,7 +321,7 @@ export class FoldWorker {
       busy,
       stuck,
       oldestMs,
-      chores: this.#chores.size + Number(this.#sweep.isPlanned),
+      chores: this.#tasks.size + Number(this.#sweep.isPlanned),
       feedFault: this.#feedFault,
       refused: this.#projector.refused,
       ...this.#findings.status(NOT_FOLDED_SHOWN_MAX),
@@ -331,7 +331,7 @@ export class FoldWorker {
   async #readFeed(tally: Tally, waitMsMax: number, signal: AbortSignal | undefined): Promise<void> {
     const { clock, sleeper } = this.#options;
     const nowMs = clock.monotonic();
-    const waitMs = Math.min(FEED_WAIT_MS, waitMsMax, this.#backlog.nextDueMs(nowMs), this.#chores.nextDueMs(nowMs));
+    const waitMs = Math.min(FEED_WAIT_MS, waitMsMax, this.#backlog.nextDueMs(nowMs), this.#tasks.nextDueMs(nowMs));
     const changesMax = Math.min(CHANGES_MAX, this.#backlog.room);
     if (changesMax === 0) return sleeper.sleep(waitMs, signal);
     const { changes, position, needsPass } = await this.#readUntilQueued(changesMax, waitMs, signal);
@@ -362,7 +362,7 @@ export class FoldWorker {
   }
 
   #queueAt(stream: string, head: bigint, atMs: number): void {
-    this.#chores.add(`watch ${stream} at ${atMs}`, async () => {
+    this.#tasks.add(`watch ${stream} at ${atMs}`, async () => {
       const leftMs = atMs - this.#options.clock.monotonic();
       if (leftMs > 0) return Math.ceil(leftMs);
       this.#queue(stream, head);
@@ -447,7 +447,7 @@ export class FoldWorker {
    */
   #reviewTables(streams: readonly string[]): void {
     for (const stream of streams) {
-      this.#chores.add(`review ${stream}`, async () => {
+      this.#tasks.add(`review ${stream}`, async () => {
         await this.partitions.review(stream);
         this.#reviewTables((await this.partitions.layouts.streamsOf(stream)).slice(1));
         const mark = await this.#options.views.mark(stream);
@@ -469,14 +469,14 @@ export class FoldWorker {
   }
 
   #schedule(stream: string, { build, drop, turn, kept }: Due): void {
-    if (drop) this.#chores.add(`drop ${stream}`, () => this.#dropRetired(stream));
+    if (drop) this.#tasks.add(`drop ${stream}`, () => this.#dropRetired(stream));
     if (turn) this.#queueAt(stream, turn.head, turn.atMs);
     if (build) this.#addBuild(stream);
     if (kept) this.totals.saw(stream, kept, true);
   }
 
   #addBuild(stream: string): void {
-    this.#chores.add(`build ${stream}`, async (signal) => {
+    this.#tasks.add(`build ${stream}`, async (signal) => {
       this.#options.onProgress?.(stream);
       const { kind, due } = await this.#projector.foldBuild(stream, signal).catch((thrown: unknown) => {
         const { attempt = 0, sinceMs = this.#options.clock.monotonic() } = this.#stuckBuilds.get(stream) ?? {};

@@ -62,7 +62,7 @@ export async function giveUp(parts: LifetimeParts, stream: string, { isDryRun = 
  * Repairs what needs no decision. Ops that were given up are served again if their files are back, and retention
  * rewrites missing files whose ops are still in the database. Returns the segments that readers still cannot read.
  */
-export function mendList(parts: LifetimeParts, archive: Archive, stream: string): Promise<Segment[]> {
+export function repairList(parts: LifetimeParts, archive: Archive, stream: string): Promise<Segment[]> {
   return untilSaved(async () => {
     const files = await listedFiles(parts, archive, stream);
     const { life, absent } = files;

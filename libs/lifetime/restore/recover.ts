@@ -11,7 +11,7 @@ import { glances, listedFiles, lostOf, lostText, purgeAgain, purgeAllAgain } fro
 import { claimArchive, isOlder, readMarker, writeMarker } from '../retention/ownership.ts';
 import { eventsIn } from '../verify/verify-partition.ts';
 import { repeatErasure } from './copy.ts';
-import { mendList } from './missing-files.ts';
+import { repairList } from './missing-files.ts';
 import { LAYOUT_FILE, notedTableOf, restoreLayout } from './noted-layout.ts';
 import { appendRestored } from './restored-events.ts';
 import { lastBefore } from './timelines.ts';
@@ -164,7 +164,7 @@ class Recovery {
   async #streams(after: string | null): Promise<void> {
     const parts = this.#parts;
     for await (const { stream, isWhole } of glances(parts, this.#archive, after)) {
-      const lost = isWhole ? [] : await mendList(parts, this.#archive, stream);
+      const lost = isWhole ? [] : await repairList(parts, this.#archive, stream);
       if (lost.length > 0) this.#step.warnings.push(lostText(stream, lost));
       if (this.#endsAt(`${STREAMS}${stream}`)) return;
     }

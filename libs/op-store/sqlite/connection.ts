@@ -136,7 +136,7 @@ async function patiently<T>(options: ConnectionOptions, work: () => T | Promise<
   }
 }
 
-export interface JoinedWritesOptions {
+export interface LogWriteBatcherOptions {
   readonly file: string;
   readonly writer: Writer;
   readonly sleeper: Sleeper;
@@ -160,7 +160,7 @@ interface Waiting {
 export class LogWriteBatcher {
   /** Rejects when nothing can be written any more. */
   readonly failed: Promise<never>;
-  readonly #options: JoinedWritesOptions;
+  readonly #options: LogWriteBatcherOptions;
   readonly #fail: (fault: Fault) => void;
   /** Calls that the writer has not been sent. */
   readonly #waiting: Waiting[] = [];
@@ -173,7 +173,7 @@ export class LogWriteBatcher {
   #isClosed = false;
   #onClosed: (() => void) | undefined;
 
-  constructor(options: JoinedWritesOptions) {
+  constructor(options: LogWriteBatcherOptions) {
     this.#options = options;
     const { promise, reject } = Promise.withResolvers<never>();
     this.#fail = reject;

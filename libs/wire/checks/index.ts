@@ -9,7 +9,7 @@ import * as tables from './tables.ts';
 
 export { type Facts, quoted, type Rejects, type ServiceFacts, type StreamFacts } from './check.ts';
 export { mayNameTable, MISSING_FIELD } from './consumers.ts';
-export { MEND_FILE } from './tables.ts';
+export { FIX_FILE } from './tables.ts';
 
 interface Check {
   readonly area: 'services' | 'settings' | 'stores' | 'tables' | 'queues' | 'fold' | 'consumers';

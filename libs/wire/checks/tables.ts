@@ -1,7 +1,7 @@
 import { FOLDER_PROBLEM } from '@tidemark/kernel/texts';
 import { error, type Facts, note, quoted, type Trouble, warning } from './check.ts';
 
-export const MEND_FILE = 'fix the file; it is reloaded automatically, and until then its changes are ignored';
+export const FIX_FILE = 'fix the file; it is reloaded automatically, and until then its changes are ignored';
 
 export function* invalidFiles({ table_files: { ingest, fold } }: Facts): Iterable<Trouble> {
   const [ofIngest, ofFold] = [ingest?.problems ?? [], fold?.problems ?? []];
@@ -10,7 +10,7 @@ export function* invalidFiles({ table_files: { ingest, fold } }: Facts): Iterabl
   for (const problem of new Set([...ofIngest, ...ofFold])) {
     const who = [ofIngest.includes(problem) && 'ingest', ofFold.includes(problem) && 'fold-worker'].filter(Boolean);
     const what = `${who.join(' and ')}: ${problem}`;
-    if (!problem.startsWith(FOLDER_PROBLEM)) yield error(`${what} (tenant ${problem.split('/')[0]})`, MEND_FILE);
+    if (!problem.startsWith(FOLDER_PROBLEM)) yield error(`${what} (tenant ${problem.split('/')[0]})`, FIX_FILE);
     else if (hasRules || ofIngest.includes(problem))
       yield error(what, 'check TIDEMARK_TABLES_DIR, and that the service may read that folder');
   }

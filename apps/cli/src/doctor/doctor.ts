@@ -4,7 +4,7 @@ import path from 'node:path';
 import { fileText, secretText } from '@tidemark/kernel';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { inspectDatabase } from '@tidemark/stores/maintenance';
-import { MEND_FILE } from '@tidemark/wire/checks';
+import { FIX_FILE } from '@tidemark/wire/checks';
 import type { Identity, LostFiles, RetentionCheck } from '@tidemark/wire/responses';
 import { ALL_SERVICES, type Service, SERVICES } from '../kit/addresses.ts';
 import type { Api } from '../kit/api.ts';
@@ -74,7 +74,7 @@ async function run(call: Call): Promise<number> {
 
 /** The problem of a table's file is found by two running services and by the checks of both. */
 function withoutRepeats(findings: readonly Finding[]): Finding[] {
-  const ofFiles = findings.filter((one) => one.level === 'error' && one.cure === MEND_FILE);
+  const ofFiles = findings.filter((one) => one.level === 'error' && one.cure === FIX_FILE);
   const firstWith = ({ what }: Finding) => ofFiles.find((one) => one.what.includes(what.replace(/^[^:]*: /, '')));
   return findings.filter((one) => !ofFiles.includes(one) || firstWith(one) === one);
 }
@@ -171,7 +171,7 @@ function checkSettings(app: string, folder: string, env: NodeJS.ProcessEnv): Pro
 
 function findingOfCheck(line: string): Finding {
   const [, app, problem] = /^([^:]+): (?:TIDEMARK_TABLES_DIR|INGEST_SETTINGS_DIR): ([^/:\s]+\/.*)/.exec(line) ?? [];
-  return problem === undefined ? error('settings', line, CORRECT) : error('tables', `${app}: ${problem}`, MEND_FILE);
+  return problem === undefined ? error('settings', line, CORRECT) : error('tables', `${app}: ${problem}`, FIX_FILE);
 }
 
 const FREE_MB_MIN = 500;
