@@ -8,7 +8,6 @@ const STALLED_MS = 15 * 60_000;
 
 export function* stalled({ consumers, nowMs }: Facts): Iterable<Trouble> {
   const isIdle = (one: Consumer) => one.kind === 'consumer' && nowMs - Date.parse(one.moved_at) > STALLED_MS;
-  const tableOf = ({ stream, partitions }: Consumer) => (partitions && parsePartitionName(stream)?.table) || stream;
   // A failure stays in the row until the next attempt, even if its ops were erased meanwhile.
   const behind = consumers?.filter(({ lag }) => BigInt(lag) > 0n) ?? [];
   // The rows of a split table with the same trouble make one finding.
@@ -82,6 +81,7 @@ export function* withoutOps(facts: Facts): Iterable<Trouble> {
       yield note(`${titleOf(one)} waits for the first op of its stream`, 'check that the stream is spelled correctly');
 }
 
+export const tableOf = (row: Consumer) => (row.partitions && parsePartitionName(row.stream)?.table) || row.stream;
 const titleOf = ({ kind, name, stream }: Consumer): string => `the ${kind} ${name} of ${stream}`;
 
 const command = (action: string, { stream, name }: Consumer): string =>

@@ -8,7 +8,7 @@ import * as services from './services.ts';
 import * as tables from './tables.ts';
 
 export { type Facts, quoted, type Rejects, type ServiceFacts, type StreamFacts } from './check.ts';
-export { mayNameTable, MISSING_FIELD } from './consumers.ts';
+export { mayNameTable, MISSING_FIELD, tableOf } from './consumers.ts';
 export { FIX_FILE } from './tables.ts';
 
 interface Check {

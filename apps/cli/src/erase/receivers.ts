@@ -1,4 +1,4 @@
-import { parsePartitionName } from '@tidemark/wire';
+import { tableOf } from '@tidemark/wire/checks';
 import type { ConsumerStatus } from '@tidemark/wire/responses';
 import type { Api } from '../kit/api.ts';
 import { EXIT, Problem } from '../kit/terminal.ts';
@@ -12,8 +12,8 @@ export async function effectsOnReceivers(relay: Api, streams: readonly string[])
   const lines: string[] = [];
   try {
     for await (const row of relay.list<ConsumerStatus>('/v1/consumers', 'consumers')) {
-      const { stream, kind, name, lag, parked, partitions } = row;
-      if (!streams.includes((partitions && parsePartitionName(stream)?.table) || stream)) continue;
+      const { stream, kind, name, lag, parked } = row;
+      if (!streams.includes(tableOf(row))) continue;
       const missed = [];
       if (BigInt(lag) > 0n) missed.push(`${lag} waiting ops`);
       if (parked.length > 0) missed.push(`${parked.length} parked batches`);
