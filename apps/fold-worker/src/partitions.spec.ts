@@ -1,4 +1,5 @@
 import { withBuiltIn } from '@tidemark/fold';
+import { until } from '@tidemark/kernel/testing';
 import { anOp, writeLayout } from '@tidemark/op-store/testing';
 import { OpenApiCheck } from '@tidemark/service-kit/testing';
 import type { FoldRules } from '@tidemark/tables';
@@ -160,7 +161,7 @@ test('PAR-8: DELETE erases all streams of the table or none, and keeps later eve
   await fold.opStore.erase(FIRST);
   await append(SECOND, 'later');
   await fold.worker.tick();
-  while ((await ask(`${STREAM}?through=1`, 'DELETE')).status === 202);
+  await until(async () => (await ask(`${STREAM}?through=1`, 'DELETE')).status !== 202);
   expect(await ask(`${STREAM}/documents/events`)).toMatchObject({ documents: [{ id: 'later' }] });
   expect(await ask(`${STREAM}/totals/sums`)).toMatchObject({ rows: [{ count: 1 }] });
 });

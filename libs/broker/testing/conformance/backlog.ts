@@ -1,4 +1,5 @@
 import { deepEqual, ok } from 'node:assert/strict';
+import { until } from '@tidemark/kernel/testing';
 import type { BacklogWatch } from '../../port.ts';
 import { type BrokerCase, type BrokerHarness, QUEUE_BYTES, TENANT, start, store, take } from './harness.ts';
 import { LONG_MS } from './timers.ts';
@@ -59,9 +60,9 @@ export const backlogCases: readonly BrokerCase[] = [
       const first = await a.acquireLease('intake/a b', 'one', LONG_MS);
       ok(first && (await a.acquireLease('intake/é', 'two', LONG_MS)));
       const holders = async () => [...(await b.heldLeases(LONG_MS))].map((lease) => lease.join(': '));
-      await eventually(harness, holders, ['intake/a b: one', 'intake/é: two']);
+      await expectNames(harness, holders, ['intake/a b: one', 'intake/é: two']);
       await first.release();
-      await eventually(harness, holders, ['intake/é: two']);
+      await expectNames(harness, holders, ['intake/é: two']);
       const terms = [await b.leaseTerm('intake/é'), 0n, await b.leaseTerm('intake/a b')];
       deepEqual(await b.leaseTerms(['intake/é', 'never', 'intake/a b']), terms);
     },
@@ -69,16 +70,16 @@ export const backlogCases: readonly BrokerCase[] = [
 ];
 
 function expectWaiting(harness: BrokerHarness, watch: BacklogWatch, tenants: readonly string[]): Promise<void> {
-  return eventually(harness, () => watch.waiting(), tenants);
+  return expectNames(harness, () => watch.waiting(), tenants);
 }
 
 /** With manual time it has to hold at once. */
-async function eventually(
+async function expectNames(
   harness: BrokerHarness,
   ask: () => Promise<readonly string[]>,
   sorted: readonly string[],
 ): Promise<void> {
   const answer = async () => [...(await ask())].sort();
-  while (harness.isRealTime && (await answer()).join() !== sorted.join()) await harness.pass(POLL_MS);
-  if (!harness.isRealTime) deepEqual(await answer(), sorted);
+  if (harness.isRealTime) await until(async () => (await answer()).join() === sorted.join(), POLL_MS);
+  else deepEqual(await answer(), sorted);
 }

@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
+import { eventually } from '../testing/eventually.ts';
 import { ask } from '../testing/http.ts';
 import { newSite, type ServiceName, type Site } from '../testing/launcher.ts';
 import { start } from '../testing/lifetime-drill.ts';
@@ -77,14 +77,3 @@ export class AwsSite {
 /** An event's amount is also its id. With powers of two, a sum tells which events were counted. */
 export const eventsOf = (...amounts: number[]): string =>
   JSON.stringify(amounts.map((amount) => ({ event_id: `e${amount}`, customer: 'ana', amount })));
-
-/** Polls until the check passes. After 90 seconds it rejects with the last failure. */
-export async function eventually(check: () => Promise<void>): Promise<void> {
-  for (const endMs = performance.now() + 90_000; ; await setTimeout(100)) {
-    try {
-      return await check();
-    } catch (error) {
-      if (performance.now() > endMs) throw error;
-    }
-  }
-}

@@ -11,7 +11,8 @@ import { type DynamodbPlace, dynamodbPlace } from '../testing/lifetime-dynamodb.
 import { closedAfterTest } from '../testing/lifetime-places.ts';
 import { jsonOf } from '../testing/monitored-services.ts';
 import { underPolicies } from '../testing/relay-dynamodb.ts';
-import { AwsSite, eventsOf, eventually, USAGE } from './aws-site.ts';
+import { eventually } from '../testing/eventually.ts';
+import { AwsSite, eventsOf, USAGE } from './aws-site.ts';
 import { tableSettings } from './aws-templates.ts';
 
 export const TITLE = 'a log moves to DynamoDB, serves the commands, and is restored, cut, erased and moved out';

@@ -1,6 +1,7 @@
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { until } from '@tidemark/kernel/testing';
 import { euros, RIDES, runFirstJob, sumOf } from '../testing/first-job.ts';
 import { post } from '../testing/http.ts';
 import { Launcher, newSite, type Site } from '../testing/launcher.ts';
@@ -41,11 +42,9 @@ async function postRide(body: string): Promise<void> {
 
 /** Asks until the answer has the pattern. */
 async function answered(url: string, pattern: RegExp): Promise<string> {
-  for (;;) {
-    const text = await (await fetch(url)).text();
-    if (pattern.test(text)) return text;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
+  let text = '';
+  await until(async () => pattern.test((text = await (await fetch(url)).text())), 50);
+  return text;
 }
 
 beforeAll(async () => {

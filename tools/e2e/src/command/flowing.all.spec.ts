@@ -3,7 +3,7 @@ import { SenderSite, TOKEN } from '../senders/sender-site.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { startRefusingReceiver } from '../testing/refusing-receiver.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
-import { eventually } from '../aws/aws-site.ts';
+import { eventually } from '../testing/eventually.ts';
 
 test('status and doctor name webhooks that get neither in nor out, and are clean once that is fixed', async () => {
   await buildServices();

@@ -2,7 +2,7 @@
 import { cpSync } from 'node:fs';
 import path from 'node:path';
 import { anOp } from '@tidemark/op-store/testing';
-import { eventually } from '../aws/aws-site.ts';
+import { eventually } from '../testing/eventually.ts';
 import { ask, push } from '../testing/http.ts';
 import { backedUp, start, tidemarkLog } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';

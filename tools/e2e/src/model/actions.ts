@@ -5,7 +5,7 @@ import { Webhook } from 'standardwebhooks';
 import { duckDbEnv } from '../export/export-site.ts';
 import { root } from '../testing/root.ts';
 import { TOTAL, byId, check, endsOf, existing, pull, routeOf, same } from './check.ts';
-import { type Deployment, SERVICES, until } from './deployment.ts';
+import { type Deployment, SERVICES, untilPasses } from './deployment.ts';
 import * as rules from './model.ts';
 import {
   type Entry,
@@ -74,7 +74,7 @@ const adding = (kind: Reader['kind'], weight: number): Action => ({
     model.readers.push(reader);
     if (kind === 'consumer') return createConsumer(site, reader);
     writeWebhooks(model, site);
-    return until(() => site.get('relay', routeOf(reader)));
+    return untilPasses(() => site.get('relay', routeOf(reader)));
   },
 });
 
@@ -106,7 +106,7 @@ function cutting(then: 'archive' | 'delete', weight: number): Action {
 
 async function untilCut(site: Deployment, name: StreamName, seq: number): Promise<void> {
   site.steps.push(`# wait until tidemark log readers shows the floor ${seq} for ${name}`);
-  await until(async () => {
+  await untilPasses(async () => {
     const { streams } = await site.get<{ streams: { stream: string; floor: number }[] }>('relay', '/v1/log/readers');
     assert.ok(
       streams.some(({ stream, floor }) => stream === name && floor >= seq),

@@ -1,6 +1,6 @@
 // The rule: once the services report that they have caught up, every read equals the model at the first attempt.
 import { strict as assert } from 'node:assert';
-import { type Deployment, SERVICES, until } from './deployment.ts';
+import { type Deployment, SERVICES, untilPasses } from './deployment.ts';
 import {
   type Entry,
   type Model,
@@ -72,7 +72,7 @@ export function same(actual: unknown, expected: unknown, what: string): void {
 }
 
 export async function check(model: Model, site: Deployment): Promise<void> {
-  await until(() => caughtUp(model, site));
+  await untilPasses(() => caughtUp(model, site));
   for (const stream of STREAMS) {
     for (const name of streamsOf(stream)) await checkLog(model, site, name);
     await checkDocuments(model, site, stream);
@@ -191,7 +191,8 @@ export async function checkHealth(model: Model, site: Deployment): Promise<void>
   const warningsOf = async (name: (typeof SERVICES)[number]) =>
     ((await site.get<{ warnings?: string[] }>(name, '/readyz')).warnings ?? []).filter((one) => !OLD_NATS.test(one));
   if (isHealthy(model))
-    for (const name of SERVICES) await until(async () => same(await warningsOf(name), [], `the warnings of ${name}`));
+    for (const name of SERVICES)
+      await untilPasses(async () => same(await warningsOf(name), [], `the warnings of ${name}`));
   site.steps.push('tidemark doctor --strict');
   const { code, stdout } = await site.run('doctor', '--strict');
   const found = stdout.split('\n').filter((line) => /^(warning|error) /i.test(line) && !OLD_NATS.test(line));

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { eventually } from '../testing/eventually.ts';
 import type { ServiceName } from '../testing/launcher.ts';
 import { withRole } from '../testing/roles.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
@@ -16,16 +16,8 @@ const ADDRESSES = { relay: 'RELAY_ADDR', ingest: 'INGEST_ADDR', 'fold-worker': '
 /** Longer than any lease that a killed service holds. It only ends hangs. */
 const PATIENCE_MS = 150_000;
 
-/** Polls until `look` stops throwing, and returns its result. */
-export async function until<T>(look: () => Promise<T>): Promise<T> {
-  for (const startMs = Date.now(); ; await pause(Math.min(500, 20 + (Date.now() - startMs) / 5))) {
-    try {
-      return await look();
-    } catch (error) {
-      if (Date.now() - startMs > PATIENCE_MS) throw error;
-    }
-  }
-}
+/** `eventually` with the longer timeout of a deployment. */
+export const untilPasses = <T>(check: () => Promise<T>): Promise<T> => eventually(check, PATIENCE_MS);
 
 /** Puts the stores of a backup back, and returns the arguments of `tidemark restore`. */
 export type PutBack = (keepsViews: boolean) => Promise<string[]>;
@@ -76,7 +68,7 @@ export class Deployment {
       const service = new ServiceProcess(name, { ...this.env, [ADDRESSES[name]]: '127.0.0.1:0' }, [], this.build);
       this.#running.set(name, service);
       this.env[ADDRESSES[name]] = new URL((await service.listening()).url).host;
-      await until(() => this.get(name, '/readyz'));
+      await untilPasses(() => this.get(name, '/readyz'));
     });
     await Promise.all(starts);
   }
@@ -136,7 +128,7 @@ export class Deployment {
   async post<T>(name: ServiceName, route: string, request: Request): Promise<T> {
     const headers = Object.entries(request.headers ?? {}).map(([header, value]) => ` -H '${header}: ${value}'`);
     this.steps.push(`curl "$${ADDRESSES[name]}${route}"${headers.join('')} --json '${JSON.stringify(request.body)}'`);
-    const [status, text] = await until(async () => {
+    const [status, text] = await untilPasses(async () => {
       const response = await this.fetch(name, route, request);
       const body = await response.text();
       assert.notEqual(response.status, 503, `POST ${route}: ${body}`);

@@ -1,6 +1,6 @@
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { connect } from 'nats';
-import { until } from '../model/deployment.ts';
+import { untilPasses } from '../model/deployment.ts';
 import { type Servers, startServers } from '../model/servers.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -80,7 +80,7 @@ describe('bad input', () => {
     await site.stop();
     expect(await ask('PURGE')).toMatchObject({ success: true });
     await site.start();
-    await until(async () => expect((await site.run('doctor')).stdout).toContain('tenant 0 was replaced, purged'));
+    await untilPasses(async () => expect((await site.run('doctor')).stdout).toContain('tenant 0 was replaced, purged'));
     await site.importCalls(9);
     await site.expectTotal(9);
   });

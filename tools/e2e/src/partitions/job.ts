@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
-import { Deployment, until } from '../model/deployment.ts';
+import { Deployment, untilPasses } from '../model/deployment.ts';
 import type { Store } from '../model/model.ts';
 import type { Servers } from '../model/servers.ts';
 import { createStore, settingsOf } from '../model/stores.ts';
@@ -95,7 +95,7 @@ export async function runOnOldTable(site: CallsSite): Promise<void> {
   site.build = current;
   await site.start();
   let sent = 30;
-  const sendUntilSplit = until(async () => {
+  const sendUntilSplit = untilPasses(async () => {
     expect(await site.send(calls(sent - 2, (sent += 3)))).toMatchObject({ failed: 0 });
     expect(await site.ends()).toHaveProperty('partitions', 16);
   });

@@ -1,6 +1,7 @@
 // What one caller can do to a service whose heap is capped, and what the others get meanwhile.
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import { until } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
@@ -46,7 +47,7 @@ test('OPS-4: 50 readers that stall on pages of 7 MB are cut off, and others are 
     expect((await fetch(`${url}/streams/other/ops`)).status).toBe(200);
   }
   // The time limit of the test is below the two minutes that a stalled reader has otherwise.
-  while ((await metric('tidemark_http_held_bytes{kind="answers"')) > 192 * 1024 * 1024);
+  await until(async () => (await metric('tidemark_http_held_bytes{kind="answers"')) <= 192 * 1024 * 1024);
   expect((await (await fetch(`${url}/streams/big/ops`)).text()).length).toBeGreaterThan(7_000_000);
   expect(usageOf(service).peakMib).toBeLessThan(900);
 }, 100_000);

@@ -4,6 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
+import { until } from '@tidemark/kernel/testing';
 import { post } from '../testing/http.ts';
 import { RawClient } from './raw-client.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
@@ -58,7 +59,7 @@ test('OPS-3: a service reports not ready, serves on for a while, answers open re
   const idle = await Promise.all(Array.from({ length: 50 }, () => keptConnection(url)));
   const slow = await Promise.all(Array.from({ length: 10 }, () => slowPush(url)));
   signal();
-  while (!(await draining(url)));
+  await until(() => draining(url));
   const late = await post(url + PUSH, BODY);
   expect([late.status, late.headers.get('connection'), await late.text()]).toEqual([200, 'close', ANSWER]);
   idle[0]?.write(LIVEZ);
@@ -89,7 +90,7 @@ test('OPS-3: a second signal ends a service at once, also while it serves on', a
   const { url, signal } = await start({ TIDEMARK_PRESTOP_SECS: '600', TIDEMARK_BODY_RATE: '0' });
   const { client } = await slowPush(url);
   signal();
-  while (!(await draining(url)));
+  await until(() => draining(url));
   // Later than the echo of one and the same wish to stop.
   await after(400);
   signal();
@@ -140,7 +141,7 @@ test('OPS-4: 32 clients that announce 8 MiB and send a byte now and then are sen
   const push = () => post(url + PUSH, BODY);
   const clients = Array.from({ length: 32 }, () => new RawClient(url));
   for (const client of clients) client.write(`${pushHead(PUSH_BODY_BYTES_MAX)}\r\n `);
-  while ((await push()).status !== 503);
+  await until(async () => (await push()).status === 503);
   const trickle = setInterval(() => clients.forEach((client) => client.write(' ')), 500);
   for (const client of clients) {
     const answer = await client.until(/\r\n\r\n.+$/);
