@@ -73,3 +73,9 @@ test('a relay that cannot report erasures is refused', async () => {
     stderr: expect.stringContaining('too old'),
   });
 });
+
+test("a stream's name is refused with the name of its table", async () => {
+  const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => json('{"tables":[{"name":"calls"}]}'));
+  const result = await printedBy(['export', '0.calls', lake, '--ingest', server.url]).finally(() => server.close());
+  expect(result).toMatchObject({ code: 5, stderr: '0.calls is a stream: use the table name, calls\n' });
+});

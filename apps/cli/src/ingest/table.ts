@@ -15,10 +15,12 @@ export async function findTable(api: Api, tenant: string, table: string, query =
   if (tables === undefined) throw api.unexpectedResponse();
   const found = tables.find(({ name }) => name === table);
   if (found !== undefined) return found;
+  const meant = tables.find(({ name }) => `${tenant}.${name}` === table);
+  if (meant) throw new Problem(`${table} is a stream: use the table name, ${meant.name}`, EXIT.notFound);
   const others = tables.map(({ name }) => name).join(', ') || 'none';
   const add = `tidemark table add ${table} --from FILE${tenant === '0' ? '' : ` --tenant ${tenant}`}`;
   const what = `${query ? '' : '--table: '}tenant ${tenant} has no table ${table} for you; it has: ${others}`;
-  throw new Problem(`${what}; to make it, run ${add} where the services run`, EXIT.notFound);
+  throw new Problem(`${what}; to create it, run ${add} where the services run`, EXIT.notFound);
 }
 
 /** The keywords of JSON Schema that say something about types. */
