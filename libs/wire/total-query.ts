@@ -19,6 +19,8 @@ export type QueryParameters = { readonly [Name in (typeof QUERY_PARAMETERS)[numb
 /** A caller without `read` gets only the first three fields. */
 export interface QueryResponse<Exact> {
   readonly rows: readonly QueryRow<Exact>[];
+  /** Only if there are no rows: the names for a CSV header. */
+  readonly columns?: readonly string[];
   readonly more: boolean;
   readonly undated: Exact;
   readonly last_seq?: Exact;

@@ -105,6 +105,14 @@ describe('a query', () => {
     ]);
   });
 
+  it('names its columns if it has no rows', async () => {
+    const { ask } = await site(USAGE, [use()]);
+    expect(await ask({ from: '2027-01-01', window: 'month', by: 'customer', distinct: 'user' })).toMatchObject({
+      rows: [],
+      columns: ['time', 'customer', 'count', 'sum.units', 'distinct.user'],
+    });
+  });
+
   it.each([
     [{ from: '2026-03-17T00:00:00Z' }, 'inside the day that begins at 2026-03-16T00:00:00-04:00'],
     [{ from: '2026-03-17T04:00:00.001Z' }, 'inside the day'],

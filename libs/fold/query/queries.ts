@@ -126,7 +126,8 @@ export class Queries {
     const { views, totals } = this.#options;
     const rows: string[] = [];
     for (const text of scan.rows.texts()) if (rows.push(text) % 1000 === 0) await pause();
-    const common = `"rows":[${rows.join()}],"more":${scan.rows.hasMore},"undated":${scan.undated}`;
+    const columns = rows.length === 0 ? `,"columns":${JSON.stringify(scan.rows.columns())}` : '';
+    const common = `"rows":[${rows.join()}]${columns},"more":${scan.rows.hasMore},"undated":${scan.undated}`;
     const problems = await totals.problemsOf(table, name);
     if (claimOf !== undefined) {
       const warnings = [...(problems.length > 0 ? [INCOMPLETE] : []), ...scan.doubts()];

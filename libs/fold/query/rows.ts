@@ -64,6 +64,14 @@ export class Rows {
     for (const [nth, at] of distinct.entries()) for (const { values } of rows) yield [at, values[nth]!];
   }
 
+  /** The fields that every row has, such as `customer` and `sum.price`. */
+  columns(): string[] {
+    const { total, keys, distinct } = this.#plan;
+    const measures = total.measures.map(({ operation, field }) => `${total.nameOf(operation)}.${field.text}`);
+    const counts = distinct.map((at) => `${total.nameOf('distinct')}.${total.by[at]!.field!.text}`);
+    return [...keys.map((at) => total.by[at]!.name), 'count', ...measures, ...counts];
+  }
+
   /** The JSON of each row of the response. */
   *texts(): Generator<string> {
     const { total, keys, distinct, limit } = this.#plan;

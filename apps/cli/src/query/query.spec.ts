@@ -40,6 +40,16 @@ test('prints every digit, keeps text as text, and spells fields as the table fil
   );
 });
 
+test('an empty invoice has a CSV header, and a hint about its cutoff', async () => {
+  const routes = { '/usage': [json('{"rows":[],"columns":["a,b","count"],"more":false,"undated":0}')] };
+  expect(await query('--csv --arrived-to 2024-10-02', routes)).toMatchObject({
+    stdout: '"a,b",count\r\n',
+    stderr: like(/imported after it/),
+  });
+  const late = await query('--json --arrived-from 2024-09-02 --arrived-to 2024-10-02', routes);
+  expect(late).toMatchObject({ code: 0, stdout: '', stderr: '' });
+});
+
 test('QRY-2: ignores no option, and fails for an unknown total', async () => {
   for (const options of ['--by a --by b', '--csv --json', '--form x'])
     expect(await query(options, {})).toMatchObject({ code: 2, seen: [] });

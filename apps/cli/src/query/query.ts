@@ -64,11 +64,14 @@ async function run(call: Call): Promise<void> {
   }
   const rows = bodyOf(api, response).members.get('rows');
   if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.unexpectedResponse();
-  print(call, rows);
+  const { columns, more, folded_through, partitions, last_seq = 0 } = api.jsonOf<QueryResponse<bigint>>(response);
+  if (rows.length > 0) print(call, rows);
+  else if (columns && call.flags.has('csv')) sayRaw([columns.map(csvCell).join()], '\r\n');
   await flush();
 
-  const { more, folded_through, partitions, last_seq = 0 } = api.jsonOf<QueryResponse<bigint>>(response);
   if (more || !call.json) complain(`${rows.length} rows${more ? '; --limit left out more' : ''}`);
+  if (rows.length === 0 && call.values['arrived-to'] && !call.values['arrived-from'])
+    complain('--arrived-to excludes events that were sent or imported after it, whatever their event time');
   const doubts = new Doubts(source, { isTotal: true, hasWaited: waits });
   // The warning includes the number of undated events.
   doubts.warn(response.headers.get('tidemark-warning'));
@@ -101,7 +104,6 @@ async function request(call: Call, { api, stream, kind }: Source, wait = {}): Pr
 }
 
 function print({ json, flags }: Call, objects: readonly JsonObject[]): void {
-  if (objects.length === 0) return;
   if (json) return sayAll(objects.map((row) => writeJson(row)));
   const rows = objects.map(cellsOf);
   const { isTTY, columns } = process.stdout;
