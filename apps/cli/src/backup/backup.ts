@@ -37,6 +37,12 @@ async function run({ args: [given], json }: Call): Promise<void> {
   const folder = path.resolve(given);
   if (existsSync(folder)) throw usage(`${folder} already exists: give a new folder`);
   const stores = storesOf(process.env, json, await copyMarker());
+  const log = stores.find(({ mark }) => mark !== undefined)?.file;
+  // The copy below reports an unreadable log.
+  if (log && (await hasRow(log, 'log_move', `state IN ('sealed', 'filling')`).catch(() => false)))
+    throw new Problem(
+      `nothing was copied: ${log} is stale or incomplete after tidemark log move; use the services' current settings`,
+    );
   try {
     await withProgress((report) => backUp(stores, folder, json, report), json ? process.stderr : process.stdout);
   } catch (error) {
@@ -47,20 +53,20 @@ async function run({ args: [given], json }: Call): Promise<void> {
 
 /** Reminds the user to back up the archive. The log knows that it has one even if this command lacks the setting. */
 async function remindOfArchive(folder: string, json: boolean): Promise<void> {
-  const archive =
-    process.env.TIDEMARK_ARCHIVE ||
-    ((await hasArchive(opLogFile({ TIDEMARK_DATA: folder }))) ? 'TIDEMARK_ARCHIVE' : null);
+  const hasArchive = await hasRow(opLogFile({ TIDEMARK_DATA: folder }), 'log_lifetime', `state ->> 'run' > 0`);
+  const archive = process.env.TIDEMARK_ARCHIVE || (hasArchive ? 'TIDEMARK_ARCHIVE' : null);
   if (archive === null) return;
   if (json) sayJson({ not_copied: 'archive', store: archive });
   else say(`the archive in ${archive} is not copied, and has the only copy of cut ops: copy it too, after the log`);
 }
 
-async function hasArchive(log: string): Promise<boolean> {
+async function hasRow(log: string, table: string, condition: string): Promise<boolean> {
   if (!existsSync(log)) return false;
   const { default: Sqlite } = await import('better-sqlite3');
   const db = new Sqlite(log);
   try {
-    return db.prepare(`SELECT 1 FROM log_lifetime WHERE state ->> 'run' > 0`).get() !== undefined;
+    if (db.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(table) === undefined) return false;
+    return db.prepare(`SELECT 1 FROM ${table} WHERE ${condition}`).get() !== undefined;
   } finally {
     db.close();
   }
