@@ -57,11 +57,6 @@ test.each<[cells: string[], values: string]>([
   expect(await stored(cells)).toBe(values);
 });
 
-test('a CSV column of foreign keys stays text', async () => {
-  const { notes } = await propose('a.csv', ['id,customer_id,SubAccountId,paid,BID', '1,2,3,4,5']);
-  expect(notes).toEqual(expect.arrayContaining(['string: id, customer_id, SubAccountId', 'number: paid, BID']));
-});
-
 test('where commas may be decimal, numbers are proposed only if they have one meaning', async () => {
   expect(await stored(['12,50', '980'], ';')).toBe('"12,50" "980"');
   const stderr = jest.spyOn(process.stderr, 'write').mockReturnValue(true);

@@ -86,8 +86,6 @@ function spelled(name: string, value: JsonValue | undefined): string {
 type Kind = 'string' | 'number' | 'boolean' | 'object' | 'array' | 'null' | 'any' | 'empty';
 
 const PROPERTIES_MAX = 500;
-/** A column such as `customer_id` or `AccountId` may have only digits in one file, and letters in the next. */
-const FOREIGN_KEY = /[ _.-](id|Id|ID)$|[a-z]I[dD]$/;
 
 /** Collects the types of the members of records. The schema requires nothing and allows further members. */
 export class SchemaDraft {
@@ -102,7 +100,7 @@ export class SchemaDraft {
   /** Adds a row whose cells are all text. The cells of `ids` remain text. */
   addRow({ members }: JsonObject, ids: readonly string[], decimal: Decimal): void {
     for (const [name, cell] of members)
-      this.#note(name, ids.includes(name) || FOREIGN_KEY.test(name) ? 'string' : kindOfCell(String(cell), decimal));
+      this.#note(name, ids.includes(name) ? 'string' : kindOfCell(String(cell), decimal));
   }
 
   /**
