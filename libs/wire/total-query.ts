@@ -16,7 +16,7 @@ export const QUERY_PARAMETERS = [
 
 export type QueryParameters = { readonly [Name in (typeof QUERY_PARAMETERS)[number]]?: string | undefined };
 
-/** A caller without `read` gets only the first three fields. */
+/** A caller without `read` gets only the first four fields. */
 export interface QueryResponse<Exact> {
   readonly rows: readonly QueryRow<Exact>[];
   /** Only if there are no rows: the names for a CSV header. */
