@@ -5,6 +5,7 @@ name: tidemark-dynamodb
 
 x-app: &app
   restart: 'no'
+  volumes: [{ type: tmpfs, target: /data }]
   depends_on:
     tables: { condition: service_completed_successfully }
     nats: { condition: service_healthy }
@@ -45,6 +46,3 @@ services:
     extends: { file: compose.yaml, service: nats }
     restart: 'no'
     volumes: [{ type: tmpfs, target: /data }]
-
-volumes:
-  data:
