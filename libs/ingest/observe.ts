@@ -130,10 +130,7 @@ export class WindowNotes {
   reserveFailed(records: readonly Prepared[], fault: Fault): void {
     this.dropped(records);
     const level = fault.code === 'unavailable' ? 'warn' : 'error';
-    this.#log[level](
-      this.#fields({ err: fault }),
-      'dedupe store cannot reserve ids; nothing of the window is published',
-    );
+    this.#log[level](this.#fields({ err: fault }), 'dedupe store cannot reserve ids; these events were not queued');
   }
 
   ended(

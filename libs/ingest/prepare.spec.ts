@@ -202,7 +202,7 @@ describe('ING-9: a table with rules', () => {
     expect(rejected('{"user":["a"]}', { table: rules })).toMatchObject({
       status: 400,
       reason: 'entity',
-      error: 'entity field "/user": an object or array names nothing',
+      error: 'entity field "/user": cannot be an object or array',
     });
   });
 

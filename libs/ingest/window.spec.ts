@@ -153,7 +153,7 @@ describe('the dedupe store fails', () => {
       expect(await world.queuedIds()).toEqual(ids(1, stored));
       expect(ids(1, stored).every((id) => world.dedupe.committed(key(id)))).toBe(true);
       expect(world.dedupe.reserves).toBe(nth);
-      expect(world.lines).toEqual(['warn: dedupe store cannot reserve ids; nothing of the window is published']);
+      expect(world.lines).toEqual(['warn: dedupe store cannot reserve ids; these events were not queued']);
     },
   );
 
@@ -172,7 +172,7 @@ describe('the dedupe store fails', () => {
     expect([status, headers, body]).toEqual([500, { 'Tidemark-Outcome': 'not-done' }, { error: 'dedupe failed' }]);
     expect([world.broker.publishes, world.lines]).toEqual([
       0,
-      ['error: dedupe store cannot reserve ids; nothing of the window is published'],
+      ['error: dedupe store cannot reserve ids; these events were not queued'],
     ]);
   });
 

@@ -73,7 +73,7 @@ test.each<[file: object, problem: string]>([
   [total({ sum: ['$.fare'] }), 'totals.t.sum[0]: is neither the name of a field nor a JSON pointer'],
   [total({ avg: ['fare'] }), 'totals.t.avg: unknown field'],
   [total({ where: 'paid' }), 'totals.t.where: must be an object of conditions'],
-  [total({ where: { fare: { above: 3 } } }), 'totals.t: where: "above" is none of'],
+  [total({ where: { fare: { above: 3 } } }), 'totals.t: where: "above" is not one of'],
   [{ indexed: names(9) }, 'indexed: can have at most 8 fields'],
   [{ revision: 1.5 }, 'revision: must be a whole number from 0 to'],
   [{ revision: -1 }, 'revision: must be a whole number from 0 to'],

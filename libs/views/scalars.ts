@@ -4,7 +4,7 @@ import { JsonNumber, type JsonValue } from '@tidemark/wire';
 /** What conditions compare. */
 export type Scalar = string | boolean | JsonNumber;
 
-export type ScalarType = 'text' | 'boolean' | 'number';
+export type ScalarType = 'string' | 'boolean' | 'number';
 
 /** A text with half of a surrogate pair is none, because it has no UTF-8 bytes to be ordered by. */
 export function isScalar(value: JsonValue): value is Scalar {
@@ -13,7 +13,7 @@ export function isScalar(value: JsonValue): value is Scalar {
 }
 
 export function typeOf(value: Scalar): ScalarType {
-  if (typeof value === 'string') return 'text';
+  if (typeof value === 'string') return 'string';
   return typeof value === 'boolean' ? 'boolean' : 'number';
 }
 

@@ -18,7 +18,7 @@ test.each([
   ['[]', 'expected a JSON object such as {"status":"open"}'],
   ['{"a":1,"a":2}', '"a" is given twice'],
   ['{"a":{}}', '"a" has no condition'],
-  ['{"a":{"ge":1}}', '"ge" is none of eq, gt, gte, lt, lte'],
+  ['{"a":{"ge":1}}', '"ge" is not one of eq, gt, gte, lt, lte'],
   ['{"a":null}', '"a" can only be compared with a string, a number, true or false'],
   ['{"a":{"eq":[1]}}', '"a" can only be compared'],
   ['{"a":["x"]}', 'an array is found by one of its elements'],

@@ -43,7 +43,7 @@ function conditionsOn(field: string, value: JsonValue): readonly Condition[] {
     if (test !== undefined) return { field, test, value: scalarText(field, bound) };
     const outer = field === 'body' ? [] : placeOf(field).path;
     const cure = `a field of a record is named like ${JSON.stringify(spellingOf([...outer, name]))}`;
-    throw refused(`${JSON.stringify(name)} is none of ${TESTS.join(', ')}; ${cure}`);
+    throw refused(`${JSON.stringify(name)} is not one of ${TESTS.join(', ')}; ${cure}`);
   });
 }
 

@@ -95,7 +95,7 @@ function described(value: JsonValue): string {
   if (value === null) return 'null';
   if (value instanceof JsonObject) return 'an object';
   if (Array.isArray(value)) return value.length === 0 ? 'an empty array' : 'an array';
-  return typeof value === 'string' ? `the text ${shown(value)}` : `the ${typeOf(value)} ${shortened(writeJson(value))}`;
+  return `the ${typeOf(value)} ${typeof value === 'string' ? shown(value) : shortened(writeJson(value))}`;
 }
 
 function cureOfType(place: Place, bound: Scalar, other: JsonValue): string {

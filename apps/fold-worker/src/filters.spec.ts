@@ -50,9 +50,9 @@ test.each([
   ['{"order.id":7}', 'no document has "order.id", so write "/order/id"'],
   ['{"body.tags[0]":"a"}', 'no document has "body.tags[0]", so write "/tags/0"'],
   ['{"order.no":7}', `no document has "order.no" (a nested field of a record is written "/order/no"), and ${MEMBERS}`],
-  ['{"minutes":5}', 'no document has "minutes" as a number, but one has the text "5", so write "5" in quotes'],
-  ['{"fare":"5"}', 'no document has "fare" as a text, but one has the number 5, so write 5 without quotes'],
-  ['{"note":"x"}', 'no document has "note" as a text, but one has null'],
+  ['{"minutes":5}', 'no document has "minutes" as a number, but one has the string "5", so write "5" in quotes'],
+  ['{"fare":"5"}', 'no document has "fare" as a string, but one has the number 5, so write 5 without quotes'],
+  ['{"note":"x"}', 'no document has "note" as a string, but one has null'],
   [
     '{"order":7}',
     'no document has "order" as a number, but one has an object, whose fields are written like "/order/id"',

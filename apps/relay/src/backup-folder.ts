@@ -21,7 +21,7 @@ export function refuseBackup(settings: RelaySettings, log: Pick<Logger, 'warn'>)
   const cure = `run \`tidemark restore ${folder}\` with another TIDEMARK_DATA`;
   if (settings.TIDEMARK_ARCHIVE !== undefined)
     throw new SettingsProblem([
-      `TIDEMARK_DATA: ${folder} is a backup, in which a relay would repeat all later erasures: ${cure}, or remove ${note} to use the backup up`,
+      `TIDEMARK_DATA: ${folder} is a backup, in which a relay would repeat all later erasures: ${cure}, or remove ${note} to run in it, which invalidates the backup`,
     ]);
   rmSync(note, { force: true });
   log.warn({ folder }, 'the relay runs in a backup, which invalidates it: `tidemark restore` would have copied it');

@@ -25,7 +25,7 @@ export async function forgetIdsOfRestores(
     } catch (thrown) {
       if (base === announcedBase) return;
       const reason = asFault(thrown).message;
-      log.warn({ reason }, 'ingest may not know of the restore yet, and call lost records duplicates: retrying');
+      log.warn({ reason }, 'ingest may not know of the restore yet, and may drop lost records as duplicates: retrying');
     }
   };
   await announce();

@@ -89,7 +89,7 @@ export class LifetimeController {
   @HttpCode(204)
   async removeFold(@Param('name') name: string, @Req() request: FastifyRequest): Promise<void> {
     await new Readers(this.#parts).removeFold(name);
-    this.#parts.log.warn({ ...callOf(request), fold: name }, 'fold removed: it holds no ops any more');
+    this.#parts.log.warn({ ...callOf(request), fold: name }, 'fold removed: it no longer blocks retention');
   }
 
   @Post('log/recover')

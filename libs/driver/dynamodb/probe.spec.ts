@@ -34,7 +34,7 @@ describe('a look at a table', () => {
   it('OPS-2: finds it unfit when it is not there, or of another key, and says so', async () => {
     expect(await shapeOf(described(named('ResourceNotFoundException')), WANTED)).toEqual({
       kind: 'unfit',
-      problem: 'there is no table "ops"',
+      problem: 'there is no table "ops" (create it, or check the region)',
       isAbsent: true,
     });
     const texts = tableDefinition('ops', [

@@ -183,7 +183,7 @@ export async function shapeOf(client: DynamoClient, wanted: CreateTableCommandIn
       return { kind: 'unfit', problem: `the table "${name}" is ${status}: DynamoDB cannot use its KMS key` };
   } catch (thrown) {
     if (nameOf(thrown) === 'ResourceNotFoundException')
-      return { kind: 'unfit', problem: `there is no table "${name}"`, isAbsent: true };
+      return { kind: 'unfit', problem: `there is no table "${name}" (create it, or check the region)`, isAbsent: true };
     const problem = denial(thrown, 'dynamodb:DescribeTable', `the table "${name}"`);
     if (problem !== null) return { kind: 'unknown', problem };
     throw thrown;

@@ -96,7 +96,9 @@ describe('a connection', () => {
     await look('$user,PUBLIC');
     await expect(look('prod')).rejects.toMatchObject({
       code: 'misconfigured',
-      message: expect.stringMatching(/^Postgres .* has the search_path "\$user", public, not prod as its URL asks/),
+      message: expect.stringMatching(
+        /^Postgres .* has the search_path "\$user", public, not prod as its URL specifies/,
+      ),
     });
   });
 

@@ -40,11 +40,11 @@ const STATES: Readonly<Record<string, Meaning>> = {
   '08': ['unavailable', 'lost the connection'],
   '08P01': ['internal', 'reported a protocol error'],
   '0A': ['misconfigured', 'does not support a feature that is needed'],
-  '22003': ['unavailable', 'has no higher number left'],
+  '22003': ['unavailable', 'reported a numeric overflow'],
   '22021': ['invalid', 'cannot store a character'],
   '22P05': ['invalid', 'cannot store a character'],
   // Writers take the lock of their stream first. After a conflict with one that does not, a retry finds what it wrote.
-  '23505': ['unavailable', 'was written by a program that does not take the lock of the stream'],
+  '23505': ['unavailable', 'was written by a program that does not take the stream lock'],
   '25P03': ['unavailable', 'ended an idle transaction'],
   [READ_ONLY]: ['unavailable', 'is read-only at the moment'],
   '28': ['misconfigured', 'rejected the user or the password'],
@@ -77,7 +77,7 @@ const OTHER: Meaning = ['internal', 'rejected a statement'];
 /** Node's codes for a connection that cannot be made or breaks. pg reports the other cases without a code. */
 const CONNECTION: Readonly<Record<string, Meaning>> = {
   ENOTFOUND: ['unavailable', 'cannot be reached: unknown host name'],
-  EAI_AGAIN: ['unavailable', 'cannot be reached: no name server responds'],
+  EAI_AGAIN: ['unavailable', 'cannot be reached: DNS does not respond'],
   EACCES: ['misconfigured', 'cannot be reached: permission denied'],
   ERR_TLS_CERT_ALTNAME_INVALID: [
     'misconfigured',

@@ -140,7 +140,7 @@ async function inspect(client: ClientBase, { where, searchPath }: Address, timeo
   if (version < SERVER_VERSION_MIN) throw new Fault('misconfigured', `${where} is older than Postgres 13`);
   if (searchPath !== undefined && schemasOf(searchPath) !== schemasOf(actual)) {
     // Two installations that are separated by schemas would write the same tables.
-    const why = `has the search_path ${actual}, not ${searchPath} as its URL asks: a pooler may ignore the URL's options`;
+    const why = `has the search_path ${actual}, not ${searchPath} as its URL specifies: a pooler may ignore the URL's options`;
     const cure = `set it for the user instead (ALTER ROLE ... SET search_path = ${searchPath})`;
     throw new Fault('misconfigured', `${where} ${why}, so ${cure}`);
   }

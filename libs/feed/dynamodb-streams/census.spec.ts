@@ -32,7 +32,7 @@ test('FLD-3: a table with years of ops is named stream by stream, each for one p
   for (let i = 0; i < 3; i++) expect(worker.heads.get(`long${i}`)).toBe(700n);
   expect(rig.dynamo.count('Scan')).toBeLessThanOrEqual(7);
   expect([0, 1, 2].map((i) => segment(rig, i).after)).toEqual(['end', 'end', 'end']);
-  expect(worker.logged.filter(({ message }) => message.startsWith('a census has named')).length).toBe(3);
+  expect(worker.logged.filter(({ message }) => message.startsWith('a census has listed')).length).toBe(3);
 });
 
 test('FLD-3: a table that takes no made-up key to go on from is read page by page', async () => {
@@ -135,7 +135,7 @@ test('FLD-3: every stream is named again when a census is due, which finds what 
   expect(heads().has('silent')).toBe(false);
   await rig.pass(15_000);
   expect(heads().get('silent')).toBe(3n);
-  expect(censusOf(rig)).toMatchObject({ census: 2, reason: 'it is time' });
+  expect(censusOf(rig)).toMatchObject({ census: 2, reason: 'scheduled' });
 });
 
 test('FLD-4, FLD-3: records that were trimmed before they were read are never skipped: a census names their streams', async () => {
@@ -228,7 +228,7 @@ test('FLD-4: a parent that was trimmed before anybody saw it is asked of a censu
   rig.streams.append(rig.streams.shard('d', 'unseen'), 't', 1n);
   await rig.pass(60_000);
   expect([worker.heads.get('t'), worker.heads.get('lost')]).toEqual([1n, 1n]);
-  expect(censusOf(rig)).toMatchObject({ census: 2, reason: 'the parent of shard d was trimmed unseen' });
+  expect(censusOf(rig)).toMatchObject({ census: 2, reason: 'the parent of shard d was trimmed unread' });
 });
 
 test('FLD-4: a stream that was switched off and on again is followed from its start, and a census names what came between', async () => {
@@ -286,7 +286,7 @@ test('FLD-4: a shard of which nothing was read yet, and not looked at for a day,
   const next = rig.start({ censusMs: 0 });
   await rig.pass(30_000);
   expect(next.heads).toEqual(new Map([['lost', 1n]]));
-  expect(censusOf(rig)).toMatchObject({ census: 2, reason: 'shard a was not read for long' });
+  expect(censusOf(rig)).toMatchObject({ census: 2, reason: 'shard a was not read for too long' });
 });
 
 test('FLD-4: shards that came while nobody listed them for a day may have lost their first records without a word', async () => {
@@ -305,7 +305,7 @@ test('FLD-4: shards that came while nobody listed them for a day may have lost t
   const next = rig.start({ censusMs: 0 });
   await rig.pass(30_000);
   expect(next.heads).toEqual(new Map([['kept', 1n], ['lost', 1n]])); // prettier-ignore
-  expect(censusOf(rig)).toMatchObject({ census: 2, reason: 'the shards were not listed for long' });
+  expect(censusOf(rig)).toMatchObject({ census: 2, reason: 'the shards were not listed for too long' });
 });
 
 test('FLD-4: a fold that looks at its shards all the time is not sent to a census by their age', async () => {

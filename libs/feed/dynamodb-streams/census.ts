@@ -81,7 +81,7 @@ export class Censuses {
     }
     // A wall clock that jumped back causes one census too many.
     const isOld = censusMs > 0 && Math.abs(clock.now() - control.atMs) >= censusMs;
-    if (isOld && dueSegments(control, rows).length === 0) await this.#next(rows, control, {}, 'it is time');
+    if (isOld && dueSegments(control, rows).length === 0) await this.#next(rows, control, {}, 'scheduled');
   }
 
   async #next(rows: Rows, before: Control, change: Partial<Control>, reason: string): Promise<boolean> {
@@ -265,7 +265,7 @@ export class CensusReader {
     this.#loggedAtMs = nowMs;
     const { census, segments } = this.#state;
     const fields = { census, segment: this.#segment, segments, streams: this.#named };
-    log.info(fields, isEnd ? 'a census has named all streams of a segment' : 'a census is in progress');
+    log.info(fields, isEnd ? 'a census has listed all streams of a segment' : 'a census is in progress');
   }
 
   #backOff(): void {

@@ -181,12 +181,12 @@ export class Discovery {
       (id) => this.isGone(id),
       (id) => this.#isAway(id, LONG_MS),
     );
-    if (orphans.length > 0 && !isNew) await censuses.request(`the parent of shard ${orphans[0]} was trimmed unseen`);
+    if (orphans.length > 0 && !isNew) await censuses.request(`the parent of shard ${orphans[0]} was trimmed unread`);
     // They may have lost records that were trimmed already; their parents' ends do not show that.
     const listedAtMs = controlOf(rows.get(CONTROL_KEY))?.listedAtMs ?? 0;
     const nowMs = clock.now();
     if (found.length > 0 && !isNew && Math.abs(nowMs - listedAtMs) >= KEPT_MS)
-      await censuses.request('the shards were not listed for long');
+      await censuses.request('the shards were not listed for too long');
     for (const generation of generations(found))
       await mapConcurrent(generation, WRITES_MAX, async ({ id, parent }) => {
         const row = freshRow(shardKey(label, id), TRIM_HORIZON, parent, nowMs);
@@ -296,5 +296,5 @@ async function listShards(
     after = StreamDescription.LastEvaluatedShardId;
     if (after === undefined) return shards;
   }
-  throw new Fault('internal', `the stream ${arn} lists shards without an end`);
+  throw new Fault('internal', `the stream ${arn} has too many pages of shards`);
 }

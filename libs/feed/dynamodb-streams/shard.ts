@@ -141,7 +141,7 @@ export class ShardReader {
   async #checkTrimmed(): Promise<void> {
     const nowMs = this.#parts.clock.now();
     if (Math.abs(nowMs - this.readAtMs) < KEPT_MS) return;
-    await this.#parts.lost(`shard ${this.#shardId} was not read for long`);
+    await this.#parts.lost(`shard ${this.#shardId} was not read for too long`);
     this.readAtMs = nowMs;
   }
 

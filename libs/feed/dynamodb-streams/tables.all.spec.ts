@@ -51,7 +51,8 @@ describe('the feed of DynamoDB Streams at its start', () => {
   dynamodbTest('OPS-2: names every missing table, and every key that is another one', async ({ endpoint }) => {
     await expect(connect(endpoint, { opsTable: 'no-ops', leasesTable: 'no-leases' })).rejects.toMatchObject({
       code: 'misconfigured',
-      message: 'FOLD_OPS_TABLE: there is no table "no-ops"; FOLD_LEASES_TABLE: there is no table "no-leases"',
+      message:
+        'FOLD_OPS_TABLE: there is no table "no-ops" (create it, or check the region); FOLD_LEASES_TABLE: there is no table "no-leases" (create it, or check the region)',
     });
     const { opsTable, leasesTable: leases } = await specTables(endpoint);
     await expect(connect(endpoint, { opsTable: leases, leasesTable: opsTable })).rejects.toMatchObject({

@@ -105,7 +105,7 @@ it('FLD-7: a rebuild that fails is stuck, and counts as lag from its first failu
   await tickUntil(worker, async () => worker.status().stuck[0]?.attempt === 2);
   expect(worker.status()).toMatchObject({
     pending: 0,
-    stuck: [{ stream: S, message: 'its rebuild fails: throttled' }],
+    stuck: [{ stream: S, message: 'its rebuild is failing: throttled' }],
   });
   expect(worker.status().oldestMs).toBeGreaterThanOrEqual(600_000);
   isThrottled = false;

@@ -82,7 +82,7 @@ describe('an op that is missing below others', () => {
     await settle(rig.worker());
     expect(await rig.foldedThrough(A)).toBe(9n);
     expect(rig.seqs).toEqual({ burned: 5 });
-    const passed = rig.logged.filter(({ message }) => message === 'the mark passes burned seqs');
+    const passed = rig.logged.filter(({ message }) => message === 'the watermark passes burned seqs');
     expect(passed.map(({ fields }) => fields)).toEqual([
       { stream: A, epoch: 1, from: '2', to: '2', seqs: '1' },
       { stream: A, epoch: 1, from: '5', to: '8', seqs: '4' },
@@ -176,7 +176,7 @@ describe('the grace period for older writers', () => {
     expect(rig.seqs).toEqual({ skipped: 1 });
     expect(rig.logged).toContainEqual({
       fields: { stream: A, epoch: 1, from: '2', to: '2' },
-      message: 'skipped: the grace period is over; the mark passes seqs that may still be filled',
+      message: 'skipped: the grace period is over; the watermark passes seqs that may still be filled',
     });
   });
 

@@ -205,7 +205,7 @@ export class HoleProjector {
         stream,
         mark,
         range,
-        'skipped: the grace period is over; the mark passes seqs that may still be filled',
+        'skipped: the grace period is over; the watermark passes seqs that may still be filled',
       );
       const outcome = skip(state, range, clock.now());
       state = outcome.state;
@@ -309,7 +309,7 @@ export async function passMissing(
     const [first, last] = [ranges[0], ranges.at(-1)];
     return { stream, epoch, from: String(first?.from), to: String(last?.to), seqs: String(countOf(ranges)) };
   };
-  if (burned.length > 0) log.info(fieldsOf(burned), 'the mark passes burned seqs');
+  if (burned.length > 0) log.info(fieldsOf(burned), 'the watermark passes burned seqs');
   if (truncated.length > 0) log.warn(fieldsOf(truncated), OPS_REMOVED);
   return {
     floor: truncated.at(-1)?.to ?? 0n,

@@ -194,7 +194,7 @@ function withSkipping(
 }
 
 function contended(stream: string): Fault {
-  const named = `the mark of stream ${JSON.stringify(stream)}`;
+  const named = `the watermark of stream ${JSON.stringify(stream)}`;
   return new Fault('unavailable', `${named} was not saved: other workers saved it ${CONFLICTS_MAX} times in between`);
 }
 

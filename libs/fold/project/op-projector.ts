@@ -153,7 +153,7 @@ export class OpProjector {
     await this.#views.park(stream, epoch, { seq, opId, reason: cut, parkedAtMs: this.#clock.now(), attempts });
     const traceparent = (op && opTraceparent(op)) ?? undefined;
     const fields = { stream, epoch, seq: String(seq), opId, traceparent, reason: cut };
-    this.#log.warn(fields, 'parked: the op cannot be folded; the mark passes it');
+    this.#log.warn(fields, 'parked: the op cannot be folded; the watermark passes it');
   }
 }
 

@@ -154,7 +154,7 @@ describe('a query', () => {
     for (const parameters of [{ where: '{"customer":"none"}' }, { by: 'customer' }])
       expect((await ask(parameters)).warning).toBeNull();
     await redefine(2, { ...USAGE, where: '{"usr":"u"}' });
-    expect((await ask()).warning).toContain('no event has met the "where" of this total, on "usr"');
+    expect((await ask()).warning).toContain('no event matches the "where" of this total, on "usr"');
     expect((await ask({}, { claimOf: () => 'acme' })).warning).toBeNull();
   });
 

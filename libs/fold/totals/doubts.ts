@@ -25,7 +25,7 @@ export function doubtsAbout(total: Total, documents: readonly Document[], isAll:
             .map(named);
     const cure = 'try it as a filter on the records, which says why';
     return isAll && where !== null
-      ? [`no event has met the "where" of this total, on ${fields.join(', ')}: ${cure}`]
+      ? [`no event matches the "where" of this total, on ${fields.join(', ')}: ${cure}`]
       : [];
   }
   const { sum, values } = addUp(total, documents);

@@ -237,7 +237,7 @@ test.each<[TotalRule, string | null]>([
   ],
   [
     aTotal('t', { where: '{"payed":true}' }),
-    'no event has met the "where" of this total, on "payed": try it as a filter on the records, which says why',
+    'no event matches the "where" of this total, on "payed": try it as a filter on the records, which says why',
   ],
   [
     aTotal('t', { sum: ['fare'] }),

@@ -480,7 +480,7 @@ export class FoldWorker {
       this.#options.onProgress?.(stream);
       const { kind, due } = await this.#projector.foldBuild(stream, signal).catch((thrown: unknown) => {
         const { attempt = 0, sinceMs = this.#options.clock.monotonic() } = this.#stuckBuilds.get(stream) ?? {};
-        const message = `its rebuild fails: ${asFault(thrown).message}`;
+        const message = `its rebuild is failing: ${asFault(thrown).message}`;
         this.#stuckBuilds.set(stream, { stream, kind: 'fault', message, attempt: attempt + 1, sinceMs });
         throw thrown;
       });

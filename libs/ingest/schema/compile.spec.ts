@@ -94,7 +94,7 @@ test.each([
   [{ tpye: 'object' }, /unknown keyword: "tpye"/],
   [{ properties: { a: { maxLenght: 1 } } }, /unknown keyword: "maxLenght"/],
   [{ type: 'strng' }, /must be equal to one of the allowed values/],
-  [{ format: 'datetime' }, /^unknown format "datetime" is none of date-time, date, .* at path "#"$/],
+  [{ format: 'datetime' }, /^unknown format "datetime" is not one of date-time, date, .* at path "#"$/],
   [{ pattern: '(' }, /Invalid regular expression/],
   [{ $ref: 'http://elsewhere/schema' }, /can't resolve reference/],
   [{ $schema: 'http://json-schema.org/draft-07/schema#' }, /only draft 2020-12 is known .*, not "http:.*draft-07/],

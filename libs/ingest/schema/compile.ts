@@ -35,7 +35,7 @@ export function compileSchema(document: object | boolean): Compiled {
   } catch (thrown) {
     const reason = thrown instanceof RangeError ? ENDLESS : (thrown as Error).message;
     // The engine says that it ignores an unknown format. Here the schema is refused for it.
-    const known = ` is none of ${Object.keys(FORMATS).join(', ')}, in the schema`;
+    const known = ` is not one of ${Object.keys(FORMATS).join(', ')}, in the schema`;
     return { kind: 'refused', reason: reason.replace(' ignored in schema', known) };
   }
 }

@@ -86,7 +86,7 @@ async function opDifference(
   for (const [at, one] of ops.entries()) {
     if (!isSameOp(one, copies[at])) return `the op at seq ${one.seq} is missing or differs`;
     if (places.get(one.op.opId)?.join() !== String(one.seq))
-      return `the id of the op at seq ${one.seq} does not lead to it`;
+      return `the id of the op at seq ${one.seq} does not resolve to it`;
   }
   return null;
 }

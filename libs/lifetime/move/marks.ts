@@ -92,7 +92,7 @@ export async function unsealLog(
   const filled = await target.transfer.mark();
   if (filled?.id !== mark.id || filled.state !== 'filling')
     throw refused(
-      `the log was moved to ${mark.other}, which may have taken ops since: move it from there to an empty store`,
+      `the log was moved to ${mark.other}, which may have accepted ops since: move it from there to an empty store`,
     );
   await unseal({ source, target }, { source: mark, target: filled });
   return 'unsealed';

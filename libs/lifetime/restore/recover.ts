@@ -143,7 +143,7 @@ class Recovery {
       if (step.next === null) await this.#streams(null);
     }
     for (const [stream, what] of this.#warnings) {
-      step.warnings.push(`stream ${JSON.stringify(stream)} was erased, but ${what}: look at it, or erase it again`);
+      step.warnings.push(`stream ${JSON.stringify(stream)} was erased, but ${what}: review it, or erase it again`);
       await changeStream(this.#parts.lifetime, stream, () => ({ erasureWarning: null }));
     }
     return step;

@@ -34,7 +34,7 @@ export function parseRules(file: Uint8Array, hasArchive: boolean): Rule[] {
     if (hidden === undefined) return;
     throw mistake(
       `rules[${at}].streams`,
-      `an earlier rule takes all of ${JSON.stringify(hidden)}: put this rule before it`,
+      `an earlier rule matches all of ${JSON.stringify(hidden)}: put this rule before it`,
     );
   });
   return parsed;

@@ -285,7 +285,7 @@ export const moveCases: readonly MoveCase[] = [
       expect(await rig.from.push(2)).toEqual([1n, 2n]);
       await rig.move();
       expect(await (await rig.moved()).ids()).toEqual(idsOf(2));
-      await expect(unsealLog(await rig.source(), await rig.target())).rejects.toThrow('may have taken ops since');
+      await expect(unsealLog(await rig.source(), await rig.target())).rejects.toThrow('may have accepted ops since');
       expect(await unsealLog(await rig.source(), null)).toBe('restored');
       expect((await rig.from.push(3))[2]).toBe(BigInt(rig.from.time.now()) * 1000n + 1n);
       await expect(rig.move()).rejects.toThrow('the new store holds another log');

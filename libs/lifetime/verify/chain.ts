@@ -60,7 +60,7 @@ export class Chain {
 
   endSegment(segment: Segment): void {
     if (this.#value === segment.chain) this.#provedThrough = segment.last;
-    else this.#found(segment.last, 'the ops up to here do not give the stored hash chain');
+    else this.#found(segment.last, 'the ops up to here do not match the stored hash chain');
     this.skipSegment(segment);
   }
 

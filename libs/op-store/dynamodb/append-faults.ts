@@ -20,7 +20,7 @@ export function assertOneRound(waiting: readonly WaitingOp[], opsMax: number): v
 
 export function mayBeRepeat(stream: string): Fault {
   const what = 'the head differs, and an op of this push cannot have a claim, so an earlier attempt may have stored it';
-  const message = `stream ${JSON.stringify(stream)}: ${what}; pull, and look for its op id`;
+  const message = `stream ${JSON.stringify(stream)}: ${what}; pull, and check for its op id`;
   return new Fault('conflict', message, { outcome: 'unknown' });
 }
 

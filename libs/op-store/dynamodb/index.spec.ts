@@ -58,7 +58,10 @@ describe('the stores of a relay in DynamoDB', () => {
     await expect(log.ping()).rejects.toMatchObject({ code: 'unavailable' });
     await expect(
       connectDynamodbLog({ ...rest, opsTable: 'no-such-ops', setting: 'FOLD_OPS_TABLE' }),
-    ).rejects.toMatchObject({ code: 'misconfigured', message: 'FOLD_OPS_TABLE: there is no table "no-such-ops"' });
+    ).rejects.toMatchObject({
+      code: 'misconfigured',
+      message: 'FOLD_OPS_TABLE: there is no table "no-such-ops" (create it, or check the region)',
+    });
   });
 
   dynamodbTest('DDP-6: do not open without their tables, and name them', async ({ endpoint }) => {

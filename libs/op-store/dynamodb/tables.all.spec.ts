@@ -73,7 +73,7 @@ probeTest('OPS-2: a missing table is told with the setting that names it, both a
   await expect(look({ opsTable: 'none', registryTable: 'neither' })).rejects.toMatchObject({
     code: 'misconfigured',
     message:
-      'RELAY_DYNAMODB_TABLE: there is no table "none"; RELAY_DYNAMODB_REGISTRY_TABLE: there is no table "neither"',
+      'RELAY_DYNAMODB_TABLE: there is no table "none" (create it, or check the region); RELAY_DYNAMODB_REGISTRY_TABLE: there is no table "neither" (create it, or check the region)',
   });
 });
 

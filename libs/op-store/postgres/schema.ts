@@ -213,6 +213,6 @@ export async function checkOrder(connection: PostgresConnection, warn: (message:
     `ALTER DATABASE ${database} REFRESH COLLATION VERSION`,
   ];
   warn(
-    `${connection.where} sorts texts differently than when its indexes were created, so they may miss ops: ${cure.join('; ')}`,
+    `${connection.where} has a different collation than when its indexes were created, so they may miss ops: ${cure.join('; ')}`,
   );
 }

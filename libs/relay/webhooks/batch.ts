@@ -69,7 +69,7 @@ export function batchOf(
   const allowed = ops.slice(0, limits.ops);
   if (payload && allowed.length === 1) return ofFirst(1, payloadOf(allowed[0]!, payload));
   if (payload && allowed.length > 1)
-    return ofFirst(allowed.length, { kind: 'unfit', problem: 'the batch was cut before "payload" was set' });
+    return ofFirst(allowed.length, { kind: 'unfit', problem: 'the batch was created before "payload" was set' });
   const start = `{"stream":${quoteJson(stream)},"ops":[`;
   const entries: string[] = [];
   let bytes = Buffer.byteLength(start) + 1;

@@ -388,7 +388,9 @@ export class Delivery {
     const signed = signedHeaders(id, content.body, keys, clock.now());
     const headers = content.headers ? { ...content.headers, ...signed, ...svixHeaders(signed) } : signed;
     const reply = await this.#parts.post({ url, headers, body: content.body }, signal);
-    return signal.aborted && reply.kind === 'unanswered' ? { kind: 'withheld', reason: 'the relay stops' } : reply;
+    return signal.aborted && reply.kind === 'unanswered'
+      ? { kind: 'withheld', reason: 'the relay is shutting down' }
+      : reply;
   }
 
   /** Returns the number of failures in a row. `error` is only logged. */
@@ -396,7 +398,7 @@ export class Delivery {
     const { failure: before } = this.#row.webhook;
     const failure = { atMs: this.#parts.clock.now(), reason, attempts: (before?.attempts ?? 0) + 1 };
     if (this.#ended.signal.aborted) return failure.attempts;
-    if (reason !== before?.reason) this.#parts.log.warn({ ...this.#fields, reason, error }, 'a webhook fails');
+    if (reason !== before?.reason) this.#parts.log.warn({ ...this.#fields, reason, error }, 'webhook delivery failed');
     // The failure is remembered even if the store is unreachable, so that the reason is logged only once.
     this.#row = { ...this.#row, webhook: { ...this.#row.webhook, failure } };
     await this.#change(({ webhook }) => ({ webhook: { ...webhook, failure } }));

@@ -60,7 +60,7 @@ export function fixOf(
 ): string {
   const move = `tidemark consumers move ${quoted(stream)} ${name}`;
   const skip = `or skip it with \`${move} ${last}\``;
-  const recut = `cut it again with \`${move} ${after}\`, which repeats its ops under new ids`;
+  const recut = `rebatch it with \`${move} ${after}\`, which repeats its ops under new ids`;
   if (content.kind === 'unfit') return ops > 1 ? `: ${recut}` : `: fix the webhooks file, ${skip}`;
   if (isTooLarge(reply)) {
     const size = `of ${content.body.length} bytes`;
@@ -69,9 +69,9 @@ export function fixOf(
   }
   // A size limit can also show as a 400, a 500 or a closed connection.
   if (ops > limits.ops && mayBeApplied(reply))
-    return `; this batch of ${ops} ops was cut before "batch" was lowered: if it is too large, ${recut}`;
+    return `; this batch of ${ops} ops was created before "batch" was lowered: if it is too large, ${recut}`;
   const isSlow = reply.kind === 'unanswered' && reply.cause === 'timeout' && ops > 1;
-  return isSlow ? `: if a batch of ${ops} ops takes it too long, lower "batch" and ${recut}` : '';
+  return isSlow ? `: if a batch of ${ops} ops takes too long, lower "batch" and ${recut}` : '';
 }
 
 /** Operators name a batch by its last seq. After a move two may end there, and the one that has all their ops stays. */

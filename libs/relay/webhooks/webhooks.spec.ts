@@ -335,7 +335,7 @@ describe('a size limit', () => {
     site.reply = () => reply;
     (await site.start(entry())).configure([entry({ batch: 5 })]);
     await site.pass(10);
-    expect(await site.row()).toMatchObject(failing(/50 ops was cut before "batch" was lowered.* move s crm 0`/));
+    expect(await site.row()).toMatchObject(failing(/50 ops was created before "batch" was lowered.* move s crm 0`/));
   });
 
   test('stops at a single op that is too large, and park_on parks whole batches', async () => {

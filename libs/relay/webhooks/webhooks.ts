@@ -126,7 +126,7 @@ export class Webhooks {
       problems.push(`the rows of the webhooks cannot be checked: ${asFault(thrown).message}`);
     }
     for (const reason of problems)
-      if (!this.#problems.has(reason)) this.#options.log.warn({ reason }, 'a webhook does not run');
+      if (!this.#problems.has(reason)) this.#options.log.warn({ reason }, 'a webhook is not running');
     this.#problems = new Set(problems);
   }
 

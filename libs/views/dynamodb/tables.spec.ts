@@ -73,7 +73,7 @@ probeTest('OPS-2: views open on a table that fits, write nothing for that, and s
 probeTest('OPS-2: a missing table is told with the setting that names it', async ({ look }) => {
   await expect(look('none')).rejects.toMatchObject({
     code: 'misconfigured',
-    message: 'FOLD_VIEWS_TABLE: there is no table "none"',
+    message: 'FOLD_VIEWS_TABLE: there is no table "none" (create it, or check the region)',
   });
 });
 

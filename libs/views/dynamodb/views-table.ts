@@ -96,7 +96,7 @@ export class ViewsTable {
       found.push(...Object.values(answer.Responses ?? {}).flat());
       empty = rest.length === Math.min(left.length, KEYS_MAX) ? empty + 1 : 0;
       if (empty === EMPTY_ANSWERS_MAX)
-        throw new Fault('unavailable', `the DynamoDB table "${this.name}" processes no part of a batch`);
+        throw new Fault('unavailable', `the DynamoDB table "${this.name}" left a whole batch unprocessed`);
       left = [...rest, ...left.slice(KEYS_MAX)];
       partial = rest.length > 0 ? partial + 1 : 0;
       if (partial > 0) await this.#waits?.sleeper.sleep(backoffMs(partial - 1, UNPROCESSED, this.#waits.random));

@@ -5,7 +5,7 @@ const SAME_LOG = 'check that RELAY_STORE and FOLD_OP_STORE name the same log';
 export function* cutOffFromLog({ worker, streams }: Facts): Iterable<Trouble> {
   if (worker === null) return;
   if (worker.feed_fault !== null)
-    yield error(`the change feed fails: ${worker.feed_fault}`, 'restore the access of the fold-worker to the log');
+    yield error(`the change feed is failing: ${worker.feed_fault}`, 'check that the fold-worker can access the log');
   for (const { stream, lag } of streams ?? [])
     if (lag !== null && lag < 0n)
       yield error(`${stream} is folded beyond its head`, `${SAME_LOG}; after a restore of the log, rebuild the views`);
@@ -19,7 +19,7 @@ export function* lagging({ worker }: Facts): Iterable<Trouble> {
   for (const { stream, kind, message } of stuck)
     yield error(`${stream} is stuck (${kind}): ${message}`, 'fix that reason: the worker retries automatically');
   if (Number(oldest_ms) > WAITING_MS_MAX && (Number(pending) > 0 || stuck.length === 0))
-    yield warning(`${lag_ops} ops wait, for up to ${seconds(oldest_ms)}`, 'see tidemark fold holes, or add workers');
+    yield warning(`${lag_ops} ops pending, for up to ${seconds(oldest_ms)}`, 'see tidemark fold holes, or add workers');
 }
 
 /** Ops that became no document, as far as this worker has seen them since it started. */

@@ -106,7 +106,7 @@ async function checkRights(api: Api, isLocal: boolean): Promise<Finding> {
     return error('rights', `${app} refuses your token`, cure);
   }
   if (answer.status !== 200)
-    return skipped('rights', `${app} answers ${answer.status} to /v1/caller`, 'let the gateway pass this route');
+    return skipped('rights', `${app} returns ${answer.status} for /v1/caller`, 'let the gateway pass this route');
   const { name, grants } = api.jsonOf<Identity>(answer);
   if (name !== null) {
     const rights = grants.map(
@@ -119,7 +119,7 @@ async function checkRights(api: Api, isLocal: boolean): Promise<Finding> {
     ? ok('rights', `${app} needs no token on its loopback address`)
     : warning(
         'rights',
-        `${app} lets everybody who reaches ${address} do everything`,
+        `${app} gives full access to anyone who can reach ${address}`,
         'set TIDEMARK_AUTH to tokens or jwt',
       );
 }

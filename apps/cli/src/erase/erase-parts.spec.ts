@@ -32,7 +32,7 @@ test('ERA-1: in a queue that is never empty it waits for the earlier events, and
   await waiting(busy.api, 5000);
   expect(busy.asked).toHaveLength(3);
   const stuck = scripted({ pending: 5, oldest_ms: 10 }, { pending: 6, oldest_ms: 70_010 });
-  await expect(waiting(stuck.api, 70_000)).rejects.toThrow('the queue of tenant 0 does not move');
+  await expect(waiting(stuck.api, 70_000)).rejects.toThrow('the queue of tenant 0 is not draining');
   now.mockRestore();
 });
 

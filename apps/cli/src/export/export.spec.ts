@@ -42,7 +42,7 @@ test('pages that end among unused seqs, or are empty there, lose no event and sh
     return page(seqs, seqs.length === limit ? seqs.at(-1)! : Math.min(since + 10, 95));
   };
   const { stdout } = await exported({ head: 95, erased_through: 0 }, pull, '--rows', '3');
-  expect(stdout).toBe('0.calls: added 5 events; 5 in 2 files, through seq 90\n');
+  expect(stdout).toBe('0.calls: added 5 events; total: 5, files: 2, through seq 90\n');
   expect(
     readdirSync(path.join(lake, '0.calls'))
       .map((name) => Number.parseInt(name))

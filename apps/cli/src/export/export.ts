@@ -78,7 +78,7 @@ async function assertConditional(place: Archive): Promise<void> {
 function sayResult({ json }: Call, { stream, added, through, footer }: StreamExport): void {
   const { events = 0, files = 0, gaps = 0, unfit = [] } = footer ?? {};
   if (json) sayJson({ stream, added, events, files, through, gaps, unfit: Object.fromEntries(unfit) });
-  else say(`${stream}: added ${added} events; ${events} in ${files} files, through seq ${through}`);
+  else say(`${stream}: added ${added} events; total: ${events}, files: ${files}, through seq ${through}`);
   if (footer) warnOf(footer);
 }
 

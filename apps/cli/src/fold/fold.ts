@@ -54,7 +54,7 @@ async function status(call: Call): Promise<void> {
   const revisions = Object.entries(worker.revisions).map(([domain, revision]) => `${domain} ${revision}`);
   say(`${pending} streams pending, ${lag_ops} ops behind, ${held_ops} of them waiting for a missing op`);
   say(`revisions: ${revisions.join(', ')}`);
-  if (feed_fault !== null) say(`the change feed fails: ${feed_fault}`);
+  if (feed_fault !== null) say(`the change feed is failing: ${feed_fault}`);
   if (refused > 0) say(`refused: ${refused} streams, because the views cannot store their ids; the log names them`);
   for (const { stream, domain, ops, has_reducer } of not_folded)
     say(`not folded: ${ops} ops of ${stream} (domain ${domain}: ${has_reducer ? 'not declared' : 'no reducer'})`);

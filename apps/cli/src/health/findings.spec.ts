@@ -60,7 +60,7 @@ test.each<[RegExp, Partial<Survey>]>([
   [/tidemark fold parked 'it'\\''s'$/, { streams: [{ ...stream, parked: 1 }] }],
   [/^error fold: .* beyond its head/, { streams: [{ ...stream, lag: -1n }] }],
   [/folded none .*FOLD_OP_STORE/, { streams: [{ ...stream, folded_through: 0n, lag: 5n }] }],
-  [/^error fold: the change feed fails: x/, { worker: { ...worker, feed_fault: 'x' } }],
+  [/^error fold: the change feed is failing: x/, { worker: { ...worker, feed_fault: 'x' } }],
   [
     /^error tables: ingest and fold-worker: acme\/tables\/t\.json: .*tenant acme.* -> fix the file/,
     tables(COMMA, COMMA),

@@ -63,7 +63,7 @@ export class Report {
 }
 
 const UNCHECKED =
-  'of the duplicates could not be compared with the stored records, and may differ from them: ingest kept no fingerprints when it took their ids';
+  'of the duplicates could not be compared with the stored records, and may differ from them: ingest kept no fingerprints when it stored their ids';
 
 const differentLines = (count: number, stream: string): string[] => [
   `${count === 1 ? '1 record has the id of a different one' : `${count} records have the ids of different ones`}, and the first with an id stays:`,

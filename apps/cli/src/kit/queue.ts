@@ -15,7 +15,7 @@ const SKEW_MS = 1000;
  */
 export async function waitForQueue(relay: Api, tenant: string, report: Progress): Promise<boolean> {
   const startedMs = performance.now();
-  const stall = new Stall(`the queue of tenant ${tenant} does not move: see tidemark doctor`);
+  const stall = new Stall(`the queue of tenant ${tenant} is not draining: see tidemark doctor`);
   for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
     const askedMs = performance.now();
     const answer = await relay.send('GET', `/v1/intake/${segment(tenant)}`);

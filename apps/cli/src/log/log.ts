@@ -71,7 +71,7 @@ async function readers(call: Call): Promise<void> {
       'DELETE',
       `${stream === undefined ? '/v1/log/folds' : `${streamRoute(stream)}/readers`}/${segment(remove)}`,
     );
-    return json ? sayJson({ removed: remove }) : say(`${remove} holds no ops any more`);
+    return json ? sayJson({ removed: remove }) : say(`${remove} no longer blocks retention`);
   }
   if (stream !== undefined) throw usage('--stream: needs --remove NAME');
   const { folds } = await api.request<HeldStreams>('GET', `${READERS}&limit=1`);

@@ -103,7 +103,7 @@ describe('QRY-5: --wait', () => {
     ['a distant cutoff', { '/intake/0': [queue('02:59:59')] }, 2, /more than an hour away/],
     ['no permission', { '/intake/0': [{ status: 403, body: 'needs observe' }] }, 4, /observe/],
     ['a relay without intake', { '/intake/0': [] }, 1, /RELAY_INTAKE=on/],
-    ['a stuck queue', { '/intake/0': [4, 5, 6].map((pending) => queue('04:01:00', pending)) }, 3, /does not move/],
+    ['a stuck queue', { '/intake/0': [4, 5, 6].map((pending) => queue('04:01:00', pending)) }, 3, /is not draining/],
     ['a stuck fold', { '/watermark': [behind] }, 3, /does not advance/],
     ['unknown dead letters', { '/dead-letters/0': [{ status: 503, body: '' }] }, 3, /503/],
   ])('prints nothing with %s', async (_what, routes, code, reason) => {

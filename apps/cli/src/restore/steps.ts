@@ -58,7 +58,7 @@ export async function restoreAll(call: Call): Promise<number> {
   const verifying = { ...call, args: [], flags: new Set([...flags, 'restored']), values: { rate: VERIFY_MIB_PER_SEC } };
   const code = (await verify(verifying)) || (isClean ? EXIT.ok : EXIT.failed);
   if (!flags.has('leave-archive')) remindOfIds(settings);
-  if (code !== EXIT.ok) complain('restored, but look at the lines above before you start the services');
+  if (code !== EXIT.ok) complain('restored, but review the lines above before you start the services');
   else if (!json) say('restored and verified: start the services, then post again what was sent after the backup');
   return code;
 }

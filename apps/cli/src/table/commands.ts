@@ -177,7 +177,7 @@ export async function index(call: Call): Promise<void> {
   const indexed = removes ? before.filter((name) => !named.includes(name)) : [...new Set([...before, ...named])];
   const file = writeTable(place, { ...members, indexed });
   if (call.json) sayJson({ stream: streamName(place.tenant, tableName), indexed, written: [file] });
-  else say(`wrote ${file}: indexed are ${indexed.join(', ') || 'none'}`);
+  else say(`wrote ${file}: indexed fields: ${indexed.join(', ') || 'none'}`);
   if (!removes && !call.json && Object.keys(members.totals ?? {}).length > 0)
     complain('totals use no index: define a total with --first-by, and filter it with tidemark query --where');
 }

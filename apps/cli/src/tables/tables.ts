@@ -20,7 +20,7 @@ export const tables: Command = {
     try {
       for await (const made of createAllTables(client, process.env)) {
         if (json) sayJson(made);
-        else say(made.stream ? `${made.table}: its stream` : made.table);
+        else say(made.stream ? `${made.table}: stream enabled` : made.table);
       }
     } catch (error) {
       const { name, message, code } = error as NodeJS.ErrnoException;

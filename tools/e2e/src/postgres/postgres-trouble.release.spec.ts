@@ -51,7 +51,7 @@ pooledTests()(
   (pooler) =>
     expectRefusal(
       `${pooler}?sslmode=disable&options=-c%20search_path%3Dstaging`,
-      /has the search_path .*, not staging as its URL asks: .*ALTER ROLE \.\.\. SET search_path = staging/,
+      /has the search_path .*, not staging as its URL specifies: .*ALTER ROLE \.\.\. SET search_path = staging/,
     ),
   60_000,
 );

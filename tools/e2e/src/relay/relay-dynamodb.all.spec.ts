@@ -319,8 +319,8 @@ relayTest(
     expect(
       await refusal({ ...env, RELAY_DYNAMODB_TABLE: 'no_ops', RELAY_DYNAMODB_REGISTRY_TABLE: 'no_registry' }),
     ).toBe(
-      'relay: cannot start: RELAY_DYNAMODB_TABLE: there is no table "no_ops"; ' +
-        'RELAY_DYNAMODB_REGISTRY_TABLE: there is no table "no_registry"\n',
+      'relay: cannot start: RELAY_DYNAMODB_TABLE: there is no table "no_ops" (create it, or check the region); ' +
+        'RELAY_DYNAMODB_REGISTRY_TABLE: there is no table "no_registry" (create it, or check the region)\n',
     );
     proxy.add(deny('ConditionCheckItem'));
     const { RELAY_DYNAMODB_TABLE: table } = env;

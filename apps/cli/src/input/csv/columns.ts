@@ -90,7 +90,7 @@ export class Columns {
     if (isId && TOTAL.test(cell)) return { error: 'is treated as a row of sums, not as an id: remove the row' };
     if (this.decimal === 'unsure' && !isId && type.types[0] === 'text' && isAmbiguous(cell)) {
       const cure = `if it means ${cell.replace('.', '')}, give --numbers ${name} --decimal comma`;
-      this.#note(`point in ${name}`, line, `a total takes the point of ${quoted(cell)} for a decimal point; ${cure}`);
+      this.#note(`point in ${name}`, line, `a total reads the point of ${quoted(cell)} as a decimal point; ${cure}`);
     }
     const value = valueOf(cell, type, this.decimal);
     return 'error' in value ? { error: `in the column ${name} ${value.error}` } : value;

@@ -10,10 +10,10 @@ export type MovedAlong = Record<'views' | 'queued_events' | 'ids' | 'forgotten_i
 export const ENDINGS = {
   copied: 'copied, and the old store is still the log: stop the services, and run this again with --finish',
   moved: 'moved and compared; the old log is now read-only. Start all services with:',
-  already_moved: 'an earlier run has finished the move, and its --keep counts. Start all services with:',
+  already_moved: 'an earlier run has finished the move, and its --keep applies. Start all services with:',
   not_sealed: 'the old store is writable, so there was nothing to cancel',
   unsealed: 'cancelled: the old store is the log again, and nothing is lost',
-  restored: 'the old store is the log again, as after a restore: what the other store has taken is not in it',
+  restored: 'the old store is the log again, as after a restore: it lacks the writes to the other store',
 };
 
 export function progressText({ phase, streams, copiedOps, comparedOps }: MoveProgress): string {

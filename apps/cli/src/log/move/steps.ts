@@ -128,7 +128,7 @@ class Move {
     if (mark === undefined) return 'when that is fixed, run the command again';
     if (mark?.state !== 'sealed') return 'the old store is still the log; when that is fixed, run the command again';
     if (this.#call.flags.has('cancel'))
-      return 'the old store is still read-only: --cancel --give-up goes back without what the new store has taken';
+      return 'the old store is still read-only: --cancel --give-up rolls back, losing the writes to the new store';
     return 'the old store is read-only: when that is fixed, run the command again, or go back with --cancel';
   }
 
