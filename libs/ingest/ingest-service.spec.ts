@@ -1,5 +1,6 @@
 import { announceErasure } from '@tidemark/broker';
 import { RESULTS_MAX } from '@tidemark/kernel';
+import { until } from '@tidemark/kernel/testing';
 import { idempotencyKey, memberField, opIdOf } from '@tidemark/wire';
 import { IngestWorld, LEASE_MS, NDJSON, type Post, key, ndjson } from './testing/world.ts';
 import { type TableSettings, fixedTables, openTable } from './tables.ts';
@@ -308,7 +309,7 @@ describe('retries and rivals', () => {
     const world = new IngestWorld({ publishesInFlightMax: 1 });
     world.endPublish(3, 'full');
     void world.post(ndjson(4), NDJSON);
-    while (world.dedupe.released.length < 2) await Promise.resolve();
+    await until(() => world.dedupe.released.length >= 2);
     expect(['1', '2', '3', '4'].map((id) => world.dedupe.committed(key(id)))).toEqual([true, true, false, false]);
     expect(world.dedupe.released).toEqual([key('3'), key('4')]);
   });

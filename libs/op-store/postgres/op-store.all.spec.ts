@@ -455,13 +455,13 @@ describe('the op store in Postgres', () => {
     const watch = await opStore.watch((stream) => heard.add(stream));
     const listeners = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'`;
     await until(async () => (await admin.query(listeners)).rowCount === 1);
-    while (scratch.time.sleepers === 0) await writer.ping();
+    await until(() => scratch.time.sleepers > 0);
     await writer.append('missed', someOps(1));
     expect(heard.has('missed')).toBe(false);
     scratch.time.advance(10_000);
-    while (!heard.has('missed')) await writer.ping();
+    await until(() => heard.has('missed'));
     await writer.append('later', someOps(1));
-    while (!heard.has('later')) await writer.ping();
+    await until(() => heard.has('later'));
     await watch?.close();
   });
 
@@ -475,7 +475,7 @@ describe('the op store in Postgres', () => {
       await until(async () => (await admin.query(`SELECT ${listening}`)).rowCount === many);
     };
     const untilAsleep = async (): Promise<void> => {
-      while (scratch.time.sleepers === 0) await writer.ping();
+      await until(() => scratch.time.sleepers > 0);
     };
     const watch = await opStore.watch((stream) => heard.add(stream));
     await admin.query(`CREATE FUNCTION pg_notify(text, text) RETURNS void LANGUAGE sql AS 'SELECT 1 / 0'`);
@@ -491,7 +491,7 @@ describe('the op store in Postgres', () => {
     await admin.query(`DROP FUNCTION ${scratch.name}.pg_notify`);
     scratch.time.advance(10_000);
     await writer.append('later', someOps(1));
-    while (!heard.has('later')) await writer.ping();
+    await until(() => heard.has('later'));
     await untilListening(1);
     await watch?.close();
   });

@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import { anOp } from '../testing/index.ts';
 import { pooledTests } from '@tidemark/tools-services/testing';
 import { Answered, killWriters, linesOf, startNode } from '../testing/processes.ts';
@@ -73,7 +74,7 @@ serverTest(
     const scratch = await Scratch.inDatabase(postgres);
     const { opStore } = await scratch.open({ url: scratch.through(pooler) });
     const watching = opStore.watch(() => {});
-    while (scratch.time.sleepers === 0) await opStore.ping();
+    await until(() => scratch.time.sleepers > 0);
     for (let i = 0; i < 20; i++) await opStore.ping();
     scratch.time.advance(5000);
     expect(await watching).toBeNull();

@@ -4,6 +4,7 @@ import path from 'node:path';
 import type { Broker } from '@tidemark/broker';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
+import { until } from '@tidemark/kernel/testing';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
 import { FIRST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
@@ -30,7 +31,7 @@ describe('RLY-19: the stream of a table is not erased while the first release dr
   async function eraseBeside(settings: NodeJS.ProcessEnv, broker: Broker): Promise<void> {
     await closedAfterTest(broker).openQueue('0', 10_000_000n);
     const old = await start(released, 'relay', settings);
-    while ((await broker.leaseTerm('intake/0')) === 0n) await old.ask('/v1/intake');
+    await until(async () => (await broker.leaseTerm('intake/0')) > 0n);
     const relay = await start(current, 'relay', settings);
     const erase = async (stream: string) => {
       await relay.ask(`/streams/${stream}/ops`, pushOf('a'));
