@@ -44,13 +44,13 @@ export function mapWriteError(thrown: unknown, table: string): Fault {
 /**
  * What an error says about a write. After `throttled` and `refused` it is certain that this attempt changed nothing.
  */
-export type Answer = 'throttled' | 'refused' | 'none';
+export type ResponseKind = 'throttled' | 'refused' | 'none';
 
 /** What an error means. `what` completes a sentence that begins with the name of the table. */
 export interface Meaning {
   readonly code: FaultCode;
   readonly what: string;
-  readonly answer: Answer;
+  readonly answer: ResponseKind;
 }
 
 const THROTTLED: Meaning = { code: 'unavailable', what: 'is throttled', answer: 'throttled' };
@@ -129,7 +129,7 @@ export function meaningOf(thrown: unknown): Meaning | null {
 }
 
 /** The answer to the last attempt of a write. */
-export function answerOf(thrown: unknown): Answer {
+export function answerOf(thrown: unknown): ResponseKind {
   return meaningOf(thrown)?.answer ?? 'none';
 }
 

@@ -15,7 +15,7 @@ export interface ConditionParts {
   readonly reader: Pick<OpStore, 'burnedThrough' | 'floor'>;
 }
 
-export interface Standing {
+export interface HeadState {
   readonly counter: bigint;
   /** Seq of the newest op. */
   readonly top: bigint;
@@ -41,7 +41,7 @@ export async function standingOf(
   ops: readonly WaitingOp[],
   expected: bigint,
   options: SendOptions,
-): Promise<Standing | null> {
+): Promise<HeadState | null> {
   const [{ next: counter }, top] = await Promise.all([table.counter(stream, options), table.top(stream, options)]);
   const witness = top > expected ? top : COUNTER_SEQ;
   const seqs = [witness, ...ops.map(({ claimSeq }) => claimSeq)];

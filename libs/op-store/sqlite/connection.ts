@@ -9,8 +9,8 @@ import {
 } from '@tidemark/driver/sqlite';
 import { type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import {
-  type Answer,
-  type AnswerTo,
+  type CommandResult,
+  type ResultOf,
   type Batch,
   type Command,
   countThatFit,
@@ -96,7 +96,7 @@ export class SqliteConnection {
   }
 
   /** The write is on disk when this resolves, together with other writes that waited. */
-  async write<C extends Command>(command: C, weight = ONE_ROW): Promise<AnswerTo[C['kind']]> {
+  async write<C extends Command>(command: C, weight = ONE_ROW): Promise<ResultOf[C['kind']]> {
     const answer = await this.#writes.run(command, weight);
     if (command.kind === 'append' && this.#closing === undefined) await this.#checkpoints.after(weight.rows);
     return answer;
@@ -145,7 +145,7 @@ export interface LogWriteBatcherOptions {
 interface Waiting {
   readonly command: Command;
   readonly weight: Weight;
-  readonly resolve: (answer: Answer) => void;
+  readonly resolve: (answer: CommandResult) => void;
   readonly reject: (failure: unknown) => void;
 }
 
@@ -182,10 +182,10 @@ export class LogWriteBatcher {
     this.failed.catch(() => {});
   }
 
-  run<C extends Command>(command: C, weight: Weight): Promise<AnswerTo[C['kind']]> {
+  run<C extends Command>(command: C, weight: Weight): Promise<ResultOf[C['kind']]> {
     if (this.#isClosed) return Promise.reject(new Fault('unavailable', `${this.#options.file} is closed`));
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ command, weight, resolve: resolve as (answer: Answer) => void, reject });
+      this.#waiting.push({ command, weight, resolve: resolve as (answer: CommandResult) => void, reject });
       if (!this.#isInTurn) void this.#endTurn();
     });
   }
