@@ -311,6 +311,19 @@ describe('"documents": false', () => {
   });
 
   it.each([
+    ['its revision was not raised', 1, 0n],
+    ['ops were deleted', 2, 1n],
+  ])('TOT-4: leaves the documents readable if it cannot apply because %s', async (_, revision, floor) => {
+    tables.set(S, 1, PER_CUSTOMER);
+    await fold(1, 2);
+    rig.opStore.truncate(S, floor);
+    turnOff(revision);
+    await fold(3);
+    expect(JSON.parse((await list('events')).text).documents).toHaveLength(3);
+    expect(worker.totals.warnings()).toEqual([expect.stringContaining('"documents"')]);
+  });
+
+  it.each([
     ['copies', ['copies', KIND], undefined],
     ['events', [KIND], { event: expect.anything() }],
   ])("a user's reducer that writes %s leaves the kinds %j", async (targetKind, left, notFolded) => {

@@ -88,12 +88,14 @@ export class TotalsNotices {
 
   async #areRecordsAwaited(stream: string, mark: StoredMark | null): Promise<boolean> {
     const rules = this.#rulesOf(stream);
-    let problem: string | null = null;
-    if (rules?.documents !== false) {
-      if (mark === null || definitionIn(mark)?.documents !== false) return false;
-      problem = this.#disagreement(stream, mark, await this.#isKept(stream, mark));
-      if (problem === null && rules !== null) return true;
-    }
+    const areWanted = rules?.documents !== false;
+    const areStored = mark === null ? areWanted : definitionIn(mark)?.documents !== false;
+    if (areWanted && areStored) return false;
+    const isChanged = mark !== null && areWanted !== areStored;
+    const problem = isChanged ? this.#disagreement(stream, mark, await this.#isKept(stream, mark)) : null;
+    // A file that cannot be applied hides nothing: after a deletion, the documents are the only copy of the events.
+    if (areStored && problem !== null) return false;
+    if (areWanted && problem === null && rules !== null) return true;
     const what = `stream ${JSON.stringify(stream)} has no documents of its records, because of "documents": false`;
     throw new Fault('conflict', `${what}: ${problem ?? 'read its totals, or get its events with tidemark pull'}`);
   }
