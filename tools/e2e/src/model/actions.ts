@@ -391,7 +391,9 @@ function canRestore({ backup, isUpgraded, streams, readers, revision }: Model): 
 
 async function restore(model: Model, site: Deployment, pick: Pick): Promise<void> {
   const canRebuild = STREAMS.every((name) => !has(model, name, 'deleted'));
-  const [sendsAgain, keepsViews] = [pick([false, true, true]), pick([false, canRebuild])];
+  // A restore moves the watermarks too, and the previous release fails on views that are newer than the backup.
+  const canKeepViews = canRebuild && (model.isUpgraded || !model.wasRestored);
+  const [sendsAgain, keepsViews] = [pick([false, true, true]), pick([false, canKeepViews])];
   await site.stop();
   await site.tidemark('restore', ...(await site.putBack!(keepsViews)));
   const lost = rules.restore(model, model.backup!);
