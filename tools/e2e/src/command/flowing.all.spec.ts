@@ -26,7 +26,7 @@ test('status and doctor name webhooks that get neither in nor out, and are clean
 
     await deliver(SECRET);
     expect((await tidemark('erase', '0.hooks', '--yes')).stderr).toMatch(
-      /crm of 0\.hooks will never get 1 .*\n.*forget/,
+      /crm of 0\.hooks will never get 1 .*\n.*delete the op ids/,
     );
     expect(await tidemark('doctor', '--strict')).toMatchObject({
       code: 0,
