@@ -50,6 +50,9 @@ const HURRY_MS = 1000;
 /** Rows of finished shards cost nothing, but a shard whose row is deleted too early is read again from the start. */
 const LONG_MS = 3_600_000;
 
+/** A listing may omit a parent, and time alone proves nothing: the worker may have been paused between two listings. */
+const ORPHAN_LISTINGS_MIN = 5;
+
 const NOTE_EVERY_MS = 600_000;
 
 const WRITES_MAX = 16;
@@ -67,7 +70,9 @@ export class Discovery {
   readonly #parts: DiscoveryParts;
   #dueAtMs = -Infinity;
   #restMs = HURRY_MS;
-  #awaySinceMs = new Map<string, number>();
+  /** The number of complete listings so far. */
+  #listings = 0;
+  #awaySince = new Map<string, { readonly ms: number; readonly listing: number }>();
   #isOffLogged = false;
   /** Shards that ended since the last listing. */
   readonly #ended = new Set<string>();
@@ -126,6 +131,7 @@ export class Discovery {
     const label = isNew ? newest.label : control.label;
     const arn = newest.arn.slice(0, newest.arn.length - newest.label.length) + label;
     const listing = await this.#list(arn, newest);
+    this.#listings++;
     const isReady = await this.#update(rows, label, listing, isNew);
     if (isNew && !(isReady && (await this.#parts.censuses.begin(rows, opsTable, label)))) return false;
     // A census covers shards that still wait for a parent when they are found.
@@ -178,7 +184,7 @@ export class Discovery {
     const { found, orphans, waiting, finished } = planLineage(
       listing,
       shards,
-      (id) => this.isGone(id),
+      (id) => this.#isAway(id, this.#parts.lineageMs, ORPHAN_LISTINGS_MIN),
       (id) => this.#isAway(id, LONG_MS),
     );
     if (orphans.length > 0 && !isNew) await censuses.request(`the parent of shard ${orphans[0]} was trimmed unread`);
@@ -212,7 +218,8 @@ export class Discovery {
 
   /** Notes since when these have been missing from the listings. */
   #watch(missing: readonly string[], nowMs: number): void {
-    this.#awaySinceMs = new Map(missing.map((id) => [id, this.#awaySinceMs.get(id) ?? nowMs]));
+    const now = { ms: nowMs, listing: this.#listings };
+    this.#awaySince = new Map(missing.map((id) => [id, this.#awaySince.get(id) ?? now]));
   }
 
   async #forgetOlder(rows: Rows, label: string): Promise<void> {
@@ -228,8 +235,10 @@ export class Discovery {
     });
   }
 
-  #isAway(id: string, ms: number): boolean {
-    return this.#parts.clock.monotonic() - (this.#awaySinceMs.get(id) ?? Infinity) >= ms;
+  #isAway(id: string, ms: number, listings: number = 1): boolean {
+    const since = this.#awaySince.get(id);
+    if (since === undefined) return false;
+    return this.#parts.clock.monotonic() - since.ms >= ms && this.#listings - since.listing + 1 >= listings;
   }
 }
 

@@ -7,7 +7,7 @@ const HANG_MS = 600_000;
 
 /** The first of each runs twice; seeds that once failed belong here. */
 const SEEDS: Readonly<Record<string, readonly number[]>> = {
-  'fold-storm': [1, 2, 3, 29],
+  'fold-storm': [1, 2, 3, 29, 32],
   'fold-add-era': [8, 12, 375],
   'fold-outage': [13, 15, 41, 69],
   'fold-upgrade': [1, 2, 5, 7, 23, 991],
