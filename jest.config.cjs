@@ -43,7 +43,13 @@ module.exports = {
   testSequencer: '<rootDir>/tools/launcher/longest-first.cjs',
   coverageProvider: 'v8',
   coverageDirectory: '<rootDir>/coverage',
-  collectCoverageFrom: ['apps/*/src/**/*.ts', 'libs/**/*.ts', '!**/*.spec.ts'],
+  collectCoverageFrom: [
+    'apps/*/src/**/*.ts',
+    'libs/**/*.ts',
+    '!**/*.spec.ts',
+    // These declare only types, so nothing loads them, and V8 would count every line as missed.
+    '!libs/wire/responses/{fold,index,relay,service}.ts',
+  ],
   coverageReporters: ['json'],
   // On two cores a third worker uses the time in which the others wait for servers. Coverage and whole services leave
   // none.
