@@ -20,6 +20,8 @@ export async function createStore(site: Deployment, store: Store): Promise<void>
   if (store === 'postgres') site.set({ DATABASE_URL: await newDatabase(site.servers) });
   if (store !== 'dynamodb') return;
   site.set({ DYNAMODB_ENDPOINT: site.servers.dynamodb, INGEST_DEDUPE_TABLE: `${newName()}_dedupe` });
+  // The emulator is slower than DynamoDB.
+  site.set({ INGEST_DEDUPE_TIMEOUT_MS: '20000' });
   await newTables(site, false);
 }
 
