@@ -48,7 +48,7 @@ module.exports = {
     'libs/**/*.ts',
     '!**/*.spec.ts',
     // These declare only types, so nothing loads them, and V8 would count every line as missed.
-    '!libs/wire/responses/{fold,index,relay,service}.ts',
+    '!libs/wire/responses/*.ts',
   ],
   coverageReporters: ['json'],
   // On two cores a third worker uses the time in which the others wait for servers. Coverage and whole services leave
