@@ -9,10 +9,12 @@ import {
 } from '../lifetime.ts';
 import { Items } from './items.ts';
 import { type Claim, claimItem, toSeq } from './op-row.ts';
-import type { OpsTable } from './ops-table.ts';
+import type { OpsTable, QueriedPage } from './ops-table.ts';
 
-/** These, or one Query's megabyte of them, are more than a stream takes in a second. */
+/** More than a stream takes in a second. */
 const END_OPS = 1000;
+/** A page may end before 1 MB, and even a full one covers only a few seconds of a busy stream. */
+const END_PAGES = 5;
 const STREAMS_MAX = 10_000;
 /** A relay of another make may still fill a hole. */
 const HOLES_MS = 60_000;
@@ -118,7 +120,7 @@ export class TornEnds {
     const { truncated } = await this.#table.removed(stream);
     const { erasedThrough, ruleDeletedThrough, idsForgottenThrough, floor } = await this.#lifetime.stream(stream);
     const after = highest(truncated, erasedThrough);
-    const { items, isLast } = await this.#table.lastOps(stream, after, top, END_OPS);
+    const { items, isLast } = await this.#readEnd(stream, after, top);
     const ops = items.flatMap((item) => (item['op_id']?.S ? { opSeq: toSeq(item), opId: item['op_id'].S } : []));
     const from = highest(isLast ? after : toSeq(items.at(-1)!), ruleDeletedThrough, idsForgottenThrough);
     ops.push(...(await this.#onlyInArchive(stream, from, floor, items.map(toSeq))));
@@ -129,6 +131,16 @@ export class TornEnds {
     // A lower seq: the round had moved a void claim.
     const torn = ops.filter(({ opSeq, opId }) => (claimed.get(opId)?.[0] ?? 0n) < opSeq);
     if (torn.length > 0) await this.#write(stream, torn);
+  }
+
+  /** The ops that a backup may have torn, descending. */
+  async #readEnd(stream: string, after: bigint, through: bigint): Promise<QueriedPage> {
+    let end = await this.#table.lastOps(stream, after, through, END_OPS);
+    for (let pages = 1; pages < END_PAGES && !end.isLast && end.items.length < END_OPS; pages++) {
+      const next = await this.#table.lastOps(stream, after, toSeq(end.items.at(-1)!) - 1n, END_OPS - end.items.length);
+      end = { items: [...end.items, ...next.items], isLast: next.isLast };
+    }
+    return end;
   }
 
   async #write(stream: string, claims: readonly Claim[]): Promise<void> {
@@ -180,7 +192,7 @@ export class TornEnds {
   }
 
   async #findHoles(stream: string, after: bigint, last: bigint): Promise<Gap[]> {
-    const { items, isLast } = await this.#table.lastOps(stream, after, last, END_OPS);
+    const { items, isLast } = await this.#readEnd(stream, after, last);
     const seqs = items.map(toSeq).toReversed();
     // The floor is read after the ops, so that a cut in between is not mistaken for holes.
     const { floor } = await this.#lifetime.stream(stream);

@@ -18,6 +18,15 @@ test(
   HANG_MS,
 );
 
+test(
+  'LIF-13: a restore repairs torn claims beyond the last page of a stream',
+  async () => {
+    const ahead = LIFETIME_CASES.filter(({ isAhead }) => isAhead);
+    expect((await runLifetimeSeeds(ahead, [92])).failures).toEqual([]);
+  },
+  HANG_MS,
+);
+
 test.each(LIFETIME_CASES.filter(({ timeline }) => timeline === 'new tables'))(
   '$name: a seed gives the same run again',
   async (one) => expect(await runLifetime(one, 7)).toEqual(await runLifetime(one, 7)),

@@ -161,7 +161,7 @@ export const LIFETIME_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   },
   'keeps segments that are later than the backup': {
     caughtIn: 'lifetime-ahead',
-    seed: 1,
+    seed: 202,
     caught: /stored twice|wrong op|skips/,
     change: ({ lifetime }) => (lifetime.torn.withoutLaterSegments = async (_, life) => life),
   },
