@@ -1,6 +1,6 @@
 import { decodePage, type Op, parseInt64 } from '@tidemark/wire';
 import {
-  type Ask,
+  type HttpRequest,
   type CallOptions,
   failure,
   fetched,
@@ -201,7 +201,7 @@ const IDLE_MS = 60_000;
  * The items of one connection, in order. Ends when the connection ends, and throws a ServiceError when connecting
  * fails, the connection breaks or it becomes silent. Leaving the loop early closes the connection.
  */
-async function* eventStream(world: World, url: string, ask: Ask): AsyncGenerator<StreamItem, void, undefined> {
+async function* eventStream(world: World, url: string, ask: HttpRequest): AsyncGenerator<StreamItem, void, undefined> {
   const leave = following(ask.signal);
   const { signal } = leave;
   let body: ReadableStreamDefaultReader<Uint8Array> | undefined;
@@ -224,7 +224,7 @@ async function* eventStream(world: World, url: string, ask: Ask): AsyncGenerator
   }
 }
 
-async function opened(world: World, url: string, ask: Ask, signal: AbortSignal) {
+async function opened(world: World, url: string, ask: HttpRequest, signal: AbortSignal) {
   const response = await fetched(world, url, ask, signal);
   if (response.status !== 200) throw refused(await whole(response), world.clock);
   // The relay sends a 503 as a stream that ends at once, for the sake of EventSource.

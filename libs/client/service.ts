@@ -53,7 +53,7 @@ const RETRY: RetryRules = {
   backoff: { baseMs: 200, ceilingMs: 10_000 },
 };
 
-export type Request = Omit<Ask, 'timeoutMs'> & { readonly waitMs?: number };
+export type Request = Omit<HttpRequest, 'timeoutMs'> & { readonly waitMs?: number };
 
 /**
  * Sends requests to one service and repeats them while that may help. All requests of the clients are safe to repeat
@@ -112,7 +112,7 @@ export class Service {
   }
 
   /** The complete request of one attempt, with URL, credentials and time limit. */
-  async ask(request: Request, tokenRefused: boolean): Promise<Ask & { readonly url: string }> {
+  async ask(request: Request, tokenRefused: boolean): Promise<HttpRequest & { readonly url: string }> {
     const { waitMs = 0, headers, ...rest } = request;
     const credentials = await this.#credentials(tokenRefused, request.signal);
     const timeoutMs = this.#timeoutMs + waitMs;
@@ -206,7 +206,7 @@ export function readAs<T>(read: () => T, status: number): T {
 }
 
 /** A request to a service. */
-export interface Ask {
+export interface HttpRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   /** Relative to the service's URL, with the query. */
   readonly path: string;
@@ -233,7 +233,7 @@ export interface Wire {
 }
 
 /** Sends the request once. Every failure is a ServiceError whose outcome tells what is known about the work. */
-export async function exchange(wire: Wire, url: string, ask: Ask): Promise<HttpResponse> {
+export async function exchange(wire: Wire, url: string, ask: HttpRequest): Promise<HttpResponse> {
   const answer = await attempted(ask.signal, (signal) =>
     within(wire.sleeper, ask.timeoutMs, fetched(wire, url, ask, signal).then(ask.read ?? whole)),
   );
@@ -245,7 +245,7 @@ export async function exchange(wire: Wire, url: string, ask: Ask): Promise<HttpR
 export const MISROUTED = ' (check the URL of the service, and that no gateway turns %2F in a path into a slash)';
 
 /** Resolves with the head of the answer, before its body has arrived. */
-export function fetched(wire: Wire, url: string, ask: Ask, signal: AbortSignal): Promise<Response> {
+export function fetched(wire: Wire, url: string, ask: HttpRequest, signal: AbortSignal): Promise<Response> {
   const { method, headers = {}, body } = ask;
   return wire.fetch(url, { method, headers, signal, ...(body !== undefined && { body }) });
 }

@@ -1,6 +1,6 @@
 import { isTenantId, writtenIdField } from '@tidemark/tables';
 import type { ListedTable } from '@tidemark/wire/responses';
-import { type IngestAnswer, refuse } from './answer.ts';
+import { type IngestResponse, refuse } from './answer.ts';
 import type { BodyFormat } from './decode.ts';
 import { type Permit, type Sender, permitOf } from './permission.ts';
 import { DEFAULT_TENANT, type TableSettings, type Tables, lookupRefusal } from './tables.ts';
@@ -26,7 +26,7 @@ export interface Admitted {
 
 export interface Refusal {
   readonly kind: 'refused';
-  readonly answer: IngestAnswer;
+  readonly answer: IngestResponse;
 }
 
 /**
@@ -127,7 +127,7 @@ export interface TablesRequest {
 }
 
 /** The tables of the tenant that the caller may insert into, in the order of their names. */
-export function listTables({ tenant: header, sender, mayReach }: TablesRequest, tables: Tables): IngestAnswer {
+export function listTables({ tenant: header, sender, mayReach }: TablesRequest, tables: Tables): IngestResponse {
   const tenant = readTenant(header);
   if (typeof tenant !== 'string') return tenant.answer;
   const lookup = tables.tenant(tenant);

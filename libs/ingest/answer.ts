@@ -4,7 +4,7 @@ import type { RejectReason } from './prepare.ts';
 import { ENDS, type RecordEnd, type RecordError } from './settle.ts';
 
 /** An HTTP answer as a value. The app adds the headers that every answer has. */
-export interface IngestAnswer {
+export interface IngestResponse {
   readonly status: number;
   /** JSON text. */
   readonly body: string;
@@ -18,7 +18,7 @@ export interface RefusalDetail {
 }
 
 /** The answer to a request that failed: what is known about its work, and when to try again. */
-export function refuse(status: number, error: string, detail: RefusalDetail = {}): IngestAnswer {
+export function refuse(status: number, error: string, detail: RefusalDetail = {}): IngestResponse {
   const headers: Record<string, string> = { 'Tidemark-Outcome': detail.outcome ?? 'not-done' };
   const retryAfterMs = detail.retryAfterMs ?? null;
   if (retryAfterMs !== null) headers['Retry-After'] = String(Math.ceil(retryAfterMs / 1000));
@@ -102,7 +102,7 @@ export class Tally {
   }
 
   /** The answer to a single object. */
-  single(): IngestAnswer {
+  single(): IngestResponse {
     const [result] = this.#results();
     assert(result !== undefined, 'a single object has a result');
     const { end, op, error, details } = result;
@@ -115,7 +115,7 @@ export class Tally {
   }
 
   /** 200 even if every record failed: the client looks at `failed`. */
-  batch(): IngestAnswer {
+  batch(): IngestResponse {
     const counts = {
       total: this.#total,
       succeeded: this.#total - this.#failures - this.#duplicates,

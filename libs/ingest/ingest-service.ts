@@ -10,7 +10,7 @@ import {
 } from '@tidemark/kernel';
 import { decodeEvent } from '@tidemark/wire';
 import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admit, listTables } from './admit.ts';
-import { type EndedRecord, type IngestAnswer, Tally, refuse } from './answer.ts';
+import { type EndedRecord, type IngestResponse, Tally, refuse } from './answer.ts';
 import { type Decoded, type RawRecord, type Records, decode } from './decode.ts';
 import { Erasures } from './erasures.ts';
 import { misreading } from './misread.ts';
@@ -107,7 +107,7 @@ export class IngestService {
   }
 
   /** The tables that the caller may insert into. */
-  listTables(request: TablesRequest): IngestAnswer {
+  listTables(request: TablesRequest): IngestResponse {
     return listTables(request, this.#parts.tables);
   }
 
@@ -115,7 +115,7 @@ export class IngestService {
    * Checks the records like `ingest`, and answers in the same form, but claims, stores and counts nothing. A valid
    * record can still be a duplicate.
    */
-  async dryRun(request: IngestRequest): Promise<IngestAnswer> {
+  async dryRun(request: IngestRequest): Promise<IngestResponse> {
     const admission = this.admit(request);
     if (admission.kind === 'refused') return admission.answer;
     const decoded = await this.#decode(admission, request);
@@ -139,7 +139,7 @@ export class IngestService {
    * one is published. If a window fails, its error is the answer, nothing of later windows is published, and their ids
    * are released. Runs to its end even if the client has gone.
    */
-  async ingest(request: IngestRequest): Promise<IngestAnswer> {
+  async ingest(request: IngestRequest): Promise<IngestResponse> {
     const admission = this.admit(request);
     if (admission.kind === 'refused') return admission.answer;
     const decoded = await this.#decode(admission, request);
@@ -160,7 +160,7 @@ export class IngestService {
    * Like `ingest`, for a sender that reads only the status. The signature is checked before anything is parsed or
    * claimed (SND-4). After a 200 every record is in the queue, as an event or as a reject (SND-1).
    */
-  async receive(request: SenderRequest): Promise<IngestAnswer> {
+  async receive(request: SenderRequest): Promise<IngestResponse> {
     const admission = this.admitSender(request);
     if (admission.kind === 'refused') return admission.answer;
     const { signature, sender, table } = admission;

@@ -14,7 +14,7 @@ import {
   refusedForTable,
 } from '@tidemark/fold';
 import { Fault, highest } from '@tidemark/kernel';
-import { type HttpResponse, faultAnswer, json, once, send, serialize } from '@tidemark/service-kit';
+import { type HttpResponse, faultResponse, json, once, send, serialize } from '@tidemark/service-kit';
 import { type Views, type Where, parseWhere } from '@tidemark/views';
 import { type ReadWait, limitOf } from './query.ts';
 
@@ -108,7 +108,7 @@ export class DocumentsController {
     const deleted = deletedMember(lamports.reduce((most, lamport) => highest(most, lamport), 0n));
     const text = `{"error":${JSON.stringify(fault.message)}${deleted}}`;
     const warned = answerOf({ text, warning: await this.#totals.warningOf(table, kind, [], false) });
-    const { status, headers } = faultAnswer(fault);
+    const { status, headers } = faultResponse(fault);
     return { ...warned, status, headers: { ...headers, ...warned.headers } };
   }
 }

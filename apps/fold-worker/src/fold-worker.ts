@@ -3,7 +3,7 @@ import {
   archiveRule,
   brokerRule,
   databaseRule,
-  faultAnswer,
+  faultResponse,
   queryParametersOf,
   tablesRule,
 } from '@tidemark/service-kit';
@@ -23,7 +23,7 @@ export const foldWorker: ServiceDefinition<typeof foldSettings> = {
   http: {
     bodyBytesMax: 64 * 1024,
     eventRoutes: ['/v1/streams/:stream/changes/:kind'],
-    faultAnswer,
+    faultResponse,
     queryParameters: queryParametersOf(openApi),
   },
   access: foldAccess,

@@ -3,7 +3,7 @@ import {
   type ServiceDefinition,
   brokerRule,
   databaseRule,
-  faultAnswer,
+  faultResponse,
   queryParametersOf,
   tablesRule,
 } from '@tidemark/service-kit';
@@ -25,7 +25,7 @@ export const ingest: ServiceDefinition<typeof ingestSettings> = {
     compressedBodies: true,
     // Keeps caches from giving the answer of one tenant to another.
     headers: { vary: 'X-Tenant-ID' },
-    faultAnswer,
+    faultResponse,
     queryParameters: queryParametersOf(openApi),
   },
   access: ingestAccess,

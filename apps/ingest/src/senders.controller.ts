@@ -1,7 +1,7 @@
 import { Controller, Inject, Options, Post, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import {
-  type IngestAnswer,
+  type IngestResponse,
   type IngestService,
   SIGNED_BODY_BYTES_MAX,
   type SenderHead,
@@ -104,6 +104,6 @@ function headOf(request: FastifyRequest, clock: Clock): SenderHead {
 const NOT_VALID = 'the signature or token is missing or not valid, or there is no such tenant or table';
 
 /** Rewords a 401, because the guard's own message mentions only tokens. */
-function forStranger({ status, body, headers = {} }: HttpResponse): IngestAnswer {
+function forStranger({ status, body, headers = {} }: HttpResponse): IngestResponse {
   return { status, headers, body: status === 401 ? JSON.stringify({ error: NOT_VALID }) : body };
 }

@@ -149,7 +149,7 @@ function readerOf({ kind, name, through, untilMs }: Holder): Reader {
 }
 
 /** The response tells the reader to load the snapshot, and to continue pulling from its watermark (LIF-6). */
-export function goneAnswer({ message, floor, snapshot }: Gone): HttpResponse {
+export function goneResponse({ message, floor, snapshot }: Gone): HttpResponse {
   const link = snapshot === null ? {} : { link: `<${snapshot}>; rel="snapshot"` };
   return {
     status: 410,

@@ -4,7 +4,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { asFault, type Fault } from '@tidemark/kernel';
 import type { Layouts } from '@tidemark/op-store';
 import type { PushService } from '@tidemark/relay';
-import { bodyOf, endPart, faultAnswer, type Need, onTable, publicText, requireRight } from '@tidemark/service-kit';
+import { bodyOf, endPart, faultResponse, type Need, onTable, publicText, requireRight } from '@tidemark/service-kit';
 import { splitPushes, streamOfPush } from '@tidemark/wire';
 import { needOfStream } from './access.ts';
 import { LAYOUTS } from './operator.controller.ts';
@@ -59,7 +59,7 @@ export class PushesController {
 }
 
 function refusalLine(line: number, fault: Fault): string {
-  const { status, headers = {} } = faultAnswer(fault);
+  const { status, headers = {} } = faultResponse(fault);
   const retryAfter = headers['retry-after'];
   const wait = retryAfter === undefined ? {} : { retry_after: Number(retryAfter) };
   return `${JSON.stringify({ line, status, outcome: fault.outcome, error: publicText(fault).toWellFormed(), ...wait })}\n`;

@@ -7,7 +7,7 @@ import {
   archiveRule,
   brokerRule,
   databaseRule,
-  faultAnswer,
+  faultResponse,
   publicText,
   queryParametersOf,
   systemClock,
@@ -17,7 +17,7 @@ import openApi from '../../../docs/protocol/relay.openapi.json' with { type: 'js
 import { relayAccess } from './access.ts';
 import { relaySettings } from './config.ts';
 import { CONSUMER_BODY_ROUTES } from './consumers.controller.ts';
-import { goneAnswer } from './lifetime.controller.ts';
+import { goneResponse } from './lifetime.controller.ts';
 import { readRules } from './lifetime.ts';
 import { NDJSON } from './pushes.controller.ts';
 import { WebhooksFile } from './webhooks/file.ts';
@@ -40,7 +40,7 @@ export const relay: ServiceDefinition<typeof relaySettings> = {
     },
     eventRoutes: ['/streams/:stream/ops'],
     admit,
-    faultAnswer: relayFault,
+    faultResponse: relayFault,
     queryParameters: queryParametersOf(openApi),
   },
   access: relayAccess,
@@ -56,13 +56,13 @@ function admit(request: FastifyRequest): HttpResponse | undefined {
   if (route === '/v1/pushes') return admitLines(request);
   if (request.method !== 'POST' || !CONSUMER_BODY_ROUTES.includes(route)) return admitJson(request);
   if (JSON_TYPE.test(request.headers['content-type']?.trim() ?? '')) return undefined;
-  return faultAnswer(new Fault('unsupported', 'Content-Type must be application/json'));
+  return faultResponse(new Fault('unsupported', 'Content-Type must be application/json'));
 }
 
 /** Any web page may post a form or plain text without asking, so those types must not write. */
 function admitLines({ headers }: FastifyRequest): HttpResponse | undefined {
   if (headers['content-type']?.split(';')[0]?.trim().toLowerCase() === NDJSON) return undefined;
-  return faultAnswer(new Fault('unsupported', `Content-Type must be ${NDJSON}`));
+  return faultResponse(new Fault('unsupported', `Content-Type must be ${NDJSON}`));
 }
 
 const JSON_TYPE = /^application\/(?:[\w!#$%&'*+.^`|~-]+\+)?json[ \t]*(?:;.*)?$/i;
@@ -74,7 +74,7 @@ function admitJson(request: FastifyRequest): HttpResponse | undefined {
   if (JSON_TYPE.test(request.headers['content-type']?.trim() ?? '')) return undefined;
   const problem = 'Content-Type must be application/json';
   return isConditional
-    ? faultAnswer(new Fault('unsupported', problem))
+    ? faultResponse(new Fault('unsupported', problem))
     : { status: 415, body: problem, contentType: TEXT };
 }
 
@@ -82,8 +82,8 @@ const TEXT = 'text/plain; charset=utf-8';
 
 /** Outside of /v1 a refusal is plain text, which clients show to people; 404 and 405 have no body. */
 function relayFault(fault: Fault, { url }: Pick<FastifyRequest, 'url'>): HttpResponse {
-  if (fault instanceof Gone) return goneAnswer(fault);
-  const answer = faultAnswer(fault);
+  if (fault instanceof Gone) return goneResponse(fault);
+  const answer = faultResponse(fault);
   if (fault instanceof Partitioned) {
     const loss = fault.lostAfter !== undefined && { 'tidemark-lost-after': String(fault.lostAfter) };
     return { ...answer, headers: { ...answer.headers, ...loss, 'tidemark-partitions': String(fault.partitions) } };

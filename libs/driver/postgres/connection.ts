@@ -43,7 +43,7 @@ export interface WriteOptions {
 }
 
 /** Runs one statement in an open transaction. */
-export type Ask = <Row extends unknown[]>(statement: Statement) => Promise<Row[]>;
+export type RunStatement = <Row extends unknown[]>(statement: Statement) => Promise<Row[]>;
 
 /** The server ends a statement that runs longer, also when its caller has given up. */
 const READ_MS_MAX = 20_000;
@@ -107,7 +107,7 @@ export class PostgresConnection {
   }
 
   /** Runs reads one after the other in one snapshot. */
-  snapshot<T>(work: (ask: Ask) => Promise<T>): Promise<T> {
+  snapshot<T>(work: (ask: RunStatement) => Promise<T>): Promise<T> {
     const silenceMsMax = READ_MS_MAX + SILENCE_MS_MAX;
     return this.session(async (client) => {
       await run(client, this.#begin(client, READ_MS_MAX, '', 'REPEATABLE READ READ ONLY'), silenceMsMax);

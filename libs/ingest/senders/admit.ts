@@ -1,5 +1,5 @@
 import { type SenderSettings, isSigned } from '@tidemark/tables';
-import { type IngestAnswer, refuse } from '../answer.ts';
+import { type IngestResponse, refuse } from '../answer.ts';
 import { EVERYTHING, type Permit, type Sender, permitOf } from '../permission.ts';
 import { type TableSettings, type Tables, lookupRefusal } from '../tables.ts';
 import type { Headers } from './headers.ts';
@@ -21,7 +21,7 @@ export interface SenderHead {
    * Set for a stranger: a caller without a token that may write to the table. It makes the one refusal that he gets for
    * a wrong signature, an unknown tenant and an unknown table.
    */
-  readonly refuseStranger?: (() => IngestAnswer) | undefined;
+  readonly refuseStranger?: (() => IngestResponse) | undefined;
 }
 
 export interface AdmittedSender {
@@ -36,7 +36,7 @@ export interface AdmittedSender {
 
 export interface SenderRefusal {
   readonly kind: 'refused';
-  readonly answer: IngestAnswer;
+  readonly answer: IngestResponse;
   /** Set if the signature was the cause. */
   readonly signature?: BadSignature;
   /** Set if a signed body was refused before it could be verified. */

@@ -6,7 +6,7 @@ import { ManualTime } from '@tidemark/kernel/testing';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ProbesModule } from '../http/probes.ts';
 import 'reflect-metadata';
-import { faultAnswer, json, send } from '../http/answer.ts';
+import { faultResponse, json, send } from '../http/answer.ts';
 import { type Access, type Authenticator, type Grant, refused } from './access.ts';
 import { assertStillAllowed, callerOf, guardOf, readCredentials, stillAllowed } from './guard.ts';
 import { createHttp } from '../http/http.ts';
@@ -79,7 +79,7 @@ describe('guard', () => {
       {
         bodyBytesMax: 10,
         admit: ({ url }) => (url.startsWith('/streams/admit') ? { status: 415, body: 'no' } : undefined),
-        faultAnswer: (fault) => ({ ...faultAnswer(fault), body: fault.message, contentType: 'text/plain' }),
+        faultResponse: (fault) => ({ ...faultResponse(fault), body: fault.message, contentType: 'text/plain' }),
       },
       {
         log,

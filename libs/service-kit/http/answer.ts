@@ -87,7 +87,7 @@ export function publicText(fault: Fault): string {
 }
 
 /** The answer to a fault: its status, `Tidemark-Outcome`, `Retry-After` where a retry helps, and JSON with `error`. */
-export function faultAnswer(fault: Fault): HttpResponse {
+export function faultResponse(fault: Fault): HttpResponse {
   const status = STATUS[fault.code];
   const headers: Record<string, string> = { 'tidemark-outcome': fault.outcome };
   const retryAfterMs = fault.retryAfterMs ?? (status === 503 ? 5000 : undefined);

@@ -3,7 +3,7 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { Fault } from '@tidemark/kernel';
 import type { FastifyReply } from 'fastify';
 import 'reflect-metadata';
-import { faultAnswer } from './answer.ts';
+import { faultResponse } from './answer.ts';
 import { corsOrigins, type CorsOrigins } from './cors.ts';
 import { createHttp } from './http.ts';
 import { createLog } from '../telemetry/log.ts';
@@ -40,7 +40,7 @@ let app: NestFastifyApplication;
 afterEach(() => app.close());
 
 async function start(cors: CorsOrigins | null, controllers: Type[] = []): Promise<void> {
-  const nobody = async () => faultAnswer(new Fault('denied', 'no'));
+  const nobody = async () => faultResponse(new Fault('denied', 'no'));
   app = await createHttp(
     { module: ThingsModule, controllers },
     { bodyBytesMax: 10 },

@@ -58,7 +58,7 @@ export function allowOrigin(origins: CorsOrigins, request: FastifyRequest, reply
  * The answer to a preflight request; undefined for any other request. It needs no credentials, because browsers send
  * none with it. It allows the methods of all routes on every path, so that a page can read a 404 or 405 too.
  */
-export function preflightAnswer(
+export function preflightResponse(
   origins: CorsOrigins,
   routes: Routes,
   { method, headers }: FastifyRequest,

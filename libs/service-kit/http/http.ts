@@ -5,12 +5,12 @@ import { NestFactory } from '@nestjs/core';
 import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { type HttpResponse, faultAnswer, isWithheld, send, serialize } from './answer.ts';
+import { type HttpResponse, faultResponse, isWithheld, send, serialize } from './answer.ts';
 import { challenged, LapsedCredentials } from '../auth/challenge.ts';
 import type { Guard } from '../auth/guard.ts';
 import { answerBeforeBody, askForBody, countBodies, readBodiesAsBytes, refuseEncoded } from './bodies.ts';
 import { SlowBody } from './body-pace.ts';
-import { allowOrigin, type CorsOrigins, preflightAnswer } from './cors.ts';
+import { allowOrigin, type CorsOrigins, preflightResponse } from './cors.ts';
 import { retryLater, wantsEvents } from './events.ts';
 import type { FailingWrites } from './failing-writes.ts';
 import { bodyTooLarge, HttpLoad, isRead } from './http-load.ts';
@@ -39,7 +39,7 @@ export interface HttpOptions {
   /** Called before the body is read; an answer refuses the request. */
   readonly admit?: (request: FastifyRequest) => HttpResponse | undefined;
   /** The answer to a fault. Default: JSON with `error`. */
-  readonly faultAnswer?: (fault: Fault, request: Pick<FastifyRequest, 'url'>) => HttpResponse;
+  readonly faultResponse?: (fault: Fault, request: Pick<FastifyRequest, 'url'>) => HttpResponse;
   /** A request with other query parameters gets a warning with its answer. Default: no warnings. */
   readonly queryParameters?: QueryParameters;
   /** Patterns of the routes whose GET can answer with server-sent events. */
@@ -112,7 +112,7 @@ export async function createHttp(
   options: HttpOptions,
   parts: HttpParts,
 ): Promise<NestFastifyApplication> {
-  const toResponse = options.faultAnswer ?? faultAnswer;
+  const toResponse = options.faultResponse ?? faultResponse;
   const layer: HttpLayer = {
     options,
     parts,
@@ -248,7 +248,7 @@ async function refusalOf(
   beginAnswer(layer, request, reply);
   load.admit(request, reply);
   const early =
-    refuseUnreadable(request, toResponse) ?? (cors === null ? undefined : preflightAnswer(cors, routes, request));
+    refuseUnreadable(request, toResponse) ?? (cors === null ? undefined : preflightResponse(cors, routes, request));
   if (early !== undefined) return early;
   const refused = guard === null || request.is404 ? undefined : await guard(request, toResponse);
   const stopped = refused ?? routes.refusal(request, toResponse);

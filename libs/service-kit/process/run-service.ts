@@ -1,7 +1,7 @@
 import type { DynamicModule } from '@nestjs/common';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Runtime, type Tracer } from '@tidemark/kernel';
-import { type HttpResponse, faultAnswer, json } from '../http/answer.ts';
+import { type HttpResponse, faultResponse, json } from '../http/answer.ts';
 import type { Access } from '../auth/access.ts';
 import { guardOf, type Partitions } from '../auth/guard.ts';
 import { authRule, openAuthenticator, openDoorRule } from '../auth/settings.ts';
@@ -144,7 +144,7 @@ async function start<S extends SettingsShape & typeof sharedSettings>(service: S
   const world = { clock: systemClock, random: systemRandom, sleeper: systemSleeper };
   const tracing = new Tracing(await openSpanExport(service.name, shared, log), log);
   const { stopping } = lifecycle;
-  const toResponse = service.http.faultAnswer ?? faultAnswer;
+  const toResponse = service.http.faultResponse ?? faultResponse;
   const passed = metrics.gauge(
     'tidemark_check_passed',
     '1 if this check passed in the last `/readyz`. 0 if it failed, or the service ' +

@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { faultAnswer } from '../http/answer.ts';
+import { faultResponse } from '../http/answer.ts';
 import { StoreWait } from './store-wait.ts';
 
 const AWAY = new Fault('unavailable', 'Postgres db:5432/t cannot be reached: unknown host name');
@@ -16,7 +16,7 @@ function startWait() {
   };
   const parts = { clock: time, sleeper: time, random: new SeededRandom(1), log, stopping: stop.signal };
   const report = jest.fn();
-  const wait = new StoreWait({ ...parts, warn: (line) => void told.push(line), report, toResponse: faultAnswer });
+  const wait = new StoreWait({ ...parts, warn: (line) => void told.push(line), report, toResponse: faultResponse });
   const attempts: number[] = [];
   /** A store that responds from that time on. */
   const reach = (fromMs: number, fault = AWAY) =>

@@ -103,7 +103,7 @@ type Start = [stream: string, kind: string, cellsMax: number, bytesMax: number];
  * Gives the reader the cells of `first`, and then those `above` the last one. False if the page has ended before them.
  */
 async function readSteps(
-  ask: Ask,
+  ask: RunStatement,
   [, , cellsMax, bytesMax]: Start,
   reader: PageReader,
   first: Statement,
@@ -120,13 +120,13 @@ async function readSteps(
   }
 }
 
-type Ask = Parameters<Parameters<PostgresConnection['snapshot']>[0]>[0];
+type RunStatement = Parameters<Parameters<PostgresConnection['snapshot']>[0]>[0];
 
 /** The planner has no statistics of the keys, and would often read all cells that an index finds only to sort them. */
 const IN_INDEX_ORDER = 'SET LOCAL enable_bitmapscan = off; SET LOCAL enable_seqscan = off; SET LOCAL jit = off';
 
 /** Returns undefined if no index helps. */
-async function bestLookup(ask: Ask, stream: string, possible: readonly Lookup[]): Promise<Lookup | undefined> {
+async function bestLookup(ask: RunStatement, stream: string, possible: readonly Lookup[]): Promise<Lookup | undefined> {
   const names = (await ask<[string]>({ text: `${INDEXES} AND indisvalid`, values: [] })).map(([name]) => name);
   const lookups = possible.filter(({ name }) => names.includes(name));
   if (lookups.length > 0) await ask({ text: IN_INDEX_ORDER, values: [] });
@@ -158,7 +158,7 @@ const OF_IDS_ABOVE_CELL = ofIds(`(id, field, member) > ($6, $7, $8) AND ${OF_PAG
  * ended before them.
  */
 async function readFound(
-  ask: Ask,
+  ask: RunStatement,
   start: Start,
   lookup: Lookup,
   after: string | null,

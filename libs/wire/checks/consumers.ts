@@ -81,7 +81,8 @@ export function* withoutOps(facts: Facts): Iterable<Trouble> {
       yield note(`${titleOf(one)} waits for the first op of its stream`, 'check that the stream is spelled correctly');
 }
 
-export const tableOf = (row: Consumer) => (row.partitions && parsePartitionName(row.stream)?.table) || row.stream;
+export const tableOf = (row: Consumer): string =>
+  (row.partitions && parsePartitionName(row.stream)?.table) || row.stream;
 const titleOf = ({ kind, name, stream }: Consumer): string => `the ${kind} ${name} of ${stream}`;
 
 const command = (action: string, { stream, name }: Consumer): string =>

@@ -1,4 +1,4 @@
-import { type IngestAnswer, type IngestParts, IngestService, fixedTables, openTable } from '@tidemark/ingest';
+import { type IngestResponse, type IngestParts, IngestService, fixedTables, openTable } from '@tidemark/ingest';
 import type { Scheduler } from '../scheduler/scheduler.ts';
 import { SimProcess } from '../scheduler/sim-process.ts';
 import type { SimBackends } from './sim-backends.ts';
@@ -46,7 +46,7 @@ export class Gateway {
    * As a client meets it: the answer, or null when the connection breaks. `clear`: nothing goes wrong with this
    * request.
    */
-  post(body: Uint8Array, weather: IngestWeather): Promise<IngestAnswer | null> {
+  post(body: Uint8Array, weather: IngestWeather): Promise<IngestResponse | null> {
     this.weather = weather;
     this.#perhapsPause(weather);
     return new Promise((resolve) => {

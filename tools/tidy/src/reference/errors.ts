@@ -1,5 +1,5 @@
 import { Fault, type FaultCode } from '@tidemark/kernel';
-import { faultAnswer } from '@tidemark/service-kit/plain';
+import { faultResponse } from '@tidemark/service-kit/plain';
 import type { SourceFile } from '../source.ts';
 import { type Blocks, code, prose, table } from './markdown.ts';
 
@@ -16,7 +16,7 @@ export function errorBlocks(source: SourceFile): Blocks {
   const rows = members.map(([, meaning, name = '']) => {
     if (meaning === undefined) throw new Error(`${source.path}: ${name} needs a doc comment of one line`);
     const fault = new Fault(name as FaultCode, '');
-    return [code(name), String(faultAnswer(fault).status), code(fault.outcome), prose(meaning, ERRORS_PAGE)];
+    return [code(name), String(faultResponse(fault).status), code(fault.outcome), prose(meaning, ERRORS_PAGE)];
   });
   return { codes: table(['Code', 'Status', '`Tidemark-Outcome`', 'Meaning'], rows) };
 }
