@@ -28,8 +28,6 @@ const CALLS_MAX = 8;
 const PAGE_ITEMS = 1000;
 /** A page ends within a long stream, and the next one begins behind it. */
 const SCAN_ITEMS = 200;
-/** A cut leaves the ops of one segment below the floor at most. */
-const UNSWEPT_MAX = 10_000;
 
 export async function readMark({ client, name }: OpsTable): Promise<MoveMark | null> {
   return markIn(await new Items(client, name).get(LABEL_KEY));
@@ -140,13 +138,17 @@ export class DynamoTransfer implements LogTransfer {
   /** An op that was stored below the floor is in no segment. Retention appends it again (LIF-9). */
   async #assertNoLateOp(stream: string, after: bigint, floor: bigint): Promise<void> {
     const { table, lifetime } = this.#parts;
-    if (floor <= after || (await table.lastOp(stream, floor)) <= after) return;
-    const seqs = (await table.seqsAbove(stream, after, UNSWEPT_MAX)).filter((seq) => seq <= floor);
-    const fates = await lifetime.fates(stream, seqs, new Map());
-    const { erasedThrough, idsForgottenThrough } = await lifetime.stream(stream);
-    const late = seqs.find((seq) => fates.get(seq) === 'void' && seq > highest(erasedThrough, idsForgottenThrough));
-    if (late !== undefined)
-      throw new Fault('invalid', `the op at seq ${late} was stored below the floor: let retention run once more`);
+    for (let from = after; from < floor;) {
+      const { items, isLast } = await table.keysBetween(stream, from + 1n, floor);
+      if (items.length === 0 && isLast) return;
+      const seqs = items.map(toSeq);
+      const fates = await lifetime.fates(stream, seqs, new Map());
+      const { erasedThrough, idsForgottenThrough } = await lifetime.stream(stream);
+      const late = seqs.find((seq) => fates.get(seq) === 'void' && seq > highest(erasedThrough, idsForgottenThrough));
+      if (late !== undefined)
+        throw new Fault('invalid', `the op at seq ${late} was stored below the floor: let retention run once more`);
+      from = isLast ? floor : toSeq(items.at(-1)!);
+    }
   }
 
   async *keptIds(stream: string, after: bigint, through: bigint): AsyncGenerator<KeptId[]> {

@@ -25,6 +25,16 @@ async function delay(place: DynamodbPlace, stream: string, seq: bigint) {
 for (const { title, run } of moveCases.filter((one) => /^CPY-(1: the new|2)/.test(one.title)))
   caseTest(title, async (rig, place) => run(new MoveRig(rig, await place.empty())));
 
+caseTest('CPY-4: a move finds a late op behind a page of ops that a cut has not deleted yet', async (rig, place) => {
+  await rig.push(14);
+  const unswept = await Promise.all([1n, 2n, 3n, 4n].map(async (seq) => ({ seq, item: await place.get('s', seq) })));
+  const put = await delay(place, 's', 6n);
+  await rig.cut('s', ARCHIVE);
+  for (const { seq, item } of unswept) await place.put('s', seq, { ...item, value: { S: 'x'.repeat(390_000) } });
+  await put();
+  await expect(new MoveRig(rig, await place.empty()).move()).rejects.toThrow('seq 6 was stored below the floor');
+});
+
 describe('a cut', () => {
   caseTest(
     'LIF-9: keeps an op that is stored late, at any step',
