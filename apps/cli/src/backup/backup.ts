@@ -17,6 +17,7 @@ import { BACKUP_NOTE, type BackupNote } from '@tidemark/stores/backup-note';
 import { opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
 import { backupStamps, copyMarker } from '@tidemark/stores/maintenance';
 import type { Call, Command } from '../kit/command.ts';
+import { hasRow, refuseMovedLog } from '../kit/log-file.ts';
 import { messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const backup: Command = {
@@ -38,11 +39,7 @@ async function run({ args: [given], json }: Call): Promise<void> {
   if (existsSync(folder)) throw usage(`${folder} already exists: give a new folder`);
   const stores = storesOf(process.env, json, await copyMarker());
   const log = stores.find(({ mark }) => mark !== undefined)?.file;
-  // The copy below reports an unreadable log.
-  if (log && (await hasRow(log, 'log_move', `state IN ('sealed', 'filling')`).catch(() => false)))
-    throw new Problem(
-      `nothing was copied: ${log} is stale or incomplete after tidemark log move; use the services' current settings`,
-    );
+  if (log) await refuseMovedLog(log, 'nothing was copied');
   try {
     await withProgress((report) => backUp(stores, folder, json, report), json ? process.stderr : process.stdout);
   } catch (error) {
@@ -58,18 +55,6 @@ async function remindOfArchive(folder: string, json: boolean): Promise<void> {
   if (archive === null) return;
   if (json) sayJson({ not_copied: 'archive', store: archive });
   else say(`the archive in ${archive} is not copied, and has the only copy of cut ops: copy it too, after the log`);
-}
-
-async function hasRow(log: string, table: string, condition: string): Promise<boolean> {
-  if (!existsSync(log)) return false;
-  const { default: Sqlite } = await import('better-sqlite3');
-  const db = new Sqlite(log);
-  try {
-    if (db.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(table) === undefined) return false;
-    return db.prepare(`SELECT 1 FROM ${table} WHERE ${condition}`).get() !== undefined;
-  } finally {
-    db.close();
-  }
 }
 
 interface Store {

@@ -1,6 +1,7 @@
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { startPacking } from '@tidemark/stores/maintenance';
 import type { Call, Command } from '../kit/command.ts';
+import { refuseMovedLog } from '../kit/log-file.ts';
 import { Problem, say, sayJson } from '../kit/terminal.ts';
 
 export const pack: Command = {
@@ -21,6 +22,7 @@ async function run({ flags, json }: Call): Promise<void> {
   if (!flags.has('yes'))
     throw new Problem(`nothing was changed: packs end the rollback of ${file} to 0.2.0; run this again with --yes`);
   refuseForeignWal(file);
+  await refuseMovedLog(file, 'nothing was changed');
   const changed = await startPacking(file);
   if (json) sayJson({ file, changed });
   else say(changed ? `${file} stores packs from now on` : `nothing was changed: ${file} already stores packs`);
