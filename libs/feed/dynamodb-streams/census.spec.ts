@@ -215,6 +215,28 @@ test('FLD-4: a shard that a listing forgets for a moment, or that is not found f
   expect(worker.shards).toEqual([]);
 });
 
+test('FLD-4: a shard is not given up after two listings, however far apart they are', async () => {
+  const rig = new SpecRig();
+  const shard = rig.streams.shard('a');
+  const worker = rig.start();
+  await rig.pass(2000);
+  Object.assign(shard, { isThere: false, isListed: false });
+  let listingsLeft = 0;
+  rig.dynamo.between = async ({ name }, pass) => {
+    if (name === 'DescribeTable' && listingsLeft-- <= 0) throw awsError('InternalServerError');
+    return pass();
+  };
+  for (let listing = 0; listing < 2; listing++) {
+    listingsLeft = 1;
+    await rig.pass(20_000);
+  }
+  listingsLeft = Infinity;
+  Object.assign(shard, { isThere: true, isListed: true });
+  rig.streams.append(shard, 's', 1n);
+  await rig.pass(30_000);
+  expect([worker.heads.get('s'), worker.shards]).toEqual([1n, []]);
+});
+
 test('FLD-4: a parent that was trimmed before anybody saw it is asked of a census, unless the fold is new', async () => {
   const rig = new SpecRig();
   rig.streams.append(rig.streams.shard('b', 'trimmed'), 's', 1n);

@@ -50,8 +50,8 @@ const HURRY_MS = 1000;
 /** Rows of finished shards cost nothing, but a shard whose row is deleted too early is read again from the start. */
 const LONG_MS = 3_600_000;
 
-/** A listing may omit a parent, and time alone proves nothing: the worker may have been paused between two listings. */
-const ORPHAN_LISTINGS_MIN = 5;
+/** A listing may omit a shard, and time alone proves nothing: the worker may have been paused between two listings. */
+const AWAY_LISTINGS_MIN = 5;
 
 const NOTE_EVERY_MS = 600_000;
 
@@ -108,7 +108,7 @@ export class Discovery {
 
   /** Whether the shard has been missing from the listings for so long that it must be gone. */
   isGone(shardId: string): boolean {
-    return this.#isAway(shardId, this.#parts.lineageMs);
+    return this.#isAway(shardId, this.#parts.lineageMs, AWAY_LISTINGS_MIN);
   }
 
   /** Lists the shards when it is time, and updates the rows. Returns whether it did. */
@@ -184,7 +184,7 @@ export class Discovery {
     const { found, orphans, waiting, finished } = planLineage(
       listing,
       shards,
-      (id) => this.#isAway(id, this.#parts.lineageMs, ORPHAN_LISTINGS_MIN),
+      (id) => this.isGone(id),
       (id) => this.#isAway(id, LONG_MS),
     );
     if (orphans.length > 0 && !isNew) await censuses.request(`the parent of shard ${orphans[0]} was trimmed unread`);
