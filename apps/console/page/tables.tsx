@@ -157,7 +157,7 @@ function Definition({ table }: { table: TableFile }) {
                 ? 'for ever'
                 : `for ${jsonText(secs)} s`,
           Indexed: <Text of={indexed.join(', ') || 'nothing'} />,
-          ...(table.documents === false && { Documents: 'off: only the log and the totals are kept' }),
+          ...(table.documents === false && { Documents: 'off in the table file' }),
           Revision: count(revision),
         }}
       />

@@ -305,6 +305,19 @@ describe('a table with rides before and after its split', () => {
     expect(await table.query(NAME)).toMatchObject(earlier(why));
   });
 
+  test('TOT-4: an empty partition refuses readers only if "documents": false applies to the table', async () => {
+    const readEmpty = async (revision: number) => {
+      table.tables.put(S, { table: 'events', revision, indexed: [], totals: [PER_CUSTOMER], documents: false });
+      await table.worker.partitions.streamsOf(S);
+      return table.worker.totals.isAwaited(table.partitions[0]!, 'events', null);
+    };
+    await table.send([aRide(0)]);
+    await table.split(2);
+    await rest(table.worker);
+    expect(await readEmpty(1)).toBe(false);
+    await expect(readEmpty(2)).rejects.toThrow('"documents": false');
+  });
+
   test('TOT-4: deleted ops of one partition keep the totals of all streams, until the table is erased', async () => {
     const { opStore, views, time: clock, epochs } = table.rig;
     const operator = new FoldOperator({ opStore, views, clock, worker: table.worker, reducers: [eventReducer] });

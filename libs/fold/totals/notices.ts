@@ -89,6 +89,8 @@ export class TotalsNotices {
   async #areRecordsAwaited(stream: string, mark: StoredMark | null): Promise<boolean> {
     const rules = this.#rulesOf(stream);
     const areWanted = rules?.documents !== false;
+    // An empty partition begins with the rules of the other streams, which can differ from the file.
+    if (mark === null && this.#rulesOf(stream, this.partitions.agreed)?.documents !== false) return false;
     const areStored = mark === null ? areWanted : definitionIn(mark)?.documents !== false;
     if (areWanted && areStored) return false;
     const isChanged = mark !== null && areWanted !== areStored;
@@ -298,8 +300,8 @@ export class TotalsNotices {
     return !(await canRebuild(this.#options.opStore, stream, mark));
   }
 
-  #rulesOf(stream: string): FoldRules | null {
-    const rules = this.partitions.rulesOf(stream);
+  #rulesOf(stream: string, tables: Partitions['agreed'] = this.partitions): FoldRules | null {
+    const rules = tables.rulesOf(stream);
     return rules === 'invalid' ? null : rules;
   }
 }

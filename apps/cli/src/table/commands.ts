@@ -192,6 +192,7 @@ export async function documents(call: Call): Promise<void> {
   const written = isSame ? [] : [writeTable(place, { ...members, revision, documents: isOn ? undefined : false })];
   if (call.json) return sayJson({ stream: streamName(place.tenant, table), documents: isOn, revision, written });
   say(`${isSame ? 'did not change' : 'wrote'} ${fileOf(place)}: documents are ${state}, revision ${revision}`);
+  if (!isSame) say('this rebuilds the view, and has no effect if ops of the table were deleted');
 }
 
 export async function list(call: Call): Promise<number> {
