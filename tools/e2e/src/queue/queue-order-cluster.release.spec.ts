@@ -1,4 +1,5 @@
 import { connectJetStreamBroker } from '@tidemark/broker/jetstream';
+import { until } from '@tidemark/kernel/testing';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { Intake } from '@tidemark/relay';
 import { routerOf } from '@tidemark/relay/testing';
@@ -24,9 +25,7 @@ clusterTest(
     closedAfterTest(broker);
     await broker.openQueue('0', 100_000_000n);
     const other = await broker.consume('0', { name: 'relay-intake', ackWaitMs: 2000 });
-    const lose = async () => {
-      while ((await other.fetch(1, 1000)).length === 0);
-    };
+    const lose = () => until(async () => (await other.fetch(1, 1000)).length > 0);
     let sent = 0;
     for (let turn = 0; turn < 4; turn++) {
       const [enough, stop] = [new AbortController(), new AbortController()];
