@@ -80,7 +80,7 @@ export class PostgresConnection {
     const client = await this.#acquire();
     const settled = await transact<Row>(
       client,
-      [this.#begin(client, msMax, NOT_COMPILED), statement, COMMIT],
+      [this.#begin(client, msMax, FOR_PAGES), statement, COMMIT],
       answerMsMax,
     );
     return this.#settle(client, settled)[1] as Row[];
@@ -110,7 +110,7 @@ export class PostgresConnection {
   snapshot<T>(work: (ask: RunStatement) => Promise<T>): Promise<T> {
     const silenceMsMax = READ_MS_MAX + SILENCE_MS_MAX;
     return this.session(async (client) => {
-      await run(client, this.#begin(client, READ_MS_MAX, '', 'REPEATABLE READ READ ONLY'), silenceMsMax);
+      await run(client, this.#begin(client, READ_MS_MAX, FOR_PAGES, 'REPEATABLE READ READ ONLY'), silenceMsMax);
       const answer = await work((statement) => run(client, statement, silenceMsMax));
       await run(client, COMMIT, silenceMsMax);
       return answer;
@@ -276,8 +276,11 @@ const BY_INDEX = `
   SET LOCAL plan_cache_mode = force_generic_plan; SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;
   SET LOCAL jit = off; `;
 
-/** A read of a page of streams may look costly to the planner. Compiling it takes far longer than running it. */
-const NOT_COMPILED = 'SET LOCAL jit = off; ';
+/**
+ * A read of a page may look costly to the planner, but compiling it takes far longer than running it. And where the
+ * statistics underestimate a stream, a bitmap scan would read and sort the rest of that stream for every page.
+ */
+const FOR_PAGES = 'SET LOCAL jit = off; SET LOCAL enable_bitmapscan = off; ';
 
 const NOT_SYNCED = 'SET LOCAL synchronous_commit = off';
 

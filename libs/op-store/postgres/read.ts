@@ -38,8 +38,10 @@ function rowsAbove(connection: PostgresConnection, [stream, after, limit, bytesM
   return connection.read<OpRow>({ text: ABOVE, values });
 }
 
+/** Not min(seq), for the reason given at HEAD. */
 const BURNED = `
-  SELECT coalesce((SELECT min(seq) - 1 FROM stream_ops WHERE stream_id = $1 AND seq > $2), ${HEAD('$1')})`;
+  SELECT coalesce(
+    (SELECT seq - 1 FROM stream_ops WHERE stream_id = $1 AND seq > $2 ORDER BY seq LIMIT 1), ${HEAD('$1')})`;
 
 /**
  * The head and the ops are read from one snapshot. Appends take their seqs one after the other, under the stream's

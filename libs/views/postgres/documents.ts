@@ -122,8 +122,8 @@ async function readSteps(
 
 type RunStatement = Parameters<Parameters<PostgresConnection['snapshot']>[0]>[0];
 
-/** The planner has no statistics of the keys, and would often read all cells that an index finds only to sort them. */
-const IN_INDEX_ORDER = 'SET LOCAL enable_bitmapscan = off; SET LOCAL enable_seqscan = off; SET LOCAL jit = off';
+/** The planner has no statistics of the keys, and would often read all cells only to sort them. */
+const IN_INDEX_ORDER = 'SET LOCAL enable_seqscan = off';
 
 /** Returns undefined if no index helps. */
 async function bestLookup(ask: RunStatement, stream: string, possible: readonly Lookup[]): Promise<Lookup | undefined> {

@@ -1,3 +1,4 @@
+import { rowsScanned } from '@tidemark/driver/postgres/testing';
 import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { NOTHING_FOLDED, type Views } from '../port.ts';
@@ -94,3 +95,25 @@ scratchTest(
     }
   },
 );
+
+for (const [statistics, streams] of [
+  ['missing', 0],
+  ['from one other stream', 1],
+  ['from short streams', 200],
+] as const)
+  scratchTest(
+    `reads scan only their page of a large view if the statistics are ${statistics}`,
+    async (scratch, views) => {
+      const client = await scratch.client();
+      const insert = (stream: string) => `
+      INSERT INTO view_cells SELECT ${stream}, 1, 'events', md5(n::text), 'body', '', 'register', 0, n, 1, n, '{}'
+      FROM generate_series(1, 20000) n`;
+      await client.query('ALTER TABLE view_cells SET (autovacuum_enabled = false)');
+      if (streams > 0) await client.query(`${insert(`'other-' || n % ${streams}`)}; ANALYZE view_cells`);
+      await client.query(insert(`'${STREAM}'`));
+      expect({
+        first: await rowsScanned(() => views.documents(STREAM, 'events', null, 100)),
+        later: await rowsScanned(() => views.documents(STREAM, 'events', '8', 100)),
+      }).toEqual({ first: 401, later: 401 });
+    },
+  );

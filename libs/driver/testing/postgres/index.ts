@@ -179,3 +179,4 @@ export class ScratchSchema {
     }
   }
 }
+export { rowsScanned } from './rows-scanned.ts';
