@@ -80,7 +80,7 @@ export class PostgresConnection {
     const client = await this.#acquire();
     const settled = await transact<Row>(
       client,
-      [this.#begin(client, msMax, FOR_PAGES), statement, COMMIT],
+      [this.#begin(client, msMax, INDEX_SCANS), statement, COMMIT],
       answerMsMax,
     );
     return this.#settle(client, settled)[1] as Row[];
@@ -110,7 +110,7 @@ export class PostgresConnection {
   snapshot<T>(work: (ask: RunStatement) => Promise<T>): Promise<T> {
     const silenceMsMax = READ_MS_MAX + SILENCE_MS_MAX;
     return this.session(async (client) => {
-      await run(client, this.#begin(client, READ_MS_MAX, FOR_PAGES, 'REPEATABLE READ READ ONLY'), silenceMsMax);
+      await run(client, this.#begin(client, READ_MS_MAX, INDEX_SCANS, 'REPEATABLE READ READ ONLY'), silenceMsMax);
       const answer = await work((statement) => run(client, statement, silenceMsMax));
       await run(client, COMMIT, silenceMsMax);
       return answer;
@@ -271,16 +271,13 @@ const COMMIT: Statement = { text: 'COMMIT', values: [] };
  */
 const SYNCED = `SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`;
 
-/** A step that is turned off but needed makes a plan look costly, and the server would then compile it. */
-const BY_INDEX = `
-  SET LOCAL plan_cache_mode = force_generic_plan; SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;
-  SET LOCAL jit = off; `;
-
 /**
- * A read of a page may look costly to the planner, but compiling it takes far longer than running it. And where the
- * statistics underestimate a stream, a bitmap scan would read and sort the rest of that stream for every page.
+ * Where the statistics underestimate a stream, other scans would read and sort the rest of it for every page. A scan
+ * that is turned off but needed makes a plan look costly, and compiling that takes far longer than running it.
  */
-const FOR_PAGES = 'SET LOCAL jit = off; SET LOCAL enable_bitmapscan = off; ';
+const INDEX_SCANS = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off; ';
+
+const BY_INDEX = `SET LOCAL plan_cache_mode = force_generic_plan; ${INDEX_SCANS}`;
 
 const NOT_SYNCED = 'SET LOCAL synchronous_commit = off';
 

@@ -388,6 +388,13 @@ describe('the op store in Postgres', () => {
       }).toEqual({ first: 500, later: 500, head: 1, burned: 1, id: 1 });
     });
 
+  scratchTest('a large page scans no other stream', async (scratch) => {
+    const { opStore } = await scratch.open();
+    const ops = insertOps(`SELECT 's' || n % 10, n / 10 + 1 FROM generate_series(0, 19999) n`);
+    await (await scratch.client()).query(`${ops}; ANALYZE stream_ops`);
+    expect(await rowsScanned(() => opStore.read('s1', 0n, 10_000))).toBe(2000);
+  });
+
   scratchTest('OPS-5: during a dump the log keeps its earlier key, says so, and takes appends', async (scratch) => {
     await scratch.open();
     const dump = await scratch.client();

@@ -122,14 +122,10 @@ async function readSteps(
 
 type RunStatement = Parameters<Parameters<PostgresConnection['snapshot']>[0]>[0];
 
-/** The planner has no statistics of the keys, and would often read all cells only to sort them. */
-const IN_INDEX_ORDER = 'SET LOCAL enable_seqscan = off';
-
 /** Returns undefined if no index helps. */
 async function bestLookup(ask: RunStatement, stream: string, possible: readonly Lookup[]): Promise<Lookup | undefined> {
   const names = (await ask<[string]>({ text: `${INDEXES} AND indisvalid`, values: [] })).map(([name]) => name);
   const lookups = possible.filter(({ name }) => names.includes(name));
-  if (lookups.length > 0) await ask({ text: IN_INDEX_ORDER, values: [] });
   if (!needCounting(lookups)) return lookups[0];
   const counts: number[] = [];
   for (const lookup of lookups) {
