@@ -26,7 +26,8 @@ export function postgresTransfer(parts: StoreParts, hasFingerprints: boolean): H
   const { connection } = parts;
   return {
     kind: 'hashed',
-    count: async () => Number((await connection.read<[bigint]>({ text: COUNT, values: [] }, COUNT_MS_MAX))[0]![0]),
+    count: async () =>
+      Number((await connection.read<[bigint]>({ text: COUNT, values: [], isFullScan: true }, COUNT_MS_MAX))[0]![0]),
     async find(keys) {
       const found = keys.map((): KnownId | null => null);
       const rows = await connection.read<FoundRow>({ text: find(hasFingerprints), values: [keysOf(keys)] });

@@ -42,6 +42,11 @@ export interface WriteOptions {
   readonly plan?: 'by_index';
 }
 
+interface ReadStatement extends Statement {
+  /** Reads much of a table, so the planner may choose any scan. Other reads use index scans. */
+  readonly isFullScan?: boolean;
+}
+
 /** Runs one statement in an open transaction. */
 export type RunStatement = <Row extends unknown[]>(statement: Statement) => Promise<Row[]>;
 
@@ -73,14 +78,14 @@ export class PostgresConnection {
 
   /** Runs one statement that changes nothing; each row as the array of its cells. Waits `answerMsMax` for them. */
   async read<Row extends unknown[]>(
-    statement: Statement,
+    statement: ReadStatement,
     msMax = READ_MS_MAX,
     answerMsMax = msMax + SILENCE_MS_MAX,
   ): Promise<Row[]> {
     const client = await this.#acquire();
     const settled = await transact<Row>(
       client,
-      [this.#begin(client, msMax, INDEX_SCANS), statement, COMMIT],
+      [this.#begin(client, msMax, statement.isFullScan ? NO_JIT : INDEX_SCANS), statement, COMMIT],
       answerMsMax,
     );
     return this.#settle(client, settled)[1] as Row[];
@@ -271,11 +276,11 @@ const COMMIT: Statement = { text: 'COMMIT', values: [] };
  */
 const SYNCED = `SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`;
 
-/**
- * Where the statistics underestimate a stream, other scans would read and sort the rest of it for every page. A scan
- * that is turned off but needed makes a plan look costly, and compiling that takes far longer than running it.
- */
-const INDEX_SCANS = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off; ';
+/** A scan that is turned off but needed makes a plan look costly. Compiling it takes far longer than running it. */
+const NO_JIT = 'SET LOCAL jit = off; ';
+
+/** Where the statistics underestimate a stream, other scans would read and sort the rest of it for every page. */
+const INDEX_SCANS = `SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; ${NO_JIT}`;
 
 const BY_INDEX = `SET LOCAL plan_cache_mode = force_generic_plan; ${INDEX_SCANS}`;
 

@@ -395,6 +395,12 @@ describe('the op store in Postgres', () => {
     expect(await rowsScanned(() => opStore.read('s1', 0n, 10_000))).toBe(2000);
   });
 
+  scratchTest('a full scan may be sequential, also after another read of its session', async (scratch) => {
+    const connection = await scratch.connection();
+    const show = (isFullScan: boolean) => connection.read({ text: 'SHOW enable_seqscan', values: [], isFullScan });
+    expect([await show(false), await show(true)]).toEqual([[['off']], [['on']]]);
+  });
+
   scratchTest('OPS-5: during a dump the log keeps its earlier key, says so, and takes appends', async (scratch) => {
     await scratch.open();
     const dump = await scratch.client();
