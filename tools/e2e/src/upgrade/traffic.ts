@@ -1,5 +1,4 @@
 /** What users write to the services of a build, and all that they can read back. */
-import { setTimeout } from 'node:timers/promises';
 import { until } from '@tidemark/kernel/testing';
 import { connectRelay, worldOf } from '@tidemark/libs-client';
 import { anOp } from '@tidemark/op-store/testing';
@@ -98,11 +97,10 @@ export const headOf = async (relay: Service, stream: string): Promise<number> =>
 
 /** Resolves when, of each stream, only the newest op is left in the database. */
 export async function untilCut(relay: Service): Promise<void> {
-  for (;;) {
+  await until(async () => {
     const { streams } = await ask<{ streams: { head: number; floor: number }[] }>(`${relay.url}/v1/log/readers`);
-    if (streams.length > 0 && streams.every(({ head, floor }) => floor >= head - 1)) return;
-    await setTimeout(10);
-  }
+    return streams.length > 0 && streams.every(({ head, floor }) => floor >= head - 1);
+  }, 10);
 }
 
 export async function erase(relay: Service, stream: string): Promise<unknown> {
