@@ -38,7 +38,7 @@ export interface WriteOptions {
   readonly msMax?: number;
   /** How long this side waits for the answer. Default: some seconds longer than the server may take. */
   readonly answerMsMax?: number;
-  /** `by_index`: a named statement gets one plan, which finds rows by indexes however small the tables were then. */
+  /** `by_index`: finds rows by indexes however small the tables seem. A named statement keeps that one plan. */
   readonly plan?: 'by_index';
 }
 

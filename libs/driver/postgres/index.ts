@@ -1,5 +1,6 @@
 /** How adapters reach Postgres: connections, transactions, migrations, and what its errors mean. */
-export { NEW_DATABASE, PostgresConnection, setTimeouts, type Statement, type WriteOptions } from './connection.ts';
+export { NEW_DATABASE, PostgresConnection, setTimeouts } from './connection.ts';
+export type { RunStatement, Statement, WriteOptions } from './connection.ts';
 export { mapError, type PostgresUse, stateOf } from './errors.ts';
 export type { KeyedRows } from './keyed-rows.ts';
 export { changeIfPossible, changeOnce, migrate, type PostgresSchema } from './migrate.ts';

@@ -1,4 +1,4 @@
-import type { PostgresConnection, Statement } from '@tidemark/driver/postgres';
+import type { PostgresConnection, RunStatement, Statement } from '@tidemark/driver/postgres';
 import { COUNTED_MAX, FOUND_MAX, type Lookup, lookupsOf, narrowest, needCounting, rangesOf } from '../lookups.ts';
 import {
   DELETION,
@@ -119,8 +119,6 @@ async function readSteps(
     step = above([id, field, member]);
   }
 }
-
-type RunStatement = Parameters<Parameters<PostgresConnection['snapshot']>[0]>[0];
 
 /** Returns undefined if no index helps. */
 async function bestLookup(ask: RunStatement, stream: string, possible: readonly Lookup[]): Promise<Lookup | undefined> {

@@ -57,11 +57,13 @@ export function connectPostgresViews({ indexes = [], ...options }: PostgresViews
 const ROW_OF = 'SELECT 1 FROM view_cells WHERE stream = $1 AND epoch = $2 AND seq BETWEEN $3 AND $4 LIMIT 1';
 const SEARCH_MS_MAX = 3_600_000;
 
+/** Not min(kind), for which the planner may read all cells of a stream that the statistics lack. */
 const KINDS = `
   WITH RECURSIVE found (name) AS (
-    SELECT min(kind) FROM view_cells WHERE stream = $1 AND epoch = $2
+    (SELECT kind FROM view_cells WHERE stream = $1 AND epoch = $2 ORDER BY kind LIMIT 1)
     UNION ALL
-    SELECT (SELECT min(kind) FROM view_cells WHERE stream = $1 AND epoch = $2 AND kind > name) FROM found WHERE name IS NOT NULL)
+    SELECT (SELECT kind FROM view_cells WHERE stream = $1 AND epoch = $2 AND kind > name ORDER BY kind LIMIT 1)
+    FROM found WHERE name IS NOT NULL)
   SELECT name FROM found WHERE name IS NOT NULL`;
 
 function postgresViews(connection: PostgresConnection, documentBytesMax: number): Views {
@@ -70,8 +72,10 @@ function postgresViews(connection: PostgresConnection, documentBytesMax: number)
     ...postgresEpochs(connection),
     ...postgresParked(connection),
     apply: (...given) => apply(connection, ...given),
-    hasRowsOf: async (stream, epoch, { from, to }) =>
-      (await connection.read({ text: ROW_OF, values: [stream, epoch, from, to] }, SEARCH_MS_MAX)).length > 0,
+    async hasRowsOf(stream, epoch, { from, to }) {
+      const search = { text: ROW_OF, values: [stream, epoch, from, to], isFullScan: true };
+      return (await connection.read(search, SEARCH_MS_MAX)).length > 0;
+    },
     kinds: async (...values) => (await connection.read<[string]>({ text: KINDS, values })).flat(),
     cells: (...given) => readCells(connection, ...given),
     registers: (...given) => readRegisters(connection, ...given),

@@ -102,7 +102,7 @@ for (const [statistics, streams] of [
   ['from short streams', 200],
 ] as const)
   scratchTest(
-    `reads scan only their page of a large view if the statistics are ${statistics}`,
+    `reads and deletes scan only their page of a large view if the statistics are ${statistics}`,
     async (scratch, views) => {
       const client = await scratch.client();
       const insert = (stream: string) => `
@@ -114,6 +114,9 @@ for (const [statistics, streams] of [
       expect({
         first: await rowsScanned(() => views.documents(STREAM, 'events', null, 100)),
         later: await rowsScanned(() => views.documents(STREAM, 'events', '8', 100)),
-      }).toEqual({ first: 401, later: 401 });
+        kinds: await rowsScanned(() => views.kinds(STREAM, 1)),
+      }).toEqual({ first: 401, later: 401, kinds: 2 });
+      await client.query('UPDATE view_marks SET epoch = 2');
+      expect(await rowsScanned(() => views.dropEpochs(STREAM, 100))).toBe(100);
     },
   );

@@ -128,7 +128,8 @@ export function postgresEpochs(
       let dropped = 0;
       for (const epoch of retiredEpochs(roles.map(([epoch, role]) => ({ epoch, role })))) {
         for (const text of [DROP_CELLS, DROP_PARKED]) {
-          const [rows] = await connection.write<[bigint]>([{ text, values: [stream, epoch, limit - dropped] }]);
+          const drop = { text, values: [stream, epoch, limit - dropped] };
+          const [rows] = await connection.write<[bigint]>([drop], { plan: 'by_index' });
           dropped += Number(rows![0]![0]);
         }
         if (dropped >= limit) break;
