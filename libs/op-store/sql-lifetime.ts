@@ -82,6 +82,8 @@ export interface SqlDatabase {
   readonly jsonElements: Sql;
   /** The function that makes rows of a JSON array of arrays, whose members `->>` reads. */
   readonly jsonRows: Sql;
+  /** The condition on stream_id for a lookup without ORDER BY. */
+  inStream(stream: Sql): Sql;
   /** Joins the rows of stream_ops that meet the condition, as `ops`, by one lookup each. Not needed with `packs`. */
   joinOps?(condition: Sql): Sql;
   /** A condition that takes the lock of the stream for the transaction, and fails if another has it. */
@@ -189,7 +191,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
         INSERT INTO stream_segments (stream, last, segment) SELECT ${number}, ${list.last}, ${encodeState(list)} WHERE ${number} IS NOT NULL`);
     }
     if (cut) {
-      const ops = sql`stream_ops WHERE stream_id = ${stream} AND seq > ${cut.after} AND seq <= ${floor} AND ${number} IS NOT NULL`;
+      const ops = sql`${opsBetween(this.#database, stream, cut.after, floor)} AND ${number} IS NOT NULL`;
       statements.push(
         sql`INSERT INTO cut_ops (stream, op_id, seq) SELECT ${number}, op_id, seq FROM ${ops}`,
         sql`DELETE FROM ${ops}`,
@@ -250,7 +252,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
     const cut = sql`(SELECT seq FROM cut_ops WHERE stream = ${numberOf(STREAM)} AND op_id = ${opId})`;
     const rows = await this.#database.read(sql`
       SELECT ${NTH}, ${(await this.#hasTables()) ? cut : sql`NULL`},
-        (SELECT seq FROM stream_ops WHERE stream_id = ${STREAM} AND op_id = ${opId})
+        (SELECT seq FROM stream_ops WHERE ${this.#database.inStream(STREAM)} AND op_id = ${opId})
       FROM ${this.#given(ids.map((id) => [id.stream, id.opId]))}`);
     const found = ids.map((): bigint[] => []);
     for (const [nth, ...seqs] of rows) found[Number(nth)] = seqs.filter((seq) => typeof seq === 'bigint');
@@ -272,10 +274,11 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
   }
 
   async vanished(): Promise<string[]> {
+    const inStream = this.#database.inStream(sql`life.stream_id`);
     const rows = await this.#read<[string]>(sql`
       SELECT stream_id FROM stream_lifetimes life
-      WHERE NOT EXISTS (SELECT 1 FROM stream_ops WHERE stream_id = life.stream_id)
-        AND NOT EXISTS (SELECT 1 FROM stream_erasures WHERE stream_id = life.stream_id)`);
+      WHERE (SELECT 1 FROM stream_ops WHERE ${inStream} LIMIT 1) IS NULL
+        AND (SELECT 1 FROM stream_erasures WHERE ${inStream}) IS NULL`);
     return rows.flat();
   }
 
@@ -283,7 +286,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
     const cut = sql`(SELECT seq FROM cut_ops WHERE stream = ${numberOf(stream)} AND op_id = given.value)`;
     const rows = await this.#database.read(sql`
       SELECT given.value, ${(await this.#hasTables()) ? cut : sql`NULL`},
-        (SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND op_id = given.value)
+        (SELECT seq FROM stream_ops WHERE ${this.#database.inStream(sql`${stream}`)} AND op_id = given.value)
       FROM ${this.#database.jsonElements}(${JSON.stringify(opIds)}) given`);
     const found = new Map(rows.map(([id, ...seqs]) => [id as string, seqs.filter((seq) => typeof seq === 'bigint')]));
     const distinct = [...found.keys()];
@@ -323,19 +326,24 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
 
   async eraseThrough(stream: string, through: bigint): Promise<void> {
     const oldest = sql`(SELECT min(seq) FROM stream_ops WHERE stream_id = ${stream})`;
-    const part = [
+    const erasure = [
       sql`
         INSERT INTO stream_erasures (stream_id, head, erased_at) VALUES (${stream}, ${through}, ${Math.floor(this.#clock.now() / 1000)})
         ON CONFLICT (stream_id) DO UPDATE SET head = excluded.head, erased_at = excluded.erased_at WHERE stream_erasures.head < excluded.head`,
       ...this.#database.beforeErasure,
       // In the last part, since ops leave a stream from its start.
       ...this.#trim(stream, through, sql`${through} < ${oldest}`),
-      sql`
-        DELETE FROM stream_ops WHERE stream_id = ${stream} AND seq IN
-          (SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND seq <= ${through} ORDER BY seq LIMIT ${PART_ROWS})
-          AND seq - ${PART_SEQS} < ${oldest} RETURNING 1`,
     ];
-    while (await this.#database.write(stream, part));
+    const ops = sql`stream_ops WHERE stream_id = ${stream}`;
+    // Not a subquery of the DELETE: without statistics, as after a restore, Postgres would sort all ops for each part.
+    const part = sql`SELECT seq FROM ${ops} AND seq <= ${through} ORDER BY seq LIMIT ${PART_ROWS}`;
+    for (;;) {
+      const seqs = (await this.#database.read(part)).flat() as bigint[];
+      const last = seqs.findLast((seq) => seq - seqs[0]! < PART_SEQS) ?? through;
+      const remove = sql`DELETE FROM ${opsBetween(this.#database, stream, (seqs[0] ?? 1n) - 1n, last)} RETURNING 1`;
+      const hasDeleted = await this.#database.write(stream, [...erasure, remove]);
+      if (!hasDeleted && seqs.length === 0) break;
+    }
     await this.#database.packs?.forgetIds(stream, through);
   }
 
@@ -392,4 +400,10 @@ const erasureOf = (stream: string | Sql) =>
 
 function logUpdate({ version, ...state }: LogLifetime, more: Sql): Sql {
   return sql`UPDATE log_lifetime SET version = version + 1, state = ${encodeState(state)} ${more} WHERE version = ${version} RETURNING 1`;
+}
+
+/** The table and condition for a range of ops. The subqueries keep Postgres from judging it by other streams' seqs. */
+export function opsBetween(database: SqlDatabase, stream: string, after: bigint, through: bigint): Sql {
+  return sql`stream_ops WHERE ${database.inStream(sql`${stream}`)}
+    AND seq > (SELECT CAST(${after} AS bigint)) AND seq <= (SELECT CAST(${through} AS bigint))`;
 }

@@ -9,7 +9,7 @@ import {
 } from './lifetime.ts';
 import { type Cell, cellsOf } from './op-columns.ts';
 import type { OpStore, SequencedOp } from './port.ts';
-import { numberOf, type Sql, sql, type SqlDatabase } from './sql-lifetime.ts';
+import { numberOf, opsBetween, type Sql, sql, type SqlDatabase } from './sql-lifetime.ts';
 import {
   type KeptId,
   type LogFiller,
@@ -169,10 +169,14 @@ class SqlFiller implements LogFiller {
   }
 
   async removeOps(stream: string, through: bigint): Promise<void> {
-    const ops = sql`stream_ops WHERE stream_id = ${stream}`;
-    const part = sql`SELECT seq FROM ${ops} AND seq <= ${through} ORDER BY seq LIMIT ${PAGE_ROWS}`;
-    while ((await this.#parts.database.read(part)).length > 0)
-      await this.#write([sql`DELETE FROM ${ops} AND seq IN (${part})`]);
+    const { database } = this.#parts;
+    const part = sql`
+      SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND seq <= ${through} ORDER BY seq LIMIT ${PAGE_ROWS}`;
+    for (;;) {
+      const seqs = (await database.read(part)).flat() as bigint[];
+      if (seqs.length === 0) return;
+      await this.#write([sql`DELETE FROM ${opsBetween(database, stream, seqs[0]! - 1n, seqs.at(-1)!)}`]);
+    }
   }
 
   async putIds(stream: string, ids: readonly KeptId[]): Promise<void> {

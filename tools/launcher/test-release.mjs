@@ -75,7 +75,7 @@ async function nats() {
 }
 
 /** The conformance cases of all ports, and the tests of SQL that differs between versions. */
-const ON_EVERY_POSTGRES = ['/postgres/(conformance|copies|connection)\\.', '/lifetime-stores\\.all'];
+const ON_EVERY_POSTGRES = ['/postgres/(conformance|copies|connection|plans)\\.', '/lifetime-stores\\.all'];
 
 async function postgres() {
   const { POSTGRES_VERSIONS } = await import('../services/src/postgres-versions.ts');

@@ -2,7 +2,7 @@ import type { PostgresConnection, Statement } from '@tidemark/driver/postgres';
 import type { Op, OpFieldKind } from '@tidemark/wire';
 import { cellsOf, OP_COLUMN_NAMES, OP_COLUMNS } from '../op-columns.ts';
 import { type AppendOutcome, type ConditionalOutcome, failedCondition } from '../port.ts';
-import { HEAD, streamLock } from './streams.ts';
+import { HEAD, IN_STREAM, streamLock } from './streams.ts';
 
 export const TYPES: Readonly<Record<OpFieldKind, string>> = {
   version: 'integer',
@@ -25,7 +25,7 @@ const store = (value: (nth: number) => string, hasLifetime = false, isConditiona
     SELECT * FROM unnest(${OP_COLUMNS.map(({ kind }, i) => `${value(i + 2)}::${TYPES[kind]}[]`).join(', ')}) WITH ORDINALITY AS given (${OP_COLUMN_NAMES}, nth)
   ), known AS (
     SELECT nth, stored.seq FROM given CROSS JOIN LATERAL (
-      SELECT seq FROM stream_ops WHERE stream_id = ${value(1)} AND op_id = given.op_id ${hasLifetime ? orCut(value(1)) : ''} LIMIT 1
+      SELECT seq FROM stream_ops WHERE ${IN_STREAM(value(1))} AND op_id = given.op_id ${hasLifetime ? orCut(value(1)) : ''} LIMIT 1
     ) stored
   ), head AS (
     SELECT ${hasLifetime ? `greatest(${HEAD(value(1))}, (SELECT base FROM log_lifetime))` : HEAD(value(1))} AS seq

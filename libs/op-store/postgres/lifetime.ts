@@ -5,7 +5,7 @@ import { type Sql, sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifeti
 import { copyMark, RECOGNITION, unrecognised, updateRecognition } from './copies.ts';
 import { LOG_SCHEMA, SCHEMA } from './schema.ts';
 import { isStorable } from './storable.ts';
-import { streamLock } from './streams.ts';
+import { IN_STREAM, streamLock } from './streams.ts';
 
 /** Gives new tables the owner and the rights of stream_ops, so that services with other roles go on. */
 export const withRightsOfLog = (tables: readonly string[]): string => `
@@ -101,7 +101,9 @@ export function postgresDatabase(connection: PostgresConnection): SqlDatabase {
     beforeTimeline: [sql`LOCK TABLE stream_ops IN SHARE MODE`],
     jsonElements: sql`json_array_elements_text`,
     jsonRows: sql`jsonb_array_elements`,
-    joinOps: (condition) => sql`CROSS JOIN LATERAL (SELECT * FROM stream_ops WHERE ${condition} OFFSET 0) ops`,
+    inStream: ({ text, values }) => ({ text: IN_STREAM(text), values: [...values, ...values] }),
+    joinOps: (condition) =>
+      sql`CROSS JOIN LATERAL (SELECT * FROM stream_ops WHERE ${condition} ORDER BY seq OFFSET 0) ops`,
     tryLock: (stream) => sql`pg_try_advisory_xact_lock(1, hashtext(${stream}))`,
     isStorable,
   };

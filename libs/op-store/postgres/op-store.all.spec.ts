@@ -367,27 +367,6 @@ describe('the op store in Postgres', () => {
     },
   );
 
-  for (const [statistics, streams] of [
-    ['missing', 0],
-    ['from one other stream', 1],
-    ['from short streams', 200],
-  ] as const)
-    scratchTest(`reads scan only their page of a long stream if the statistics are ${statistics}`, async (scratch) => {
-      const { opStore } = await scratch.open();
-      const client = await scratch.client();
-      await client.query('ALTER TABLE stream_ops SET (autovacuum_enabled = false)');
-      const others = `SELECT 'other-' || n % ${streams}, n / ${streams} + 1 FROM generate_series(0, 9999) n`;
-      if (streams > 0) await client.query(`${insertOps(others)}; ANALYZE stream_ops`);
-      await client.query(insertOps(`SELECT 's', n FROM generate_series(1, 20000) n`));
-      expect({
-        first: await rowsScanned(() => opStore.read('s', 0n, 500)),
-        later: await rowsScanned(() => opStore.read('s', 10_000n, 500)),
-        head: await rowsScanned(() => opStore.head('s')),
-        burned: await rowsScanned(() => opStore.burnedThrough('s', 10_000n)),
-        id: await rowsScanned(() => opStore.seqOf('s', 'o5000')),
-      }).toEqual({ first: 500, later: 500, head: 1, burned: 1, id: 1 });
-    });
-
   scratchTest('a large page scans no other stream', async (scratch) => {
     const { opStore } = await scratch.open();
     const ops = insertOps(`SELECT 's' || n % 10, n / 10 + 1 FROM generate_series(0, 19999) n`);

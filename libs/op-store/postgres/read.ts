@@ -2,7 +2,7 @@ import type { PostgresConnection } from '@tidemark/driver/postgres';
 import { OP_FRAME_BYTES } from '@tidemark/wire';
 import { OP_COLUMN_NAMES, type OpRow, TEXT_BYTES, toSequencedOp } from '../op-columns.ts';
 import { type ReadPage, seen, type SeenOp } from '../port.ts';
-import { HEAD } from './streams.ts';
+import { HEAD, IN_STREAM } from './streams.ts';
 
 /**
  * Ends the page before the op that would exceed the bound, except the first. The length of a large text is known
@@ -62,7 +62,7 @@ export async function floor(connection: PostgresConnection, stream: string): Pro
 }
 
 export async function seqOf(connection: PostgresConnection, stream: string, opId: string): Promise<bigint | null> {
-  const text = 'SELECT seq FROM stream_ops WHERE stream_id = $1 AND op_id = $2';
+  const text = `SELECT seq FROM stream_ops WHERE ${IN_STREAM('$1')} AND op_id = $2`;
   const [row] = await connection.read<[bigint]>({ text, values: [stream, opId] });
   return row?.[0] ?? null;
 }

@@ -21,6 +21,16 @@ export function HEAD(id: string): string {
     (SELECT head FROM stream_erasures WHERE stream_id = ${id}), 0)`;
 }
 
+/**
+ * `stream_id = id`, for a lookup that no ORDER BY ties to one of the two indexes of stream_ops. For a stream that the
+ * statistics lack, the planner expects one row from either, and may scan the whole stream in the wrong one. The
+ * subquery hides the value, so it expects an average stream; two of them make that at least two rows.
+ */
+export function IN_STREAM(id: string): string {
+  const hidden = `(SELECT ${id}::text COLLATE "default")`;
+  return `stream_id = ANY (ARRAY[${hidden}, ${hidden}])`;
+}
+
 export async function head(connection: PostgresConnection, stream: string): Promise<bigint> {
   const [row] = await connection.read<[bigint]>({ text: `SELECT ${HEAD('$1')}`, values: [stream] });
   return row?.[0] as bigint;

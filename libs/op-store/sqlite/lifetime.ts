@@ -60,6 +60,7 @@ export function sqliteDatabase(connection: SqliteConnection): SqlDatabase {
     raiseFormat: RAISE_FORMAT,
     beforeErasure: [{ text: REMEMBER_ROWID, values: [] }],
     beforeTimeline: [],
+    inStream: (stream) => sql`stream_id = ${stream}`,
     jsonElements: sql`json_each`,
     jsonRows: sql`json_each`,
     // The writer has the whole file.
