@@ -342,6 +342,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
       const last = seqs.findLast((seq) => seq - seqs[0]! < PART_SEQS) ?? through;
       const remove = sql`DELETE FROM ${opsBetween(this.#database, stream, (seqs[0] ?? 1n) - 1n, last)} RETURNING 1`;
       const hasDeleted = await this.#database.write(stream, [...erasure, remove]);
+      // The last pass finds no rows, but still records the erasure and trims the pack.
       if (!hasDeleted && seqs.length === 0) break;
     }
     await this.#database.packs?.forgetIds(stream, through);
@@ -402,7 +403,7 @@ function logUpdate({ version, ...state }: LogLifetime, more: Sql): Sql {
   return sql`UPDATE log_lifetime SET version = version + 1, state = ${encodeState(state)} ${more} WHERE version = ${version} RETURNING 1`;
 }
 
-/** The table and condition for a range of ops. The subqueries keep Postgres from judging it by other streams' seqs. */
+/** A range of stream_ops. Subqueries hide the bounds, or Postgres would estimate its rows from other streams' seqs. */
 export function opsBetween(database: SqlDatabase, stream: string, after: bigint, through: bigint): Sql {
   return sql`stream_ops WHERE ${database.inStream(sql`${stream}`)}
     AND seq > (SELECT CAST(${after} AS bigint)) AND seq <= (SELECT CAST(${through} AS bigint))`;

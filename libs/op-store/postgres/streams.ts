@@ -24,7 +24,8 @@ export function HEAD(id: string): string {
 /**
  * `stream_id = id`, for a lookup that no ORDER BY ties to one of the two indexes of stream_ops. For a stream that the
  * statistics lack, the planner expects one row from either, and may scan the whole stream in the wrong one. The
- * subquery hides the value, so it expects an average stream; two of them make that at least two rows.
+ * subquery hides the value, so it expects an average stream. Listing it twice doubles that estimate, not the result.
+ * The collation is that of the indexes, which an id from a "C" column would override.
  */
 export function IN_STREAM(id: string): string {
   const hidden = `(SELECT ${id}::text COLLATE "default")`;
