@@ -15,7 +15,7 @@ export { natsForClusters } from './nats.ts';
 export { OwnFolder } from './own-folder.ts';
 export { rightFor, rightsIn, roleKey } from './policies.ts';
 export { dumpAndRestore } from './postgres.ts';
-export { killTree } from './process-tree.ts';
+export { descendantsOf, isAlive, killTree, type ProcessEntry } from './process-tree.ts';
 export { isThere, onPath, run } from './programs.ts';
 export { countReadUnits } from './read-units.ts';
 export * from './releases.ts';

@@ -3,10 +3,8 @@ import { once } from 'node:events';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { OwnFolder } from './own-folder.ts';
-import { descendantsOf, isAlive, type ProcessEntry } from './process-tree.ts';
-import { Server } from './server.ts';
+import { until } from '@tidemark/kernel/testing';
+import { descendantsOf, isAlive, OwnFolder, type ProcessEntry, Server } from '@tidemark/tools-services';
 
 let server: Server | undefined;
 afterEach(() => server?.stop());
@@ -26,10 +24,6 @@ async function serverOf(script: string, file = 'sh'): Promise<Server> {
   });
   await server.restart();
   return server;
-}
-
-async function until(isTrue: () => boolean): Promise<void> {
-  while (!isTrue()) await sleep(5);
 }
 
 test('a crash ends a child and a grandchild that have left the session and closed what they inherited', async () => {
