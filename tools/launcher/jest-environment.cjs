@@ -40,9 +40,21 @@ module.exports = class PlainGlobals extends TestEnvironment {
     this.#openWaits.clear();
     this.#stopSharing?.();
     resetSqliteAddon();
+    removeOutputListeners(this.global);
     await super.teardown();
   }
 };
+
+/**
+ * All files of a worker share stdout and stderr. A listener that one leaves there keeps its modules in memory, and the
+ * eleventh makes Node print a warning into the output that some other test is checking.
+ */
+function removeOutputListeners(fileGlobal) {
+  for (const stream of [process.stdout, process.stderr])
+    for (const event of stream.eventNames())
+      for (const listener of stream.listeners(event))
+        if (listener instanceof fileGlobal.Function) stream.off(event, listener);
+}
 
 /**
  * A worker loads a native addon only once. That of SQLite would go on making rows and errors with the classes of the
