@@ -1,5 +1,6 @@
 import { type NatsConnection, connect } from 'nats';
-import { type NatsCluster, clusterTests } from './testing.ts';
+import { type NatsCluster, clusterTests } from '@tidemark/tools-services/testing';
+import { eventually } from './eventually.ts';
 
 const clusterTest = clusterTests();
 
@@ -10,7 +11,7 @@ clusterTest(
     const manager = await client.connection.jetstreamManager();
     await manager.streams.add({ name: 'KEPT', subjects: ['kept'], num_replicas: 3 });
     const publish = (msgID: string) =>
-      untilAnswered(() => client.connection.jetstream().publish('kept', 'hello', { msgID }));
+      eventually(() => client.connection.jetstream().publish('kept', 'hello', { msgID }), 30_000);
     await publish('one');
 
     const leader = await cluster.leaderOf('KEPT');
@@ -28,15 +29,4 @@ clusterTest(
 async function connected(cluster: NatsCluster) {
   const connection: NatsConnection = await connect({ servers: [...cluster.endpoints], maxReconnectAttempts: -1 });
   return { connection, [Symbol.asyncDispose]: () => connection.close() };
-}
-
-async function untilAnswered<T>(ask: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await ask();
-    } catch (error) {
-      if (attempt === 100) throw error;
-      await new Promise((resolve) => setTimeout(resolve, 100));
-    }
-  }
 }

@@ -4,8 +4,9 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { startServices } from './services.ts';
+import { until } from '@tidemark/kernel/testing';
+import { startServices } from '@tidemark/tools-services';
+import { root } from './root.ts';
 
 let folder: string;
 beforeEach(async () => {
@@ -18,7 +19,7 @@ const bare = () => ({ PATH: folder, TIDEMARK_CACHE: folder });
 
 /** The command line's process, once it has printed the endpoint of its DynamoDB. */
 async function commandLine() {
-  const main = path.join(import.meta.dirname, 'main.ts');
+  const main = path.join(root, 'tools/services/src/main.ts');
   const env = { ...process.env, DYNAMODB_ENDPOINT: undefined };
   const child = spawn(process.execPath, [main, 'dynamodb', '--folder', folder], {
     env,
@@ -29,10 +30,9 @@ async function commandLine() {
   return { child, endpoint: line.slice('DYNAMODB_ENDPOINT='.length) };
 }
 
-/** Polls, for the one who cleans up is a process that we did not start. */
+/** Polls, because the process that cleans up is not our child. */
 async function expectNothingLeft(endpoint: string): Promise<void> {
-  for (let attempt = 0; attempt < 200 && (await readdir(folder)).length > 0; attempt += 1) await sleep(50);
-  expect(await readdir(folder)).toEqual([]);
+  await until(async () => (await readdir(folder)).length === 0);
   await expect(fetch(endpoint)).rejects.toThrow();
 }
 
