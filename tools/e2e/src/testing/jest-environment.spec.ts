@@ -27,6 +27,11 @@ test("a spec's listeners on stdout and stderr end with its file, and the runner'
     transform: {},
   });
   const args = ['node_modules/jest/bin/jest.js', '--runInBand', '--json', '--no-watchman', '--config', config];
-  const { stdout } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8', timeout: 25_000 });
-  expect(JSON.parse(stdout)).toMatchObject({ numPassedTests: 4, testResults: [{ message: '' }, { message: '' }] });
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+    cwd: root,
+    encoding: 'utf8',
+    timeout: 25_000,
+  });
+  if (status !== 0) throw new Error(`Jest exited with ${status}:\n${stderr}`);
+  expect(JSON.parse(stdout)).toMatchObject({ numPassedTests: 4, numFailedTests: 0 });
 });
