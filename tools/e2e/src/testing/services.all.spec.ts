@@ -4,8 +4,8 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
-import { until } from '@tidemark/kernel/testing';
 import { startServices } from '@tidemark/tools-services';
+import { eventually } from './eventually.ts';
 import { root } from './root.ts';
 
 let folder: string;
@@ -32,7 +32,7 @@ async function commandLine() {
 
 /** Polls, because the process that cleans up is not our child. */
 async function expectNothingLeft(endpoint: string): Promise<void> {
-  await until(async () => (await readdir(folder)).length === 0);
+  await eventually(async () => expect(await readdir(folder)).toEqual([]), 10_000);
   await expect(fetch(endpoint)).rejects.toThrow();
 }
 
