@@ -3,9 +3,9 @@ import { INTAKE_CONSUMER } from '@tidemark/broker';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { idempotencyKey, partitionOfKey } from '@tidemark/wire';
-import { Deployment } from '../model/deployment.ts';
-import { startServers } from '../model/servers.ts';
-import { createStore } from '../model/stores.ts';
+import { Deployment } from '../testing/deployment.ts';
+import { startServers } from '../testing/servers.ts';
+import { createStore } from '../testing/stores.ts';
 import { root } from '../testing/root.ts';
 import { buildServices } from '../testing/service-process.ts';
 

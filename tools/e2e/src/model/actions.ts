@@ -5,7 +5,7 @@ import { Webhook } from 'standardwebhooks';
 import { duckDbEnv } from '../export/export-site.ts';
 import { root } from '../testing/root.ts';
 import { TOTAL, byId, check, endsOf, existing, pull, routeOf, same } from './check.ts';
-import { type Deployment, SERVICES, untilPasses } from './deployment.ts';
+import { type Deployment, SERVICES, untilPasses } from '../testing/deployment.ts';
 import * as rules from './model.ts';
 import {
   type Entry,
@@ -18,8 +18,8 @@ import {
   entriesOf,
   has,
 } from './model.ts';
-import { SECRET } from './receiver.ts';
-import { copyStores, createStore, settingsOf } from './stores.ts';
+import { SECRET } from '../testing/receiver.ts';
+import { copyStores, createStore, settingsOf } from '../testing/stores.ts';
 
 /** Picks one option by the numbers that were drawn for the step. */
 export type Pick = <T>(options: readonly T[]) => T;

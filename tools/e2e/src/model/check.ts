@@ -1,6 +1,6 @@
 // The rule: once the services report that they have caught up, every read equals the model at the first attempt.
 import { strict as assert } from 'node:assert';
-import { type Deployment, SERVICES, untilPasses } from './deployment.ts';
+import { type Deployment, SERVICES, untilPasses } from '../testing/deployment.ts';
 import {
   type Entry,
   type Model,

@@ -4,7 +4,7 @@ import { buildRelease } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { ACTIONS } from './actions.ts';
 import { type Sequence, runSequence } from './sequence.ts';
-import { startServers } from './servers.ts';
+import { startServers } from '../testing/servers.ts';
 
 const USAGE = `Runs random sequences of user and operator actions on real services, and compares all reads with a model.
 

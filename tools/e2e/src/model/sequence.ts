@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { root } from '../testing/root.ts';
 import { ACTIONS, type Pick, install } from './actions.ts';
 import { check, checkHealth } from './check.ts';
-import { Deployment } from './deployment.ts';
+import { Deployment } from '../testing/deployment.ts';
 import { type Model, STORES, newModel } from './model.ts';
-import type { Servers } from './servers.ts';
+import type { Servers } from '../testing/servers.ts';
 
 export interface SequenceOptions {
   readonly servers: Servers;

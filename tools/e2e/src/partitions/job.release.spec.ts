@@ -1,7 +1,7 @@
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { connect } from 'nats';
-import { untilPasses } from '../model/deployment.ts';
-import { type Servers, startServers } from '../model/servers.ts';
+import { untilPasses } from '../testing/deployment.ts';
+import { type Servers, startServers } from '../testing/servers.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { calls, CallsSite, runOnNewTable, runOnOldTable } from './job.ts';

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
-import { Deployment, untilPasses } from '../model/deployment.ts';
+import { Deployment, untilPasses } from '../testing/deployment.ts';
 import type { Store } from '../model/model.ts';
-import type { Servers } from '../model/servers.ts';
-import { createStore, settingsOf } from '../model/stores.ts';
+import type { Servers } from '../testing/servers.ts';
+import { createStore, settingsOf } from '../testing/stores.ts';
 import { current } from '../testing/release.ts';
 
 const CUSTOMERS = 3;

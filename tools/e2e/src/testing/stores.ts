@@ -4,7 +4,7 @@ import { PutItemCommand, paginateScan } from '@aws-sdk/client-dynamodb';
 import { dumpAndRestore } from '@tidemark/tools-services';
 import pg from 'pg';
 import type { Deployment, PutBack } from './deployment.ts';
-import type { Store } from './model.ts';
+import type { Store } from '../model/model.ts';
 import type { Servers } from './servers.ts';
 
 const newName = (): string => `m${randomBytes(5).toString('hex')}`;

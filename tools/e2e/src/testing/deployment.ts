@@ -4,10 +4,10 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:
 import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { eventually } from '../testing/eventually.ts';
-import type { ServiceName } from '../testing/launcher.ts';
-import { withRole } from '../testing/roles.ts';
-import { ServiceProcess } from '../testing/service-process.ts';
+import { eventually } from './eventually.ts';
+import type { ServiceName } from './launcher.ts';
+import { withRole } from './roles.ts';
+import { ServiceProcess } from './service-process.ts';
 import { Receiver } from './receiver.ts';
 import type { Servers } from './servers.ts';
 
