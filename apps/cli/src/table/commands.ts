@@ -96,6 +96,9 @@ function ruleOf(call: Call, place: TablePlace, members: Members): Members {
   const { by, every, time, zone, arrival, sum, min, max, latest, own, where } = call.values;
   if (every === undefined && (time ?? zone) !== undefined)
     throw usage(`--time and --zone have no effect without --every, which is one of ${PERIODS.join(', ')}`);
+  const firstArrival = call.values['first-arrival'];
+  if (firstArrival !== undefined && arrival !== undefined)
+    throw usage('give --arrival or --first-arrival, not both, since a query uses only one; nothing was written');
   const conditions = where === undefined ? undefined : conditionsOf(where);
   const amounts = [sum, min, max, latest].flatMap(listOf);
   const first = call.values['first-by'];
@@ -105,6 +108,7 @@ function ruleOf(call: Call, place: TablePlace, members: Members): Members {
   return {
     where: conditions,
     by: [
+      ...(firstArrival === undefined ? [] : [{ every: firstArrival }]),
       ...listOf(first),
       ...(every === undefined ? [] : [{ field: time, every, zone }]),
       ...listOf(by),
