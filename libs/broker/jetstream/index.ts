@@ -1,4 +1,4 @@
-import { DUPLICATE_WINDOW_MS, Fault, type Logger, type Runtime } from '@tidemark/kernel';
+import { DUPLICATE_WINDOW_MS, Fault, type Logger, type Runtime, highest } from '@tidemark/kernel';
 import { parsePartitionName, parseStreamName } from '@tidemark/wire';
 import {
   BODY_BYTES_MAX_DEFAULT,
@@ -20,6 +20,7 @@ import {
   checkWellFormed,
   statsOneByOne,
 } from '../port.ts';
+import { QueueAges } from '../queue-ages.ts';
 import { JetStreamBacklog, QueueNews } from './backlog.ts';
 import {
   type ConnectionSettings,
@@ -122,6 +123,7 @@ class JetStreamBroker implements Broker {
   readonly #leases: Leases;
   readonly #notifications: Notifications;
   readonly #news: QueueNews;
+  readonly #ages: QueueAges;
   readonly #consumers = new Set<Consumer>();
   readonly #writing = new Set<Promise<unknown>>();
   #closed = false;
@@ -138,6 +140,7 @@ class JetStreamBroker implements Broker {
     this.#publisher = new Publisher(session, queues, this.#trimmer, bodyBytesMax);
     this.#deadLetters = new DeadLetters(session, queues);
     this.#leases = leases;
+    this.#ages = new QueueAges(session.clock);
     this.#notifications = new Notifications(session);
     this.#news = new QueueNews(session, this.#notifications);
   }
@@ -209,8 +212,14 @@ class JetStreamBroker implements Broker {
       this.#deadLetters.count(tenant),
     ]);
     const oldestAtMs = unsettled.messages === 0 ? undefined : await this.#queues.storedAtMs(queue, unsettled.from);
-    const nowMs = this.#session.clock.now();
-    const oldestAgeMs = Math.max(0, nowMs - (oldestAtMs ?? nowMs));
+    // Both times are the server's, because this host's clock may differ from it.
+    const { state, ts = state.last_ts } = queue.info;
+    const newest = queue.base + BigInt(state.last_seq);
+    const oldestAgeMs = this.#ages.observe(tenant, {
+      oldest: oldestAtMs === undefined ? newest + 1n : queue.base + highest(unsettled.from, BigInt(state.first_seq)),
+      newest,
+      ageMs: oldestAtMs === undefined ? 0 : Date.parse(ts) - oldestAtMs,
+    });
     return { ...sizeOf(queue, unsettled), deadLetters, oldestAgeMs };
   }
 

@@ -1,5 +1,6 @@
 import { serverTests } from '@tidemark/tools-services/testing';
 import { INTAKE_CONSUMER } from '../port.ts';
+import { realTime } from '../testing/real-time.ts';
 import { baseOf } from './queues.ts';
 import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish } from '../testing/jetstream/broker.ts';
 
@@ -226,4 +227,19 @@ test.each([
   ['2026-11-30T12:19:57.000001+01:00', 1796037597000001n],
 ])('BRK-5: seqs of a queue created at %s start above that microsecond', (created, base) => {
   expect(baseOf(created)).toBe(base);
+});
+
+natsTest('OPS-4: the age of the oldest message does not depend on the clock of the host that asks', async (nats) => {
+  spec = new SpecBroker(nats.endpoint);
+  const { broker } = await spec.start();
+  const sentAtMs = Date.now();
+  await publish(broker, 'waiting');
+  const storedAtMs = Date.now();
+  for (const skewMs of [3_600_000, -3_600_000]) {
+    const skewed = await spec.open({ clock: { ...realTime, now: () => Date.now() + skewMs } });
+    const askedAtMs = Date.now();
+    const { oldestAgeMs } = await skewed.stats(TENANT);
+    expect(oldestAgeMs).toBeGreaterThanOrEqual(askedAtMs - storedAtMs);
+    expect(oldestAgeMs).toBeLessThanOrEqual(Date.now() - sentAtMs);
+  }
 });

@@ -33,6 +33,7 @@ import {
   isInt64,
   tooLarge,
 } from '../port.ts';
+import { QueueAges } from '../queue-ages.ts';
 import type { QueueSeal } from '../seal.ts';
 import { PostgresBacklog, UNHEARD_LOOK_MS } from './backlog.ts';
 import { PostgresConsumer } from './consume.ts';
@@ -105,6 +106,7 @@ class PostgresBroker implements PostgresQueues {
   readonly #connection: PostgresConnection;
   readonly #options: PostgresBrokerOptions;
   readonly #notifications: Notifications;
+  readonly #ages: QueueAges;
   readonly #queues = new Map<string, Queue>();
   readonly #publishers = new Map<string, Promise<Publisher | undefined>>();
   readonly #jointPublishers: { idle(): Promise<void> }[] = [];
@@ -121,6 +123,7 @@ class PostgresBroker implements PostgresQueues {
     this.seal = postgresSeal(connection);
     this.#connection = connection;
     this.#options = options;
+    this.#ages = new QueueAges(options.clock);
     this.#notifications = new Notifications({ connection, channel: `${channel}_q`, sleeper, random });
     this.#removing = this.#removeForEver();
   }
@@ -216,7 +219,7 @@ class PostgresBroker implements PostgresQueues {
   async statsOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
     for (const tenant of tenants) checkTenant(tenant);
     this.#tendsQueues = true;
-    return queueStats(this.#connection, tenants);
+    return queueStats(this.#connection, this.#ages, tenants);
   }
 
   async deadLetters(tenant: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {

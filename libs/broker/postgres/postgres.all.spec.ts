@@ -401,3 +401,15 @@ brokerTest(
     ]);
   },
 );
+
+brokerTest('OPS-4: a message ages although a server with a faster clock has stored it', async (harness, schema) => {
+  const broker = await harness.open();
+  await broker.openQueue(TOPIC.tenant, ROOM);
+  await publishAll(broker, ['waiting']);
+  await schema.query('UPDATE queue_batches SET seq = seq + 3600000000');
+  await broker.stats(TOPIC.tenant);
+  const seenAtMs = performance.now();
+  await broker.ping();
+  const waitedMs = performance.now() - seenAtMs;
+  expect((await broker.stats(TOPIC.tenant)).oldestAgeMs).toBeGreaterThanOrEqual(waitedMs);
+});

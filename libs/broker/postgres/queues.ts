@@ -1,6 +1,7 @@
 import type { PostgresConnection } from '@tidemark/driver/postgres';
 import { Fault, type Random, highest } from '@tidemark/kernel';
 import { type DeadLetter, type QueueStats, budgetBytes } from '../port.ts';
+import type { QueueAges } from '../queue-ages.ts';
 import { decodeMessages } from './messages.ts';
 import { type Run, countOf, openOf, runAt, runsIn, unionOf } from './places.ts';
 import { AGAIN, DEAD_LETTERS, DROP_DEAD_LETTER, JOIN, OPEN_QUEUE, PLACES, STATS } from './statements.ts';
@@ -119,16 +120,17 @@ type StatsRow = [
 /** Reads the statistics with one statement. Tenants without a queue are left out. */
 export async function queueStats(
   connection: PostgresConnection,
+  ages: QueueAges,
   tenants: readonly string[],
 ): Promise<Map<string, QueueStats>> {
   const rows = await connection.read<StatsRow>({ text: STATS, values: [tenants.map((tenant) => Buffer.from(tenant))] });
   const byTenant = Map.groupBy(rows, ([tenant]) => tenant.toString());
-  return new Map([...byTenant].map(([tenant, consumers]) => [tenant, statsIn(consumers)]));
+  return new Map([...byTenant].map(([tenant, consumers]) => [tenant, statsIn(consumers, ages)]));
 }
 
 /** The consumer that is furthest behind counts. */
-function statsIn(consumers: readonly StatsRow[]): QueueStats {
-  const [, bytesMax, last, , deadLetters] = consumers[0]!;
+function statsIn(consumers: readonly StatsRow[], ages: QueueAges): QueueStats {
+  const [tenant, bytesMax, last, , deadLetters] = consumers[0]!;
   const places: Place[] = [];
   let [bytes, oldestUs] = [0n, 0n];
   for (const [, , , published, , through, open, settled, ageUs] of consumers) {
@@ -138,7 +140,8 @@ function statsIn(consumers: readonly StatsRow[]): QueueStats {
   }
   const { through, open } = unsettled(places);
   const messages = last - through + countOf(open);
-  return { messages, bytes, bytesMax, deadLetters, oldestAgeMs: Number(oldestUs) / 1000 };
+  const span = { oldest: open[0]?.first ?? through + 1n, newest: last, ageMs: Number(oldestUs) / 1000 };
+  return { messages, bytes, bytesMax, deadLetters, oldestAgeMs: ages.observe(tenant.toString(), span) };
 }
 
 export async function deadLettersOf(
