@@ -53,5 +53,4 @@ function integer(
   return value >= min && value <= max ? value : null;
 }
 
-/** The previous release has no partitions. */
-export const hasPartitions = ({ stores, release }: Arguments): boolean => stores === 'mixed' && release === null;
+export const hasPartitions = ({ stores }: Arguments): boolean => stores === 'mixed';

@@ -1,6 +1,6 @@
 import { strict as assert } from 'node:assert';
 import path from 'node:path';
-import { useTinyPacks } from '@tidemark/op-store/sqlite/testing';
+import { createUnpackedLog, useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import { Webhook } from 'standardwebhooks';
 import { duckDbEnv } from '../export/export-site.ts';
 import { root } from '../testing/root.ts';
@@ -61,7 +61,7 @@ const adding = (kind: Reader['kind'], weight: number): Action => ({
   async run(model, site, pick) {
     const stream = pick(BUSY);
     const from = has(model, stream, 'deleted') ? 'head' : pick(['head', 0, 'head'] as const);
-    const hasOptions = kind === 'webhook' && model.isUpgraded;
+    const hasOptions = kind === 'webhook';
     const options = { isSingle: pick([false, hasOptions]), customer: pick([false, hasOptions]) ? 'c1' : null };
     const reader = {
       ...options,
@@ -125,7 +125,7 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
     isConcurrent: true,
     async run(model, site, pick) {
       model.fileRevision++;
-      if (pick([false, false, model.isUpgraded])) model.withoutDocuments.push(model.fileRevision);
+      if (pick([false, false, true])) model.withoutDocuments.push(model.fileRevision);
       writeTable(model, site);
       rules.applyTableFile(model);
     },
@@ -146,7 +146,7 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
         await site.tidemark('consumers', 'move', stream, reader.name, String(to));
         return;
       }
-      const hasTime = model.isUpgraded && streams.length === 1 && stream !== 'notes' && cursor < entries.length;
+      const hasTime = streams.length === 1 && stream !== 'notes' && cursor < entries.length;
       if (pick([false, hasTime]) && (await moveByTime(model, site, reader))) return;
       const seq = await seqAfter(model, site, stream, cursor);
       await site.tidemark('consumers', 'move', stream, reader.name, String(seq));
@@ -168,7 +168,7 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
     isPossible: hasEntries,
     async run(model, site, pick) {
       const stream = pick(usedStreams(model));
-      const forgetsFold = pick([false, false, model.isUpgraded]);
+      const forgetsFold = pick([false, false, true]);
       await site.tidemark('erase', '--stream', stream, '--yes', ...(forgetsFold ? ['--no-fold'] : []));
       rules.erase(model, stream);
       if (!forgetsFold) return;
@@ -185,7 +185,7 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
       rules.backUp(model);
     },
   },
-  restore: { weight: 3, isPossible: canRestore, run: restore },
+  restore: { weight: 3, isPossible: ({ backup }) => backup !== null, run: restore },
   'move to another store': {
     isConcurrent: true,
     isPossible: (model) => hasLog(model) && model.stores.length < STORES.length,
@@ -210,8 +210,8 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
       ]);
     },
   },
-  split: { weight: 2, isPossible: ({ isUpgraded, isSplit }) => isUpgraded && !isSplit, run: split },
-  export: { weight: 3, isPossible: ({ isUpgraded }) => isUpgraded, run: exportSales },
+  split: { weight: 2, isPossible: ({ isSplit }) => !isSplit, run: split },
+  export: { weight: 3, run: exportSales },
   upgrade: {
     weight: 3,
     isConcurrent: true,
@@ -225,7 +225,8 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
   },
 };
 
-export async function install(model: Model, site: Deployment): Promise<void> {
+/** Without `hasPacks`, a SQLite log has the format in which 0.2.0 created it. */
+export async function install(model: Model, site: Deployment, hasPacks: boolean): Promise<void> {
   const { folder, receiver, servers } = site;
   await receiver.listen();
   site.set({
@@ -248,7 +249,11 @@ export async function install(model: Model, site: Deployment): Promise<void> {
   site.write('retention.json', { rules: [] });
   writeTable(model, site);
   writeWebhooks(model, site);
-  await shrinkPacks(model, site);
+  if (hasPacks) await shrinkPacks(model, site);
+  else if (model.stores[0] === 'sqlite') {
+    site.steps.push('# call createUnpackedLog for data/relay.sqlite');
+    await createUnpackedLog(`${folder}/data/relay.sqlite`);
+  }
   await site.start();
 }
 
@@ -377,23 +382,15 @@ async function exportSales(model: Model, site: Deployment): Promise<void> {
 }
 
 /** With packs of two ops, even these few events meet the edges of a pack. The services must be stopped. */
-async function shrinkPacks({ isUpgraded, stores }: Model, site: Deployment): Promise<void> {
-  if (!isUpgraded || stores.at(-1) !== 'sqlite') return;
+async function shrinkPacks({ stores }: Model, site: Deployment): Promise<void> {
+  if (stores.at(-1) !== 'sqlite') return;
   site.steps.push('# call useTinyPacks for data/relay.sqlite');
   await useTinyPacks(`${site.folder}/data/relay.sqlite`);
 }
 
-/** The previous release cannot be fixed any more, so it restores only a backup after which nothing has changed. */
-function canRestore({ backup, isUpgraded, streams, readers, revision }: Model): boolean {
-  const isUnchanged = JSON.stringify(backup) === JSON.stringify({ streams, readers, revision });
-  return backup !== null && (isUpgraded || (isUnchanged && streams['0.sales'].entries.length > 0));
-}
-
 async function restore(model: Model, site: Deployment, pick: Pick): Promise<void> {
   const canRebuild = STREAMS.every((name) => !has(model, name, 'deleted'));
-  // A restore moves the watermarks too, and the previous release fails on views that are newer than the backup.
-  const canKeepViews = canRebuild && (model.isUpgraded || !model.wasRestored);
-  const [sendsAgain, keepsViews] = [pick([false, true, true]), pick([false, canKeepViews])];
+  const [sendsAgain, keepsViews] = [pick([false, true, true]), pick([false, canRebuild])];
   await site.stop();
   await site.tidemark('restore', ...(await site.putBack!(keepsViews)));
   const lost = rules.restore(model, model.backup!);

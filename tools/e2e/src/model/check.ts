@@ -147,13 +147,10 @@ async function checkTotal(model: Model, site: Deployment): Promise<void> {
   );
   const matchesNothing = expected.length === 0 && entriesOf(model, '0.sales').length > 0;
   same(listed.warning !== null, isOutdated || matchesNothing, `whether the total warns: ${listed.warning}`);
-  if (!model.isUpgraded) return;
-  const { rows, warning } = await site.get<{ rows: { missing?: object | null }[] }>(
+  const { rows, warning } = await site.get<{ rows: object[] }>(
     'fold-worker',
     '/v1/streams/0.sales/totals/revenue?by=customer',
   );
-  // A total that the previous release began says that it does not count missing values.
-  for (const row of rows) if (model.beganOnRelease && row.missing === null) delete row.missing;
   same(
     [rows, warning !== null],
     [expected, isOutdated || matchesNothing],
@@ -187,7 +184,6 @@ async function checkReader(model: Model, site: Deployment, reader: Reader): Prom
 
 /** Warnings follow the state after a delay. `doctor` takes a second, so it is asked only at the end of a sequence. */
 export async function checkHealth(model: Model, site: Deployment): Promise<void> {
-  if (!model.isUpgraded) return;
   const warningsOf = async (name: (typeof SERVICES)[number]) =>
     ((await site.get<{ warnings?: string[] }>(name, '/readyz')).warnings ?? []).filter((one) => !OLD_NATS.test(one));
   if (isHealthy(model))

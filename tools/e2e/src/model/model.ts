@@ -65,7 +65,6 @@ export interface Model extends Stored {
   /** The stores that it has used; the last is the current one. */
   stores: Store[];
   isUpgraded: boolean;
-  readonly beganOnRelease: boolean;
   isReceiverUp: boolean;
   fileRevision: number;
   /** The revisions in which the table has no documents. */
@@ -87,7 +86,6 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
     ...stored,
     stores: [store],
     isUpgraded,
-    beganOnRelease: !isUpgraded,
     isReceiverUp: true,
     fileRevision: 1,
     withoutDocuments: [],

@@ -56,6 +56,7 @@ const COMMANDS = Object.entries(ACTIONS).flatMap(([name, { weight = 1 }]) =>
 /** Runs the sequence of a seed, which also decides the first store and whether it begins on the previous release. */
 export async function runSequence(seed: number, options: SequenceOptions): Promise<Sequence> {
   const [store, isUpgraded] = [STORES[seed % STORES.length]!, seed % 2 === 1];
+  const hasPacks = seed % 4 !== 0;
   const title = `seed ${seed}, from ${store}${isUpgraded ? '' : ' on the previous release'}`;
   let result: Sequence = { title, actions: [], failure: null };
   const property = fc.asyncProperty(
@@ -67,7 +68,7 @@ export async function runSequence(seed: number, options: SequenceOptions): Promi
       ];
       const real: Run = { site, actions: [], isChecked: true };
       try {
-        await install(model, site);
+        await install(model, site, hasPacks);
         await fc.asyncModelRun(() => ({ model, real }), commands);
         await check(model, site);
         await checkHealth(model, site);

@@ -1,4 +1,4 @@
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
 import { connect } from 'nats';
 import { untilPasses } from '../testing/deployment.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
@@ -17,9 +17,17 @@ describe.each(['postgres', 'dynamodb'] as const)('the job on %s', (store) => {
     await using site = await CallsSite.on(store, servers);
     await runOnNewTable(site);
   });
+});
 
-  test('PAR-1, PAR-3: a table of the previous release is split while a sender posts', async () => {
-    await using site = await CallsSite.on(store, servers, await buildRelease(LAST_RELEASE));
+describe.each([
+  [THIRD_RELEASE, 'sqlite'],
+  [THIRD_RELEASE, 'postgres'],
+  [THIRD_RELEASE, 'dynamodb'],
+  [LAST_RELEASE, 'postgres'],
+  [LAST_RELEASE, 'dynamodb'],
+] as const)('release %s on %s', (release, store) => {
+  test('PAR-1, PAR-3: its table is split while a sender posts', async () => {
+    await using site = await CallsSite.on(store, servers, await buildRelease(release));
     await runOnOldTable(site);
   });
 });
@@ -45,8 +53,8 @@ describe('bad input', () => {
     expect(await refusalOf('5')).toMatch(/^2 .*no order.*the consumer billing.*add --yes/s);
   });
 
-  test('a relay of the previous release parks the events of partitions, and a new one replays them', async () => {
-    await using site = await CallsSite.on('sqlite', undefined, await buildRelease(LAST_RELEASE));
+  test('a relay of 0.2.0 parks the events of partitions, and a new one replays them', async () => {
+    await using site = await CallsSite.on('sqlite', undefined, await buildRelease(THIRD_RELEASE));
     site.writeTable({ partitions: 2 });
     await site.start(['relay']);
     site.build = current;

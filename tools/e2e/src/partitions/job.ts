@@ -86,7 +86,7 @@ export async function runOnNewTable(site: CallsSite): Promise<void> {
   await site.expectOneLineInStatus();
 }
 
-/** The site begins on the previous release. */
+/** The site begins on a release. */
 export async function runOnOldTable(site: CallsSite): Promise<void> {
   site.writeTable();
   await site.start();

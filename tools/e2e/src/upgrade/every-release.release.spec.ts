@@ -1,8 +1,9 @@
 /** The data and the programs of every release work with this build. */
-import { FIRST_RELEASE, RELEASES, SECOND_RELEASE } from '@tidemark/tools-services';
+import { FIRST_RELEASE, RELEASES, SECOND_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME, clientPushes, commandWorksWith, continuesLogOf, forReleased } from './every-release.ts';
+import { handOverFeatures, restoreFeatures } from './features.ts';
 import { type HandOver, handOverBackup, handOverCutLog, handOverFirstStores, handOverStores } from './hand-over.ts';
 import { CASE_MS, storeTests } from './on-stores.ts';
 import { packBeside } from './packs.ts';
@@ -10,6 +11,7 @@ import { handOverWriterState } from './writer-state.ts';
 
 const on = storeTests();
 const LOGS = [on.sqlite, on.postgres, on.dynamodb];
+const WITHOUT_PACKS = new Set([FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE]);
 
 /** The first release has no TIDEMARK_STORE, and keeps only the log and the views in Postgres. */
 const forFirst = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => ({
@@ -39,7 +41,8 @@ describe.each(RELEASES)('release %s', (release) => {
         : handOverStores(upgrade, { ...env, ...NO_LIFETIME }),
     );
 
-  test('PAK-2: its services refuse a log with packs, also while they run', () => packBeside(upgrade.from), CASE_MS);
+  if (WITHOUT_PACKS.has(release))
+    test('PAK-2: its services refuse a log with packs, also while they run', () => packBeside(upgrade.from), CASE_MS);
 
   // The first release has no retention, command or writer.
   if (release === FIRST_RELEASE) return;
@@ -48,4 +51,14 @@ describe.each(RELEASES)('release %s', (release) => {
   test('LIF-12: its backup is restored', () => handOverBackup(upgrade), CASE_MS);
   test('its command works with these services', () => commandWorksWith(upgrade.from, current), CASE_MS);
   test('this client pushes the ops that its writer has left', () => handOverWriterState(upgrade.from), CASE_MS);
+
+  if (release === SECOND_RELEASE) return;
+  for (const store of LOGS) {
+    store('OPS-5: its totals, fingerprints, rejects, consumers and parked batches open', (installation) =>
+      handOverFeatures(upgrade, installation),
+    );
+    store('LIF-12: its backup has its totals, rejects, consumers and parked batches', (installation) =>
+      restoreFeatures(upgrade, installation),
+    );
+  }
 });

@@ -12,7 +12,6 @@ import { RIDES, expectedTotal, rideOp, writeRidesTable } from '../fold/rides.ts'
 import { ask } from '../testing/http.ts';
 import type { Installation } from '../testing/lifetime-drill.ts';
 import { closedAfterTest, newFolder } from '../testing/lifetime-places.ts';
-import { current } from '../testing/release.ts';
 import { secretOf } from '../webhooks/webhook-site.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import type { HandOver } from './hand-over.ts';
@@ -39,8 +38,6 @@ const WITHOUT_ID = '{"amount":12345678901234567890.10}';
 
 export async function handOverFeatures({ from, to }: HandOver, { env }: Installation): Promise<void> {
   const site = await newSite();
-  // After a rollback, 0.2.0 continues only the totals that it began.
-  if (from === current) await beginTotals(to, { ...env, ...site.files });
   const old = await startAll(from, { ...env, ...site.files });
   const written = await fill(old, site);
   const epoch = await epochOf(old);
@@ -93,13 +90,6 @@ async function newSite(): Promise<Site> {
   const crm = { name: 'crm', stream: HOOKED, url, secret_file: 'secret', from: 0, park_on: [422] };
   writeFileSync(RELAY_WEBHOOKS_FILE, JSON.stringify({ webhooks: [crm] }));
   return { files: { ...NO_LIFETIME, TIDEMARK_TABLES_DIR, RELAY_WEBHOOKS_FILE }, requests };
-}
-
-async function beginTotals(build: string, env: NodeJS.ProcessEnv): Promise<void> {
-  const services = await startAll(build, env);
-  await pushCounted(services.relay, RIDES, ridesAfter(0).slice(0, 4));
-  await expectTotals(services, 4);
-  await stop(services.relay, services.ingest, services.fold);
 }
 
 async function fill(services: Services, { requests }: Site): Promise<object> {

@@ -3,11 +3,9 @@ import { globSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { until } from '@tidemark/kernel/testing';
-import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { ask } from '../testing/http.ts';
-import { eagerRetention, logFileOf, start } from '../testing/lifetime-drill.ts';
+import { eagerRetention, start } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
-import { current } from '../testing/release.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import {
   type Document,
@@ -80,7 +78,6 @@ export async function handOverCutLog({ from, to, resetsSubscribers }: HandOver, 
 /** A folder of `tidemark backup` with events in its queue, restored as docs/operating/backup.md says. */
 export async function handOverBackup({ from, to }: HandOver): Promise<void> {
   const env = { ...eagerRetention(), ...NO_LIFETIME };
-  if (from === current) await createUnpackedLog(logFileOf(env));
   const old = await startAll(from, env);
   await write(old, 'a');
   const written = await expectRounds(old, ['a']);

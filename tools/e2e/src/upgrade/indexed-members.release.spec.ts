@@ -6,7 +6,6 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { connectFold, connectRelay, writer } from '@tidemark/libs-client/plain';
-import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { buildRelease, current } from '../testing/release.ts';
@@ -62,7 +61,6 @@ async function runOn(stores: NodeJS.ProcessEnv): Promise<void> {
   const tables = path.join(settings, '0', 'tables');
   mkdirSync(tables, { recursive: true });
   const withTables = { ...stores, TIDEMARK_TABLES_DIR: settings };
-  await createUnpackedLog(path.join(folder, 'relay.sqlite'));
   const relay = await start('relay', {}, current);
   const others = Array.from({ length: OTHERS }, (_, nth): [string, string] => [`a${nth}`, 'Al']);
   await foldByRelease(relay.url, stores, [...others, ['y', 'Bo']]);

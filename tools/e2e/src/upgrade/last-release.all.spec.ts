@@ -3,15 +3,16 @@
  */
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
+import { CallsSite } from '../partitions/job.ts';
 import { postSameIds } from '../postgres/same-ids.ts';
 import { eagerRetention, onPostgres, onSqlite } from '../testing/lifetime-drill.ts';
 import { newDatabase } from '../testing/lifetime-places.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
+import { BilledTable } from './billing.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import { handOverFeatures } from './features.ts';
 import { type HandOver, handOverBackup, handOverCutLog, handOverStores } from './hand-over.ts';
-import { packBeside } from './packs.ts';
 import { handOverWriterState } from './writer-state.ts';
 
 const CASE_MS = 300_000;
@@ -48,7 +49,15 @@ postgresTest(
   CASE_MS,
 );
 
-test('PAK-2: the last release refuses a log with packs, also while it runs', () => packBeside(released), CASE_MS);
+test(
+  'OPS-5: the packs, split table, totals and exported folder of the last release open and continue',
+  async () => {
+    await using site = await CallsSite.on('sqlite', undefined, released);
+    const table = await BilledTable.fill(site);
+    await table.handOverTo(current);
+  },
+  CASE_MS,
+);
 
 const FEATURES = 'OPS-5: totals, fingerprints, rejects, consumers and parked batches of the last release open';
 

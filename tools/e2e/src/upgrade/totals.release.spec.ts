@@ -1,9 +1,9 @@
 /** A released fold-worker must not move the watermark of a stream whose totals it cannot continue. */
-import { globSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
-import { LAST_RELEASE, SECOND_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, SECOND_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
 import { RIDES, awaitTotal, checkedList, rideOp, writeRidesTable } from '../fold/rides.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { pushOps } from '../testing/relay-tails.ts';
@@ -46,7 +46,7 @@ const ride = (from: number, stream = RIDES) =>
 const reaches = async (url: string, stream: string, seq: number) =>
   expect((await fetch(`${url}/v1/streams/${stream}/watermark?min_seq=${seq}&wait=55`)).status).toBe(200);
 
-test.each([SECOND_RELEASE, LAST_RELEASE] as const)(
+test.each([SECOND_RELEASE, THIRD_RELEASE] as const)(
   'TOT-4: %s serves the totals of this build and leaves their stream alone, folds all others, and this build goes on',
   async (release) => {
     const old = await startWorker(await buildRelease(release));
@@ -78,13 +78,16 @@ function withTotals(): NodeJS.ProcessEnv {
   return { TIDEMARK_TABLES_DIR };
 }
 
-test(
-  'TOT-4: the last release and this build both continue the totals that the release began',
-  async () => {
+test.each([THIRD_RELEASE, LAST_RELEASE] as const)(
+  'TOT-4: the last release and this build both continue the totals that %s began',
+  async (release) => {
     const env = withTotals();
-    const old = await startWorker(await buildRelease(LAST_RELEASE), env);
+    const first = await startWorker(await buildRelease(release), env);
     await ride(1);
-    await awaitTotal(old.url, 'per_customer', 5);
+    await awaitTotal(first.url, 'per_customer', 5);
+    await first.worker.stop();
+
+    const old = await startWorker(await buildRelease(LAST_RELEASE), env);
     const next = await startWorker(current, env);
     for (let count = 10; count <= 50; count += 5) {
       await ride(count - 4);
@@ -94,28 +97,6 @@ test(
     await ride(51);
     await awaitTotal(old.url, 'per_customer', 55);
     expect(await (await fetch(`${old.url}/v1/streams/${RIDES}/watermark`)).json()).toMatchObject({ epoch: 1 });
-  },
-  CASE_MS,
-);
-
-test(
-  'TOT-4: after a rollback, totals that this build began are refused until the views are deleted',
-  async () => {
-    const [env, released] = [withTotals(), await buildRelease(LAST_RELEASE)];
-    const next = await startWorker(current, env);
-    await ride(1);
-    await awaitTotal(next.url, 'per_customer', 5);
-    await next.worker.stop();
-
-    await ride(6);
-    const old = await startWorker(released, env);
-    await old.worker.logs(({ message }) => String(message).startsWith('this worker does not fold the stream'));
-    const answer = await fetch(`${old.url}/v1/streams/${RIDES}/documents/per_customer`);
-    expect([answer.status, await answer.text()]).toEqual([503, expect.stringContaining('still being computed')]);
-    await old.worker.stop();
-
-    for (const file of globSync('views.sqlite*', { cwd: folder })) rmSync(path.join(folder, file));
-    await awaitTotal((await startWorker(released, env)).url, 'per_customer', 10);
   },
   CASE_MS,
 );
