@@ -73,10 +73,17 @@ export interface Views {
   dropEpochs(stream: string, limit: number): Promise<number>;
 
   /**
-   * Whether an op of the range wrote or removed a member of the epoch; a change that lost to another may not count.
-   * Reads all its rows.
+   * Searches one page of the epoch's rows for a member that an op of the ranges wrote or removed; a change that lost to
+   * another may not count. `after` is the `next` of the page before, or null. A store that knows the bounds of its seqs
+   * returns `none` at once if they rule the ranges out.
    */
-  hasRowsOf(stream: string, epoch: number, seqs: SeqRange): Promise<boolean>;
+  searchRows(stream: string, epoch: number, seqs: readonly SeqRange[], after: string | null): Promise<RowSearch>;
+
+  /**
+   * Records the bounds of the seqs for one page of the rows that an earlier release wrote, and returns false if none
+   * are left. Workers share this work. The method is missing where a store keeps no bounds.
+   */
+  backfillSeqBounds?(): Promise<boolean>;
 
   /** The kinds that have rows in the epoch, in no order. Costs one look-up for each. */
   kinds(stream: string, epoch: number): Promise<readonly string[]>;
@@ -283,6 +290,8 @@ export interface RemoveChange extends CellName {
  * added a removed member.
  */
 export type StoredCell = Omit<RegisterChange, 'rule'> | (RemoveChange & { readonly added?: bigint });
+
+export type RowSearch = { readonly kind: 'found' | 'none' } | { readonly kind: 'more'; readonly next: string };
 
 export interface CellPage {
   readonly cells: readonly StoredCell[];

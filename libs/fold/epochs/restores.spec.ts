@@ -43,6 +43,7 @@ async function restoredBeside(ids: string) {
   const shown = async () => (await views.documents(S, 'events', null, 9)).documents.map(({ id }) => id).join('');
   return {
     ...parts,
+    rig,
     shown,
     subscriptions: subscriptionsOf(parts),
     worker: (more = {}) => rig.worker({ ...parts, ...more }),
@@ -76,10 +77,35 @@ test('LIF-14: rows above the watermark count, and a worker that compares only wa
   for (const isWrong of [false, true]) {
     const { views, worker, shown } = await restoredBeside('bca');
     await views.saveMark(S, 1, { ...emptyWatermark(), foldedThrough: 2n }, (await views.mark(S))!.version, REVISIONS);
-    if (isWrong) views.hasRowsOf = async () => false;
+    if (isWrong) views.searchRows = async () => ({ kind: 'none' });
     await work(worker());
     expect(await shown()).toBe(isWrong ? 'abc' : 'bc');
   }
+});
+
+test.each([
+  ['found', 2],
+  ['none', 1],
+] as const)('LIF-14: a long search holds up only its own stream, and ends with %s', async (result, epoch) => {
+  const { views, rig, worker, timelines } = await restoredBeside('bc');
+  const pages: number[] = [];
+  views.searchRows = async (_stream, searchedEpoch, _seqs, after) => {
+    if (searchedEpoch > 1) return { kind: 'none' };
+    pages.push(Number(after));
+    return pages.length < 15 ? { kind: 'more', next: String(pages.length) } : { kind: result };
+  };
+  const jumps = async (stream: string, after: bigint) => (stream === S ? timelines.jumps(stream, after) : []);
+  const running = worker({ timelines: { ...timelines, jumps } });
+  running.sweepNow();
+  while (pages.length < 2) await running.tick();
+  await rig.append('other', anEvent('x', 1));
+  await rig.announce('other');
+  await running.tick();
+  expect((await views.mark('other'))?.watermark.foldedThrough).toBe(1n);
+  expect((await views.mark(S))?.watermark.foldedThrough).toBe(2n);
+  await work(running);
+  expect(pages).toEqual([...Array(15).keys()]);
+  expect(await views.mark(S)).toMatchObject({ epoch, watermark: { foldedThrough: BASE } });
 });
 
 test('LIF-14: a view with an op that a torn backup lacks below its last one is rebuilt', async () => {

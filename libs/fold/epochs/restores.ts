@@ -3,6 +3,7 @@ import type { SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import type { MarkSaver } from '../project/mark-saver.ts';
 import type { Rebuilds } from './rebuilds.ts';
+import type { RowSearches } from './row-searches.ts';
 
 /** Where the seqs of a log jump because it was restored. Ops that the restore lost had seqs within a jump. */
 export interface FoldTimelines {
@@ -24,15 +25,16 @@ export interface RestoreParts {
   readonly saver: MarkSaver;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly rebuilds: Rebuilds;
+  readonly searches: RowSearches;
 }
 
-/** Each costs a read of the whole view, and relays that take seqs by ADD leave many. */
+/** Each is compared with every row of the view, and relays that take seqs by ADD leave many. */
 const HOLES_MAX = 25;
 
 /**
  * Call this before a mark passes missing seqs. It returns the jumps that they touch. The mark must pass these whole:
  * within one it would seem to be at a lost op. An epoch that has a lost op is folded again (LIF-14). That is noted
- * first, so a mark above a jump needs no further comparison.
+ * first, so a mark above a jump needs no further comparison. Throws SearchPending if the comparison takes more turns.
  */
 export async function crossJumps(
   parts: RestoreParts,
@@ -40,7 +42,7 @@ export async function crossJumps(
   mark: StoredMark,
   missing: readonly SeqRange[],
 ): Promise<SeqRange[]> {
-  const { timelines, views, rebuilds, saver, log } = parts;
+  const { timelines, searches, rebuilds, saver, log } = parts;
   if (timelines === undefined || missing.length === 0) return [];
   await timelines.refresh();
   const { foldedThrough, ahead } = mark.watermark;
@@ -48,12 +50,11 @@ export async function crossJumps(
     .map(([from, to]) => ({ from, to }))
     .filter((jump) => touches(missing, jump));
   for (const jump of jumps) {
-    let hasLostOps = foldedThrough >= jump.from || touches(ahead, jump);
+    const holes = (await timelines.holes?.(stream, jump.from - 1n)) ?? [];
+    const lost = [...holes.slice(-HOLES_MAX).map(([from, to]) => ({ from, to })), jump];
+    const isMarked = foldedThrough >= jump.from || touches(ahead, jump);
     // Rows are written before marks.
-    hasLostOps ||= await views.hasRowsOf(stream, mark.epoch, jump);
-    for (const [from, to] of (await timelines.holes?.(stream, jump.from - 1n))?.slice(-HOLES_MAX) ?? [])
-      hasLostOps ||= await views.hasRowsOf(stream, mark.epoch, { from, to });
-    if (!hasLostOps) continue;
+    if (!isMarked && !(await searches.hasRows(stream, mark.epoch, lost))) continue;
     // A build beside this epoch is compared when it reaches the jump.
     const isRebuilt = await rebuilds.replace(stream, mark, saver);
     const outcome = isRebuilt ? ': it is rebuilt' : ', and cannot be rebuilt: ops were removed from the log';

@@ -1,6 +1,7 @@
 import { Fault } from '@tidemark/kernel';
 import type { ReadPage } from '@tidemark/op-store';
 import type { StoredMark } from '@tidemark/views';
+import { SearchPending } from '../epochs/row-searches.ts';
 import { HoleProjector, OPS_REMOVED, PAGE_BYTES_MAX, type Step } from './holes.ts';
 import { PageRun, type PageRunParts, type PausedRuns } from './page-run.ts';
 import { raiseFloor } from './watermark.ts';
@@ -59,7 +60,11 @@ export class EpochProjector {
 
   /** Throws what the stores throw; the next turn continues at the mark that was saved last. */
   async advance(stream: string, from: StoredMark, turn: EpochTurn): Promise<EpochProgress> {
-    const { clock, paused } = this.#parts;
+    const { clock, paused, searches } = this.#parts;
+    if (await searches.advance(stream, from)) {
+      await this.#parts.yieldNow();
+      return { kind: 'more', mark: from, ops: 0 };
+    }
     const endsAtMs = clock.monotonic() + TURN_MS;
     let run = await paused.resume(stream, from);
     let mark = from;
@@ -73,9 +78,11 @@ export class EpochProjector {
         return { kind: 'more', mark, ops };
       if (isUsedUp) run?.close();
       const holes: EpochTurn['holes'] = pages === 0 || hasMoved ? turn.holes : null;
-      const step: Step | PageRun = run
-        ? await this.#goOn(stream, run, turn)
-        : await this.#step(stream, mark, { ...turn, holes }, hasMoved);
+      const stepping: Promise<Step | PageRun> = run
+        ? this.#goOn(stream, run, turn)
+        : this.#step(stream, mark, { ...turn, holes }, hasMoved);
+      const step = await stepping.catch(nullIfSearching);
+      if (step === null) return { kind: 'more', mark, ops };
       run = step instanceof PageRun ? step : null;
       if (!(step instanceof PageRun)) {
         if (step.mark === null) return { kind: 'retired', mark, ops };
@@ -157,6 +164,11 @@ export class EpochProjector {
 /** The saved mark, or the run if it has more to do. */
 async function endOf(run: PageRun): Promise<Step | PageRun> {
   return run.wantsAfter === null && (await run.writeSome()) ? run.save() : run;
+}
+
+function nullIfSearching(thrown: unknown): null {
+  if (thrown instanceof SearchPending) return null;
+  throw thrown;
 }
 
 function isBelowFloor(thrown: unknown): thrown is Fault {

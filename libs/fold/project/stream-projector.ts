@@ -13,6 +13,7 @@ import { Rebuilds, canRebuild } from '../epochs/rebuilds.ts';
 import { ANY_DOMAIN, type Reducers } from '../reducers/reducer.ts';
 import type { FoldMetrics } from '../worker/report.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
+import { RowSearches } from '../epochs/row-searches.ts';
 import { without } from './seq-ranges.ts';
 import { type StreamRevisions, entryIn, hasReducersOf, withTotals } from '../totals/revisions.ts';
 import { TotalsProjector } from '../totals/totals-projector.ts';
@@ -131,6 +132,7 @@ export class StreamProjector {
       totals,
       paused,
       rebuilds: this.rebuilds,
+      searches: new RowSearches(options.views, options.log),
       ops: new OpProjector(options),
       saver: shownSaver,
       count: countsOf(metrics),

@@ -13,6 +13,7 @@ import type { OpStore } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
 import type { RosterEntry, StoredMark, Views } from '@tidemark/views';
 import { parsePartitionName } from '@tidemark/wire';
+import { backfillSeqBounds } from './backfill.ts';
 import { Backlog, type Task, type Trouble } from './backlog.ts';
 import { BackgroundTasks } from './background-tasks.ts';
 import { Division } from './division.ts';
@@ -215,7 +216,12 @@ export class FoldWorker {
   /** Folds until `signal` aborts. Pages in progress are finished. No change waits for a page of the sweep. */
   async run(signal: AbortSignal): Promise<void> {
     await this.#division?.step();
-    await Promise.all([this.#foldUntil(signal), this.#sweep.run(signal), this.#division?.run(signal)]);
+    await Promise.all([
+      this.#foldUntil(signal),
+      this.#sweep.run(signal),
+      this.#division?.run(signal),
+      backfillSeqBounds(this.#options, this.#log, signal),
+    ]);
     this.#tablesWatch?.close();
   }
 

@@ -5,9 +5,11 @@ import {
   DOCUMENTS_PAGE_BYTES_MAX,
   type Document,
   type DocumentPage,
+  type RowSearch,
   type SeqRange,
   type Where,
 } from '../port.ts';
+import { isInRanges } from '../cell-rows.ts';
 import { type PageBounds, PageReader } from '../reading.ts';
 import { seen } from '../selection.ts';
 import { seqsIn, toCells, toDocument } from './cells.ts';
@@ -90,15 +92,18 @@ async function pageOf(
   return reader.page(true);
 }
 
-export async function hasRowsOf(
+export async function searchRows(
   table: ViewsTable,
   stream: string,
   epoch: number,
-  { from, to }: SeqRange,
-): Promise<boolean> {
-  for await (const { items } of paginate((key) => table.query(stream, epochKeys(epoch, epoch), FILTERED_ITEMS, key)))
-    if (items.flatMap(seqsIn).some((seq) => from <= seq && seq <= to)) return true;
-  return false;
+  seqs: readonly SeqRange[],
+  after: string | null,
+): Promise<RowSearch> {
+  const from = after === null ? undefined : keyOf(stream, after);
+  const { items, LastEvaluatedKey } = await table.query(stream, epochKeys(epoch, epoch), CELL_ITEMS_MAX, from);
+  if (items.flatMap(seqsIn).some((seq) => isInRanges(seq, seqs))) return { kind: 'found' };
+  const next = LastEvaluatedKey?.['sk']?.S;
+  return next === undefined ? { kind: 'none' } : { kind: 'more', next };
 }
 
 export async function listKinds(table: ViewsTable, stream: string, epoch: number): Promise<string[]> {

@@ -4,7 +4,7 @@ import { Fault, mapConcurrent, type Random, type Sleeper } from '@tidemark/kerne
 import type { Views } from '../port.ts';
 import { partOfDocument } from '../reading.ts';
 import { apply } from './apply.ts';
-import { hasRowsOf, listKinds, readCells, readDocument, readPage } from './documents.ts';
+import { listKinds, readCells, readDocument, readPage, searchRows } from './documents.ts';
 import { abandonBuild, dropEpochs, listMarks, marksOf, readMark, saveMark, startBuild, switchTo } from './marks.ts';
 import { listParked, park, unpark } from './parked.ts';
 import { readRegisters } from './registers.ts';
@@ -78,7 +78,7 @@ export function dynamoViews({ client, table: name, waits }: DynamoViewsOptions):
     switchTo: (...epoch) => open(() => switchTo(table, ...epoch)),
     abandonBuild: (...epoch) => open(() => abandonBuild(table, ...epoch)),
     dropEpochs: (...drop) => open(() => dropEpochs(table, ...drop, PARALLEL_MAX)),
-    hasRowsOf: (...seqs) => open(() => hasRowsOf(table, ...seqs)),
+    searchRows: (...seqs) => open(() => searchRows(table, ...seqs)),
     kinds: (...epoch) => open(() => listKinds(table, ...epoch)),
     cells: (...page) => open(() => readCells(table, ...page)),
     registers: (...named) => open(() => readRegisters(table, ...named)),

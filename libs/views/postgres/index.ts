@@ -8,7 +8,7 @@ import {
 import { DOCUMENT_BYTES_MAX, type FieldIndex, type Views } from '../port.ts';
 import { wholeDocument } from '../reading.ts';
 import { apply } from './apply.ts';
-import { readCells } from './cells.ts';
+import { readCells, searchRows } from './cells.ts';
 import { readPage, readPart } from './documents.ts';
 import { setIndexes } from './indexes.ts';
 import { postgresEpochs, postgresMarks } from './marks.ts';
@@ -16,13 +16,14 @@ import { SCHEMA, declareIndexes } from './schema.ts';
 import { postgresParked } from './parked.ts';
 import { readRegisters } from './registers.ts';
 import { openRoster } from './roster.ts';
+import { backfillSeqBounds, keepSeqBounds } from './seq-bounds.ts';
 
 export interface PostgresViewsOptions extends DatabaseOptions {
   /** Overrides DOCUMENT_BYTES_MAX. */
   readonly documentBytesMax?: number;
   /** Fields whose values are also in the column `indexed`, with an index for SQL queries. Default: none. */
   readonly indexes?: readonly FieldIndex[];
-  /** Leaves the indexes as they are, for a tool that does not know them. */
+  /** Leaves the indexes and triggers as they are, for a tool that does not know them. */
   readonly keepsIndexes?: boolean;
 }
 
@@ -48,14 +49,14 @@ export const VIEWS: PostgresUse = {
 export function connectPostgresViews({ indexes = [], ...options }: PostgresViewsOptions): Promise<Views> {
   return openPostgres(options, VIEWS, async (connection) => {
     await migrate(connection, SCHEMA, options.warn);
-    if (!options.keepsIndexes) await declareIndexes(connection, indexes);
+    if (!options.keepsIndexes) {
+      await declareIndexes(connection, indexes);
+      await keepSeqBounds(connection, options.warn);
+    }
     const views = postgresViews(connection, options.documentBytesMax ?? DOCUMENT_BYTES_MAX);
     return { ...views, openRoster: () => openRoster(connection, options.warn) };
   });
 }
-
-const ROW_OF = 'SELECT 1 FROM view_cells WHERE stream = $1 AND epoch = $2 AND seq BETWEEN $3 AND $4 LIMIT 1';
-const SEARCH_MS_MAX = 3_600_000;
 
 /** Not min(kind), for which the planner may read all cells of a stream that the statistics lack. */
 const KINDS = `
@@ -72,10 +73,8 @@ function postgresViews(connection: PostgresConnection, documentBytesMax: number)
     ...postgresEpochs(connection),
     ...postgresParked(connection),
     apply: (...given) => apply(connection, ...given),
-    async hasRowsOf(stream, epoch, { from, to }) {
-      const search = { text: ROW_OF, values: [stream, epoch, from, to], isFullScan: true };
-      return (await connection.read(search, SEARCH_MS_MAX)).length > 0;
-    },
+    searchRows: (...given) => searchRows(connection, ...given),
+    backfillSeqBounds: () => backfillSeqBounds(connection),
     kinds: async (...values) => (await connection.read<[string]>({ text: KINDS, values })).flat(),
     cells: (...given) => readCells(connection, ...given),
     registers: (...given) => readRegisters(connection, ...given),

@@ -1,3 +1,4 @@
+import { rowsScanned } from '@tidemark/driver/postgres/testing';
 import { NOTHING_FOLDED } from '../port.ts';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { STREAM, Scratch, bodyOf, change } from '../testing/postgres/scratch.ts';
@@ -45,6 +46,8 @@ describe('opening a database', () => {
       'view_indexes',
       'view_marks',
       'view_parked',
+      'view_seq_backfill',
+      'view_seq_bounds',
     ]);
   });
 
@@ -83,9 +86,12 @@ describe('opening a database', () => {
         await admin.query(`
         GRANT SELECT, INSERT, UPDATE, DELETE ON view_cells, view_marks, view_parked TO ${role};
         GRANT SELECT ON view_format, view_indexes TO ${role}`);
-        const views = await scratch.open({ url: url.href, indexes: [DUE] });
+        const warn = jest.fn();
+        const views = await scratch.open({ url: url.href, indexes: [DUE], warn });
+        expect(warn.mock.calls).toEqual([[expect.stringMatching(/grant this role .* view_seq_bounds/)]]);
         await views.apply(STREAM, 1, [change('a', 1, { kind: 'task', field: 'due' })]);
         expect(await scratch.look(INDEXED)).toEqual(['a 1 1']);
+        expect(await views.searchRows(STREAM, 1, [{ from: 1n, to: 1n }], null)).toEqual({ kind: 'found' });
         await expect(scratch.open({ url: url.href })).rejects.toMatchObject({ code: 'misconfigured' });
       } finally {
         await admin.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`);
@@ -151,5 +157,40 @@ describe('fields that are declared as indexed', () => {
     expect(await scratch.look(INDEXES)).toEqual([only("owner''s")]);
     await scratch.open();
     expect(await scratch.look(INDEXES)).toEqual([]);
+  });
+});
+
+describe('the search for rows of lost ops', () => {
+  const BASE = 1_800_000_000_000_000n;
+  const jumpAfter = (last: bigint) => [{ from: last + 1n, to: BASE }];
+  /** Writes without the adapter, as a worker of an earlier release does. */
+  const insertCells = (stream: string) => `
+    INSERT INTO view_cells SELECT '${stream}', 1, 'events', to_char(n, 'FM0000'), 'body', '', 'register', 0, n, 0, n, '1'
+    FROM generate_series(1, 6000) AS n`;
+
+  scratchTest('LIF-14: reads no documents if none was lost, whoever wrote them', async (scratch) => {
+    const views = await scratch.open();
+    await scratch.look(insertCells(STREAM));
+    await views.apply(STREAM, 1, [change('new', Number(BASE) + 1)]);
+    const search = () => views.searchRows(STREAM, 1, jumpAfter(6000n), null);
+    expect(await search()).toEqual({ kind: 'none' });
+    expect(await rowsScanned(search)).toBeLessThan(10);
+    await scratch.look(`UPDATE view_cells SET seq = 6001 WHERE id = '0001'`);
+    expect(await search()).toEqual({ kind: 'found' });
+    await views.apply(STREAM, 1, [change('0002', 7000)]);
+    expect(await views.searchRows(STREAM, 1, jumpAfter(6999n), null)).toEqual({ kind: 'found' });
+  });
+
+  scratchTest('LIF-14: reads pages of an upgraded store only until its bounds are recorded', async (scratch) => {
+    await scratch.open({ keepsIndexes: true });
+    for (const stream of ['a', 'b']) await scratch.look(insertCells(stream));
+    const views = await scratch.open();
+    const search = async (stream: string) => (await views.searchRows(stream, 1, jumpAfter(6000n), null)).kind;
+    expect(await rowsScanned(() => search('a'))).toBe(2000);
+    const steps: string[] = [];
+    while (await views.backfillSeqBounds!()) steps.push(`${await search('a')} ${await search('b')}`);
+    expect(steps).toEqual(['more more', 'none more', 'none none']);
+    const bounds = await scratch.look('SELECT stream, low, high FROM view_seq_bounds ORDER BY 1');
+    expect(bounds).toEqual(['a 1 6000', 'b 1 6000']);
   });
 });

@@ -1,6 +1,15 @@
 import type { Handle } from '@tidemark/driver/sqlite';
-import { CELL_COLUMNS, CELL_ROWS_MAX, type CellRow, cellsAfter, toCellPage } from '../cell-rows.ts';
-import { type CellPage, DOCUMENTS_PAGE_BYTES_MAX } from '../port.ts';
+import {
+  CELL_COLUMNS,
+  CELL_ROWS_MAX,
+  type CellRow,
+  SEARCH_ROWS_MAX,
+  type SeqRow,
+  cellsAfter,
+  toCellPage,
+  toRowSearch,
+} from '../cell-rows.ts';
+import { type CellPage, DOCUMENTS_PAGE_BYTES_MAX, type RowSearch, type SeqRange } from '../port.ts';
 
 export function readCells(handle: Handle, stream: string, epoch: number, after: string | null): CellPage {
   const { key, comparison } = cellsAfter(after);
@@ -19,4 +28,23 @@ export function readCells(handle: Handle, stream: string, epoch: number, after: 
     if (bytes >= DOCUMENTS_PAGE_BYTES_MAX) break;
   }
   return toCellPage(rows);
+}
+
+export function searchRows(
+  handle: Handle,
+  stream: string,
+  epoch: number,
+  seqs: readonly SeqRange[],
+  after: string | null,
+): RowSearch {
+  const { key, comparison } = cellsAfter(after);
+  const select = handle.prepare<unknown[], SeqRow>(`
+    SELECT seq, kind, id, field, member FROM cells
+    WHERE stream = ? AND epoch = ? AND (kind, id, field, member) ${comparison} (?, ?, ?, ?)
+    ORDER BY kind, id, field, member LIMIT ${SEARCH_ROWS_MAX}`);
+  const rows = select
+    .raw()
+    .safeIntegers()
+    .all(stream, epoch, ...key);
+  return toRowSearch(rows, seqs);
 }

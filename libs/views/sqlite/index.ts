@@ -9,7 +9,7 @@ import {
 import { Fault } from '@tidemark/kernel';
 import { DOCUMENT_BYTES_MAX, type Views } from '../port.ts';
 import { prepareApply } from './apply.ts';
-import { readCells } from './cells.ts';
+import { readCells, searchRows } from './cells.ts';
 import { prepareDocuments } from './documents.ts';
 import { setIndexes } from './indexes.ts';
 import { prepareEpochs, prepareMarks } from './marks.ts';
@@ -61,7 +61,6 @@ function sqliteViews(file: string, handle: Handle, documentBytesMax: number): Vi
   const epochs = prepareEpochs(handle);
   const parked = prepareParked(handle);
   const documents = prepareDocuments(handle, documentBytesMax);
-  const rowOf = handle.prepare('SELECT 1 FROM cells WHERE stream = ? AND epoch = ? AND seq BETWEEN ? AND ? LIMIT 1');
   const kinds = handle.prepare<object, string>(KINDS).pluck();
   const probe = handle.prepare('SELECT 1 FROM marks LIMIT 1');
   const checkpoints = new BulkCheckpoints(file);
@@ -84,7 +83,7 @@ function sqliteViews(file: string, handle: Handle, documentBytesMax: number): Vi
     switchTo: (...given) => run(() => epochs.switchTo(...given)),
     abandonBuild: (...given) => run(() => epochs.abandonBuild(...given)),
     dropEpochs: (...given) => run(() => epochs.dropEpochs(...given)),
-    hasRowsOf: (stream, epoch, { from, to }) => run(() => rowOf.get(stream, epoch, from, to) !== undefined),
+    searchRows: (...given) => run(() => searchRows(handle, ...given)),
     kinds: (stream, epoch) => run(() => kinds.all({ stream, epoch })),
     cells: (...given) => run(() => readCells(handle, ...given)),
     registers: (...given) => run(() => registers(...given)),

@@ -17,6 +17,7 @@ import {
   type RegisterChange,
   type RegisterVersion,
   type Revisions,
+  type RowSearch,
   type SeqRange,
   type ViewState,
   type StoredCell,
@@ -28,6 +29,7 @@ import {
   type Where,
   startOfEpoch,
 } from '../port.ts';
+import { isInRanges } from '../cell-rows.ts';
 import { partOfDocument } from '../reading.ts';
 import { seen, withDeletion } from '../selection.ts';
 
@@ -143,10 +145,14 @@ export class MemoryViews implements Views {
     return dropped;
   }
 
-  async hasRowsOf(stream: string, epoch: number, { from, to }: SeqRange): Promise<boolean> {
-    return [...entryOf(this.store.seqs, JSON.stringify([stream, epoch])).keys()].some(
-      (seq) => from <= seq && seq <= to,
-    );
+  async searchRows(
+    stream: string,
+    epoch: number,
+    seqs: readonly SeqRange[],
+    _after: string | null,
+  ): Promise<RowSearch> {
+    const written = [...entryOf(this.store.seqs, JSON.stringify([stream, epoch])).keys()];
+    return { kind: written.some((seq) => isInRanges(seq, seqs)) ? 'found' : 'none' };
   }
 
   async kinds(stream: string, epoch: number): Promise<readonly string[]> {

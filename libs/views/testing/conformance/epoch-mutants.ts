@@ -10,8 +10,8 @@ import {
 } from '../../port.ts';
 
 class FindsNoRows extends MemoryViews {
-  override async hasRowsOf(): Promise<boolean> {
-    return false;
+  override async searchRows(): Promise<{ kind: 'none' }> {
+    return { kind: 'none' };
   }
 }
 

@@ -28,8 +28,16 @@ export const epochCases: readonly ConformanceCase<ViewsHarness>[] = [
         change({ version: version({ seq: high }) }),
         remove('a', { id: 'z', seq: 9n }),
       ]);
-      const has = (from: bigint, to: bigint, stream = STREAM, epoch = EPOCH) =>
-        views.hasRowsOf(stream, epoch, { from, to });
+      // These rows push the removal beyond the first page.
+      const fillers = Array.from({ length: 2100 }, (_, at) =>
+        change({ id: `filler-${at % 30}`, field: `field-${at}`, version: version({ seq: high + 1n }) }),
+      );
+      await views.apply(STREAM, EPOCH, fillers);
+      const has = async (from: bigint, to: bigint, stream = STREAM, epoch = EPOCH) => {
+        let page = await views.searchRows(stream, epoch, [{ from, to }], null);
+        while (page.kind === 'more') page = await views.searchRows(stream, epoch, [{ from, to }], page.next);
+        return page.kind === 'found';
+      };
       deepEqual([await has(9n, 9n), await has(high, high)], [true, true]);
       deepEqual([await has(1n, 8n), await has(10n, high - 1n)], [false, false]);
       deepEqual([await has(1n, high, 'other'), await has(1n, high, STREAM, 2)], [false, false]);

@@ -111,7 +111,9 @@ describe('a fold', () => {
   });
 
   test('that compares only watermarks is caught', async () => {
-    await expect(restoreBelow({ ...(await sqliteViews()), hasRowsOf: async () => false })).rejects.toThrow('abx');
+    await expect(
+      restoreBelow({ ...(await sqliteViews()), searchRows: async () => ({ kind: 'none' }) }),
+    ).rejects.toThrow('abx');
   });
 
   test('LIF-1, LIF-6: reads archived ops, and notes deleted ones as its floor', async () => {
