@@ -264,3 +264,16 @@ test('RLY-14: readers are woken after an append, also after one that failed, of 
   await expect(log.append('failed', someOps(1))).rejects.toMatchObject({ code: 'unknown_outcome' });
   expect(woken).toEqual(['stored', 'failed']);
 });
+
+test('RLY-14: behind a pooler, only the broker is asked again for notifications, and nothing warns again', async () => {
+  const store = new SilentOpStore(world.log);
+  const broker = world.broker();
+  const watch = jest.spyOn(store, 'watch');
+  const onNotify = jest.spyOn(broker, 'onNotify').mockRejectedValue(new Fault('unavailable', 'no LISTEN'));
+  const relay = await listening(world.relay({ store, broker }));
+  for (let retry = 0; retry < 3; retry++) {
+    world.time.advance(30_000);
+    await settle();
+  }
+  expect([watch.mock.calls.length, onNotify.mock.calls.length, relay.counts.warnings]).toEqual([1, 4, 1]);
+});

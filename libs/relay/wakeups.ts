@@ -46,6 +46,8 @@ export class Wakeups {
   #notifiedBy: 'store' | 'broker' | null = null;
   #polling: Promise<void> | undefined;
   #isPollFailing = false;
+  /** A store that sends no notifications is not asked again, because it warns each time. */
+  #mayStoreNotify = true;
 
   constructor(options: WakeupsOptions) {
     const { changes } = options;
@@ -113,11 +115,12 @@ export class Wakeups {
 
   async #subscribe(): Promise<{ close(): Promise<void> } | null> {
     const { opStore, broker } = this.#options;
-    const ofStore = await opStore.watch((stream) => this.#wake(stream, 'store'));
+    const ofStore = this.#mayStoreNotify ? await opStore.watch((stream) => this.#wake(stream, 'store')) : null;
     if (ofStore !== null) {
       this.#notifiedBy = 'store';
       return ofStore;
     }
+    this.#mayStoreNotify = false;
     if (broker === null) return null;
     const ofBroker = await broker.onNotify(APPENDED_TOPIC, (stream) => this.#wake(stream, 'broker'));
     this.#notifiedBy = 'broker';
