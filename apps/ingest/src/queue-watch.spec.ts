@@ -1,5 +1,6 @@
 import type { QueueFinding } from '@tidemark/broker';
 import { MemoryBroker, passManualTime } from '@tidemark/broker/testing';
+import type { TableSettings, TenantLookup } from '@tidemark/ingest';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { Metrics } from '@tidemark/service-kit';
@@ -88,10 +89,10 @@ test('OPS-4: a queue that cannot be checked has no metrics until it can be check
   expect(await rig.gauges()).toEqual({ findings: 0 });
 });
 
-test('ING-6: a misconfigured queue makes the service not ready until it is fixed', async () => {
+test('ING-6: a misconfigured stream that all tenants share makes the service not ready until it is fixed', async () => {
   await rig.watch.look();
   await expect(rig.watch.check()).resolves.toBeUndefined();
-  rig.findings = [odd(false)];
+  rig.findings = [{ ...odd(false), tenant: null }];
   await rig.watch.look();
   await rig.watch.look();
   await expect(rig.watch.check()).rejects.toMatchObject({ code: 'misconfigured', message: DETAIL });
@@ -103,7 +104,7 @@ test('ING-6: a misconfigured queue makes the service not ready until it is fixed
   await rig.watch.look();
   await expect(rig.watch.check()).resolves.toBeUndefined();
   expect(rig.lines).toEqual([
-    'error: queue misconfigured: ingest stays not ready until it is fixed',
+    'error: queue misconfigured: it takes no events until it is fixed',
     'warn: cannot check the queues',
     'info: queue configuration is correct again',
   ]);
@@ -126,4 +127,27 @@ test('ING-6: the queues are checked at the start and then periodically', async (
   expect(await rig.gauges()).toMatchObject({ messages: 1 });
   stopping.abort();
   await running;
+});
+
+test.each([
+  ['acme', 'no_queue', /^tenant acme is not served.*duplicate_window/],
+  ['acme.calls~1of2', [0, 2], /^a table of tenant acme uses the tenant's queue.*duplicate_window/],
+])('ING-6: the misconfigured queue %s takes no events, and affects no other', async (queue, expected, warning) => {
+  const split = { partitions: 2 } as TableSettings;
+  const all: TenantLookup = { kind: 'served', tables: new Map(Object.entries({ calls: split, other: split })) };
+  const tables = rig.watch.guard({ tenants: () => rig.tenants, tenant: () => all });
+  const partitionsOf = (tenant: string) => {
+    const lookup = tables.tenant(tenant);
+    return lookup.kind === 'served' ? [...lookup.tables.values()].map(({ partitions }) => partitions) : lookup.kind;
+  };
+  rig.findings = [{ ...odd(false), tenant: queue }];
+  await rig.watch.look();
+  await expect(rig.watch.check()).resolves.toBeUndefined();
+  expect(partitionsOf('acme')).toEqual(expected);
+  expect(partitionsOf('next')).toEqual([2, 2]);
+  expect(rig.watch.warnings()).toEqual([expect.stringMatching(warning)]);
+  rig.findings = [];
+  await rig.watch.look();
+  expect(partitionsOf('acme')).toEqual([2, 2]);
+  expect(rig.watch.warnings()).toEqual([]);
 });

@@ -1,7 +1,8 @@
 import { type Broker, type QueueFinding, type QueueStats, queuesOf, statsByTenant } from '@tidemark/broker';
-import type { QueueLosses } from '@tidemark/ingest';
+import type { QueueLosses, Tables, TenantLookup } from '@tidemark/ingest';
 import { Fault, type Sleeper, asFault } from '@tidemark/kernel';
 import type { Metrics, ServiceContext } from '@tidemark/service-kit';
+import { parsePartitionName, streamName, tenantOfQueue } from '@tidemark/wire';
 
 interface QueueWatchParts extends Pick<ServiceContext, 'log' | 'metrics'> {
   readonly broker: Pick<Broker, 'verifyQueues' | 'queues' | 'statsOf'>;
@@ -15,13 +16,14 @@ const LAST_CHECK_MS_MAX = 1000;
 
 /**
  * Checks the queues periodically: how full they are, and whether their configuration still gives what this service
- * relies on (ING-6). A finding is logged once while it lasts; one that could not be repaired makes the service not
- * ready, as it would have failed the start.
+ * relies on (ING-6). A finding is logged once while it lasts; a queue that could not be repaired takes no events. Every
+ * replica makes the same check, so only a finding in what all tenants share makes the service not ready.
  */
 export class QueueWatch {
   readonly #parts: QueueWatchParts;
   readonly #gauges: QueueGauges;
-  #findings: readonly QueueFinding[] = [];
+  /** The findings that are not repaired, by queue. */
+  #unusable = new Map<string | null, QueueFinding[]>();
   #failed = false;
 
   constructor(parts: QueueWatchParts) {
@@ -29,11 +31,28 @@ export class QueueWatch {
     this.#gauges = queueGauges(parts.metrics);
   }
 
-  /** The readiness check, which rejects while a queue is misconfigured. */
+  /** The readiness check, which rejects while something that all tenants share is misconfigured. */
   readonly check = async (): Promise<void> => {
-    const left = this.#findings.filter(({ repaired }) => !repaired);
+    const left = this.#unusable.get(null) ?? [];
     if (left.length > 0) throw new Fault('misconfigured', left.map(({ detail }) => detail).join('\n'));
   };
+
+  /** Wraps the tables, so that no event goes to a misconfigured queue. */
+  guard(tables: Tables): Tables {
+    return { tenants: () => tables.tenants(), tenant: (id) => this.#restrict(id, tables.tenant(id)) };
+  }
+
+  warnings(): string[] {
+    const tenants = new Set(this.#parts.tenants());
+    return [...this.#unusable].flatMap(([queue, findings]) => {
+      if (queue === null || !tenants.has(tenantOfQueue(queue))) return [];
+      const what = tenants.has(queue)
+        ? `tenant ${queue} is not served, because its queue`
+        : `a table of tenant ${tenantOfQueue(queue)} uses the tenant's queue, because the queue of a partition`;
+      const details = findings.map(({ detail }) => detail).join('; ');
+      return `${what} is misconfigured: ${details}. This ends within ${CHECK_EVERY_MS / 1000} s of the fix in the broker`;
+    });
+  }
 
   async run(sleeper: Sleeper, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
@@ -71,18 +90,27 @@ export class QueueWatch {
     await Promise.race([this.checkLosses(), sleeper.sleep(LAST_CHECK_MS_MAX)]);
   }
 
+  #restrict(tenant: string, lookup: TenantLookup): TenantLookup {
+    if (this.#unusable.size === 0 || lookup.kind !== 'served') return lookup;
+    if (this.#unusable.has(tenant)) return { kind: 'no_queue' };
+    const affected = new Set([...this.#unusable.keys()].map((queue) => parsePartitionName(queue ?? '')?.table));
+    const tables = new Map(lookup.tables);
+    for (const [name, table] of tables)
+      if (affected.has(streamName(tenant, name))) tables.set(name, { ...table, partitions: 0 });
+    return { kind: 'served', tables };
+  }
+
   #take(findings: readonly QueueFinding[]): void {
     const { log } = this.#parts;
     for (const { tenant, detail, repaired } of findings) {
       if (repaired) log.warn({ tenant, detail }, 'queue configuration was changed and has been repaired');
-      else if (this.#findings.every((before) => before.repaired || before.detail !== detail))
-        log.error({ tenant, detail }, 'queue misconfigured: ingest stays not ready until it is fixed');
+      else if (!this.#unusable.get(tenant)?.some((before) => before.detail === detail))
+        log.error({ tenant, detail }, 'queue misconfigured: it takes no events until it is fixed');
     }
-    const left = findings.filter(({ repaired }) => !repaired).length;
-    if (left === 0 && this.#findings.some(({ repaired }) => !repaired))
-      log.info('queue configuration is correct again');
-    this.#findings = findings;
-    this.#gauges.findings(left);
+    const left = findings.filter(({ repaired }) => !repaired);
+    if (left.length === 0 && this.#unusable.size > 0) log.info('queue configuration is correct again');
+    this.#unusable = Map.groupBy(left, ({ tenant }) => tenant);
+    this.#gauges.findings(left.length);
   }
 
   /** Skips tenants whose queue this process has not opened. */
@@ -121,7 +149,7 @@ function queueGauges(metrics: Metrics): QueueGauges {
   };
   const findings = metrics.gauge(
     'tidemark_queue_findings',
-    'Misconfigured queues that could not be repaired. Above 0 ingest is not ready, and the log has the reason.',
+    'Misconfigured queues that could not be repaired. They take no events, and the log has the reason.',
   );
   const measured = new Set<string>();
   const forget = (tenant: string) => {

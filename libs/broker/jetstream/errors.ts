@@ -27,6 +27,7 @@ export const REFUSED = {
   notDeleted: 10057,
   storeFailed: 10077,
   accountFull: 10002,
+  streamTooLarge: 10122,
   idInProcess: 10158,
   subjectInProcess: 10164,
 } as const;
@@ -46,7 +47,7 @@ const WRONG_TOPOLOGY = new Set<number>([10012, 10039, 10052, 10060, 10065, 10074
 /** Limits of the account, with what the operator can do. */
 const NOT_ALLOWED = new Map<number, string>([
   [10026, 'allow the account a consumer for each queue'],
-  [10027, 'allow the account more streams, two for each tenant and one'],
+  [10027, 'allow the account more streams, two for each tenant and partition, and one more'],
   [10113, 'set max_bytes of the stream'],
   [10120, 'give the account limits for streams with that many replicas'],
   [10121, 'allow the account as many, or create the consumer yourself'],
@@ -54,7 +55,11 @@ const NOT_ALLOWED = new Map<number, string>([
 ]);
 const CURES = new Map<number, string>([
   ...NOT_ALLOWED,
-  [10047, 'each tenant reserves 110 % of its budget; raise max_file_store of NATS, or lower INGEST_QUEUE_BYTES'],
+  [
+    10047,
+    'a queue reserves its budget, and a tenth more (at least 4 MiB) for dead letters; ' +
+      'raise max_file_store of NATS or max_file of the account, or lower INGEST_QUEUE_BYTES',
+  ],
   [
     10005,
     'each replica needs a server that has joined the cluster and has room; start or restart the missing one, or use fewer replicas',

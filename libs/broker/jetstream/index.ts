@@ -39,6 +39,7 @@ import { Leases } from './leases.ts';
 import { Notifications } from './notify.ts';
 import { HEADER_BYTES_MAX, Publisher } from './publish.ts';
 import { type Queue, Queues } from './queues.ts';
+import { checkRoom } from './room.ts';
 import { Names, leaseStream } from './topology.ts';
 import { Trimmer, type Unsettled } from './trim.ts';
 
@@ -150,6 +151,11 @@ class JetStreamBroker implements Broker {
     checkTenant(tenant);
     if (bytesMax < 0n) throw new Fault('invalid', `queue budget of ${bytesMax} bytes: must not be negative`);
     await this.#write(this.#queues.open(tenant, bytesMax));
+  }
+
+  async checkRoom(queues: readonly string[], bytesMax: bigint): Promise<void> {
+    this.#checkOpen();
+    if (this.#session.managed) await this.#write(checkRoom(this.#session, this.#queues, queues, bytesMax));
   }
 
   async verifyQueues(): Promise<readonly QueueFinding[]> {

@@ -56,6 +56,7 @@ export class Queues {
   readonly #oldest = new Map<string, { readonly from: bigint; readonly storedAtMs: number }>();
   /** The partitions' queues that passed their last verification, with their stats if they were empty after it. */
   readonly #verified = new Map<string, { readonly progress: Progress | undefined; stats?: QueueStats }>();
+  #unrepaired: readonly QueueFinding[] = [];
   #turn = 0;
 
   constructor(session: Session) {
@@ -66,7 +67,7 @@ export class Queues {
     const { names, settings, managed } = this.#session;
     if (managed) {
       // Dead letters first, so that every message that can be stored can be parked.
-      const held = (await this.#info(names.deadLetterStream(tenant)))?.state.bytes ?? 0;
+      const held = (await this.info(names.deadLetterStream(tenant)))?.state.bytes ?? 0;
       await this.ensure(deadLetterStream(names, tenant, bytesMax, held, settings));
       await this.ensure(queueStream(names, tenant, bytesMax, settings));
     } else {
@@ -106,14 +107,29 @@ export class Queues {
     for (const tenant of this.#budgets.keys()) {
       if (turn++ % RESTING_TURNS !== 0 && this.restingStats(tenant)) continue;
       this.#verified.delete(tenant);
+      found.push(...(await this.#verifyQueue(tenant)));
+    }
+    this.#unrepaired = found.filter(({ repaired }) => !repaired);
+    return found;
+  }
+
+  /** A queue that cannot be read keeps its last findings, and does not hide those of the others. */
+  async #verifyQueue(tenant: string): Promise<QueueFinding[]> {
+    const { names, settings, log } = this.#session;
+    try {
       const wanted = tenantStreams(names, tenant, settings).map(withoutReplicas);
-      found.push(...(await this.#verify(tenant, wanted, () => this.reopen(tenant))));
+      const found = await this.#verify(tenant, wanted, () => this.reopen(tenant));
       for (const detail of await this.#durableFindings(tenant, INTAKE_CONSUMER, 'optional'))
         found.push({ tenant, detail, repaired: false });
-      if (parsePartitionName(tenant) !== null && found.at(-1)?.tenant !== tenant)
+      if (parsePartitionName(tenant) !== null && found.length === 0)
         this.#verified.set(tenant, { progress: this.progressOf(tenant) });
+      return found;
+    } catch (thrown) {
+      // This throws if the whole server is down, so that the other queues do not each wait for it.
+      await this.info(names.leaseStream);
+      log.warn({ tenant, err: thrown }, 'cannot check the configuration of the queue; will retry');
+      return this.#unrepaired.filter((finding) => finding.tenant === tenant);
     }
-    return found;
   }
 
   /**
@@ -155,7 +171,7 @@ export class Queues {
     checkTenant(tenant);
     const stream = this.#session.names.queueStream(tenant);
     const before = this.progressOf(tenant);
-    const info = await this.#info(stream);
+    const info = await this.info(stream);
     if (!info) return undefined;
     const base = baseOf(info.created);
     if (this.progressOf(tenant)?.base !== base)
@@ -220,11 +236,11 @@ export class Queues {
   async ensure(wanted: WantedStream): Promise<void> {
     const { link, manager } = this.#session;
     for (let round = 1; ; round++) {
-      const info = await this.#info(wanted.name);
+      const info = await this.info(wanted.name);
       if (info && differences(info.config, wanted).length === 0) return;
       try {
         if (info) await link.request(() => manager.streams.update(wanted.name, { ...info.config, ...wanted }));
-        else await this.#create(wanted);
+        else await this.create(wanted);
         return;
       } catch (thrown) {
         // Somebody else may have created or deleted the stream in the meantime.
@@ -235,9 +251,9 @@ export class Queues {
   }
 
   /** Unless their number is set, it gets as many copies as the leases, which every installation has. */
-  async #create(wanted: WantedStream): Promise<void> {
+  async create(wanted: WantedStream): Promise<void> {
     const { link, manager, names } = this.#session;
-    const num_replicas = wanted.num_replicas ?? (await this.#info(names.leaseStream))?.config.num_replicas ?? 1;
+    const num_replicas = wanted.num_replicas ?? (await this.info(names.leaseStream))?.config.num_replicas ?? 1;
     await link.request(() => manager.streams.add({ max_bytes: BYTES_DEFAULT, ...wanted, num_replicas }));
   }
 
@@ -255,7 +271,7 @@ export class Queues {
 
   async #repair(tenant: string | null, wanted: readonly WantedStream[], create: () => Promise<unknown>): Promise<void> {
     try {
-      for (const stream of wanted) await ((await this.#info(stream.name)) ? this.ensure(stream) : create());
+      for (const stream of wanted) await ((await this.info(stream.name)) ? this.ensure(stream) : create());
     } catch (thrown) {
       this.#session.log.warn({ tenant, err: thrown }, 'cannot repair the configuration of the queue');
     }
@@ -264,7 +280,7 @@ export class Queues {
   async #findings(wanted: readonly WantedStream[]): Promise<string[]> {
     const found: string[] = [];
     for (const one of wanted) {
-      const info = await this.#info(one.name);
+      const info = await this.info(one.name);
       found.push(...(info ? differences(info.config, one) : [`${one.name}: stream does not exist`]));
     }
     return found;
@@ -283,7 +299,7 @@ export class Queues {
     return durableDifferences(info.config).map((finding) => `${stream}, consumer ${durable}: ${finding}`);
   }
 
-  async #info(stream: string): Promise<StreamInfo | undefined> {
+  async info(stream: string): Promise<StreamInfo | undefined> {
     const { link, manager } = this.#session;
     try {
       const info = await link.request(() => manager.streams.info(stream));

@@ -2,8 +2,8 @@ import type { TableSettings, TenantLookup } from '@tidemark/ingest';
 import { asFault } from '@tidemark/kernel';
 import { partitionNames, streamName } from '@tidemark/wire';
 
-/** Opens a queue, or changes its budget, which `shares` queues divide among them. A null budget means the default. */
-export type OpenQueue = (queue: string, budget: bigint | null, shares?: number) => Promise<void>;
+/** Opens or resizes queues that divide one budget among them. A null budget means the default. */
+export type OpenQueues = (queues: readonly string[], budget: bigint | null) => Promise<void>;
 
 /** The last attempt to open the queues of a table. */
 interface Attempt {
@@ -18,12 +18,12 @@ interface Attempt {
  */
 export class PartitionQueues {
   readonly #tenant: string;
-  readonly #openQueue: OpenQueue;
+  readonly #openQueues: OpenQueues;
   #attempts = new Map<string, Attempt>();
 
-  constructor(tenant: string, openQueue: OpenQueue) {
+  constructor(tenant: string, openQueues: OpenQueues) {
     this.#tenant = tenant;
-    this.#openQueue = openQueue;
+    this.#openQueues = openQueues;
   }
 
   /** Opens what is not open yet, and returns the tables as they can be served. Never rejects. */
@@ -50,8 +50,7 @@ export class PartitionQueues {
     const last = this.#attempts.get(name);
     if (last?.problem === null && last.partitions === partitions && last.budget === budget) return null;
     try {
-      for (const queue of partitionNames(streamName(this.#tenant, name), partitions))
-        await this.#openQueue(queue, budget, partitions);
+      await this.#openQueues(partitionNames(streamName(this.#tenant, name), partitions), budget);
       return null;
     } catch (thrown) {
       return asFault(thrown).message;

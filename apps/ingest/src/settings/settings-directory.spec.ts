@@ -37,7 +37,8 @@ async function reported(event: string): Promise<void> {
 const parts = (more: Partial<SettingsDirectoryParts> = {}): SettingsDirectoryParts => ({
   folder: settingsFolder(root),
   parse: (tenant, files) => parseTenant(tenant, files, { retentionMsMin: 120_000, compileSchema }),
-  openQueue: async (tenant, budget) => {
+  async pingBroker() {},
+  openQueues: async ([tenant], budget) => {
     if (queueFault !== null) throw queueFault;
     queues.push(`${tenant} ${budget}`);
   },
@@ -374,4 +375,16 @@ describe('secrets', () => {
     await directory.look();
     expect(directory.report('').placeholders).toBeUndefined();
   });
+});
+
+test('ING-9: a queue that does not respond fails the start only if the broker does not respond either', async () => {
+  write('a/tenant.json', {});
+  write('b/tenant.json', {});
+  const silence = new Fault('unavailable', 'timed out', { outcome: 'unknown' });
+  const openQueues = async ([tenant]: readonly string[]) => {
+    if (tenant === 'a') throw silence;
+  };
+  const directory = await open({ openQueues });
+  expect([tablesOf(directory, 'a'), tablesOf(directory, 'b')]).toEqual(['no_queue', []]);
+  await expect(open({ openQueues, pingBroker: () => Promise.reject(silence) })).rejects.toBe(silence);
 });

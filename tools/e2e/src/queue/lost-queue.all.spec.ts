@@ -1,5 +1,6 @@
 import { cpSync, rmSync } from 'node:fs';
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { buildServices } from '../testing/service-process.ts';
 import { QueueSite, expectErasedAfter, expectNewEventsAfter, expectRepeatsAfter, withIds } from './queue-site.ts';
@@ -63,6 +64,25 @@ natsTest(
     expect(await site.warnings()).toEqual([
       expect.stringMatching(/^tenant second is not .*max_file_store.*INGEST_QUEUE_BYTES/),
     ]);
+  },
+  MS_MAX,
+);
+
+natsTest(
+  'ING-6: a misconfigured consumer stops only its tenant, and ingest stays ready',
+  async ({ endpoint }) => {
+    await using site = new QueueSite({ NATS_URL: endpoint });
+    site.addTenant('second');
+    await site.start('ingest');
+    await site.stop('ingest');
+    const config = { durable_name: 'relay-intake', ack_policy: 'explicit', max_bytes: 1000 };
+    await site.natsApi('CONSUMER.CREATE.QUEUE.relay-intake', { stream_name: `${site.prefix}_INGEST_0`, config });
+    await site.start('ingest', 'relay', 'fold');
+    await until(async () => (await site.warnings()).length > 0);
+    expect(await site.post(withIds('a', 1))).toMatchObject({ status: 503 });
+    expect(await site.post(withIds('a', 1), 'second')).toMatchObject({ status: 200, succeeded: 1 });
+    const stdout = expect.stringMatching(/tenant 0 is not served.*max_bytes is 1000/);
+    expect(await site.tidemark('status')).toMatchObject({ code: 0, stdout });
   },
   MS_MAX,
 );

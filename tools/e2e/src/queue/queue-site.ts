@@ -85,10 +85,14 @@ export class QueueSite {
   }
 
   /** Calls the JetStream API as an operator. QUEUE stands for the stream of tenant 0. */
-  async natsApi(subject: string): Promise<object> {
+  async natsApi(subject: string, body?: object): Promise<object> {
     const connection = await connect({ servers: this.#env['NATS_URL']! });
     const full = `$JS.API.${subject.replace('QUEUE', `${this.prefix}_INGEST_0`)}`;
-    return (await connection.request(full, '', { timeout: 30_000 }).finally(() => connection.close())).json();
+    return (
+      await connection
+        .request(full, body ? JSON.stringify(body) : '', { timeout: 30_000 })
+        .finally(() => connection.close())
+    ).json();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
