@@ -38,7 +38,7 @@ export function Findings({ foremost, ...known }: Known) {
   const lines = (areNotes: boolean) =>
     findings.filter(({ level }) => (level === 'note') === areNotes).map(({ what, cure }) => `${what} → ${cure}`);
   const unread = Object.entries({ tables: ingest.error ? ingest : fold, totals, consumers, streams })
-    .filter(([, { value, error }]) => (error ? error.status !== 404 : value && 'next' in value && value.next !== null))
+    .filter(([, { value, error }]) => error || (value && 'next' in value && value.next !== null))
     .map(([name]) => name);
   const unchecked = unread.length === 0 ? [] : [`Not fully checked: ${unread.join(', ')} → run tidemark doctor`];
   return (

@@ -82,7 +82,7 @@ export async function survey(apis: readonly Api[], report: Progress, readsAll: b
     return read(api).catch((problem: unknown) => {
       if (!(problem instanceof Problem)) throw problem;
       // A relay without intake lacks some routes.
-      if (problem.exitCode !== EXIT.notFound) gaps.set(service, problem);
+      if (service !== 'relay' || problem.exitCode !== EXIT.notFound) gaps.set(service, problem);
       return null;
     });
   }

@@ -20,7 +20,7 @@ async function run({ flags, json }: Call): Promise<void> {
   if (file === undefined)
     throw new Problem('found no SQLite log: set TIDEMARK_DATA, RELAY_STORE and RELAY_SQLITE_FILE as for the relay');
   if (!flags.has('yes'))
-    throw new Problem(`nothing was changed: packs end the rollback of ${file} to 0.2.0; run this again with --yes`);
+    throw new Problem(`nothing was changed: the new format of ${file} is final; run this again with --yes`);
   refuseForeignWal(file);
   await refuseMovedLog(file, 'nothing was changed');
   const changed = await startPacking(file);
