@@ -31,6 +31,49 @@ export interface QueryResponse<Exact> {
   readonly cutoff?: string;
   /** A rebuild is about to replace these figures. */
   readonly rebuilding?: true;
+  /** All warnings. The header `Tidemark-Warning` has only as many as fit. */
+  readonly warnings?: readonly QueryWarning<Exact>[];
+  readonly scope?: QueryScope;
+}
+
+/** Why a result may be incomplete. The table in docs/queries.md explains each, and what its count means. */
+export const WARNING_CAUSES = [
+  'rejects',
+  'deleted-rejects',
+  'dead-letters',
+  'queue-losses',
+  'undated',
+  'ungrouped',
+  'missing',
+  'unreadable',
+  'mistyped',
+  'spellings',
+  'shortened',
+  'ties',
+  'definition',
+  'old-format',
+  'deleted-ops',
+  'skipped-ops',
+] as const;
+export type WarningCause = (typeof WARNING_CAUSES)[number];
+
+/** A warning has both `cause` and `count`, or neither if nothing tells its extent. */
+export interface QueryWarning<Exact = bigint> {
+  readonly message: string;
+  readonly cause?: WarningCause;
+  readonly count?: Exact;
+}
+
+/** What a caller needs to decide whether a record outside the log, such as a reject, concerns a query. Times are UTC. */
+export interface QueryScope {
+  /** The start of the range of arrival, if it has one. */
+  readonly arrived_from?: string;
+  /** The range of event time, if it has a start. */
+  readonly period?: { readonly field: string; readonly zone: string; readonly from: string; readonly to?: string };
+  /** The JSON text of the total's own `where`. */
+  readonly where?: string;
+  /** 0.2.0 began this total, so it does not count events that are `missing` or `mistyped`. */
+  readonly old_format?: true;
 }
 
 /**

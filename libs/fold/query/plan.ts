@@ -85,7 +85,7 @@ function boundOf(periods: Periods, parameter: string, text: string): number {
   throw refused(parameter, `${text} is inside the ${periods.every} that begins at ${start}; ${fix}`);
 }
 
-function conditionsOf(text: string | undefined): [string, Key[]][] {
+export function conditionsOf(text: string | undefined): [string, Key[]][] {
   let where: JsonValue;
   try {
     where = readJson(text ?? '{}');

@@ -1,17 +1,19 @@
 import { type Clock, Fault, type Sleeper, compareUtf8 } from '@tidemark/kernel';
 import type { FoldTables } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
-import type { QueryParameters } from '@tidemark/wire';
+import type { QueryParameters, QueryWarning } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
 import type { Found } from '../read/documents.ts';
-import { MergedViews } from '../read/merge.ts';
 import { TableMarks } from '../read/table-marks.ts';
+import { messagesOf } from '../totals/doubts.ts';
 import { readGaps } from '../totals/gaps.ts';
 import { type TotalsNotices, totalOf } from '../totals/notices.ts';
 import { Total } from '../totals/total.ts';
+import { findOmissions } from './omissions.ts';
 import { type Plan, VALUE_BYTES_MAX, planQuery } from './plan.ts';
 import { ASK_FOR_LESS } from './rows.ts';
 import { Scan } from './scan.ts';
+import { cutoffOf, scopeOf } from './scope.ts';
 
 export interface QueriesOptions {
   readonly views: Views;
@@ -122,29 +124,36 @@ export class Queries {
   }
 
   async #respond(query: TotalQuery, table: TableMarks, scan: Scan, pause: () => Promise<void>): Promise<Found> {
-    const { stream, name, claimOf } = query;
-    const { views, totals } = this.#options;
+    const { name, claimOf } = query;
+    const { totals } = this.#options;
     const rows: string[] = [];
     for (const text of scan.rows.texts()) if (rows.push(text) % 1000 === 0) await pause();
     const columns = rows.length === 0 ? `,"columns":${JSON.stringify(scan.rows.columns())}` : '';
     const common = `"rows":[${rows.join()}]${columns},"more":${scan.rows.hasMore},"undated":${scan.undated}`;
-    const problems = await totals.problemsOf(table, name);
+    const problems = await totals.findProblems(table, name);
     if (claimOf !== undefined) {
-      const warnings = [...(problems.length > 0 ? [INCOMPLETE] : []), ...scan.doubts()];
-      return { text: `{${common}}`, warning: warnings.join('; ') || null };
+      const messages = [...(problems.length > 0 ? [INCOMPLETE] : []), ...messagesOf(scan.warnings())];
+      return { text: `{${common}}`, warning: messages.join('; ') || null };
     }
-    const total = totalOf(table, name);
-    const ofAll = total === null ? [] : await totals.omissionsOf(table, total);
-    const doubts = total === null ? [] : await scan.definitionDoubts(MergedViews.of(views, table, total), stream);
-    if (doubts.length > 0 && (await totals.hasOps(table))) ofAll.push(...doubts);
-    const cutoff = scan.cutoff === null ? '' : `,"cutoff":"${scan.cutoff}"`;
-    const rebuilding = problems.length > 0 && (await totals.isReplaced(table)) ? ',"rebuilding":true' : '';
+    const warnings = [...problems, ...(await findOmissions(this.#options, table, scan, pause)), ...scan.warnings()];
+    const isRebuilding = problems.length > 0 && (await totals.isReplaced(table));
     const seqs = (table.partitions.length === 0 ? `"last_seq":${scan.lastSeq},` : '') + table.progressText;
+    const rest = JSON.stringify({
+      groups_read: scan.groupsRead,
+      cutoff: cutoffOf(scan.plan),
+      ...(isRebuilding && { rebuilding: true }),
+      scope: scopeOf(scan.plan),
+    }).slice(1, -1);
     return {
-      text: `{${common},${seqs},"groups_read":${scan.groupsRead}${cutoff}${rebuilding}}`,
-      warning: [...problems, ...ofAll, ...scan.doubts(), scan.nearMiss].filter(Boolean).join('; ') || null,
+      text: `{${common},${seqs},${rest},"warnings":[${warnings.map(warningText).join()}]}`,
+      warning: messagesOf(warnings).join('; ') || null,
     };
   }
+}
+
+function warningText({ cause, count, message }: QueryWarning): string {
+  const extent = cause === undefined ? '' : `"cause":"${cause}","count":${count},`;
+  return `{${extent}"message":${JSON.stringify(message)}}`;
 }
 
 /** It is the same for a total that does not exist, so that a customer cannot find out names. */

@@ -56,6 +56,11 @@ export class Rows {
     return sum;
   }
 
+  /** The tied fields of each row, also of those that `limit` drops. */
+  tiedFields(): string[] {
+    return [...this.#rows.values()].flatMap(({ figures }) => this.#plan.total.tiedFields(figures));
+  }
+
   /** Each set of values that was told apart, with the position of its field in the total's `by`. */
   *valueSets(): Generator<readonly [number, ReadonlySet<Key>]> {
     const { keys, distinct } = this.#plan;

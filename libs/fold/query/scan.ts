@@ -1,55 +1,61 @@
 import { Fault, highest } from '@tidemark/kernel';
 import type { Document, Views } from '@tidemark/views';
+import type { QueryWarning } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import {
   absentFieldDoubts,
   doubtsAbout,
   equalNumbersIn,
   equalNumbersText,
-  figureDoubts,
+  figureWarnings,
   shortenedText,
+  tieWarnings,
 } from '../totals/doubts.ts';
 import { isTooLong } from '../totals/group-id.ts';
 import { BODY } from '../totals/total.ts';
 import type { Key, Plan } from './plan.ts';
 import { ASK_FOR_LESS, Rows } from './rows.ts';
+import { arrivalsSinceMs } from './scope.ts';
 import { Seeker } from './seek.ts';
 
 const FIRST_PAGE = 32;
 const PAGE_MAX = 1024;
-/** Only matching groups count, so that a refusal says nothing about the groups of other customers. */
+/** For each stream. Only matching groups count, so that a refusal says nothing about other customers. */
 const GROUPS_MAX = 1_000_000;
+const TOO_MANY_GROUPS =
+  'the query matches more than 1,000,000 groups in one stream: use a total with fewer fields or longer periods, or ' +
+  ASK_FOR_LESS;
+const NO_ARRIVAL = 'the total cannot tell when they arrived: add {"every":"day"} to its "by"';
 
 /** Reads the groups that a query asks for, and adds them to its rows. */
 export class Scan {
   readonly rows: Rows;
   groupsRead = 0;
   undated = 0n;
+  /** The undated events that may have arrived since the range began. Earlier ones concern an earlier invoice. */
+  recentUndated = 0n;
   lastSeq = 0n;
-  /** A warning about a group that the filter left out although it has the same number, such as 42.0 for 42. */
-  nearMiss: string | null = null;
-  readonly #plan: Plan;
+  /** A warning about groups that the filter left out although they have the same number, such as 42.0 for 42. */
+  nearMiss: QueryWarning | null = null;
+  readonly plan: Plan;
+  readonly #groupsMax: number;
+  readonly #sinceMs: number;
   /** For each filter, its values that are numbers, by their shortest spelling. */
   readonly #numbers: readonly ReadonlyMap<Key, string>[];
   /** The positions in `by` at which a matching group has a value. */
   readonly #present = new Set<number>();
   #matched = 0;
-  #hasShortened = false;
+  #shortened = 0n;
 
-  constructor(plan: Plan) {
-    this.#plan = plan;
+  constructor(plan: Plan, groupsMax: number = GROUPS_MAX) {
+    this.plan = plan;
+    this.#groupsMax = groupsMax;
+    this.#sinceMs = arrivalsSinceMs(plan);
     this.rows = new Rows(plan);
     this.#numbers = plan.filters.map((filter) => {
       const texts = filter?.kind === 'values' ? [...filter.values].filter((key) => key !== null) : [];
       return new Map(texts.map((text) => [shortestSpelling(text), text] as const).filter(([key]) => key !== null));
     });
-  }
-
-  /** The end of the range of arrival, or null if later arrivals can change the rows. */
-  get cutoff(): string | null {
-    const { total, filters } = this.#plan;
-    const filter = filters[total.by.findIndex(({ field }) => field === null)];
-    return filter?.kind === 'range' && filter.toMs < Infinity ? new Date(filter.toMs).toISOString() : null;
   }
 
   /** Calls `afterPage` between pages, which may throw to end the scan. `partition` is the stream's number, or 0. */
@@ -59,12 +65,14 @@ export class Scan {
     partition: number,
     afterPage: () => Promise<void>,
   ): Promise<void> {
-    const seeker = new Seeker(this.#plan);
+    const seeker = new Seeker(this.plan);
+    const matchedMax = this.#matched + this.#groupsMax;
     let size = FIRST_PAGE;
     for (let after = seeker.next(null); after !== undefined;) {
-      const { documents, next } = await views.documents(stream, this.#plan.total.rule.name, after, size);
+      const { documents, next } = await views.documents(stream, this.plan.total.rule.name, after, size);
       this.groupsRead += documents.length;
       const matches = documents.map((document) => this.#add(document, partition));
+      if (this.#matched > matchedMax) throw new Fault('invalid', TOO_MANY_GROUPS);
       await afterPage();
       after = next === null ? undefined : seeker.next(next);
       // Where the wanted groups are close together, reading on is cheaper than a request for each jump.
@@ -74,16 +82,22 @@ export class Scan {
   }
 
   /** Signs that the rows are not what their reader expects. They concern only the groups that were asked for. */
-  doubts(): string[] {
-    const { total } = this.#plan;
-    const doubts = figureDoubts(total, this.rows.sum());
-    if (this.undated > 0n) doubts.unshift(`the rows leave out matching events that have no time: ${this.undated}`);
-    if (this.#hasShortened) doubts.push(shortenedText(total));
-    for (const [at, values] of this.rows.valueSets()) {
-      const pair = equalNumbersIn(values);
-      if (pair !== null) return [...doubts, equalNumbersText(total.by[at]!.name, pair)];
+  warnings(): QueryWarning[] {
+    const { total } = this.plan;
+    const warnings = [...figureWarnings(total, this.rows.sum()), ...tieWarnings(this.rows.tiedFields())];
+    if (this.recentUndated > 0n) {
+      const what = `the rows leave out matching events that have no time: ${this.recentUndated}`;
+      const message = `${what} (${total.arrivalAt < 0 ? NO_ARRIVAL : 'send them again with a time and a new id'})`;
+      warnings.unshift({ cause: 'undated', count: this.recentUndated, message });
     }
-    return doubts;
+    if (this.#shortened > 0n)
+      warnings.push({ cause: 'shortened', count: this.#shortened, message: shortenedText(total) });
+    const spellings = [...this.rows.valueSets()].flatMap(([at, values]) =>
+      Array.from(equalNumbersIn(values), (pair) => equalNumbersText(total.by[at]!.name, pair)),
+    );
+    if (spellings[0] !== undefined)
+      warnings.push({ cause: 'spellings', count: BigInt(spellings.length), message: spellings[0] });
+    return warnings;
   }
 
   /**
@@ -91,7 +105,7 @@ export class Scan {
    * the result is not for customers.
    */
   async definitionDoubts(views: Pick<Views, 'documents'>, stream: string): Promise<string[]> {
-    const { total, filters, keys, distinct } = this.#plan;
+    const { total, filters, keys, distinct } = this.plan;
     const isEmpty = this.#matched === 0;
     const unseen = [...total.by.keys()].filter((at) => {
       const isUsed = isEmpty ? filters[at] !== null : keys.includes(at) || distinct.includes(at);
@@ -104,28 +118,37 @@ export class Scan {
 
   /** Returns whether the group matches. */
   #add({ id, fields }: Document, partition: number): boolean {
-    const { total, filters, window, keys: grouped, distinct } = this.#plan;
+    const { total, filters, window, keys: grouped, distinct } = this.plan;
     const { value, version } = fields.get(BODY)!.members.get('')!;
     const keys = total.keysOf(id, value);
-    if (!this.#matches(keys)) return false;
-    if (++this.#matched > GROUPS_MAX)
-      throw new Fault(
-        'invalid',
-        `the query matches more than 1,000,000 groups: use a total with fewer fields or longer periods, or ${ASK_FOR_LESS}`,
-      );
+    const match = this.#match(keys);
+    if (match === false) return false;
+    const figures = total.figuresOf(value, partition);
+    if (match !== true) {
+      const { message = match.nearMiss, count = 0n } = this.nearMiss ?? {};
+      this.nearMiss = { cause: 'spellings', count: count + figures.count, message };
+      return false;
+    }
+    this.#matched++;
     for (const [at, key] of keys.entries()) if (key !== null) this.#present.add(at);
     this.lastSeq = highest(this.lastSeq, version.seq);
-    this.#hasShortened ||= isTooLong(id) && [...grouped, ...distinct].some((at) => isTooLong(`${keys[at]}…`));
+    if (isTooLong(id) && [...grouped, ...distinct].some((at) => isTooLong(`${keys[at]}…`)))
+      this.#shortened += figures.count;
     const needsTime = (at: number) => filters[at]?.kind === 'range' || (window !== null && at === total.timeAt);
-    const figures = total.figuresOf(value, partition);
-    if (keys.some((key, at) => key === null && needsTime(at))) this.undated += figures.count;
+    if (keys.some((key, at) => key === null && needsTime(at))) this.#addUndated(keys, figures.count);
     else this.rows.add(keys, figures, value.length);
     return true;
   }
 
-  #matches(keys: readonly Key[]): boolean {
+  #addUndated(keys: readonly Key[], events: bigint): void {
+    const arrival = keys[this.plan.total.arrivalAt] ?? null;
+    this.undated += events;
+    if (arrival === null || Date.parse(arrival) >= this.#sinceMs) this.recentUndated += events;
+  }
+
+  #match(keys: readonly Key[]): boolean | { readonly nearMiss: string } {
     let nearMiss: string | null = null;
-    for (const [at, filter] of this.#plan.filters.entries()) {
+    for (const [at, filter] of this.plan.filters.entries()) {
       const key = keys[at] ?? null;
       if (filter?.kind === 'range' && key !== null) {
         const ms = Date.parse(key);
@@ -133,10 +156,9 @@ export class Scan {
       } else if (filter?.kind === 'values' && !filter.values.has(key)) {
         const asked = key === null ? undefined : this.#numbers[at]!.get(shortestSpelling(key));
         if (asked === undefined) return false;
-        nearMiss = equalNumbersText(this.#plan.total.by[at]!.name, [asked, key!]);
+        nearMiss = equalNumbersText(this.plan.total.by[at]!.name, [asked, key!]);
       }
     }
-    this.nearMiss ??= nearMiss;
-    return nearMiss === null;
+    return nearMiss === null || { nearMiss };
   }
 }

@@ -21,6 +21,8 @@ export type Reader = Pick<Views, 'document' | 'documents'>;
 export interface MergedDocument extends Document {
   /** The stream of a record, or null for a group of a total. Undefined if the table has no partitions. */
   readonly stream?: string | null;
+  /** For a group of a total, see `Total.tiedFields`. */
+  readonly tiedFields?: readonly string[];
 }
 
 /** Groups are filtered after they are added up, so a filter reads this many whatever its limit is. */
@@ -115,7 +117,8 @@ export class MergedViews implements Reader {
     for (const [at, { stream }] of parts.entries())
       total.merge(sum, total.figuresOf(bodies[at]!.value, this.#table.nthOf(stream)));
     const members = new Map([['', { ...bodies[0]!, value: total.bodyOf(sum) }]]);
-    return { kind, id, stream: null, fields: new Map([[BODY, { shape: 'register', members }]]) };
+    const tiedFields = total.tiedFields(sum);
+    return { kind, id, stream: null, tiedFields, fields: new Map([[BODY, { shape: 'register', members }]]) };
   }
 
   /** A partition's record replaces that of the old stream, even if it is deleted or does not match the filter. */

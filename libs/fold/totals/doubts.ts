@@ -1,12 +1,14 @@
 import { quoteShort } from '@tidemark/kernel';
-import type { Document } from '@tidemark/views';
-import type { TotalGap } from '@tidemark/wire';
+import { type Document, textTimeWarningOf } from '@tidemark/views';
+import type { QueryWarning, TotalGap } from '@tidemark/wire';
+import type { MergedDocument } from '../read/merge.ts';
 import { AMOUNT_DIGITS_MAX, shortestSpelling } from './decimal.ts';
 import { GROUP_ID_BYTES_MAX, isTooLong } from './group-id.ts';
 import { BODY, type Figures, type Total } from './total.ts';
 
 /** A warning is a header, and proxies allow a few kilobytes for all of them. */
 const DOUBTS_MAX = 3;
+const HEADER_WARNINGS_MAX = 10;
 const NAME_UNITS_MAX = 60;
 const RESPELL = 'correct it in the table file, and raise "revision"';
 
@@ -14,7 +16,7 @@ const RESPELL = 'correct it in the table file, and raise "revision"';
  * Signs in the documents of a total that it does not measure what its author meant, each with the member and the cure.
  * `isAll`: the total has no other documents.
  */
-export function doubtsAbout(total: Total, documents: readonly Document[], isAll: boolean): string[] {
+export function doubtsAbout(total: Total, documents: readonly MergedDocument[], isAll: boolean): string[] {
   const { where } = total.rule;
   if (documents.length === 0) {
     const fields =
@@ -34,9 +36,10 @@ export function doubtsAbout(total: Total, documents: readonly Document[], isAll:
   for (const member of absent) sum.missing?.delete(member);
   const doubts = [
     ...absent.map((member) => `no event of these groups has the field ${named(member)}: ${RESPELL}`),
-    ...figureDoubts(total, sum),
+    ...messagesOf(tieWarnings(documents.flatMap(({ tiedFields = [] }) => tiedFields))),
+    ...messagesOf(figureWarnings(total, sum)),
     ...(documents.some(({ id }) => isTooLong(id)) ? [shortenedText(total)] : []),
-    ...values.map(equalNumbersIn).flatMap((pair, at) => (pair ? [equalNumbersText(total.by[at]!.name, pair)] : [])),
+    ...values.map(equalNumbersIn).flatMap(([pair], at) => (pair ? [equalNumbersText(total.by[at]!.name, pair)] : [])),
   ];
   return doubts.slice(0, DOUBTS_MAX);
 }
@@ -46,8 +49,9 @@ export function absentFieldDoubts(total: Total, first: readonly Document[], posi
   const { values } = addUp(total, first);
   return positions
     .filter((at) => values[at]!.size === 1 && values[at]!.has(null))
-    .map((at) => `the total's first groups all lack ${named(total.by[at]!.field!.text)}: if it is misspelt, ${RESPELL}`)
-    .slice(0, DOUBTS_MAX);
+    .map(
+      (at) => `the total's first groups all lack ${named(total.by[at]!.field!.text)}: if it is misspelt, ${RESPELL}`,
+    );
 }
 
 function addUp(total: Total, documents: readonly Document[]): { sum: Figures; values: Set<string | null>[] } {
@@ -72,44 +76,74 @@ function absentMembers({ by, measures }: Total, sum: Figures, values: readonly S
   return [...new Set(absent.flatMap(({ field }) => field?.text ?? []))].filter((one) => !sum.unreadable?.has(one));
 }
 
+/** The messages that fit into a header: a few for each cause. */
+export function messagesOf(warnings: readonly QueryWarning[]): string[] {
+  const byCause = Map.groupBy(warnings, ({ cause }) => cause);
+  const shown = [...byCause.values()].flatMap((alike) => alike.slice(0, DOUBTS_MAX));
+  return shown.slice(0, HEADER_WARNINGS_MAX).map(({ message }) => message);
+}
+
 /** Names the events that add nothing. Only a sum needs its amount in every event. */
-export function figureDoubts(total: Total, { unreadable, missing }: Figures): string[] {
-  const unsummed = [...(missing ?? [])].filter(([member]) => total.rule.sum.some(({ text }) => text === member));
-  return [
-    ...[...(unreadable ?? [])].map(([member, events]) => unreadableText(total, member, events)),
-    ...unsummed.map(([member, events]) => `in ${eventsText(events)} ${named(member)} is missing, and adds nothing`),
-  ].slice(0, DOUBTS_MAX);
+export function figureWarnings(total: Total, { unreadable, missing }: Figures): QueryWarning[] {
+  const warnings: QueryWarning[] = [];
+  for (const [field, count] of unreadable ?? [])
+    warnings.push({ cause: 'unreadable', count, message: unreadableText(total, field, count) });
+  for (const [field, count] of missing ?? []) {
+    const message = `in ${eventsText(count)} ${named(field)} is missing, and adds nothing`;
+    if (total.rule.sum.some(({ text }) => text === field)) warnings.push({ cause: 'missing', count, message });
+  }
+  return warnings;
 }
 
-/** Names the events that a reader of some groups cannot see. */
-export function gapDoubts(gaps: readonly TotalGap[]): string[] {
-  const doubts = gaps.flatMap(({ reason, field, events }) => {
-    const [some, name] = [eventsText(events), named(field)];
-    if (reason === 'undated') return `the total has ${some} without a time in ${name}, which no range includes`;
-    if (reason === 'mistyped') return `the total's "where" left out ${some} only because ${name} has another type`;
-    return [];
+/** `fields` has the tied fields of all rows or groups, with repeats. */
+export function tieWarnings(fields: readonly string[]): QueryWarning[] {
+  return [...Map.groupBy(fields, (field) => field)].map(([field, { length }]) => ({
+    cause: 'ties',
+    count: BigInt(length),
+    message:
+      `the latest ${named(field)} is arbitrary in ${length} of the results, because events with the same time have ` +
+      'different amounts in different partitions: send the right amount again, and give such events different times',
+  }));
+}
+
+/** Names the events of the whole total that a reader of some groups cannot see. */
+export function omissionWarnings({ rule, where }: Total, gaps: readonly TotalGap[]): QueryWarning[] {
+  const warnings = gapWarnings(gaps.filter(({ total }) => total === rule.name));
+  const asText = textTimeWarningOf(where);
+  return asText ? [...warnings, definitionWarning(`the total's ${asText}`)] : warnings;
+}
+
+export const definitionWarning = (message: string): QueryWarning => ({ cause: 'definition', count: 1n, message });
+
+function gapWarnings(gaps: readonly TotalGap[]): QueryWarning[] {
+  return gaps.flatMap(({ reason: cause, field, events: count }) => {
+    if (cause !== 'undated' && cause !== 'mistyped') return [];
+    const message =
+      cause === 'undated'
+        ? `the total has ${eventsText(count)} without a time in ${named(field)}, which no range includes`
+        : `the total's "where" left out ${eventsText(count)} only because ${named(field)} has another type, and ` +
+          'their groups and arrival are not stored';
+    return { cause, count, message };
   });
-  return doubts.slice(0, DOUBTS_MAX);
 }
 
-/** Returns two values that are the same number, such as 42 and 42.0, or null. */
-export function equalNumbersIn(values: ReadonlySet<string | null>): readonly [string, string] | null {
+/** Yields the pairs of values that are the same number, such as 42 and 42.0. */
+export function* equalNumbersIn(values: ReadonlySet<string | null>): Generator<readonly [string, string]> {
   const longer = new Map<string, string>();
   for (const value of values) {
     const shortest = value !== null && /[.eE]/.test(value) ? shortestSpelling(value) : null;
     if (shortest === null || shortest === value) continue;
     const other = values.has(shortest) ? shortest : longer.get(shortest);
-    if (other !== undefined) return [other, value!];
+    if (other !== undefined) yield [other, value!];
     longer.set(shortest, value!);
   }
-  return null;
 }
 
 export function equalNumbersText(member: string, pair: readonly [string, string]): string {
   return `${named(member)} has the separate groups ${pair.map(named).join(' and ')}, which are the same number`;
 }
 
-const eventsText = (events: bigint): string => `${events} ${events === 1n ? 'event' : 'events'}`;
+export const eventsText = (events: bigint): string => `${events} ${events === 1n ? 'event' : 'events'}`;
 
 function unreadableText({ by }: Total, member: string, events: bigint): string {
   const which = `in ${eventsText(events)} ${named(member)}`;
@@ -126,4 +160,4 @@ export function shortenedText({ by }: Total): string {
   return `${what}: group by something shorter than ${members.join(', ')}`;
 }
 
-const named = (member: string): string => quoteShort(member, NAME_UNITS_MAX);
+export const named = (member: string): string => quoteShort(member, NAME_UNITS_MAX);

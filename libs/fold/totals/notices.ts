@@ -1,14 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Fault, LruMap, type Sleeper } from '@tidemark/kernel';
 import type { FoldRules, TotalRule } from '@tidemark/tables';
-import { type Document, type StoredMark, type Views, textTimeWarningOf } from '@tidemark/views';
-import { parseStreamName } from '@tidemark/wire';
+import type { Document, StoredMark, Views } from '@tidemark/views';
+import { type QueryWarning, parseStreamName } from '@tidemark/wire';
 import { erasedThrough } from '../epochs/epoch-step.ts';
 import { type ErasureParts, missedErasure } from '../epochs/missed-erasure.ts';
 import { canRebuild } from '../epochs/rebuilds.ts';
 import { TableMarks } from '../read/table-marks.ts';
 import { LOG_WAIT_MS, type Partitions } from '../worker/partitions.ts';
-import { doubtsAbout, gapDoubts } from './doubts.ts';
+import { doubtsAbout, messagesOf, omissionWarnings } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { readGaps } from './gaps.ts';
 import { type Definition, definitionOf, definitionText, entryIn, inCurrentFormat, replaces } from './revisions.ts';
@@ -64,9 +64,10 @@ export class TotalsNotices {
   warnings(): string[] {
     const warnings = new Set<string>();
     for (const [stream, { mark, isKept }] of this.#seen) {
-      const [ofFile, ofStream] = [this.#disagreement(stream, mark, isKept), this.#miscount(stream, mark)];
+      const ofFile = this.#disagreement(stream, mark, isKept);
+      const [ofStream] = this.#miscounts(stream, mark);
       if (ofFile !== null) warnings.add(`stream ${JSON.stringify(this.partitions.tableOf(stream))}: ${ofFile}`);
-      if (ofStream !== null) warnings.add(`stream ${JSON.stringify(stream)}: ${ofStream}`);
+      if (ofStream !== undefined) warnings.add(`stream ${JSON.stringify(stream)}: ${ofStream.message}`);
       if (warnings.size >= WARNINGS_MAX) break;
     }
     return [...warnings];
@@ -130,7 +131,7 @@ export class TotalsNotices {
     ]);
     if (problem === undefined) return true;
     const what = `the streams of ${table.stream} define the total ${JSON.stringify(kind)} differently`;
-    throw new Fault('conflict', `${what}, so it cannot be added up: ${problem}`);
+    throw new Fault('conflict', `${what}, so it cannot be added up: ${problem.message}`);
   }
 
   /**
@@ -145,41 +146,51 @@ export class TotalsNotices {
   ): Promise<string | null> {
     const total = totalOf(table, kind);
     if (total === null) {
-      const [lack = null] = await this.#ofEach(table, async (_, { watermark: { floor } }) => [
+      const [lack] = await this.#ofEach(table, async (_, { watermark: { floor } }) => [
         floor > 0n
           ? `the documents may lack ops up to seq ${floor}, which were deleted or lost before they were folded`
           : null,
       ]);
-      return (documents.length === 0 ? await this.#unknownKind(table, kind) : null) ?? lack;
+      return (documents.length === 0 ? await this.#unknownKind(table, kind) : null) ?? lack?.message ?? null;
     }
     const doubts = doubtsAbout(total, documents, isAll);
     const warnings = [
       ...(await this.problemsOf(table, kind)),
       ...(doubts.length > 0 && (documents.length > 0 || (await this.hasOps(table))) ? doubts : []),
-      ...(await this.omissionsOf(table, total)),
+      ...messagesOf(await this.#omissionsOf(table, total)),
     ];
     return warnings.join('; ') || null;
   }
 
+  /** The messages of the first few of `findProblems`. */
+  async problemsOf(table: TableMarks, name?: string): Promise<string[]> {
+    return (await this.findProblems(table, name)).slice(0, PROBLEMS_MAX).map(({ message }) => message);
+  }
+
   /** Why the totals lack ops or count erased ones, and why the one with this name is not that of the table's file. */
-  problemsOf(table: TableMarks, name?: string): Promise<string[]> {
+  findProblems(table: TableMarks, name?: string): Promise<QueryWarning[]> {
     return this.#ofEach(table, async (stream, mark) => {
-      const [unread] = await Promise.all([this.#unreadOp(stream, mark), this.#lookForErasure(stream, mark)]);
-      return [this.#miscount(stream, mark), unread, name ? await this.#outdated(stream, name, mark) : null];
+      const [unread] = await Promise.all([this.#unreadOps(stream, mark), this.#lookForErasure(stream, mark)]);
+      return [...this.#miscounts(stream, mark), unread, name ? await this.#outdated(stream, name, mark) : null];
     });
   }
 
-  /** The first few problems of the streams, each once. That of a partition begins with its name. */
+  /** The problems of all streams. One without a count appears once. That of a partition begins with its name. */
   async #ofEach(
     table: TableMarks,
-    find: (stream: string, mark: StoredMark) => Promise<(string | null)[]>,
-  ): Promise<string[]> {
+    find: (stream: string, mark: StoredMark) => Promise<(QueryWarning | string | null)[]>,
+  ): Promise<QueryWarning[]> {
     const found = await Promise.all(table.marks.map(({ stream, mark }) => find(stream, mark)));
-    const problems = [...new Set(found.flat())].filter((problem) => problem !== null);
-    return problems.slice(0, PROBLEMS_MAX).map((problem) => {
-      const { stream } = table.marks[found.findIndex((some) => some.includes(problem))]!;
-      return stream === table.stream ? problem : `${stream}: ${problem}`;
-    });
+    const problems = new Map<QueryWarning | string, QueryWarning>();
+    for (const [at, { stream }] of table.marks.entries()) {
+      const prefix = stream === table.stream ? '' : `${stream}: `;
+      for (const one of found[at]!.filter((problem) => problem !== null)) {
+        const problem = typeof one === 'string' ? { message: one } : one;
+        const key = problem.count === undefined ? problem.message : problem;
+        if (!problems.has(key)) problems.set(key, { ...problem, message: prefix + problem.message });
+      }
+    }
+    return [...problems.values()];
   }
 
   /** Whether an epoch has passed an op. After a restore its watermark rises without any. */
@@ -213,20 +224,17 @@ export class TotalsNotices {
     ended.abort();
   }
 
-  #miscount(stream: string, mark: StoredMark): string | null {
+  #miscounts(stream: string, mark: StoredMark): QueryWarning[] {
     const through = this.#erasures.get(stream) ?? 0n;
-    if (through <= erasedThrough(mark) || mark.watermark.floor > through) return lackOf(mark);
-    return `the totals may count events up to seq ${through}, which were erased from the log; remove them with tidemark erase ${this.partitions.tableOf(stream)} --documents-only`;
+    if (through <= erasedThrough(mark) || mark.watermark.floor > through) return lacksOf(mark);
+    const fix = `remove them with tidemark erase ${this.partitions.tableOf(stream)} --documents-only`;
+    return [{ message: `the totals may count events up to seq ${through}, which were erased from the log; ${fix}` }];
   }
 
   /** Which events a total of the epoch may have left out of the groups that a reader asks for. */
-  async omissionsOf(table: TableMarks, { rule, where, timeAt }: Total): Promise<string[]> {
-    const gaps = where.length > 0 || timeAt >= 0 ? await readGaps(this.#options.views, table) : null;
-    const asText = textTimeWarningOf(where);
-    return [
-      ...gapDoubts(gaps?.filter(({ total }) => total === rule.name) ?? []),
-      ...(asText ? [`the total's ${asText}`] : []),
-    ];
+  async #omissionsOf(table: TableMarks, total: Total): Promise<QueryWarning[]> {
+    const gaps = total.where.length > 0 || total.timeAt >= 0 ? await readGaps(this.#options.views, table) : null;
+    return omissionWarnings(total, gaps ?? []);
   }
 
   ruleInFile(stream: string, name: string): TotalRule | undefined {
@@ -258,9 +266,11 @@ export class TotalsNotices {
   }
 
   /** An event counts even if it is parked, but not one that the log cannot read. */
-  async #unreadOp(stream: string, { epoch }: StoredMark): Promise<string | null> {
-    const unread = (await this.#options.views.parked(stream, epoch, 0n, PARKED_MAX)).find(({ opId }) => opId === null);
-    return unread ? `the op with seq ${unread.seq} cannot be read, and is not counted: see tidemark fold parked` : null;
+  async #unreadOps(stream: string, { epoch }: StoredMark): Promise<QueryWarning | null> {
+    const parked = await this.#options.views.parked(stream, epoch, 0n, PARKED_MAX);
+    const unread = parked.find(({ opId }) => opId === null);
+    if (unread === undefined) return null;
+    return { message: `the op with seq ${unread.seq} cannot be read, and is not counted: see tidemark fold parked` };
   }
 
   /** Returns null if the file defines the total as the epoch does, or there is no file to compare with. */
@@ -311,15 +321,20 @@ const NO_FILE =
 const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
 
-/** Returns null if the totals of the epoch have every event up to its watermark. */
-function lackOf(mark: StoredMark): string | null {
-  const { watermark, notes } = mark;
-  if (namesIn(mark).length === 0) return null;
-  if (watermark.floor > 0n)
-    return `the totals lack events up to seq ${watermark.floor}, which were deleted before they were counted; run tidemark erase and import them again`;
-  if (notes?.needsRebuild)
-    return 'the totals lack an event that came late, or have one that a restore lost; they are being rebuilt, unless ops were deleted from the log';
-  return null;
+/** Returns nothing if the totals of the epoch have every event up to its watermark. */
+function lacksOf(mark: StoredMark): QueryWarning[] {
+  if (namesIn(mark).length === 0) return [];
+  const { floor } = mark.watermark;
+  const warnings: QueryWarning[] = [];
+  if (floor > 0n) {
+    const what = `the totals lack events up to seq ${floor}, which were deleted before they were counted`;
+    warnings.push({ cause: 'deleted-ops', count: floor, message: `${what}; run tidemark erase and import them again` });
+  }
+  if (mark.notes?.needsRebuild) {
+    const what = 'the totals lack an event that came late, or have one that a restore lost';
+    warnings.push({ message: `${what}; they are being rebuilt, unless ops were deleted from the log` });
+  }
+  return warnings;
 }
 
 /** The first stream decides, because only the old one can have the format of 0.2.0. */
