@@ -1,5 +1,5 @@
 export type { JointMessage, JointOutcome, PublishJointly } from './joint.ts';
 export * from './port.ts';
-export { announceRestore, type Restore, restoresOf } from './restores.ts';
+export { announceRestore, type Restore, mayHaveLost, nameTenants, restoresOf } from './restores.ts';
 export { QUEUE_SEALED, refuseSealed } from './seal.ts';
 export { queuesOf, statsByTenant } from './tenant-queues.ts';

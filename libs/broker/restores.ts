@@ -20,6 +20,18 @@ const LEASE = 'restored';
 const LEASE_MS = 1;
 /** For all tenants together. Each costs a table with a retention one more lookup for a new id. */
 const RESTORES_MAX = 16;
+const TENANTS_NAMED_MAX = 10;
+
+/** The `lostBy` of a loss in the queues of these tenants. */
+export function nameTenants(tenants: readonly string[]): string {
+  const more = tenants.length > TENANTS_NAMED_MAX ? ` and ${tenants.length - TENANTS_NAMED_MAX} more` : '';
+  return tenants.slice(0, TENANTS_NAMED_MAX).join(', ') + more;
+}
+
+/** Whether this is a loss in the tenant's queues, or in those of more tenants than it names. */
+export function mayHaveLost({ lostBy }: Restore, tenant: string): boolean {
+  return lostBy !== undefined && (lostBy.split(', ').includes(tenant) || / and \d+ more$/.test(lostBy));
+}
 
 /** The last restores that were announced, the newest first. */
 export async function restoresOf(broker: Pick<Broker, 'leaseOwner'>): Promise<readonly Restore[]> {

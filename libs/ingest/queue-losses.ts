@@ -4,6 +4,7 @@ import {
   type QueueContinuity,
   type Restore,
   announceRestore,
+  nameTenants,
   restoresOf,
 } from '@tidemark/broker';
 import { type DedupeKey, type Deduplicator, lapsedClaim, MARKER_TABLE, storedKeyOf } from '@tidemark/dedupe';
@@ -21,7 +22,6 @@ interface QueueLossesParts {
 type Marker = Checkpoint & { readonly key: DedupeKey };
 
 const WARNING_MS = 24 * 3_600_000;
-const TENANTS_NAMED_MAX = 10;
 const MARKERS_TOGETHER = 256;
 
 /**
@@ -128,8 +128,7 @@ export class QueueLosses {
     const { broker, clock } = this.#parts;
     // The broker may have lost these too, and tables with a retention find their op ids by them.
     for (const restore of this.#restores.toReversed()) await announceRestore(broker, restore);
-    const more = tenants.length > TENANTS_NAMED_MAX ? ` and ${tenants.length - TENANTS_NAMED_MAX} more` : '';
-    const lostBy = tenants.slice(0, TENANTS_NAMED_MAX).join(', ') + more;
+    const lostBy = nameTenants(tenants);
     const atMs = Math.floor(clock.now());
     await announceRestore(broker, { base: highest(BigInt(atMs) * 1000n, above + 1000n), atMs, lostBy });
   }

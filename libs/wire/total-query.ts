@@ -64,7 +64,7 @@ export interface QueryWarning<Exact = bigint> {
   readonly count?: Exact;
 }
 
-/** What a caller needs to decide whether a record outside the log, such as a reject, concerns a query. Times are UTC. */
+/** What decides whether a record outside the log, such as a reject, concerns a query. Times are UTC. */
 export interface QueryScope {
   /** The start of the range of arrival, if it has one. */
   readonly arrived_from?: string;

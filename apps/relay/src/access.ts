@@ -30,6 +30,7 @@ const OF_A_STREAM: Readonly<Record<string, Action>> = {
 /** The routes of one tenant, with the action that each needs. The list of dead letters has no bodies. */
 const OF_A_TENANT: Readonly<Record<string, Action>> = {
   'GET /v1/intake/:tenant': 'observe',
+  'GET /v1/intake/:tenant/:table': 'observe',
   'GET /v1/dead-letters/:tenant': 'observe',
   'GET /v1/dead-letters/:tenant/:id': 'admin',
   'POST /v1/dead-letters/:tenant/:id/replay': 'admin',

@@ -39,6 +39,7 @@ import { ConditionalPushController, OpsController, PULL, PUSH } from './ops.cont
 import { PushesController } from './pushes.controller.ts';
 import { QUEUES, type Queues, QueuesController } from './queues.controller.ts';
 import { PRESENCE, PrefixController, PresenceController, REGISTRY } from './replicas.controller.ts';
+import { TABLE_INTAKE, TableIntakeController, type TableIntakeParts } from './table-intake.controller.ts';
 import { type RunningWebhooks, WEBHOOKS, WebhooksController } from './webhooks/webhooks.controller.ts';
 
 export interface RelayServices {
@@ -55,7 +56,11 @@ export interface RelayServices {
   /** If null, the presence routes return 404, which clients read as a relay of an older version. */
   readonly presence: PresenceService | null;
   /** Null if this relay takes no events from the broker. */
-  readonly events: { readonly intake: EventIntake; readonly deadLetters: DeadLetters } | null;
+  readonly events: {
+    readonly intake: EventIntake;
+    readonly deadLetters: DeadLetters;
+    readonly tableIntake: TableIntakeParts;
+  } | null;
   readonly announceErasure: AnnounceErasure;
   /** Null if this relay takes no events from the broker. */
   readonly queues: Queues | null;
@@ -85,7 +90,7 @@ export class AppModule {
         PrefixController,
         ...(presence === null ? [] : [PresenceController]),
         StreamsController,
-        ...(events === null ? [] : [IntakeController, DeadLettersController, QueuesController]),
+        ...(events === null ? [] : [IntakeController, TableIntakeController, DeadLettersController, QueuesController]),
         LifetimeController,
         ConsumersController,
         WebhooksController,
@@ -105,6 +110,7 @@ export class AppModule {
         { provide: REGISTRY, useValue: services.registry },
         { provide: PRESENCE, useValue: presence },
         { provide: INTAKE, useValue: events?.intake },
+        { provide: TABLE_INTAKE, useValue: events?.tableIntake },
         { provide: DEAD_LETTERS, useValue: events?.deadLetters },
         { provide: ANNOUNCE_ERASURE, useValue: services.announceErasure },
         { provide: QUEUES, useValue: services.queues },

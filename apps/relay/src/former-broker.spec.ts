@@ -5,7 +5,7 @@ import { MemoryBroker, MemoryQueues } from '@tidemark/broker/testing';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { parseSettings } from '@tidemark/service-kit';
 import { relaySettings } from './config.ts';
-import { openFormerBroker } from './former-broker.ts';
+import { countFormerLetters, openFormerBroker } from './former-broker.ts';
 
 const TENANT = '0';
 const NATS = { TIDEMARK_BROKER: 'nats', NATS_URL: 'nats://broker:4222' };
@@ -13,6 +13,7 @@ const time = new ManualTime();
 
 let folder: string;
 let queues: MemoryQueues;
+let lettersLeft: Map<string, bigint>;
 let warnings: string[];
 
 beforeEach(() => {
@@ -27,7 +28,9 @@ const noteFile = () => path.join(folder, 'nats.json');
 
 /** A start of the relay; both brokers are the same model, for one at a time is asked. */
 function start(env: Record<string, string>, openNats = async () => openBroker()) {
+  lettersLeft = new Map();
   return openFormerBroker({
+    lettersLeft,
     settings: parseSettings(relaySettings, 'RELAY_', { TIDEMARK_DATA: folder, ...env }, []),
     log: { warn: (...args: unknown[]) => void warnings.push(String(args[1])) },
     openEmbedded: async () => openBroker(),
@@ -91,6 +94,19 @@ test('BRK-5: dead letters that stay with the former broker are told at every sta
     expect(warnings).toHaveLength(starts);
   }
   expect(warnings[0]).toMatch(/dead letters: set TIDEMARK_BROKER to it/);
+  expect(await countFormerLetters(null, lettersLeft, TENANT)).toBe(1n);
+  expect(await countFormerLetters(null, lettersLeft, 'other')).toBe(0n);
+});
+
+test('QRY-8: dead letters of a broker that is being drained are counted once, also new ones', async () => {
+  mkdirSync(path.join(folder, 'queue'));
+  writeFileSync(path.join(folder, 'queue', 'queue.sqlite'), '');
+  await queue();
+  await settle('park');
+  await queue();
+  const drained = await start(NATS);
+  await settle('park');
+  expect(await countFormerLetters(drained, lettersLeft, TENANT)).toBe(2n);
 });
 
 test('events in Postgres are not left there: a relay on another broker refuses to start while it holds some', async () => {

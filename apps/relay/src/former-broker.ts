@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import type { Broker } from '@tidemark/broker';
+import { type Broker, type QueueStats, statsByTenant } from '@tidemark/broker';
 import { asFault } from '@tidemark/kernel';
 import { type ServiceContext, SettingsProblem, brokerNote, type natsSettings, noteBroker } from '@tidemark/service-kit';
 import { queueFile } from '@tidemark/stores/files';
@@ -13,6 +13,8 @@ export interface FormerBrokerOptions {
   readonly openEmbedded: () => Promise<Broker>;
   readonly openNats: (place: NatsPlace) => Promise<Broker>;
   readonly openPostgres: () => Promise<Broker>;
+  /** Gets the number of dead letters of each tenant in the former brokers, apart from the one that is returned. */
+  readonly lettersLeft: Map<string, bigint>;
 }
 
 /**
@@ -35,6 +37,20 @@ export async function openFormerBroker(options: FormerBrokerOptions): Promise<Br
   if (events > 0n) return broker;
   await broker.close();
   return null;
+}
+
+/** A broker that is being drained can get more dead letters, so it is asked each time. */
+export async function countFormerLetters(
+  drained: Broker | null,
+  lettersLeft: ReadonlyMap<string, bigint>,
+  tenant: string,
+): Promise<bigint> {
+  const stats = drained && (await readTenantStats(drained)).get(tenant);
+  return (lettersLeft.get(tenant) ?? 0n) + (stats?.deadLetters ?? 0n);
+}
+
+async function readTenantStats(broker: Broker): Promise<ReadonlyMap<string, QueueStats>> {
+  return statsByTenant(await broker.statsOf(await broker.queues()));
 }
 
 const NAMES = { nats: 'NATS', postgres: 'Postgres' };
@@ -74,12 +90,15 @@ interface LeftOver {
   readonly deadLetters: bigint;
 }
 
-async function leftWith(broker: Broker, name: string, { log }: FormerBrokerOptions): Promise<LeftOver> {
+async function leftWith(broker: Broker, name: string, { log, lettersLeft }: FormerBrokerOptions): Promise<LeftOver> {
   let [events, deadLetters] = [0n, 0n];
-  for (const stats of (await broker.statsOf(await broker.queues())).values()) {
+  const tenants = await readTenantStats(broker);
+  for (const stats of tenants.values()) {
     events += stats.messages;
     deadLetters += stats.deadLetters;
   }
+  for (const [tenant, stats] of events === 0n ? tenants : [])
+    lettersLeft.set(tenant, (lettersLeft.get(tenant) ?? 0n) + stats.deadLetters);
   if (events > 0n) log.warn({ broker: name, events: String(events) }, 'the former broker still holds events');
   if (deadLetters > 0n)
     log.warn(

@@ -112,7 +112,7 @@ describe('what the relay answers', () => {
 
   test("RLY-19, OPS-1: the operator's routes, and the probes", async () => {
     const urls = ['/v1/streams?limit=1', '/v1/streams', '/v1/streams/a%2Fb', '/v1/intake?wait=0', '/v1/scale'];
-    urls.push('/v1/streams/a%2Fb/head', '/v1/intake/0', '/v1/queues', '/v1/stats', '/v1/caller');
+    urls.push('/v1/streams/a%2Fb/head', '/v1/intake/0', '/v1/intake/0/events', '/v1/queues', '/v1/stats', '/v1/caller');
     for (const url of [...urls, '/v1/openapi.json', '/livez', '/readyz', '/metrics'])
       expect(await ask('GET', url)).toBe(200);
     expect(await ask('DELETE', '/v1/streams/a%2Fb')).toBe(200);

@@ -20,7 +20,7 @@ export class Concerns {
   readonly #filter: readonly (readonly [string, readonly Key[]])[];
   readonly #totalWhere: Where;
 
-  /** `scope` and `cutoff` are from the query's response, and `where` is its parameter. Without them all records count. */
+  /** `scope` and `cutoff` are from the query's response, and `where` is its parameter. By default all records count. */
   constructor(scope: QueryScope = {}, cutoff?: string, where?: string) {
     this.sinceMs = parseBound(scope.arrived_from ?? scope.period?.from, -Infinity);
     this.#arrivedFromMs = parseBound(scope.arrived_from, -Infinity);

@@ -12,6 +12,7 @@ import { Total } from '../totals/total.ts';
 import { planQuery } from './plan.ts';
 import { Queries, type QueriesOptions, type TotalQuery } from './queries.ts';
 import { Rows } from './rows.ts';
+import { Scan } from './scan.ts';
 
 const S = '0.events';
 const day = (zone = 'America/New_York') => ({ kind: 'period', field: field('time'), every: 'day', zone }) as const;
@@ -165,6 +166,15 @@ describe('a query', () => {
     expect(() => rows.add(['0'], total.noFigures(), 0)).toThrow('more than 100,000 rows');
   });
 
+  it('QRY-7: may match the limit of groups in each stream', async () => {
+    const { rig } = await site(USAGE, [use(), use({ user: 'v' })]);
+    const read = (scan: Scan, nth: number) => scan.read(rig.views, S, nth, async () => {});
+    const scan = new Scan(planQuery(new Total(USAGE), {}), 2);
+    for (const nth of [1, 2, 3]) await read(scan, nth);
+    expect(scan.rows.sum().count).toBe(6n);
+    await expect(read(new Scan(scan.plan, 1), 1)).rejects.toThrow('groups in one stream');
+  });
+
   it('QRY-3: reads little more than it asks for, and stops when its caller leaves', async () => {
     const events = range(1, 10).flatMap((customer) =>
       range(1, 300).map((nth) => use({ customer, time: Date.UTC(2026, 0, nth, 12) })),
@@ -270,7 +280,7 @@ describe('events that a bill may overlook', () => {
     const rule = aTotal('t', { sum: ['units'] });
     const { ask, queries, redefine } = await site(rule, odd, rig);
     expect(await shownTotals(rig.views, S, 't')).toEqual({ all: '{"count":5,"sum":{"units":4}}' });
-    expect(await ask()).toMatchObject({ rows: [{ missing: null }], warning: null });
+    expect(await ask()).toMatchObject({ rows: [{ missing: null }], warning: null, scope: { old_format: true } });
     expect((await queries().gaps(null)).streams).toEqual([{ stream: S, gaps: null }]);
     await redefine(2, rule);
     expect((await ask()).rows).toEqual([{ count: 5, sum: { units: 4 }, missing: { units: 1 } }]);
@@ -279,6 +289,78 @@ describe('events that a bill may overlook', () => {
   it('TOT-4: a stored definition with an unknown field is refused', () => {
     const newer = '(totals 2) {"table":"events","totals":[{"name":"t","by":[],"median":["n"]}]}';
     expect(() => totalsOf(new Map([[newer, 1]]))).toThrow('unknown fields');
+  });
+});
+
+describe('QRY-8: the warnings of an invoice', () => {
+  const MARCH = { from: '2026-03-01', to: '2026-04-01', arrived_to: '2026-04-02' };
+  const ACME = { ...MARCH, where: '{"customer":"acme"}' };
+  const ALL = { ...MARCH, by: 'customer' };
+  const causesIn = ({ warnings }: { warnings: { cause: string; count: number }[] }) =>
+    warnings.map(({ cause, count }) => `${cause}=${count}`).join();
+
+  it.each<[object, string, QueryParameters, string]>([
+    [{ time: null }, '03-05', ACME, 'undated=1'],
+    [{ time: '16/03/2026' }, '04-01', ALL, 'undated=1'],
+    // The range begins at 05:00 UTC, within this day of arrival.
+    [{ time: null }, '03-01', ACME, 'undated=1'],
+    [{ time: null }, '02-28', ACME, ''],
+    [{ time: null }, '04-02', ACME, ''],
+    [{ time: null }, '02-28', { ...ACME, arrived_from: '2026-02-02' }, 'undated=1'],
+    [{ time: null }, '03-05', { ...ACME, arrived_from: '2026-03-06' }, ''],
+    [{ time: null, customer: 'test' }, '03-05', ACME, ''],
+    [{ customer: null }, '03-17', ACME, 'ungrouped=1'],
+    [{ customer: undefined }, '03-17', ALL, 'ungrouped=1'],
+    [{ customer: null }, '03-17', { ...MARCH, distinct: 'customer' }, 'ungrouped=1'],
+    [{ customer: null }, '03-17', MARCH, ''],
+    [{ customer: null }, '03-17', { ...MARCH, where: '{"customer":["acme",null]}' }, ''],
+    [{ customer: null }, '04-02', ACME, ''],
+    [{ customer: null, time: '2026-02-10' }, '02-10', ACME, ''],
+    [{ customer: null, time: null }, '03-17', ACME, 'ungrouped=1'],
+    [{ customer: null, time: null }, '03-17', ALL, 'undated=1'],
+    [{ customer: null, time: null }, '02-10', ACME, ''],
+    [{ user: null }, '03-17', { ...MARCH, by: 'customer,user' }, ''],
+    [{ units: null }, '03-17', ACME, 'missing=1'],
+    [{ units: '1,5' }, '03-17', ACME, 'unreadable=1'],
+    [{ units: '1,5', customer: 'test' }, '03-17', ACME, ''],
+    [{ customer: '7.0' }, '03-17', { ...MARCH, where: '{"customer":7}' }, 'spellings=1'],
+    [{ customer: 'x'.repeat(600) }, '03-17', ALL, 'shortened=1'],
+  ])('name only an event that concerns it (%#)', async (odd, day, parameters, causes) => {
+    const { ask, send } = await site(USAGE, [use()]);
+    await send([use(odd)], `2026-${day}T12:00:00Z`);
+    const found = await ask(parameters);
+    expect([causesIn(found), found.warning !== null]).toEqual([causes, causes !== '']);
+  });
+
+  it('say so if the total cannot tell when an event arrived', async () => {
+    const rule = aTotal('t', { by: [day()], where: '{"units":{"gt":0}}' });
+    const { ask } = await site(rule, [use({ time: null }), use({ units: '5' })]);
+    const found = await ask({ from: '2099-01-01' });
+    expect(causesIn(found)).toBe('mistyped=1,undated=1');
+    expect(found.warning).toMatch(/arrival are not stored.*cannot tell when they arrived/);
+  });
+
+  it('are complete in the body, although the header has only a few', async () => {
+    const { ask } = await site(aTotal('t', { sum: ['a', 'b', 'c', 'd', 'e'] }), [use()]);
+    const { warnings, warning } = await ask();
+    expect([warnings.length, warning.split('; ').length]).toEqual([5, 3]);
+  });
+
+  it('count ops that were deleted before they were folded, and skipped seqs', async () => {
+    const { rig, ask, queries } = await site(USAGE, [use()]);
+    const stored = (await rig.views.mark(S))!;
+    const watermark = { ...stored.watermark, foldedThrough: 9n, floor: 3n, skipped: [{ from: 5n, to: 6n }] };
+    const totals = rig.worker({ views: replacing(rig.views, { mark: async () => ({ ...stored, watermark }) }) }).totals;
+    expect(causesIn(await ask(ACME, {}, queries({ totals })))).toBe('deleted-ops=3,skipped-ops=2');
+  });
+
+  it('come with the bounds that decide about rejects, in UTC', async () => {
+    const { ask } = await site({ ...USAGE, where: '{"user":"u"}' }, [use()]);
+    expect((await ask({ ...MARCH, arrived_from: '2026-03-02' })).scope).toEqual({
+      arrived_from: '2026-03-02T00:00:00.000Z',
+      period: { field: 'time', zone: day().zone, from: '2026-03-01T05:00:00.000Z', to: '2026-04-01T04:00:00.000Z' },
+      where: '{"user":"u"}',
+    });
   });
 });
 

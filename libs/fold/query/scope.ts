@@ -2,7 +2,7 @@ import type { QueryScope } from '@tidemark/wire';
 import type { Plan } from './plan.ts';
 
 // An event that has no place in a total, such as an undated one or a reject, is charged to the invoice in whose time it
-// arrived: from `arrived_from`, or else `from`, to the cutoff. So it fails that invoice, and not all later ones (QRY-8).
+// arrived: from `arrived_from`, or else `from`, to the cutoff. So it fails that invoice, but no later one (QRY-8).
 
 /** The end of the range of arrival, or undefined if later arrivals can change the rows. */
 export const cutoffOf = (plan: Plan): string | undefined => boundsAt(plan, plan.total.arrivalAt).to;

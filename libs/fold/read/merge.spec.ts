@@ -371,3 +371,74 @@ describe('a table with rides before and after its split', () => {
     await expect(findDocument(table.rig.views, S, NAME, 'Bo', totals)).rejects.toThrow('the log is down');
   });
 });
+
+test.each<[what: string, events: [partition: number, n: number, user: string, ms: number][], isTied: boolean]>([
+  [
+    'different amounts',
+    [
+      [0, 5, 'a', 0],
+      [1, 1, 'a', 0],
+    ],
+    true,
+  ],
+  [
+    'different amounts in different groups',
+    [
+      [0, 5, 'a', 0],
+      [1, 1, 'b', 0],
+      [2, 1, 'b', 0],
+    ],
+    true,
+  ],
+  [
+    'equal amounts',
+    [
+      [0, 5, 'a', 0],
+      [1, 5, 'a', 0],
+    ],
+    false,
+  ],
+  [
+    'one partition',
+    [
+      [1, 1, 'a', 0],
+      [1, 5, 'b', 0],
+    ],
+    false,
+  ],
+  [
+    'an amount that its own partition replaces',
+    [
+      [0, 5, 'a', 0],
+      [1, 1, 'a', 0],
+      [1, 5, 'b', 0],
+    ],
+    false,
+  ],
+  [
+    'a later arrival',
+    [
+      [0, 5, 'a', 0],
+      [1, 1, 'a', 0],
+      [2, 7, 'a', 1],
+    ],
+    false,
+  ],
+])('QRY-8: a read warns only if the number of a partition decides latest: %s', async (_what, events, isTied) => {
+  const table = await new Table(...TOTALS).split(3);
+  for (const [nth, [partition, n, user, ms]] of events.entries()) {
+    const value = JSON.stringify({ customer: 'c1', user, time: '2026-03-01', n });
+    const stream = table.partitions[partition]!;
+    await table.rig.append(
+      stream,
+      anEvent(`e${nth}`, nth + 1, { value, wallClock: new Date(1.7e12 + ms).toISOString() }),
+    );
+    await table.rig.announce(stream);
+  }
+  await rest(table.worker);
+  const warning = isTied ? expect.stringContaining('the latest "n" is arbitrary in 1 of the results') : null;
+  const warnings = isTied ? [warning] : undefined;
+  expect(await table.query('usage', { by: 'customer' })).toMatchObject({ warnings });
+  expect(await table.query('usage', {}, { org: 'c1' })).toMatchObject({ warnings });
+  expect(await findDocument(table.rig.views, S, 'customers', 'c1', table.worker.totals)).toMatchObject({ warning });
+});

@@ -20,6 +20,7 @@ export type Machines = { machines: readonly Machine[]; truncated: boolean };
 
 export type Intake = { pending: bigint };
 export type TenantIntake = Intake & { oldest_ms: number };
+export type TableIntake = { has_rejects: boolean; former_dead_letters: bigint; queue_losses: readonly string[] };
 
 export interface Queue {
   tenant: string;
@@ -40,6 +41,8 @@ export interface DeadLetter {
   idempotency_key: string | null;
   reason: string;
   parked_at: string;
+  /** When ingest received it, if the body is an event. */
+  arrived_at?: string;
   bytes: number;
   /** Only for a single letter. A body that is not UTF-8 is in `body_base64`. */
   body?: string;

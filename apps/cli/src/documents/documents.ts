@@ -7,7 +7,7 @@ import { Doubts, kindsOf, sayWhatExists, someOf } from '../reading/notes.ts';
 import { listRoute, type Page, pageOf, pageOfOne, seqOf, type Source, topicOf } from '../reading/pages.ts';
 import { printerOf } from '../reading/printer.ts';
 import { type Row, shownRowOf } from '../reading/rows.ts';
-import { waitForEvents } from '../reading/wait.ts';
+import { waitApisOf, waitForEvents } from '../reading/wait.ts';
 import { complain, flush, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const documents: Command = {
@@ -40,7 +40,9 @@ export const documents: Command = {
     const target = targetOf(typed);
     const api = target.api('fold');
     const source = { api, stream, kind: given ?? topicOf(stream)?.table ?? (await askForKind(api, stream)) };
-    const head = typed.flags.has('wait') ? await waitForEvents(target, stream) : null;
+    const waited = typed.flags.has('wait') ? await waitForEvents(waitApisOf(target), stream) : null;
+    for (const { message } of waited?.warnings ?? []) complain(`warning: ${message}`);
+    const head = waited?.head ?? null;
     const call = { ...typed, values: { ...typed.values, ...(head !== null && { 'min-seq': String(head) }) } };
     if (call.flags.has('follow')) return (await import('../reading/follow.ts')).follow(call, source, id, waitOf(call));
     return id === undefined ? list(call, source) : show(call, source, id);

@@ -18,7 +18,7 @@ export interface HttpResponse {
   readonly text: string;
 }
 
-interface Request {
+export interface Request {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
   /** Default: 30 seconds for a GET, otherwise 5 minutes. Infinity is for work that grows with a stream. */

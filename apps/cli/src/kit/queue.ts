@@ -1,11 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TenantIntake } from '@tidemark/wire/responses';
 import { type Api, segment } from './api.ts';
+import { STALLED_MS, retrying } from './retrying-api.ts';
 import { EXIT, Problem, type Progress } from './terminal.ts';
 
 const POLL_MS = 100;
-/** A wait ends when nothing has moved for this long. */
-const STALLED_MS = 60_000;
 /** The age of a queued event is only as exact as the clocks of the servers. */
 const SKEW_MS = 1000;
 
@@ -13,7 +12,8 @@ const SKEW_MS = 1000;
  * Waits until the events that the tenant had queued before the call are ops or dead letters. Returns false if this
  * relay has no access to the queue.
  */
-export async function waitForQueue(relay: Api, tenant: string, report: Progress): Promise<boolean> {
+export async function waitForQueue(api: Api, tenant: string, report: Progress): Promise<boolean> {
+  const relay = retrying(api);
   const startedMs = performance.now();
   const stall = new Stall(`the queue of tenant ${tenant} is not draining: see tidemark doctor`);
   for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
@@ -22,7 +22,8 @@ export async function waitForQueue(relay: Api, tenant: string, report: Progress)
     if (answer.status === 404) return false;
     if (answer.status !== 200) throw relay.refusal(answer);
     const queued = relay.jsonOf<TenantIntake>(answer);
-    const queuedAtMs = askedMs - queued.oldest_ms;
+    // An age of 0 proves nothing: it is also reported while a clock is behind the time of the oldest event.
+    const queuedAtMs = queued.oldest_ms > 0 ? askedMs - queued.oldest_ms : startedMs;
     if (queued.pending === 0 || queuedAtMs > startedMs + SKEW_MS) return true;
     report(`waiting for ${queued.pending} queued events of tenant ${tenant}`);
     if (Number(queued.pending) >= fewest && queuedAtMs < earliestMs + SKEW_MS) stall.check();

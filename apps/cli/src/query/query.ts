@@ -1,16 +1,21 @@
-import { JsonObject, QUERY_PARAMETERS, streamName, writeJson } from '@tidemark/wire';
-import type { QueryResponse } from '@tidemark/wire/responses';
+import { isDeepStrictEqual } from 'node:util';
+import { Concerns } from '@tidemark/fold/concerns';
+import { JsonObject, QUERY_PARAMETERS, parsePartitionName, streamName, writeJson } from '@tidemark/wire';
+import type { QueryResponse, QueryWarning } from '@tidemark/wire/responses';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
-import { type HttpResponse, segment, streamRoute } from '../kit/api.ts';
+import { type Api, type HttpResponse, type Read, segment, streamRoute } from '../kit/api.ts';
 import type { Call, Command } from '../kit/command.ts';
-import { complain, flush, sayAll, sayRaw, usage, withProgress } from '../kit/terminal.ts';
+import { retrying } from '../kit/retrying-api.ts';
+import { complain, EXIT, flush, sayAll, sayRaw, usage, withProgress } from '../kit/terminal.ts';
 import { csvCell } from '../reading/csv.ts';
 import { Grid } from '../reading/grid.ts';
 import { Doubts } from '../reading/notes.ts';
 import { bodyOf, type Source, topicOf } from '../reading/pages.ts';
 import { cellsOf, Columns } from '../reading/rows.ts';
 import { Stall } from '../kit/queue.ts';
-import { waitForEvents, waitForRebuild } from '../reading/wait.ts';
+import type { Unstored } from '../reading/unstored.ts';
+import { type WaitApis, waitApisOf, waitForEvents, waitForRebuild } from '../reading/wait.ts';
+import { judge, parseAccepted } from './strict.ts';
 
 export const query: Command = {
   summary: 'aggregate a total: over a range, by window or field, with top N and distinct counts',
@@ -28,58 +33,107 @@ export const query: Command = {
     'order RESULT': 'such as count; descending with --order=-sum.price',
     'limit N': 'print only the first N rows',
     wait: 'first wait until the cutoff is a minute old and queued events are folded; needs read and observe',
+    strict: 'exit with 1 if the result may be incomplete; implies --wait',
+    'accept LIST': 'with --strict: pass despite reviewed causes, up to a count, such as rejects=2,undated=1',
     csv: 'print CSV',
     ...TENANT_OPTION,
     ...targetOptions('fold', 'relay'),
   },
   notes: [
-    'Warnings go to standard error. Check them before you bill.',
+    'Warnings go to standard error. Only with --strict do they change the exit code, so use it in a billing job.',
     'Examples:',
     '  tidemark query calls usage --by customer --order=-sum.price --limit 10',
     `  tidemark query calls usage --where '{"customer":"acme"}' --window month --distinct user`,
-    '  tidemark query calls usage --from 2026-03-17 --to 2026-04-17 --arrived-to 2026-04-18 --by customer --wait --csv',
+    '  tidemark query calls usage --from 2026-03-17 --to 2026-04-17 --arrived-to 2026-04-18 --by customer --strict --csv',
   ],
   run,
 };
 
+type Body = Read<QueryResponse<bigint>>;
+
 const TIMEOUT_MS = 600_000;
 
-async function run(call: Call): Promise<void> {
+async function run(call: Call): Promise<number> {
   const [table, total] = call.args;
   if (!table || !total) throw usage('query: give a table and one of its totals; tidemark table list shows them');
   if (call.json && call.flags.has('csv')) throw usage('give --csv or --json, not both');
-  const [target, waits] = [targetOf(call), call.flags.has('wait')];
+  const isStrict = call.flags.has('strict');
+  if (!isStrict && call.values.accept !== undefined) throw usage('--accept needs --strict');
+  const accepted = parseAccepted(call.values.accept);
+  const target = targetOf(call);
   const isStream = call.values.tenant === undefined && topicOf(table) !== null;
-  const [api, stream] = [target.api('fold'), isStream ? table : streamName(target.tenant, table)];
-  const source = { api, stream, kind: total };
-  // With --wait, this first request finds mistakes before the wait, and resolves the cutoff in the zone of the total.
-  let response = await request(call, source);
-  if (waits) {
-    const head = await waitForEvents(target, stream, api.jsonOf<QueryResponse<bigint>>(response).cutoff);
+  const stream = isStream ? table : streamName(target.tenant, table);
+  if (isStrict && parsePartitionName(stream) !== null)
+    throw usage(`--strict: ${stream} has only a part of the events; give the name of its table`);
+  const apis = waits(call) ? waitApisOf(target) : null;
+  const source = { api: apis?.fold ?? retrying(target.api('fold')), stream, kind: total };
+
+  const { response, unstored } =
+    apis === null
+      ? { response: await request(call, source), unstored: null }
+      : await waitAndRequest(call, source, apis);
+  await printResult(call, source.api, response);
+  const body = source.api.jsonOf<QueryResponse<bigint>>(response);
+  const warnings = [...(unstored?.warnings ?? []), ...warningsIn(response, body)];
+  const doubts = new Doubts(source, { isTotal: true, hasWaited: apis !== null });
+  if (!isStrict) for (const { message } of warnings) doubts.warn(message);
+  // A customer's token gets no seqs.
+  if (body.folded_through !== undefined) {
+    const foldedThrough = BigInt(body.folded_through);
+    if (!call.json) doubts.sayWatermark(foldedThrough, body.partitions !== undefined);
+    doubts.sayMoved(foldedThrough, BigInt(body.last_seq ?? 0));
+    if (!isStrict) await doubts.sayIncomplete(foldedThrough, false);
+  }
+  return isStrict ? judge([...warnings, ...uncheckedIn(stream, body, unstored)], accepted) : EXIT.ok;
+}
+
+const waits = ({ flags }: Call): boolean => flags.has('wait') || flags.has('strict');
+
+async function waitAndRequest(
+  call: Call,
+  source: Source,
+  apis: WaitApis,
+): Promise<{ response: HttpResponse; unstored: Unstored }> {
+  const { api, stream } = source;
+  // This first request finds mistakes before the wait, and resolves the bounds in the zones of the total.
+  let body = api.jsonOf<QueryResponse<bigint>>(await request(call, source));
+  for (;;) {
+    const { scope, cutoff } = body;
+    const { head, ...unstored } = await waitForEvents(
+      apis,
+      stream,
+      new Concerns(scope, cutoff, call.values.where),
+      cutoff,
+    );
     const stall = rebuildStall(stream);
+    // An operator's rebuild may be the repair of a wrong total.
+    if (call.flags.has('strict')) await waitForRebuild(api, stream, stall);
+    let response: HttpResponse;
     for (; ; await waitForRebuild(api, stream, stall)) {
       response = await request(call, source, head === null ? {} : { min_seq: String(head), wait: '25' });
-      if (!api.jsonOf<QueryResponse<bigint>>(response).rebuilding) break;
+      body = api.jsonOf<QueryResponse<bigint>>(response);
+      if (!body.rebuilding) break;
     }
+    // A changed total may have another zone or `where`, so that other events concern it.
+    const isSameScope = scope === undefined || body.scope === undefined || isDeepStrictEqual(scope, body.scope);
+    if (isSameScope && cutoff === body.cutoff) return { response, unstored };
   }
-  const rows = bodyOf(api, response).members.get('rows');
-  if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.unexpectedResponse();
-  const { columns, more, folded_through, partitions, last_seq = 0 } = api.jsonOf<QueryResponse<bigint>>(response);
-  if (rows.length > 0) print(call, rows);
-  else if (columns && call.flags.has('csv')) sayRaw([columns.map(csvCell).join()], '\r\n');
-  await flush();
+}
 
-  if (more || !call.json) complain(`${rows.length} rows${more ? '; --limit left out more' : ''}`);
-  if (rows.length === 0 && call.values['arrived-to'] && !call.values['arrived-from'])
-    complain('--arrived-to excludes events that were sent or imported after it, whatever their event time');
-  const doubts = new Doubts(source, { isTotal: true, hasWaited: waits });
-  // The warning includes the number of undated events.
-  doubts.warn(response.headers.get('tidemark-warning'));
-  // A customer's token gets no seqs.
-  if (folded_through === undefined) return;
-  if (!call.json) doubts.sayWatermark(BigInt(folded_through), partitions !== undefined);
-  doubts.sayMoved(BigInt(folded_through), BigInt(last_seq));
-  await doubts.sayIncomplete(BigInt(folded_through), false);
+/** A customer's token, and any token at a fold-worker of 0.3.0, gets only the header. */
+function warningsIn({ headers }: HttpResponse, { warnings }: Body): QueryWarning[] {
+  const message = headers.get('tidemark-warning');
+  if (warnings === undefined) return message === null ? [] : [{ message }];
+  return warnings.map(({ count, ...rest }) => (count === undefined ? rest : { ...rest, count: BigInt(count) }));
+}
+
+/** Reasons why the absence of warnings proves nothing. */
+function uncheckedIn(stream: string, { scope, warnings }: Body, unstored: Unstored | null): QueryWarning[] {
+  if (warnings === undefined || unstored?.isRelayOld)
+    return [{ message: 'services of 0.3.0 cannot tell whether a result is complete: upgrade all services' }];
+  if (!scope?.old_format) return [];
+  const what = 'version 0.2.0 began this total, so it cannot tell whether events lack an amount';
+  return [{ cause: 'old-format', count: 1n, message: `${what}: run tidemark fold rebuild ${stream}` }];
 }
 
 const rebuildStall = (stream: string): Stall =>
@@ -97,10 +151,22 @@ async function request(call: Call, { api, stream, kind }: Source, wait = {}): Pr
   });
   if (response.status === 200) return response;
   // Partitions switch to a new definition one by one, and cannot be added up until all have.
-  if (response.status === 503 && call.flags.has('wait') && (await waitForRebuild(api, stream, rebuildStall(stream))))
+  if (response.status === 503 && waits(call) && (await waitForRebuild(api, stream, rebuildStall(stream))))
     return request(call, { api, stream, kind }, wait);
   const refusal = api.refusal(response);
   throw response.status === 400 ? usage(refusal.message) : refusal;
+}
+
+async function printResult(call: Call, api: Api, response: HttpResponse): Promise<void> {
+  const rows = bodyOf(api, response).members.get('rows');
+  if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.unexpectedResponse();
+  const { columns, more } = api.jsonOf<QueryResponse<bigint>>(response);
+  if (rows.length > 0) print(call, rows);
+  else if (columns && call.flags.has('csv')) sayRaw([columns.map(csvCell).join()], '\r\n');
+  await flush();
+  if (more || !call.json) complain(`${rows.length} rows${more ? '; --limit left out more' : ''}`);
+  if (rows.length === 0 && call.values['arrived-to'] && !call.values['arrived-from'])
+    complain('--arrived-to excludes events that were sent or imported after it, whatever their event time');
 }
 
 function print({ json, flags }: Call, objects: readonly JsonObject[]): void {

@@ -1,39 +1,57 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Concerns } from '@tidemark/fold/concerns';
 import { lowest } from '@tidemark/kernel';
-import type { DeadLetter, FoldedThrough, NotFolded, StreamEnds, Watermark } from '@tidemark/wire/responses';
+import type { FoldedThrough, NotFolded, StreamEnds, Watermark } from '@tidemark/wire/responses';
 import type { Target } from '../context/contexts.ts';
 import { sum } from '../health/survey.ts';
 import { type Api, type Read, segment, streamRoute } from '../kit/api.ts';
 import { Stall, waitForQueue } from '../kit/queue.ts';
-import { complain, EXIT, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
-import { someOf } from './notes.ts';
+import { retrying } from '../kit/retrying-api.ts';
+import { Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 import { topicOf } from './pages.ts';
+import { ARRIVAL_LAG_MS, type Unstored, findUnstored } from './unstored.ts';
 
-/** Ingest stamps an event before it queues it, and its clock may be behind. */
-const CUTOFF_AGE_MS = 60_000;
 const CUTOFF_WAIT_MS_MAX = 3_600_000;
 const REBUILD_POLL_MS = 200;
 
-/**
- * Waits until every event that was acknowledged before the call, or that arrived before `cutoff`, is folded or a dead
- * letter. Warns of dead letters, and rejects if it cannot tell. Returns the seq that a read must ask for, or null if
- * the table has partitions.
- */
-export async function waitForEvents({ api, named }: Target, stream: string, cutoff?: string): Promise<bigint | null> {
+/** The services that `--wait` asks. */
+export interface WaitApis {
+  readonly relay: Api;
+  readonly fold: Api;
+}
+
+export interface Waited extends Unstored {
+  /** The seq that a read must ask for, or null if the table has partitions. */
+  readonly head: bigint | null;
+}
+
+export function waitApisOf({ api, named }: Target): WaitApis {
   // The relay of another deployment would have nothing to wait for.
   if (named.includes('fold') !== named.includes('relay')) throw usage('--wait: give both --fold and --relay');
-  const [relay, topic] = [api('relay'), topicOf(stream)];
+  return { relay: retrying(api('relay')), fold: retrying(api('fold')) };
+}
+
+/**
+ * Waits until every event that was acknowledged before the call, or that arrived before `cutoff`, is folded or known
+ * to be outside the log. Rejects if it cannot tell.
+ */
+export async function waitForEvents(
+  { relay, fold }: WaitApis,
+  stream: string,
+  concerns: Concerns = new Concerns(),
+  cutoff?: string,
+): Promise<Waited> {
+  const topic = topicOf(stream);
   return withProgress(async (report) => {
     if (topic !== null) {
       if (cutoff !== undefined) await waitForCutoff(relay, topic.tenant, cutoff, report);
       if (!(await waitForQueue(relay, topic.tenant, report)))
         throw new Problem(`${relay.url} does not show its queue: give a relay with RELAY_INTAKE=on as --relay`);
-      // This comes before the head, so that a letter that is replayed meanwhile is either named or folded.
-      await warnOfDeadLetters(relay, topic.tenant, topic.table);
     }
+    const unstored = topic && (await findUnstored({ ...topic, relay, concerns, report }));
     const { head, partitions } = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
-    await waitForFold(api('fold'), stream, partitions ? 'head' : BigInt(head), report);
-    return partitions ? null : BigInt(head);
+    await waitForFold(fold, stream, partitions ? 'head' : BigInt(head), report);
+    return { head: partitions ? null : BigInt(head), warnings: [], isRelayOld: false, ...unstored };
   }).catch((error: unknown) => {
     if (!(error instanceof Problem)) throw error;
     throw new Problem([...error.lines, '--wait: events may be missing, so nothing was printed'], error.exitCode);
@@ -55,36 +73,23 @@ export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise
   });
 }
 
-/** Uses the relay's clock, because this machine's may be ahead. */
+/** Uses the earlier of the relay's clock and this machine's, because either may be ahead. */
 async function waitForCutoff(relay: Api, tenant: string, cutoff: string, report: Progress): Promise<void> {
   for (; ; await sleep(1000)) {
     const response = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
     if (response.status !== 200 && response.status !== 404) throw relay.refusal(response);
-    const aheadMs = Date.parse(cutoff) - Date.parse(response.headers.get('date') ?? '');
+    const aheadMs = Date.parse(cutoff) - Math.min(Date.now(), Date.parse(response.headers.get('date') ?? ''));
     if (Number.isNaN(aheadMs)) throw new Problem(`${relay.url} sends no Date header: let your gateway pass it on`);
-    if (aheadMs <= -CUTOFF_AGE_MS) return;
+    if (aheadMs <= -ARRIVAL_LAG_MS) return;
     if (aheadMs > CUTOFF_WAIT_MS_MAX)
       throw usage(`the cutoff ${cutoff} is more than an hour away: run this after it, or without --wait for a draft`);
-    report(`waiting ${Math.ceil((aheadMs + CUTOFF_AGE_MS) / 1000)} s until the cutoff is a minute old`);
+    report(`waiting ${Math.ceil((aheadMs + ARRIVAL_LAG_MS) / 1000)} s until the cutoff is a minute old`);
   }
-}
-
-async function warnOfDeadLetters(relay: Api, tenant: string, table: string): Promise<void> {
-  const ids: string[] = [];
-  try {
-    for await (const letter of relay.list<DeadLetter>(`/v1/dead-letters/${segment(tenant)}`, 'dead_letters'))
-      if (letter.table === table) ids.push(String(letter.id));
-  } catch (error) {
-    const hasNoQueue = error instanceof Problem && error.exitCode === EXIT.notFound;
-    if (!hasNoQueue) throw error;
-  }
-  if (ids.length === 0) return;
-  const fix = `a replay can change this result; see tidemark dlq list --tenant ${tenant}`;
-  complain(`warning: ${ids.length} dead letters of ${table} are not included (${someOf(ids)}): ${fix}`);
 }
 
 /** Returns the sum of the watermarks. Under load the heads keep moving, so `head` means those at the first request. */
-export async function waitForFold(fold: Api, stream: string, head: bigint | 'head', report: Progress): Promise<bigint> {
+export async function waitForFold(api: Api, stream: string, head: bigint | 'head', report: Progress): Promise<bigint> {
+  const fold = retrying(api);
   const goal = head === 'head' ? 'its heads' : `seq ${head}`;
   const stall = new Stall(`the fold of ${stream} does not advance to ${goal}: see tidemark fold status`);
   let heads = head === 'head' ? undefined : [head];

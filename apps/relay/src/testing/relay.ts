@@ -125,7 +125,11 @@ export async function startRelay(options: SpecRelayOptions = {}) {
     consumers: new TableConsumers(consumers, layouts),
     registry: new MemoryPrefixRegistry(),
     presence: hasPresence ? new PresenceService(new MemoryPresenceBoard(), time) : null,
-    events: { intake, deadLetters: new DeadLetters(broker, appends, router) },
+    events: {
+      intake,
+      deadLetters: new DeadLetters(broker, appends, router),
+      tableIntake: { database: lifetime?.database ?? opStore, broker, countFormerLetters: async () => 0n },
+    },
     announceErasure,
     queues: broker,
     metrics,

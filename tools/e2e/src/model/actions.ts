@@ -6,6 +6,7 @@ import { duckDbEnv } from '../export/export-site.ts';
 import { root } from '../testing/root.ts';
 import { TOTAL, byId, check, endsOf, existing, pull, routeOf, same } from './check.ts';
 import { type Deployment, SERVICES, untilPasses } from '../testing/deployment.ts';
+import { CALLS, sendStray } from './invoices.ts';
 import * as rules from './model.ts';
 import {
   type Entry,
@@ -116,7 +117,14 @@ async function untilCut(site: Deployment, name: StreamName, seq: number): Promis
 }
 
 export const ACTIONS: Readonly<Record<string, Action>> = {
-  post: sending('0.sales', 4),
+  post: {
+    ...sending('0.sales', 4),
+    async run(model, site, pick) {
+      const entries = rules.addEntries(model, '0.sales', pick([2, 1, 5]));
+      await sendStray(model, site, pick);
+      await send(site, '0.sales', entries);
+    },
+  },
   'send a signed webhook': sending('0.hooks', 1),
   push: sending('notes', 1),
   repeat: repeating({}),
@@ -246,6 +254,7 @@ export async function install(model: Model, site: Deployment, hasPacks: boolean)
   await createStore(site, model.stores[0]!);
   site.write('secrets/key', SECRET);
   site.write('tables/0/tables/hooks.json', { ordered: true, sender: { format: 'standard-webhooks', secret: 'key' } });
+  site.write('tables/0/tables/calls.json', CALLS);
   site.write('retention.json', { rules: [] });
   writeTable(model, site);
   writeWebhooks(model, site);

@@ -54,11 +54,24 @@ interface ExportedFile {
   state: 'valid' | 'erased' | 'lost';
 }
 
+/** An acknowledged event of the table `calls` that no invoice has. It arrived today. */
+export interface Stray {
+  readonly cause: 'rejects' | 'dead-letters' | 'undated';
+  readonly customer: string | null;
+}
+
+/** An invoice of one customer or of all, for arrivals before, during or after the test. */
+export interface Invoice {
+  readonly customer: string | null;
+  readonly arrivals: 'earlier' | 'now' | 'later';
+}
+
 /** The total counts the sales whose amount is at least `revision`. */
 export interface Stored {
   streams: Record<StreamName, Stream>;
   readers: Reader[];
   revision: number;
+  strays: Stray[];
 }
 
 export interface Model extends Stored {
@@ -81,7 +94,7 @@ const emptyStream = (erasures = 0): Stream => ({ entries: [], archived: 0, delet
 
 export function newModel(store: Store, isUpgraded: boolean): Model {
   const streams = perStream(() => emptyStream());
-  const stored = { streams, readers: [], revision: 1 };
+  const stored = { streams, readers: [], revision: 1, strays: [] };
   return {
     ...stored,
     stores: [store],
@@ -135,7 +148,8 @@ export function erase(model: Model, source: Source): void {
 }
 
 export function backUp(model: Model): void {
-  model.backup = structuredClone({ streams: model.streams, readers: model.readers, revision: model.revision });
+  const { streams, readers, revision, strays } = model;
+  model.backup = structuredClone({ streams, readers, revision, strays });
 }
 
 /** A restore keeps the backup, the archive and all erasures. It returns the entries that are lost. */
@@ -157,6 +171,7 @@ export function restore(model: Model, backup: Stored): Record<StreamName, Entry[
     if (file.state === 'valid' && file.end > saved(file.stream).entries.length) file.state = 'lost';
   model.wasRestored = true;
   model.revision = backup.revision;
+  model.strays = [...backup.strays];
   applyTableFile(model);
   return lost;
 }
@@ -187,6 +202,14 @@ export function totalOf(model: Model): object[] {
     count: own.length,
     sum: { amount: own.reduce((sum, { amount }) => sum + amount, 0) },
   }));
+}
+
+/** What `--strict` must ask to accept, sorted. */
+export function causesOf({ strays }: Model, { customer, arrivals }: Invoice): string[] {
+  const concerning = strays.filter(
+    (stray) => arrivals === 'now' && (customer === null || stray.customer === null || stray.customer === customer),
+  );
+  return [...Map.groupBy(concerning, ({ cause }) => cause)].map(([cause, { length }]) => `${cause}=${length}`).sort();
 }
 
 export const wantedBy = ({ customer }: Reader, entries: Entry[]): Entry[] =>

@@ -3,6 +3,7 @@ import { root } from '../testing/root.ts';
 import { ACTIONS, type Pick, install } from './actions.ts';
 import { check, checkHealth } from './check.ts';
 import { Deployment } from '../testing/deployment.ts';
+import { checkInvoices } from './invoices.ts';
 import { type Model, STORES, newModel } from './model.ts';
 import type { Servers } from '../testing/servers.ts';
 
@@ -71,6 +72,7 @@ export async function runSequence(seed: number, options: SequenceOptions): Promi
         await install(model, site, hasPacks);
         await fc.asyncModelRun(() => ({ model, real }), commands);
         await check(model, site);
+        await checkInvoices(model, site);
         await checkHealth(model, site);
         if (result.failure === null) result = { ...result, actions: real.actions };
       } catch (error) {

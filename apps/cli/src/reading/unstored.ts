@@ -1,0 +1,174 @@
+import type { Concerns } from '@tidemark/fold/concerns';
+import { rejectsTable } from '@tidemark/tables';
+import { type QueryWarning, decodeEvent, streamName } from '@tidemark/wire';
+import type { DeadLetter, PulledOps, StreamEnds, TableIntake } from '@tidemark/wire/responses';
+import { errorOfReject } from '../health/rejects.ts';
+import { type Api, type Read, segment, streamRoute } from '../kit/api.ts';
+import { Stall } from '../kit/queue.ts';
+import { EXIT, Problem, type Progress, shortened } from '../kit/terminal.ts';
+import { someOf } from './notes.ts';
+
+export interface Search {
+  readonly relay: Api;
+  readonly tenant: string;
+  readonly table: string;
+  readonly concerns: Concerns;
+  readonly report: Progress;
+}
+
+export interface Unstored {
+  readonly warnings: readonly QueryWarning[];
+  /** A relay of 0.3.0 reports no losses of its queue, and its own clock can falsify the age of queued events. */
+  readonly isRelayOld: boolean;
+}
+
+/** Ingest stamps an event before it queues it, and its clock may be behind. */
+export const ARRIVAL_LAG_MS = 60_000;
+const PAGE_OPS = 10_000;
+
+/**
+ * Finds acknowledged events that concern a read, but are not in the table's log (QRY-8). Call it when the queue has
+ * drained, and before reading the table's head: a dead letter that is replayed meanwhile is then named or folded.
+ */
+export async function findUnstored(search: Search): Promise<Unstored> {
+  const { relay, tenant, table } = search;
+  const letters = await findDeadLetters(search);
+  const intake = await unless(
+    EXIT.notFound,
+    relay.request<TableIntake>('GET', `/v1/intake/${segment(tenant)}/${segment(table)}`),
+  );
+  const rejects = intake?.has_rejects === false ? [] : await findRejects(search);
+  const ofBroker = intake === null ? [] : brokerWarnings(search, intake);
+  return { warnings: [...letters, ...rejects, ...ofBroker], isRelayOld: intake === null };
+}
+
+/** A reject passes the queue like an event, so it can become a dead letter too. */
+async function findDeadLetters({ relay, tenant, table, concerns, report }: Search): Promise<QueryWarning[]> {
+  const route = `/v1/dead-letters/${segment(tenant)}`;
+  const letters = await unless(EXIT.notFound, Array.fromAsync(relay.list<DeadLetter>(route, 'dead_letters')));
+  const ids: string[] = [];
+  let isDenied = false;
+  for (const letter of letters ?? []) {
+    if (letter.table !== table && letter.table !== rejectsTable(table)) continue;
+    report(`checking the dead letter ${letter.id}`);
+    const arrivedMs = arrivalOf(letter, concerns);
+    let record: string | null = null;
+    if (!isDenied && concerns.needsRecord(arrivedMs)) {
+      const response = await relay.send('GET', `${route}/${segment(String(letter.id))}`);
+      if (![200, 403, 404].includes(response.status)) throw relay.refusal(response);
+      isDenied = response.status === 403;
+      if (response.status === 200) record = parseLetter(relay.jsonOf<DeadLetter>(response), table);
+    }
+    if (concerns.includes(arrivedMs, record)) ids.push(String(letter.id));
+  }
+  if (ids.length === 0) return [];
+  const what = `${ids.length} dead letters of ${table} are not included (${someOf(ids)})`;
+  const unknown = isDenied ? ', and only a token with admin on the tenant can read whose they are' : '';
+  const fix = `a replay can change this result; see tidemark dlq list --tenant ${tenant}, and replay or drop them`;
+  return [{ cause: 'dead-letters', count: BigInt(ids.length), message: `${what}${unknown}: ${fix}` }];
+}
+
+/** Returns NaN if it is unknown. An event arrives before it is parked, which is enough to rule out an old one. */
+function arrivalOf({ arrived_at, parked_at }: Read<DeadLetter>, { sinceMs }: Concerns): number {
+  if (arrived_at !== undefined) return Date.parse(arrived_at);
+  return Date.parse(parked_at) < sinceMs - ARRIVAL_LAG_MS ? Date.parse(parked_at) : Number.NaN;
+}
+
+function parseLetter(letter: Read<DeadLetter>, table: string): string | null {
+  try {
+    const { data } = decodeEvent(Buffer.from(letter.body ?? ''));
+    return letter.table === table ? data : parseRejectedText(data);
+  } catch {
+    return null;
+  }
+}
+
+function parseRejectedText(reject: string): string | null {
+  try {
+    return String((JSON.parse(reject) as { text: unknown }).text);
+  } catch {
+    return null;
+  }
+}
+
+async function findRejects(search: Search): Promise<QueryWarning[]> {
+  const { relay, tenant, table, concerns } = search;
+  const stream = streamName(tenant, rejectsTable(table));
+  const ends = await unless(EXIT.denied, relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`));
+  if (ends === null)
+    return [{ message: `the rejects of ${table} were not checked: this token needs the permission read on ${stream}` }];
+
+  const { count, lastError, firstMs } = await scanRejects(search, stream, ends);
+  const warnings: QueryWarning[] = [];
+  const fix = `clear them with tidemark erase ${stream}`;
+  if (count > 0n) {
+    const what = `${count} rejected records of ${table} are not included (the last: ${shortened(lastError)})`;
+    const message = `${what}: see tidemark documents ${stream}, send them again, and ${fix}`;
+    warnings.push({ cause: 'rejects', count, message });
+  }
+  // Retention deletes the oldest ops, so the first that remains tells how recent the deleted ones can be.
+  const deleted = BigInt(ends.floor) - BigInt(ends.erased_through ?? ends.floor);
+  if (deleted > 0n && !(firstMs < concerns.sinceMs - ARRIVAL_LAG_MS)) {
+    const what = `retention has deleted rejects of ${table} through seq ${ends.floor}, so their arrival is unknown`;
+    const message = `${what}: review them with tidemark documents ${stream}, and ${fix}`;
+    warnings.push({ cause: 'deleted-rejects', count: deleted, message });
+  }
+  return warnings;
+}
+
+/** Reads every reject, since a log is not sorted by arrival. */
+async function scanRejects(
+  { relay, concerns, report }: Search,
+  stream: string,
+  { floor, head }: Read<StreamEnds>,
+): Promise<{ count: bigint; lastError: string; firstMs: number }> {
+  let count = 0n;
+  let lastError = '';
+  let firstMs: number | undefined;
+  const stall = new Stall(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
+  // On DynamoDB a pull can end below the head for a moment.
+  for (let cursor = BigInt(floor); cursor < BigInt(head);) {
+    report(`checking the rejects: seq ${cursor} of ${head}`);
+    const route = `/streams/${segment(stream)}/ops?since=${cursor}&limit=${PAGE_OPS}&wait=5`;
+    const { ops, next } = await relay.request<PulledOps>('GET', route);
+    if (BigInt(next) === cursor) stall.check();
+    else stall.moved();
+    cursor = BigInt(next);
+    for (const { value, wall_clock } of ops) {
+      const arrivedMs = Date.parse(wall_clock);
+      firstMs ??= arrivedMs;
+      const error = errorOfReject(value ?? '');
+      if (error === null || !concerns.includes(arrivedMs, parseRejectedText(value ?? ''))) continue;
+      count++;
+      lastError = error;
+    }
+  }
+  return { count, lastError, firstMs: firstMs ?? Infinity };
+}
+
+function brokerWarnings({ tenant, concerns }: Search, intake: Read<TableIntake>): QueryWarning[] {
+  const losses = intake.queue_losses.filter((time) => Date.parse(time) >= concerns.sinceMs);
+  const warnings = losses.map((time): QueryWarning => {
+    const what = `the queue of tenant ${tenant} was replaced, purged or rolled back before ${time}`;
+    const fix = 'send the events of that time again; ranges that begin later get no warning';
+    return { cause: 'queue-losses', count: 1n, message: `${what}, and may have lost events: ${fix}` };
+  });
+  const count = BigInt(intake.former_dead_letters);
+  if (count > 0n) {
+    const what = `the former broker holds ${count} dead letters of tenant ${tenant}, which cannot be checked`;
+    warnings.push({
+      cause: 'dead-letters',
+      count,
+      message: `${what}: set TIDEMARK_BROKER to it, and replay or drop them`,
+    });
+  }
+  return warnings;
+}
+
+/** Resolves to null if the request fails with this exit code. */
+function unless<T>(exitCode: number, request: Promise<T>): Promise<T | null> {
+  return request.catch((error: unknown) => {
+    if (error instanceof Problem && error.exitCode === exitCode) return null;
+    throw error;
+  });
+}

@@ -1,0 +1,38 @@
+import { Controller, Get, Inject, Param } from '@nestjs/common';
+import { type Broker, mayHaveLost, restoresOf } from '@tidemark/broker';
+import type { OpStore } from '@tidemark/op-store';
+import { rejectsTable } from '@tidemark/tables';
+import { streamName } from '@tidemark/wire';
+import type { TableIntake } from '@tidemark/wire/responses';
+
+export const TABLE_INTAKE = Symbol('TableIntakeParts');
+
+export interface TableIntakeParts {
+  /** Its floor is the end of the last erasure, whatever retention has removed. */
+  readonly database: Pick<OpStore, 'head' | 'floor'>;
+  readonly broker: Pick<Broker, 'leaseOwner'>;
+  countFormerLetters(tenant: string): Promise<bigint>;
+}
+
+/** Tells where a table's acknowledged events may be, other than in its log, its queue or its dead letters (QRY-8). */
+@Controller('v1/intake')
+export class TableIntakeController {
+  readonly #parts: TableIntakeParts;
+
+  constructor(@Inject(TABLE_INTAKE) parts: TableIntakeParts) {
+    this.#parts = parts;
+  }
+
+  @Get(':tenant/:table')
+  async describe(@Param('tenant') tenant: string, @Param('table') table: string): Promise<TableIntake> {
+    const { database, broker, countFormerLetters } = this.#parts;
+    const rejects = streamName(tenant, rejectsTable(table));
+    const erasedThrough = await database.floor(rejects);
+    const losses = (await restoresOf(broker)).filter((restore) => mayHaveLost(restore, tenant));
+    return {
+      has_rejects: (await database.head(rejects)) > erasedThrough,
+      former_dead_letters: await countFormerLetters(tenant),
+      queue_losses: losses.map(({ atMs }) => new Date(atMs).toISOString()),
+    };
+  }
+}

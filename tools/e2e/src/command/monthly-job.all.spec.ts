@@ -1,0 +1,141 @@
+// Runs the tables, the queries and the script of the billing guide, as the page has them, on months of history.
+import { execFile } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { parseArgs } from 'node:util';
+import { newSite, type Site } from '../testing/launcher.ts';
+import { root } from '../testing/root.ts';
+import { buildServices, ServiceProcess } from '../testing/service-process.ts';
+
+const GUIDE = readFileSync(path.join(root, 'docs/billing.md'), 'utf8').replaceAll('\\\n', '');
+const SCRIPT = /```bash\n([^]*?)```/.exec(GUIDE)![1]!;
+const COMMAND = `"${process.execPath}" "${root}/tools/launcher/tidemark.mjs" "$@"`;
+const DAY_MS = 86_400_000;
+const CUSTOMERS = ['acme', ...'bcdefghij'];
+
+let site: Site;
+let services: ServiceProcess[] = [];
+
+function bash(lines: string, tidemark = COMMAND): Promise<{ code: unknown; stdout: string; stderr: string }> {
+  const script = `set -e; tidemark() { ${tidemark}; }; export -f tidemark\n${lines}`;
+  const options = { cwd: site.folder, env: { PATH: process.env.PATH, ...site.env } };
+  return new Promise((resolve) =>
+    execFile('bash', ['-c', script], options, (error, stdout, stderr) =>
+      resolve({ code: error?.code ?? 0, stdout, stderr }),
+    ),
+  );
+}
+
+async function post(url: string, body: object): Promise<Response> {
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) });
+  expect(response.status).toBe(200);
+  return response;
+}
+
+/** Each customer has two events a day, and that of u2 arrives three days late. Day 0 is 17 May 2026. */
+async function addHistory(fromDaysAgo: number, toDaysAgo: number): Promise<void> {
+  const timeOf = (daysAgo: number) => new Date(Date.parse('2026-05-17T12:00Z') - daysAgo * DAY_MS).toISOString();
+  const event = {
+    envelope_version: 1,
+    lamport: 1,
+    site: 0,
+    domain: 'event',
+    field: 'body',
+    op_type: 'set',
+    author: '',
+  };
+  const ops = [];
+  for (let day = fromDaysAgo; day < toDaysAgo; day++)
+    for (const customer of CUSTOMERS)
+      for (const [user, delay] of [
+        ['u1', 0],
+        ['u2', 3],
+      ] as const) {
+        const id = `${day}-${customer}-${user}`;
+        const value = JSON.stringify({ id, time: timeOf(day), customer, user, price: 1, seats: 2 });
+        ops.push({ ...event, op_id: id, target_kind: 'calls', target_id: id, value, wall_clock: timeOf(day - delay) });
+      }
+  while (ops.length > 0) await post(`${site.urls.relay}/streams/0.calls/ops`, { ops: ops.splice(0, 1000) });
+}
+
+/** For each query of the page and of its script. */
+async function countGroupsRead(): Promise<number[]> {
+  const lines = ['cutoff=2026-04-18', ...GUIDE.match(/^tidemark query [^|>\n]*/gm)!, 'bash old-bill.sh 2026-05'];
+  const { stderr } = await bash(lines.join('\n'), 'echo "$*" >&2');
+  const names = ['from', 'to', 'arrived-from', 'arrived-to', 'window', 'by', 'distinct', 'where', 'order', 'limit'];
+  const options = Object.fromEntries(names.map((name) => [name, { type: 'string' as const }]));
+  const counts = [];
+  for (const line of stderr.trim().split('\n')) {
+    const { values, positionals } = parseArgs({ args: line.split(' '), options, strict: false });
+    const query = new URLSearchParams({ min_seq: 'head', wait: '55' });
+    for (const name of names.filter((one) => one in values)) query.set(name.replace('-', '_'), String(values[name]));
+    const response = await fetch(`${site.urls.fold}/v1/streams/0.calls/totals/${positionals[2]}?${query}`);
+    counts.push(((await response.json()) as { groups_read: number }).groups_read);
+  }
+  return counts;
+}
+
+beforeAll(async () => {
+  await buildServices();
+  site = await newSite();
+  site.env.TIDEMARK_TABLES_DIR = path.join(site.folder, 'tables');
+  writeFileSync(path.join(site.folder, 'bill.sh'), SCRIPT);
+  writeFileSync(
+    path.join(site.folder, 'old-bill.sh'),
+    SCRIPT.replace('first=2026', 'first=2024').replace(/^mv .*/m, ''),
+  );
+  const tables = GUIDE.match(/^tidemark table .*/gm)!.join('\n');
+  expect(await bash(tables.replaceAll('minute', 'day').replace('docs/', `"${root}"/docs/`))).toMatchObject({ code: 0 });
+  const file = path.join(site.folder, 'tables/0/tables/calls.json');
+  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), sender: { format: 'json' } }));
+  const clock = 'const now = Date.now, shift = Date.parse("2026-04-05") - now(); Date.now = () => now() + shift;';
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(clock)}`;
+  services = [new ServiceProcess('ingest', { ...site.env, NODE_OPTIONS }), new ServiceProcess('relay', site.env)];
+  await Promise.all(services.map((service) => service.listening()));
+  services.push(new ServiceProcess('fold-worker', site.env));
+  await services[2]!.listening();
+  await addHistory(0, 73);
+}, 300_000);
+
+afterAll(async () => {
+  for (const service of services) await service.destroy();
+  site.remove();
+});
+
+test('QRY-8: the monthly job bills each event once, and a reject fails only its month, until it is accepted', async () => {
+  const fileOf = (month: string) => path.join(site.folder, `invoice-${month}.ndjson`);
+  await post(`${site.urls.ingest}/v1/in/0/calls`, { id: 'r', time: '2026-04-05', customer: 'acme', price: '1,5' });
+  expect(await bash('bash bill.sh 2026-04')).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/warning: 1 rejected records of calls[^]*--accept rejects=1\n$/),
+  });
+  expect(existsSync(fileOf('2026-04'))).toBe(false);
+
+  const runs = 'bash bill.sh 2026-04 --accept rejects=1; bash bill.sh 2026-05; bash bill.sh 2026-06';
+  const { code, stdout } = await bash(`${runs}; grep -h acme invoice-*`);
+  const rows = stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  // From 17 March through 17 May there are 124 events.
+  expect([code, ...rows.map(({ late, sum }) => `${late ? 'late ' : ''}${sum.price}`)]).toEqual([
+    0,
+    '60',
+    '58',
+    'late 2',
+    '2',
+    'late 2',
+  ]);
+}, 120_000);
+
+test("QRY-3: the guide's queries read at most twice as many groups with ten times the history", async () => {
+  const young = await countGroupsRead();
+  await addHistory(73, 730);
+  const old = await countGroupsRead();
+  expect(young).toHaveLength(8);
+  for (const [nth, groups] of young.entries()) {
+    expect(groups).toBeGreaterThan(0);
+    expect(old[nth]).toBeLessThanOrEqual(2 * groups);
+  }
+}, 180_000);
