@@ -1,6 +1,6 @@
 import { STREAM, startFold } from './testing/fold.ts';
 
-test('the seqs of a jump are no lag, before and after a stream has a watermark', async () => {
+test('the seqs of a jump and of a burned end are no lag, before and after a stream has a watermark', async () => {
   const jumps = async (_stream: string, after: bigint) => (after < 5n ? [[3n, 5n] as const] : []);
   const fold = await startFold(undefined, undefined, { base: 5n, refresh: async () => {}, jumps });
   const lags = () =>
@@ -18,6 +18,8 @@ test('the seqs of a jump are no lag, before and after a stream has a watermark',
     await fold.worker.tick();
     jest.spyOn(fold.opStore, 'head').mockResolvedValue(7n);
     expect(await lags()).toEqual(both(3));
+    jest.spyOn(fold.opStore, 'burnedThrough').mockResolvedValue(7n);
+    expect(await lags()).toEqual(both(0));
   } finally {
     await fold.close();
   }

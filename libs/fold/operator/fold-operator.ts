@@ -117,8 +117,15 @@ export class FoldOperator {
     await timelines?.refresh();
     const head = await opStore.head(stream);
     const jumps = (await timelines?.jumps(stream, 0n)) ?? [];
+    if (await this.#isBurned(stream, mark?.watermark.foldedThrough ?? 0n, head)) return { lagOps: 0n, jumps };
     if (mark !== null) return { lagOps: await this.#lagOf(stream, mark, head), jumps };
     return { lagOps: highest(0n, head - countOf(jumps.map(([from, to]) => ({ from, to })))), jumps };
+  }
+
+  /** Whether the log proves that no op lies above `after`. If it cannot tell, the seqs count as lag. */
+  async #isBurned(stream: string, after: bigint, head: bigint): Promise<boolean> {
+    if (after >= head) return false;
+    return (await this.#options.opStore.burnedThrough(stream, after).catch(() => after)) >= head;
   }
 
   /** The streams whose mark has holes. */

@@ -18,6 +18,7 @@ export interface Facts {
   readonly queues: readonly Seen<Queue>[] | null;
   readonly streams: readonly StreamFacts[] | null;
   readonly worker: Seen<WorkerStatus> | null;
+  readonly stalls?: readonly Stall[] | null;
   readonly total_gaps?: readonly Seen<StreamGaps>[] | null;
   readonly consumers?: readonly Seen<ConsumerStatus>[] | null;
 }
@@ -46,7 +47,18 @@ export interface StreamFacts {
   readonly lag: bigint | null;
   /** The count stops at 1000. */
   readonly parked: number | null;
+  /** Ops that no reducer covers, if there are any. */
+  readonly not_folded?: number | undefined;
 }
+
+/** A stream that has work waiting, and whose watermarks have not moved for STALL_MS. */
+export interface Stall {
+  readonly stream: string;
+  readonly waiting: 'ops' | 'rebuild';
+}
+
+/** Longer than the 10 seconds for which a worker adds up a backlog before it saves the watermark. */
+export const STALL_MS = 15_000;
 
 export interface Trouble {
   /** A healthy deployment can have a `note`, so it fails nothing. */

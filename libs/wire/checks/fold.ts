@@ -1,4 +1,4 @@
-import { error, type Facts, note, quoted, seconds, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
+import { error, type Facts, note, quoted, seconds, STALL_MS, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
 
 const SAME_LOG = 'check that RELAY_STORE and FOLD_OP_STORE name the same log';
 
@@ -22,8 +22,24 @@ export function* lagging({ worker }: Facts): Iterable<Trouble> {
     yield warning(`${lag_ops} ops pending, for up to ${seconds(oldest_ms)}`, 'see tidemark fold holes, or add workers');
 }
 
-/** Ops that became no document, as far as this worker has seen them since it started. */
-export function* notFolded({ worker }: Facts): Iterable<Trouble> {
+/** In a backlog of this many ops, a stream may only be waiting for its turn. */
+const BACKLOG_OPS = 10_000n;
+
+/** Finds through any worker what only the stream's own worker reports as stuck, or as a failing feed. */
+export function* standingStill({ stalls, streams }: Facts): Iterable<Trouble> {
+  const backlog = (streams ?? []).reduce((sum, { lag }) => sum + (lag ?? 0n), 0n);
+  const inLog = 'the log or /readyz of its fold-worker has the reason; this ends when its watermark moves';
+  for (const { stream, waiting } of stalls ?? []) {
+    const subject = waiting === 'ops' ? `${stream} has unfolded ops, and its watermark` : `the rebuild of ${stream}`;
+    const what = `${subject} has not moved for ${seconds(STALL_MS)}`;
+    yield backlog < BACKLOG_OPS ? error(what, inLog) : warning(what, `add workers if all are busy, otherwise ${inLog}`);
+  }
+}
+
+const DECLARE = 'if they should be documents, declare them in FOLD_REDUCERS and raise the revision (docs/reducers.md)';
+
+/** Ops that became no document. A worker knows their domains only for the streams that it has seen. */
+export function* notFolded({ worker, streams }: Facts): Iterable<Trouble> {
   const { refused = 0, not_folded = [] } = worker ?? {};
   if (Number(refused) > 0)
     yield warning(`the views cannot store the ids of ${refused} streams`, 'use shorter ids; the log names them');
@@ -31,9 +47,12 @@ export function* notFolded({ worker }: Facts): Iterable<Trouble> {
     const why = has_reducer
       ? `the reducer of the domain ${domain} does not declare them`
       : `the domain ${domain} has no reducer`;
-    const cure = 'if they should be documents, declare them in FOLD_REDUCERS and raise the revision (docs/reducers.md)';
-    yield warning(`${ops} ops of ${stream} were not folded: ${why}`, cure);
+    yield warning(`${ops} ops of ${stream} were not folded: ${why}`, DECLARE);
   }
+  const explained = new Set(not_folded.map(({ stream }) => stream));
+  for (const { stream, not_folded: ops } of streams ?? [])
+    if (ops && !explained.has(stream))
+      yield warning(`${ops} ops of ${stream} were not folded: no reducer declares them`, DECLARE);
 }
 
 export function* parkedOps({ streams }: Facts): Iterable<Trouble> {

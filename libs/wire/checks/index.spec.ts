@@ -32,6 +32,7 @@ const failure = { at: NOW, reason: 'the receiver returned 500', attempts: 2 };
 const batch = { after: 0n, last: 1n, id: 'a', status: 422, at: NOW, retry: false };
 const row = (change: Partial<ConsumerStatus>) => ({ consumers: [{ ...webhook, ...change }] });
 const warns = (app: string, text: string) => ({ services: [{ app, outage: null, checks: {}, warnings: [text] }] });
+const withStream = (change: object) => ({ streams: [{ ...healthy.streams![0]!, ...change }] });
 const wrongTotal = { total_gaps: [{ stream: '0.t', gaps: [], problems: ['counts erased ops'] }] };
 const refused_signatures = [{ stream: '0.t', requests: 30, error: 'no match' }];
 
@@ -59,6 +60,12 @@ test.each<[RegExp, Partial<Facts>]>([
   [/^warning TidemarkServiceWarning: ingest: events are lost/, warns('ingest', 'events are lost')],
   [/^warning .*"0.t": counts erased ops/, wrongTotal],
   [/counts erased ops/, { ...wrongTotal, ...warns('fold-worker', 'stream "0.t": counts erased ops') }],
+  [/^error TidemarkFoldLagging: s has unfolded ops.* 15 s/, { stalls: [{ stream: 's', waiting: 'ops' }] }],
+  [
+    /^warning .* rebuild of s .* add workers/,
+    { stalls: [{ stream: 's', waiting: 'rebuild' }], ...withStream({ lag: 10_000n }) },
+  ],
+  [/^warning TidemarkOpsNotFolded: 3 ops of acme.events/, withStream({ not_folded: 3 })],
   [/^note TidemarkRecordsRejected: .* 7 records/, { rejected_records: 7 }],
   [/^note TidemarkViewIncomplete: .* 4 ops/, { truncated_seqs: 4 }],
   [/^note .* waits for the first op/, row({ stream: 'acme.evnts', head: 0n, lag: 0n, moved_at: LONG_AGO })],

@@ -7,9 +7,17 @@ import * as queues from './queues.ts';
 import * as services from './services.ts';
 import * as tables from './tables.ts';
 
-export { type Facts, quoted, type Rejects, type ServiceFacts, type StreamFacts } from './check.ts';
+export {
+  type Facts,
+  quoted,
+  type Rejects,
+  type ServiceFacts,
+  type Stall,
+  STALL_MS,
+  type StreamFacts,
+} from './check.ts';
 export { mayNameTable, MISSING_FIELD, tableOf } from './consumers.ts';
-export { FIX_FILE } from './tables.ts';
+export { FIX_FILE, MIXED_RULES } from './tables.ts';
 
 interface Check {
   readonly area: 'services' | 'settings' | 'stores' | 'tables' | 'queues' | 'fold' | 'consumers';
@@ -34,6 +42,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'queues', alert: 'TidemarkDeadLetters', find: queues.deadLetters },
   { area: 'fold', alert: 'TidemarkFoldIdle', find: fold.cutOffFromLog },
   { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.lagging },
+  { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.standingStill },
   { area: 'fold', alert: 'TidemarkOpsNotFolded', find: fold.notFolded },
   { area: 'fold', alert: 'TidemarkOpsParked', find: fold.parkedOps },
   { area: 'fold', alert: 'TidemarkServiceWarning', find: fold.wrongTotals },

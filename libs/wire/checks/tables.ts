@@ -2,6 +2,8 @@ import { FOLDER_PROBLEM } from '@tidemark/kernel/texts';
 import { error, type Facts, note, quoted, type Trouble, warning } from './check.ts';
 
 export const FIX_FILE = 'fix the file; it is reloaded automatically, and until then its changes are ignored';
+/** Replaces the fingerprint of a table's rules if the replicas of one service differ in it. */
+export const MIXED_RULES = 'mixed';
 
 export function* invalidFiles({ table_files: { ingest, fold } }: Facts): Iterable<Trouble> {
   const [ofIngest, ofFold] = [ingest?.problems ?? [], fold?.problems ?? []];
@@ -22,6 +24,10 @@ export function* differentRules(facts: Facts): Iterable<Trouble> {
   // Invalid files explain why the rules differ.
   if (fold.folder !== null && [...invalidFiles(facts)].length > 0) return;
   for (const stream of Object.keys({ ...ingest.rules, ...fold.rules })) {
+    if ([ingest, fold].some(({ rules }) => rules[stream] === MIXED_RULES)) {
+      yield error(`the replicas have different totals or indexes for ${stream}`, 'give them all the same table files');
+      continue;
+    }
     if (ingest.rules[stream] === fold.rules[stream]) continue;
     const what =
       fold.folder === null

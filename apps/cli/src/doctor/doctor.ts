@@ -7,7 +7,7 @@ import { inspectDatabase } from '@tidemark/stores/maintenance';
 import { FIX_FILE } from '@tidemark/wire/checks';
 import type { Identity, LostFiles, RetentionCheck } from '@tidemark/wire/responses';
 import { ALL_SERVICES, type Service, SERVICES } from '../kit/addresses.ts';
-import type { Api } from '../kit/api.ts';
+import type { Api, HttpResponse } from '../kit/api.ts';
 import type { Call, Command, Host } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
 import { deletedTotals, KEEP_THE_OPS } from '../health/deleted-totals.ts';
@@ -25,6 +25,7 @@ import {
 import { otherLog } from '../start/start-rules.ts';
 import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { serviceEnv } from '../start/supervisor.ts';
+import { NEW_CONNECTION, readReplicas } from '../health/replicas.ts';
 import { survey } from '../health/survey.ts';
 import { EXIT, messageOf, type Progress, sayAll, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
 import { NOT_CHECKED } from '../log/verify-summary.ts';
@@ -55,7 +56,8 @@ async function run(call: Call): Promise<number> {
     const ready = apis.filter((_, at) => found.services[at]?.status === 'ok');
     const rights = await Promise.all(ready.map((api) => checkRights(api, isLocal)));
     const relay = ready.find(({ service }) => service === 'relay');
-    const retention = relay === undefined ? [] : await checkRetention(relay, report, found.has_more_streams);
+    const relays = found.services.find(({ service }) => service === 'relay')?.replicas ?? 1;
+    const retention = relay === undefined ? [] : await checkRetention(relay, relays, report, found.has_more_streams);
     report('checking the settings');
     const local = isLocal ? await checkEnvironment(services, call.host) : [];
     return withoutRepeats([...judge(found), ...rights, ...retention, ...local, ...notAsked]);
@@ -231,11 +233,14 @@ async function checkDatabase(services: readonly Service[], env: NodeJS.ProcessEn
 }
 
 /**
- * Checks the retention of the relay that responds. It finds nothing for a log that has neither an archive nor
+ * Checks the retention of the relays that respond. It finds nothing for a log that has neither an archive nor
  * retention. With `stopsEarly` it looks for segments for only a few seconds.
  */
-async function checkRetention(relay: Api, report: Progress, stopsEarly = false): Promise<Finding[]> {
-  const answer = await relay.send('GET', '/v1/log/retention');
+async function checkRetention(relay: Api, replicas: number, report: Progress, stopsEarly = false): Promise<Finding[]> {
+  const problemsIn = (one: HttpResponse) =>
+    one.status === 200 ? relay.jsonOf<RetentionCheck>(one).problems.length : Infinity;
+  const worse = (a: HttpResponse, b: HttpResponse) => (problemsIn(b) > problemsIn(a) ? b : a);
+  const answer = await readReplicas(replicas, () => relay.send('GET', '/v1/log/retention', NEW_CONNECTION), worse);
   if (answer.status === 401 || answer.status === 403)
     return [skipped('stores', 'relay does not show you its archive', 'use a token with the permission observe')];
   if (answer.status === 404)

@@ -82,11 +82,12 @@ function factsOf({ service, url, status, checks, warnings, error: failure }: Hea
   return { ...facts, outage: status === 'ok' ? null : { what: `${app} at ${url} is ${status}`, cure } };
 }
 
-function judgeHealth({ service, url, status, checks, skew_ms }: Health): Finding[] {
+function judgeHealth({ service, url, status, checks, skew_ms, replicas }: Health): Finding[] {
+  const reached = replicas === undefined ? '' : ` (${replicas} replicas)`;
   const { app } = SERVICES[service];
   const passed = Object.keys(checks).filter((name) => checks[name] === 'ok' && name !== 'queues');
   return [
-    ...(status === 'ok' ? [ok('services', `${app} is ready at ${url}`)] : []),
+    ...(status === 'ok' ? [ok('services', `${app} is ready at ${url}${reached}`)] : []),
     ...(passed.length > 0 ? [ok('stores', `${app} reaches ${passed.join(', ')}`)] : []),
     ...(checks.queues === 'ok' ? [ok('queues', `${app} has verified the topology of the queues`)] : []),
     ...(skew_ms === null ? [] : [judgeClock(app, skew_ms)]),

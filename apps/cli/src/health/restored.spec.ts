@@ -57,7 +57,8 @@ test.each<[string, number, object | null, HttpResponse, number | null]>([
     '/fold/v1/fold/streams': body({ streams: folded ? [{ stream: 's', ...folded }] : [], next: null }),
     '/fold/v1/fold/lag/any': jumps,
   };
-  const { relay, fold } = await serve(({ pathname }) => routes[pathname]);
+  const moved = body({ streams: [{ stream: 's', ...mark(BASE + 9, BASE + 9, 0) }], next: null });
+  const { relay, fold } = await serve((url) => (url.searchParams.has('prefix') ? moved : routes[url.pathname]));
   for (const command of ['status', 'doctor']) await main([command, '--json', '--relay', relay, '--fold', fold]);
   const [status, doctor] = rows();
   expect([status.streams[0].lag, status.totals.lag]).toEqual([lag, lag && Math.max(0, lag)]);

@@ -1,7 +1,7 @@
 import { compareUtf8, highest } from '@tidemark/kernel';
 import type { TablesReport } from '@tidemark/tables';
 import { layoutName, parsePartitionName } from '@tidemark/wire';
-import type { Rejects, StreamFacts } from '@tidemark/wire/checks';
+import type { Rejects, Stall, StreamFacts } from '@tidemark/wire/checks';
 import type {
   ConsumerStatus,
   FoldedStream,
@@ -18,6 +18,8 @@ import type { Service } from '../kit/addresses.ts';
 import type { Api, Int64, Read } from '../kit/api.ts';
 import { jumpsAt } from '../fold/fold.ts';
 import { rejectsIn } from './rejects.ts';
+import { findReplicas, mergeTableFiles, mergeWorkers, NEW_CONNECTION, readReplicas, union } from './replicas.ts';
+import { findStalls } from './stalls.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 
 /**
@@ -31,12 +33,13 @@ export interface Survey {
   /** Set if there are more streams than were read. `streams` and `rejects` are then incomplete. */
   readonly has_more_streams?: true;
   readonly worker: Read<WorkerStatus> | null;
+  readonly stalls?: readonly Stall[] | null;
   readonly rejects: readonly Rejects[] | null;
   /** What each service makes of the folder of tables. */
   readonly table_files: Readonly<Record<'ingest' | 'fold', TablesReport | null>>;
   /** Events that a bill may overlook. */
   readonly total_gaps?: readonly Read<StreamGaps>[] | null;
-  /** Duplicates with other content that the responding ingest has dropped since its start. */
+  /** Duplicates with other content that the replicas of ingest have dropped since they started. */
   readonly different_duplicates?: number | null;
   readonly rejected_records?: number | null;
   readonly truncated_seqs?: number | null;
@@ -55,6 +58,8 @@ export interface Health {
   /** How far the service's clock is at least ahead of ours. It is negative if the clock is behind. */
   readonly skew_ms: number | null;
   readonly error: string | null;
+  /** Set if several replicas respond at the address. The other fields then have the problems of all. */
+  readonly replicas?: number;
 }
 
 export interface Stream extends StreamFacts {
@@ -62,6 +67,15 @@ export interface Stream extends StreamFacts {
   /** Set for a partition or a layout. */
   readonly table?: string;
 }
+
+interface Probed {
+  readonly health: Health;
+  /** One for each replica. */
+  readonly stats: readonly Read<Stats>[];
+}
+
+/** Returns null if the service is not ready or the read fails. */
+type ReadPart = <T>(service: Service, read: (api: Api) => Promise<T>) => Promise<T | null>;
 
 /** On DynamoDB each stream costs several read units. */
 const STREAMS_MAX = 5000;
@@ -74,7 +88,8 @@ const OWN_CHECK: Readonly<Record<string, Service>> = { dedupe: 'ingest', views: 
 /** Surveys the services, and changes nothing. A service that fails does not hide the others. */
 export async function survey(apis: readonly Api[], report: Progress, readsAll: boolean): Promise<Survey> {
   report('querying the services');
-  const services = await Promise.all(apis.map((api) => healthOf(api)));
+  const probed = await Promise.all(apis.map(probeReplicas));
+  const services = probed.map(({ health }) => health);
   const gaps = new Map<Service, Problem>();
   async function part<T>(service: Service, read: (api: Api) => Promise<T>): Promise<T | null> {
     const api = apis.find((one, at) => one.service === service && services[at]?.status === 'ok');
@@ -96,14 +111,11 @@ export async function survey(apis: readonly Api[], report: Progress, readsAll: b
     const onMore = () => (hasMore = true);
     return part(service, (api) => Array.fromAsync(firstPages<T>(api, route, pagesMax, onMore), counted));
   };
-  const tableFiles = (api: Api) => api.request<TablesReport>('GET', '/v1/table-files');
-  const [queues, worker, marks, parked, ofIngest, ofFold] = await Promise.all([
+  const { worker, ...ofProcesses } = await readProcesses(probed, part);
+  const [queues, marks, parked] = await Promise.all([
     all<Queue>('relay', '/v1/queues', 'queues'),
-    part('fold', (api) => api.request<WorkerStatus>('GET', '/v1/fold')),
     some<FoldedStream>('fold', '/v1/fold/streams'),
     some<ParkedCount>('fold', '/v1/fold/parked'),
-    part('ingest', tableFiles),
-    part('fold', tableFiles),
   ]);
   // Heads are read after the watermarks, so that only a restore can put a watermark above its head.
   // The relay lists in another order, so its first streams would not be those of the first watermarks.
@@ -111,17 +123,11 @@ export async function survey(apis: readonly Api[], report: Progress, readsAll: b
   const streams = heads && (await streamsOf(heads, marks, parked, () => part('fold', basesOf)));
   const observed = () => all<StreamEnds>('fold', '/v1/fold/summary', 'rejects');
   const rejects = heads && (await part('relay', (api) => rejectsIn(api, heads, observed)));
-  const countersOf = async (api: Api) => (await api.request<Stats>('GET', '/v1/stats')).counters;
-  const [ingested, folded] = await Promise.all([part('ingest', countersOf), part('fold', countersOf)]);
-  const unbilled = {
-    total_gaps: await all<StreamGaps>('fold', '/v1/fold/totals'),
-    different_duplicates: ingested?.different ?? null,
-    rejected_records: ingested?.rejected ?? null,
-    truncated_seqs: folded?.truncated ?? null,
-  };
+  const total_gaps = await all<StreamGaps>('fold', '/v1/fold/totals');
   const consumers = await all<ConsumerStatus>('relay', '/v1/consumers', 'consumers');
+  const first = streams && marks && worker && { streams, marks, worker };
+  const stalls = first && (await part('fold', (api) => findStalls(api, first, report)));
   const missing = [...gaps].map(([service, problem]) => ({ service, problem }));
-  const table_files = { ingest: ofIngest, fold: ofFold };
   return {
     services,
     queues,
@@ -129,10 +135,55 @@ export async function survey(apis: readonly Api[], report: Progress, readsAll: b
     streams,
     ...(hasMore ? { has_more_streams: true } : {}),
     rejects,
-    table_files,
-    ...unbilled,
+    stalls,
+    ...ofProcesses,
+    total_gaps,
     consumers,
     gaps: missing,
+  };
+}
+
+async function probeReplicas(api: Api): Promise<Probed> {
+  const first = await healthOf(api);
+  const stats = first.error === null ? await findReplicas(api) : [];
+  if (stats.length < 2) return { health: first, stats };
+  const health = await readReplicas(stats.length, () => healthOf(api), mergeHealth);
+  return { health: { ...health, replicas: stats.length }, stats };
+}
+
+function mergeHealth(a: Health, b: Health): Health {
+  // A replica that drains beside others is part of a rolling update.
+  if (a.status === 'draining') return b;
+  if (b.status === 'draining') return a;
+  const failing = Object.entries(a.checks).filter(([, result]) => result !== 'ok');
+  return {
+    ...(a.status === 'ok' ? b : a),
+    checks: { ...b.checks, ...Object.fromEntries(failing) },
+    warnings: union(a.warnings, b.warnings),
+    skew_ms: Math.abs(a.skew_ms ?? 0) > Math.abs(b.skew_ms ?? 0) ? a.skew_ms : b.skew_ms,
+  };
+}
+
+/** Reads what each replica knows only of itself. */
+async function readProcesses(probed: readonly Probed[], part: ReadPart) {
+  const statsOf = (service: Service) => probed.find(({ health }) => health.service === service)?.stats ?? [];
+  const merged = <T>(service: Service, route: string, merge: (a: Read<T>, b: Read<T>) => Read<T>) =>
+    part(service, (api) =>
+      readReplicas(statsOf(service).length, () => api.request<T>('GET', route, NEW_CONNECTION), merge),
+    );
+  const total = (service: Service, name: string) => {
+    const counts = statsOf(service).flatMap(({ counters }) => counters[name] ?? []);
+    return counts.length === 0 ? null : counts.reduce((a, b) => a + b);
+  };
+  return {
+    worker: await merged<WorkerStatus>('fold', '/v1/fold', mergeWorkers),
+    table_files: {
+      ingest: await merged<TablesReport>('ingest', '/v1/table-files', mergeTableFiles),
+      fold: await merged<TablesReport>('fold', '/v1/table-files', mergeTableFiles),
+    },
+    different_duplicates: total('ingest', 'different'),
+    rejected_records: total('ingest', 'rejected'),
+    truncated_seqs: total('fold', 'truncated'),
   };
 }
 
@@ -165,6 +216,7 @@ async function streamsOf(
     folded_through: markOf && BigInt(markOf.get(stream)?.folded_through ?? 0),
     lag: markOf && lagOf(BigInt(head), markOf.get(stream), bases),
     parked: parkedOf && (parkedOf.get(stream)?.parked ?? 0),
+    not_folded: markOf?.get(stream)?.not_folded || undefined,
   }));
   return streams.sort(byUrgency);
 }
@@ -199,7 +251,7 @@ export async function healthOf(api: Api, timeoutMs = PROBE_MS_MAX): Promise<Heal
   const { service, url } = api;
   try {
     const askedMs = Date.now();
-    const answer = await api.send('GET', '/readyz', { timeoutMs });
+    const answer = await api.send('GET', '/readyz', { ...NEW_CONNECTION, timeoutMs });
     // The header has whole seconds.
     const skew_ms = skewOf(Date.parse(answer.headers.get('date') ?? ''), askedMs - 1000, Date.now());
     if (answer.status !== 200 && answer.status !== 503) throw api.refusal(answer);
