@@ -16,6 +16,7 @@ export { refusedForTable } from './read/merge.ts';
 export { TableMarks } from './read/table-marks.ts';
 export { ReducedRules } from './move/cell-rules.ts';
 export { moveViews } from './move/move-views.ts';
+export { QueryAdmission } from './query/admission.ts';
 export { Queries } from './query/queries.ts';
 export { canRebuild } from './epochs/rebuilds.ts';
 export type { LoadedReducers } from './reducers/compile.ts';

@@ -1,6 +1,6 @@
 import { type DynamicModule, Module } from '@nestjs/common';
 import type { Feed } from '@tidemark/feed';
-import type { FoldOperator, Queries, Subscriptions, TotalsNotices } from '@tidemark/fold';
+import type { FoldOperator, Queries, QueryAdmission, Subscriptions, TotalsNotices } from '@tidemark/fold';
 import {
   type Logger,
   type ScaleSource,
@@ -17,13 +17,14 @@ import { ChangesController, SUBSCRIPTIONS } from './changes.controller.ts';
 import { DocumentsController, READ_WAIT, TOTALS, VIEWS } from './documents.controller.ts';
 import { FEED, LeasesController, LOG, OPERATOR, OperatorController, ParkedController } from './operator.controller.ts';
 import type { ReadWait } from './query.ts';
-import { QUERIES, TotalsController } from './totals.controller.ts';
+import { ADMISSION, QUERIES, TotalsController } from './totals.controller.ts';
 
 export interface FoldServices {
   readonly views: Views;
   readonly wait: ReadWait;
   readonly totals: TotalsNotices;
   readonly queries: Queries;
+  readonly admission: QueryAdmission;
   readonly operator: FoldOperator;
   readonly subscriptions: Subscriptions;
   readonly feed: Feed;
@@ -62,6 +63,7 @@ export class AppModule {
         { provide: READ_WAIT, useValue: services.wait },
         { provide: TOTALS, useValue: services.totals },
         { provide: QUERIES, useValue: services.queries },
+        { provide: ADMISSION, useValue: services.admission },
         { provide: OPERATOR, useValue: services.operator },
         { provide: SUBSCRIPTIONS, useValue: services.subscriptions },
         { provide: FEED, useValue: services.feed },

@@ -1,7 +1,8 @@
 import { Controller, Get, Inject, Param, Query, Req, Res } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { Queries, TotalsNotices } from '@tidemark/fold';
+import type { Queries, QueryAdmission, TotalsNotices } from '@tidemark/fold';
 import {
+  assertStillAllowed,
   claimAt,
   identityOf,
   mayDo,
@@ -18,6 +19,7 @@ import { READ_WAIT, TOTALS, answerOf } from './documents.controller.ts';
 import { type ReadWait, limitOf } from './query.ts';
 
 export const QUERIES = Symbol('Queries');
+export const ADMISSION = Symbol('QueryAdmission');
 
 const WAITS = ['min_seq', 'min_op', 'wait'];
 
@@ -25,15 +27,18 @@ const WAITS = ['min_seq', 'min_op', 'wait'];
 @Controller('v1')
 export class TotalsController {
   readonly #queries: Queries;
+  readonly #admission: QueryAdmission;
   readonly #wait: ReadWait;
   readonly #totals: TotalsNotices;
 
   constructor(
     @Inject(QUERIES) queries: Queries,
+    @Inject(ADMISSION) admission: QueryAdmission,
     @Inject(READ_WAIT) wait: ReadWait,
     @Inject(TOTALS) totals: TotalsNotices,
   ) {
     this.#queries = queries;
+    this.#admission = admission;
     this.#wait = wait;
     this.#totals = totals;
   }
@@ -64,7 +69,12 @@ export class TotalsController {
       await this.#queries.check(asked);
     }
     const late = await this.#wait(stream, request, reply);
-    return send(reply, late ?? answerOf(await this.#queries.run(asked)));
+    if (late !== undefined) return send(reply, late);
+    const asker = { name: caller?.name ?? null, isCustomer };
+    const found = await this.#admission.run(asker, asked.signal, (turn) => this.#queries.run(asked, turn));
+    // The token may have expired while the query waited for its turn.
+    await assertStillAllowed(request);
+    return send(reply, answerOf(found));
   }
 
   @Get('fold/totals')

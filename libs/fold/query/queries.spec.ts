@@ -35,7 +35,7 @@ async function site(rule: TotalRule, records: (object | string)[], rig = new Rig
   };
   await send(records);
   const queries = (options: Partial<QueriesOptions> = {}) =>
-    new Queries({ views: rig.views, totals: worker.totals, tables, clock: rig.time, sleeper: rig.time, ...options });
+    new Queries({ views: rig.views, totals: worker.totals, tables, ...options });
   const ask = async (parameters: QueryParameters = {}, more: Partial<TotalQuery> = {}, of = queries()) => {
     const { text, warning } = await of.run({ stream: S, name: rule.name, parameters, ...more });
     return { ...JSON.parse(text), warning };
@@ -141,11 +141,6 @@ describe('a query', () => {
     expect((await list('usgae')).warning).toContain('its totals are usage');
     await expect(ask({ arrived_to: '2026-01-01' })).rejects.toThrow('no period of arrival');
     await expect(ask({}, {}, queries({ bytesMax: 1 }))).rejects.toMatchObject({ code: 'invalid' });
-    const shared = queries({ bytesMax: 600 });
-    expect(await Promise.allSettled([ask({}, {}, shared), ask({}, {}, shared)])).toMatchObject([
-      { status: 'fulfilled' },
-      { reason: { code: 'overloaded' } },
-    ]);
   });
 
   it('QRY-2: warns of a misspelt field in the table file, but not of a customer without usage', async () => {

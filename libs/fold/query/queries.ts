@@ -1,4 +1,4 @@
-import { type Clock, Fault, type Sleeper, compareUtf8 } from '@tidemark/kernel';
+import { Fault, compareUtf8 } from '@tidemark/kernel';
 import type { FoldTables } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import type { QueryParameters, QueryWarning } from '@tidemark/wire';
@@ -9,6 +9,7 @@ import { messagesOf } from '../totals/doubts.ts';
 import { readGaps } from '../totals/gaps.ts';
 import { type TotalsNotices, totalOf } from '../totals/notices.ts';
 import { Total } from '../totals/total.ts';
+import type { ScanTurn } from './admission.ts';
 import { findOmissions } from './omissions.ts';
 import { type Plan, VALUE_BYTES_MAX, planQuery } from './plan.ts';
 import { ASK_FOR_LESS } from './rows.ts';
@@ -19,9 +20,7 @@ export interface QueriesOptions {
   readonly views: Views;
   readonly totals: TotalsNotices;
   readonly tables?: Pick<FoldTables, 'all'> | undefined;
-  readonly clock: Clock;
-  readonly sleeper: Sleeper;
-  /** Memory for the rows of all running queries. Default 200 MB. */
+  /** Memory for the rows of one query. Default 200 MB. */
   readonly bytesMax?: number;
 }
 
@@ -35,15 +34,13 @@ export interface TotalQuery {
 }
 
 const BYTES_MAX = 200_000_000;
-/** Embedded stores respond without leaving the event loop, so a query leaves it after this long. */
-const YIELD_MS = 5;
+/** For a process that has nothing else to do. A service takes its turns from QueryAdmission. */
+const AT_ONCE: ScanTurn = (scan) => scan(async () => {});
 const STREAMS_PER_PAGE = 100;
 
 /** Answers queries by adding up the stored groups of a total (QRY-1). */
 export class Queries {
   readonly #options: QueriesOptions;
-  /** The oldest first. */
-  readonly #running = new Set<Scan>();
 
   constructor(options: QueriesOptions) {
     this.#options = options;
@@ -55,19 +52,16 @@ export class Queries {
   }
 
   /** Returns a `QueryResponse` from one epoch of each stream (QRY-4, QRY-7). */
-  async run(query: TotalQuery): Promise<Found> {
+  async run(query: TotalQuery, turn: ScanTurn = AT_ONCE): Promise<Found> {
     const { views } = this.#options;
     const marksFor = () => this.#marksFor(query);
     return (await marksFor()).inOneEpoch(views, marksFor, async (table) => {
       const scan = new Scan(this.#plan(query, table));
-      const pause = this.#pauseOf(scan, query.signal);
-      this.#running.add(scan);
-      try {
+      return turn(async (giveWay) => {
+        const pause = this.#pauseOf(scan, query.signal, giveWay);
         for (const { stream } of table.marks) await scan.read(views, stream, table.nthOf(stream), pause);
-        return await this.#respond(query, table, scan, pause);
-      } finally {
-        this.#running.delete(scan);
-      }
+        return this.#respond(query, table, scan, pause);
+      });
     });
   }
 
@@ -107,19 +101,16 @@ export class Queries {
     return planQuery(total, parameters, own);
   }
 
-  /** Of queries that need too much memory together, the newer ones give way. */
-  #pauseOf(scan: Scan, signal: AbortSignal | undefined): () => Promise<void> {
-    const { clock, sleeper, bytesMax = BYTES_MAX } = this.#options;
-    let yieldedAtMs = clock.monotonic();
+  #pauseOf(
+    scan: Scan,
+    signal: AbortSignal | undefined,
+    giveWay: (bytes: number) => Promise<void>,
+  ): () => Promise<void> {
+    const { bytesMax = BYTES_MAX } = this.#options;
     return async () => {
       if (signal?.aborted) throw new Fault('deadline', 'the query was cancelled');
       if (scan.rows.bytes > bytesMax) throw new Fault('invalid', `the query needs too much memory: ${ASK_FOR_LESS}`);
-      const running = [...this.#running];
-      if (running.slice(0, running.indexOf(scan) + 1).reduce((sum, { rows }) => sum + rows.bytes, 0) > bytesMax)
-        throw new Fault('overloaded', 'too many large queries are running: retry');
-      if (clock.monotonic() - yieldedAtMs < YIELD_MS) return;
-      await sleeper.sleep(0);
-      yieldedAtMs = clock.monotonic();
+      await giveWay(scan.rows.bytes);
     };
   }
 

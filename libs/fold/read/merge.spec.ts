@@ -62,8 +62,7 @@ class Table {
   }
 
   queries(views: Views = this.rig.views): Queries {
-    const { time } = this.rig;
-    return new Queries({ views, tables: this.tables, totals: this.worker.totals, clock: time, sleeper: time });
+    return new Queries({ views, tables: this.tables, totals: this.worker.totals });
   }
 
   async query(name: string, parameters: QueryParameters = {}, { stream = S, views = this.rig.views, org = '' } = {}) {

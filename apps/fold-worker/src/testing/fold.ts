@@ -1,6 +1,14 @@
 import 'reflect-metadata';
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
-import { FoldOperator, FoldWorker, Queries, type Reducer, Subscriptions, eventReducer } from '@tidemark/fold';
+import {
+  FoldOperator,
+  FoldWorker,
+  Queries,
+  QueryAdmission,
+  type Reducer,
+  Subscriptions,
+  eventReducer,
+} from '@tidemark/fold';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
 import {
@@ -68,6 +76,7 @@ export async function startFold(
       wait,
       totals: worker.totals,
       queries: new Queries({ ...options, totals: worker.totals }),
+      admission: new QueryAdmission(options),
       operator,
       subscriptions,
       feed,
