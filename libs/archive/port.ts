@@ -17,12 +17,17 @@ export interface Archive {
    * see what is there. Some S3-compatible servers ignore the condition, so test it before you rely on it.
    */
   create(name: string, bytes: Uint8Array): Promise<boolean>;
+  /**
+   * The temporary files of running or interrupted calls of `create` for the folder, as names for `remove`. Each
+   * contains the name of its file. They are kept from other programs that read the folder.
+   */
+  unfinished(folder: string): Promise<string[]>;
   /** The last `length` bytes, or all of a shorter file. Otherwise like `get`. */
   tail(name: string, length: number): Promise<Buffer | null>;
   /** Null if there is no such file. Throws {@link ColdFile}. */
   get(name: string): Promise<Buffer | null>;
   /**
-   * The names within the folder, sorted. What an interrupted write left is listed as the name of its file and a suffix.
+   * The names within the folder, sorted. What an interrupted `put` left is listed as the name of its file and a suffix.
    */
   files(folder: string): Promise<string[]>;
   /** Returns the names of the folders, sorted. */

@@ -10,6 +10,7 @@ export const TIMELINE_BLOCKED = 'a timeline cannot begin after a restore or fail
 export const FOLDER_PROBLEM = 'the folder: ';
 /** The token was valid when the request arrived, but no longer after its wait. */
 export const ENDED_IN_WAIT = 'the right to read this stream has ended';
+export const NO_RETENTION = 'this log has no retention and no archive';
 
 // `tidemark start` reads these from services of its own build.
 export const ADDRESS_IN_USE = 'is already in use by another process';

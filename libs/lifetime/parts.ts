@@ -1,5 +1,5 @@
 import type { Archive } from '@tidemark/archive';
-import { asFault, Fault, type Runtime } from '@tidemark/kernel';
+import { asFault, Fault, type Runtime, NO_RETENTION } from '@tidemark/kernel';
 import {
   type LifetimeStore,
   type LogLifetime,
@@ -28,7 +28,7 @@ export interface LifetimeParts extends Runtime {
 export async function enabledLog(lifetime: LifetimeStore): Promise<LogLifetime> {
   const log = await lifetime.log();
   if (log !== null) return log;
-  throw new Fault('conflict', 'this log has no retention and no archive: set RELAY_RETENTION_FILE or TIDEMARK_ARCHIVE');
+  throw new Fault('conflict', `${NO_RETENTION}: set RELAY_RETENTION_FILE or TIDEMARK_ARCHIVE`);
 }
 
 /**

@@ -1,6 +1,6 @@
 import { Controller, Delete, Get, HttpCode, Inject, Param, Post, Put, Query, Req } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import { Fault } from '@tidemark/kernel';
+import { Fault, NO_RETENTION } from '@tidemark/kernel';
 import {
   checkRetention,
   findLost,
@@ -44,7 +44,7 @@ export class LifetimeController {
 
   get #parts(): LifetimeParts {
     if (this.#lifetime !== null) return this.#lifetime;
-    throw new Fault('conflict', 'this log has no retention and no archive');
+    throw new Fault('conflict', NO_RETENTION);
   }
 
   @Put('streams/:stream/readers/:name')

@@ -61,6 +61,8 @@ webhookSecrets: ''
 #     serviceAccount: export               # or an existing account with a role
 #     region: eu-west-1                    # or the `endpoint` of an S3-compatible server
 #     args: [--tenant, acme, --hold, lake]
+#     deadlineSeconds: 3600                # a longer run fails, and the next one continues
+#     annotations: {}                      # of its pod, over those of `pod`
 exports: {}
 
 # Options of all pods. `relay`, `ingest` and `foldWorker` below accept the same ones, which take precedence there. A

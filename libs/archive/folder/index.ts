@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { link, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
@@ -27,10 +28,20 @@ export function connectFolderArchive({
     const entries = (await readdir(at(name), { withFileTypes: true }).catch(orNull)) ?? [];
     return entries.flatMap((entry) => (entry.isDirectory() === wantsFolders ? [entry.name] : [])).sort();
   };
+  const newSuffix = () => `.${Buffer.from(random.bytes(8)).toString('hex')}.unfinished`;
   return {
     where,
-    put: (name, bytes) => write(at(name), bytes, random, rename).catch(fail),
-    create: (name, bytes) => write(at(name), bytes, random, linkIfAbsent).catch(fail),
+    put: (name, bytes) => write(at(name), at(name) + newSuffix(), bytes, rename).catch(fail),
+    create(name, bytes) {
+      const hidden = hiddenPrefix(path.dirname(name)) + path.basename(name) + newSuffix();
+      return create(at(name), at(hidden), bytes).catch(fail);
+    },
+    async unfinished(name) {
+      const isOwn = (file: string) => file.startsWith(hiddenPrefix(name));
+      const outside = (await list('.', false)).filter(isOwn);
+      const inside = (await list(name, false)).filter(isOwn);
+      return [...outside, ...inside.map((file) => `${name}/${file}`)];
+    },
     tail: (name, length) => tail(at(name), length).catch(orNull),
     get: (name) => readFile(at(name)).catch(orNull),
     files: (name) => list(name, false),
@@ -45,11 +56,23 @@ export function connectFolderArchive({
 
 type Publish<T> = (unfinished: string, file: string) => Promise<T>;
 
-async function write<T>(file: string, bytes: Uint8Array, random: Random, publish: Publish<T>): Promise<T> {
+/** Most readers of data sets skip names with a leading dot. The folder's own name could make the name too long. */
+const hiddenPrefix = (folder: string): string => `.${hash('sha256', folder).slice(0, 16)}.`;
+
+async function create(file: string, unfinished: string, bytes: Uint8Array): Promise<boolean> {
+  try {
+    return await write(file, unfinished, bytes, linkIfAbsent);
+  } catch (error) {
+    // The file's folder may be on another disk than the top, or the only one that this user can write to.
+    if (!['EXDEV', 'EACCES', 'EROFS', 'ENOSPC'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    return write(file, path.join(path.dirname(file), path.basename(unfinished)), bytes, linkIfAbsent);
+  }
+}
+
+async function write<T>(file: string, unfinished: string, bytes: Uint8Array, publish: Publish<T>): Promise<T> {
   const folder = path.dirname(file);
   // Another process may have made the folder and died before it synced its parent.
   const top = path.dirname((await mkdir(folder, { recursive: true })) ?? folder);
-  const unfinished = `${file}.${Buffer.from(random.bytes(8)).toString('hex')}.unfinished`;
   let result: T;
   try {
     await writeFile(unfinished, bytes, { flush: true });

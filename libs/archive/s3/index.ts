@@ -75,6 +75,10 @@ class S3Archive implements Archive {
     });
   }
 
+  async unfinished(): Promise<string[]> {
+    return [];
+  }
+
   tail(name: string, length: number): Promise<Buffer | null> {
     return this.get(name, `bytes=-${length}`);
   }

@@ -17,6 +17,10 @@ export class MemoryArchive implements Archive {
     return true;
   }
 
+  async unfinished(): Promise<string[]> {
+    return [];
+  }
+
   async tail(name: string, length: number): Promise<Buffer | null> {
     return (await this.get(name))?.subarray(-length) ?? null;
   }

@@ -1,5 +1,5 @@
 import { programTests } from '@tidemark/tools-services/testing';
-import { render } from './render.ts';
+import { render, renderText } from './render.ts';
 
 const helmTest = programTests('helm');
 const CALLS = { table: '-"$(A)', place: 's3://lake/x' };
@@ -42,4 +42,38 @@ helmTest('an export needs a bucket, and a token if the services authenticate', a
   await expect(rendered('postgres', CALLS)).rejects.toThrow('exports.calls.token');
   await expect(rendered('dev', { ...CALLS, place: 'lake' })).rejects.toThrow('s3://');
   expect((await rendered('dev', CALLS)).map(({ kind }) => kind)).toContain('CronJob');
+});
+
+helmTest('an export has a deadline, and is not retried under --strict', async (helm) => {
+  const exports = { a: CALLS, b: { ...CALLS, deadlineSeconds: 1_000_000, args: ['--strict'] } };
+  const jobs = (await render(helm.file, { preset: 'dev', exports })).filter(({ kind }) => kind === 'CronJob');
+  expect(jobs.map(({ spec }) => spec.jobTemplate.spec)).toMatchObject([
+    { activeDeadlineSeconds: 3600, backoffLimit: 2 },
+    { activeDeadlineSeconds: 1_000_000, backoffLimit: 0 },
+  ]);
+});
+
+helmTest("an export gets the options of all pods, but not the services' credentials or data", async (helm) => {
+  const authority = { name: 'NODE_EXTRA_CA_CERTS', value: '/ca/ca.pem' };
+  const mount = { name: 'ca', mountPath: '/ca' };
+  const pod = {
+    env: [authority, { name: 'AWS_ACCESS_KEY_ID', value: 'services' }],
+    volumes: [{ name: 'ca', configMap: { name: 'ca' } }],
+    volumeMounts: [mount, { name: 'data', mountPath: '/more' }],
+    annotations: { team: 'billing', mesh: 'on' },
+  };
+  const exports = { a: { ...CALLS, annotations: { mesh: 'off' } }, b: CALLS };
+  const jobs = (await render(helm.file, { preset: 'dev', pod, exports })).filter(({ kind }) => kind === 'CronJob');
+  const containers = [{ env: [authority, { name: 'AWS_REGION' }], volumeMounts: [mount] }];
+  expect(jobs.map(({ spec }) => spec.jobTemplate.spec.template)).toMatchObject([
+    { metadata: { annotations: { team: 'billing', mesh: 'off' } }, spec: { volumes: pod.volumes, containers } },
+    { metadata: { annotations: pod.annotations } },
+  ]);
+});
+
+helmTest('the alerts select the exports of their release', async (helm) => {
+  const values = { preset: 'dev', exports: { calls: CALLS }, monitoring: { alerts: true } };
+  const text = await renderText(helm.file, values, 'usage');
+  for (const part of ['name: usage-export-calls', 'job_name=~"usage-export-.+"', 'cronjob=~"usage-export-.+"'])
+    expect(text).toContain(part);
 });

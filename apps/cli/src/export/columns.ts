@@ -1,4 +1,4 @@
-import { type Field, memberField, parseField } from '@tidemark/wire';
+import { type Field, type JsonValue, memberField, parseField, readJson } from '@tidemark/wire';
 import { propertiesOf, type Schema, type Table, typesIn } from '../ingest/table.ts';
 import { usage } from '../kit/terminal.ts';
 
@@ -81,4 +81,13 @@ export function lackedBy(others: readonly Column[], columns: readonly Column[]):
   const keys = new Set(others.map(keyOf));
   const lacked = columns.filter((column) => !keys.has(keyOf(column)));
   return lacked.map(({ field, type, zone }) => `${field.text}:${type}${zone ? ` (${zone})` : ''}`);
+}
+
+/** The value of a pushed op need not be JSON. */
+export function parseRecord(value: string | null): JsonValue | undefined {
+  try {
+    return readJson(value ?? '');
+  } catch {
+    return undefined;
+  }
 }

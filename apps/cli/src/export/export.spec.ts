@@ -1,10 +1,15 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { hash } from 'node:crypto';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { MemoryArchive } from '@tidemark/archive/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { encodePage } from '@tidemark/wire';
+import { Api } from '../kit/api.ts';
 import { printedBy } from '../testing/printed.ts';
+import { columnsOf, parseColumns } from './columns.ts';
+import { StreamExport } from './stream-export.ts';
 
 let lake: string;
 beforeEach(() => void (lake = mkdtempSync(path.join(os.tmpdir(), 'tidemark-export-'))));
@@ -24,14 +29,21 @@ function page(seqs: readonly number[], next: number): HttpResponse {
   return json(encodePage(ops, BigInt(next)).toString());
 }
 
-async function exported(ends: object, pull: (since: number, limit: number) => HttpResponse, ...options: string[]) {
-  const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async ({ url = '' }) => {
+type Pull = (since: number, limit: number) => HttpResponse;
+
+function serve(ends: object, pull: Pull) {
+  return listenPlainly({ host: '127.0.0.1', port: 0 }, async ({ url = '' }) => {
+    if (url.endsWith('/readers/crowded')) return { status: 409, body: '{"error":"too many readers"}' };
     if (url === '/v1/tables?for=read') return json('{"tables":[{"name":"calls"}]}');
     const query = new URLSearchParams(url.split('?')[1]);
     return url.endsWith('/head')
       ? json(JSON.stringify(ends))
       : pull(Number(query.get('since')), Number(query.get('limit')));
   });
+}
+
+async function exported(ends: object, pull: Pull, ...options: string[]) {
+  const server = await serve(ends, pull);
   const args = ['export', 'calls', lake, '--relay', server.url, '--ingest', server.url, ...options];
   return printedBy(args).finally(() => server.close());
 }
@@ -78,4 +90,69 @@ test("a stream's name is refused with the name of its table", async () => {
   const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => json('{"tables":[{"name":"calls"}]}'));
   const result = await printedBy(['export', '0.calls', lake, '--ingest', server.url]).finally(() => server.close());
   expect(result).toMatchObject({ code: 5, stderr: '0.calls is a stream: use the table name, calls\n' });
+});
+
+/** A log with an event for each cost. */
+function logOf(costs: readonly string[], erased_through = 0): [object, Pull] {
+  const ops = costs.map((cost, at) => anOp({ ...EVENT, opId: String(at), value: `{"cost":${cost}}` }));
+  const pull: Pull = (since, limit) => {
+    const found = ops.slice(since, since + limit);
+    return json(encodePage(found, BigInt(since + found.length)).toString());
+  };
+  return [{ head: ops.length, erased_through }, pull];
+}
+
+test('--strict fails for the nulls of this run, but not for earlier ones or for rounding', async () => {
+  const costs = ['1e-19', 'null', '"free"', '2', '1e20', 'true'];
+  const strict = (count: number, erased = 0) =>
+    exported(...logOf(costs.slice(0, count), erased), '--strict', '--rewind', '--columns', 'cost:decimal');
+  const failed = { code: 1, stderr: expect.stringContaining('null in this run: cost (1)\nthe files were written') };
+  expect(await strict(2)).toMatchObject({ code: 0, stderr: expect.not.stringContaining('warning') });
+  expect(await strict(3)).toMatchObject(failed);
+  expect(await strict(4)).toMatchObject({ code: 0, stderr: expect.stringMatching(/^warning: .*cost \(1\).*\n$/) });
+  expect(await strict(5)).toMatchObject(failed);
+  expect(await strict(6, 5)).toMatchObject(failed);
+});
+
+test('a hold that is refused although the log has retention fails the run', async () => {
+  expect(await exported(...logOf(['1']), '--hold', 'crowded')).toMatchObject({ code: 1, stdout: '' });
+});
+
+test("a run removes the unfinished files of its stream, and no other stream's", async () => {
+  const leftover = (stream: string) =>
+    `.${hash('sha256', stream).slice(0, 16)}.0000000000000000001.parquet.ab.unfinished`;
+  for (const stream of ['0.calls', '0.other']) writeFileSync(path.join(lake, leftover(stream)), 'PAR1');
+  await exported(...logOf(['1']));
+  expect(readdirSync(lake).sort()).toEqual([leftover('0.other'), '0.calls']);
+});
+
+async function exportTo(place: MemoryArchive, pausesMs: number[] = []): Promise<StreamExport> {
+  const server = await serve(...logOf(['"free"']));
+  const sleeper = { sleep: async (ms: number) => void pausesMs.push(ms) };
+  const options = { table: '0.calls', rowsMax: 5, skipsMissing: false, hold: undefined, report: () => {} };
+  const part = new StreamExport({ ...options, api: new Api('relay', server.url), place, sleeper }, '0.calls');
+  try {
+    await part.sync();
+    await part.run(columnsOf({ schema: null }, parseColumns('cost:decimal')));
+    return part;
+  } finally {
+    await server.close();
+  }
+}
+
+test('a place that keeps reporting conflicts is retried with pauses, and then fails the run', async () => {
+  const place = new MemoryArchive();
+  place.create = async () => false;
+  const pausesMs: number[] = [];
+  await expect(exportTo(place, pausesMs)).rejects.toMatchObject({
+    exitCode: 3,
+    message: expect.stringContaining('after 30 tries'),
+  });
+  expect(pausesMs.filter((ms) => ms === 1000)).toHaveLength(29);
+});
+
+test('the nulls of a file whose response was lost belong to this run', async () => {
+  const place = new MemoryArchive();
+  place.create = (name, bytes) => place.put(name, bytes).then(() => false);
+  expect((await exportTo(place)).countNew('unfit')).toEqual([['cost', 1]]);
 });

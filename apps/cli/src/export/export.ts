@@ -1,4 +1,5 @@
 import type { Archive } from '@tidemark/archive';
+import { systemSleeper as sleeper } from '@tidemark/service-kit/system';
 import { parsePartitionName, partitionNames, streamName } from '@tidemark/wire';
 import type { StreamEnds } from '@tidemark/wire/responses';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
@@ -7,7 +8,8 @@ import { streamRoute } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { complain, Problem, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 import { type Column, columnsOf, lackedBy, parseColumns, TYPES } from './columns.ts';
-import { warnOf, withPlace } from './files.ts';
+import { formatCounts, warnOf, withPlace } from './files.ts';
+import { previewColumns } from './preview.ts';
 import type { StreamExport } from './stream-export.ts';
 
 export const exportTable: Command = {
@@ -18,6 +20,7 @@ export const exportTable: Command = {
     'columns LIST': `more columns for a new export, as FIELD:TYPE; types: ${TYPES.join(', ')}`,
     'rows N': 'maximum events per file; default 100000',
     'hold NAME': 'protect unexported ops from retention for 30 days after each run',
+    strict: 'exit with 1 if a value became null in this run; the files are still written',
     'skip-missing': 'continue past ops that retention deleted',
     rewind: 'first remove files that disagree with the log, as after a restore; stop other exporters before',
     'endpoint URL': 'an S3-compatible server; default TIDEMARK_ARCHIVE_ENDPOINT, or AWS',
@@ -27,7 +30,7 @@ export const exportTable: Command = {
   notes: [
     'Each run continues where the files end. It needs the permission read. Examples:',
     '  tidemark export calls lake --columns /data/lat:double',
-    '  tidemark export calls s3://bucket/lake --hold lake',
+    '  tidemark export calls s3://bucket/lake --hold lake --strict',
   ],
   run,
 };
@@ -45,7 +48,16 @@ async function run(call: Call): Promise<void> {
   const { StreamExport } = await import('./stream-export.ts');
   await withPlace(where, values.endpoint ?? process.env.TIDEMARK_ARCHIVE_ENDPOINT, (place) =>
     withProgress(async (report) => {
-      const job = { api, place, table, rowsMax, report, hold: values.hold, skipsMissing: flags.has('skip-missing') };
+      const job = {
+        api,
+        place,
+        table,
+        rowsMax,
+        report,
+        sleeper,
+        hold: values.hold,
+        skipsMissing: flags.has('skip-missing'),
+      };
       // A restore can undo a split. The files of former partitions are checked, but not continued.
       for (const folder of await place.folders())
         if (parsePartitionName(folder)?.table === table && !streams.includes(folder))
@@ -54,15 +66,17 @@ async function run(call: Call): Promise<void> {
       for (const part of parts) await part.sync(flags.has('rewind'));
       const stored = () => parts.find(({ footer }) => footer)?.footer?.columns;
       const wanted = columnsOf(definition, [...(stored() ?? []).filter((one) => one.isRequested), ...requested]);
-      if (where.startsWith('s3:') && parts.some(({ isBehind }) => isBehind)) await assertConditional(place);
+      const behind = parts.find(({ isBehind }) => isBehind);
+      if (behind && where.startsWith('s3:')) await assertConditional(place);
+      if (behind && !stored()) previewColumns(wanted, await behind.sample()).forEach(complain);
       for (const part of parts) {
         await part.run(stored() ?? wanted);
         sayResult(call, part);
       }
       warnOfChanges(stored() ?? wanted, wanted);
-      // A hold on the old stream covers empty partitions.
-      if (values.hold && parts[0]!.through === 0n && parts.slice(-partitions).some(({ through }) => through === 0n))
-        complain('--hold does not cover a stream without ops yet: export again before its first ones are due');
+      if (partitions > 0) sayPaths(where, parts[0]!, partitions);
+      if (values.hold) sayUnheld(parts, partitions);
+      if (flags.has('strict')) assertNoNewNulls(parts);
     }),
   );
 }
@@ -75,10 +89,14 @@ async function assertConditional(place: Archive): Promise<void> {
   throw new Problem(`${what}; nothing was exported: use another server, or export to a folder and copy that`);
 }
 
-function sayResult({ json }: Call, { stream, added, through, footer }: StreamExport): void {
-  const { events = 0, files = 0, gaps = 0, unfit = [] } = footer ?? {};
-  if (json) sayJson({ stream, added, events, files, through, gaps, unfit: Object.fromEntries(unfit) });
+function sayResult({ json }: Call, part: StreamExport): void {
+  const { stream, added, through, footer } = part;
+  const { events = 0, files = 0, gaps = 0, unfit = [], rounded = [] } = footer ?? {};
+  const counts = { unfit: Object.fromEntries(unfit), rounded: Object.fromEntries(rounded) };
+  if (json) sayJson({ stream, added, events, files, through, gaps, ...counts });
   else say(`${stream}: added ${added} events; total: ${events}, files: ${files}, through seq ${through}`);
+  const newlyRounded = formatCounts(part.countNew('rounded'));
+  if (newlyRounded) complain(`${stream}: rounded to 18 decimals in ${newlyRounded}; _record keeps every digit`);
   if (footer) warnOf(footer);
 }
 
@@ -86,4 +104,28 @@ function warnOfChanges(stored: readonly Column[], wanted: readonly Column[]): vo
   const [added, dropped] = [lackedBy(stored, wanted), lackedBy(wanted, stored)];
   const changes = [...added.map((one) => `lack ${one}`), ...dropped.map((one) => `still have ${one}`)].join(', ');
   if (changes) complain(`warning: the files ${changes}; to change their columns, export to a new place`);
+}
+
+/** Engines refuse a pattern without files, so the table's own folder is named only if it has some. */
+function sayPaths(where: string, { stream, footer }: StreamExport, partitions: number): void {
+  const folders = [...(footer ? [stream] : []), `${stream}~*of${partitions}`];
+  const paths = folders.map((folder) => `${where.replace(/\/+$/, '')}/${folder}/*.parquet`);
+  complain(`${stream} has ${partitions} partitions; for all of its events, read ${paths.join(' and ')}`);
+}
+
+function sayUnheld(parts: readonly StreamExport[], partitions: number): void {
+  if (parts.some(({ lacksRetention }) => lacksRetention))
+    complain('--hold holds nothing yet, because the log has no retention: export again as soon as you turn that on');
+  // A hold on the old stream covers empty partitions.
+  else if (parts[0]!.through === 0n && parts.slice(-partitions).some(({ through }) => through === 0n))
+    complain('--hold does not cover a stream without ops yet: export again before its first ones are due');
+}
+
+function assertNoNewNulls(parts: readonly StreamExport[]): void {
+  const lines = parts.flatMap((part) => {
+    const counts = formatCounts(part.countNew('unfit'));
+    return counts ? [`--strict: ${part.stream}: values became null in this run: ${counts}`] : [];
+  });
+  const outcome = 'the files were written, and the next run continues after them: review the rows that have _unfit';
+  if (lines.length > 0) throw new Problem([...lines, outcome]);
 }

@@ -9,6 +9,8 @@ import type { Column } from './columns.ts';
 
 export const FOOTER_KEY = 'tidemark.export.1';
 
+export type Counts = readonly (readonly [column: string, values: number])[];
+
 /** Stored in each file. Seqs are decimal texts. Counts include the stream's earlier files. */
 export interface Footer {
   readonly stream: string;
@@ -22,7 +24,9 @@ export interface Footer {
   readonly relay: string;
   readonly files: number;
   readonly events: number;
-  readonly unfit: readonly (readonly [column: string, values: number])[];
+  readonly unfit: Counts;
+  /** Absent in a file of 0.3.0, which wrote null instead of rounding. The count begins again after such a file. */
+  readonly rounded?: Counts;
   /** How many ranges of deleted ops `--skip-missing` has passed. */
   readonly gaps: number;
 }
@@ -73,8 +77,12 @@ export function miscount({ stream, files }: Footer, names: readonly string[]): s
   return found === files ? null : `${stream} has ${found} Parquet files, but ${files} were exported`;
 }
 
+export const formatCounts = (counts: Counts): string =>
+  counts.map(([column, values]) => `${column} (${values})`).join(', ');
+
 export function warnOf({ stream, unfit, gaps }: Footer): void {
-  const counts = unfit.map(([column, values]) => `${column} (${values})`).join(', ');
-  if (counts) complain(`warning: ${stream}: values that do not fit are null in ${counts}; see _unfit and _record`);
+  const fix = 'see _unfit and _record; to fill them, export to a new place, if necessary with other types in --columns';
+  if (unfit.length > 0)
+    complain(`warning: ${stream}: values that do not fit are null in ${formatCounts(unfit)}; ${fix}`);
   if (gaps > 0) complain(`warning: ${stream}: the files lack events that were deleted before their export`);
 }

@@ -3,9 +3,9 @@ import type { SchemaElement } from 'hyparquet';
 import { ByteWriter, ParquetWriter } from 'hyparquet-writer';
 import { amountOf } from '@tidemark/fold/decimal';
 import { Periods } from '@tidemark/fold/periods';
-import { findIn, JsonNumber, type JsonValue, type Op, readJson } from '@tidemark/wire';
+import { findIn, JsonNumber, type JsonValue, type Op } from '@tidemark/wire';
 import { textOf } from '../reading/rows.ts';
-import { type Column, OWN_COLUMNS, type Type } from './columns.ts';
+import { type Column, OWN_COLUMNS, parseRecord, type Type } from './columns.ts';
 import { type Footer, FOOTER_KEY } from './files.ts';
 
 type Cell = string | Buffer | boolean | bigint | number | null;
@@ -32,15 +32,22 @@ export class ParquetFile {
   recordBytes = 0;
   /** How many values of each column did not fit, including those of earlier files. */
   readonly unfit: Map<string, number>;
-  readonly #columns: readonly (Column & { readonly periods: Periods })[];
+  /** The same for decimals that were rounded. */
+  readonly rounded: Map<string, number>;
+  readonly #columns: readonly (Column & { readonly periods: Periods; readonly onRounded: () => void })[];
   readonly #bytes = new ByteWriter();
   readonly #writer: ParquetWriter;
   /** The events of a request share their arrival. */
   #arrival: { readonly text: string; readonly cell: Cell } = { text: '', cell: null };
 
-  constructor(columns: readonly Column[], unfit: Footer['unfit'] = []) {
-    this.unfit = new Map(unfit);
-    this.#columns = columns.map((column) => ({ ...column, periods: new Periods('day', column.zone ?? 'UTC') }));
+  constructor(columns: readonly Column[], previous: Footer | null) {
+    this.unfit = new Map(previous?.unfit);
+    this.rounded = new Map(previous?.rounded);
+    this.#columns = columns.map((column) => ({
+      ...column,
+      periods: new Periods('day', column.zone ?? 'UTC'),
+      onRounded: () => increment(this.rounded, column.name),
+    }));
     const all = [...columns.map(({ name, type }) => [name, type] as const), ...Object.entries(OWN_COLUMNS)];
     const leaves = all.map(([name, type]): SchemaElement => ({ name, repetition_type: 'OPTIONAL', ...ELEMENTS[type] }));
     const schema = [{ name: 'root', num_children: all.length }, ...leaves];
@@ -68,18 +75,18 @@ export class ParquetFile {
   }
 
   #rowOf(seq: bigint, { opId, wallClock, value }: Op): Cell[] {
-    const record = recordOf(value);
+    const record = parseRecord(value);
     const unfit: string[] = [];
-    const row = this.#columns.map(({ name, field, type, periods }) => {
+    const row = this.#columns.map(({ name, field, type, periods, onRounded }) => {
       const found = record === undefined ? null : findIn(record, field);
       if (found?.kind === 'absent' || (found?.kind === 'value' && found.value === null)) return null;
-      const cell = found?.kind === 'value' ? cellOf(found.value, type, periods) : null;
+      const cell = found?.kind === 'value' ? cellOf(found.value, type, periods, onRounded) : null;
       if (cell === null) unfit.push(name);
       return cell;
     });
     if (wallClock !== this.#arrival.text) this.#arrival = { text: wallClock, cell: cellOf(wallClock, 'time', UTC) };
     if (this.#arrival.cell === null) unfit.push('_arrived_at');
-    for (const name of unfit) this.unfit.set(name, (this.unfit.get(name) ?? 0) + 1);
+    for (const name of unfit) increment(this.unfit, name);
     const bytes = value === null ? null : Buffer.from(value);
     this.recordBytes += bytes?.length ?? 0;
     row.push(seq, Buffer.from(opId), this.#arrival.cell, unfit.length > 0 ? JSON.stringify(unfit) : null, bytes);
@@ -87,29 +94,26 @@ export class ParquetFile {
   }
 }
 
-/** The value of a pushed op need not be JSON. */
-function recordOf(value: string | null): JsonValue | undefined {
-  try {
-    return readJson(value ?? '');
-  } catch {
-    return undefined;
-  }
+function increment(counts: Map<string, number>, column: string): void {
+  counts.set(column, (counts.get(column) ?? 0) + 1);
 }
 
 /** Reads amounts and times as totals do. Null if the value does not fit. */
-function cellOf(value: JsonValue, type: Type, periods: Periods): Cell {
+function cellOf(value: JsonValue, type: Type, periods: Periods, onRounded?: () => void): Cell {
   switch (type) {
     case 'text':
       return textOf(value);
     case 'boolean':
       return typeof value === 'boolean' ? value : null;
     case 'integer': {
-      const units = unitsOf(value, 0);
-      return units !== null && BigInt.asIntN(64, units) === units ? units : null;
+      const scaled = scaleAmount(value, 0);
+      return scaled?.isExact && BigInt.asIntN(64, scaled.units) === scaled.units ? scaled.units : null;
     }
     case 'decimal': {
-      const units = unitsOf(value, 18);
-      return units !== null && (units < 0n ? -units : units) < POWERS[38]! ? units : null;
+      const scaled = scaleAmount(value, 18);
+      if (scaled === null || magnitudeOf(scaled.units) >= POWERS[38]!) return null;
+      if (!scaled.isExact) onRounded?.();
+      return scaled.units;
     }
     case 'time': {
       const ms = periods.instantOf(value);
@@ -122,11 +126,17 @@ function cellOf(value: JsonValue, type: Type, periods: Periods): Cell {
   }
 }
 
-/** The amount times 10^`scale`, or null if that is no whole number. */
-function unitsOf(value: JsonValue, scale: number): bigint | null {
+/** The amount times 10^`scale`, rounded half to even. Null if the value is not an amount. */
+function scaleAmount(value: JsonValue, scale: number): { units: bigint; isExact: boolean } | null {
   const amount = amountOf(value);
   if (amount === null) return null;
-  if (amount.scale <= scale) return amount.units * POWERS[scale - amount.scale]!;
+  if (amount.scale <= scale) return { units: amount.units * POWERS[scale - amount.scale]!, isExact: true };
   const divisor = 10n ** BigInt(amount.scale - scale);
-  return amount.units % divisor === 0n ? amount.units / divisor : null;
+  const truncated = amount.units / divisor;
+  const twiceRest = 2n * magnitudeOf(amount.units % divisor);
+  const roundsAway = twiceRest > divisor || (twiceRest === divisor && truncated % 2n !== 0n);
+  const sign = amount.units < 0n ? -1n : 1n;
+  return { units: roundsAway ? truncated + sign : truncated, isExact: twiceRest === 0n };
 }
+
+const magnitudeOf = (units: bigint): bigint => (units < 0n ? -units : units);

@@ -1,20 +1,24 @@
 import { hash } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Archive } from '@tidemark/archive';
+import { NO_RETENTION, type Sleeper } from '@tidemark/kernel';
 import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
 import { type Op, parseStreamName } from '@tidemark/wire';
 import type { StreamEnds } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute } from '../kit/api.ts';
-import { complain, Problem, type Progress } from '../kit/terminal.ts';
+import { complain, EXIT, Problem, type Progress } from '../kit/terminal.ts';
 import { seqsOf } from '../reading/op-lines.ts';
 import type { Column } from './columns.ts';
-import { fileAfter, type Footer, isFinished, miscount, readFooter } from './files.ts';
+import { type Counts, fileAfter, type Footer, isFinished, miscount, readFooter } from './files.ts';
 import { ParquetFile } from './parquet.ts';
 
 const PAGE_OPS = 10_000;
+const SAMPLE_OPS = 1000;
 const RECORD_BYTES_MAX = 64_000_000;
 /** The longest lease that a relay grants. */
 const HOLD_SECS = 30 * 86_400;
+/** Together the pauses outlast another exporter's upload, which may take 20 seconds. */
+const CONFLICTS_MAX = 30;
+const CONFLICT_PAUSE_MS = 1000;
 
 interface Job {
   readonly api: Api;
@@ -25,6 +29,7 @@ interface Job {
   readonly skipsMissing: boolean;
   readonly hold: string | undefined;
   readonly report: Progress;
+  readonly sleeper: Sleeper;
 }
 
 /** Exports one stream. Any number of processes may do so at once. Call `sync` first. */
@@ -34,12 +39,17 @@ export class StreamExport {
   footer: Footer | null = null;
   /** Events that this process has written. */
   added = 0;
+  /** The relay has granted no hold, because its log has no retention. */
+  lacksRetention = false;
   readonly #job: Job;
+  readonly #kind: string;
+  #footerBeforeRun: Footer | null = null;
   /** `history` changes with each erasure and restore. */
-  #log = { head: 0n, erased: 0n, history: '' };
+  #log = { head: 0n, floor: 0n, erased: 0n, history: '' };
 
   constructor(job: Job, stream: string) {
     this.#job = job;
+    this.#kind = parseStreamName(job.table)!.table;
     this.stream = stream;
   }
 
@@ -51,9 +61,22 @@ export class StreamExport {
     return this.through < this.#log.head;
   }
 
+  /**
+   * The values that became null or were rounded since `run` began. Files of other exporters count too, because a file
+   * whose response was lost looks like one of theirs.
+   */
+  countNew(kind: 'unfit' | 'rounded'): Counts {
+    const wasErased = this.#footerBeforeRun?.erasedThrough !== this.footer?.erasedThrough;
+    const before = new Map(wasErased ? [] : this.#footerBeforeRun?.[kind]);
+    return (this.footer?.[kind] ?? [])
+      .map(([column, values]) => [column, values - (before.get(column) ?? 0)] as const)
+      .filter(([, values]) => values > 0);
+  }
+
   /** Finds the last file, and checks it against the log. */
   async sync(rewinds = false): Promise<void> {
     for (let failedOn = ''; ;) {
+      const unfinished = await this.#job.place.unfinished(this.stream);
       const names = await this.#job.place.files(this.stream);
       this.#log = await this.#readLog();
       try {
@@ -65,29 +88,66 @@ export class StreamExport {
         failedOn = state;
         continue;
       }
-      const unfinished = names.filter((name) => /^\d{19}\.parquet\.\w+\.unfinished$/.test(name));
-      await this.#remove(unfinished.filter((name) => !this.isBehind || !name.startsWith(fileAfter(this.through))));
+      // 0.3.0 left its unfinished files among the others.
+      await this.#remove(names.filter((name) => /^\d{19}\.parquet\.\w+\.unfinished$/.test(name)));
+      // Another exporter may still be writing the next file.
+      const abandoned = unfinished.filter((name) => !this.isBehind || !name.includes(fileAfter(this.through)));
+      for (const name of abandoned) await this.#job.place.remove(name);
       return this.#hold();
     }
   }
 
+  /** The records of the next events to export. */
+  async sample(): Promise<(string | null)[]> {
+    const page = (await this.#pull(this.through, SAMPLE_OPS)) ?? (await this.#pull(this.#log.floor, SAMPLE_OPS));
+    return (page?.ops ?? []).filter((op) => this.#isEvent(op)).map(({ value }) => value);
+  }
+
   /** Writes files up to the head that `sync` found. `columns` apply unless the stream has a file. */
   async run(columns: readonly Column[]): Promise<void> {
+    this.#footerBeforeRun = this.footer;
+    const conflicts = new Map<string, number>();
     for (const { head } = this.#log; this.through < head; await this.sync()) {
+      const name = `${this.stream}/${fileAfter(this.through)}`;
+      const tries = conflicts.get(name) ?? 0;
+      if (tries > 0) await this.#pauseAfterConflict(name, tries);
       const file = await this.#nextFile(this.footer?.columns ?? columns, head);
       if ((await this.#readLog()).history !== this.#log.history) continue;
       // The seqs up to the head may be unused.
       if (file === null) return;
-      if (await this.#job.place.create(`${this.stream}/${fileAfter(this.through)}`, file.bytes))
-        this.added += file.rows;
+      if (await this.#job.place.create(name, file.bytes)) this.added += file.rows;
+      else conflicts.set(name, tries + 1);
     }
+  }
+
+  /** The place has refused the file, and yet no other exporter has written it. */
+  async #pauseAfterConflict(name: string, tries: number): Promise<void> {
+    const { place, sleeper } = this.#job;
+    const what = `${place.where} reports a conflict for ${name}, but does not list that file`;
+    if (tries >= CONFLICTS_MAX) {
+      const fix = 'finished files stay valid: check the server and other exporters, and run the command again';
+      throw new Problem([`${what} after ${tries} tries`, fix], EXIT.unavailable);
+    }
+    // A single conflict is normal when runs overlap.
+    if (tries === 2) complain(`${what}: trying up to ${CONFLICTS_MAX} times`);
+    await sleeper.sleep(CONFLICT_PAUSE_MS);
   }
 
   async #readLog() {
     const { api } = this.#job;
-    const { head, erased_through, bases } = await api.request<StreamEnds>('GET', `${streamRoute(this.stream)}/head`);
+    const {
+      head,
+      floor = 0,
+      erased_through,
+      bases,
+    } = await api.request<StreamEnds>('GET', `${streamRoute(this.stream)}/head`);
     if (erased_through === undefined) throw new Problem(`the relay at ${api.url} is too old for exports: upgrade it`);
-    return { head: BigInt(head), erased: BigInt(erased_through), history: `${erased_through} ${bases}` };
+    return {
+      head: BigInt(head),
+      floor: BigInt(floor),
+      erased: BigInt(erased_through),
+      history: `${erased_through} ${bases}`,
+    };
   }
 
   /** Removes the files from before the last erasure, but none that another exporter has written since (EXP-5). */
@@ -147,16 +207,15 @@ export class StreamExport {
     const route = `${streamRoute(this.stream)}/readers/${segment(hold)}`;
     const response = await api.send('PUT', route, { body, headers: { 'content-type': 'application/json' } });
     if (response.status === 410) return this.#hold(BigInt(response.headers.get('tidemark-floor')!));
-    if (response.status !== 200) throw api.refusal(response);
+    this.lacksRetention = response.status === 409 && response.text.includes(NO_RETENTION);
+    if (response.status !== 200 && !this.lacksRetention) throw api.refusal(response);
   }
 
   /** Null if there is no further op, or the log has changed meanwhile. */
   async #nextFile(columns: readonly Column[], head: bigint): Promise<{ bytes: Uint8Array; rows: number } | null> {
     const [{ api, table, rowsMax, report }, { stream }] = [this.#job, this];
-    const { files = 0, events = 0, unfit } = this.footer ?? {};
-    const [file, kind] = [new ParquetFile(columns, unfit), parseStreamName(table)!.table];
-    const isEvent = (op: Op) =>
-      op.domain === 'event' && op.targetKind === kind && op.field === 'body' && op.opType === 'set';
+    const { files = 0, events = 0 } = this.footer ?? {};
+    const file = new ParquetFile(columns, this.footer);
     let [cursor, gaps] = [this.through, this.footer?.gaps ?? 0];
     let last: Footer['last'] | undefined;
     let ahead: Promise<Page | null> | undefined;
@@ -179,15 +238,25 @@ export class StreamExport {
       // The relay reads the next page while this one is encoded. The pause lets the request leave first.
       const room = Math.min(PAGE_OPS, rowsMax - file.rows - seqs.length);
       if (room > 0 && page.next < head) ahead = this.#pull(page.next, room).catch(() => null);
-      await sleep(2);
-      await file.add(page.ops.map((op, at) => ({ seq: seqs[at]!, op })).filter(({ op }) => isEvent(op)));
+      await this.#job.sleeper.sleep(2);
+      await file.add(page.ops.map((op, at) => ({ seq: seqs[at]!, op })).filter(({ op }) => this.#isEvent(op)));
       const { opId, wallClock } = page.ops.at(-1)!;
       [cursor, last] = [page.next, { seq: String(page.next), opId, wallClock }];
     }
     if (last === undefined) return null;
     const source = { stream, table, erasedThrough: String(this.#log.erased), relay: hash('sha256', api.url) };
-    const counts = { files: files + 1, events: events + file.rows, unfit: [...file.unfit], gaps };
+    const counts = {
+      files: files + 1,
+      events: events + file.rows,
+      unfit: [...file.unfit],
+      rounded: [...file.rounded],
+      gaps,
+    };
     return { bytes: await file.finish({ ...source, ...counts, columns, last }), rows: file.rows };
+  }
+
+  #isEvent(op: Op): boolean {
+    return op.domain === 'event' && op.targetKind === this.#kind && op.field === 'body' && op.opType === 'set';
   }
 
   /** A page whose `next` is the seq of its last op, and which is empty only at the end. Null at deleted ops. */

@@ -3,8 +3,18 @@
 {{- $services := dict }}
 {{- range $model.pods }}{{ range .services }}{{ $_ := set $services .name . }}{{ end }}{{ end }}
 {{- $settings := $services.relay.settings }}
-{{- /* Image and confinement are those of the relay. The job gets none of its files, variables or permissions. */}}
+{{- /* Image and confinement are those of the relay. The job gets none of its files, settings or permissions. */}}
 {{- $relay := include "tidemark.container" (dict "service" $services.relay "pod" dict "values" $values "version" .Chart.AppVersion) | fromYaml }}
+{{- /* The services' variables for AWS would override the job's credentials, or send its files to another server. */}}
+{{- $env := list }}
+{{- range $values.pod.env }}
+  {{- if not (regexMatch "^(AWS|TIDEMARK)_" .name) }}{{ $env = append $env . }}{{ end }}
+{{- end }}
+{{- /* A mount may also name a volume that only the services have, such as `data`. */}}
+{{- $mounts := list }}
+{{- range $mount := $values.pod.volumeMounts }}
+  {{- range $values.pod.volumes }}{{ if eq .name $mount.name }}{{ $mounts = append $mounts $mount }}{{ end }}{{ end }}
+{{- end }}
 {{- range $key, $export := $values.exports }}
 {{- $component := printf "export-%s" $key }}
 {{- $name := printf "%s-%s" $model.name $component }}
@@ -27,18 +37,20 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
-      backoffLimit: 2
+      activeDeadlineSeconds: {{ .deadlineSeconds | default 3600 | int }}
+      {{- /* A retry would find no new null, and so hide the failure of --strict. */}}
+      backoffLimit: {{ ternary 0 2 (has "--strict" $args) }}
       template:
         metadata:
           labels: {{- mustMergeOverwrite (fromYaml $selector) ($values.pod.labels | default dict) | toYaml | nindent 12 }}
-          annotations: {{ toJson $values.pod.annotations }}
+          annotations: {{ mustMergeOverwrite (dict) ($values.pod.annotations | default dict) (.annotations | default dict) | toJson }}
         spec:
           restartPolicy: Never
           serviceAccountName: {{ .serviceAccount | default "default" | quote }}
           automountServiceAccountToken: false
           enableServiceLinks: false
           imagePullSecrets: {{ toJson $values.image.pullSecrets }}
-          {{- range $option := list "securityContext" "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+          {{- range $option := list "securityContext" "nodeSelector" "tolerations" "affinity" "priorityClassName" "topologySpreadConstraints" "volumes" }}
           {{- with index $values.pod $option }}
           {{ $option }}: {{ toJson . }}
           {{- end }}
@@ -50,7 +62,13 @@ spec:
               command: [tidemark, export]
               {{- /* Kubernetes would expand $(NAME). */}}
               args: {{ concat $args (list "--" .table .place) | toJson | replace "$" "$$" }}
+              {{- with $mounts }}
+              volumeMounts: {{ toJson . }}
+              {{- end }}
               env:
+                {{- range $env }}
+                - {{ toJson . }}
+                {{- end }}
                 - { name: AWS_REGION, value: {{ .region | default $settings.AWS_REGION | default "us-east-1" | quote }} }
                 {{- with .token }}
                 - { name: TIDEMARK_TOKEN, valueFrom: { secretKeyRef: { name: {{ quote .secret }}, key: {{ quote .key }} } } }

@@ -28,7 +28,7 @@ kind: PrometheusRule
 metadata:
   name: {{ $model.name }}-{{ base $path | trimSuffix ".yaml" }}
   labels: {{- $labels | nindent 4 }}
-spec: {{- $.Files.Get $path | replace "docs/operating/alerts.md" $monitoring.runbooks | fromYaml | toYaml | nindent 2 }}
+spec: {{- $.Files.Get $path | replace "docs/operating/alerts.md" $monitoring.runbooks | replace "tidemark-export-" (printf "%s-export-" $model.name) | fromYaml | toYaml | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- if $monitoring.dashboards }}

@@ -21,6 +21,7 @@ export class ExactlyOnce {
       await until(async () => (await this.#files()).length >= files, 10);
       for (const exporter of exporters) exporter.signal('SIGKILL');
       await Promise.all(exporters.map(({ ended }) => ended));
+      expect((await this.#files()).filter((name) => !name.endsWith('.parquet'))).toEqual([]);
       const ids = await this.#ids();
       expect(ids).toEqual(range(1, ids.length));
     }
@@ -28,6 +29,7 @@ export class ExactlyOnce {
     await this.#threeAtOnce();
     expect(await this.#ids()).toEqual(range(1, 200));
     expect(await this.#files()).toHaveLength(40);
+    expect(await this.#place.unfinished('0.calls')).toEqual([]);
 
     // One exporter sleeps through the erasure, with erased events in its hands.
     await this.#at.post('calls', range(201, 400));

@@ -16,7 +16,7 @@ const FIRST = '0000000000000000001.parquet';
 let at: ExportSite;
 beforeAll(async () => {
   const odd = { schema: { properties: { [ODD]: {}, '': {} } } };
-  at = await ExportSite.start({ typed: TYPED, [escapeToken(ODD)]: odd, plain: {}, other: {}, pushed: {} });
+  at = await ExportSite.start({ typed: TYPED, [escapeToken(ODD)]: odd, plain: {}, other: {}, pushed: {}, costs: {} });
   await at.post('plain', range(1, 5));
   await at.ok('export plain plain --rows 2');
 }, 600_000);
@@ -25,14 +25,23 @@ afterAll(() => at.stop());
 test('EXP-2: values keep every digit, and one that does not fit is a null that both commands name', async () => {
   const records = [
     '{"n":-9223372036854775808,"ok":true,"N":1.10,"_SEQ":"é😀","time":"2026-03-17","data":{"price":-99999999999999999999.999999999999999999,"lat":0.1}}',
-    '{ "n": 9223372036854775808, "ok": null, "N": [1.0], "time": "soon", "data": {"price": 1e-19, "lat": 1e999} }',
+    '{ "n": 9223372036854775808, "ok": null, "N": [1.0], "time": "soon", "data": {"price": "free", "lat": 1e999} }',
     '{"n":2.0,"time":1773705600,"data":{"price":"0.1000000000000000000000"}}',
     '{"data":{"price":1e20}}',
   ];
   await at.post('typed', records);
   const { stdout, stderr } = await at.ok('export typed typed --columns /data/lat:double --rows 3 --json');
   const unfit = { n: 1, time: 1, data_price: 2, data_lat: 1 };
-  expect(JSON.parse(stdout)).toEqual({ stream: '0.typed', added: 4, events: 4, files: 2, through: 4, gaps: 0, unfit });
+  expect(JSON.parse(stdout)).toEqual({
+    stream: '0.typed',
+    added: 4,
+    events: 4,
+    files: 2,
+    through: 4,
+    gaps: 0,
+    unfit,
+    rounded: {},
+  });
   expect(await at.read('typed/0.typed', 'n, ok, N_2, _SEQ_2, epoch(time), data_price, data_lat, _unfit')).toEqual([
     ['-9223372036854775808', true, '1.10', 'é😀', 1773702000, '-99999999999999999999.999999999999999999', 0.1, null],
     [null, null, '[1.0]', null, null, null, null, '["n","time","data_price","data_lat"]'],
@@ -44,8 +53,37 @@ test('EXP-2: values keep every digit, and one that does not fit is a null that b
   expect(await at.ok('sql typed --json', 'SELECT n, time, data_price FROM typed WHERE data_price < 0')).toMatchObject({
     stdout:
       '{"n":-9223372036854775808,"time":"2026-03-16 23:00:00+00","data_price":-99999999999999999999.999999999999999999}\n',
-    stderr,
+    stderr: stderr.slice(stderr.indexOf('warning:')),
   });
+});
+
+test('EXP-2: a decimal is rounded to 18 places, half to even, and an integer never', async () => {
+  const cases = [
+    ['0.0016150000000000001', '0.001615000000000000'],
+    ['0.5e-18', '0.000000000000000000'],
+    ['1.5e-18', '0.000000000000000002'],
+    ['2.5e-18', '0.000000000000000002'],
+    ['2.5000001e-18', '0.000000000000000003'],
+    ['-0.6e-18', '-0.000000000000000001'],
+    ['-1.5e-18', '-0.000000000000000002'],
+    ['-2.5e-18', '-0.000000000000000002'],
+    ['5e-324', '0.000000000000000000'],
+    ['"0.9999999999999999999"', '1.000000000000000000'],
+    ['99999999999999999999.9999999999999999995', null],
+  ];
+  await at.post(
+    'costs',
+    cases.map(([cost]) => `{"cost":${cost},"n":${cost}}`),
+  );
+  const { stdout, stderr } = await at.ok('export costs costs --columns cost:decimal,n:integer --rows 4 --json');
+  expect(await at.read('costs/0.costs', 'cost, n')).toEqual(cases.map(([, rounded]) => [rounded, null]));
+  expect(JSON.parse(stdout)).toMatchObject({ rounded: { cost: 10 }, unfit: { cost: 1, n: 11 } });
+  expect(stderr).toContain('rounded to 18 decimals in cost (10)');
+});
+
+test('--hold exports from a log without retention, and says that it holds nothing', async () => {
+  expect((await at.ok('export plain held --hold lake --strict')).stderr).toContain('--hold holds nothing yet');
+  expect(await at.ids('held/0.plain')).toEqual(range(1, 5));
 });
 
 test('EXP-3: later files keep the first columns, and a run names what has changed', async () => {
@@ -164,7 +202,9 @@ testWith(focus)('the sums of a real cloud bill equal its total to the last digit
   await at.ok('table total focus cost --by ProviderName --sum BilledCost');
   await Promise.all([at.restart('ingest'), at.restart('fold-worker')]);
   await at.ok('ingest --table focus --wait', focus!);
-  await at.ok('export focus focus');
+  expect((await at.ok('export focus focus --strict')).stderr).toMatch(
+    /^columns of [^]*--columns .*ChargePeriodStart:time/,
+  );
   const total = await at.ok('query focus cost --by ProviderName --csv');
   const sql = 'SELECT ProviderName, count(*) count, sum(BilledCost) "sum.BilledCost" FROM focus GROUP BY 1 ORDER BY 1';
   expect(total.stdout).toMatch(/^AWS,\d+,\d+\.\d{11}\r$/m);

@@ -25,7 +25,10 @@ test('a split table is one view with the first columns, also when a restore undo
   at.saveTable('calls', { partitions: 2 });
   await at.restart('ingest');
   await at.post('calls', range(11, 40));
-  expect((await at.ok('export calls lake')).stderr).toBe('');
+  expect((await at.ok('export calls lake')).stderr).toBe(
+    '0.calls has 2 partitions; for all of its events, read lake/0.calls/*.parquet and lake/0.calls~*of2/*.parquet\n',
+  );
+  expect(await at.ids('lake/0.calls~*of2')).toHaveLength(30);
   expect(at.files('lake')).toEqual(['0.calls', '0.calls~1of2', '0.calls~2of2']);
   expect(await ids()).toEqual(range(1, 40));
   expect((await at.ok('sql lake --json', 'FROM calls')).stderr).toBe('');

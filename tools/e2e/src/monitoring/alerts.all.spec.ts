@@ -190,6 +190,31 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 20,
     firing: 21,
   },
+  // A job fails at minute 5, with or without an earlier success. The next one succeeds at minute 10.
+  ...['_x10 600x9', '60x9 600x9'].flatMap((successes) =>
+    [4, 10].map((quiet) => ({
+      alert: 'TidemarkExportFailed',
+      series: {
+        'kube_cronjob_created{cronjob="tidemark-export-a-1"}': '0x20',
+        'kube_cronjob_status_last_successful_time{cronjob="tidemark-export-a-1"}': successes,
+        'kube_job_status_start_time{job_name="tidemark-export-a-1-29"}': '_ 60x19',
+        'kube_job_failed{job_name="tidemark-export-a-1-29",condition="true"}': '_x5 1x15',
+      },
+      quiet,
+      firing: 5,
+    })),
+  ),
+  {
+    alert: 'TidemarkExportMissing',
+    series: {
+      'kube_cronjob_next_schedule_time{cronjob="tidemark-export-a"}': '60x50',
+      'kube_cronjob_status_active{cronjob="tidemark-export-a"}': '1x29 0x20',
+      'kube_cronjob_next_schedule_time{cronjob="tidemark-export-monthly"}': '2592000x50',
+      'kube_cronjob_next_schedule_time{cronjob="foreign"}': '60x50',
+    },
+    quiet: 44,
+    firing: 45,
+  },
 ];
 
 promtoolTest('the rules are valid, and alert after the times that the runbooks tell', async ({ file }) => {

@@ -5,6 +5,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { worldOf } from '@tidemark/libs-client';
+import { listenPlainly } from '@tidemark/service-kit/plain';
 import { callsOf, delay, deny, every, fail, throttle } from '@tidemark/tools-services';
 import { skipped } from '@tidemark/tools-services/testing';
 import {
@@ -27,13 +28,22 @@ let services: MonitoredServices;
 let absent: string | undefined;
 /** Every alert that a test has provoked. */
 const provoked = new Set<string>();
+/** Stands in for kube-state-metrics, and serves `kubeSamples`. */
+let kubeState: Awaited<ReturnType<typeof listenPlainly>>;
+let kubeSamples: string[] = [];
 
 beforeAll(async () => {
-  const started = await MonitoredServices.start();
+  kubeState = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => ({
+    status: 200,
+    headers: { 'content-type': 'text/plain; version=0.0.4' },
+    body: `${kubeSamples.join('\n')}\n`,
+  }));
+  const started = await MonitoredServices.start({ 'kube-state-metrics': new URL(kubeState.url).host });
   if (typeof started === 'string') absent = started;
   else services = started;
 }, 300_000);
 afterAll(() => services?.stop(), 60_000);
+afterAll(() => kubeState.close());
 
 interface Fault {
   /** Which services the runbook looks at. */
@@ -316,6 +326,21 @@ fault('the retention file is invalid', ['TidemarkRetentionFailing'], {
     end: () => rename('../lost.json', 'archive.json'),
   });
 }
+
+fault('an export fails, and its next job does not start', ['TidemarkExportFailed', 'TidemarkExportMissing'], {
+  at: 'embedded',
+  begin: async () => {
+    kubeSamples = [
+      'kube_cronjob_created{namespace="a",cronjob="tidemark-export-calls"} 1',
+      'kube_cronjob_next_schedule_time{namespace="a",cronjob="tidemark-export-calls"} 7200',
+      'kube_job_status_start_time{namespace="a",job_name="tidemark-export-calls-60"} 3600',
+      'kube_job_failed{namespace="a",job_name="tidemark-export-calls-60",condition="true"} 1',
+    ];
+  },
+  end: async () => {
+    kubeSamples = [];
+  },
+});
 
 fault('DynamoDB fails', ['TidemarkCheckFailing'], {
   at: 'aws',

@@ -103,13 +103,17 @@ export class MonitoredServices {
   }
 
   /** A text instead: why this machine cannot run them. */
-  static async start(): Promise<MonitoredServices | string> {
+  static async start(otherJobs: Record<string, string> = {}): Promise<MonitoredServices | string> {
     const [embedded, aws] = [await newSite(), await newSite()];
     const jobs = Object.entries({ embedded, aws }).flatMap(([name, { urls }]) =>
       Object.entries(urls).map(([service, url]) => [`tidemark-${name}-${service}`, new URL(url).host]),
     );
     const rules = ruleTexts().map(hurried);
-    const monitor = await startMonitor({ jobs: Object.fromEntries(jobs), rules, intervalMs: INTERVAL_MS });
+    const monitor = await startMonitor({
+      jobs: { ...Object.fromEntries(jobs), ...otherJobs },
+      rules,
+      intervalMs: INTERVAL_MS,
+    });
     if (monitor.kind === 'absent') return monitor.reason;
     const servers = await startServices({ dynamodb: true });
     if (servers.dynamodb.kind === 'absent') return servers.dynamodb.reason;

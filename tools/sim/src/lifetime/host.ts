@@ -138,6 +138,7 @@ export class Host {
     return {
       where: archive.where,
       put: (name, bytes) => far(() => archive.put(name, bytes)),
+      unfinished: (folder) => far(() => archive.unfinished(folder)),
       create: (name, bytes) => far(() => archive.create(name, bytes)),
       tail: (name, length) => far(() => archive.tail(name, length)),
       get: (name) => far(() => archive.get(name)),
