@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { json, listenPlainly } from '@tidemark/service-kit/plain';
 import { type Printed, printedBy } from '../testing/printed.ts';
 import { readTable, type TablePlace, writeTable } from './files.ts';
 
@@ -32,4 +33,31 @@ test.each([
 ])('a total with %s is refused', async (options, why) => {
   expect(await table(`total calls late ${options}`)).toMatchObject({ code: 2, stderr: like(why) });
   expect(readTable(place)).toEqual({});
+});
+
+async function partition(): Promise<Printed> {
+  const empty = json('{"head":0,"consumers":[],"next":null}');
+  const relay = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => empty);
+  return table(`partition calls 4 --yes --relay ${relay.url}`).finally(() => relay.close());
+}
+
+test.each([
+  ['--by customer', /^warning: the total plan keeps the latest seats.* arrive together.*--time/],
+  ['--arrival day --json', /^warning: .* arrive together/],
+  ['--first-arrival day --every day --time at', /^warning: .* have the same "at".*send times that differ/],
+])('a latest with %s gets a warning at the split and after it, but not before', async (options, warning) => {
+  const line = `total calls plan --latest seats ${options}`;
+  expect(await table(line)).toMatchObject({ code: 0, stderr: '' });
+  expect(await partition()).toMatchObject({ code: 0, stderr: like(warning) });
+  expect(await table('total calls plan --remove')).toMatchObject({ code: 0, stderr: '' });
+  expect(await table(line)).toMatchObject({ code: 0, stderr: like(warning) });
+});
+
+test('a split names the paths of an export and the cost of small requests, and does not warn of a sum', async () => {
+  await table('total calls usage --sum price');
+  const { stderr } = await partition();
+  expect(stderr).toContain('0.calls/*.parquet and 0.calls~*of4/*.parquet');
+  expect(stderr).toContain('fewer than about 64 events');
+  expect(stderr).not.toContain('warning');
+  expect(await table('total calls peak --max price')).toMatchObject({ code: 0, stderr: '' });
 });

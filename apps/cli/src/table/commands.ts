@@ -86,6 +86,7 @@ export async function total(call: Call): Promise<void> {
   const { totals: _before, ...others } = members;
   const file = isSame ? fileOf(place) : writeTable(place, { ...others, revision, totals: { ...before, [name]: rule } });
   const stream = streamName(place.tenant, tableName);
+  if (rule !== undefined && members.partitions) warnOfLatest(name, rule);
   if (call.json) return sayJson({ stream, total: name, revision, written: isSame ? [] : [file] });
   const what = removes ? 'removed' : isKnown ? 'replaced' : 'added';
   say(isSame ? `${file} has this total already` : `wrote ${file}: ${what} the total ${name}, revision ${revision}`);
@@ -162,6 +163,19 @@ function warnOfType(members: Members, amount: string): void {
   if (types.includes('number') || types.includes('integer')) return;
   const effect = 'a value that is not a plain decimal such as 1234.5 is not added, but counted as unreadable';
   complain(`the schema says that ${amount} is not a number: ${effect}`);
+}
+
+/** Warns if this valid total of a split table has a `latest`, which cannot use the order of events there. */
+export function warnOfLatest(name: string, rule: Members): void {
+  const { by, latest = [] } = rule as { by: (string | { field?: string })[]; latest?: string[] };
+  if (latest.length === 0) return;
+  const [time] = by.flatMap((one) => (typeof one === 'string' ? [] : (one.field ?? [])));
+  const tie = time === undefined ? 'arrive together' : `have the same ${JSON.stringify(time)}`;
+  const fix = time === undefined ? 'give the total a time field with --every and --time' : 'send times that differ';
+  complain(
+    `warning: the total ${name} keeps the latest ${latest.join(', ')}, but a split table has no order. ` +
+      `If events of one group ${tie}, an earlier one may win: ${fix}, or use a table without partitions`,
+  );
 }
 
 export async function index(call: Call): Promise<void> {

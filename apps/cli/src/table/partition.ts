@@ -4,8 +4,8 @@ import { targetOf } from '../context/contexts.ts';
 import { type Api, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { complain, confirmByTyping, Problem, say, sayJson, usage } from '../kit/terminal.ts';
-import { folderOfTables, tenantOf } from './commands.ts';
-import { readTable, refuseInvalid, writeTable } from './files.ts';
+import { folderOfTables, tenantOf, warnOfLatest } from './commands.ts';
+import { type Members, readTable, refuseInvalid, writeTable } from './files.ts';
 
 /** What the relay knows of a table. */
 interface Stored {
@@ -14,6 +14,9 @@ interface Stored {
   readonly inUse: readonly string[];
   readonly consumers: readonly string[];
 }
+
+/** The SQLite log compresses this many events of one append to one stream, or more. */
+const PACK_EVENTS_MIN = 16;
 
 const unchanged = (why: string): Problem => new Problem(`${why}; nothing was written`);
 
@@ -28,7 +31,8 @@ export async function partition(call: Call): Promise<void> {
     complain(`the streams and consumers of ${stream} were not checked: ${problem.message}`);
     return { partitions: Number(JSON.stringify(before.partitions)) || undefined, inUse: [], consumers: [] };
   });
-  if (stored.partitions === undefined) await confirm(call, stream, stored);
+  for (const [name, rule] of Object.entries(before.totals ?? {})) warnOfLatest(name, rule as Members);
+  if (stored.partitions === undefined) await confirm(call, stream, partitions, stored);
   else if (stored.partitions !== partitions)
     throw unchanged(`${stream} has ${stored.partitions} partitions, which is final: import it into a new table`);
   const file = writeTable(place, { ...before, partitions });
@@ -48,12 +52,21 @@ async function askRelay(relay: Api, table: string, wanted: number): Promise<Stor
   return { partitions: (await endsOf(table)).partitions, inUse, consumers };
 }
 
-async function confirm({ flags }: Call, table: string, { inUse, consumers }: Stored): Promise<void> {
+async function confirm(
+  { flags }: Call,
+  table: string,
+  partitions: number,
+  { inUse, consumers }: Stored,
+): Promise<void> {
   if (inUse.length > 0) throw unchanged(`the split needs the name of the stream ${inUse[0]}: export and erase it`);
   complain(`After the split, the events of ${table} have no order, and the number of its partitions is final.`);
   complain('All services must run 0.3.0 or newer. These requests on the table will get a 409:');
   complain('  changes, a number in min_seq, kinds that reducers write, conditional pushes, and pulls past its old ops');
   for (const name of consumers) complain(`  those of the consumer ${name}, unless its client is 0.3.0 or newer`);
   complain('Your own SQL on the views will miss new events, unless it also selects the partitions.');
+  complain('An export will write new events to a folder for each partition. Programs that read it need both paths:');
+  complain(`  ${table}/*.parquet and ${table}~*of${partitions}/*.parquet`);
+  complain(`On SQLite, requests of fewer than about ${PACK_EVENTS_MIN * partitions} events will rarely be packed,`);
+  complain('  and an event that is not packed takes about five times the space in the log.');
   if (!flags.has('yes')) await confirmByTyping(table);
 }
