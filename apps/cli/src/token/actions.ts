@@ -1,6 +1,6 @@
 // What the commands of `tidemark token` do and print.
 import type { Call } from '../kit/command.ts';
-import { EXIT, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
+import { complain, EXIT, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
 import { changeTokens, type Entry, readEntries } from './file.ts';
 import { make } from './make.ts';
 
@@ -19,6 +19,8 @@ export async function add(call: Call): Promise<void> {
   const before = await changeTokens(file, (entries) => [...entries, entry], { creates: true });
   if (call.json) return sayJson({ token, entry, file });
   sayAll([`token, shown only once: ${token}`, `added to ${file} as ${idOf(entry)}; ${IN_EFFECT}`]);
+  // Scripts filter standard output for the token, which would hide this line.
+  complain(`permissions: ${rightsOf(entry)}`);
   const namesakes = before.filter(({ name }) => name === entry.name);
   if (namesakes.length > 0) say(`still in the file with this name: ${namesakes.map(idOf).join(', ')}`);
 }

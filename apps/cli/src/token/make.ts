@@ -4,14 +4,14 @@ import type { Call } from '../kit/command.ts';
 import { complain, messageOf, usage } from '../kit/terminal.ts';
 
 /** A new token and its entry. Throws a Problem if an argument is wrong. */
-export function make({ name, actions = 'read,write', tenants, streams, roles, claims, expires }: Call['values']) {
+export function make({ name, actions, tenants, streams, roles, claims, expires }: Call['values']) {
   if (name === undefined) throw usage('--name is missing');
   if (tenants === undefined && streams === undefined) throw usage('--tenants or --streams must be given');
   if (/[{}]/.test(`${tenants}${streams}`))
     complain('braces are plain text in the grants of a token; only the rules for JWTs insert claims');
   const token = `tdm_${randomBytes(32).toString('base64url')}`;
   const grant = {
-    actions: listOf('actions', actions),
+    actions: listOf('actions', actions ?? 'read,write'),
     ...(tenants !== undefined && { tenants: everyOr('tenants', tenants) }),
     ...(streams !== undefined && { streams: everyOr('streams', streams) }),
   };
@@ -29,7 +29,17 @@ export function make({ name, actions = 'read,write', tenants, streams, roles, cl
     throw usage(
       `--expires: ${entry.expires} is not in the future, so the token would never work; give a later time, or a duration such as 30d`,
     );
+  if (claims !== undefined) warnOfRead(grant.actions, actions === undefined);
   return { token, entry };
+}
+
+/** Claims limit queries and inserts, but not `read`. With `query` beside it, `read` is a slip even if it was typed. */
+function warnOfRead(actions: readonly string[], isDefault: boolean): void {
+  if (!actions.includes('read') || !(isDefault || actions.includes('query'))) return;
+  complain(
+    `warning: this token has the permission read${isDefault ? ' by default' : ''}, which its claims do not limit, ` +
+      "so it can read every customer's data. For a customer, replace it with one that has only --actions query",
+  );
 }
 
 const UNIT_SECS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 };

@@ -45,7 +45,7 @@ test('SEC-1: tokens are added, listed, and revoked by their id or all of a name'
 });
 
 test('a change keeps the rules, every digit, the mode and a link, and a reader of the old file gets all of that', async () => {
-  const { entry } = make({ name: 'old', streams: 's', claims: '{"org":1}' });
+  const { entry } = make({ name: 'old', actions: 'read', streams: 's', claims: '{"org":1}' });
   const rules = [{ grants: [{ actions: ['read'], streams: ['u-{sub}'] }] }];
   const before = JSON.stringify({ rules, tokens: [entry] }).replace('"org":1', '"org":9007199254740993');
   fs.writeFileSync(path.join(folder, 'real'), before);
@@ -93,4 +93,20 @@ test('a lock that stays is named, and no token is shown', async () => {
   const stderr = like(/was not changed: .* delete .*tokens\.json\.lock/);
   expect(await token('add --name n --streams s')).toEqual({ code: 1, stdout: '', stderr });
   expect(fs.readdirSync(folder)).toEqual(['tokens.json.lock']);
+});
+
+test.each([
+  ['', /^permissions: read,write on streams s\n$/],
+  [' --claims {"org":"a"}', /^warning: .* read by default.*--actions query\npermissions: read,write on streams s\n$/],
+  [' --claims {"org":"a"} --json', /^warning: .* read by default.*\n$/],
+  [' --claims {"org":"a"} --actions query,read', /^warning: .* read, which its claims do not limit/],
+  [' --claims {"org":"a"} --actions query', /^permissions: query on streams s\n$/],
+  [' --claims {"org":"a"} --actions read,write', /^permissions: read,write on streams s\n$/],
+])('token add%s says what it granted, and warns only of a read that looks unintended', async (options, stderr) => {
+  expect(await token(`add --name n --streams s${options}`)).toMatchObject({ code: 0, stderr: like(stderr) });
+});
+
+test('a token that is only printed gets the same warning', async () => {
+  const { stderr } = await printedBy(['token', '--name', 'n', '--streams', 's', '--claims', '{"org":"a"}']);
+  expect(stderr).toMatch(/^warning: .* read by default/);
 });
