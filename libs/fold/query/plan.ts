@@ -81,8 +81,18 @@ function boundOf(periods: Periods, parameter: string, text: string): number {
     );
   const ms = periods.instantOf(text)!;
   if (ms === Date.parse(start)) return ms;
-  const fix = 'use that time, or a total with shorter periods';
+  const fix = suggestBounds(periods, parameter, start);
   throw refused(parameter, `${text} is inside the ${periods.every} that begins at ${start}; ${fix}`);
+}
+
+/** Names both neighbours, because either alone would add or drop a whole period for some callers. */
+function suggestBounds(periods: Periods, parameter: string, start: string): string {
+  const end = periods.startAfter(start);
+  if (end === null) return 'for an open range, omit it';
+  const choice = parameter.endsWith('from')
+    ? `use ${start} to include that ${periods.every}, or ${end} to leave it out`
+    : `"${parameter}" is exclusive, so use ${end} to include that ${periods.every}, or ${start} to leave it out`;
+  return `${choice}; a bound in between needs a total with shorter periods`;
 }
 
 export function conditionsOf(text: string | undefined): [string, Key[]][] {

@@ -6,6 +6,14 @@ const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 const REMEMBERED_MAX = 4096;
 
+/** This long after its start, a period has ended and the next has not, although days and months differ in length. */
+const INTO_NEXT_MS: Readonly<Record<Period, number>> = {
+  minute: MINUTE_MS,
+  hour: HOUR_MS,
+  day: 36 * HOUR_MS,
+  month: 45 * DAY_MS,
+};
+
 /**
  * Finds the period of a time in one zone. A `wall` time is what a clock in the zone shows, as milliseconds since it
  * showed 1970. Throws a RangeError for a zone that Node does not know.
@@ -40,6 +48,11 @@ export class Periods {
     if (this.every === 'minute') return timeText(floorTo(wall, MINUTE_MS), offset);
     if (this.every === 'hour') return timeText(floorTo(wall, HOUR_MS), offset);
     return remembered(this.#starts, Math.floor(wall / DAY_MS), this.#startOnDay);
+  }
+
+  /** Takes a result of `startOf`, and returns the start of the following period, or null after the year 9999. */
+  startAfter(start: string): string | null {
+    return this.startOf(this.textOf(Date.parse(start) + INTO_NEXT_MS[this.every]));
   }
 
   /** Milliseconds since 1970, or null if the value is not a time. One without an offset is read in the zone. */
