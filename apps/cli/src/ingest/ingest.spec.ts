@@ -2,10 +2,17 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { json, listenPlainly } from '@tidemark/service-kit/plain';
+import { rawJSON } from '../kit/terminal.ts';
 import { printedBy } from '../testing/printed.ts';
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-ingest-'));
-const FILES = { 'a.csv': 'event_id,n\na,1\n', 'a.json': '{"event_id":"a"}' };
+const CALLS = [
+  '{"event_id":1,"at":"2017-06-15","day":"2017-06-15","org":"a","n":1,"price":1,"account":9007199254740993}',
+  '{"event_id":2,"at":"16/06/2017","day":"2017-06-16","org":"a","n":1,"price":"1,5"}',
+  '{"event_id":2,"at":"16/06/2017","day":"2017-06-16","org":"a","n":1,"price":"1,5"}',
+  '{"event_id":3,"at":"17/06/2017","day":"2017-06-17","org":"a","n":"1","price":1}',
+];
+const FILES = { 'a.csv': 'event_id,n\na,1\n', 'a.json': '{"event_id":"a"}', 'calls.json': CALLS.join('\n') };
 for (const [name, text] of Object.entries(FILES)) writeFileSync(path.join(folder, name), text);
 afterAll(() => rmSync(folder, { recursive: true }));
 afterEach(() => jest.restoreAllMocks());
@@ -91,5 +98,31 @@ describe('--wait', () => {
       code: 1,
       stderr: like(/^the events are stored, but the totals .* TIDEMARK_TABLES_DIR/),
     });
+  });
+});
+
+describe('--dry-run', () => {
+  const dryRun = (usage: object) =>
+    ingest('calls.json --dry-run', {
+      tables: { tables: [{ name: 'events', id_field: 'event_id', totals: { usage } }] },
+      ingest: { results: CALLS.map(() => ({ valid: true })) },
+    });
+
+  test.each([
+    [{ by: [{ field: 'at', every: 'day' }] }, /json:2: warning: total usage: "at" is not a time.*first of 2 records/],
+    [{ by: [{ every: 'day' }, 'customer'] }, /json:1: warning: .*"customer" is missing.*first of 3 records/],
+    [{ by: ['org', 'model'] }, /json:1: note: .*"model" is missing.*\ndry run: /],
+    [{ by: [], sum: ['price'], max: ['price'] }, /json:2: warning: .*"price" is not a plain decimal.*\(1 record\)/],
+    [{ by: [], latest: ['price'] }, /json:2: warning: .*"price" is not a plain decimal/],
+    [{ by: [], where: { n: { gt: 0 } } }, /json:4: warning: .*"n" has another type.*\nfix these records/],
+    [{ by: [], sum: ['fee'], where: { account: rawJSON('9007199254740993') } }, /json:1: .*"fee" is missing.*\(1 rec/],
+    [{ by: [], median: ['n'] }, /^warning: the totals are not checked/],
+  ])('reports what the total %j would overlook', async (total, stderr) => {
+    expect(await dryRun(total)).toMatchObject({ code: 0, stderr: like(stderr) });
+  });
+
+  test('says nothing about a total that can read every record', async () => {
+    const total = { by: ['org', { field: 'day', every: 'day' }, { every: 'day' }], sum: ['n'] };
+    expect(await dryRun(total)).toMatchObject({ code: 0, stderr: like(/^dry run: .*\n$/) });
   });
 });

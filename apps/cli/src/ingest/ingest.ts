@@ -23,7 +23,7 @@ export const ingest: Command = {
     'numbers LIST': "numeric CSV columns, besides those in the table's schema",
     'decimal comma|point': 'the decimal mark of these numbers: 1.234,5 or 1,234.5',
     'from-line N': 'skip the records above this line of the first file',
-    'dry-run': 'store nothing; show the columns, the first records as they would be stored, and all problems',
+    'dry-run': 'store nothing; show the columns, the first records, all refusals, and what totals would miss',
     wait: 'wait until the events are in the documents and totals',
     ...targetOptions('ingest', 'relay', 'fold'),
   },
@@ -55,6 +55,11 @@ async function run(call: Call): Promise<number> {
   const options = { tenant, table, id: values.id, allowMissingIds: flags.has('allow-missing-ids'), isDryRun };
   const upload = await Upload.open(api('ingest'), { ...options, stop: stop.signal, ...listeners(report, reading) });
   const stream = streamName(tenant, table);
+  if (isDryRun) {
+    // This is loaded lazily, because the rules of totals need zod.
+    const { Gaps } = await import('./gaps.ts');
+    report.gaps = await Gaps.open(api('ingest'), tenant, table);
+  }
   let posted = 0;
   async function work(progress: Progress): Promise<void> {
     for (const input of inputs) {

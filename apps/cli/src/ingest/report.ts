@@ -2,6 +2,7 @@ import { type JsonValue, writeJson } from '@tidemark/wire';
 import type { Column } from '../input/csv/columns.ts';
 import { NO_OBJECT } from '../input/json-records.ts';
 import { complain, say, sayJson, sayTable, shortened } from '../kit/terminal.ts';
+import type { Gaps } from './gaps.ts';
 import { type Failure, FIRSTS_MAX, type Place, type Upload } from './upload.ts';
 
 const FAILURES_SHOWN = 20;
@@ -10,6 +11,8 @@ const CHARS_SHOWN = 2000;
 
 /** What `tidemark ingest` prints. */
 export class Report {
+  /** Set in a dry run. */
+  gaps: Gaps | null = null;
   readonly #json: boolean;
   readonly #isDryRun: boolean;
   #failures = 0;
@@ -31,6 +34,7 @@ export class Report {
   }
 
   valid({ file, line }: Place, record: JsonValue): void {
+    this.gaps?.check({ file, line }, record);
     if (++this.#records > RECORDS_SHOWN) return;
     if (this.#json) say(`{"file":${JSON.stringify(file)},"line":${line},"stored":${writeJson(record)}}`);
     else say(`${file}:${line}: ${shortened(writeJson(record), CHARS_SHOWN)}`);
@@ -57,6 +61,7 @@ export class Report {
     if (different > 0) differentLines(different, stream).forEach(complain);
     if (unchecked > 0) complain(`warning: ${unchecked} ${UNCHECKED}`);
     if (!this.#isDryRun) return;
+    this.gaps?.report();
     const among = accepted > FIRSTS_MAX ? `the first ${FIRSTS_MAX} ids of the files` : 'those of the files';
     complain(`dry run: nothing was stored; ids were compared with ${among}, not with those in the table`);
   }

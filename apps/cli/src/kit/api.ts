@@ -56,8 +56,8 @@ export class Api {
   }
 
   /** Like `request`, for user data. Numbers are opaque, and `JSON.stringify` writes them as they arrived. */
-  async verbatim<T>(route: string): Promise<Read<T>> {
-    const answer = await this.send('GET', route);
+  async verbatim<T>(route: string, request?: Request): Promise<Read<T>> {
+    const answer = await this.send('GET', route, request);
     if (answer.status >= 300) throw this.refusal(answer);
     return this.verbatimOf<T>(answer);
   }
