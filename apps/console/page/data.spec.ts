@@ -1,6 +1,6 @@
 import { COLUMNS_MAX, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
 import { ZERO, decimalOf, decimalText, shareOf, ticksOf } from './decimal.ts';
-import { type Row, amountOf, csvOf, keysOf } from './groups.ts';
+import { type Row, amountOf, combineRows, csvOf, keysOf } from './groups.ts';
 import { isRejectText, streamOf, topicOf } from './names.ts';
 import { jsonText, parseJson } from './text.ts';
 
@@ -40,7 +40,25 @@ test('the rows of a query keep their digits and their text, also with a field th
     '[{"latest":"=1+1","count":1,"_latest":{"/a/b":-0.10}},{"latest":null,"count":2,"_latest":{"/a/b":null},"missing":{"/a/b":2}}]',
   );
   expect([rows.map(keysOf), decimalText(amountOf(rows[0]!, 'latest./a/b')!)]).toEqual([[['=1+1'], [null]], '-0.10']);
-  expect(csvOf(rows)).toBe("latest,count,latest./a/b,missing./a/b\r\n'=1+1,1,-0.10,\r\n,2,,2\r\n");
+  expect(csvOf(rows)).toEqual({
+    escapedCells: 1,
+    text: "latest,count,latest./a/b,missing./a/b\r\n'=1+1,1,-0.10,\r\n,2,,2\r\n",
+  });
+});
+
+test.each([
+  ['count', '8'],
+  ['sum.n', '9,007,199,254,740,994.90'],
+  ['min.n', '-0.2'],
+  ['max.n', '9,007,199,254,740,993.10'],
+  ['latest.n', '2'],
+  ['sum.other', null],
+])('the %s of a range is %s', (measure, figure) => {
+  const rows = ['{"n":9007199254740993.10}', '{"n":-0.2}', '{"n":2}', '{"n":null}'].map((result) =>
+    parsed<Row>(`{"count":2,"sum":${result},"min":${result},"max":${result},"latest":${result}}`),
+  );
+  const amount = combineRows(rows, measure);
+  expect(amount && decimalText(amount)).toBe(figure);
 });
 
 test.each([

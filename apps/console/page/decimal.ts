@@ -16,7 +16,7 @@ export function decimalOf(text: string): Decimal | null {
 
 const unitsAt = (scale: number, value: Decimal): bigint => value.units * 10n ** BigInt(scale - value.scale);
 
-function add(a: Decimal, b: Decimal): Decimal {
+export function add(a: Decimal, b: Decimal): Decimal {
   const scale = Math.max(a.scale, b.scale);
   return { units: unitsAt(scale, a) + unitsAt(scale, b), scale };
 }
@@ -24,8 +24,8 @@ function add(a: Decimal, b: Decimal): Decimal {
 const minus = (a: Decimal, b: Decimal): Decimal => add(a, { units: -b.units, scale: b.scale });
 
 export const compare = (a: Decimal, b: Decimal): number => Math.sign(Number(minus(a, b).units));
-const lower = (a: Decimal, b: Decimal): Decimal => (compare(b, a) < 0 ? b : a);
-const higher = (a: Decimal, b: Decimal): Decimal => (compare(b, a) > 0 ? b : a);
+export const lower = (a: Decimal, b: Decimal): Decimal => (compare(b, a) < 0 ? b : a);
+export const higher = (a: Decimal, b: Decimal): Decimal => (compare(b, a) > 0 ? b : a);
 
 /** Formats a decimal with all its digits, and with commas between the thousands. */
 export function decimalText({ units, scale }: Decimal): string {

@@ -1,9 +1,10 @@
 import { useState } from 'preact/hooks';
+import { describeEscapedCells } from '@tidemark/wire/csv';
 import type { QueryParameters } from '@tidemark/wire/responses';
 import type { Refusal } from './api.ts';
 import { PERIODS, type PeriodRule, csvOf, fieldsOf, keysOf, measuresOf, periodOf } from './groups.ts';
 import { here, route } from './state.ts';
-import { Bars, OverTime } from './total-charts.tsx';
+import { Bars, Headline, OverTime } from './total-charts.tsx';
 import { Choice, type NamedTotal, Rows, queryTotal, useQuery } from './totals.tsx';
 import { Card, Warning } from './widgets.tsx';
 
@@ -51,13 +52,14 @@ export function Explorer({ total }: { total: NamedTotal }) {
         <form id="filters" onSubmit={apply}>
           <button class="primary">Apply</button>
         </form>
+        <hr />
         {choice('Window', 'window', windows, window)}
         {choice('Group by', 'by', fields, by)}
         {choice('Measure', 'measure', measures, measure)}
         <Download key={location.hash} total={total} asked={asked} />
       </div>
       <div class="pair totals">
-        {asked.window && <Timeline total={total} asked={asked} measure={measure} />}
+        {(asked.window || (period && by)) && <Timeline total={total} asked={asked} measure={measure} />}
         <TopTen total={total} asked={asked} measure={measure} field={field} q={q} />
       </div>
     </>
@@ -65,9 +67,17 @@ export function Explorer({ total }: { total: NamedTotal }) {
 }
 
 const Timeline = ({ total, asked, measure }: Part) => (
-  <Card title={`${measure} by ${asked.window}`}>
+  <Card title={asked.window ? `${measure} by ${asked.window}` : measure}>
     <Rows of={useQuery(total, { ...asked, by: undefined })}>
-      {({ rows }) => <OverTime rows={rows} measure={measure} every={asked.window as PeriodRule['every']} />}
+      {({ rows }) =>
+        asked.window ? (
+          <OverTime rows={rows} measure={measure} every={asked.window as PeriodRule['every']} />
+        ) : (
+          <div class="over-time">
+            <Headline rows={rows} measure={measure} />
+          </div>
+        )
+      }
     </Rows>
   </Card>
 );
@@ -97,15 +107,16 @@ function TopTen({ total, asked, measure, field, q }: Part & { field: string | un
 
 /** Saves every row by window and group, with all measures. */
 function Download({ total, asked }: Omit<Part, 'measure'>) {
-  const [state, setState] = useState<{ isBusy?: true; warning?: string | null }>({});
+  const [state, setState] = useState<{ isBusy?: true; warning?: string | null; escapedCells?: number }>({});
   const save = async () => {
     setState({ isBusy: true });
     const { rows, warning } = await queryTotal(total, asked);
     if (rows.length === 0) throw new Error('no event matches');
-    const href = URL.createObjectURL(new Blob([csvOf(rows)], { type: 'text/csv' }));
+    const { text, escapedCells } = csvOf(rows);
+    const href = URL.createObjectURL(new Blob([text], { type: 'text/csv' }));
     Object.assign(document.createElement('a'), { href, download: `${total.name}.csv` }).click();
     URL.revokeObjectURL(href);
-    setState({ warning });
+    setState({ warning, escapedCells });
   };
   const failed = ({ message }: Refusal) => setState({ warning: `Nothing was saved: ${message}` });
   return (
@@ -114,6 +125,11 @@ function Download({ total, asked }: Omit<Part, 'measure'>) {
         {state.isBusy ? 'Loading…' : 'Download CSV'}
       </button>
       <Warning of={state.warning} />
+      {state.escapedCells ? (
+        <p class="notice" role="status">
+          {describeEscapedCells(state.escapedCells)}. <code>tidemark query --json</code> prints the exact values.
+        </p>
+      ) : null}
     </>
   );
 }

@@ -1,7 +1,7 @@
-import { csvText } from '@tidemark/wire/csv';
+import { csvText, looksLikeFormula } from '@tidemark/wire/csv';
 import type { QueryRow } from '@tidemark/wire/responses';
 import { valueAt } from './columns.ts';
-import { type Decimal, decimalOf } from './decimal.ts';
+import { type Decimal, add, decimalOf, higher, lower } from './decimal.ts';
 import { jsonText, membersOf, typeOf } from './text.ts';
 
 export interface PeriodRule {
@@ -61,17 +61,28 @@ function cellsOf(row: Row): [string, unknown][] {
 export const amountOf = (row: Row, measure: string): Decimal | null =>
   decimalOf(jsonText(new Map(cellsOf(row)).get(measure) ?? null));
 
+/** The result of all rows together, which must be in the order of their windows. Null if none has the amount. */
+export function combineRows(rows: readonly Row[], measure: string): Decimal | null {
+  const amounts = rows.flatMap((row) => amountOf(row, measure) ?? []);
+  if (amounts.length === 0 || measure.startsWith('latest.')) return amounts.at(-1) ?? null;
+  if (measure.startsWith('min.')) return amounts.reduce(lower);
+  if (measure.startsWith('max.')) return amounts.reduce(higher);
+  return amounts.reduce(add);
+}
+
 /** The window or the values of `by`, which come before the count. */
 export function keysOf(row: Row): (string | null)[] {
   const names = Object.keys(row);
   return names.slice(0, names.indexOf('count')).map((name) => valueAt(row, [name]) as string | null);
 }
 
-export function csvOf(rows: readonly Row[]): string {
+export function csvOf(rows: readonly Row[]): { text: string; escapedCells: number } {
   const cells = rows.map((row) => new Map(cellsOf(row)));
   const names = [...new Set(cells.flatMap((row) => [...row.keys()]))];
   const cellOf = (value: unknown = null) =>
     typeof value === 'string' ? csvText(value) : value === null ? '' : jsonText(value);
   const lines = [names, ...cells.map((row) => names.map((name) => row.get(name)))];
-  return lines.map((line) => `${line.map((value) => cellOf(value)).join()}\r\n`).join('');
+  const escapedCells = lines.flat().filter((value) => typeof value === 'string' && looksLikeFormula(value)).length;
+  const text = lines.map((line) => `${line.map((value) => cellOf(value)).join()}\r\n`).join('');
+  return { text, escapedCells };
 }

@@ -8,7 +8,7 @@ import { WithHealth } from './health.tsx';
 import { Json } from './json.tsx';
 import { streamOf } from './names.ts';
 import { Rejects, RejectsBadge } from './rejects.tsx';
-import { Session, useLoad } from './state.ts';
+import { type Loading, Session, useLoad } from './state.ts';
 import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.ts';
 import { Total, described } from './totals.tsx';
 import { Card, type Column, Facts, Go, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
@@ -18,8 +18,25 @@ type TableFile = Read<ListedTable<unknown, TotalRule>>;
 const DEFAULT_TENANT = '0';
 const EVERY_MS = 5000;
 
-async function tablesOf(tenant: string): Promise<readonly TableFile[]> {
-  const { body } = await exchange<TableList<unknown, TotalRule>>('GET', 'ingest', '/v1/tables', { tenant });
+/** The tables that the caller may read or write to. Neither permission includes the other. */
+function useTables(tenant: string): Loading<readonly (TableFile & { readonly mayWrite: boolean })[]> {
+  const granted = useContext(Session)
+    .caller.grants.filter(({ tenants }) => tenants === '*' || tenants.includes(tenant))
+    .flatMap(({ actions }) => actions);
+  const load = async () => {
+    const writable = granted.includes('write') ? await fetchTables(tenant, 'write') : null;
+    // With neither permission, the page shows the refusal of this request.
+    const readable = granted.includes('read') || writable === null ? await fetchTables(tenant, 'read') : [];
+    const tables = new Map(readable.map((table) => [table.name, { ...table, mayWrite: false }]));
+    for (const table of writable ?? []) tables.set(table.name, { ...table, mayWrite: true });
+    return [...tables.values()];
+  };
+  return useLoad(load, tenant, EVERY_MS);
+}
+
+async function fetchTables(tenant: string, action: 'read' | 'write'): Promise<readonly TableFile[]> {
+  const place = action === 'read' ? '/v1/tables?for=read' : '/v1/tables';
+  const { body } = await exchange<TableList<unknown, TotalRule>>('GET', 'ingest', place, { tenant });
   return body.tables;
 }
 
@@ -43,13 +60,13 @@ export function Tables({ chosen }: { chosen: string | undefined }) {
         <Go label="Another tenant" name="tenant" to={(other) => path`#/tables/${other}`} />
       </div>
       <Card title={`Tenant ${tenant}`}>
-        <Loaded of={useLoad(() => tablesOf(tenant), tenant, EVERY_MS)}>
+        <Loaded of={useTables(tenant)}>
           {(tables) => (
             <Table
               rows={tables}
               columns={columns}
               keyOf={({ name }) => name}
-              empty="This tenant has no table that you may write to. Add one with tidemark table add."
+              empty="This tenant has no table that you may use. Add one with tidemark table add."
             />
           )}
         </Loaded>
@@ -60,7 +77,7 @@ export function Tables({ chosen }: { chosen: string | undefined }) {
 
 export function OneTable({ tenant, name }: { tenant: string; name: string }) {
   const stream = streamOf(tenant, name);
-  const tables = useLoad(() => tablesOf(tenant), tenant, EVERY_MS);
+  const tables = useTables(tenant);
   // The draft is kept here, so that it survives a moment in which ingest does not respond.
   const draft = useState('');
   return (
@@ -85,13 +102,13 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
         <Loaded of={tables}>
           {(all) => {
             const table = all.find((one) => one.name === name);
-            if (table === undefined) return <p class="empty">This tenant has no such table that you may write to.</p>;
+            if (table === undefined) return <p class="empty">This tenant has no such table that you may use.</p>;
             return (
               <>
                 <Totals tenant={tenant} table={table} />
                 <div class="pair">
                   <Definition table={table} />
-                  <Post tenant={tenant} table={table} draft={draft} />
+                  {table.mayWrite && <Post tenant={tenant} table={table} draft={draft} />}
                 </div>
               </>
             );
@@ -104,7 +121,7 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
 
 export function OneTotal({ tenant, table, name }: { tenant: string; table: string; name: string }) {
   const stream = streamOf(tenant, table);
-  const tables = useLoad(() => tablesOf(tenant), tenant, EVERY_MS);
+  const tables = useTables(tenant);
   const rule = valueAt(tables.value?.find((one) => one.name === table)?.totals, [name]) as TotalRule | undefined;
   return (
     <>

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import { type Decimal, ZERO, decimalText, shareOf, ticksOf } from './decimal.ts';
-import { PERIODS, type PeriodRule, type Row, amountOf, keysOf } from './groups.ts';
+import { PERIODS, type PeriodRule, type Row, amountOf, combineRows, keysOf } from './groups.ts';
 import { count, counted } from './text.ts';
 import { Link } from './widgets.tsx';
 
@@ -32,15 +32,36 @@ export function Bars(props: { rows: readonly Row[]; measure: string; linkOf: (ke
   );
 }
 
+/** The figure of a query's whole range, including periods that the chart has no room for. */
+export function Headline({
+  rows,
+  measure,
+  since,
+}: {
+  rows: readonly Row[];
+  measure: string;
+  since?: string | undefined;
+}) {
+  const amount = combineRows(rows, measure);
+  return (
+    <p data-fact="Range">
+      <strong>{amount ? decimalText(amount) : '–'}</strong> {since ? `since ${since}` : 'in the whole range'}
+    </p>
+  );
+}
+
 /** A column for each of the newest rows of a query by window. */
 export function OverTime({
   rows,
   measure,
   every,
+  since,
 }: {
   rows: readonly Row[];
   measure: string;
   every: PeriodRule['every'];
+  /** The start of a range that the user did not choose. */
+  since?: string | undefined;
 }) {
   const [pointedMs, point] = useState<number | null>(null);
   const periods = rows.slice(-PERIODS_MAX).flatMap((row) => {
@@ -55,9 +76,12 @@ export function OverTime({
   const percentOf = (ms: number) => `${(100 * ms) / (last.startMs + PERIODS[every].ms - first.startMs)}%`;
   return (
     <div class="over-time">
-      <p data-fact="Period">
-        <strong>{decimalText(pointed.amount)}</strong> <time>{pointed.name}</time>
-      </p>
+      <div class="figures">
+        <Headline since={since} rows={rows} measure={measure} />
+        <p data-fact="Period" class="muted">
+          <time>{pointed.name}</time>: {decimalText(pointed.amount)}
+        </p>
+      </div>
       <div class="plot">
         <div class="y">
           {ticks.toReversed().map((tick) => (

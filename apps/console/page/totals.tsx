@@ -77,7 +77,7 @@ export function Total({ total, explorer }: { total: NamedTotal; explorer: string
       <Rows of={found}>
         {({ rows }) =>
           period ? (
-            <OverTime rows={rows} measure={measure} every={period.every} />
+            <OverTime rows={rows} measure={measure} every={period.every} since={from} />
           ) : (
             <Bars rows={rows} measure={measure} linkOf={(q) => withQuery(explorer, { measure, q })} />
           )

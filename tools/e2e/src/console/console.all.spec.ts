@@ -30,6 +30,7 @@ const OP = {
 const GRANTS = {
   admin: { actions: ['read', 'write', 'admin'], streams: '*' },
   observer: { actions: ['observe'], streams: '*' },
+  writer: { actions: ['write'], streams: ['0.*'] },
   reader: { actions: ['read'], streams: ['0.*'] },
 };
 
@@ -311,6 +312,17 @@ browserTest('SEC-1: the page offers, and the services allow, only what the token
   expect((await fetch(`${home}api/relay?path=/v1/dead-letters/0/1`, { method: 'DELETE', headers })).status).toBe(403);
   await page.click('text=Sign out');
   await page.waitForSelector('[name=token]');
+});
+
+browserTest('SEC-1: exploring a total needs only read, and posting an event only write', async (browser) => {
+  const page = await open(browser, 'reader', '#/tables');
+  await page.click('td >> text="rides"');
+  await shows(page, '.bars', HOSTILE);
+  expect(await page.evaluate('document.querySelector("[name=event], .notice.bad")')).toBeNull();
+  expect(await page.evaluate('document.body.textContent')).not.toContain('Your token does not allow this');
+  await page.click('a[href*="/per_day"]');
+  await page.waitForSelector('.filters ~ .totals [data-fact=Range]');
+  await (await open(browser, 'writer', '#/tables/0/rides')).waitForSelector('[name=event]');
 });
 
 /** With the keyboard alone. */

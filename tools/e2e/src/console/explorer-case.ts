@@ -11,6 +11,14 @@ const USAGE = {
   by: ['/data/customer', { field: 'time', every: 'day', zone: 'Europe/Berlin' }, 'model'],
   sum: ['price'],
 };
+/** A script for the page: the labels of the selects that are narrower than their options. */
+const CUT_SELECTS = `[...document.querySelectorAll('select')].filter((select) => {
+  const width = select.offsetWidth;
+  select.style.width = 'max-content';
+  const needed = select.offsetWidth;
+  select.style.width = '';
+  return width < needed;
+}).map((select) => select.ariaLabel)`;
 const nameOf = (nth: number) => ['=1+1', '<b>'][nth] ?? `customer-${nth}`;
 const shown = (cents: number) => (cents / 100).toLocaleString('en-US', { minimumFractionDigits: 2 });
 const sumOf = (events: readonly { cents: number }[]) => events.reduce((sum, { cents }) => sum + cents, 0);
@@ -77,7 +85,7 @@ async function explore(page: Page, events: Awaited<ReturnType<typeof fill>>) {
     page.waitForSelector(`${selector}:has-text(${JSON.stringify(text)})`);
   const textsOf = (selector: string) =>
     page.evaluate(`[...document.querySelectorAll('${selector}')].map((one) => one.textContent)`);
-  await shows('[data-fact=Period]', `${shown(sumOf(events.filter(({ time }) => time === '2025-12-31')))} 2025-12-31`);
+  await shows('[data-fact=Period]', `2025-12-31: ${shown(sumOf(events.filter(({ time }) => time === '2025-12-31')))}`);
   await page.goto(`${page.url()}/usage?from=2025-10-01`);
   await shows('.x', '2025-10-01');
   await shows('.bars', '<b>');
@@ -86,6 +94,7 @@ async function explore(page: Page, events: Awaited<ReturnType<typeof fill>>) {
     await page.setViewportSize({ width, height: 800 });
     await page.screenshot({ path: path.join(root, `dist/screenshots/explorer-${width}.png`), fullPage: true });
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
+    expect(await page.evaluate(CUT_SELECTS)).toEqual([]);
   }
 
   await page.fill('[name=from]', '2025-03-17');
@@ -95,14 +104,17 @@ async function explore(page: Page, events: Awaited<ReturnType<typeof fill>>) {
   const bills = [...Map.groupBy(billed, ({ customer }) => customer).values()];
   await shows('.bars', shown(sumOf(bills[0]!)));
   expect(await textsOf('.bars li')).toEqual(bills.slice(0, 10).map((own) => own[0]!.customer + shown(sumOf(own))));
+  await shows('[data-fact=Range]', shown(sumOf(billed)));
   await page.selectOption('[aria-label=Window]', 'whole range');
   await page.waitForSelector('text=sum.price by day', { state: 'detached' });
+  await shows('[data-fact=Range]', shown(sumOf(billed)));
   const [download] = await Promise.all([page.waitForEvent('download'), page.click('text=Download CSV')]);
   const [header, ...lines] = readFileSync(await download.path(), 'utf8')
     .trimEnd()
     .split('\r\n');
   const wanted = bills.map((own) => `${own[0]!.customer.replace('=', "'=")},31,${(sumOf(own) / 100).toFixed(2)}`);
   expect([header, lines.sort()]).toEqual(['/data/customer,count,sum.price', wanted.sort()]);
+  await shows('[role=status]', '1 cell got a leading');
 
   await page.fill('[name=q]', 'MER-11');
   await page.press('[name=q]', 'Enter');
