@@ -9,7 +9,7 @@ import { setImmediate as breathe } from 'node:timers/promises';
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
 import { FoldWorker, eventReducer, findDocuments } from '@tidemark/fold';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
+import { MemoryOpStore, anOp, writeLayout } from '@tidemark/op-store/testing';
 import { systemSleeper } from '@tidemark/service-kit';
 import { FolderTables, settingsFolder } from '@tidemark/tables/files';
 import { serverTests } from '@tidemark/tools-services/testing';
@@ -17,6 +17,7 @@ import type { Views } from '@tidemark/views';
 import { connectDynamodbViews } from '@tidemark/views/dynamodb';
 import { connectPostgresViews } from '@tidemark/views/postgres';
 import { connectSqliteViews } from '@tidemark/views/sqlite';
+import { layoutName } from '@tidemark/wire';
 import pg from 'pg';
 import { dynamodbFoldEnv } from '../testing/fold-tables.ts';
 import { root } from '../testing/root.ts';
@@ -69,10 +70,15 @@ function mortal(views: Views, random: SeededRandom, life: { isOver: boolean }): 
   });
 }
 
-async function runOn(connect: () => Promise<Views>): Promise<void> {
+async function openTables(): Promise<FolderTables> {
   writeRidesTable(path.join(folder, 'tables'), 1, TOTALS);
   const tables = new FolderTables(settingsFolder(path.join(folder, 'tables')), { info() {}, error() {} });
   await tables.read();
+  return tables;
+}
+
+async function runOn(connect: () => Promise<Views>): Promise<void> {
+  const tables = await openTables();
   const [opStore, changes, random] = [new LogWithHoles(), new MemoryChangeLog(), new SeededRandom(1)];
   const shuffled = (spread: number) => {
     const places = Array.from({ length: COUNT }, (_, nth) => ({ n: nth + 1, at: nth + spread * random.fraction() }));
@@ -123,19 +129,68 @@ const TITLE = 'TOT-1, TOT-2: totals are exact at every look, with two workers th
 
 test(`${TITLE} SQLite`, () => runOn(() => connectSqliteViews({ file: path.join(folder, 'views.sqlite') })), MS_MAX);
 
+/** The view that the manual of 0.2.0 and 0.3.0 gave to users. */
+const RELEASED_VIEW = `
+CREATE VIEW rides_per_customer AS
+SELECT body ->> 'customer' AS customer, (body ->> 'count')::bigint AS rides,
+       (body #>> '{sum,fare}')::numeric AS fare, marks.folded_through
+FROM view_marks AS marks
+JOIN view_cells AS cells USING (stream, epoch)
+CROSS JOIN LATERAL (SELECT cells.value::jsonb AS body) AS parsed
+WHERE stream = '0.rides' AND marks.role = 'shown' AND cells.kind = 'per_customer';`;
+
+/** The row of one customer in the view, for the first rides. */
+function expectedRow(count: number): object {
+  const [, rides, fare] = /"count":(\d+),"sum":\{"fare":([\d.]+)/.exec(expectedTotal('per_customer', count)['Bo']!)!;
+  return { customer: 'Bo', rides, fare, folded_through: String(count) };
+}
+
+/** Splits the table that `runOn` has folded, and folds as many rides again in its partitions. */
+async function splitAndFold(views: Views): Promise<void> {
+  const opStore = new MemoryOpStore();
+  const changes = new MemoryChangeLog();
+  for (let n = 1; n <= COUNT; n++) await opStore.append(RIDES, [anOp(rideOp(n))]);
+  const partitions = await writeLayout(opStore, RIDES, 12);
+  for (let n = COUNT + 1; n <= 2 * COUNT; n++) await opStore.append(partitions[n % 12]!, [anOp(rideOp(n))]);
+  const streams = [layoutName(RIDES), ...partitions];
+  for (const stream of streams) changes.announce(stream, await opStore.head(stream));
+  const time = new LeapingTime();
+  const parts = { opStore, views, random: new SeededRandom(1), clock: time, sleeper: time, reducers: [eventReducer] };
+  const worker = new FoldWorker({ ...parts, tables: await openTables(), feed: new MemoryFeed(changes, time) });
+  for (const stream of streams)
+    while ((await views.mark(stream))?.watermark.foldedThrough !== (await opStore.head(stream))) await worker.tick();
+}
+
 serverTests('postgres')(
   `${TITLE} Postgres, where the SQL of the manual reads them`,
   async ({ endpoint }) => {
-    await runOn(() => connectPostgresViews({ url: endpoint, warn() {} }));
+    const connect = () => connectPostgresViews({ url: endpoint, warn() {} });
+    await runOn(connect);
     const client = new pg.Client({ connectionString: endpoint });
     await client.connect();
+    const read = async () => (await client.query(`SELECT * FROM rides_per_customer WHERE customer = 'Bo'`)).rows;
+    const redefineOnePartition = (from: string, to: string) =>
+      client.query(`UPDATE view_marks SET revisions = replace(revisions, $1, $2) WHERE stream LIKE '%~3of12'`, [
+        from,
+        to,
+      ]);
     try {
+      await client.query(RELEASED_VIEW);
+      expect(await read()).toEqual([expectedRow(COUNT)]);
       await client.query(/```sql\n([^`]+)```/.exec(readFileSync(path.join(root, 'docs/totals.md'), 'utf8'))![1]!);
-      const { rows } = await client.query(`SELECT * FROM rides_per_customer WHERE customer = 'Bo'`);
-      const [, rides, fare] = /"count":(\d+),"sum":\{"fare":([\d.]+)/.exec(
-        expectedTotal('per_customer', COUNT)['Bo']!,
-      )!;
-      expect(rows).toEqual([{ customer: 'Bo', rides, fare, folded_through: String(COUNT) }]);
+      expect(await read()).toEqual([expectedRow(COUNT)]);
+
+      const views = await connect();
+      await splitAndFold(views).finally(() => views.close());
+      expect(await read()).toEqual([expectedRow(2 * COUNT)]);
+
+      // The partition differs in another total, then in this one, and then lacks it.
+      await redefineOnePartition('Europe/Berlin', 'UTC');
+      expect(await read()).toEqual([expectedRow(2 * COUNT)]);
+      await redefineOnePartition('fare', 'tip');
+      expect(await read()).toEqual([]);
+      await redefineOnePartition('per_customer', 'other');
+      expect(await read()).toEqual([]);
     } finally {
       await client.end();
     }
