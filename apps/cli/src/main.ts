@@ -49,6 +49,7 @@ export async function main(args: readonly string[], given: Partial<Host> = {}): 
     error.lines.forEach(complain);
     return error.exitCode;
   });
+  if (args.includes('--csv')) (await import('./reading/csv.ts')).noteEscapedCells();
   await flush();
   return host.isScript ? Math.min(code, EXIT.failed) : code;
 }

@@ -33,7 +33,7 @@ test('prints every digit, keeps text as text, and spells fields as the table fil
   expect(await query('--csv --arrived-to 00:00+01:00', routes)).toEqual({
     code: 0,
     stdout: `/d/c,id,count,sum./d/n\r\n${lines.join('')}`,
-    stderr: '4 rows; --limit left out more\nwarning: no time: 2\n',
+    stderr: like(/^4 rows; --limit left out more\nwarning: no time: 2\nnote: 1 cell got a leading '.*\n$/),
     seen: ['totals/usage?arrived_to=00%3A00%2B01%3A00'],
   });
   expect(await query('--json', routes)).toMatchObject({ stdout: `${rows.join('\n')}\n`, stderr: like(/no time: 2/) });

@@ -3,13 +3,16 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { JsonNumber, type JsonValue } from '@tidemark/wire';
-import { csvText } from '@tidemark/wire/csv';
-import { flush, messageOf, Problem, sayRaw } from '../kit/terminal.ts';
+import { csvText, describeEscapedCells, looksLikeFormula } from '@tidemark/wire/csv';
+import { complain, flush, messageOf, Problem, sayRaw } from '../kit/terminal.ts';
 import { Columns, type Row, textOf } from './rows.ts';
 
 /** A spreadsheet has this many columns. */
 const COLUMNS_MAX = 16_384;
 const WRITE_CHARS = 256 * 1024;
+
+/** How many cells `csvCell` has changed since the last note. */
+let escapedCells = 0;
 
 /**
  * Prints rows as CSV (RFC 4180). The header must name members that only the last row has, so the rows wait in a
@@ -24,6 +27,10 @@ export async function sayCsv(batches: AsyncIterable<readonly Row[]> | Iterable<r
       await file.appendFile(lines.join('')).catch(failOfSpool);
     }
     await copy(file, columns);
+  } catch (error) {
+    // The cells were not printed.
+    escapedCells = 0;
+    throw error;
   } finally {
     await file.close();
   }
@@ -75,5 +82,14 @@ async function copy(file: FileHandle, { names }: Columns): Promise<void> {
 /** A JSON number is not a formula, so a negative one stays a number. */
 export function csvCell(value: JsonValue): string {
   if (value === null) return '';
-  return value instanceof JsonNumber ? value.text : csvText(textOf(value));
+  if (value instanceof JsonNumber) return value.text;
+  const text = textOf(value);
+  if (looksLikeFormula(text)) escapedCells++;
+  return csvText(text);
+}
+
+/** Runs after every command with `--csv`. */
+export function noteEscapedCells(): void {
+  if (escapedCells > 0) complain(`note: ${describeEscapedCells(escapedCells)}; --json prints the exact values`);
+  escapedCells = 0;
 }
