@@ -8,7 +8,7 @@ import { type Document, type Source, totalOf } from './pages.ts';
 
 const NAMES_MAX = 10;
 
-/** Returns null if the service is too old for the route, the token may not use it, or the service is unreachable. */
+/** Returns null if the token may not use the route, or the service is unreachable. */
 async function ifAnswered<T>(api: Api, route: string): Promise<Read<T> | null> {
   return api.request<T>('GET', route).catch((error: unknown) => {
     if (error instanceof Problem) return null;

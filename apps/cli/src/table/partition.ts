@@ -60,7 +60,7 @@ async function confirm(
 ): Promise<void> {
   if (inUse.length > 0) throw unchanged(`the split needs the name of the stream ${inUse[0]}: export and erase it`);
   complain(`After the split, the events of ${table} have no order, and the number of its partitions is final.`);
-  complain('All services must run 0.3.0 or newer. These requests on the table will get a 409:');
+  complain('These requests on the table will get a 409:');
   complain('  changes, a number in min_seq, kinds that reducers write, conditional pushes, and pulls past its old ops');
   for (const name of consumers) complain(`  those of the consumer ${name}, unless its client is 0.3.0 or newer`);
   complain('Your own SQL on the views will miss new events, unless it also selects the partitions.');
