@@ -12,6 +12,8 @@ import { SCHEMA } from './schema.ts';
 
 const BLOCK_BITS = 20;
 const BACKFILL_ROWS_MAX = 5000;
+/** Autovacuum gives way to a lock only after `deadlock_timeout`, which is one second by default. */
+const LOCK_MS_MAX = 3000;
 const KEY = 'stream, epoch, kind, id, field, member';
 
 const widenBounds = (rows: string): string => `
@@ -31,6 +33,7 @@ const createTrigger = (event: 'insert' | 'update'): string => `
  * function runs as its owner, so a role that could write cells before needs no new permission to continue.
  */
 const CREATE = `
+  SET LOCAL lock_timeout = ${LOCK_MS_MAX};
   LOCK TABLE view_cells IN SHARE ROW EXCLUSIVE MODE;
   CREATE TABLE IF NOT EXISTS view_seq_bounds (
     stream text COLLATE "C" NOT NULL,
