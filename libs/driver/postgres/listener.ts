@@ -71,6 +71,7 @@ export class PostgresListener {
     const ended = new Promise<void>((resolve) => client.once('end', resolve));
     try {
       await client.connect();
+      await connection.pool.prepare(client);
       await client.query(`LISTEN ${channel}`);
       await connection.read({ text: 'SELECT pg_notify($1, $2)', values: [channel, proof] });
     } catch (thrown) {

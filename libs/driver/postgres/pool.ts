@@ -18,6 +18,8 @@ export class PostgresPool {
   readonly where: string;
   /** Makes a connection, also one outside the pool, such as one that listens. */
   readonly Client: new () => Client;
+  /** Checks and configures a new session. Call it for a connection outside the pool. */
+  readonly prepare: (client: ClientBase) => Promise<void>;
   readonly #pool: Pool;
   #adapters = 0;
   #hasSignedIn = false;
@@ -49,12 +51,13 @@ export class PostgresPool {
         super({ ...config, connectionString: urlNow() });
       }
     };
+    this.prepare = (client) => prepareSession(client, address, acquireTimeoutMs);
     this.#pool = new pg.Pool({
       ...config,
       Client: this.Client,
       max: poolMax,
       maxLifetimeSeconds: SESSION_SECS_MAX,
-      onConnect: (client) => inspect(client, address, acquireTimeoutMs),
+      onConnect: this.prepare,
     });
     this.#pool.on('error', ignore);
     this.#pool.on('acquire', ignoreErrorsOf);
@@ -132,8 +135,20 @@ const LOOK = `
 
 type Look = [version: number, encoding: string, searchPath: string, isReadOnly: boolean, pid: number];
 
+/**
+ * A host that dies closes no connection. By the system's defaults, Postgres would keep its sessions and their locks for
+ * two hours. With these settings it ends them after 25 seconds of silence. The client's kernel answers the probes, so a
+ * busy process keeps its sessions. A value that the URL, the role or the database sets is left alone.
+ */
+const SET_KEEPALIVES = `
+  SELECT set_config(name, wanted.value, false)
+  FROM (VALUES ('tcp_keepalives_idle', '10'), ('tcp_keepalives_interval', '5'), ('tcp_keepalives_count', '3'),
+    ('tcp_user_timeout', '25000')) AS wanted (name, value)
+  JOIN pg_settings USING (name)
+  WHERE source NOT IN ('client', 'user', 'database', 'database user')`;
+
 /** Runs first in every new session. Throws `misconfigured` when its server cannot be used. */
-async function inspect(client: ClientBase, { where, searchPath }: Address, timeoutMs: number): Promise<void> {
+async function prepareSession(client: ClientBase, { where, searchPath }: Address, timeoutMs: number): Promise<void> {
   const look = { text: LOOK, rowMode: 'array' as const, query_timeout: timeoutMs };
   const { rows } = await client.query<Look>(look);
   const [version, encoding, actual, isReadOnly, pid] = rows[0] as Look;
@@ -145,6 +160,9 @@ async function inspect(client: ClientBase, { where, searchPath }: Address, timeo
     throw new Fault('misconfigured', `${where} ${why}, so ${cure}`);
   }
   const isDirect = pid === (client as unknown as { readonly processID: number }).processID;
+  const keepalives = { text: SET_KEEPALIVES, query_timeout: timeoutMs };
+  // A pooler shares its sessions with other programs, and answers the probes itself.
+  if (isDirect) await client.query(keepalives);
   sessions.set(client, { version, encoding, isReadOnly, isDirect });
 }
 
