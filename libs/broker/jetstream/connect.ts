@@ -84,6 +84,8 @@ export interface LinkParts {
 
 /** The pause between two attempts. */
 const RETRY_DELAY_MS = 250;
+/** A server of a cluster is left when it has answered nothing for this long, which is longer than an election takes. */
+const UNANSWERED_MS_MAX = 15_000;
 
 /** The connection of this process. The client reconnects forever; requests that were in flight are sent again here. */
 export class Link {
@@ -98,6 +100,10 @@ export class Link {
   readonly #waiting = new WaitQueue();
   #connected = true;
   #closed = false;
+  /** When this connection last had an answer, or began. */
+  #answeredAtMs = -Infinity;
+  /** Since when attempts have been waiting in vain, or null if none has failed since the last answer. */
+  #unansweredSinceMs: number | null = null;
 
   private constructor(connection: NatsConnection, { clock, sleeper, log, requestPatienceMs }: LinkParts) {
     this.connection = connection;
@@ -178,14 +184,37 @@ export class Link {
   }
 
   async #attempt<T>(send: () => Promise<T>, endsAtMs: number): Promise<T | Unanswered> {
-    try {
-      if (this.isConnected || (await this.connected(endsAtMs - this.clock.monotonic())))
-        return await this.unlessLost(send());
+    if (!this.isConnected && !(await this.connected(endsAtMs - this.clock.monotonic())))
       return new Unanswered(new NoAnswer(this.#closed ? 'the broker is closed' : 'no connection'));
+    const sentAtMs = this.clock.monotonic();
+    try {
+      const answer = await this.unlessLost(send());
+      this.#noteAnswer();
+      return answer;
     } catch (thrown) {
-      if (isTransient(thrown)) return new Unanswered(thrown as Error);
+      if (isTransient(thrown)) {
+        this.#leaveIfIsolated(sentAtMs);
+        return new Unanswered(thrown as Error);
+      }
+      this.#noteAnswer();
       throw thrown;
     }
+  }
+
+  #noteAnswer(): void {
+    this.#answeredAtMs = this.clock.monotonic();
+    this.#unansweredSinceMs = null;
+  }
+
+  /** A server that has lost its peers still answers pings, so the client would stay on it while the others work. */
+  #leaveIfIsolated(sentAtMs: number): void {
+    const { info } = this.connection;
+    if (!this.isConnected || !info?.cluster) return;
+    this.#unansweredSinceMs ??= Math.max(sentAtMs, this.#answeredAtMs);
+    if (this.clock.monotonic() - this.#unansweredSinceMs < UNANSWERED_MS_MAX) return;
+    this.#log.warn({ server: info.server_name }, 'this server of the broker serves no requests, trying the next one');
+    this.#noteAnswer();
+    this.connection.reconnect().catch(() => {});
   }
 
   async #follow(): Promise<void> {
@@ -208,6 +237,7 @@ export class Link {
   #reconnected(): void {
     this.#log.info({}, 'reconnected to the broker');
     this.#connected = true;
+    this.#noteAnswer();
     this.#waiting.wakeAll();
   }
 
