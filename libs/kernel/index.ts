@@ -10,5 +10,6 @@ export * from './lru-map.ts';
 export * from './problems.ts';
 export * from './secret-text.ts';
 export * from './shared-texts.ts';
+export * from './store-watch.ts';
 export * from './text.ts';
 export * from './waiting.ts';

@@ -368,7 +368,8 @@ describe('batches that grow', () => {
     expect(await world.log()).toHaveLength(512 + repeated);
     await publish(10);
     world.start(world.relay({ batchSize }));
-    await world.pass(200);
+    // After an append without an answer, the lease must lapse first.
+    await world.pass(fault === 'refuse' ? 200 : 6000);
     await expectAllInOrder();
     expect(world.counts.repeated).toBe(repeated);
   });

@@ -53,11 +53,11 @@ export class Seat {
     this.#clock = clock;
   }
 
-  /** Reads who is there and who drains what, and keeps the seat. Call it several times within a lease. */
-  async look(): Promise<Shares> {
+  /** Reads who is there and who drains what, and keeps or leaves the seat. Call it several times within a lease. */
+  async look(keepsSeat: boolean): Promise<Shares> {
     const leases = await this.#broker.heldLeases(QUEUE_LEASE_MS);
     // A relay without a seat still drains queues, so nothing waits for this, and the next look repeats it.
-    this.#keeping ??= this.#keep(leases)
+    this.#keeping ??= (keepsSeat ? this.#keep(leases) : this.#release())
       .catch(() => {})
       .finally(() => (this.#keeping = null));
     const relays = new Set([this.#owner]);
@@ -72,6 +72,10 @@ export class Seat {
   /** Never rejects: a seat that is not released lapses. */
   async leave(): Promise<void> {
     await this.#keeping;
+    await this.#release();
+  }
+
+  async #release(): Promise<void> {
     await this.#lease?.release().catch(() => {});
     this.#lease = null;
   }

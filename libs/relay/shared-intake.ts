@@ -1,7 +1,8 @@
 import { type BacklogWatch, type Broker, type ConsumerOptions, INTAKE_CONSUMER } from '@tidemark/broker';
-import { asFault } from '@tidemark/kernel';
+import { StoreWatch, asFault } from '@tidemark/kernel';
 import { HeldLease, QUEUE_LEASE_MS, Seat, queueLease } from './queue-leases.ts';
 import { type Shares, firstChoice, partOf } from './queue-shares.ts';
+import { type EventLog, withAppend } from './stream-intake.ts';
 import { TenantIntake, type TenantIntakeOptions } from './tenant-intake.ts';
 
 export interface SharedIntakeOptions extends TenantIntakeOptions {
@@ -22,6 +23,10 @@ const LINGER_MS = 2000;
 const STILL_OURS_MS = 3 * ROUND_MS;
 /** A queue that has had events and no holder for so many rounds is taken by anybody: its relay may be dead or stuck. */
 const UNCLAIMED_ROUNDS_MAX = 3;
+/** In an outage for all, the relays notice its start and its end within this time of each other. */
+const GIVE_UP_MS = 10_000;
+/** Nobody writes this stream, so it is never throttled by itself. */
+const PINGED_STREAM = 'tidemark ping';
 
 /** One attempt to lease a queue and drain it. */
 interface Term {
@@ -30,6 +35,8 @@ interface Term {
   intake: TenantIntake | null;
   /** When the queue was last known to have events. */
   busyAtMs: number;
+  /** The lease is left to lapse, as after a crash, because an append may still be on its way to the log. */
+  isAbandoned: boolean;
 }
 
 /**
@@ -40,12 +47,16 @@ interface Term {
  *                its relay has too many, or ends    ▼    │  next round: the relay with the fewest takes it
  *                                                    free
  *
+ * The leases are in the broker, so a relay that has lost only the log could keep them forever. It leaves its seat
+ * instead, and abandons its queues if another relay stays seated. In an outage for all, nobody does, and nothing moves.
+ *
  * All of this only decides who asks for a lease. Order depends on the lease alone, which every release respects.
  */
 export class SharedIntake {
   readonly #options: SharedIntakeOptions;
   readonly #signal: AbortSignal;
   readonly #seat: Seat;
+  readonly #logWatch: StoreWatch;
   readonly #terms = new Map<string, Term>();
   /** The shares as of the last round, or null before the first. */
   #shares: Shares | null = null;
@@ -56,11 +67,15 @@ export class SharedIntake {
   /** The number of rounds for which each queue has been free. */
   #unclaimed = new Map<string, number>();
   #hadSurplus = false;
+  /** Since when the log has been unreachable here while another relay had a seat, or null if that is not so. */
+  #cutOffSinceMs: number | null = null;
 
   constructor(options: SharedIntakeOptions, signal: AbortSignal) {
+    const { opStore, clock } = options;
+    this.#logWatch = new StoreWatch(() => opStore.head(PINGED_STREAM), clock);
     this.#options = options;
     this.#signal = signal;
-    this.#seat = new Seat(options.broker, options.owner, options.clock);
+    this.#seat = new Seat(options.broker, options.owner, clock);
   }
 
   /** Runs until the signal aborts, and finishes the batches that it has begun. */
@@ -93,7 +108,10 @@ export class SharedIntake {
 
   async #round(backlog: BacklogWatch): Promise<void> {
     const { owner } = this.#options;
-    const [waiting, seen] = await Promise.all([backlog.waiting(), this.#seat.look()]);
+    const [waiting, seen] = await Promise.all([backlog.waiting(), this.#seat.look(!this.#logWatch.isUnreachable)]);
+    this.#logWatch.check(waiting.length > 0);
+    if (this.#logWatch.isUnreachable && seen.relays.length > 1) return this.#standAside();
+    this.#cutOffSinceMs = null;
     const holders = new Map([...seen.holders].filter(([, holder]) => holder !== owner));
     for (const [tenant, { intake }] of this.#terms)
       if (intake !== null || !holders.has(tenant)) holders.set(tenant, owner);
@@ -108,6 +126,19 @@ export class SharedIntake {
     this.#endIdle(waiting);
     this.#handOver(surplus);
     for (const tenant of new Set([...take, ...overdue])) this.#begin(tenant);
+  }
+
+  #standAside(): void {
+    const { clock, log } = this.#options;
+    this.#cutOffSinceMs ??= clock.monotonic();
+    if (clock.monotonic() < this.#cutOffSinceMs + GIVE_UP_MS) return;
+    const terms = [...this.#terms.values()].filter(({ isAbandoned }) => !isAbandoned);
+    if (terms.length > 0)
+      log.warn({ queues: terms.length }, "other relays take this relay's queues until it reaches the log again");
+    for (const term of terms) {
+      term.isAbandoned = true;
+      term.ending.abort();
+    }
   }
 
   #endIdle(waiting: readonly string[]): void {
@@ -142,9 +173,15 @@ export class SharedIntake {
   }
 
   #begin(tenant: string): void {
-    if (this.#signal.aborted) return;
+    if (this.#signal.aborted || this.#cutOffSinceMs !== null) return;
     const busyAtMs = this.#options.clock.monotonic();
-    const term: Term = { ending: new AbortController(), done: Promise.resolve(), intake: null, busyAtMs };
+    const term: Term = {
+      ending: new AbortController(),
+      done: Promise.resolve(),
+      intake: null,
+      busyAtMs,
+      isAbandoned: false,
+    };
     this.#idleAtMs.delete(tenant);
     this.#terms.set(tenant, term);
     term.done = this.#drainWhileLeased(tenant, term).then(() => {
@@ -162,23 +199,45 @@ export class SharedIntake {
    * rejects.
    */
   async #drainWhileLeased(tenant: string, term: Term): Promise<void> {
-    const { broker, clock, log, owner } = this.#options;
+    const { broker, clock, log, owner, sleeper } = this.#options;
     try {
       const acquired = await broker.acquireLease(queueLease(tenant), owner, QUEUE_LEASE_MS);
       if (acquired === null) return;
       const lease = new HeldLease(acquired, clock);
       const consumer = await broker.consume(tenant, CONSUMER);
-      const intake = (term.intake = new TenantIntake(consumer, this.#options));
+      const unresolved = new Set<string>();
+      const intake = new TenantIntake(consumer, { ...this.#options, opStore: this.#watchAppends(unresolved) });
+      term.intake = intake;
       try {
-        await intake.run(() => lease.held(), term.ending.signal);
+        await intake.run(async () => !term.isAbandoned && lease.held(), term.ending.signal);
       } finally {
         // If this fails, the events are due after the ack wait, and the next holder waits for them.
         await intake.handBack().catch(() => {});
         await consumer.close();
-        await lease.release();
+        if (!term.isAbandoned && unresolved.size === 0) await lease.release();
+        // Until the lease has lapsed, only this relay could take the queue, and would undo the handover.
+        else if (term.ending.signal.aborted) await sleeper.sleep(QUEUE_LEASE_MS, this.#signal);
       }
     } catch (error) {
       log.warn({ tenant, error: asFault(error).message }, "intake of a tenant's events interrupted: retrying");
     }
+  }
+
+  /** The log for one term. It keeps in `unresolved` the streams whose failed append may still be stored. */
+  #watchAppends(unresolved: Set<string>): EventLog {
+    const { opStore } = this.#options;
+    return withAppend(opStore, async (stream, ops) => {
+      try {
+        const outcomes = await opStore.append(stream, ops);
+        this.#logWatch.noteResponse();
+        unresolved.delete(stream);
+        return outcomes;
+      } catch (thrown) {
+        const { code, outcome } = asFault(thrown);
+        // After a defect the outcome is unknown too, but no request is on its way.
+        if (outcome === 'unknown' && code !== 'internal') unresolved.add(stream);
+        throw thrown;
+      }
+    });
   }
 }
