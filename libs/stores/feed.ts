@@ -17,6 +17,8 @@ export interface FeedUse {
   readonly workerId: string;
   /** Called if relays announce their appends through the broker. The caller closes it after the feed. */
   readonly openBroker: () => Promise<Broker>;
+  /** It is not called before the feed is read. */
+  readonly pingViews: () => Promise<void>;
   /** This is a function, so that these metrics are only registered if their adapter is selected. */
   readonly streamsMetrics: () => NonNullable<DynamodbStreamsOptions['metrics']>;
 }
@@ -47,6 +49,7 @@ export async function openFeed(settings: FoldStoreSettings, use: FeedUse, parts:
         workerId: use.workerId,
         leaseMs: 1000 * settings.FOLD_LEASE_SECS,
         censusMs: 1000 * settings.FOLD_CENSUS_SECS,
+        ...(settings.FOLD_VIEWS === 'postgres' && { pingViews: use.pingViews }),
         metrics: use.streamsMetrics(),
         clock,
         sleeper,

@@ -66,7 +66,14 @@ const OPEN = {
       opened.push(broker);
       return broker;
     };
-    const use = { opLog, name: 'fold', workerId: 'worker', openBroker, streamsMetrics: metrics('dynamodb') };
+    const use = {
+      opLog,
+      name: 'fold',
+      workerId: 'worker',
+      openBroker,
+      pingViews: async () => {},
+      streamsMetrics: metrics('dynamodb'),
+    };
     return openFeed(settingsOf(env), use, parts);
   },
 };

@@ -131,7 +131,7 @@ test('FLD-4: an iterator that expired is followed by one behind the last record 
   }
   expect(worker.heard).toEqual([{ stream: 's', head: 2n }, { stream: 's', head: 3n }]); // prettier-ignore
   expect(worker.shards.filter((event) => event === 'iterator_expired').length).toBe(2);
-  expect(rig.streams.iterators().length).toBe(3);
+  expect(rig.streams.iterators().filter(({ SequenceNumber }) => SequenceNumber !== undefined)).toHaveLength(2);
 });
 
 test('FLD-4: iterators that expire at once lead to no storm', async () => {

@@ -8,6 +8,7 @@ import { Discovery } from './discovery.ts';
 import { Keeper } from './keeper.ts';
 import { CONTROL_KEY, isShard, LeaseTable, segmentOf, segmentState, shardOf } from './lease-table.ts';
 import { Hold, Leases } from './leases.ts';
+import { Reachability } from './reachability.ts';
 import { NO_METRICS, SILENT_LOG, type StreamsMetrics } from './report.ts';
 import { ShardReader, type Step, type StreamsClient } from './shard.ts';
 import { probe } from './tables.ts';
@@ -63,6 +64,8 @@ export interface DynamodbStreamsFeedOptions extends Runtime {
   readonly name: string;
   /** Shown as the owner of leases. Two workers with the same id are still two workers. */
   readonly workerId: string;
+  /** For views outside of DynamoDB. While it keeps failing, other workers may take this worker's shards. */
+  readonly pingViews?: () => Promise<void>;
   readonly log?: Logger;
   readonly metrics?: StreamsMetrics;
   /**
@@ -90,6 +93,7 @@ export interface DynamodbStreamsFeedOptions extends Runtime {
 
 function withDefaults(options: DynamodbStreamsFeedOptions): Required<DynamodbStreamsFeedOptions> {
   return {
+    pingViews: async () => {},
     log: SILENT_LOG,
     metrics: NO_METRICS,
     leaseMs: 15_000,
@@ -125,7 +129,7 @@ class DynamodbStreamsFeed implements Feed {
   readonly #leases: Leases;
   readonly #keeper: Keeper;
   /** Why the last step of a shard or segment failed, or null if it did not. */
-  #fault: Fault | null = null;
+  #failure: { readonly hold: Hold; readonly fault: Fault } | null = null;
 
   constructor(options: Required<DynamodbStreamsFeedOptions>) {
     const { client, leasesTable, name, workerId, clock, random, leaseMs } = options;
@@ -136,8 +140,12 @@ class DynamodbStreamsFeed implements Feed {
     const table = new LeaseTable(client, leasesTable, name, signal);
     const censuses = new Censuses({ ...options, table });
     const discovery = new Discovery({ ...options, table, censuses, signal });
+    const reachability = new Reachability({ ...options, signal, followed: () => discovery.followed });
+    const { streams } = reachability;
     const over = (hold: Hold, isEnded: boolean): void => {
       this.#mailbox.forget(hold);
+      // A worker that is left without leases has no next step to clear it.
+      if (this.#failure?.hold === hold) this.#failure = null;
       if (!isEnded || hold.isSegment) return;
       discovery.ended(hold.row);
       this.#keeper.kick();
@@ -156,12 +164,13 @@ class DynamodbStreamsFeed implements Feed {
       leases: this.#leases,
       discovery,
       censuses,
+      reachability,
       changes: this.#changes,
       me,
       signal,
       holdShard: (row, confirmedAtMs, { arn, label }) => {
         const shard = shardOf(row.key, label) ?? row.key;
-        return new Hold(row, new ShardReader({ ...options, lost }, arn, shard, row), confirmedAtMs);
+        return new Hold(row, new ShardReader({ ...options, streams, lost }, arn, shard, row), confirmedAtMs);
       },
       holdSegment: (row, confirmedAtMs) => {
         const segment = segmentOf(row.key) ?? 0;
@@ -249,7 +258,7 @@ class DynamodbStreamsFeed implements Feed {
     hold.isReading = true;
     try {
       this.#deliver(hold, await hold.reader.step(hold.stop.signal));
-      this.#fault = null;
+      this.#failure = null;
     } catch (thrown) {
       if (!hold.isOver) this.#report(hold, asFault(thrown));
     }
@@ -262,12 +271,12 @@ class DynamodbStreamsFeed implements Feed {
     if (step !== null && !hold.isOver) this.#mailbox.put({ ...step, source: hold });
   }
 
-  #report({ row }: Hold, fault: Fault): void {
+  #report(hold: Hold, fault: Fault): void {
     this.#options.log.warn(
-      { lease: row.key, reason: fault.message },
+      { lease: hold.row.key, reason: fault.message },
       'a shard or census segment cannot be read now; retrying',
     );
-    this.#fault = fault;
+    this.#failure = { hold, fault };
   }
 
   #assertOpen(): void {
@@ -275,7 +284,7 @@ class DynamodbStreamsFeed implements Feed {
   }
 
   #assertWell(): void {
-    const fault = this.#keeper.fault ?? this.#fault;
+    const fault = this.#keeper.fault ?? this.#failure?.fault ?? null;
     if (fault !== null) throw fault;
   }
 }

@@ -18,6 +18,7 @@ import {
   controlOf,
   dueSegments,
   freshRow,
+  isShard,
   type LeaseRow,
   type LeaseTable,
   segmentText,
@@ -25,6 +26,7 @@ import {
 } from './lease-table.ts';
 import type { Hold, Leases } from './leases.ts';
 import { isReadable } from './lineage.ts';
+import type { Reachability } from './reachability.ts';
 
 export interface KeeperParts extends ShareParts {
   readonly table: LeaseTable;
@@ -44,12 +46,17 @@ const RETRY = { baseMs: 200, ceilingMs: 5000 };
 /** A worker that has not read for this many lease times counts as stuck, and gives its leases to others. */
 const IDLE_LEASES = 4;
 
+const CHECK_MS = 500;
+
 type Task = 'renewing' | 'taking' | 'discovering';
 
 /**
  * Keeps a worker's leases, in the background from the first read to the close. One loop renews them; another finds
  * shards and censuses, and takes this worker's share. Slow or failing listings delay neither. A failure is retried
  * soon, and the leases last meanwhile; if other workers take some of them, the next write finds out.
+ *
+ * A worker that cannot fold (see Reachability) neither renews nor takes shards. It does not release them either, since
+ * it cannot know of a standby: a healthy worker takes them as after a crash, and without one they never change hands.
  */
 export class Keeper {
   readonly #parts: KeeperParts;
@@ -68,7 +75,7 @@ export class Keeper {
   /** The current failure, or null if there is none. */
   get fault(): Fault | null {
     const { renewing, taking, discovering } = this.#faults;
-    return renewing ?? taking ?? discovering;
+    return renewing ?? taking ?? discovering ?? this.#parts.reachability.fault;
   }
 
   /** Shards that can be read now, by any worker; 0 before the first listing. */
@@ -79,7 +86,7 @@ export class Keeper {
   /** Called by every read. */
   use(): void {
     this.#usedAtMs = this.#parts.clock.monotonic();
-    this.#running ??= Promise.all([this.#repeat('renewing'), this.#repeat('taking')]);
+    this.#running ??= Promise.all([this.#repeat('renewing'), this.#repeat('taking'), this.#checkStores()]);
   }
 
   /** Something has changed: the next turn comes at once. */
@@ -112,6 +119,22 @@ export class Keeper {
     }
   }
 
+  async #checkStores(): Promise<void> {
+    const { reachability, log, signal, sleeper } = this.#parts;
+    for (let wasUnreachable = false; !signal.aborted; await sleeper.sleep(CHECK_MS, signal)) {
+      reachability.check();
+      const { fault } = reachability;
+      if (fault !== null && !wasUnreachable)
+        log.warn(
+          { reason: fault.message },
+          "other workers may take this worker's shards until its stores respond again",
+        );
+      // Nothing is read under a lease that has run out, so this does not wait for the next renewal.
+      if (fault === null && wasUnreachable) await this.#watch('renewing', this.#renew());
+      wasUnreachable = fault !== null;
+    }
+  }
+
   /** Notes and logs how the work ends. */
   async #watch(task: Task, work: Promise<void>): Promise<void> {
     const { log, signal, changes } = this.#parts;
@@ -136,8 +159,8 @@ export class Keeper {
   }
 
   async #renew(): Promise<void> {
-    const { leases, table, log } = this.#parts;
-    if (!this.#isIdle()) return leases.renew();
+    const { leases, table, log, reachability } = this.#parts;
+    if (!this.#isIdle()) return leases.renew(reachability.fault === null);
     if (leases.held.size === 0) return;
     log.warn(
       { leases: leases.held.size },
@@ -192,6 +215,7 @@ export class Keeper {
 
 interface ShareParts {
   readonly leases: Leases;
+  readonly reachability: Reachability;
   readonly random: Random;
   readonly me: string;
   readonly leaseMs: number;
@@ -216,23 +240,29 @@ class Share {
 
   /** `readAtMs` is when reading the rows had finished. */
   see(rows: Rows, readAtMs: number): void {
-    this.#watch.see(rows.values(), readAtMs);
+    const { leases, reachability } = this.#parts;
+    if (reachability.fault === null) return this.#watch.see(rows.values(), readAtMs);
+    leases.dropTaken(rows);
+    // The owners of shards may have the same outage. They get a whole lease after its end to renew them.
+    const others = [...rows.values()].filter(({ key }) => !isShard(key));
+    this.#watch.see(others, readAtMs);
   }
 
   /** `askedAtMs` is when reading the rows began. */
   async take(rows: Rows, control: Control, followed: Followed, askedAtMs: number): Promise<void> {
-    const { leases, holdShard, holdSegment } = this.#parts;
+    const { leases, holdShard, holdSegment, reachability } = this.#parts;
     const shards = shardRows(rows, followed.label);
     const readable = [...shards.values()].filter((row) => isReadable(row, followed.listing, shards));
     this.shards = readable.length;
     const readableKeys = new Set(readable.map(({ key }) => key));
     for (const hold of leases.held.values())
       if (!hold.isSegment) hold.isBlocked = !readableKeys.has(hold.row.key) && rows.has(hold.row.key);
-    await this.#takeShare(
-      readable.map((row) => ({ seen: row, next: row })),
-      askedAtMs,
-      (row, atMs) => holdShard(row, atMs, followed),
-    );
+    if (reachability.fault === null)
+      await this.#takeShare(
+        readable.map((row) => ({ seen: row, next: row })),
+        askedAtMs,
+        (row, atMs) => holdShard(row, atMs, followed),
+      );
     const due = dueSegments(control, rows).map(({ key, row, state }) => {
       const checkpoint = segmentText(state);
       return { seen: row, next: row === null ? freshRow(key, checkpoint) : { ...row, checkpoint } };

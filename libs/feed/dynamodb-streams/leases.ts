@@ -65,18 +65,22 @@ export class Leases {
 
   /**
    * Writes the leases that were not written recently. Tries all, then rejects with the first fault. A lost lease is not
-   * a fault.
+   * a fault. Unless it `keepsShards`, only those of census segments are written.
    */
-  async renew(): Promise<void> {
+  async renew(keepsShards: boolean): Promise<void> {
     let fault: Fault | null = null;
     const nowMs = this.#parts.clock.monotonic();
-    const due = [...this.held.values()].filter(
-      (hold) => hold.isUnstored || nowMs - hold.confirmedAtMs >= this.#parts.leaseMs / 6,
-    );
+    const kept = [...this.held.values()].filter(({ isSegment }) => keepsShards || isSegment);
+    const due = kept.filter((hold) => hold.isUnstored || nowMs - hold.confirmedAtMs >= this.#parts.leaseMs / 6);
     await mapConcurrent(due, WRITES_MAX, async (hold) => {
       await this.store(hold).catch((thrown: unknown) => (fault ??= asFault(thrown)));
     });
     if (fault !== null) throw fault;
+  }
+
+  /** Drops the leases that other workers have taken. A worker that does not renew them would not find out. */
+  dropTaken(rows: ReadonlyMap<string, LeaseRow>): void {
+    for (const [key, hold] of this.held) if ((rows.get(key)?.epoch ?? 0) > hold.row.epoch) this.#drop(hold, 'lost');
   }
 
   /**
@@ -124,6 +128,7 @@ export class Leases {
   }
 
   #drop(hold: Hold, event: LeaseEvent, reason?: string): void {
+    if (hold.isOver) return;
     hold.stop.abort();
     this.held.delete(hold.row.key);
     this.#report(event, hold, reason);

@@ -243,3 +243,74 @@ test('FLD-9: checkpoints are stored once a second at most, and with the last of 
   expect(worker.heads.get('s')).toBe(99n);
   expect(rig.checkpointOf(`shard/${rig.dynamo.label}/shard-0`)).toBe(shard.records.at(-1)?.sequence);
 });
+
+describe('OPS-9: a worker that reaches its leases, but cannot fold', () => {
+  /** A worker whose calls of DynamoDB Streams, or pings of its views, fail with the error that the test sets. */
+  function startFailing(rig: SpecRig) {
+    const errors: { streams?: string; views?: string } = {};
+    const pingViews = async () => {
+      if (errors.views) throw new Error(errors.views);
+    };
+    const worker = rig.start({ ...NO_CENSUS, pingViews });
+    worker.onCall = ({ input }) => {
+      if (errors.streams && !('TableName' in input)) throw awsError(errors.streams);
+    };
+    return { worker, errors };
+  }
+
+  async function startAll(shards: number, workers: number) {
+    const rig = withShards(shards);
+    const all = [startFailing(rig)];
+    // In lockstep, every theft would meet a renewal.
+    await rig.pass(2300);
+    while (all.length < workers) all.push(startFailing(rig));
+    await rig.pass(45_000);
+    return { rig, all };
+  }
+
+  test.each([
+    ['streams', 1],
+    ['streams', 4],
+    ['views', 4],
+  ] as const)(
+    'without its %s leaves all of %i shards to another, and joins again afterwards',
+    async (store, shards) => {
+      const { rig, all } = await startAll(shards, 2);
+      const { worker, errors } = all[0]!;
+      errors[store] = 'TimeoutError';
+      await rig.pass(45_000);
+      expect(shares(rig)).toEqual(new Map([['worker-1', shards]]));
+      expect(worker.feed.share()).toEqual({ parts: shards, held: 0 });
+      await expect(worker.feed.ping()).rejects.toMatchObject({ code: 'unavailable' });
+      const before = switches(...rig.workers);
+      await rig.pass(90_000);
+      expect(switches(...rig.workers)).toBe(before);
+      delete errors[store];
+      await rig.pass(45_000);
+      await worker.feed.ping();
+      expect(shares(rig).get('worker-1')).toBe(Math.ceil(shards / 2));
+    },
+  );
+
+  test.each([
+    ['it is alone', 2, 1, 1, 'TimeoutError'],
+    ['the other has the same outage', 4, 2, 2, 'TimeoutError'],
+    ['a standby has the same outage', 1, 2, 2, 'TimeoutError'],
+    ['it is only throttled', 4, 2, 1, 'LimitExceededException'],
+  ])('keeps its shards if %s, and reads on within its longest backoff', async (_, shards, workers, failing, error) => {
+    const { rig, all } = await startAll(shards, workers);
+    const before = rig.workers.map(({ leases }) => [...leases]);
+    for (const { errors } of all.slice(0, failing)) errors.streams = error;
+    for (const [id, shard] of rig.streams.shards) rig.streams.append(shard, id, 1n);
+    await rig.pass(120_000);
+    // The outage does not end for all at the same moment.
+    for (const { errors } of all.toReversed()) {
+      await rig.pass(6000);
+      delete errors.streams;
+    }
+    await rig.pass(10_500);
+    expect(rig.workers.flatMap(({ heads }) => [...heads.keys()])).toHaveLength(shards);
+    await rig.pass(30_000);
+    expect(rig.workers.map(({ leases }) => leases)).toEqual(before);
+  });
+});

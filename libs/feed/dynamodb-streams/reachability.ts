@@ -1,0 +1,68 @@
+import { GetShardIteratorCommand } from '@aws-sdk/client-dynamodb-streams';
+import { answerOf } from '@tidemark/driver/dynamodb';
+import { type Clock, Fault, StoreWatch } from '@tidemark/kernel';
+import type { Followed } from './discovery.ts';
+import type { StreamsClient } from './shard.ts';
+
+export interface ReachabilityParts {
+  readonly streams: StreamsClient;
+  readonly pingViews: () => Promise<void>;
+  readonly followed: () => Followed | null;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Watches what a worker needs for its shards, and can lose while it still reaches their leases: the endpoint of
+ * DynamoDB Streams, and views in another database.
+ */
+export class Reachability {
+  /** The client for reading shards, whose responses make pings unnecessary. Throttling is a response too. */
+  readonly streams: StreamsClient;
+  readonly #parts: ReachabilityParts;
+  readonly #streams: StoreWatch;
+  readonly #views: StoreWatch;
+
+  constructor(parts: ReachabilityParts) {
+    this.#parts = parts;
+    this.#streams = new StoreWatch(() => this.#pingStreams(), parts.clock);
+    this.#views = new StoreWatch(parts.pingViews, parts.clock);
+    this.streams = { send: (command, options) => this.#observe(parts.streams.send(command, options)) };
+  }
+
+  /** Names what is unreachable, or is null if nothing is. */
+  get fault(): Fault | null {
+    if (this.#streams.isUnreachable) return new Fault('unavailable', 'DynamoDB Streams does not respond');
+    return this.#views.isUnreachable ? new Fault('unavailable', 'the database of the views is unavailable') : null;
+  }
+
+  /** See {@link StoreWatch.check}. */
+  check(): void {
+    this.#streams.check();
+    this.#views.check();
+  }
+
+  /** A listing would count against a low rate limit that all workers share. */
+  async #pingStreams(): Promise<void> {
+    const followed = this.#parts.followed();
+    const [ShardId] = followed?.listing.keys() ?? [];
+    if (followed === null || ShardId === undefined) return;
+    const command = new GetShardIteratorCommand({
+      StreamArn: followed.arn,
+      ShardId,
+      ShardIteratorType: 'TRIM_HORIZON',
+    });
+    await this.streams.send(command, { abortSignal: this.#parts.signal });
+  }
+
+  async #observe<T>(call: Promise<T>): Promise<T> {
+    try {
+      const output = await call;
+      this.#streams.noteResponse();
+      return output;
+    } catch (thrown) {
+      if (answerOf(thrown) !== 'none') this.#streams.noteResponse();
+      throw thrown;
+    }
+  }
+}
