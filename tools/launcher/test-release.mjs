@@ -10,6 +10,7 @@ import { Problem, duration, say } from './terminal.mjs';
 /** Which `*.release.spec.ts` belong to which part. All others belong to `variations`, so that none is forgotten. */
 const SPECS = {
   clusters: 'cluster\\.release',
+  takeover: '/e2e/src/takeover/',
   alerts: '/e2e/src/monitoring/',
   installs: '/e2e/src/packaging/',
   moto: '/moto\\.release',
@@ -27,6 +28,7 @@ const PARTS = {
     () => [[process.execPath, 'tools/launcher/test-anywhere.mjs']],
   ],
   clusters: ['three NATS servers that are killed in turn', () => specs(SPECS.clusters)],
+  takeover: ['two replicas of each service, with every link to a store cut in turn', () => specs(SPECS.takeover)],
   nats: ['the services, with lost and older disks, on the oldest and the newest NATS', nats],
   postgres: ['the conformance cases on the oldest and the newest Postgres', postgres],
   moto: ['the whole product on a second DynamoDB, with the stack and policies of docker/aws', () => specs(SPECS.moto)],

@@ -21,3 +21,4 @@ export { countReadUnits } from './read-units.ts';
 export * from './releases.ts';
 export { Server, startOnFreePort } from './server.ts';
 export * from './services.ts';
+export { TcpProxy } from './tcp-proxy.ts';

@@ -6,10 +6,22 @@ import { freePort } from './free-port.ts';
 import { type NatsProgram, greets, natsConfiguration, natsForClusters } from './nats.ts';
 import { OwnFolder } from './own-folder.ts';
 import { Server } from './server.ts';
+import { TcpProxy } from './tcp-proxy.ts';
 
 export interface NatsMember {
   readonly name: string;
   readonly server: Server;
+}
+
+export interface NatsClusterOptions {
+  /** Leads the routes between the members through proxies. Clients then learn no addresses from the servers. */
+  readonly isProxied?: boolean;
+}
+
+/** The way on which one member calls another. The route without ends is always cut. */
+interface Route {
+  readonly ends: readonly string[];
+  readonly proxy: TcpProxy;
 }
 
 const MEMBERS = ['n1', 'n2', 'n3'];
@@ -19,16 +31,24 @@ const startsMax = 3;
 /** Three servers that keep each other's streams. Each may be crashed, paused and restarted by itself. */
 export class NatsCluster {
   readonly members: readonly NatsMember[];
+  readonly #routes: readonly Route[];
 
-  private constructor(members: readonly NatsMember[]) {
+  private constructor(members: readonly NatsMember[], routes: readonly Route[]) {
+    this.#routes = routes;
     this.members = members;
   }
 
   /** Answers when the three have a leader and take streams of three copies. */
-  static async start(parent: string, env: NodeJS.ProcessEnv): Promise<NatsCluster> {
+  static async start(
+    parent: string,
+    env: NodeJS.ProcessEnv,
+    { isProxied }: NatsClusterOptions = {},
+  ): Promise<NatsCluster> {
     const program = await natsForClusters(env);
     for (let attempt = 1; ; attempt++) {
-      const cluster = new NatsCluster(await membersOf(parent, program));
+      const ports = await freePorts(2 * MEMBERS.length);
+      const routes = isProxied ? await proxyRoutes(ports.slice(MEMBERS.length)) : [];
+      const cluster = new NatsCluster(await membersOf(parent, program, ports, routes), routes);
       try {
         await Promise.all(cluster.members.map(({ server }) => server.restart()));
         await cluster.ready();
@@ -43,6 +63,11 @@ export class NatsCluster {
 
   get endpoints(): readonly string[] {
     return this.members.map(({ server }) => server.endpoint);
+  }
+
+  /** The links between this member and the others. It needs `isProxied`. */
+  routesOf({ name }: NatsMember): TcpProxy[] {
+    return this.#routes.filter(({ ends }) => ends.includes(name)).map(({ proxy }) => proxy);
   }
 
   async leaderOf(stream: string): Promise<NatsMember> {
@@ -76,6 +101,7 @@ export class NatsCluster {
 
   async stop(): Promise<void> {
     await Promise.all(this.members.map(({ server }) => server.stop()));
+    for (const { proxy } of this.#routes) proxy.close();
   }
 }
 
@@ -104,8 +130,24 @@ async function ask<T>(endpoints: readonly string[], question: (manager: JetStrea
   }
 }
 
-async function membersOf(parent: string, program: NatsProgram): Promise<NatsMember[]> {
-  const ports = await freePorts(2 * MEMBERS.length);
+/** A route from each member to each, also to itself, because a server counts its routes to know the cluster's size. */
+async function proxyRoutes(ports: readonly number[]): Promise<Route[]> {
+  const deadEnd = await TcpProxy.before(`nats://127.0.0.1:${ports[0]}`);
+  deadEnd.cut();
+  const routes: Route[] = [{ ends: [], proxy: deadEnd }];
+  for (const from of MEMBERS)
+    for (const [at, to] of MEMBERS.entries())
+      routes.push({ ends: [from, to], proxy: await TcpProxy.before(`nats://127.0.0.1:${ports[at]}`) });
+  return routes;
+}
+
+/** `ports` has those for clients, and then those for routes. */
+async function membersOf(
+  parent: string,
+  program: NatsProgram,
+  ports: readonly number[],
+  proxied: readonly Route[],
+): Promise<NatsMember[]> {
   const routes = ports.slice(MEMBERS.length);
   return Promise.all(
     MEMBERS.map(async (name, at) => {
@@ -113,7 +155,7 @@ async function membersOf(parent: string, program: NatsProgram): Promise<NatsMemb
       const folder = await OwnFolder.make(parent, `nats-${name}`);
       const config = path.join(folder.path, 'nats.conf');
       const single = natsConfiguration(port, path.join(folder.path, 'jetstream'), program.syncs);
-      await writeFile(config, `server_name: ${name}\n${single}${clusterOf(route, routes)}`);
+      await writeFile(config, `server_name: ${name}\n${single}${clusterOf(name, route, routes, proxied)}`);
       const server = new Server({
         name: `nats-server ${name}`,
         endpoint: `nats://127.0.0.1:${port}`,
@@ -136,10 +178,17 @@ async function freePorts(count: number): Promise<number[]> {
   return [...ports];
 }
 
-const clusterOf = (route: number, routes: readonly number[]) => `
+function clusterOf(name: string, port: number, ports: readonly number[], routes: readonly Route[]): string {
+  const proxies = routes.filter(({ ends }) => ends[0] === name).map(({ proxy }) => proxy.url);
+  const urls = proxies.length > 0 ? proxies : ports.map((one) => `nats://127.0.0.1:${one}`);
+  // Members also call the addresses that they hear of, which would lead past the proxies.
+  const deadEnd = routes.find(({ ends }) => ends.length === 0)?.proxy.url;
+  return `
 cluster {
   name: "tests"
-  listen: "127.0.0.1:${route}"
-  routes: [${routes.map((one) => `"nats://127.0.0.1:${one}"`).join(', ')}]
+  listen: "127.0.0.1:${port}"
+  routes: ${JSON.stringify(urls)}
+  ${deadEnd === undefined ? '' : `no_advertise: true, advertise: "${new URL(deadEnd).host}"`}
 }
 `;
+}

@@ -1,6 +1,7 @@
 import { SeededRandom, until } from '@tidemark/kernel/testing';
 import { standbyTests } from '@tidemark/tools-services/testing';
-import { Address, query } from '../testing/postgres-address.ts';
+import { TcpProxy } from '@tidemark/tools-services';
+import { query } from '../testing/postgres-address.ts';
 import { type Site, withSite } from './postgres-alone.ts';
 import { buildServices } from '../testing/service-process.ts';
 
@@ -10,7 +11,7 @@ async function untilSql(endpoint: string, condition: string): Promise<void> {
   await until(async () => (await query(endpoint, `SELECT ${condition} AS holds`)).rows[0].holds === true);
 }
 
-let address: Address | undefined;
+let address: TcpProxy | undefined;
 afterEach(() => address?.close());
 
 /** Sessions land on the standby while it only reads, and have to be given up when it is promoted. */
@@ -28,7 +29,7 @@ standbyTest(
   async (standby, primary) => {
     await query(primary, `ALTER SYSTEM SET synchronous_standby_names = '*'`, 'SELECT pg_reload_conf()');
     await untilSql(primary, `EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync')`);
-    address = await Address.of(primary);
+    address = await TcpProxy.before(primary);
     await withSite({ databaseUrl: address.url, random: new SeededRandom(1) }, async (site) => {
       await site.underLoad(async () => {
         await site.untilAnswered(100);
@@ -46,7 +47,7 @@ const otherStandbyTest = standbyTests();
 otherStandbyTest(
   'FLD-3: after a failover that lost events, documents follow what is left of the log, although it is shorter than before',
   async (standby, primary) => {
-    address = await Address.of(primary);
+    address = await TcpProxy.before(primary);
     await withSite({ databaseUrl: address.url, random: new SeededRandom(2) }, async (site) => {
       await site.underLoad(() => site.untilAnswered(50));
       await site.verify();

@@ -1,7 +1,8 @@
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { SmallDisk, pooledTests, serverTests, startedHere } from '@tidemark/tools-services/testing';
 import type { ServiceName } from '../testing/launcher.ts';
-import { Address, query } from '../testing/postgres-address.ts';
+import { TcpProxy } from '@tidemark/tools-services';
+import { query } from '../testing/postgres-address.ts';
 import { withSite } from './postgres-alone.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
@@ -62,12 +63,12 @@ postgresTest(
   async (postgres) => {
     if (!startedHere(TROUBLE, postgres)) return;
     const { endpoint, server } = postgres;
-    const address = await Address.of(endpoint);
+    const address = await TcpProxy.before(endpoint);
     const readOnly = (value: string) => () =>
       query(endpoint, `ALTER SYSTEM SET default_transaction_read_only = ${value}`, 'SELECT pg_reload_conf()');
     const troubles: readonly (readonly [begin: () => unknown, end: () => unknown])[] = [
       [() => server.crash(), () => server.restart()],
-      [() => address.block(true), () => address.block(false)],
+      [() => address.cut(), () => address.heal()],
       [readOnly('on'), readOnly('off')],
     ];
     try {

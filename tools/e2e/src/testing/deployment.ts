@@ -5,6 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { eventually } from './eventually.ts';
+import { ask } from './http.ts';
 import type { ServiceName } from './launcher.ts';
 import { withRole } from './roles.ts';
 import { ServiceProcess } from './service-process.ts';
@@ -19,12 +20,21 @@ const PATIENCE_MS = 150_000;
 /** `eventually` with the longer timeout of a deployment. */
 export const untilPasses = <T>(check: () => Promise<T>): Promise<T> => eventually(check, PATIENCE_MS);
 
+export const untilReady = ({ url }: Replica): Promise<unknown> => untilPasses(() => ask(`${url}/readyz`));
+
 /** Puts the stores of a backup back, and returns the arguments of `tidemark restore`. */
 export type PutBack = (keepsViews: boolean) => Promise<string[]>;
 
 interface Request {
   readonly body?: unknown;
   readonly headers?: Record<string, string>;
+}
+
+/** One process of a service. */
+export interface Replica {
+  readonly name: ServiceName;
+  readonly url: string;
+  readonly process: ServiceProcess;
 }
 
 /** Real services, reached only as a user can: by settings, files, HTTP and the command. */
@@ -38,7 +48,7 @@ export class Deployment {
   /** The folder of the build that runs. */
   build: string;
   putBack: PutBack | null = null;
-  readonly #running = new Map<ServiceName, ServiceProcess>();
+  readonly #running = new Map<ServiceName, ServiceProcess[]>();
 
   constructor(servers: Servers, build: string) {
     this.servers = servers;
@@ -62,25 +72,35 @@ export class Deployment {
     renameSync(`${file}~`, file);
   }
 
+  /** Starts the replica of each service that requests and commands go to. */
   async start(names: readonly ServiceName[] = SERVICES): Promise<void> {
     this.steps.push(`# start ${names.join(', ')}`);
     const starts = names.map(async (name) => {
-      const service = new ServiceProcess(name, { ...this.env, [ADDRESSES[name]]: '127.0.0.1:0' }, [], this.build);
-      this.#running.set(name, service);
-      this.env[ADDRESSES[name]] = new URL((await service.listening()).url).host;
-      await untilPasses(() => this.get(name, '/readyz'));
+      const replica = await this.#launch(name, {});
+      this.env[ADDRESSES[name]] = new URL(replica.url).host;
+      await untilReady(replica);
     });
     await Promise.all(starts);
   }
 
-  async stop(names: readonly ServiceName[] = SERVICES): Promise<void> {
-    this.steps.push(`# stop ${names.join(', ')}`);
-    await Promise.all(names.map((name) => this.#running.get(name)?.stop()));
+  /** Starts a further replica, whose `settings` override those of the deployment. Resolves when it is ready. */
+  async addReplica(name: ServiceName, settings: NodeJS.ProcessEnv = {}): Promise<Replica> {
+    this.steps.push(`# start another ${name} with ${JSON.stringify(settings)}`);
+    const replica = await this.#launch(name, settings);
+    await untilReady(replica);
+    return replica;
   }
 
+  /** Stops all replicas of these services. */
+  async stop(names: readonly ServiceName[] = SERVICES): Promise<void> {
+    this.steps.push(`# stop ${names.join(', ')}`);
+    await Promise.all(names.flatMap((name) => this.#running.get(name) ?? []).map((service) => service.stop()));
+  }
+
+  /** Kills all replicas of the service. */
   async kill(name: ServiceName): Promise<void> {
     this.steps.push(`# kill -9 ${name}`);
-    await this.#running.get(name)!.destroy();
+    await Promise.all(this.#running.get(name)!.map((service) => service.destroy()));
   }
 
   /** Runs the built command, and returns its exit code and output. */
@@ -140,12 +160,20 @@ export class Deployment {
 
   /** The last warnings in the logs of the services. */
   warnings(): string[] {
-    return [...this.#running.values()].flatMap((service) => service.warnings().slice(-4));
+    return [...this.#running.values()].flat().flatMap((service) => service.warnings().slice(-4));
   }
 
   async remove(): Promise<void> {
-    await Promise.all([...this.#running.values()].map((service) => service.destroy()));
+    await Promise.all([...this.#running.values()].flat().map((service) => service.destroy()));
     this.receiver.close();
     rmSync(this.folder, { recursive: true });
+  }
+
+  async #launch(name: ServiceName, settings: NodeJS.ProcessEnv): Promise<Replica> {
+    const env = { ...this.env, [ADDRESSES[name]]: '127.0.0.1:0', ...settings };
+    const service = new ServiceProcess(name, env, [], this.build);
+    const others = (this.#running.get(name) ?? []).filter((one) => one.isRunning);
+    this.#running.set(name, [...others, service]);
+    return { name, url: (await service.listening()).url, process: service };
   }
 }

@@ -6,6 +6,8 @@ export interface Servers {
   readonly nats: string;
   /** A proxy that enforces the shipped policies. */
   readonly dynamodb: string;
+  /** The emulator behind that proxy. */
+  readonly emulator: string;
   readonly client: DynamoDBClient;
   stop(): Promise<void>;
 }
@@ -25,5 +27,12 @@ export async function startServers(): Promise<Servers> {
     client.destroy();
     await proxy.close().finally(stop);
   };
-  return { postgres: postgres.endpoint, nats: nats.endpoint, dynamodb: proxy.endpoint, client, stop: end };
+  return {
+    postgres: postgres.endpoint,
+    nats: nats.endpoint,
+    dynamodb: proxy.endpoint,
+    emulator: dynamodb.endpoint,
+    client,
+    stop: end,
+  };
 }

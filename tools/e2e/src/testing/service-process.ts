@@ -55,6 +55,10 @@ export class ServiceProcess {
     return this.#child.pid;
   }
 
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null;
+  }
+
   #hear(_text: string): void {
     for (const look of this.#heard.splice(0)) look();
   }
@@ -65,8 +69,7 @@ export class ServiceProcess {
       const lines = this.#stdout.split('\n').slice(0, -1);
       const found = lines.map((line) => JSON.parse(line) as Record<string, unknown>).find(wanted);
       if (found !== undefined) return found;
-      if (this.#child.exitCode !== null || this.#child.signalCode !== null)
-        throw new Error(`the service ended: ${JSON.stringify(await this.exited)}`);
+      if (!this.isRunning) throw new Error(`the service ended: ${JSON.stringify(await this.exited)}`);
       await new Promise<void>((resolve) => this.#heard.push(resolve));
     }
   }

@@ -1,0 +1,46 @@
+import { Semaphore } from '@tidemark/kernel';
+import { SERVICES } from '../testing/deployment.ts';
+import { buildServices } from '../testing/service-process.ts';
+import type { Stores } from './replicated-site.ts';
+import { type Failure, HOST_DEATH, NATS_ISOLATION, checkTakeover, linkCut } from './takeover.ts';
+
+jest.setTimeout(900_000);
+beforeAll(buildServices);
+
+const DEPLOYMENTS: readonly [name: string, Stores, Failure[]][] = [
+  ['Postgres', { log: 'postgres' }, [...SERVICES.map((service) => linkCut(service, 'Postgres')), HOST_DEATH]],
+  [
+    'DynamoDB and NATS',
+    { log: 'dynamodb' },
+    [
+      ...SERVICES.map((service) => linkCut(service, 'DynamoDB')),
+      linkCut('fold-worker', 'DynamoDB Streams'),
+      // On these stores a fold-worker does not connect to NATS.
+      linkCut('relay', 'NATS'),
+      linkCut('ingest', 'NATS'),
+      HOST_DEATH,
+      NATS_ISOLATION,
+    ],
+  ],
+  // The replica stays in rotation for a minute, and still claims the ids of the events that it cannot queue.
+  [
+    "DynamoDB with the chart's grace period",
+    { log: 'dynamodb', settings: { TIDEMARK_STORE_GRACE_SECS: '60' } },
+    [linkCut('ingest', 'NATS')],
+  ],
+  // The other mixes in which a lease is kept in another store than its work.
+  ['Postgres and NATS', { log: 'postgres', settings: { TIDEMARK_BROKER: 'nats' } }, [linkCut('relay', 'Postgres')]],
+  [
+    'DynamoDB with views in Postgres',
+    { log: 'dynamodb', settings: { FOLD_VIEWS: 'postgres' } },
+    [linkCut('fold-worker', 'Postgres')],
+  ],
+];
+
+/** The cases share nothing and mostly wait. More of them at once would lengthen the pauses on two cores. */
+const turns = new Semaphore(3);
+
+for (const [name, stores, failures] of DEPLOYMENTS)
+  for (const failure of failures)
+    test.concurrent(`OPS-9: on ${name}, events flow again when ${failure.title}`, () =>
+      turns.run(() => checkTakeover(stores, failure)));

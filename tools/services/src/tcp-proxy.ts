@@ -1,0 +1,76 @@
+import { once } from 'node:events';
+import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net';
+
+/** A link to a server on loopback, which can go silent or lead to another server. */
+export class TcpProxy {
+  readonly #server: Server = createServer({ noDelay: true }, (client) => this.#accept(client));
+  readonly #sockets = new Set<Socket>();
+  #target: URL;
+  /** What has happened since the link was cut, in order. It is null while the link works. */
+  #held: (() => void)[] | null = null;
+
+  private constructor(target: URL) {
+    this.#target = target;
+  }
+
+  static async before(endpoint: string): Promise<TcpProxy> {
+    const proxy = new TcpProxy(new URL(endpoint));
+    await once(proxy.#server.listen(0, '127.0.0.1'), 'listening');
+    return proxy;
+  }
+
+  /** The server's URL with the port of the proxy. */
+  get url(): string {
+    const url = new URL(this.#target);
+    url.port = String((this.#server.address() as AddressInfo).port);
+    return url.href;
+  }
+
+  /** Breaks the open connections. New ones reach this server. */
+  leadTo(endpoint: string): void {
+    this.#target = new URL(endpoint);
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** From now on neither side hears anything of the other, not even that it has closed the connection. */
+  cut(): void {
+    this.#held ??= [];
+  }
+
+  /** What was sent on the old connections arrives late, as after a retransmission. */
+  heal(): void {
+    const held = this.#held ?? [];
+    this.#held = null;
+    for (const deliver of held) deliver();
+  }
+
+  close(): void {
+    for (const socket of this.#sockets) socket.destroy();
+    this.#server.close();
+  }
+
+  #accept(client: Socket): void {
+    let upstream: Socket | undefined;
+    this.#forward(client, () => upstream);
+    this.#pass(() => {
+      if (client.destroyed) return;
+      upstream = connect({ host: this.#target.hostname, port: Number(this.#target.port), noDelay: true });
+      this.#forward(upstream, () => client);
+    });
+  }
+
+  #forward(from: Socket, to: () => Socket | undefined): void {
+    this.#sockets.add(from);
+    from.on('error', () => {});
+    from.on('data', (bytes) => this.#pass(() => to()?.write(bytes)));
+    from.on('close', () => {
+      this.#sockets.delete(from);
+      this.#pass(() => to()?.destroySoon());
+    });
+  }
+
+  #pass(deliver: () => void): void {
+    if (this.#held === null) deliver();
+    else this.#held.push(deliver);
+  }
+}
