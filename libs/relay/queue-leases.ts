@@ -17,6 +17,7 @@ export class HeldLease {
   readonly #clock: Clock;
   #renewAtMs: number;
   #isHeld = true;
+  #renewing: Promise<boolean> | null = null;
 
   constructor(lease: Lease, clock: Clock) {
     this.#lease = lease;
@@ -27,8 +28,13 @@ export class HeldLease {
   async held(): Promise<boolean> {
     const now = this.#clock.monotonic();
     if (now < this.#renewAtMs || !this.#isHeld) return this.#isHeld;
-    this.#renewAtMs = now + RENEW_MS;
-    return (this.#isHeld = await this.#lease.renew());
+    // A second renewal would fail beside a slow one, whose success would then revive a lost lease.
+    if (this.#renewing === null) {
+      this.#renewAtMs = now + RENEW_MS;
+      this.#renewing = this.#lease.renew().finally(() => (this.#renewing = null));
+    }
+    this.#isHeld = await this.#renewing;
+    return this.#isHeld;
   }
 
   release(): Promise<void> {

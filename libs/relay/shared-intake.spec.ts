@@ -18,6 +18,10 @@ class World {
   /** Each acquisition and release of the lease of a queue. */
   readonly moves: string[] = [];
   pings = 0;
+  /** The relay of each ack. */
+  readonly acks: number[] = [];
+  /** Stands before each renewal of the lease of a queue. */
+  onRenew = (renew: () => Promise<boolean>): Promise<boolean> => renew();
   readonly #time = new ManualTime();
   readonly #queues = new MemoryQueues(this.#time);
   readonly #broker = this.#openBroker();
@@ -88,7 +92,7 @@ class World {
       return this.#log.head(stream);
     };
     const intake = new Intake({
-      broker: this.#recordMoves(this.#openBroker()),
+      broker: this.#recordMoves(this.#recordAcks(this.#openBroker(), nth)),
       opStore: { ...opStore, head },
       router: routerOf(this.#log),
       clock: this.#time,
@@ -101,6 +105,20 @@ class World {
     void intake.run(new AbortController().signal);
   }
 
+  #recordAcks(broker: MemoryBroker, nth: number): MemoryBroker {
+    const consume = broker.consume.bind(broker);
+    broker.consume = async (...queue) => {
+      const consumer = await consume(...queue);
+      const ack = consumer.ack.bind(consumer);
+      consumer.ack = (deliveries) => {
+        this.acks.push(nth);
+        return ack(deliveries);
+      };
+      return consumer;
+    };
+    return broker;
+  }
+
   #recordMoves(broker: MemoryBroker): MemoryBroker {
     const acquire = broker.acquireLease.bind(broker);
     broker.acquireLease = async (name, owner, ttlMs) => {
@@ -111,7 +129,7 @@ class World {
         this.moves.push(`${owner} releases`);
         return lease.release();
       };
-      return { renew: () => lease.renew(), release };
+      return { renew: () => this.onRenew(() => lease.renew()), release };
     };
     return broker;
   }
@@ -167,4 +185,35 @@ test('OPS-9: a queue that moves to a new relay after an append without a respons
   world.addRelay();
   await world.send(10);
   expect(world.moves).toEqual(['relay 1 takes']);
+});
+
+test('BRK-5: events keep their order when the response to a renewal is late', async () => {
+  const world = await World.start(1, 1);
+  world.links[0] = 'hanging';
+  await world.send(2);
+  const response = Promise.withResolvers<void>();
+  world.onRenew = async (renew) => {
+    // As on NATS, a renewal fails until the previous one has its response.
+    world.onRenew = async () => false;
+    const isHeld = await renew();
+    await response.promise;
+    world.onRenew = (next) => next();
+    return isHeld;
+  };
+  await world.send(4);
+  world.links[0] = 'up';
+  await world.pass(600);
+  response.resolve();
+  await world.send(10);
+  await world.expectAllInOrder();
+});
+
+test('BRK-5: a relay does not ack an append that succeeds after it has lost the queue', async () => {
+  const world = await World.start(2, 1);
+  world.links[0] = 'hanging';
+  await world.send(35);
+  world.acks.length = 0;
+  world.links[0] = 'up';
+  await world.send(3);
+  expect(new Set(world.acks)).toEqual(new Set([1]));
 });

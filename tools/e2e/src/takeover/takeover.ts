@@ -66,7 +66,7 @@ export async function checkTakeover(stores: Stores, failure: Failure): Promise<v
   await passRound(traffic, site);
   traffic.isSending = false;
   await untilDone(traffic.batches, site, performance.now());
-  await traffic.verify();
+  await traffic.verify().catch((error: Error) => failWithWarnings(error, site));
 }
 
 /** Waits until some new batches and all earlier ones have reached every stage, and returns them. */
@@ -87,8 +87,12 @@ async function untilDone(batches: readonly Batch[], site: ReplicatedSite, sinceM
     }
   };
   await eventually(check, sinceMs + PAUSE_MS_MAX - performance.now()).catch((error: Error) =>
-    assert.fail([error.message, ...site.warnings()].join('\n')),
+    failWithWarnings(error, site),
   );
+}
+
+function failWithWarnings({ message }: Error, site: ReplicatedSite): never {
+  assert.fail([message, ...site.warnings()].join('\n'));
 }
 
 /** The longest time that a batch has taken to each stage since the failure. */

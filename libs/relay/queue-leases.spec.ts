@@ -1,0 +1,15 @@
+import { ManualTime } from '@tidemark/kernel/testing';
+import { HeldLease, QUEUE_LEASE_MS } from './queue-leases.ts';
+
+test.each([true, false])('BRK-5: callers share a slow renewal, and all get its result: %s', async (isRenewed) => {
+  const time = new ManualTime();
+  const response = Promise.withResolvers<boolean>();
+  const responses = [response.promise];
+  const lease = new HeldLease({ renew: async () => responses.shift() ?? !isRenewed, release: async () => {} }, time);
+  time.advance(QUEUE_LEASE_MS / 2);
+  const first = lease.held();
+  time.advance(QUEUE_LEASE_MS / 2);
+  const second = lease.held();
+  response.resolve(isRenewed);
+  expect([await first, await second]).toEqual([isRenewed, isRenewed]);
+});
