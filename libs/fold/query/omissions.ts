@@ -1,11 +1,11 @@
 import type { Views } from '@tidemark/views';
-import type { QueryWarning, TotalGap } from '@tidemark/wire';
+import type { QueryWarning } from '@tidemark/wire';
 import { MergedViews } from '../read/merge.ts';
 import type { TableMarks } from '../read/table-marks.ts';
 import { definitionWarning, eventsText, named, omissionWarnings } from '../totals/doubts.ts';
 import { readGaps } from '../totals/gaps.ts';
 import type { TotalsNotices } from '../totals/notices.ts';
-import type { Plan } from './plan.ts';
+import type { Total } from '../totals/total.ts';
 import { Scan } from './scan.ts';
 
 /**
@@ -20,51 +20,49 @@ export async function findOmissions(
 ): Promise<QueryWarning[]> {
   if (table.marks.length === 0) return [];
   const { total } = scan.plan;
-  const ungrouped = planUngrouped(scan.plan);
-  const gaps = ungrouped !== null || total.where.length > 0 ? await readGaps(views, table) : [];
+  const gaps = total.where.length > 0 ? await readGaps(views, table) : [];
   // The scan has counted the undated events that match.
   const mistyped = gaps?.filter(({ reason }) => reason === 'mistyped') ?? [];
   const warnings = [...skippedWarnings(table), ...omissionWarnings(total, mistyped)];
 
-  const misspelt = await scan.definitionDoubts(MergedViews.of(views, table, total), table.stream);
+  const misspelt = await scan.definitionDoubts(MergedViews.of(views, table, total), table.stream, pause);
   if (misspelt.length > 0 && (await totals.hasOps(table))) warnings.push(...misspelt.map(definitionWarning));
 
-  if (ungrouped !== null && (gaps === null || gaps.some((gap) => isGapOf(ungrouped, gap)))) {
-    const other = new Scan(ungrouped.plan);
-    for (const { stream } of table.marks) await other.read(views, stream, table.nthOf(stream), pause);
-    scan.groupsRead += other.groupsRead;
-    const count = other.rows.sum().count + (ungrouped.isFiltered ? other.recentUndated : 0n);
-    const what = `${named(ungrouped.field)} is missing in ${eventsText(count)} of this range`;
-    const message = `${what}, which may belong to any of its groups: send such events again with that field and a new id`;
+  for (const at of customerFields(total, totals.ruleInFile(table.stream, total.rule.name)?.own)) {
+    const count = await countUngrouped(views, table, scan, at, pause);
+    const what = `${named(total.by[at]!.field!.text)} is missing or empty in ${eventsText(count)} of this range`;
+    const fix = 'send such events again with that field and a new id';
+    const message = `${what}, which may belong to any of its groups: ${fix}`;
     if (count > 0n) warnings.push({ cause: 'ungrouped', count, message });
   }
   return scan.nearMiss === null ? warnings : [...warnings, scan.nearMiss];
 }
 
-interface Ungrouped {
-  readonly field: string;
-  /** The query's own scan has not seen these events. */
-  readonly isFiltered: boolean;
-  readonly plan: Plan;
+/** The positions in `by` that say whose usage an event is: the first field, and those of `own`. Others are optional. */
+function customerFields(total: Total, own: Total['rule']['own'] = []): Set<number> {
+  const first = total.by.findIndex(({ periods }) => periods === null);
+  return new Set([first, ...own.map(({ field }) => total.fieldAt(field))].filter((at) => at >= 0));
 }
 
-/**
- * Plans a count of the query's events that lack the total's first field, which usually names the customer. Later fields
- * may be optional. Returns null if the query does not depend on that field, or asks for such events itself.
- */
-function planUngrouped(plan: Plan): Ungrouped | null {
-  const at = plan.total.by.findIndex(({ periods }) => periods === null);
+/** Counts the events without a value at this position, if the query depends on it and does not ask for them itself. */
+async function countUngrouped(
+  views: Views,
+  table: TableMarks,
+  scan: Scan,
+  at: number,
+  pause: () => Promise<void>,
+): Promise<bigint> {
+  const { plan } = scan;
   const filter = plan.filters[at];
-  const isFiltered = filter?.kind === 'values';
-  const isAffected = isFiltered ? !filter.values.has(null) : [...plan.keys, ...plan.distinct].includes(at);
-  if (!isAffected) return null;
-  const filters = plan.filters.with(at, { kind: 'values', values: new Set([null]) });
-  const field = plan.total.by[at]!.field!.text;
-  return { field, isFiltered, plan: { ...plan, filters, window: null, keys: [], distinct: [], order: null } };
+  if (filter?.kind !== 'values') return [...plan.keys, ...plan.distinct].includes(at) ? scan.ungrouped[at]! : 0n;
+  const values = new Set([null, ''].filter((key) => !filter.values.has(key)));
+  const filters = plan.filters.with(at, { kind: 'values', values });
+  // There usually are no such groups, which one row is enough to show.
+  const other = new Scan({ ...plan, filters, window: null, keys: [], distinct: [], order: null }, { firstPage: 1 });
+  for (const { stream } of table.marks) await other.read(views, stream, table.nthOf(stream), pause);
+  scan.groupsRead += other.groupsRead;
+  return other.rows.sum().count + other.recentUndated;
 }
-
-const isGapOf = ({ plan, field }: Ungrouped, gap: TotalGap): boolean =>
-  gap.total === plan.total.rule.name && gap.reason === 'ungrouped' && gap.field === field;
 
 function skippedWarnings({ marks }: TableMarks): QueryWarning[] {
   return marks.flatMap(({ stream, mark }) => {

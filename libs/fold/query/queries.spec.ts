@@ -164,10 +164,10 @@ describe('a query', () => {
   it('QRY-7: may match the limit of groups in each stream', async () => {
     const { rig } = await site(USAGE, [use(), use({ user: 'v' })]);
     const read = (scan: Scan, nth: number) => scan.read(rig.views, S, nth, async () => {});
-    const scan = new Scan(planQuery(new Total(USAGE), {}), 2);
+    const scan = new Scan(planQuery(new Total(USAGE), {}), { groupsMax: 2 });
     for (const nth of [1, 2, 3]) await read(scan, nth);
     expect(scan.rows.sum().count).toBe(6n);
-    await expect(read(new Scan(scan.plan, 1), 1)).rejects.toThrow('groups in one stream');
+    await expect(read(new Scan(scan.plan, { groupsMax: 1 }), 1)).rejects.toThrow('groups in one stream');
   });
 
   it('QRY-3: reads little more than it asks for, and stops when its caller leaves', async () => {
@@ -179,7 +179,8 @@ describe('a query', () => {
     const documents = jest.spyOn(rig.views, 'documents');
     const [one, all] = [await ask({ ...week, where: '{"customer":5}' }), await ask(week)];
     expect([one.rows[0].count, all.rows[0].count]).toEqual([7, 70]);
-    expect(one.groups_read).toBeLessThanOrEqual(2 * 32);
+    // Two pages, and one group that shows that no event lacks a customer.
+    expect(one.groups_read).toBeLessThanOrEqual(2 * 32 + 1);
     expect(all.groups_read).toBeLessThanOrEqual(10 * 3 * 32);
     documents.mockClear();
     await expect(ask({}, { signal: AbortSignal.abort() })).rejects.toThrow('cancelled');
@@ -305,6 +306,8 @@ describe('QRY-8: the warnings of an invoice', () => {
     [{ time: null }, '03-05', { ...ACME, arrived_from: '2026-03-06' }, ''],
     [{ time: null, customer: 'test' }, '03-05', ACME, ''],
     [{ customer: null }, '03-17', ACME, 'ungrouped=1'],
+    [{ customer: '' }, '03-17', ACME, 'ungrouped=1'],
+    [{ customer: '' }, '03-17', ALL, 'ungrouped=1'],
     [{ customer: undefined }, '03-17', ALL, 'ungrouped=1'],
     [{ customer: null }, '03-17', { ...MARCH, distinct: 'customer' }, 'ungrouped=1'],
     [{ customer: null }, '03-17', MARCH, ''],
@@ -325,6 +328,17 @@ describe('QRY-8: the warnings of an invoice', () => {
     await send([use(odd)], `2026-${day}T12:00:00Z`);
     const found = await ask(parameters);
     expect([causesIn(found), found.warning !== null]).toEqual([causes, causes !== '']);
+  });
+
+  it('name events without the field of own, wherever it stands', async () => {
+    const { ask } = await site({ ...USAGE, by: USAGE.by.toReversed() }, [use(), use({ customer: null })]);
+    expect(causesIn(await ask(ACME))).toBe('ungrouped=1');
+  });
+
+  it('do not take a rare optional field for a misspelt one', async () => {
+    const events = ['acme', ...range(1, 50)].map((customer) => use({ customer, user: null }));
+    const { ask } = await site(USAGE, [...events, use({ customer: 'zeta' })]);
+    expect((await ask({ ...ACME, distinct: 'user' })).warnings).toEqual([]);
   });
 
   it('say so if the total cannot tell when an event arrived', async () => {

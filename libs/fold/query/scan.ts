@@ -1,9 +1,9 @@
 import { Fault, highest } from '@tidemark/kernel';
-import type { Document, Views } from '@tidemark/views';
+import type { Document, DocumentPage, Views } from '@tidemark/views';
 import type { QueryWarning } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import {
-  absentFieldDoubts,
+  absentFieldText,
   doubtsAbout,
   equalNumbersIn,
   equalNumbersText,
@@ -20,6 +20,8 @@ import { Seeker } from './seek.ts';
 
 const FIRST_PAGE = 32;
 const PAGE_MAX = 1024;
+/** A field that none of about this many groups has is taken for a mistake, and not for an optional one. */
+const SAMPLE_GROUPS = 10_000;
 /** For each stream. Only matching groups count, so that a refusal says nothing about other customers. */
 const GROUPS_MAX = 1_000_000;
 const TOO_MANY_GROUPS =
@@ -38,7 +40,10 @@ export class Scan {
   /** A warning about groups that the filter left out although they have the same number, such as 42.0 for 42. */
   nearMiss: QueryWarning | null = null;
   readonly plan: Plan;
+  /** For each position in `by`, the events in the rows whose value there is null or empty. */
+  readonly ungrouped: bigint[];
   readonly #groupsMax: number;
+  readonly #firstPage: number;
   readonly #sinceMs: number;
   /** For each filter, its values that are numbers, by their shortest spelling. */
   readonly #numbers: readonly ReadonlyMap<Key, string>[];
@@ -47,9 +52,14 @@ export class Scan {
   #matched = 0;
   #shortened = 0n;
 
-  constructor(plan: Plan, groupsMax: number = GROUPS_MAX) {
+  constructor(
+    plan: Plan,
+    { groupsMax = GROUPS_MAX, firstPage = FIRST_PAGE }: { groupsMax?: number; firstPage?: number } = {},
+  ) {
     this.plan = plan;
     this.#groupsMax = groupsMax;
+    this.#firstPage = firstPage;
+    this.ungrouped = plan.total.by.map(() => 0n);
     this.#sinceMs = arrivalsSinceMs(plan);
     this.rows = new Rows(plan);
     this.#numbers = plan.filters.map((filter) => {
@@ -67,7 +77,7 @@ export class Scan {
   ): Promise<void> {
     const seeker = new Seeker(this.plan);
     const matchedMax = this.#matched + this.#groupsMax;
-    let size = FIRST_PAGE;
+    let size = this.#firstPage;
     for (let after = seeker.next(null); after !== undefined;) {
       const { documents, next } = await views.documents(stream, this.plan.total.rule.name, after, size);
       this.groupsRead += documents.length;
@@ -104,16 +114,31 @@ export class Scan {
    * Signs of a misspelt field in the table file, which would look like no usage. It reads groups outside the query, so
    * the result is not for customers.
    */
-  async definitionDoubts(views: Pick<Views, 'documents'>, stream: string): Promise<string[]> {
+  async definitionDoubts(
+    views: Pick<Views, 'documents'>,
+    stream: string,
+    pause: () => Promise<void>,
+  ): Promise<string[]> {
     const { total, filters, keys, distinct } = this.plan;
     const isEmpty = this.#matched === 0;
-    const unseen = [...total.by.keys()].filter((at) => {
+    let unseen = [...total.by.keys()].filter((at) => {
       const isUsed = isEmpty ? filters[at] !== null : keys.includes(at) || distinct.includes(at);
       return isUsed && total.by[at]!.periods === null && !this.#present.has(at);
     });
     if (unseen.length === 0 && !(isEmpty && total.where.length > 0)) return [];
-    const { documents } = await views.documents(stream, total.rule.name, null, FIRST_PAGE);
-    return documents.length === 0 ? doubtsAbout(total, [], true) : absentFieldDoubts(total, documents, unseen);
+    let after: string | null = null;
+    let sampled = 0;
+    do {
+      const page: DocumentPage = await views.documents(stream, total.rule.name, after, sampled ? PAGE_MAX : FIRST_PAGE);
+      const groups = page.documents.map(({ id, fields }) => total.keysOf(id, fields.get(BODY)!.members.get('')!.value));
+      unseen = unseen.filter((at) => groups.every((group) => group[at] === null));
+      sampled += groups.length;
+      after = page.next;
+      await pause();
+    } while (after !== null && unseen.length > 0 && sampled < SAMPLE_GROUPS);
+    return sampled === 0
+      ? doubtsAbout(total, [], true)
+      : unseen.map((at) => absentFieldText(total.by[at]!.field!.text));
   }
 
   /** Returns whether the group matches. */
@@ -136,7 +161,10 @@ export class Scan {
       this.#shortened += figures.count;
     const needsTime = (at: number) => filters[at]?.kind === 'range' || (window !== null && at === total.timeAt);
     if (keys.some((key, at) => key === null && needsTime(at))) this.#addUndated(keys, figures.count);
-    else this.rows.add(keys, figures, value.length);
+    else {
+      this.rows.add(keys, figures, value.length);
+      for (const [at, key] of keys.entries()) if (!key) this.ungrouped[at]! += figures.count;
+    }
     return true;
   }
 

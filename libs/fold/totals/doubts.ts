@@ -44,15 +44,8 @@ export function doubtsAbout(total: Total, documents: readonly MergedDocument[], 
   return doubts.slice(0, DOUBTS_MAX);
 }
 
-/** Names the fields, given by their positions in `by`, for which none of a total's first groups has a value. */
-export function absentFieldDoubts(total: Total, first: readonly Document[], positions: readonly number[]): string[] {
-  const { values } = addUp(total, first);
-  return positions
-    .filter((at) => values[at]!.size === 1 && values[at]!.has(null))
-    .map(
-      (at) => `the total's first groups all lack ${named(total.by[at]!.field!.text)}: if it is misspelt, ${RESPELL}`,
-    );
-}
+export const absentFieldText = (field: string): string =>
+  `the total's first groups all lack ${named(field)}: if it is misspelt, ${RESPELL}`;
 
 function addUp(total: Total, documents: readonly Document[]): { sum: Figures; values: Set<string | null>[] } {
   const [sum, values] = [total.noFigures(), total.by.map(() => new Set<string | null>())];

@@ -1,7 +1,7 @@
-import { Total } from '@tidemark/fold/total';
+import { type Event, Total } from '@tidemark/fold/total';
 import type { TotalRule } from '@tidemark/tables';
 import { LENIENT_RULES, parseTenant, tableFileName } from '@tidemark/tables/files';
-import type { GapReason, JsonValue } from '@tidemark/wire';
+import { type GapReason, type JsonValue, findIn, memberField, parseField } from '@tidemark/wire';
 import type { TableList } from '@tidemark/wire/responses';
 import type { Api } from '../kit/api.ts';
 import { complain } from '../kit/terminal.ts';
@@ -24,7 +24,7 @@ export class Gaps {
   check(place: Place, record: JsonValue): void {
     const event = { seq: 0n, record, arrivedAt: this.#arrivedAt };
     for (const total of this.#totals)
-      total.findGaps(event, total.place(event), (reason, field) => {
+      findGaps(total, event, (reason, field) => {
         const key = `${total.rule.name} ${reason} ${field}`;
         const gap = this.#found.get(key) ?? { total, reason, field, first: place, last: null, records: 0 };
         // A total may use a field more than once.
@@ -43,9 +43,11 @@ export class Gaps {
   }
 }
 
+type Reason = GapReason | 'empty' | 'unfiltered';
+
 interface Gap {
   readonly total: Total;
-  readonly reason: GapReason;
+  readonly reason: Reason;
   readonly field: string;
   readonly first: Place;
   /** The event that was counted last. */
@@ -68,9 +70,20 @@ function sumEveryAmount(rule: TotalRule): TotalRule {
   return { ...rule, sum: [...rule.sum, ...rule.min, ...rule.max, ...(rule.latest ?? [])] };
 }
 
-const EFFECTS: Readonly<Record<GapReason, string>> = {
+/** Reports the gaps that a total counts, and two more that only the records show. */
+function findGaps(total: Total, event: Event, report: (reason: Reason, field: string) => void): void {
+  const placed = total.place(event);
+  total.findGaps(event, placed, report);
+  for (const [at, { field }] of total.by.entries()) if (field && placed?.values[at] === '') report('empty', field.text);
+  for (const { field } of placed === null ? total.where : [])
+    if (findIn(event.record, parseField(field) ?? memberField(field)).kind === 'absent') report('unfiltered', field);
+}
+
+const EFFECTS: Readonly<Record<Reason, string>> = {
   undated: 'is not a time such as 2026-03-17 or 2026-03-17T10:00:00Z, so no range includes the record',
   ungrouped: 'is missing, so the record counts in the group null',
+  empty: 'is empty, so the record counts in a group without a name',
+  unfiltered: 'is missing, so the "where" of the total leaves the record out',
   missing: 'is missing, so the record has no amount',
   unreadable: 'is not a plain decimal such as 1234.5, so the record has no amount',
   mistyped: 'has another type than the "where" of the total expects, so the record is left out',
@@ -84,7 +97,8 @@ function describe(gap: Gap): string {
   return `${first.file}:${first.line}: ${level}: ${problem} (${extent})`;
 }
 
-/** The first grouped field says whose usage it is. Later ones are often optional. */
+/** The first grouped field says whose usage it is. Later ones, and those of `where`, are often optional. */
 function isWarning({ total, reason, field }: Gap): boolean {
-  return reason !== 'ungrouped' || field === total.rule.by.find(({ kind }) => kind === 'member')?.field?.text;
+  if (reason !== 'ungrouped' && reason !== 'empty') return reason !== 'unfiltered';
+  return field === total.rule.by.find(({ kind }) => kind === 'member')?.field?.text;
 }

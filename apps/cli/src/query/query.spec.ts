@@ -149,7 +149,14 @@ describe('QRY-5: --wait', () => {
 describe('QRY-8: --strict', () => {
   const period = { field: 'time', zone: 'UTC', from: '2020-03-01T00:00:00.000Z', to: '2020-04-01T00:00:00.000Z' };
   const result = (more = {}) =>
-    bodyOf({ rows: [], folded_through: 5, cutoff: '2020-04-02T00:00:00Z', scope: { period }, warnings: [], ...more });
+    bodyOf({
+      rows: [{ count: 1 }],
+      folded_through: 5,
+      cutoff: '2020-04-02T00:00:00Z',
+      scope: { period },
+      warnings: [],
+      ...more,
+    });
   const strict = (routes: Routes, options = '') =>
     query(`--strict --json --where {"customer":"acme"} ${options}`, {
       '/usage': [result()],
@@ -219,12 +226,19 @@ describe('QRY-8: --strict', () => {
   test.each<[string, Routes, RegExp]>([
     ['rejects that it may not read', { ...rejects('02-01'), '_rejected/head': [DENIED] }, /read on 0.calls_rejected/],
     ['a warning without a count', warned({ message: 'outdated' }), /outdated/],
+    ['rows that a limit left out', { '/usage': [result({ more: true })] }, /--limit left out rows/],
     ['an old fold-worker', { '/usage': [result({ warnings: undefined })] }, /upgrade all services/],
     ['an old relay', { ...rejects('02-01'), '/intake/0/calls': [] }, /upgrade all services/],
   ])('fails with %s, which cannot be accepted', async (_what, routes, reason) => {
     const { code, stderr } = await strict(routes, '--accept rejects=9');
     expect([code, stderr]).toEqual([1, like(reason)]);
     expect(stderr).not.toContain('--accept');
+  });
+
+  test('does not advise to erase the rejects of other invoices', async () => {
+    const ops = ['acme', 'globex'].map((one) => ({ value: JSON.stringify(rejectOf(one)), wall_clock: '2020-03-05' }));
+    const { stderr } = await strict({ ...rejects('03-05'), '_rejected/ops': [bodyOf({ ops, next: 9 })] });
+    expect(stderr).toContain('only when its 1 other rejects are dealt with');
   });
 
   test('checks the rejects again if the total has changed during the wait', async () => {

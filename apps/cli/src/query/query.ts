@@ -128,9 +128,10 @@ function warningsIn({ headers }: HttpResponse, { warnings }: Body): QueryWarning
 }
 
 /** Reasons why the absence of warnings proves nothing. */
-function uncheckedIn(stream: string, { scope, warnings }: Body, unstored: Unstored | null): QueryWarning[] {
+function uncheckedIn(stream: string, { scope, warnings, more }: Body, unstored: Unstored | null): QueryWarning[] {
   if (warnings === undefined || unstored?.isRelayOld)
     return [{ message: 'services of 0.3.0 cannot tell whether a result is complete: upgrade all services' }];
+  if (more) return [{ message: '--limit left out rows: raise it, or leave it out' }];
   if (!scope?.old_format) return [];
   const what = 'version 0.2.0 began this total, so it cannot tell whether events lack an amount';
   return [{ cause: 'old-format', count: 1n, message: `${what}: run tidemark fold rebuild ${stream}` }];
@@ -160,12 +161,12 @@ async function request(call: Call, { api, stream, kind }: Source, wait = {}): Pr
 async function printResult(call: Call, api: Api, response: HttpResponse): Promise<void> {
   const rows = bodyOf(api, response).members.get('rows');
   if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.unexpectedResponse();
-  const { columns, more } = api.jsonOf<QueryResponse<bigint>>(response);
+  const { columns, more, rows: parsed } = api.jsonOf<QueryResponse<bigint>>(response);
   if (rows.length > 0) print(call, rows);
   else if (columns && call.flags.has('csv')) sayRaw([columns.map(csvCell).join()], '\r\n');
   await flush();
   if (more || !call.json) complain(`${rows.length} rows${more ? '; --limit left out more' : ''}`);
-  if (rows.length === 0 && call.values['arrived-to'] && !call.values['arrived-from'])
+  if (parsed.every(({ count }) => count === 0) && call.values['arrived-to'] && !call.values['arrived-from'])
     complain('--arrived-to excludes events that were sent or imported after it, whatever their event time');
 }
 

@@ -98,9 +98,11 @@ async function findRejects(search: Search): Promise<QueryWarning[]> {
   if (ends === null)
     return [{ message: `the rejects of ${table} were not checked: this token needs the permission read on ${stream}` }];
 
-  const { count, lastError, firstMs } = await scanRejects(search, stream, ends);
+  const { count, others, lastError, firstMs } = await scanRejects(search, stream, ends);
   const warnings: QueryWarning[] = [];
-  const fix = `clear them with tidemark erase ${stream}`;
+  // An erasure would also hide the rejects of other invoices.
+  const when = others > 0n ? `, but only when its ${others} other rejects are dealt with too` : '';
+  const fix = `clear them with tidemark erase ${stream}${when}`;
   if (count > 0n) {
     const what = `${count} rejected records of ${table} are not included (the last: ${shortened(lastError)})`;
     const message = `${what}: see tidemark documents ${stream}, send them again, and ${fix}`;
@@ -121,8 +123,9 @@ async function scanRejects(
   { relay, concerns, report }: Search,
   stream: string,
   { floor, head }: Read<StreamEnds>,
-): Promise<{ count: bigint; lastError: string; firstMs: number }> {
+): Promise<{ count: bigint; others: bigint; lastError: string; firstMs: number }> {
   let count = 0n;
+  let all = 0n;
   let lastError = '';
   let firstMs: number | undefined;
   const stall = new Stall(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
@@ -138,12 +141,14 @@ async function scanRejects(
       const arrivedMs = Date.parse(wall_clock);
       firstMs ??= arrivedMs;
       const error = errorOfReject(value ?? '');
-      if (error === null || !concerns.includes(arrivedMs, parseRejectedText(value ?? ''))) continue;
+      if (error === null) continue;
+      all++;
+      if (!concerns.includes(arrivedMs, parseRejectedText(value ?? ''))) continue;
       count++;
       lastError = error;
     }
   }
-  return { count, lastError, firstMs: firstMs ?? Infinity };
+  return { count, others: all - count, lastError, firstMs: firstMs ?? Infinity };
 }
 
 function brokerWarnings({ tenant, concerns }: Search, intake: Read<TableIntake>): QueryWarning[] {
