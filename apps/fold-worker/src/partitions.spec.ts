@@ -67,6 +67,8 @@ test("PAR-6: reads on the table's name cover all its streams, and those on a par
     status: 200,
     rows,
     more: false,
+    scope: {},
+    warnings: [],
     undated: 0,
     groups_read: 2,
     ...MARKS,

@@ -273,7 +273,8 @@ describe('FLD-3: beside many idle streams', () => {
     const ofPass = range(1, 3).flatMap(() => ['streams', 'marksOf']);
     // Its first page is a small one, since the feed has not asked for a pass yet.
     const ofSweep = range(1, 4).flatMap(() => ['marks', 'heads']);
-    expect(calls.splice(0).sort()).toEqual([...ofPass, ...ofSweep].sort());
+    const atStart = ['backfillSeqBounds'];
+    expect(calls.splice(0).sort()).toEqual([...atStart, ...ofPass, ...ofSweep].sort());
     const operator = new FoldOperator({ ...stores(), worker, reducers: [eventReducer], clock: rig.time });
     expect((await operator.streams(null, 100)).streams).toHaveLength(100);
     expect(calls).toEqual(['marks', 'heads', 'parkedCounts']);

@@ -9,6 +9,11 @@ const HEALTHY: Record<string, object> = {
   '/v1/caller': { name: null, grants: [] },
   '/v1/stats': { instance: 'a', counters: {} },
   '/v1/fold': WORKER,
+  '/v1/fold/streams': { streams: [], next: null },
+  '/v1/fold/parked': { streams: [], next: null },
+  '/v1/fold/totals': { streams: [], next: null },
+  '/v1/fold/summary': { rejects: [], next: null },
+  '/v1/fold/lag/any': {},
   '/v1/table-files': { folder: '/t', problems: [], rules: {} },
 };
 
@@ -17,7 +22,7 @@ async function doctor(replicas: Record<string, object>[]) {
   const chosen = new Map<unknown, Record<string, object>>();
   const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async ({ socket, url = '' }) => {
     if (!chosen.has(socket)) chosen.set(socket, replicas[chosen.size % replicas.length]!);
-    const body = chosen.get(socket)![url];
+    const body = chosen.get(socket)![url.split('?')[0]!];
     return body ? json(JSON.stringify(body)) : { status: 404, body: '{}' };
   });
   return printedBy(['doctor', '--strict', '--fold', server.url]).finally(() => server.close());
