@@ -19,6 +19,7 @@ function start(name: string, bytes = 0) {
     await pause(bytes);
     query.state = 'scanning';
     await ended.promise;
+    await pause(bytes);
     query.state = 'done';
   };
   admission
@@ -59,12 +60,26 @@ test('QRY-3: a slot passes to the next query that is still wanted, and a wait en
 });
 
 test('QRY-3: large queries take turns instead of failing, and small ones pass them', async () => {
-  const queries = [start('acme', 150e6), start('acme', 150e6), start('billing', 150e6), start('other', 1000)];
+  const queries = [start('acme', 150e6), start('acme', 150e6), start('globex', 150e6), start('other', 1000)];
   expect(await statesOf(...queries)).toEqual(['scanning', 'waiting', 'waiting', 'scanning']);
   time.advance(60_000);
   queries[1]!.leave();
   queries[0]!.end();
+  await statesOf();
   expect(await statesOf(...queries)).toEqual(['done', 'deadline', 'scanning', 'scanning']);
+});
+
+test("QRY-3: a customer's large query gives way to a large invoice", async () => {
+  const queries = [start('acme', 150e6)];
+  await statesOf();
+  queries.push(start('billing', 150e6), start('billing', 150e6));
+  expect(await statesOf(...queries)).toEqual(['scanning', 'scanning', 'waiting']);
+  queries[0]!.end();
+  expect(await statesOf(queries[0]!, start('other', 1000))).toEqual(['overloaded', 'scanning']);
+  for (const query of queries) query.end();
+  await statesOf();
+  await statesOf();
+  expect(await statesOf(...queries, start('acme', 150e6))).toEqual(['overloaded', 'done', 'done', 'scanning']);
 });
 
 test.each([

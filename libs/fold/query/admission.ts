@@ -1,10 +1,10 @@
 /**
  * Queries share one event loop and one heap with the fold and the probes. So only a few scan at a time:
  *
- *     count the query ─▶ a slot of its caller ─▶ a slot of its pool ─▶ scan ─▶ if it grows large, the one large slot
+ *     count the query ─▶ a slot of its caller ─▶ a slot of its pool ─▶ scan ─▶ if it grows, the pool's large slot
  *
- * Customers, who may query only their own groups, have a pool apart from readers such as a billing run. A query that
- * has begun to scan may have to wait for another one, but never fails because of it.
+ * Customers, who may query only their own groups, have a pool apart from readers such as a billing run. There is
+ * memory for only one large query, so that of a customer ends when a reader's needs it.
  */
 import { type Clock, Fault, Semaphore, type Sleeper } from '@tidemark/kernel';
 
@@ -31,6 +31,7 @@ interface Share {
 
 interface Pool {
   readonly all: Share;
+  readonly large: Semaphore;
   readonly callerLimits: Limits;
   readonly callers: Map<string | null, Share>;
 }
@@ -42,7 +43,7 @@ const ONE_READER: Limits = { scansMax: 4, queriesMax: 1000 };
 
 const WAIT_MS_MAX = 20_000;
 const RETRY_AFTER_MS = 1000;
-/** Only one query at a time may hold more memory than this. */
+/** Only one query of a pool at a time may hold more memory than this. */
 const SMALL_BYTES_MAX = 8_000_000;
 /** Embedded stores respond without leaving the event loop, so a query leaves it after this long. */
 const YIELD_MS = 5;
@@ -56,8 +57,8 @@ export class QueryAdmission {
   readonly #sleeper: Sleeper;
   readonly #customers = createPool(CUSTOMERS, ONE_CUSTOMER);
   readonly #readers = createPool(READERS, ONE_READER);
-  readonly #large = new Semaphore(1);
   #scans = 0;
+  #largeReaders = 0;
 
   constructor({ clock, sleeper }: { readonly clock: Clock; readonly sleeper: Sleeper }) {
     this.#clock = clock;
@@ -66,7 +67,8 @@ export class QueryAdmission {
 
   /** Throws `overloaded` at once if too many queries are open, and from `turn` if the wait is too long. */
   async run<T>(caller: QueryCaller, signal: AbortSignal, query: (turn: ScanTurn) => Promise<T>): Promise<T> {
-    const { all, callers, callerLimits } = caller.isCustomer ? this.#customers : this.#readers;
+    const pool = caller.isCustomer ? this.#customers : this.#readers;
+    const { all, callers, callerLimits } = pool;
     const own = callers.get(caller.name) ?? createShare(callerLimits);
     if (own.queries >= own.queriesMax) throw overloaded(`this caller already has ${own.queriesMax} open queries`);
     if (all.queries >= all.queriesMax) throw overloaded('too many queries are waiting');
@@ -74,7 +76,7 @@ export class QueryAdmission {
     own.queries++;
     all.queries++;
     try {
-      return await query((scan) => this.#inSlots(own, all, signal, () => this.#scan(all, signal, scan)));
+      return await query((scan) => this.#inSlots(own, all, signal, () => this.#scan(pool, signal, scan)));
     } finally {
       own.queries--;
       all.queries--;
@@ -97,27 +99,34 @@ export class QueryAdmission {
   }
 
   async #scan<T>(
-    pool: Share,
+    pool: Pool,
     signal: AbortSignal,
     scan: (pause: (bytes: number) => Promise<void>) => Promise<T>,
   ): Promise<T> {
     const ended = Promise.withResolvers<void>();
+    const { all, large } = pool;
+    const isReader = pool === this.#readers;
     let largeSlot: Promise<void> | undefined;
     this.#scans++;
     try {
       // Otherwise many short queries would follow each other within one turn of the event loop.
-      await this.#rest(pool, 1);
+      await this.#rest(all, 1);
       let restedAtMs = this.#clock.monotonic();
       return await scan(async (bytes) => {
-        if (bytes > SMALL_BYTES_MAX) largeSlot ??= this.#takeLargeSlot(ended.promise, signal);
+        if (bytes > SMALL_BYTES_MAX && largeSlot === undefined) {
+          largeSlot = this.#takeLargeSlot(large, ended.promise, signal);
+          if (isReader) this.#largeReaders++;
+        }
         await largeSlot;
+        if (largeSlot && !isReader && this.#largeReaders > 0) throw overloaded('another large query is running');
         const workedMs = this.#clock.monotonic() - restedAtMs;
         if (workedMs < YIELD_MS) return;
-        await this.#rest(pool, workedMs);
+        await this.#rest(all, workedMs);
         restedAtMs = this.#clock.monotonic();
       });
     } finally {
       this.#scans--;
+      if (largeSlot && isReader) this.#largeReaders--;
       ended.resolve();
     }
   }
@@ -131,19 +140,19 @@ export class QueryAdmission {
   }
 
   /** Resolves when the slot is taken, and keeps it until `ended`. */
-  #takeLargeSlot(ended: Promise<void>, signal: AbortSignal): Promise<void> {
+  #takeLargeSlot(large: Semaphore, ended: Promise<void>, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const hold = (): Promise<void> => {
         resolve();
         return ended;
       };
-      this.#large.run(hold, signal).catch(() => reject(new Fault('deadline', 'the query was cancelled')));
+      large.run(hold, signal).catch(() => reject(new Fault('deadline', 'the query was cancelled')));
     });
   }
 }
 
 function createPool(limits: Limits, callerLimits: Limits): Pool {
-  return { all: createShare(limits), callerLimits, callers: new Map() };
+  return { all: createShare(limits), large: new Semaphore(1), callerLimits, callers: new Map() };
 }
 
 function createShare({ scansMax, queriesMax }: Limits): Share {
