@@ -27,7 +27,7 @@ import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store
 import { serviceEnv } from '../start/supervisor.ts';
 import { NEW_CONNECTION, readReplicas } from '../health/replicas.ts';
 import { survey } from '../health/survey.ts';
-import { EXIT, messageOf, type Progress, sayAll, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
+import { EXIT, messageOf, Problem, type Progress, sayAll, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
 import { NOT_CHECKED } from '../log/verify-summary.ts';
 
 export const doctor: Command = {
@@ -54,10 +54,13 @@ async function run(call: Call): Promise<number> {
     if (found.has_more_streams)
       notAsked.push(skipped('fold', unreadStreams(found), 'add --all to check every stream and its archived files'));
     const ready = apis.filter((_, at) => found.services[at]?.status === 'ok');
-    const rights = await Promise.all(ready.map((api) => checkRights(api, isLocal)));
+    const rights = await Promise.all(ready.map((api) => checkRights(api, isLocal).catch(asFinding)));
     const relay = ready.find(({ service }) => service === 'relay');
     const relays = found.services.find(({ service }) => service === 'relay')?.replicas ?? 1;
-    const retention = relay === undefined ? [] : await checkRetention(relay, relays, report, found.has_more_streams);
+    const retention =
+      relay === undefined
+        ? []
+        : await checkRetention(relay, relays, report, found.has_more_streams).catch((thrown) => [asFinding(thrown)]);
     report('checking the settings');
     const local = isLocal ? await checkEnvironment(services, call.host) : [];
     return withoutRepeats([...judge(found), ...rights, ...retention, ...local, ...notAsked]);
@@ -72,6 +75,12 @@ async function run(call: Call): Promise<number> {
   }
   if (counts.errors > 0 || (call.flags.has('strict') && counts.warnings > 0)) return EXIT.failed;
   return counts.skipped > notAsked.length ? NOT_CHECKED : EXIT.ok;
+}
+
+/** A replica that has lost a store can be ready and still not respond. That must not discard the other findings. */
+function asFinding(thrown: unknown): Finding {
+  if (!(thrown instanceof Problem)) throw thrown;
+  return error('services', thrown.message, 'check /readyz and the log of each replica');
 }
 
 /** The problem of a table's file is found by two running services and by the checks of both. */

@@ -46,3 +46,14 @@ test.each<[string, string, object, number]>([
   expect(await doctor([HEALTHY, other])).toMatchObject(expected);
   expect(await doctor([other, HEALTHY])).toMatchObject(expected);
 });
+
+test('doctor keeps its findings when a relay that has lost its store drops requests', async () => {
+  const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async ({ socket, url }) => {
+    if (url !== '/readyz') socket.destroy();
+    return json('{"status":"ok","checks":{"op_store":"unavailable"}}');
+  });
+  expect(await printedBy(['doctor', '--relay', server.url]).finally(() => server.close())).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/v1\/log\/retention[^]*store: unavailable/),
+  });
+});
