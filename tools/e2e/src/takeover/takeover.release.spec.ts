@@ -37,8 +37,8 @@ const DEPLOYMENTS: readonly [name: string, Stores, Failure[]][] = [
   ],
 ];
 
-/** The cases share nothing and mostly wait. More of them at once would lengthen the pauses on two cores. */
-const turns = new Semaphore(3);
+/** The cases share nothing and mostly wait, but one on DynamoDB and NATS still needs almost half a core. */
+const turns = new Semaphore(2);
 
 for (const [name, stores, failures] of DEPLOYMENTS)
   for (const failure of failures)
