@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [installs, anywhere, clusters, nats, postgres, moto, alerts, variations, coverage]
+        part: [installs, anywhere, clusters, takeover, nats, postgres, moto, alerts, variations, coverage]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
