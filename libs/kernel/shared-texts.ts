@@ -21,3 +21,8 @@ export const SERVICE_DENIED = 'the service is denied';
 
 /** A warning that concerns one page, so readers keep it when they skip that page as empty. */
 export const SKIPPED_FOR_TYPE = 'where: documents were skipped only because';
+
+/** The advice of relay, fold-worker and command for a log that ends below a watermark. */
+export const LOST_COMMITS_FIX =
+  'stop the services, run tidemark restore --in-place, start them, and resend the recent events of all tables, ' +
+  'except those whose view that command says cannot be rebuilt';

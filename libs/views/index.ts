@@ -1,4 +1,5 @@
 export { mistypedInRecord, placeOf, recordMeets, storedJson, valuesInRecord } from './conditions.ts';
+export { awaitsTimeline, noteLogEnd, noteLostCommits } from './lost-commits.ts';
 export * from './port.ts';
 export { readInParts } from './reading.ts';
 export { oldestFirst, seen, sumOf } from './selection.ts';

@@ -41,11 +41,21 @@ type Texts = [string, string, string, string];
 
 const pair = ({ from, to }: SeqRange) => [String(from), String(to)];
 const triple = ({ from, to, firstSeenMs }: Hole) => [String(from), String(to), firstSeenMs];
-const notesCell = ({ notFolded, declared, late, needsRebuild, erasedThrough, skipping, copyOf }: MarkNotes) => ({
+const notesCell = ({
+  notFolded,
+  declared,
+  late,
+  needsRebuild,
+  erasedThrough,
+  skipping,
+  copyOf,
+  lostCommits,
+}: MarkNotes) => ({
   not_folded: [...notFolded],
   declared: [...declared],
   ...(late && { late: [late.count, ...late.seqs.map(String)] }),
   ...(needsRebuild && { lost: true }),
+  ...(lostCommits && { lost_commits: pair(lostCommits) }),
   ...(erasedThrough !== undefined && { erased: String(erasedThrough) }),
   ...(skipping && { skipping: skipping.map(pair) }),
   ...(copyOf !== undefined && { copy_of: copyOf }),
@@ -88,6 +98,7 @@ function toNotes(revisions: readonly unknown[][]): MarkNotes | undefined {
     declared: new Map(notes.declared),
     ...(count !== undefined && { late: { count: Number(count), seqs: seqs.map(BigInt) } }),
     ...(notes.lost && { needsRebuild: true }),
+    ...(notes.lost_commits && { lostCommits: toRange(notes.lost_commits) }),
     ...(notes.erased !== undefined && { erasedThrough: BigInt(notes.erased) }),
     ...(notes.skipping && { skipping: notes.skipping.map(toRange) }),
     ...(notes.copy_of !== undefined && { copyOf: notes.copy_of }),

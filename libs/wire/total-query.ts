@@ -53,6 +53,7 @@ export const WARNING_CAUSES = [
   'definition',
   'old-format',
   'deleted-ops',
+  'lost-ops',
   'skipped-ops',
 ] as const;
 export type WarningCause = (typeof WARNING_CAUSES)[number];

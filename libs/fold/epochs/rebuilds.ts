@@ -5,9 +5,11 @@ import type { MarkSaver } from '../project/mark-saver.ts';
 import type { StreamRevisions } from '../totals/revisions.ts';
 import type { FoldMetrics } from '../worker/report.ts';
 import { type EpochFacts, type EpochStep, type StartReason, isRebuildable, nextEpochStep } from './epoch-step.ts';
+import { inheritLostCommits, type LossParts } from './lost-commits.ts';
 
 export interface RebuildsOptions {
   readonly opStore: Pick<OpStore, 'floor'>;
+  readonly timelines?: LossParts['timelines'];
   readonly views: Views;
   readonly wanted: StreamRevisions;
   readonly log: Pick<Logger, 'info' | 'warn'>;
@@ -143,6 +145,7 @@ export class Rebuilds {
       log.info(logFields(stream, step.build), ABANDONED[step.why]);
     }
     if (step.kind === 'switch') {
+      await inheritLostCommits(this.#options, stream, step.build);
       if ((await views.switchTo(stream, step.build.epoch)) === 'conflict') return RETRY;
       metrics.epoch('switched');
       log.info(logFields(stream, step.build), 'rebuild complete: readers see the new epoch');

@@ -52,7 +52,8 @@ export async function crossJumps(
   for (const jump of jumps) {
     const holes = (await timelines.holes?.(stream, jump.from - 1n)) ?? [];
     const lost = [...holes.slice(-HOLES_MAX).map(([from, to]) => ({ from, to })), jump];
-    const isMarked = foldedThrough >= jump.from || touches(ahead, jump);
+    const hasLostCommits = mark.notes?.lostCommits !== undefined && mark.notes.lostCommits.to < jump.to;
+    const isMarked = hasLostCommits || foldedThrough >= jump.from || touches(ahead, jump);
     // Rows are written before marks.
     if (!isMarked && !(await searches.hasRows(stream, mark.epoch, lost))) continue;
     // A build beside this epoch is compared when it reaches the jump.

@@ -225,7 +225,7 @@ export function withNotes(
   const declared = new Map([...ours, ...(notes?.declared ?? [])]);
   const { count, seqs } = notes?.late ?? { count: 0, seqs: [] };
   const allLate = { count: count + late.length, seqs: [...seqs, ...late].slice(-LATE_MAX) };
-  const isNoted = notes?.needsRebuild === true || notes?.erasedThrough !== undefined || notes?.skipping !== undefined;
+  const isNoted = (notes?.needsRebuild ?? notes?.erasedThrough ?? notes?.skipping ?? notes?.lostCommits) !== undefined;
   if (notFolded.size + declared.size + allLate.count === 0 && !isNoted) return undefined;
   return { ...notes, notFolded, declared, ...(allLate.count > 0 && { late: allLate }) };
 }

@@ -1,6 +1,6 @@
 import { BatchSize, type Clock, Fault, type Logger, LruMap, type Tracer } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import { FIRST_EPOCH, type Revisions, type StoredMark, type Views, startOfEpoch } from '@tidemark/views';
+import { FIRST_EPOCH, type Revisions, type StoredMark, type Views, noteLogEnd, startOfEpoch } from '@tidemark/views';
 import { BuildProjector, type BuildProgress } from '../epochs/build-projector.ts';
 import { EpochProjector, type EpochTurn } from './epoch-projector.ts';
 import { HoleProjector, type StepCounts, someSkipped } from './holes.ts';
@@ -8,6 +8,7 @@ import { MarkSaver, withNotes } from './mark-saver.ts';
 import { OpProjector } from './op-projector.ts';
 import { PausedRuns } from './page-run.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
+import { type ComparedMark, compareWithLog } from '../epochs/lost-commits.ts';
 import { missedErasure } from '../epochs/missed-erasure.ts';
 import { Rebuilds, canRebuild } from '../epochs/rebuilds.ts';
 import { ANY_DOMAIN, type Reducers } from '../reducers/reducer.ts';
@@ -76,8 +77,8 @@ export interface Due {
 /** Per-stream cache. A mark that others have advanced costs a conflict, nothing else. */
 interface RecentStream {
   mark: StoredMark;
-  /** The log ended below the mark when it was read. */
-  readonly isAboveLog: boolean;
+  /** How the log compared with the mark when that was read. */
+  readonly log: ComparedMark['log'];
   /** When to check again for a build and for late ops, on the monotonic clock. */
   checkAtMs: number;
   checks: number;
@@ -193,7 +194,9 @@ export class StreamProjector {
   /** Forgets a cached mark that `shown` has replaced or flagged. Without new ops, no conflict would reveal that. */
   forgetStale(stream: string, shown: StoredMark): void {
     const cached = this.#recent.get(stream)?.mark ?? shown;
-    const isFlaggedSince = shown.notes?.needsRebuild && !cached.notes?.needsRebuild;
+    const isFlaggedSince =
+      (shown.notes?.needsRebuild && !cached.notes?.needsRebuild) ||
+      (shown.notes?.lostCommits && !cached.notes?.lostCommits);
     if (cached.epoch < shown.epoch || isFlaggedSince) this.#recent.delete(stream);
   }
 
@@ -223,19 +226,24 @@ export class StreamProjector {
    */
   async #remembered(stream: string, named: bigint): Promise<RecentStream | undefined> {
     const recent = this.#recent.get(stream);
-    if (recent === undefined || recent.isAboveLog) return recent;
+    if (recent?.log === 'empty' && (await this.#options.opStore.head(stream)) > 0n) {
+      await noteLogEnd(this.#options.views, stream, recent.mark, 0n);
+      this.#recent.delete(stream);
+      return undefined;
+    }
+    if (recent?.log !== 'whole') return recent;
     const { foldedThrough } = recent.mark.watermark;
     return named >= foldedThrough || (await this.#options.opStore.head(stream)) >= foldedThrough ? recent : undefined;
   }
 
   async #load(stream: string, due: Due): Promise<RecentStream> {
     const { views, onRead } = this.#options;
-    const mark = (await views.mark(stream)) ?? (await this.#createMark(stream));
+    const stored = (await views.mark(stream)) ?? (await this.#createMark(stream));
+    const { mark, log } = await compareWithLog(this.#options, stream, stored);
     onRead(stream, mark);
-    const isAboveLog = await this.#isAboveLog(stream, mark.watermark.foldedThrough);
     if (mark.epoch > FIRST_EPOCH) due.drop = true;
     await this.warnOfDeletedOps(stream, mark);
-    return { mark, isAboveLog, checkAtMs: -Infinity, checks: 0, skippedAtMs: -Infinity };
+    return { mark, log, checkAtMs: -Infinity, checks: 0, skippedAtMs: -Infinity };
   }
 
   /** Warns once for each epoch with totals. */
@@ -265,19 +273,6 @@ export class StreamProjector {
     const mark = await views.mark(stream);
     if (mark !== null) return mark;
     throw new Fault('unavailable', `the watermark of stream ${JSON.stringify(stream)} disappeared while it was read`);
-  }
-
-  /**
-   * A log that ends below the mark was cut or replaced. New ops up to the mark would be ignored, which only an operator
-   * can resolve.
-   */
-  async #isAboveLog(stream: string, foldedThrough: bigint): Promise<boolean> {
-    if (foldedThrough === 0n) return false;
-    const head = await this.#options.opStore.head(stream);
-    if (head >= foldedThrough) return false;
-    const fields = { stream, foldedThrough: String(foldedThrough), head: String(head) };
-    this.#options.log.warn(fields, 'the log ends below the watermark of its view: was the log replaced?');
-    return true;
   }
 
   /** Trying again changes nothing, so the stream counts as served. */

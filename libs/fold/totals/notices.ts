@@ -4,6 +4,7 @@ import type { FoldRules, TotalRule } from '@tidemark/tables';
 import type { Document, StoredMark, Views } from '@tidemark/views';
 import { type QueryWarning, parseStreamName } from '@tidemark/wire';
 import { erasedThrough } from '../epochs/epoch-step.ts';
+import { lostCommitsWarnings } from '../epochs/lost-commits.ts';
 import { type ErasureParts, missedErasure } from '../epochs/missed-erasure.ts';
 import { canRebuild } from '../epochs/rebuilds.ts';
 import { TableMarks } from '../read/table-marks.ts';
@@ -55,7 +56,7 @@ export class TotalsNotices {
   saw(stream: string, mark: StoredMark, isKept = false): void {
     const known = this.#seen.get(stream);
     this.#seen.delete(stream);
-    if (entryIn(mark.revisions) === null && !this.#rulesOf(stream)?.totals.length) return;
+    if (entryIn(mark.revisions) === null && !this.#rulesOf(stream)?.totals.length && !mark.notes?.lostCommits) return;
     if (this.#seen.size >= STREAMS_MAX) this.#seen.delete(this.#seen.keys().next().value!);
     this.#seen.set(stream, { mark, isKept: isKept || (known?.isKept === true && known.mark.epoch === mark.epoch) });
   }
@@ -146,9 +147,10 @@ export class TotalsNotices {
   ): Promise<string | null> {
     const total = totalOf(table, kind);
     if (total === null) {
-      const [lack] = await this.#ofEach(table, async (_, { watermark: { floor } }) => [
-        floor > 0n
-          ? `the documents may lack ops up to seq ${floor}, which were deleted or lost before they were folded`
+      const [lack] = await this.#ofEach(table, async (_, mark) => [
+        ...lostCommitsWarnings(mark, this.#options.timelines?.base),
+        mark.watermark.floor > 0n
+          ? `the documents may lack ops up to seq ${mark.watermark.floor}, which were deleted or lost before they were folded`
           : null,
       ]);
       return (documents.length === 0 ? await this.#unknownKind(table, kind) : null) ?? lack?.message ?? null;
@@ -226,7 +228,8 @@ export class TotalsNotices {
 
   #miscounts(stream: string, mark: StoredMark): QueryWarning[] {
     const through = this.#erasures.get(stream) ?? 0n;
-    if (through <= erasedThrough(mark) || mark.watermark.floor > through) return lacksOf(mark);
+    if (through <= erasedThrough(mark) || mark.watermark.floor > through)
+      return [...lostCommitsWarnings(mark, this.#options.timelines?.base), ...lacksOf(mark)];
     const fix = `remove them with tidemark erase ${this.partitions.tableOf(stream)} --documents-only`;
     return [{ message: `the totals may count events up to seq ${through}, which were erased from the log; ${fix}` }];
   }

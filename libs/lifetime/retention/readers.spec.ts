@@ -1,4 +1,4 @@
-import type { ViewState } from '@tidemark/views';
+import type { MarkNotes, ViewState } from '@tidemark/views';
 import { HOUR, Rig } from '../testing/rig.ts';
 import { sqlitePlace } from '../testing/sqlite-place.ts';
 import { FoldReporter } from './readers.ts';
@@ -35,4 +35,26 @@ test('LIF-4: a full report that has failed continues behind its last page', asyn
 test('LIF-4: a page that always fails does not end the reports of the pages before it', async () => {
   const report = await open();
   expect([await report('b'), await report('b'), await report('b')]).toEqual(['a', '', 'a']);
+});
+
+/** A fold that has passed the 9 ops of a stream under a rule. The function reports, and returns the reported seq. */
+async function openFolded(notes: Partial<MarkNotes>): Promise<() => Promise<bigint>> {
+  const rig = await new Rig(sqlitePlace()).open();
+  await rig.push(9, 'op', 's');
+  await rig.retain({ streams: ['s'], ops: 1 });
+  const state = { stream: 's', mark: { watermark: { foldedThrough: 9n }, notes }, build: null } as ViewState;
+  const views = { marks: async (after: string | null) => (after === null ? [state] : []), marksOf: async () => [] };
+  const reporter = new FoldReporter(rig.parts, 'f', views);
+  return async () => {
+    await reporter.report();
+    return (await rig.parts.lifetime.stream('s')).folds[0]?.through ?? 0n;
+  };
+}
+
+test.each([
+  [9n, {}],
+  [0n, { lostCommits: { from: 5n, to: 7n } }],
+])('LIF-28: a fold releases %p ops to retention if its mark notes %p', async (through, notes) => {
+  const report = await openFolded(notes);
+  expect([await report(), await report()]).toEqual([0n, through]);
 });

@@ -1,6 +1,6 @@
 import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
 import type { StreamLifetime, StreamOrder } from '@tidemark/op-store';
-import type { ViewState, Views } from '@tidemark/views';
+import { awaitsTimeline, type ViewState, type Views } from '@tidemark/views';
 import { changeEach, readLifetimes, restingPagesOf } from '../pages.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeParts } from '../parts.ts';
 import { Gone } from '../read/whole-log.ts';
@@ -105,6 +105,8 @@ export class FoldReporter {
    */
   readonly #before = new Map<string, bigint>();
   #isNeeded = false;
+  /** The base of the log's newest timeline. */
+  #base = 0n;
   /** Whether the fold has tried to register. Without retention its log may be read-only, so it tries only once. */
   #hasTried = false;
 
@@ -145,6 +147,7 @@ export class FoldReporter {
     const name = this.#name;
     const log = await lifetime.log();
     if (log === null) return false;
+    this.#base = log.bases.at(-1) ?? 0n;
     this.#isNeeded = log.firstRunMs !== null || log.run > 0;
     if (!log.folds.includes(name) && (this.#isNeeded || !this.#hasTried)) {
       this.#hasTried = true;
@@ -191,6 +194,8 @@ export class FoldReporter {
     const reached = new Map<string, bigint>();
     for (const { stream, mark, build } of page)
       reached.set(stream, lowest(mark.watermark.foldedThrough, (build ?? mark).watermark.foldedThrough));
+    // After lost commits, the rebuild that repairs the view needs all ops.
+    for (const { stream, mark } of page) if (awaitsTimeline(mark, this.#base)) reached.set(stream, 0n);
     const reportedIn = ({ folds }: StreamLifetime) => folds.find((fold) => fold.name === name)?.through ?? 0n;
     const lives = await readLifetimes(this.#parts, [...reached.keys()]);
     await changeEach(this.#parts, lives, (life, stream) => {

@@ -1,3 +1,4 @@
+import { LOST_COMMITS_FIX } from '@tidemark/kernel';
 import { error, type Facts, note, quoted, seconds, STALL_MS, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
 
 const SAME_LOG = 'check that RELAY_STORE and FOLD_OP_STORE name the same log';
@@ -8,7 +9,7 @@ export function* cutOffFromLog({ worker, streams }: Facts): Iterable<Trouble> {
     yield error(`the change feed is failing: ${worker.feed_fault}`, 'check that the fold-worker can access the log');
   for (const { stream, lag } of streams ?? [])
     if (lag !== null && lag < 0n)
-      yield error(`${stream} is folded beyond its head`, `${SAME_LOG}; after a restore of the log, rebuild the views`);
+      yield error(`${stream} is folded beyond its head`, `${SAME_LOG}; if they do, ${LOST_COMMITS_FIX}`);
   if (streams?.length && Number(worker.pending) === 0 && streams.every(({ folded_through }) => folded_through === 0n))
     yield warning('the relay has ops, but the fold-worker has folded none and is idle', `if this lasts, ${SAME_LOG}`);
 }

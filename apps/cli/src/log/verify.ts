@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { canRebuild, type Reducer, repairView, type ViewDifference, wrongDocuments } from '@tidemark/fold';
-import { highest } from '@tidemark/kernel';
+import { highest, LOST_COMMITS_FIX } from '@tidemark/kernel';
 import {
   archiveProblem,
   byStream,
@@ -17,7 +17,7 @@ import {
 } from '@tidemark/lifetime';
 import { Layouts, type SeenOp } from '@tidemark/op-store';
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
-import type { StoredMark, Views } from '@tidemark/views';
+import { awaitsTimeline, type SeqRange, type StoredMark, type Views } from '@tidemark/views';
 import { opTextBytes, parsePartitionName } from '@tidemark/wire';
 import { type Call, wholeOption } from '../kit/command.ts';
 import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
@@ -161,7 +161,8 @@ class Verification {
       others.delete(one.stream);
       const { foldedThrough } = one.mark.watermark;
       const reached = highest(base, this.#checkedThrough.get(one.stream) ?? 0n);
-      if (!comparesDocuments && base <= foldedThrough && foldedThrough <= reached) this.#sum.counts.watermarks++;
+      const isSound = base <= foldedThrough && foldedThrough <= reached && !one.mark.notes?.lostCommits;
+      if (!comparesDocuments && isSound) this.#sum.counts.watermarks++;
       else yield one;
     }
     if (comparesDocuments) for (const stream of others) yield { stream };
@@ -231,8 +232,13 @@ class Verification {
     const timelines = new Timelines(this.#parts);
     await timelines.refresh();
     const opStore = timelines.reachingBase(wholeLog(this.#parts));
-    if (through > (await opStore.head(stream))) this.#found(stream, through, VIEW_AHEAD);
-    else if ((await timelines.lostAfter(stream, through)) !== null)
+    const lost = mark.notes?.lostCommits;
+    if (lost && awaitsTimeline(mark, timelines.base))
+      this.#found(stream, lost.from, `${lossText(lost)}: ${LOST_COMMITS_FIX}`);
+    else if (lost && !(await canRebuild(opStore, stream, mark)))
+      this.#found(stream, lost.from, `${lossText(lost)}: ${LOST_FOR_GOOD}`);
+    else if (through > (await opStore.head(stream))) this.#found(stream, through, VIEW_AHEAD);
+    else if (lost || (await timelines.lostAfter(stream, through)) !== null)
       this.#viewHasLostOps(stream, through, await canRebuild(opStore, stream, mark));
     this.#sum.counts.watermarks++;
     if (reducers === null) return;
@@ -299,6 +305,12 @@ class Verification {
     else if (aheadMs < 0) this.#pacedAtMs = performance.now();
   }
 }
+
+const lossText = ({ from, to }: SeqRange): string => `the log has lost the ops with seqs ${from} to ${to}`;
+
+const LOST_FOR_GOOD =
+  'ops were deleted, so the view cannot be rebuilt. It lacks the events that reused these seqs, and counts a lost ' +
+  'event twice if you resend it. For exact totals, erase the table and import all events again';
 
 const MAY_BE_THE_LOG =
   'it may be right, and an op damaged. Compare the named ops with a backup or their sender. If they are right, run ' +

@@ -24,11 +24,12 @@ import {
   usage,
   withProgress,
 } from '../kit/terminal.ts';
-import { openLogToWrite, PARTS, writerSettings } from '../wiring.ts';
+import { openLogToWrite, openServiceViews, PARTS, writerSettings } from '../wiring.ts';
 import { copyBackup, isOpenElsewhere } from './files.ts';
 
 /** No service runs yet, so `verify` need not spare the stores. */
 const VERIFY_MIB_PER_SEC = '100000';
+const SAMPLED_MARKS = 100;
 
 export async function restoreAll(call: Call): Promise<number> {
   const { args, flags, json } = call;
@@ -101,7 +102,9 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
     if (archive === null && !leavesArchive && log !== null && log.run > 0)
       throw new Error('this log has an archive: set TIDEMARK_ARCHIVE, or add --leave-archive to continue without it');
     // Most likely the settings name another database than the one that was restored.
-    if (call.flags.has('in-place') && archive === null && (await database.streams(null, 1, 'store')).length === 0)
+    const isEmpty =
+      call.flags.has('in-place') && archive === null && (await database.streams(null, 1, 'store')).length === 0;
+    if (isEmpty && !(await hasNotedLoss()))
       throw new Error('the log has no ops: restore the database first, and set the stores as for the relay');
     report('beginning a timeline');
     // This acts like a new value of RELAY_RESTORED, because a snapshot or base backup does not look like a copy.
@@ -115,6 +118,13 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
     await archive?.close();
     await database.close();
   }
+}
+
+/** Whether a service has found that the log lost ops. If it lost all of them, every mark says so. */
+async function hasNotedLoss(): Promise<boolean> {
+  const views = await openServiceViews(process.env).catch(() => null);
+  const marks = (await views?.marks(null, SAMPLED_MARKS).finally(() => views.close())) ?? [];
+  return marks.some(({ mark }) => mark.notes?.lostCommits !== undefined);
 }
 
 /** An ingest that starts before the relay would otherwise report the restored queue as a loss. */

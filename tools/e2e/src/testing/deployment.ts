@@ -42,17 +42,23 @@ export class Deployment {
   readonly folder: string = mkdtempSync(path.join(os.tmpdir(), 'tidemark-model-'));
   readonly env: NodeJS.ProcessEnv = {};
   readonly receiver: Receiver = new Receiver();
-  readonly servers: Servers;
   /** What was done, as lines for a shell. */
   readonly steps: string[] = [];
   /** The folder of the build that runs. */
   build: string;
   putBack: PutBack | null = null;
+  readonly #servers: Servers | null;
   readonly #running = new Map<ServiceName, ServiceProcess[]>();
 
-  constructor(servers: Servers, build: string) {
-    this.servers = servers;
+  /** A deployment on the embedded stores needs no servers. */
+  constructor(servers: Servers | null, build: string) {
+    this.#servers = servers;
     this.build = build;
+  }
+
+  get servers(): Servers {
+    assert(this.#servers, 'this deployment has no servers');
+    return this.#servers;
   }
 
   set(settings: NodeJS.ProcessEnv): void {

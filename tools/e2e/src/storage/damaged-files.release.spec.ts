@@ -1,0 +1,68 @@
+import { rmSync } from 'node:fs';
+import path from 'node:path';
+import { LOST_COMMITS_FIX } from '@tidemark/kernel';
+import { untilPasses } from '../testing/deployment.ts';
+import { buildServices } from '../testing/service-process.ts';
+import { MeteredSite, range, usageOf } from './metered-site.ts';
+
+const INVOICE = ['query', 'calls', 'usage', '--wait', '--strict'];
+
+jest.setTimeout(300_000);
+beforeAll(buildServices);
+
+test('LIF-28: a backlog does not hide a lost -wal file, and the advice ends with exact totals', async () => {
+  await using site = new MeteredSite();
+  await site.start();
+  await site.send(range(0, 100));
+  await site.usage();
+  // The last process that closes the log moves its commits into the main file.
+  await site.stop(['fold-worker']);
+  await site.stop(['relay']);
+  await site.start(['relay', 'fold-worker']);
+  await site.send(range(100, 200));
+  await site.usage();
+  await site.kill('relay');
+  await site.kill('fold-worker');
+  for (const suffix of ['-wal', '-shm']) rmSync(path.join(site.data, `relay.sqlite${suffix}`));
+
+  await site.send(range(200, 450));
+  await site.start(['relay']);
+  await untilPasses(async () => expect(await site.get('relay', '/v1/intake?wait=5')).toMatchObject({ pending: 0 }));
+  await site.start(['fold-worker']);
+  expect((await site.usage()).warning).toContain('seqs 101 to 200');
+  for (const command of [INVOICE, ['doctor', '--strict'], ['log', 'verify']]) {
+    const { code, stdout, stderr } = await site.run(...command);
+    expect(stdout + stderr).toContain(LOST_COMMITS_FIX);
+    expect(code).not.toBe(0);
+  }
+  const status = await site.run('status');
+  expect(status.stdout + status.stderr).toContain('seqs 101 to 200');
+
+  await site.stop();
+  await site.tidemark('restore', '--in-place');
+  await site.start();
+  await site.send(range(0, 450));
+  await untilPasses(async () => expect(await site.usage()).toEqual(usageOf(range(0, 450))));
+  for (const command of [INVOICE, ['doctor', '--strict'], ['log', 'verify', '--views']])
+    await site.tidemark(...command);
+});
+
+test('LIF-28: the advice also repairs a log that has lost all its ops', async () => {
+  await using site = new MeteredSite();
+  await site.start();
+  await site.send(range(0, 100));
+  await site.usage();
+  await site.stop();
+  for (const suffix of ['', '-wal', '-shm']) rmSync(path.join(site.data, `relay.sqlite${suffix}`), { force: true });
+  await site.start();
+  expect((await site.usage()).warning).toContain(LOST_COMMITS_FIX);
+
+  await site.stop();
+  expect(await site.run('restore', '--in-place')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('restored,'),
+  });
+  await site.start();
+  await site.send(range(0, 150));
+  await untilPasses(async () => expect(await site.usage()).toEqual(usageOf(range(0, 150))));
+});

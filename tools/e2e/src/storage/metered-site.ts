@@ -1,0 +1,59 @@
+import path from 'node:path';
+import { Deployment, SERVICES, untilPasses } from '../testing/deployment.ts';
+import { root } from '../testing/root.ts';
+
+export interface Usage {
+  readonly count: number;
+  readonly cents: number;
+  readonly warning: string | null;
+}
+
+/** The numbers from `from` up to, but without, `to`. */
+export const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, nth) => from + nth);
+
+/** An event costs as many cents as its number. */
+export const eventOf = (cents: number): object => ({ event_id: `e${cents}`, customer: `c${cents % 7}`, cents });
+
+export function usageOf(events: readonly number[]): Usage {
+  return { count: events.length, cents: events.reduce((sum, cents) => sum + cents, 0), warning: null };
+}
+
+/** Services on the embedded stores, whose tables have the total `usage` over numbered events. */
+export class MeteredSite extends Deployment {
+  readonly data: string;
+
+  constructor(data?: string) {
+    super(null, root);
+    this.data = data ?? path.join(this.folder, 'data');
+    this.set({ TIDEMARK_DATA: this.data, TIDEMARK_TABLES_DIR: path.join(this.folder, 'tables') });
+    this.define('calls');
+  }
+
+  define(table: string, members: object = {}): void {
+    const totals = { usage: { by: ['customer'], sum: ['cents'] } };
+    this.write(`tables/0/tables/${table}.json`, { id_field: 'event_id', revision: 1, totals, ...members });
+  }
+
+  async send(events: readonly number[], table = 'calls'): Promise<void> {
+    const response = await this.post('ingest', `/v1/ingest?table=${table}`, { body: events.map(eventOf) });
+    expect(response).toMatchObject({ failed: 0 });
+  }
+
+  /** Reads the total once all queued events are stored and folded. */
+  usage(table = 'calls'): Promise<Usage> {
+    return untilPasses(async () => {
+      expect(await this.get('relay', '/v1/intake?wait=5')).toMatchObject({ pending: 0 });
+      const route = `/v1/streams/0.${table}/totals/usage?min_seq=head&wait=20`;
+      const { rows, warning } = await this.get<{ rows: [{ count: number; sum?: Usage }] }>('fold-worker', route);
+      return { count: rows[0].count, cents: rows[0].sum?.cents ?? 0, warning };
+    });
+  }
+
+  async crash(): Promise<void> {
+    await Promise.all(SERVICES.map((name) => this.kill(name)));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.remove();
+  }
+}
