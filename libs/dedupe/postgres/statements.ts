@@ -148,11 +148,12 @@ function settling(now: string, hasFingerprints: boolean) {
 
     /**
      * How many claims at most. Removes claims and their ids that nothing needs any more; any number of processes may do
-     * it.
+     * it. The clock is volatile, so only in a subquery can it end the scan of the index.
      */
     sweep: `
       WITH ended AS MATERIALIZED (
-        SELECT id FROM dedupe_claims WHERE forget_at <= ${now} ORDER BY forget_at LIMIT $1 FOR UPDATE SKIP LOCKED),
+        SELECT id FROM dedupe_claims WHERE forget_at <= (SELECT ${now})
+        ORDER BY forget_at LIMIT $1 FOR UPDATE SKIP LOCKED),
       gone AS (DELETE FROM dedupe_ids WHERE claim = ANY(ARRAY(SELECT id FROM ended))),
       closed AS (DELETE FROM dedupe_claims WHERE id = ANY(ARRAY(SELECT id FROM ended)))
       SELECT count(*)::integer FROM ended`,
