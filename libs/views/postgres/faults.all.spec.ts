@@ -1,7 +1,7 @@
 import { mapError } from '@tidemark/driver/postgres';
 import { Proxy } from '@tidemark/driver/postgres/testing';
 import { until } from '@tidemark/kernel/testing';
-import { NOTHING_FOLDED } from '../port.ts';
+import { NOTHING_FOLDED, type Views } from '../port.ts';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { VIEWS, connectPostgresViews } from './index.ts';
 import { STREAM, Scratch, bodyOf, change } from '../testing/postgres/scratch.ts';
@@ -152,3 +152,52 @@ test('OPS-2, OPS-6: a fault names the setting of this service, the database and 
   const { code, message } = mapError(said, 'Postgres h:1/d', VIEWS);
   expect([code, message]).toEqual(['too_large', 'Postgres h:1/d cannot store a value of this size (54000: raw)']);
 });
+
+/** Leaves the documents b to e in a retired epoch. */
+async function retireEpoch(scratch: Scratch): Promise<Views> {
+  const views = await scratch.open();
+  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
+  await views.apply(
+    STREAM,
+    1,
+    ['b', 'c', 'd', 'e'].map((id) => change(id, 1)),
+  );
+  await views.startBuild(STREAM, NONE);
+  await views.switchTo(STREAM, 2);
+  return views;
+}
+
+scratchTest(
+  'FLD-5: a drop continues after its last key, and then finds what was written before it',
+  async (scratch) => {
+    const views = await retireEpoch(scratch);
+    await views.dropEpochs(STREAM, 2);
+    await views.apply(STREAM, 1, [change('a', 2)]);
+    await views.dropEpochs(STREAM, 2);
+    expect(await scratch.look('SELECT id FROM view_cells')).toEqual(['a']);
+    expect(await views.dropEpochs(STREAM, 2)).toBe(1);
+    expect(await views.dropEpochs(STREAM, 2)).toBe(0);
+  },
+);
+
+scratchTest('FLD-7: a drop does not continue in an epoch that is shown again after a failover', async (scratch) => {
+  const views = await retireEpoch(scratch);
+  await views.dropEpochs(STREAM, 2);
+  await scratch.look('DELETE FROM view_marks WHERE epoch = 2');
+  await scratch.look(`UPDATE view_marks SET role = 'shown'`);
+  expect(await views.dropEpochs(STREAM, 2)).toBe(0);
+});
+
+scratchTest(
+  'ERA-1: a drop does not report the end because another worker has deleted the same rows',
+  async (scratch) => {
+    const views = await retireEpoch(scratch);
+    const other = await scratch.client();
+    await other.query(`BEGIN; DELETE FROM view_cells WHERE id IN ('b', 'c')`);
+    const dropped = views.dropEpochs(STREAM, 2);
+    const waits = 'SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))';
+    await until(async () => (await other.query(waits)).rowCount !== 0);
+    await other.query('COMMIT');
+    expect(await dropped).toBe(2);
+  },
+);

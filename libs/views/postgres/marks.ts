@@ -1,7 +1,8 @@
 import type { PostgresConnection, Statement } from '@tidemark/driver/postgres';
 import { FIRST_EPOCH, type StoredMark, type Views, startOfEpoch } from '../port.ts';
-import { type EpochRow, type MarkTuple, markCells, retiredEpochs, toMark, toMarkRow } from '../rows.ts';
+import { type MarkTuple, markCells, toMark, toMarkRow } from '../rows.ts';
 import { type StandingRow, standingsQuery, toStanding } from '../sql-standings.ts';
+import { RetiredRows } from './retired-rows.ts';
 import { assertStorableStream, cutAtNul, isStorable } from './schema.ts';
 
 const COLUMNS = 'stream, epoch, version, folded_through, floor, ahead, holes, skipped, revisions';
@@ -85,23 +86,10 @@ const IS_SHOWN = `SELECT epoch FROM view_marks WHERE stream = $1 AND epoch = $2 
 
 const ABANDON = `UPDATE view_marks SET role = 'left' WHERE stream = $1 AND epoch = $2 AND role = 'build'`;
 
-const DROP_CELLS = `
-  WITH cells AS (
-    DELETE FROM view_cells WHERE ctid = ANY (ARRAY(
-      SELECT ctid FROM view_cells WHERE stream = $1 AND epoch = $2 LIMIT $3)) RETURNING 1
-  )
-  SELECT count(*) FROM cells`;
-
-const DROP_PARKED = `
-  WITH ops AS (
-    DELETE FROM view_parked WHERE stream = $1 AND epoch = $2 AND seq = ANY (ARRAY(
-      SELECT seq FROM view_parked WHERE stream = $1 AND epoch = $2 LIMIT $3)) RETURNING 1
-  )
-  SELECT count(*) FROM ops`;
-
 export function postgresEpochs(
   connection: PostgresConnection,
 ): Pick<Views, 'startBuild' | 'switchTo' | 'abandonBuild' | 'dropEpochs'> {
+  const retired = new RetiredRows(connection);
   return {
     async startBuild(stream, revisions, erasedThrough) {
       assertStorableStream(stream);
@@ -120,22 +108,7 @@ export function postgresEpochs(
     async abandonBuild(stream, epoch) {
       if (isStorable(stream)) await connection.write([epochLock(stream), { text: ABANDON, values: [stream, epoch] }]);
     },
-    /** Needs no common transaction: a retired epoch stays retired. */
-    async dropEpochs(stream, limit) {
-      if (!isStorable(stream)) return 0;
-      const text = 'SELECT epoch::integer, role FROM view_marks WHERE stream = $1';
-      const roles = await connection.read<[number, EpochRow['role']]>({ text, values: [stream] });
-      let dropped = 0;
-      for (const epoch of retiredEpochs(roles.map(([epoch, role]) => ({ epoch, role })))) {
-        for (const text of [DROP_CELLS, DROP_PARKED]) {
-          const drop = { text, values: [stream, epoch, limit - dropped] };
-          const [rows] = await connection.write<[bigint]>([drop], { plan: 'by_index' });
-          dropped += Number(rows![0]![0]);
-        }
-        if (dropped >= limit) break;
-      }
-      return dropped;
-    },
+    dropEpochs: (stream, limit) => retired.drop(stream, limit),
   };
 }
 
