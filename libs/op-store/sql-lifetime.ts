@@ -335,15 +335,17 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
       ...this.#trim(stream, through, sql`${through} < ${oldest}`),
     ];
     const ops = sql`stream_ops WHERE stream_id = ${stream}`;
-    // Not a subquery of the DELETE: without statistics, as after a restore, Postgres would sort all ops for each part.
-    const part = sql`SELECT seq FROM ${ops} AND seq <= ${through} ORDER BY seq LIMIT ${PART_ROWS}`;
-    for (;;) {
+    // Each part begins after the last, because deleted ops stay in the index of Postgres until a vacuum.
+    for (let after = 0n; ;) {
+      // Not a subquery of the DELETE: without statistics, as after a restore, Postgres would sort all ops each time.
+      const part = sql`SELECT seq FROM ${ops} AND seq > ${after} AND seq <= ${through} ORDER BY seq LIMIT ${PART_ROWS}`;
       const seqs = (await this.#database.read(part)).flat() as bigint[];
       const last = seqs.findLast((seq) => seq - seqs[0]! < PART_SEQS) ?? through;
-      const remove = sql`DELETE FROM ${opsBetween(this.#database, stream, (seqs[0] ?? 1n) - 1n, last)} RETURNING 1`;
+      const remove = sql`DELETE FROM ${opsBetween(this.#database, stream, after, last)} RETURNING 1`;
       const hasDeleted = await this.#database.write(stream, [...erasure, remove]);
       // The last pass finds no rows, but still records the erasure and trims the pack.
       if (!hasDeleted && seqs.length === 0) break;
+      after = last;
     }
     await this.#database.packs?.forgetIds(stream, through);
   }

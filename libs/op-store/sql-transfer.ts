@@ -170,12 +170,14 @@ class SqlFiller implements LogFiller {
 
   async removeOps(stream: string, through: bigint): Promise<void> {
     const { database } = this.#parts;
-    const part = sql`
-      SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND seq <= ${through} ORDER BY seq LIMIT ${PAGE_ROWS}`;
-    for (;;) {
-      const seqs = (await database.read(part)).flat() as bigint[];
-      if (seqs.length === 0) return;
-      await this.#write([sql`DELETE FROM ${opsBetween(database, stream, seqs[0]! - 1n, seqs.at(-1)!)}`]);
+    for (let after = 0n; ;) {
+      const part = sql`
+        SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND seq > ${after} AND seq <= ${through}
+        ORDER BY seq LIMIT ${PAGE_ROWS}`;
+      const last = (await database.read(part)).at(-1)?.[0] as bigint | undefined;
+      if (last === undefined) return;
+      await this.#write([sql`DELETE FROM ${opsBetween(database, stream, after, last)}`]);
+      after = last;
     }
   }
 

@@ -1,5 +1,7 @@
 import { rowsScanned } from '@tidemark/driver/postgres/testing';
+import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
+import { headsOf } from '../index.ts';
 import { NO_LIFETIME } from '../lifetime.ts';
 import { someOps } from '../testing/index.ts';
 import { Scratch } from '../testing/postgres/scratch.ts';
@@ -83,4 +85,28 @@ scratchTest('the search for vanished streams looks each one up by its key', asyn
   await client.query(insertOps(5000, `'s'`, 'n + 1', 'n'));
   expect(await lifetime.vanished()).toEqual(['lost']);
   expect(await rowsScanned(() => lifetime.vanished())).toBe(1002);
+});
+
+scratchTest('beside an open snapshot, removals and heads do not reread the ops that are removed', async (scratch) => {
+  const { opStore, lifetime, transfer } = await scratch.open();
+  await lifetime.enable();
+  const dump = await scratch.client();
+  for (const stream of [`'erased'`, `'moved'`]) await dump.query(insertOps(10_000, stream, 'n + 1', 'n'));
+  await dump.query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+  await lifetime.eraseThrough('erased', 10_000n);
+  for (let poll = 0; poll < 3; poll++) {
+    expect(await opStore.head('erased')).toBe(10_000n);
+    expect(await headsOf(opStore, ['erased'])).toEqual([10_000n]);
+  }
+  await transfer.saveMark({ version: 0n, id: 'move', state: 'filling', other: 'the source', base: 0n });
+  await transfer.filler((await transfer.mark())!).removeOps('moved', 10_000n);
+  await scratch.closeAll();
+
+  const client = await scratch.client();
+  const ofOps = `WHERE relid = 'stream_ops'::regclass`;
+  const isCounted = `SELECT FROM pg_stat_user_tables ${ofOps} AND n_tup_del = 20000`;
+  await until(async () => (await client.query(isCounted)).rowCount === 1);
+  const { rows } = await client.query(`SELECT sum(idx_tup_read)::integer FROM pg_stat_user_indexes ${ofOps}`);
+  // Each op is read once to find its part, and once to delete it.
+  expect(rows[0].sum).toBeLessThan(45_000);
 });

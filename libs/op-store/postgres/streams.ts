@@ -32,14 +32,23 @@ export function IN_STREAM(id: string): string {
   return `stream_id = ANY (ARRAY[${hidden}, ${hidden}])`;
 }
 
+/**
+ * Selects HEAD and the head at the last erasure. The search stops there: beside an open snapshot the erased ops stay in
+ * the index, and every poll would walk over all of them. An append does so only once, and keeps the simpler HEAD.
+ */
+const selectEnd = (id: string): string => `
+  SELECT coalesce((
+    SELECT seq FROM stream_ops WHERE stream_id = ${id} AND seq > erased ORDER BY seq DESC LIMIT 1), erased), erased
+  FROM coalesce((SELECT head FROM stream_erasures WHERE stream_id = ${id}), 0) AS erased`;
+
 export async function head(connection: PostgresConnection, stream: string): Promise<bigint> {
-  const [row] = await connection.read<[bigint]>({ text: `SELECT ${HEAD('$1')}`, values: [stream] });
+  const [row] = await connection.read<[bigint]>({ text: selectEnd('$1'), values: [stream] });
   return row?.[0] as bigint;
 }
 
 const ENDS = `
-  SELECT ${HEAD('given.id')}, coalesce((SELECT head FROM stream_erasures WHERE stream_id = given.id), 0)
-  FROM unnest($1::text[]) WITH ORDINALITY given (id, nth) ORDER BY nth`;
+  SELECT ends.* FROM unnest($1::text[]) WITH ORDINALITY given (id, nth), LATERAL (${selectEnd('given.id')}) ends
+  ORDER BY nth`;
 
 export async function ends(connection: PostgresConnection, streams: readonly string[]): Promise<StreamEnd[]> {
   const ids = streams.map((stream) => (isStorable(stream) ? stream : null));
