@@ -5,7 +5,7 @@ import type { Call, Group } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { seqsIn } from '../fold/fold.ts';
 import { complain, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
-import { cursorAt, timeIn } from './cursor-at.ts';
+import { cursorAt, parseSince, timeIn } from './cursor-at.ts';
 
 const LIST = { summary: 'list consumers and webhooks with cursor, lag, holder, failure and parked batches', run: list };
 
@@ -16,10 +16,12 @@ export const consumers: Group = {
   notes: [
     'A cursor is the last processed seq. A parked batch is named by its last seq.',
     'Moving to a TIME scans from the start, stopping before the first op at or after it.',
+    'In a long stream, give --since a seq from before that time.',
     'Examples:',
     '  tidemark consumers create acme.orders billing --from 0',
     '  tidemark consumers move acme.orders billing head',
     '  tidemark consumers move acme.orders billing 2026-03-01T14:00+01:00',
+    '  tidemark consumers move acme.orders billing 2026-03-01T14:00+01:00 --since 75000',
     '  tidemark consumers retry acme.orders crm all',
   ],
   commands: {
@@ -37,6 +39,7 @@ export const consumers: Group = {
     move: {
       summary: 'set the cursor and end the lease: back repeats ops, forward skips them',
       args: 'STREAM NAME SEQ|head|TIME',
+      options: { 'since SEQ': 'with a TIME: search only the ops after this seq' },
       run: move,
     },
     retry: {
@@ -140,7 +143,8 @@ async function move(call: Call): Promise<void> {
   const { api, stream: table, name, rest } = named(call);
   const [given = ''] = rest;
   const to = /^(\d+|head)$/.test(given) ? cursorIn(given, 'move') : new Date(timeIn(given));
-  const moves = await movesOf(api, table, name, to);
+  const since = parseSince(call.values.since, to instanceof Date);
+  const moves = await movesOf(api, table, name, to, since);
   for (const { stream, cursor, notes = [] } of moves) {
     const body = withJson(`{"cursor":${cursor},"old_stream":true}`);
     const consumer = await api.request<ConsumerStatus>('POST', `${routeOf(stream, name)}/move`, body);
@@ -156,15 +160,26 @@ async function move(call: Call): Promise<void> {
 }
 
 const ONLY_OLD_STREAM = 'a seq belongs to one stream, so no partition was moved; 0, head or a time moves them all';
+const SINCE_OF_SPLIT_TABLE =
+  '--since: nothing was moved, because each partition has its own seqs; omit it, or, for a time after the split, ' +
+  'move each partition that tidemark consumers show lists';
 
 type Move = { stream: string; cursor: bigint; notes?: string[] };
 
 /** Every cursor is found first, so that a time which one stream refuses moves none. */
-async function movesOf(api: Api, table: string, name: string, to: bigint | 'head' | Date): Promise<Move[]> {
+async function movesOf(
+  api: Api,
+  table: string,
+  name: string,
+  to: bigint | 'head' | Date,
+  since: bigint,
+): Promise<Move[]> {
   if (typeof to === 'bigint') return [{ stream: table, cursor: to }];
-  return mapConcurrent(await rowsOf(api, routeOf(table, name)), 1, async ({ stream, cursor: before }) => {
+  const rows = await rowsOf(api, routeOf(table, name));
+  if (since > 0n && rows.length > 1) throw usage(SINCE_OF_SPLIT_TABLE);
+  return mapConcurrent(rows, 1, async ({ stream, cursor: before }) => {
     if (to === 'head') return { stream, cursor: await api.head(stream) };
-    const { cursor, notes } = await cursorAt(api, stream, to.getTime());
+    const { cursor, notes } = await cursorAt(api, stream, to.getTime(), since);
     if (cursor > BigInt(before)) notes.push(`it moved forward from cursor ${before}, and skips the ops between`);
     return { stream, cursor, notes };
   });

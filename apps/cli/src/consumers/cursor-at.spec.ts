@@ -6,10 +6,17 @@ const at = (hour: number): string => new Date(Date.UTC(2020, 2, 1, hour)).toISOS
 const seqOf = (index: number): bigint => (index < 0 ? 0n : 2n ** 60n + 3n * BigInt(index));
 
 /** Moves a consumer on a stream whose ops have these hours. `gone` is a floor that only pulls report. */
-async function move(hours: readonly (number | null)[], time: string, { floor = 0n, gone = 0n, status = 200 } = {}) {
+async function move(
+  hours: readonly (number | null)[],
+  time: string,
+  { floor = 0n, gone = 0n, status = 200, flags = [] as string[], isSplit = false } = {},
+) {
   const log = hours.map((hour, index) => ({ seq: seqOf(index), wall_clock: hour === null ? '' : at(hour) }));
   let cursor: bigint | undefined;
+  const pulledAfter: bigint[] = [];
+  const partitions = isSplit ? '[{"stream":"partition","cursor":0}]' : '[]';
   const pull = (since: bigint, limit: number): HttpResponse => {
+    pulledAfter.push(since);
     if (since < gone) return { status: 410, body: '{}', headers: { 'tidemark-floor': String(gone) } };
     const ops = log.filter(({ seq }) => seq > since && seq > floor).slice(0, Math.min(limit, 4));
     return { status, body: `{"ops":${JSON.stringify(ops, ['wall_clock'])},"next":${ops.at(-1)?.seq ?? since}}` };
@@ -21,13 +28,13 @@ async function move(hours: readonly (number | null)[], time: string, { floor = 0
       if (since !== undefined) return pull(BigInt(since), Number(limit));
       if (url.endsWith('/head')) return json(`{"head":${seqOf(hours.length - 1)},"floor":${floor}}`);
       if (url.endsWith('/move')) cursor = BigInt(String(body).replace(/\D/g, ''));
-      return json(`{"cursor":${cursor ?? seqOf(1)},"lag":0}`);
+      return json(`{"cursor":${cursor ?? seqOf(1)},"lag":0,"partition_rows":${partitions}}`);
     },
     1024,
   );
-  const printed = await printedBy(['consumers', 'move', 's', 'crm', time, '--relay', server.url]);
+  const printed = await printedBy(['consumers', 'move', 's', 'crm', time, '--relay', server.url, ...flags]);
   await server.close();
-  return { ...printed, cursor };
+  return { ...printed, cursor, pulledAfter };
 }
 
 test.each([0, 1, 2, 3, 4, 9, 10, 11, 12])(
@@ -74,4 +81,26 @@ test('a bad time, a stream without times and a failed read move nothing', async 
   expect(await move([1], '9999-01-01T00:00Z')).toMatchObject(refused(2, 'is in the future'));
   expect(await move([null, null], at(1))).toMatchObject(refused(1, 'the first 2 ops have no time'));
   expect(await move([1], at(2), { status: 503 })).toMatchObject(refused(3, '503'));
+});
+
+const since = (index: number) => ({ flags: ['--since', String(seqOf(index))] });
+
+test('with --since a move reads only later ops, and says so', async () => {
+  expect(await move([1, 2, 3, 4, 5], at(5), since(2))).toMatchObject({
+    cursor: seqOf(3),
+    pulledAfter: [seqOf(2), seqOf(2), seqOf(3)],
+    stdout: expect.stringContaining(`the ops through seq ${seqOf(2)} were not checked`),
+  });
+  expect(await move([1, 2, 3, 4, 5], at(5), { ...since(0), gone: seqOf(2) })).toMatchObject({
+    cursor: seqOf(3),
+    stdout: expect.stringContaining('are deleted'),
+  });
+});
+
+test('a --since that is too high, invalid or ambiguous moves nothing', async () => {
+  for (const index of [1, 2, 9])
+    expect(await move([1, 2, 3], at(2), since(index))).toMatchObject(refused(1, 'give a lower --since'));
+  expect(await move([1], 'head', since(0))).toMatchObject(refused(2, 'the search for a time'));
+  expect(await move([1], at(1), { flags: ['--since', 'monday'] })).toMatchObject(refused(2, 'give a seq'));
+  expect(await move([1, 2, 3], at(3), { ...since(0), isSplit: true })).toMatchObject(refused(2, 'its own seqs'));
 });

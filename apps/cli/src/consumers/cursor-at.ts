@@ -1,3 +1,4 @@
+import { highest } from '@tidemark/kernel';
 import { readTime } from '@tidemark/wire';
 import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute } from '../kit/api.ts';
@@ -17,11 +18,29 @@ export function timeIn(text: string): number {
   return timeMs;
 }
 
+/** Parses the seq after which the search for a time begins. */
+export function parseSince(text: string | undefined, hasTime: boolean): bigint {
+  if (text === undefined) return 0n;
+  if (!hasTime) throw usage('--since: it limits the search for a time; omit it when you move to a seq or to head');
+  if (!/^\d{1,19}$/.test(text)) throw usage('--since: give a seq from before the time, such as an earlier cursor');
+  return BigInt(text);
+}
+
 /** The cursor before the first op of that time or later, with notes on what could not be checked. */
-export async function cursorAt(api: Api, stream: string, timeMs: number): Promise<{ cursor: bigint; notes: string[] }> {
+export async function cursorAt(
+  api: Api,
+  stream: string,
+  timeMs: number,
+  since: bigint,
+): Promise<{ cursor: bigint; notes: string[] }> {
   const { cursor, floor, earlier, untimed, isFound } = await withProgress((report) =>
-    scan(api, stream, timeMs, report),
+    scan(api, stream, timeMs, since, report),
   );
+  if (earlier === 0 && since > floor)
+    throw new Problem(
+      `nothing was moved: the ops after seq ${since} do not begin before that time, so earlier ones may be needed ` +
+        'too; give a lower --since',
+    );
   if (earlier === 0 && floor > 0n)
     throw new Problem(
       `nothing was moved: the ops through seq ${floor} are deleted, and some may have arrived after that time; ` +
@@ -32,7 +51,8 @@ export async function cursorAt(api: Api, stream: string, timeMs: number): Promis
   const notes: string[] = [];
   if (!isFound) notes.push('the stream has no op of that time or later');
   if (untimed > 0) notes.push(`${untimed} ops before the cursor have no time in wall_clock`);
-  if (floor > 0n) notes.push(`the ops through seq ${floor} are deleted, so their times were not checked`);
+  if (since > floor) notes.push(`the ops through seq ${since} were not checked, because of --since`);
+  else if (floor > 0n) notes.push(`the ops through seq ${floor} are deleted, so their times were not checked`);
   return { cursor, notes };
 }
 
@@ -40,9 +60,9 @@ export async function cursorAt(api: Api, stream: string, timeMs: number): Promis
  * Reads every op up to the first match. A binary search could skip events, because replayed dead letters, recovered ops
  * and pushes put any number of old times after new ones.
  */
-async function scan(api: Api, stream: string, timeMs: number, report: Progress) {
+async function scan(api: Api, stream: string, timeMs: number, since: bigint, report: Progress) {
   const ends = await api.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
-  const startAt = (floor: bigint) => ({ floor, cursor: floor, earlier: 0, untimed: 0, isFound: false });
+  const startAt = (floor: bigint) => ({ floor, cursor: highest(floor, since), earlier: 0, untimed: 0, isFound: false });
   let state = startAt(BigInt(ends.floor));
   for (let limit = PAGE_OPS; state.cursor < BigInt(ends.head);) {
     const answer = await api.send('GET', `/streams/${segment(stream)}/ops?since=${state.cursor}&limit=${limit}`);
