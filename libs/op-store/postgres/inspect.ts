@@ -19,7 +19,41 @@ export interface DatabaseFacts {
    */
   readonly tables: number;
   readonly denied: readonly string[];
+  /** What keeps Postgres from removing dead rows in this database. */
+  readonly vacuumHolders: readonly VacuumHolder[];
 }
+
+export interface VacuumHolder {
+  readonly kind: 'session' | 'standby' | 'slot' | 'prepared';
+  /** A pid, or a name as an SQL literal. */
+  readonly id: string;
+  /** The application_name, or empty. */
+  readonly program: string;
+  /** How many transactions have written since, on the whole server. */
+  readonly transactions: number;
+  /** False for a snapshot, which may only be as old as it is because another transaction was open at its start. */
+  readonly isOrigin: boolean;
+  /** Null for standbys and slots, and for sessions whose times the role may not see. */
+  readonly seconds: number | null;
+}
+
+/**
+ * A snapshot holds back only its own database, while a transaction that has written holds back the snapshots of all.
+ * Vacuums hold back nothing, and logical slots only the catalogs.
+ */
+const VACUUM_HOLDERS = `
+  SELECT CASE WHEN datname IS NULL THEN 'standby' ELSE 'session' END AS kind, pid::text AS id,
+    coalesce(application_name, '') AS program, greatest(age(backend_xmin), age(backend_xid)) AS transactions,
+    floor(extract(epoch FROM now() - xact_start)) AS seconds,
+    coalesce(age(backend_xid) >= coalesce(age(backend_xmin), 0), false) AS "isOrigin"
+  FROM pg_stat_activity
+  WHERE (backend_xid IS NOT NULL OR (backend_xmin IS NOT NULL AND (datname IS NULL OR datname = current_database())))
+    AND pid <> pg_backend_pid() AND usesysid IS NOT NULL AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
+  UNION ALL
+  SELECT 'slot', quote_literal(slot_name), '', age(xmin), NULL, false FROM pg_replication_slots WHERE xmin IS NOT NULL
+  UNION ALL
+  SELECT 'prepared', quote_literal(gid), '', age(transaction), floor(extract(epoch FROM now() - prepared)), true
+  FROM pg_prepared_xacts`;
 
 const FACTS = `
   WITH found AS (SELECT name, to_regclass(name) AS id FROM unnest(string_to_array($1, ',')) name WHERE to_regclass(name) IS NOT NULL)
@@ -35,7 +69,8 @@ const FACTS = `
     'tables', (SELECT count(*) FROM found),
     'denied', ARRAY(
       SELECT DISTINCT name FROM found, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) action
-      WHERE NOT has_table_privilege(id, action) ORDER BY name)
+      WHERE NOT has_table_privilege(id, action) ORDER BY name),
+    'vacuumHolders', ARRAY(SELECT to_json(holder) FROM (${VACUUM_HOLDERS}) holder)
   )::text`;
 
 /** Connects as the services do, but migrates and writes nothing. */

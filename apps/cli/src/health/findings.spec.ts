@@ -1,4 +1,5 @@
 import { DISK_FULL, INTERNAL_ERROR, LOGIN_REFUSED, TIMELINE_BLOCKED } from '@tidemark/kernel';
+import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import { type Finding, judge, judgeDatabase } from './findings.ts';
 import { type Health, skewOf, type Survey } from './survey.ts';
@@ -114,8 +115,26 @@ test('a slow response is not taken for a wrong clock', () => {
 
 test('a database that cannot keep the guarantees is reported', () => {
   const server = { version: '15', nowMs: 9000, isReadOnly: true, syncs: false, connections: 95, connectionsMax: 100 };
-  const found = problems(judgeDatabase({ ...server, role: 'app', mayCreate: false, tables: 0, denied: [] }, 0, 10));
+  const found = problems(
+    judgeDatabase({ ...server, role: 'app', mayCreate: false, tables: 0, denied: [], vacuumHolders: [] }, 0, 10),
+  );
   expect(found).toEqual(
     [/max_connections/, /primary/, /fsync/, /owner/, /NTP/].map((one) => expect.stringMatching(one)),
   );
+});
+
+test.each<[Partial<DatabaseFacts['vacuumHolders'][number]>[], RegExp[]]>([
+  [[{ seconds: 599 }, { kind: 'slot', transactions: 99_999 }], []],
+  [[{ seconds: 1080, transactions: 5, program: 'pg_dump' }], [/^warning .*7 \(pg_dump\).* 18 minutes.*backend\(7\)/]],
+  [[{}, { id: '8', isOrigin: true }], [/pid 8 .* 100000 transactions/]],
+  [[{}, { kind: 'slot', id: "'b'", transactions: 200_000 }], [/pg_drop_replication_slot\('b'\)/]],
+  [[{ kind: 'standby' }], [/hot_standby_feedback/]],
+  [[{ kind: 'prepared', id: "'p'", seconds: 600 }], [/ROLLBACK PREPARED 'p'/]],
+])('the oldest of what holds back vacuum for long is reported: %j', (holders, expected) => {
+  const server = { version: '15', nowMs: 5, isReadOnly: false, syncs: true, connections: 5, connectionsMax: 100 };
+  const role = { role: 'app', mayCreate: true, tables: 0, denied: [] };
+  const old = { kind: 'session', id: '7', program: '', transactions: 100_000, seconds: null, isOrigin: false } as const;
+  const vacuumHolders = holders.map((holder) => ({ ...old, ...holder }));
+  const found = problems(judgeDatabase({ ...server, ...role, vacuumHolders }, 0, 10));
+  expect(found).toEqual(expected.map((one) => expect.stringMatching(one)));
 });

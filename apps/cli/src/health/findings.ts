@@ -2,6 +2,7 @@ import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 import { checkFlow, type FlowFinding, type ServiceFacts } from '@tidemark/wire/checks';
 import { SERVICES } from '../kit/addresses.ts';
 import { type Health, skewOf, type Survey } from './survey.ts';
+import { describeHeldVacuum } from './vacuum.ts';
 import { EXIT } from '../kit/terminal.ts';
 
 export const AREAS = [
@@ -111,6 +112,8 @@ export function* judgeDatabase(facts: DatabaseFacts, fromMs: number, untilMs: nu
   if (facts.isReadOnly) yield error('stores', 'Postgres is read-only', 'point DATABASE_URL at the primary');
   if (!facts.syncs)
     yield warning('stores', 'Postgres runs with fsync off: a power cut can lose acknowledged writes', 'set fsync = on');
+  const held = describeHeldVacuum(facts.vacuumHolders);
+  if (held !== null) yield warning('stores', held.what, held.fix);
   if (denied.length > 0)
     yield error(
       'rights',
