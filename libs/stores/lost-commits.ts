@@ -39,6 +39,7 @@ async function compareMarks(views: Views, { opStore, base }: ComparedLog, log: L
       const fields = { stream, foldedThrough: String(foldedThrough), head: String(head) };
       log.warn(fields, `the log has lost its newest ops: ${LOST_COMMITS_FIX}`);
       await noteLogEnd(views, stream, mark, head);
+      await views.flush?.();
     }
   }
 }

@@ -181,6 +181,9 @@ export interface Views {
    */
   overwriteRemoved?(): Promise<string | null>;
 
+  /** Makes all earlier writes, of any process, survive a power cut. Missing where a server has the files. */
+  flush?(): Promise<void>;
+
   /**
    * Prepares the list of this store's workers, or returns null if it cannot be stored. The method is missing where
    * workers do not divide the streams.

@@ -38,13 +38,16 @@ test('LIF-4: a page that always fails does not end the reports of the pages befo
 });
 
 /** A fold that has passed the 9 ops of a stream under a rule. The function reports, and returns the reported seq. */
-async function openFolded(notes: Partial<MarkNotes>): Promise<() => Promise<bigint>> {
+async function openFolded(
+  notes: Partial<MarkNotes>,
+  flush = async (): Promise<void> => {},
+): Promise<() => Promise<bigint>> {
   const rig = await new Rig(sqlitePlace()).open();
   await rig.push(9, 'op', 's');
   await rig.retain({ streams: ['s'], ops: 1 });
   const state = { stream: 's', mark: { watermark: { foldedThrough: 9n }, notes }, build: null } as ViewState;
   const views = { marks: async (after: string | null) => (after === null ? [state] : []), marksOf: async () => [] };
-  const reporter = new FoldReporter(rig.parts, 'f', views);
+  const reporter = new FoldReporter(rig.parts, 'f', { ...views, flush });
   return async () => {
     await reporter.report();
     return (await rig.parts.lifetime.stream('s')).folds[0]?.through ?? 0n;
@@ -57,4 +60,15 @@ test.each([
 ])('LIF-28: a fold releases %p ops to retention if its mark notes %p', async (through, notes) => {
   const report = await openFolded(notes);
   expect([await report(), await report()]).toEqual([0n, through]);
+});
+
+test('LIF-4: a fold releases no op before its views are synced', async () => {
+  let isFailing = true;
+  const report = await openFolded({}, async () => {
+    if (isFailing) throw new Error('the sync failed');
+  });
+  await expect(report()).rejects.toThrow('the sync failed');
+  await expect(report()).rejects.toThrow('the sync failed');
+  isFailing = false;
+  expect([await report(), await report()]).toEqual([0n, 9n]);
 });

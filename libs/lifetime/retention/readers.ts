@@ -90,7 +90,7 @@ const PAGE_STREAMS = 100;
 export class FoldReporter {
   readonly #parts: LifetimeParts;
   readonly #name: string;
-  readonly #views: Pick<Views, 'marks' | 'marksOf'>;
+  readonly #views: Pick<Views, 'marks' | 'marksOf' | 'flush'>;
   readonly #streamRestMs: number;
   /** Streams that this worker has folded, with the number of reports that will still include them. */
   readonly #folded = new Map<string, number>();
@@ -100,8 +100,8 @@ export class FoldReporter {
   /** The rules of the last scan that retention has finished. */
   #scannedRules = '';
   /**
-   * The watermarks of the previous pass that are not reported yet. Only these are reported, because a power cut or a
-   * failover may still undo the newest ones.
+   * The watermarks of the previous pass that are not reported yet. Only these are reported, because a failover may
+   * still undo the newest ones.
    */
   readonly #before = new Map<string, bigint>();
   #isNeeded = false;
@@ -111,7 +111,7 @@ export class FoldReporter {
   #hasTried = false;
 
   /** After a report of all streams, only changed ones are reported for `streamRestMs` times their number. */
-  constructor(parts: LifetimeParts, name: string, views: Pick<Views, 'marks' | 'marksOf'>, streamRestMs = 0) {
+  constructor(parts: LifetimeParts, name: string, views: Pick<Views, 'marks' | 'marksOf' | 'flush'>, streamRestMs = 0) {
     this.#parts = parts;
     this.#name = name;
     this.#views = views;
@@ -191,6 +191,8 @@ export class FoldReporter {
 
   async #reportPage(page: readonly ViewState[]): Promise<void> {
     const name = this.#name;
+    // Once their ops are deleted, the views are the only copy of what these marks cover.
+    await this.#views.flush?.();
     const reached = new Map<string, bigint>();
     for (const { stream, mark, build } of page)
       reached.set(stream, lowest(mark.watermark.foldedThrough, (build ?? mark).watermark.foldedThrough));

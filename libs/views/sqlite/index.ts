@@ -1,3 +1,4 @@
+import { open, realpath } from 'node:fs/promises';
 import {
   BulkCheckpoints,
   emptyWriteAheadLog,
@@ -6,7 +7,7 @@ import {
   mapError,
   openSqlite,
 } from '@tidemark/driver/sqlite';
-import { Fault } from '@tidemark/kernel';
+import { asFault, Fault } from '@tidemark/kernel';
 import { DOCUMENT_BYTES_MAX, type Views } from '../port.ts';
 import { prepareApply } from './apply.ts';
 import { readCells, searchRows } from './cells.ts';
@@ -34,7 +35,8 @@ export interface SqliteViewsOptions {
  *
  * WAL with synchronous=NORMAL: a killed process loses no commit. A power cut may undo the newest commits, always from
  * the end, so a mark never outlives changes that were applied before it, and what is lost is folded again from the log.
- * Syncing every commit would cost much and only protect data that can be derived again.
+ * Syncing every commit would cost much and only protect data that can be derived again. Before retention
+ * may delete ops, the worker calls `flush`.
  */
 export async function connectSqliteViews(options: SqliteViewsOptions): Promise<Views> {
   const { file, busyTimeoutMs = 2000, documentBytesMax = DOCUMENT_BYTES_MAX } = options;
@@ -98,9 +100,23 @@ function sqliteViews(file: string, handle: Handle, documentBytesMax: number): Vi
     documents: (...given) => run(() => documents.documents(...given)),
     setIndexes: (indexes) => run(() => setIndexes(handle, indexes)).then(() => 'done'),
     overwriteRemoved: () => checkpoints.ended().then(() => run(() => emptyWriteAheadLog(handle))),
+    flush: () => syncWriteAheadLog(file),
     ping: () => run(() => void probe.get()),
     close: () => checkpoints.ended().then(() => void handle.close()),
   };
+}
+
+/**
+ * A commit is in the `-wal` file until a checkpoint has synced it to the main file. SQLite has no locks on the `-wal`
+ * file, so closing it drops none. A checkpoint would not do: a reader can keep it from syncing anything.
+ */
+async function syncWriteAheadLog(file: string): Promise<void> {
+  try {
+    const wal = await open(`${await realpath(file)}-wal`, 'r+');
+    await wal.sync().finally(() => wal.close());
+  } catch (cause) {
+    throw new Fault('unavailable', `${file} cannot be synced: ${asFault(cause).message}`, { cause });
+  }
 }
 
 /** Every call commits by itself, so after a disk error it may be stored. */
