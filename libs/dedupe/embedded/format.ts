@@ -14,7 +14,7 @@
  */
 import { Fault } from '@tidemark/kernel';
 import { I64_MAX } from '@tidemark/wire';
-import type { LevelFolder } from './level-folder.ts';
+import { DAMAGE_FIX, type LevelFolder } from './level-folder.ts';
 
 /** Sorts before all stored keys, and equals none: they contain two slashes. */
 export const FORMAT_KEY = '!format';
@@ -31,7 +31,7 @@ export async function checkFormat(level: LevelFolder): Promise<boolean> {
     return true;
   }
   const text = Buffer.from(value).toString();
-  if (!/^[1-9][0-9]*$/.test(text)) throw refused('corrupt', level, 'its format number cannot be read');
+  if (!/^[1-9][0-9]*$/.test(text)) throw refused('corrupt', level, `its format number cannot be read: ${DAMAGE_FIX}`);
   if (Number(text) > FORMAT)
     throw refused('misconfigured', level, `format ${text} is newer than ${FORMAT}, the newest this build reads`);
   return false;

@@ -1,4 +1,7 @@
+import { readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
 import { Fault } from '@tidemark/kernel';
+import { SpecFolder } from '../testing/embedded/store.ts';
 import { mapError } from './level-folder.ts';
 
 describe('mapError', () => {
@@ -32,4 +35,22 @@ describe('mapError', () => {
     const fault = new Fault('deadline', 'late');
     expect(mapError(fault, '/data')).toBe(fault);
   });
+});
+
+test.each<[string, string, (file: string) => void]>([
+  ['CURRENT', 'has zeros', (file) => writeFileSync(file, Buffer.alloc(16))],
+  ['MANIFEST', 'is empty', truncateSync],
+  ['MANIFEST', 'is missing', rmSync],
+  ['.ldb', 'is empty', truncateSync],
+  ['.ldb', 'is missing', rmSync],
+])('if the file %s %s, the start says to move the folder aside', async (part, _how, damage) => {
+  const folder = await SpecFolder.make();
+  try {
+    await (await folder.reopen()).close();
+    for (const name of readdirSync(folder.path)) if (name.includes(part)) damage(path.join(folder.path, name));
+    const message = expect.stringMatching(/move this folder aside.*"retention"/);
+    await expect(folder.open()).rejects.toMatchObject({ code: 'corrupt', message });
+  } finally {
+    await folder.end();
+  }
 });

@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { LOST_COMMITS_FIX } from '@tidemark/kernel';
 import { untilPasses } from '../testing/deployment.ts';
@@ -65,4 +65,19 @@ test('LIF-28: the advice also repairs a log that has lost all its ops', async ()
   await site.start();
   await site.send(range(0, 150));
   await untilPasses(async () => expect(await site.usage()).toEqual(usageOf(range(0, 150))));
+});
+
+test('the advice for damaged ids ends with exact totals', async () => {
+  await using site = new MeteredSite();
+  const ids = path.join(site.data, 'dedupe');
+  await site.start();
+  await site.send(range(0, 100));
+  await site.stop(['ingest']);
+  writeFileSync(path.join(ids, 'CURRENT'), Buffer.alloc(16));
+  await expect(site.start(['ingest'])).rejects.toThrow('move this folder aside, and start ingest again');
+
+  renameSync(ids, `${ids}-damaged`);
+  await site.start(['ingest']);
+  await site.send(range(0, 150));
+  expect(await site.usage()).toEqual(usageOf(range(0, 150)));
 });
