@@ -36,7 +36,8 @@ export async function openBroker(
   switch (settings.TIDEMARK_BROKER) {
     case 'embedded': {
       const { connectEmbeddedBroker } = await import('@tidemark/broker/embedded');
-      return connectEmbeddedBroker({ folder: queueFolder(settings), readsOnly, clock, sleeper, random });
+      const options = { folder: queueFolder(settings), readsOnly, clock, sleeper, random };
+      return reach(check, 'TIDEMARK_DATA', () => connectEmbeddedBroker(options));
     }
     case 'postgres': {
       const { connectPostgresBroker } = await import('@tidemark/broker/postgres');

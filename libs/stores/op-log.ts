@@ -49,6 +49,8 @@ interface LogConfig<ReadsOnly extends boolean, Dynamodb> {
   /** It is opened for a move, so it may be sealed or half filled. Default false. */
   readonly moves?: boolean;
   readonly file: string;
+  /** The setting that says where the file is. */
+  readonly fileSetting: string;
   readonly postgres: PostgresConfig;
   readonly dynamodb: Omit<Dynamodb, keyof StoreParts | 'metrics'>;
 }
@@ -62,6 +64,7 @@ export function writerConfig(settings: RelayStoreSettings, cuts: boolean): Write
     store: settings.RELAY_STORE,
     readsOnly: false,
     file: opLogFile(settings, settings.RELAY_SQLITE_FILE),
+    fileSetting: settings.RELAY_SQLITE_FILE === undefined ? 'TIDEMARK_DATA' : 'RELAY_SQLITE_FILE',
     postgres: relayPostgres(settings),
     dynamodb: {
       ...dynamodbConfig(settings),
@@ -85,6 +88,7 @@ export function readerConfig(
     store: settings.FOLD_OP_STORE,
     readsOnly: true,
     file: opLogFile(settings, settings.FOLD_SQLITE_FILE),
+    fileSetting: settings.FOLD_SQLITE_FILE === undefined ? 'TIDEMARK_DATA' : 'FOLD_SQLITE_FILE',
     postgres: foldPostgres(settings),
     dynamodb: {
       ...dynamodbConfig(settings),
@@ -150,7 +154,9 @@ async function connectOpLog(
   switch (config.store) {
     case 'sqlite': {
       const { connectSqlite } = await import('@tidemark/op-store/sqlite');
-      const stores = await connectSqlite({ file: config.file, readsOnly, clock, sleeper });
+      const stores = await reach('op_store', config.fileSetting, () =>
+        connectSqlite({ file: config.file, readsOnly, clock, sleeper }),
+      );
       return { ...stores, changes: stores.opStore, notifies: false, isLocal: true } satisfies WritableOpLog;
     }
     case 'postgres': {

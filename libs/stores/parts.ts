@@ -6,7 +6,7 @@ export interface StoreParts extends Runtime {
   readonly log: Logger & { warn(message: string): void };
   /** Receives the warnings about a connection to Postgres instead of `log`. */
   readonly warn?: (message: string) => void;
-  /** Connects to a store on another machine. A service waits there until the store is available. */
+  /** Connects to a store that may be down or locked. A service waits there until the store is available. */
   readonly reach: ServiceContext['reach'];
   /** Set by commands, whose calls have no deadline: they wait while DynamoDB throttles them. */
   readonly isBulk?: boolean;

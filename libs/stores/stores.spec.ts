@@ -21,12 +21,14 @@ const SHAPE = { ...sharedSettings, ...relayStoreSettings, ...ingestStoreSettings
 const time = new ManualTime();
 
 let folder: string;
+let areFilesLocked: boolean;
 let warnings: unknown[];
 /** The metrics that were asked for, by adapter. */
 let registered: string[];
 let opened: { close(): Promise<void> }[];
 
 beforeEach(() => {
+  areFilesLocked = false;
   folder = mkdtempSync(path.join(tmpdir(), 'tidemark-stores-'));
   [warnings, registered, opened] = [[], [], []];
 });
@@ -41,7 +43,10 @@ const parts: StoreParts = {
   sleeper: time,
   random: new SeededRandom(1),
   log: { info() {}, error() {}, warn: (...line: unknown[]) => void warnings.push(line.at(-1)) },
-  reach: (check, setting) => Promise.reject(new Error(`${check} waits for ${setting}`)),
+  reach: (check, setting, connect) =>
+    /_(DATA|FILE)$/.test(setting) && !areFilesLocked
+      ? connect()
+      : Promise.reject(new Error(`${check} waits for ${setting}`)),
 };
 
 type Env = Record<string, string>;
@@ -108,6 +113,16 @@ test.each<[keyof typeof OPEN, Env, string]>([
   ['feed', { FOLD_OP_STORE: 'dynamodb' }, 'feed waits for FOLD_LEASES_TABLE'],
 ])('the %s with %j is on another machine: %s', async (store, env, waits) => {
   await expect(OPEN[store]({ DATABASE_URL: 'postgres://127.0.0.1/unused', ...env })).rejects.toThrow(waits);
+});
+
+test.each<[keyof typeof OPEN, Env, string]>([
+  ['writer', {}, 'op_store waits for TIDEMARK_DATA'],
+  ['reader', { FOLD_SQLITE_FILE: '/dev/null/log' }, 'op_store waits for FOLD_SQLITE_FILE'],
+  ['broker', {}, 'its check waits for TIDEMARK_DATA'],
+  ['views', {}, 'views waits for TIDEMARK_DATA'],
+])('the %s with %j is in a file that another service may have locked: %s', async (store, env, waits) => {
+  areFilesLocked = true;
+  await expect(OPEN[store](env)).rejects.toThrow(waits);
 });
 
 test('the relay and the fold-worker each find the log by their own settings', () => {

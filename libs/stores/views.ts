@@ -18,7 +18,7 @@ export async function openViews(settings: FoldStoreSettings, use: ViewsUse, part
   switch (settings.FOLD_VIEWS) {
     case 'sqlite': {
       const { connectSqliteViews } = await import('@tidemark/views/sqlite');
-      return connectSqliteViews({ file: viewsFile(settings), documentBytesMax });
+      return reach('views', 'TIDEMARK_DATA', () => connectSqliteViews({ file: viewsFile(settings), documentBytesMax }));
     }
     case 'postgres': {
       const { connectPostgresViews } = await import('@tidemark/views/postgres');

@@ -12,7 +12,7 @@ import {
 import { type HttpResponse, json } from '../http/answer.ts';
 
 /**
- * Connects to a store on another machine. While it is unavailable the attempt is repeated, so that the service outlives
+ * Connects to a server or a shared file. While it is unavailable the attempt is repeated, so that the service outlives
  * an outage at its start; any other fault ends the start. `name` is that of its health check, `setting` the one that
  * says where it is.
  */

@@ -1,6 +1,7 @@
-import { renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { LOST_COMMITS_FIX } from '@tidemark/kernel';
+import { DatabaseSync } from 'node:sqlite';
+import { LOST_COMMITS_FIX, STORE_UNREACHABLE } from '@tidemark/kernel';
 import { untilPasses } from '../testing/deployment.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { MeteredSite, range, usageOf } from './metered-site.ts';
@@ -80,4 +81,20 @@ test('the advice for damaged ids ends with exact totals', async () => {
   await site.start(['ingest']);
   await site.send(range(0, 150));
   expect(await site.usage()).toEqual(usageOf(range(0, 150)));
+});
+
+test('services wait at their first start while another process has locked the new files', async () => {
+  await using site = new MeteredSite();
+  mkdirSync(path.join(site.data, 'queue'), { recursive: true });
+  const locks = ['relay.sqlite', 'queue/queue.sqlite'].map((name) => new DatabaseSync(path.join(site.data, name)));
+  for (const lock of locks) lock.exec('PRAGMA journal_mode = WAL; BEGIN IMMEDIATE');
+  const unlock = async (): Promise<void> => {
+    await untilPasses(async () =>
+      expect(site.warnings().filter((line) => line.includes(STORE_UNREACHABLE))).toHaveLength(3),
+    );
+    for (const lock of locks) lock.close();
+  };
+  await Promise.all([site.start(), unlock()]);
+  await site.send(range(0, 10));
+  expect(await site.usage()).toEqual(usageOf(range(0, 10)));
 });
