@@ -26,3 +26,8 @@ export const SKIPPED_FOR_TYPE = 'where: documents were skipped only because';
 export const LOST_COMMITS_FIX =
   'stop the services, run tidemark restore --in-place, start them, and resend the recent events of all tables, ' +
   'except those whose view that command says cannot be rebuilt';
+
+/** The advice of relay and fold-worker for a split table whose file asks for an order. */
+export const SPLIT_FOR_GOOD =
+  'the table is split for good, even after an erasure, so "ordered" and "entity" cannot work; ' +
+  'send the events to a table with a new name';

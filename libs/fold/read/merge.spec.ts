@@ -237,6 +237,13 @@ describe('a table with rides before and after its split', () => {
     expect(await table.list('events', 100, [], short)).toEqual(await table.list('events', 100));
   });
 
+  test('the 409 for an entity in several partitions names the split and the fix', async () => {
+    await fill();
+    for (const partition of table.partitions) await ride(table.rig, partition, 20);
+    await rest(table.worker);
+    await expect(table.list('events', 100)).rejects.toThrow(/"entity".*split for good.*a new name/);
+  });
+
   test('FLD-10: a page ends before a record that is too large, and the next one fails', async () => {
     await fill();
     const views = replacing(table.rig.views, {

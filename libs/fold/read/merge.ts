@@ -1,4 +1,4 @@
-import { Fault, compareUtf8, highest } from '@tidemark/kernel';
+import { Fault, SPLIT_FOR_GOOD, compareUtf8, highest } from '@tidemark/kernel';
 import {
   DOCUMENTS_PAGE_BYTES_MAX,
   type Document,
@@ -102,6 +102,8 @@ export class MergedViews implements Reader {
     if (this.#total !== null) return byId.map(([, parts]) => this.#addUp(this.#total!, parts));
     const records = byId.map(([, copies]) => {
       const ofPartitions = copies.filter(({ stream }) => stream !== this.#table.stream);
+      if (ofPartitions.length > 1 && ofPartitions.every(({ fields }) => fields.has(BODY)))
+        throw spreadRecord(this.#table);
       // A reducer in a module does not declare that it writes the table's own kind.
       if (ofPartitions.length > 1 || (copies.length > 1 && !ofPartitions[0]!.fields.has(BODY)))
         throw notMergeable(this.#table, kind);
@@ -133,6 +135,11 @@ export class MergedViews implements Reader {
     const replaced = await Promise.all(reads);
     return records.filter(({ id }) => !replaced.some((registers) => registers.has(id)));
   }
+}
+
+function spreadRecord({ stream, partitions }: TableMarks): Fault {
+  const what = 'a record is in several of them, as happens if the table file has "entity"';
+  return refusedForTable([stream, ...partitions], `${what}: ${SPLIT_FOR_GOOD}`);
 }
 
 export function notMergeable({ stream, partitions }: TableMarks, kind: string): Fault {

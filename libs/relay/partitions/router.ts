@@ -1,5 +1,5 @@
 import type { Delivery } from '@tidemark/broker';
-import { type Clock, type Logger, type Random, highest, mapConcurrent } from '@tidemark/kernel';
+import { type Clock, type Logger, type Random, SPLIT_FOR_GOOD, highest, mapConcurrent } from '@tidemark/kernel';
 import { type ConsumerStore, Layouts, type OpStore, randomToken } from '@tidemark/op-store';
 import {
   type EventEnvelope,
@@ -74,9 +74,13 @@ export class Router {
     const queue = parsePartitionName(topic.tenant);
     if (queue?.partitions === partitions) return topic.tenant;
     const [table, event] = [tableStreamOf(topic), eventIn(body)];
-    if (queue !== null || Date.parse(event?.receivedTimestamp ?? '') > this.#splitAtMs.get(table)! + ROLLOUT_MS) {
+    if (event?.entity != null)
+      this.#warn(table, table, `a table has ${partitions} partitions, and its file has "entity": ${SPLIT_FOR_GOOD}`);
+    else if (queue !== null || Date.parse(event?.receivedTimestamp ?? '') > this.#splitAtMs.get(table)! + ROLLOUT_MS) {
       const what = `a table has ${partitions} partitions (final), and is slower because ingest uses ${queue?.partitions ?? 'none'}`;
-      this.#warn(table, table, `${what}: write "partitions": ${partitions} into its file`);
+      // An event does not show whether its table is ordered.
+      const unless = queue === null ? `, unless that has "ordered": ${SPLIT_FOR_GOOD}` : '';
+      this.#warn(table, table, `${what}: write "partitions": ${partitions} into its file${unless}`);
     }
     if (event?.id == null) return partitionName(table, 1 + Number(seq % BigInt(partitions)), partitions);
     return partitionOfKey(table, idempotencyKey(tenantOfQueue(topic.tenant), topic.table, event.id), partitions);

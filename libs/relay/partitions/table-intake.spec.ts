@@ -32,9 +32,9 @@ class World {
   }
 
   /** Publishes as an ingest whose file has this number. */
-  async post(id: string, partitions: number, table = 'calls'): Promise<void> {
+  async post(id: string, partitions: number, table = 'calls', entity: string | null = null): Promise<void> {
     const receivedTimestamp = new Date(this.time.now()).toISOString();
-    const event = { table, receivedTimestamp, id, entity: null, data: '{}' };
+    const event = { table, receivedTimestamp, id, entity, data: '{}' };
     const body = encodeEvent(event, partitions === 0 ? 'table_name' : 'table');
     const tenant = partitions === 0 ? '0' : homeOf(id, partitions);
     await this.broker.publish({ tenant, table }, body, { idempotencyKey: keyOf(id) });
@@ -111,8 +111,17 @@ test.each([0, 3])('PAR-2: a file with the number %d changes no stream, and is wa
   await world.pass();
   expect(await world.streamsWith('a')).toEqual([homeOf('a')]);
   expect(world.router.warnings()).toEqual([expect.stringContaining('write "partitions": 2 into its file')]);
+  expect(world.router.warnings()[0]!.includes('unless that has "ordered"')).toBe(partitions === 0);
   world.time.advance(60_000);
   expect(world.router.warnings()).toEqual([]);
+});
+
+test('an event with an entity in a split table is warned of at once', async () => {
+  await writeLayout(world.log, TABLE, 2);
+  await world.post('a', 0, 'calls', 'order-1');
+  world.start();
+  await world.pass();
+  expect(world.router.warnings()).toEqual([expect.stringMatching(/has "entity".*split for good.*a new name/)]);
 });
 
 test.each(['0.calls~2of2', '0.calls~layout'])("a split waits while a user's stream is named %s", async (stream) => {
