@@ -89,6 +89,17 @@ test.each([0, 9])('PAR-1: recover splits an older backup again, after %i old ops
   expect(await copy.findings(FIRST)).toEqual([]);
 });
 
+test('PAR-7: recover gives the consumers of a table their rows in its partitions, as a split does', async () => {
+  const { rig, backup } = await splitAfterBackup(0);
+  await rig.retain(ARCHIVE);
+  const copy = await restored(rig, backup);
+  const row = { name: 'billing', version: 'v', owner: null, cursor: 3n, movedAtMs: 0, lease: null, webhook: null };
+  await copy.consumers.save({ ...row, stream: TABLE }, null);
+  await recoverAll(copy);
+  for (const stream of [FIRST, SECOND])
+    expect(await copy.consumers.get(stream, 'billing')).toMatchObject({ cursor: 0n });
+});
+
 test('PAR-8: recover brings back the layout of an erased table, whose partitions cannot be named again', async () => {
   const { rig, backup } = await splitAfterBackup(0);
   await rig.log.erase(FIRST);

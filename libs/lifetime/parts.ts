@@ -1,6 +1,7 @@
 import type { Archive } from '@tidemark/archive';
 import { asFault, Fault, type Runtime, NO_RETENTION } from '@tidemark/kernel';
 import {
+  type ConsumerStore,
   type LifetimeStore,
   type LogLifetime,
   type OpStore,
@@ -14,6 +15,8 @@ export interface LifetimeParts extends Runtime {
   /** The ops in the database, without those that were cut. */
   readonly database: OpStore;
   readonly lifetime: LifetimeStore;
+  /** Missing in a process that only reads the log. */
+  readonly consumers?: Pick<ConsumerStore, 'ofStream' | 'save'>;
   /** Null if TIDEMARK_ARCHIVE is not set. */
   readonly archive: Archive | null;
   /**

@@ -1,4 +1,5 @@
 export * from './consumers.ts';
+export * from './copy-consumers.ts';
 export * from './layouts.ts';
 export * from './lifetime.ts';
 export * from './port.ts';

@@ -1,7 +1,7 @@
 /** The archive records a table's layout, so that a backup from before the split can take back its partitions. */
 import type { Archive } from '@tidemark/archive';
 import { Fault } from '@tidemark/kernel';
-import { Layouts } from '@tidemark/op-store';
+import { copyConsumers, Layouts } from '@tidemark/op-store';
 import { layoutName, layoutOp, type PartitionName, parsePartitionName } from '@tidemark/wire';
 import { type LifetimeParts, membersOf } from '../parts.ts';
 import { folderOf } from '../read/segment.ts';
@@ -25,10 +25,13 @@ export async function notedTableOf(archive: Archive, stream: string): Promise<st
 }
 
 /** Call it when the folder's old stream is recovered. It is idempotent, and returns warnings for the operator. */
-export async function restoreLayout({ database }: LifetimeParts, archive: Archive, folder: string): Promise<string[]> {
+export async function restoreLayout(parts: LifetimeParts, archive: Archive, folder: string): Promise<string[]> {
   const noted = await notedLayout(archive, folder);
   if (noted === null) return [];
+  const { database, consumers } = parts;
   const { table, partitions } = noted;
+  if (consumers !== undefined && (await new Layouts(database).of(table)) === null)
+    await copyConsumers({ ...parts, consumers }, table, partitions);
   await database.append(layoutName(table), [layoutOp({ partitions, through: await database.head(table) })]);
   if ((await new Layouts(database).of(table))?.partitions === partitions) return [];
   const what = `the archive has ${partitions} partitions of ${table}, and this log has another layout`;

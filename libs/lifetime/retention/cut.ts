@@ -22,7 +22,7 @@ import type { Rule } from './rules.ts';
 import { printOf, Sweep } from './sweep.ts';
 
 export interface CutParts extends LifetimeParts {
-  readonly consumers: Pick<ConsumerStore, 'ofStream'>;
+  readonly consumers: Pick<ConsumerStore, 'ofStream' | 'save'>;
   /**
    * The number of ops in a full segment (default 10,000), and in one transaction of a cut (default: the store's pace,
    * or 250).

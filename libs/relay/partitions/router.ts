@@ -1,6 +1,6 @@
 import type { Delivery } from '@tidemark/broker';
-import { type Clock, type Logger, type Random, SPLIT_FOR_GOOD, highest, mapConcurrent } from '@tidemark/kernel';
-import { type ConsumerStore, Layouts, type OpStore, randomToken } from '@tidemark/op-store';
+import { type Clock, type Logger, type Random, SPLIT_FOR_GOOD, highest } from '@tidemark/kernel';
+import { type ConsumerStore, Layouts, type OpStore, copyConsumers } from '@tidemark/op-store';
 import {
   type EventEnvelope,
   type Layout,
@@ -37,7 +37,6 @@ export interface Obstacle {
   readonly reason: string;
 }
 
-const SAVES_MAX = 8;
 /** A warning ends when its cause has not been seen for this long. */
 const WARNING_MS = 60_000;
 /** The time that a changed table file may take to reach every ingest. */
@@ -101,7 +100,7 @@ export class Router {
     const { opStore } = this.#options;
     if ((await this.layoutOf(table)) !== null || (await this.obstacleTo(table, partitions)) !== null) return;
     // Before the layout, so that retention never sees a partition's ops without the consumers that need them.
-    await this.#copyConsumers(table, partitions);
+    await copyConsumers(this.#options, table, partitions);
     await opStore.append(layoutName(table), [layoutOp({ partitions, through: await opStore.head(table) })]);
   }
 
@@ -127,16 +126,6 @@ export class Router {
   warnings(): string[] {
     const current = [...this.#warnings.values()].filter(({ untilMs }) => this.#options.clock.monotonic() < untilMs);
     return [...new Set(current.map(({ text }) => `${text}; the log of the relay names the stream`))];
-  }
-
-  async #copyConsumers(table: string, partitions: number): Promise<void> {
-    const { consumers, clock, random } = this.#options;
-    for (const row of await consumers.ofStream(table))
-      await mapConcurrent(partitionNames(table, partitions), SAVES_MAX, (stream) => {
-        const webhook = row.webhook && { generation: randomToken(random), sending: null, parked: [], failure: null };
-        const start = { cursor: 0n, movedAtMs: Math.floor(clock.now()), lease: null, webhook };
-        return consumers.save({ ...row, ...start, stream, version: randomToken(random) }, null);
-      });
   }
 
   #warn(table: string, stream: string, text: string): void {

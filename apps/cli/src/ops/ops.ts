@@ -36,7 +36,11 @@ import {
 export const push: Command = {
   summary: 'append ops from a file or standard input to a stream',
   args: 'STREAM [FILE]',
-  options: { 'encoding NAME': 'such as windows-1252; default UTF-8', ...targetOptions('relay') },
+  options: {
+    'encoding NAME': 'such as windows-1252; default UTF-8',
+    'old-stream': 'store the output of pull --old-stream in a split table',
+    ...targetOptions('relay'),
+  },
   notes: [
     'It reads one op per line, as pull --json prints them, an array of ops, or {"ops":[...]}. An op looks like this:',
     '  {"envelope_version":1,"op_id":"first","lamport":1,"site":1,"domain":"todo","target_kind":"item","target_id":"flour",',
@@ -56,7 +60,11 @@ const READING: Options = {
 export const pull: Command = {
   summary: 'print the ops of a stream',
   args: 'STREAM',
-  options: { 'since SEQ': 'begin after this seq; default 0', ...READING },
+  options: {
+    'since SEQ': 'begin after this seq; default 0',
+    'old-stream': 'of a split table, only the ops outside its partitions',
+    ...READING,
+  },
   notes: ['Example: tidemark pull 0.events --since 100 --limit 10'],
   run: (call) => print(call, { follow: false }),
 };
@@ -95,7 +103,7 @@ async function pushInput(call: Call): Promise<void> {
   await withProgress(async (report) => {
     for await (const batch of opsIn(input, call.values.encoding)) {
       report(`${pushed} ops`, input.share());
-      const outcome = await relay.push(stream, batch.ops);
+      const outcome = await relay.push(stream, call.flags.has('old-stream') ? batch.ops.map(forOldStream) : batch.ops);
       pushed += outcome.stored;
       repeated += outcome.repeated ?? 0;
       if (outcome.highestSeq !== null && outcome.highestSeq > seq) seq = outcome.highestSeq;
@@ -109,6 +117,12 @@ async function pushInput(call: Call): Promise<void> {
     else say(`${pushed} ops pushed to ${stream}, ${repeated} of them stored before; highest seq ${seq}`);
   });
   if (pushed === 0) throw new Problem(`no ops in ${input.name}`);
+}
+
+/** Tells the relay that the op's record is in no partition. */
+function forOldStream(op: Op): Op {
+  const { members } = readJson(op.extra) as JsonObject;
+  return { ...op, extra: writeJson(new JsonObject(new Map(members).set('old_stream', true))) };
 }
 
 /** Yields everything before the first bad op, and then throws. */
@@ -206,6 +220,7 @@ async function printStream(reading: Reading, stream: string): Promise<number> {
     }
     return 0;
   } catch (error) {
+    if (error instanceof ServiceError && error.partitions && call.flags.has('old-stream')) return 0;
     // A caller that keeps one cursor would get all partitions again with each call.
     const keepsCursor = call.flags.has('pages') || (wholeOption(call, 'since') ?? 0n) > 0n;
     if (error instanceof ServiceError && error.partitions && !keepsCursor) return error.partitions;

@@ -99,7 +99,7 @@ export class Host {
     const rules = parseRules(Buffer.from(JSON.stringify({ rules: [{ streams: ['*'], ...plan.rule }] })), true);
     const retention = new Retention({
       ...this.parts,
-      consumers: { ofStream: async () => [] },
+      consumers: { ofStream: async () => [], save: async () => false },
       rules: async () => rules,
       everyMs: LEASE_MS,
       segmentOps: 4,

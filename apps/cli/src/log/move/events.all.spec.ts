@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { QUEUE_SEALED } from '@tidemark/broker';
 import type { KnownId } from '@tidemark/dedupe';
+import { Layouts } from '@tidemark/op-store';
 import { commandSettings } from '@tidemark/stores/settings';
 import { encodeEvent } from '@tidemark/wire';
 import { deadLettersIn, moveIdsOf, QueueDrain, unsealQueue } from './events.ts';
@@ -36,6 +37,20 @@ test('MOV-3, MOV-5: a sealed queue takes nothing, its events become ops of the o
   expect([await unsealQueue(source), await unsealQueue(source)]).toEqual([true, false]);
   expect(await broker.publish(topic, encodeEvent(event))).toMatchObject({ kind: 'stored' });
   expect([await (await source.log()).opStore.head('0.stock'), await deadLettersIn(broker)]).toEqual([1n, 1n]);
+}, 60_000);
+
+test('MOV-3: the first events of a split leave a sealed queue, after the earlier events of their table', async () => {
+  const broker = await source.broker();
+  const partition = '0.stock~1of2';
+  const event = { table: 'stock', receivedTimestamp: '2026-01-01T00:00:00Z', id: null, entity: null, data: '{}' };
+  for (const queue of ['0', partition]) await broker.openQueue(queue, 100_000n);
+  await broker.publish(topic, encodeEvent(event));
+  await broker.publish({ ...topic, tenant: partition }, encodeEvent(event, 'table'));
+  await broker.seal!.set();
+  expect(await (await QueueDrain.open(source)).run(() => {})).toBe(2);
+  const { opStore } = await source.log();
+  expect(await new Layouts(opStore).of('0.stock')).toEqual({ partitions: 2, through: 1n });
+  expect(await opStore.head(partition)).toBe(1n);
 }, 60_000);
 
 test('MOV-3: an id keeps its fingerprint, its event and the end of its retention, and an expired one stays behind', async () => {

@@ -5,7 +5,7 @@ import { Fault } from '@tidemark/kernel';
 import { byStream, eventLogs, Timelines, wholeLog } from '@tidemark/lifetime';
 import { Layouts } from '@tidemark/op-store';
 import { Intake, Router } from '@tidemark/relay';
-import { parseStreamName } from '@tidemark/wire';
+import { parsePartitionName, parseStreamName, tenantOfQueue } from '@tidemark/wire';
 import type { Progress } from '../../kit/terminal.ts';
 import { PARTS } from '../../wiring.ts';
 import type { Site } from './site.ts';
@@ -33,10 +33,14 @@ export async function unsealQueue(site: Site): Promise<boolean> {
 /** Does the work of a relay's intake on the queue and the log of the site. */
 export class QueueDrain {
   readonly #intake: Intake;
+  readonly #broker: Broker;
+  readonly #router: Router;
   readonly #seen: { appended: number; warning: string };
 
-  private constructor(intake: Intake, seen: { appended: number; warning: string }) {
+  private constructor(intake: Intake, broker: Broker, router: Router, seen: { appended: number; warning: string }) {
     this.#intake = intake;
+    this.#broker = broker;
+    this.#router = router;
     this.#seen = seen;
   }
 
@@ -47,16 +51,18 @@ export class QueueDrain {
     const seen = { appended: 0, warning: '' };
     const log = { warn: (fields: object, text: string) => void (seen.warning = `${text} ${JSON.stringify(fields)}`) };
     const opStore = eventLogs(parts, wholeLog(parts), timelines).eventLog;
+    const broker = await site.broker();
+    const router = new Router({ ...PARTS, opStore, consumers: (await site.log()).consumers, log });
     const intake = new Intake({
       ...PARTS,
-      broker: await site.broker(),
+      broker,
       opStore,
-      router: new Router({ ...PARTS, opStore, consumers: (await site.log()).consumers, log }),
+      router,
       owner: `move-${Buffer.from(PARTS.random.bytes(8)).toString('hex')}`,
       log,
       metrics: { appended: (count) => void (seen.appended += count), repeated() {}, parked() {} },
     });
-    return new QueueDrain(intake, seen);
+    return new QueueDrain(intake, broker, router, seen);
   }
 
   pending(): Promise<bigint> {
@@ -73,6 +79,7 @@ export class QueueDrain {
     try {
       for (let shrankAtMs = clock.monotonic(); least > 0n;) {
         report(`storing ${least} queued events`);
+        await this.#splitWaitingTables();
         await sleeper.sleep(LOOK_MS);
         const left = await this.pending();
         if (left < least) [least, shrankAtMs] = [left, clock.monotonic()];
@@ -84,6 +91,23 @@ export class QueueDrain {
       await running;
     }
     return this.#seen.appended;
+  }
+
+  /**
+   * The first events of a split wait for a marker in their tenant's queue, which a sealed queue refuses. Once that
+   * queue is empty, nothing more can reach the old stream, so the split needs no marker.
+   */
+  async #splitWaitingTables(): Promise<void> {
+    if (!(await this.#broker.seal?.isSet())) return;
+    const queues = await this.#broker.queues();
+    const hasEvents = async (queue: string): Promise<boolean> =>
+      queues.includes(queue) && (await this.#broker.stats(queue)).messages > 0n;
+    for (const queue of queues) {
+      const name = parsePartitionName(queue);
+      if (name === null || (await this.#router.layoutOf(name.table)) !== null) continue;
+      if ((await hasEvents(queue)) && !(await hasEvents(tenantOfQueue(queue))))
+        await this.#router.split(name.table, name.partitions);
+    }
   }
 }
 
