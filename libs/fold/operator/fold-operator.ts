@@ -271,7 +271,8 @@ export class FoldOperator {
       floors.set(stream, seq === 'last' ? ((await timelines?.erasure?.(stream))?.erasedThrough ?? 0n) : seq);
     }
     // The erasure removes what has kept the table from following its file.
-    const rebuilds = worker.partitions.isKept(name) ? this.#rebuildsFor(worker.partitions) : this.#rebuilds;
+    const file = await worker.partitions.rulesOf(name);
+    const rebuilds = worker.partitions.isKept(name) ? this.#rebuildsFor({ rulesOf: () => file }) : this.#rebuilds;
     return eraseView({ ...this.#options, rebuilds }, floors);
   }
 

@@ -28,7 +28,8 @@ export async function findOmissions(
   const misspelt = await scan.definitionDoubts(MergedViews.of(views, table, total), table.stream, pause);
   if (misspelt.length > 0 && (await totals.hasOps(table))) warnings.push(...misspelt.map(definitionWarning));
 
-  for (const at of customerFields(total, totals.ruleInFile(table.stream, total.rule.name)?.own)) {
+  const inFile = await totals.ruleInFile(table.stream, total.rule.name);
+  for (const at of customerFields(total, inFile?.own)) {
     const count = await countUngrouped(views, table, scan, at, pause);
     const what = `${named(total.by[at]!.field!.text)} is missing or empty in ${eventsText(count)} of this range`;
     const fix = 'send such events again with that field and a new id';

@@ -48,7 +48,7 @@ export class Queries {
 
   /** Throws what `run` would throw before it reads a group. Call it before a long wait. */
   async check(query: TotalQuery): Promise<void> {
-    this.#plan(query, await this.#marksFor(query));
+    await this.#plan(query, await this.#marksFor(query));
   }
 
   /** Returns a `QueryResponse` from one epoch of each stream (QRY-4, QRY-7). */
@@ -56,7 +56,7 @@ export class Queries {
     const { views } = this.#options;
     const marksFor = () => this.#marksFor(query);
     return (await marksFor()).inOneEpoch(views, marksFor, async (table) => {
-      const scan = new Scan(this.#plan(query, table));
+      const scan = new Scan(await this.#plan(query, table));
       return turn(async (giveWay) => {
         const pause = this.#pauseOf(scan, query.signal, giveWay);
         for (const { stream } of table.marks) await scan.read(views, stream, table.nthOf(stream), pause);
@@ -82,20 +82,19 @@ export class Queries {
   /** A customer's claims are checked first, since a fault about the marks would reveal that the total exists. */
   async #marksFor({ stream, name, claimOf }: TotalQuery): Promise<TableMarks> {
     const { totals } = this.#options;
-    await totals.partitions.learn(stream);
-    if (claimOf) ownValues(totals.ruleInFile(stream, name)?.own, claimOf);
+    if (claimOf) ownValues((await totals.ruleInFile(stream, name))?.own, claimOf);
     return totals.marksFor(stream, name);
   }
 
-  #plan({ stream, name, parameters, claimOf }: TotalQuery, table: TableMarks): Plan {
+  async #plan({ stream, name, parameters, claimOf }: TotalQuery, table: TableMarks): Promise<Plan> {
     const { totals } = this.#options;
-    const rule = totals.ruleInFile(stream, name);
+    const rule = await totals.ruleInFile(stream, name);
     const own = claimOf && ownValues(rule?.own, claimOf);
     const total = table.marks.length === 0 ? rule && new Total(rule) : totalOf(table, name);
     if (!total)
       throw new Fault(
         'not_found',
-        `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(name)}: ${totals.knownTotals(table)}`,
+        `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(name)}: ${await totals.knownTotals(table)}`,
       );
     if ([...(own?.keys() ?? [])].some((field) => total.fieldAt(field) < 0)) throw new Fault('denied', NOT_OWN);
     return planQuery(total, parameters, own);

@@ -361,6 +361,13 @@ describe('a table with rides before and after its split', () => {
     expect((await table.queries().gaps(null)).streams).toMatchObject([{ problems: warnings }]);
   });
 
+  test('a partition has the rules of its table in the first call of a new worker', async () => {
+    await fill();
+    const { totals, partitions } = table.rig.worker({ tables: table.tables });
+    expect(partitions.cachedRulesOf(table.partitions[0]!)).toBe('unknown');
+    expect(await totals.ruleInFile(table.partitions[0]!, NAME)).toBe(PER_CUSTOMER);
+  });
+
   test('a stream that is only named like a partition gets no totals, and is not part of the table', async () => {
     await ride(table.rig, '0.events~1of3', 20);
     await fill();

@@ -8,7 +8,7 @@ import { lostCommitsWarnings } from '../epochs/lost-commits.ts';
 import { type ErasureParts, missedErasure } from '../epochs/missed-erasure.ts';
 import { canRebuild } from '../epochs/rebuilds.ts';
 import { TableMarks } from '../read/table-marks.ts';
-import { LOG_WAIT_MS, type Partitions } from '../worker/partitions.ts';
+import { LOG_WAIT_MS, type Partitions, type Rules } from '../worker/partitions.ts';
 import { doubtsAbout, messagesOf, omissionWarnings } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { readGaps } from './gaps.ts';
@@ -56,7 +56,12 @@ export class TotalsNotices {
   saw(stream: string, mark: StoredMark, isKept = false): void {
     const known = this.#seen.get(stream);
     this.#seen.delete(stream);
-    if (entryIn(mark.revisions) === null && !this.#rulesOf(stream)?.totals.length && !mark.notes?.lostCommits) return;
+    if (
+      entryIn(mark.revisions) === null &&
+      !validOf(this.partitions.cachedRulesOf(stream))?.totals.length &&
+      !mark.notes?.lostCommits
+    )
+      return;
     if (this.#seen.size >= STREAMS_MAX) this.#seen.delete(this.#seen.keys().next().value!);
     this.#seen.set(stream, { mark, isKept: isKept || (known?.isKept === true && known.mark.epoch === mark.epoch) });
   }
@@ -65,7 +70,7 @@ export class TotalsNotices {
   warnings(): string[] {
     const warnings = new Set<string>();
     for (const [stream, { mark, isKept }] of this.#seen) {
-      const ofFile = this.#disagreement(stream, mark, isKept);
+      const ofFile = this.#disagreement(stream, this.partitions.cachedRulesOf(stream), mark, isKept);
       const [ofStream] = this.#miscounts(stream, mark);
       if (ofFile !== null) warnings.add(`stream ${JSON.stringify(this.partitions.tableOf(stream))}: ${ofFile}`);
       if (ofStream !== undefined) warnings.add(`stream ${JSON.stringify(stream)}: ${ofStream.message}`);
@@ -79,24 +84,24 @@ export class TotalsNotices {
    * rebuild will, since an empty result would stay wrong.
    */
   async isAwaited(stream: string, kind: string, mark: StoredMark | null): Promise<boolean> {
+    const rules = await this.#rulesOf(stream);
     if (mark !== null) this.#options.onRead(stream, mark);
-    if (kind === (this.#rulesOf(stream) ?? (mark && definitionIn(mark)))?.table)
-      return this.#areRecordsAwaited(stream, mark);
-    if (mark === null || !this.ruleInFile(stream, kind) || namesIn(mark).includes(kind)) return false;
-    const problem = this.#disagreement(stream, mark, await this.#isKept(stream, mark));
+    if (kind === (rules ?? (mark && definitionIn(mark)))?.table) return this.#areRecordsAwaited(stream, mark);
+    if (mark === null || !(await this.ruleInFile(stream, kind)) || namesIn(mark).includes(kind)) return false;
+    const problem = await this.#findDisagreement(stream, mark);
     if (problem === null) return true;
     throw new Fault('conflict', `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(kind)}: ${problem}`);
   }
 
   async #areRecordsAwaited(stream: string, mark: StoredMark | null): Promise<boolean> {
-    const rules = this.#rulesOf(stream);
+    const rules = await this.#rulesOf(stream);
     const areWanted = rules?.documents !== false;
     // An empty partition begins with the rules of the other streams, which can differ from the file.
-    if (mark === null && this.#rulesOf(stream, this.partitions.agreed)?.documents !== false) return false;
+    if (mark === null && validOf(this.partitions.agreed.rulesOf(stream))?.documents !== false) return false;
     const areStored = mark === null ? areWanted : definitionIn(mark)?.documents !== false;
     if (areWanted && areStored) return false;
     const isChanged = mark !== null && areWanted !== areStored;
-    const problem = isChanged ? this.#disagreement(stream, mark, await this.#isKept(stream, mark)) : null;
+    const problem = isChanged ? await this.#findDisagreement(stream, mark) : null;
     // A file that cannot be applied hides nothing: after a deletion, the documents are the only copy of the events.
     if (areStored && problem !== null) return false;
     if (areWanted && problem === null && rules !== null) return true;
@@ -118,7 +123,7 @@ export class TotalsNotices {
       if (waitedMs >= totalWaitMs) break;
       await sleeper.sleep(POLL_MS);
     }
-    const what = this.ruleInFile(stream, kind) ? 'total' : 'kind';
+    const what = (await this.ruleInFile(stream, kind)) ? 'total' : 'kind';
     const named = `the ${what} ${JSON.stringify(kind)} of stream ${JSON.stringify(stream)}`;
     throw new Fault('deadline', `${named} is still being computed from the log: retry`, { retryAfterMs: 1000 });
   }
@@ -127,9 +132,7 @@ export class TotalsNotices {
   async #differs(table: TableMarks, kind: string): Promise<boolean> {
     const [first, ...others] = table.marks.map(({ mark }) => totalIn(mark, kind)?.rule);
     if (others.every((rule) => isDeepStrictEqual(rule, first))) return false;
-    const [problem] = await this.#ofEach(table, async (stream, mark) => [
-      this.#disagreement(stream, mark, await this.#isKept(stream, mark)),
-    ]);
+    const [problem] = await this.#ofEach(table, async (stream, mark) => [await this.#findDisagreement(stream, mark)]);
     if (problem === undefined) return true;
     const what = `the streams of ${table.stream} define the total ${JSON.stringify(kind)} differently`;
     throw new Fault('conflict', `${what}, so it cannot be added up: ${problem.message}`);
@@ -209,7 +212,7 @@ export class TotalsNotices {
   /** Whether a rebuild is about to replace the totals of an epoch. */
   async isReplaced({ marks }: TableMarks): Promise<boolean> {
     for (const { stream, mark } of marks) {
-      const rules = this.partitions.isKept(stream) ? null : this.#rulesOf(stream);
+      const rules = this.partitions.isKept(stream) ? null : await this.#rulesOf(stream);
       const isDue = mark.notes?.needsRebuild || (rules !== null && replaces(rules, entryIn(mark.revisions)));
       if (isDue && !(await this.#isKept(stream, mark))) return true;
     }
@@ -240,13 +243,13 @@ export class TotalsNotices {
     return omissionWarnings(total, gaps ?? []);
   }
 
-  ruleInFile(stream: string, name: string): TotalRule | undefined {
-    return this.#rulesOf(stream)?.totals.find((rule) => rule.name === name);
+  async ruleInFile(stream: string, name: string): Promise<TotalRule | undefined> {
+    return (await this.#rulesOf(stream))?.totals.find((rule) => rule.name === name);
   }
 
   /** Tells a reader who asked for another name which totals there are, or why this worker may not know them. */
-  knownTotals({ stream, marks }: TableMarks): string {
-    const rules = this.partitions.rulesOf(stream);
+  async knownTotals({ stream, marks }: TableMarks): Promise<string> {
+    const rules = await this.partitions.rulesOf(stream);
     if (rules === 'invalid')
       return 'this fold-worker cannot read the file of the table, so new totals are not computed: run tidemark doctor';
     const all = new Set([
@@ -260,12 +263,13 @@ export class TotalsNotices {
   /** In the stream of a table, a misspelt total would look like no usage. */
   async #unknownKind(table: TableMarks, kind: string): Promise<string | null> {
     const { stream, marks } = table;
+    const rules = await this.partitions.rulesOf(stream);
     const name = parseStreamName(this.partitions.tableOf(stream))?.table;
-    if (name === undefined || kind === name || this.ruleInFile(stream, kind)) return null;
+    if (name === undefined || kind === name || (await this.ruleInFile(stream, kind))) return null;
     const kinds = await table.kinds(this.#options.views);
     const hasTotals = marks.some(({ mark }) => entryIn(mark.revisions));
-    if (!(this.partitions.rulesOf(stream) || kinds.has(name) || hasTotals) || kinds.has(kind)) return null;
-    return `the stream has no total or kind ${JSON.stringify(kind.slice(0, 64))}: ${this.knownTotals(table)}`;
+    if (!(rules || kinds.has(name) || hasTotals) || kinds.has(kind)) return null;
+    return `the stream has no total or kind ${JSON.stringify(kind.slice(0, 64))}: ${await this.knownTotals(table)}`;
   }
 
   /** An event counts even if it is parked, but not one that the log cannot read. */
@@ -278,7 +282,7 @@ export class TotalsNotices {
 
   /** Returns null if the file defines the total as the epoch does, or there is no file to compare with. */
   async #outdated(stream: string, kind: string, mark: StoredMark): Promise<string | null> {
-    const rules = this.partitions.rulesOf(stream);
+    const rules = await this.partitions.rulesOf(stream);
     if (rules === null) return null;
     if (rules === 'invalid' || this.partitions.isStale(stream))
       return 'the table file is invalid, so this is its earlier total: run tidemark doctor';
@@ -287,15 +291,18 @@ export class TotalsNotices {
     const entry = entryIn(mark.revisions)!;
     if (alone(rules) === alone(definitionOf(entry.definition))) return null;
     const rebuilding = `this is still the total of revision ${entry.revision}, until revision ${rules.revision} is computed`;
-    return this.#disagreement(stream, mark, await this.#isKept(stream, mark)) ?? rebuilding;
+    return (await this.#findDisagreement(stream, mark)) ?? rebuilding;
+  }
+
+  async #findDisagreement(stream: string, mark: StoredMark): Promise<string | null> {
+    return this.#disagreement(stream, await this.partitions.rulesOf(stream), mark, await this.#isKept(stream, mark));
   }
 
   /** Returns null if the epoch has the totals of the file, or is being replaced by one that has. */
-  #disagreement(stream: string, mark: StoredMark, isKept: boolean): string | null {
-    const rules = this.partitions.rulesOf(stream);
+  #disagreement(stream: string, rules: Rules | 'unknown', mark: StoredMark, isKept: boolean): string | null {
     const entry = entryIn(mark.revisions);
-    // The reader of the folder reports such a file.
-    if (rules === 'invalid') return null;
+    // The reader of the folder reports an invalid file.
+    if (rules === 'invalid' || rules === 'unknown') return null;
     if (rules === null) return namesIn(mark).length === 0 ? null : NO_FILE;
     if (definitionText(rules) === (entry && inCurrentFormat(entry.definition))) return null;
     const file = `the file of table ${JSON.stringify(rules.table)}`;
@@ -313,11 +320,12 @@ export class TotalsNotices {
     return !(await canRebuild(this.#options.opStore, stream, mark));
   }
 
-  #rulesOf(stream: string, tables: Partitions['agreed'] = this.partitions): FoldRules | null {
-    const rules = tables.rulesOf(stream);
-    return rules === 'invalid' ? null : rules;
+  async #rulesOf(stream: string): Promise<FoldRules | null> {
+    return validOf(await this.partitions.rulesOf(stream));
   }
 }
+
+const validOf = (rules: Rules | 'unknown'): FoldRules | null => (typeof rules === 'string' ? null : rules);
 
 const NO_FILE =
   'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';

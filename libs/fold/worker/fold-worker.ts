@@ -484,7 +484,8 @@ export class FoldWorker {
   #addBuild(stream: string): void {
     this.#tasks.add(`build ${stream}`, async (signal) => {
       this.#options.onProgress?.(stream);
-      const { kind, due } = await this.#projector.foldBuild(stream, signal).catch((thrown: unknown) => {
+      const step = this.partitions.review(stream).then(() => this.#projector.foldBuild(stream, signal));
+      const { kind, due } = await step.catch((thrown: unknown) => {
         const { attempt = 0, sinceMs = this.#options.clock.monotonic() } = this.#stuckBuilds.get(stream) ?? {};
         const message = `its rebuild is failing: ${asFault(thrown).message}`;
         this.#stuckBuilds.set(stream, { stream, kind: 'fault', message, attempt: attempt + 1, sinceMs });

@@ -2,7 +2,7 @@ import type { Sleeper } from '@tidemark/kernel';
 import { Layouts, type OpStore } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
-import { layoutName, parseStreamName } from '@tidemark/wire';
+import { layoutName, parsePartitionName, parseStreamName } from '@tidemark/wire';
 import { canRebuild } from '../epochs/rebuilds.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { Reducer } from '../reducers/reducer.ts';
@@ -18,7 +18,7 @@ interface PartitionsOptions {
   readonly sleeper: Sleeper;
 }
 
-type Rules = ReturnType<FoldTables['rulesOf']>;
+export type Rules = ReturnType<FoldTables['rulesOf']>;
 
 /** What all streams of a table are folded with, while its file stays the same. */
 interface Agreed {
@@ -32,11 +32,14 @@ interface Agreed {
 /** How long a read waits for the log before it continues without it. */
 export const LOG_WAIT_MS = 1000;
 
-/** Knows the streams of each table, and gives a partition the rules of its table. */
-export class Partitions implements Pick<FoldTables, 'rulesOf' | 'isStale'> {
+/**
+ * A split table has one file but several streams, and only the log can tell whether `0.calls~1of4` is one of them or
+ * just has such a name. This class looks that up, and gives each partition the rules of its table.
+ */
+export class Partitions {
   readonly layouts: Layouts;
   readonly #options: PartitionsOptions;
-  /** The table of each partition that `streamsOf` or `learn` has seen. */
+  /** The table of each partition that was looked up. */
   readonly #tables = new Map<string, string>();
   readonly #agreed = new Map<string, Agreed>();
 
@@ -45,11 +48,12 @@ export class Partitions implements Pick<FoldTables, 'rulesOf' | 'isStale'> {
     this.layouts = new Layouts(options.opStore, () => options.timelines?.base ?? 0n);
   }
 
-  /** Call this or `streamsOf` before the synchronous methods. It reads the log only for names like a partition's. */
-  async learn(stream: string): Promise<void> {
+  /** Returns the rules in the file of the stream's table. It reads the log only for names like a partition's. */
+  async rulesOf(stream: string): Promise<Rules> {
     const table = await this.layouts.tableOfPartition(stream);
     if (table === null) this.#tables.delete(stream);
     else this.#tables.set(stream, table);
+    return this.#options.tables?.rulesOf(table ?? stream) ?? null;
   }
 
   /**
@@ -58,7 +62,7 @@ export class Partitions implements Pick<FoldTables, 'rulesOf' | 'isStale'> {
    */
   async streamsOf(stream: string): Promise<readonly string[]> {
     const { views, sleeper } = this.#options;
-    if (parseStreamName(stream) === null) return this.learn(stream).then(() => [stream]);
+    if (parseStreamName(stream) === null) return this.rulesOf(stream).then(() => [stream]);
     const [read, ended] = [this.layouts.streamsOf(stream), new AbortController()];
     const inTime = await Promise.race([read.catch(() => {}), sleeper.sleep(LOG_WAIT_MS, ended.signal)]);
     ended.abort(null);
@@ -71,8 +75,8 @@ export class Partitions implements Pick<FoldTables, 'rulesOf' | 'isStale'> {
 
   /** Call this before an epoch of the stream may begin. It reads little unless the table's file has changed. */
   async review(stream: string): Promise<void> {
-    await this.learn(stream);
-    const [table, file] = [this.tableOf(stream), this.rulesOf(stream)];
+    const file = await this.rulesOf(stream);
+    const table = this.tableOf(stream);
     const known = this.#agreed.get(table);
     const isCurrent = (known?.file ?? null) === file && (stream === table || known?.rules !== undefined);
     if (isCurrent && (known?.keptBy === undefined || !(await this.#canRebuild(known.keptBy)))) return;
@@ -105,8 +109,9 @@ export class Partitions implements Pick<FoldTables, 'rulesOf' | 'isStale'> {
   /** The rules for new epochs, as of the last `review`. */
   readonly agreed: Pick<FoldTables, 'rulesOf'> = {
     rulesOf: (stream) => {
-      const { rules = this.rulesOf(stream) } = this.#agreed.get(this.tableOf(stream)) ?? {};
-      return rules;
+      const { rules = this.cachedRulesOf(stream) } = this.#agreed.get(this.tableOf(stream)) ?? {};
+      // Like an invalid file, unknown rules leave a stream its totals.
+      return rules === 'unknown' ? 'invalid' : rules;
     },
   };
 
@@ -120,7 +125,9 @@ export class Partitions implements Pick<FoldTables, 'rulesOf' | 'isStale'> {
     return this.#tables.get(stream) ?? stream;
   }
 
-  rulesOf(stream: string): Rules {
+  /** For callers that cannot wait. `unknown`: the name is like a partition's, and no lookup has confirmed that. */
+  cachedRulesOf(stream: string): Rules | 'unknown' {
+    if (!this.#tables.has(stream) && parsePartitionName(stream) !== null) return 'unknown';
     return this.#options.tables?.rulesOf(this.tableOf(stream)) ?? null;
   }
 

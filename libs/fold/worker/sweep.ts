@@ -12,7 +12,7 @@ export interface SweepOptions extends Runtime {
   readonly timelines?: FoldTimelines | undefined;
   readonly views: Views;
   readonly backlog: Pick<Backlog, 'room'>;
-  readonly partitions: Pick<Partitions, 'learn'>;
+  readonly partitions: Pick<Partitions, 'rulesOf'>;
   readonly wanted: StreamRevisions;
   readonly log: Pick<Logger, 'warn'>;
   /** The pause between two walks over the marks. With 0 they happen only on request. */
@@ -150,7 +150,7 @@ export class Sweep {
     const round = (walk.round ??= { after: null, streams: 0, beganAtMs: clock.monotonic(), asked: walk.asked });
     const limit = this.#pass.asked > 0 ? PAGE_STREAMS : SMALL_PAGE_STREAMS;
     const page = await walk.page(round.after, limit);
-    for (const { stream } of page) await this.#options.partitions.learn(stream);
+    for (const { stream } of page) await this.#options.partitions.rulesOf(stream);
     for (const compared of page) this.#judge(compared);
     round.streams += page.length;
     if (page.length === limit) {
