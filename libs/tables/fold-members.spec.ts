@@ -87,11 +87,18 @@ test('totals that are too long to be stored with a watermark are refused', () =>
   expect(parse(total({ sum: ['a'.repeat(16_384)] }))).toEqual({ kind: 'bad', problems });
 });
 
-test('"documents": false is listed, needs a total, and excludes indexes', () => {
+test('"documents": false is listed, needs no total, and excludes indexes', () => {
   const file = { documents: false, ...total({}) };
   expect(tableOf(file)).toMatchObject({ fold: { documents: false }, written: { documents: 'false' } });
   expect(tableOf({ ...file, documents: true })).toEqual(tableOf(total({})));
-  expect(() => tableOf({ documents: false })).toThrow('documents: can be false only in a table with a total');
+  expect(tableOf({ documents: false }).fold).toMatchObject({ documents: false, totals: [] });
   expect(() => tableOf({ ...file, indexed: ['a'] })).toThrow('only in a table without "indexed"');
   expect(() => tableOf({ ...file, documents: 'false' })).toThrow('documents: must be true or false');
+});
+
+test('TOT-4: "discard" confirms only the revision that it names', () => {
+  const discard = { revision: 2, kinds: ['fine'] };
+  expect(tableOf({ revision: 2, discard }).fold.discard).toEqual(['fine']);
+  expect(tableOf({ revision: 3, discard }).fold.discard).toBeUndefined();
+  expect(() => tableOf({ discard: true })).toThrow('discard: must name a revision');
 });

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { FOLDER_PROBLEM } from '@tidemark/kernel';
 import type { TablesReport } from '@tidemark/wire/responses';
-import type { FoldRules } from './fold-rules.ts';
+import { type FoldRules, changesFold } from './fold-rules.ts';
 
 export type { TablesReport };
 
@@ -15,8 +15,7 @@ export function tablesReport(
   inUse: Iterable<readonly [stream: string, rules: FoldRules]>,
 ): TablesReport {
   const rules: Record<string, string> = {};
-  for (const [stream, one] of inUse)
-    if (one.totals.length > 0 || one.indexed.length > 0) rules[stream] = fingerprintOf(one);
+  for (const [stream, one] of inUse) if (changesFold(one) || one.indexed.length > 0) rules[stream] = fingerprintOf(one);
   return { folder, problems: problems.slice(0, PROBLEMS_MAX), rules };
 }
 

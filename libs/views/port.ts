@@ -73,6 +73,12 @@ export interface Views {
   dropEpochs(stream: string, limit: number): Promise<number>;
 
   /**
+   * Deletes the first `limit` rows of a kind whose ids are at least `from`, also in the shown epoch. Returns the `from`
+   * of the next call, or null if there were none. Begin with ''.
+   */
+  dropKind(stream: string, epoch: number, kind: string, from: string, limit: number): Promise<string | null>;
+
+  /**
    * Searches one page of the epoch's rows for a member that an op of the ranges wrote or removed; a change that lost to
    * another may not count. `after` is the `next` of the page before, or null. A store that knows the bounds of its seqs
    * returns `none` at once if they rule the ranges out.

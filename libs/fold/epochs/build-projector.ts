@@ -16,7 +16,7 @@ export interface BuildProjectorOptions {
 /**
  * `none`: there is no build. `others`: there is one, for reducers other than ours. `refused`: none is possible, because
  * ops were removed from the log. `more`: the turn's pages are used up. `held`: it waits for missing ops. `switched`: it
- * is the shown epoch now.
+ * is the shown epoch now, or the shown epoch was changed in place.
  */
 export type BuildProgress =
   | { readonly kind: 'none' | 'others' | 'refused' | 'more' | 'held'; readonly ops: number }
@@ -45,6 +45,7 @@ export class BuildProjector {
     try {
       const step = await this.#options.rebuilds.prepare(stream);
       if (step.kind === 'continue') return await this.#advance(stream, step.build, signal);
+      if (step.kind === 'remove') return { kind: 'switched', ops: 0, mark: step.shown };
       if (step.kind === 'adopt') return this.#refuse(stream, await this.#options.opStore.floor(stream), 0);
       return { kind: step.kind === 'fold' ? 'none' : step.kind === 'leave' ? 'others' : 'more', ops: 0 };
     } finally {

@@ -2,7 +2,13 @@ import type { Revisions, SeqRange, StoredMark } from '@tidemark/views';
 import { without } from '../project/seq-ranges.ts';
 import { knowsSeqs } from '../project/watermark.ts';
 import { type RevisionOrder, compareRevisions } from '../reducers/reducer.ts';
-import { type StreamRevisions, hasReducersOf, shownRevisions, withoutTotals } from '../totals/revisions.ts';
+import {
+  type Removal,
+  type StreamRevisions,
+  hasReducersOf,
+  shownRevisions,
+  withoutTotals,
+} from '../totals/revisions.ts';
 
 export interface EpochFacts {
   readonly stream: string;
@@ -27,6 +33,8 @@ export type EpochStep =
   | { readonly kind: 'abandon'; readonly build: StoredMark; readonly why: 'outdated' | 'ops_removed' }
   /** Show the build, unless there is an op in `recheck`: the seqs that only the build has skipped. */
   | { readonly kind: 'switch'; readonly build: StoredMark; readonly recheck: readonly SeqRange[] }
+  /** Take kinds out of the shown epoch, which needs no ops. */
+  | { readonly kind: 'remove'; readonly shown: StoredMark; readonly removal: Removal }
   /** Newer reducers take over the shown epoch, because it cannot be rebuilt. */
   | { readonly kind: 'adopt' }
   /** The epoch belongs to workers with newer reducers. */
@@ -58,9 +66,10 @@ export function nextEpochStep(facts: EpochFacts): EpochStep {
   }
 }
 
-/** Whether this worker would replace the shown epoch, if the log still has all its ops. */
+/** Whether this worker would replace or reduce the shown epoch, if the log still has all its ops. */
 export function isOutdated(stream: string, shown: StoredMark, wanted: StreamRevisions): boolean {
-  return nextEpochStep({ stream, shown, build: null, wanted, floor: 0n, reason: 'turn' }).kind === 'start';
+  const { kind } = nextEpochStep({ stream, shown, build: null, wanted, floor: 0n, reason: 'turn' });
+  return kind === 'start' || kind === 'remove';
 }
 
 /** False if the epoch has documents of ops that were removed from the log. */
@@ -77,6 +86,9 @@ function stepOfShown(facts: EpochFacts): EpochStep {
   const ours = orderOf(facts, shown);
   if (isBehind(ours)) return { kind: 'leave' };
   if (ours === 'same') return shown.notes?.needsRebuild && isRebuildable(shown, floor) ? start(facts, 'wrong') : FOLD;
+  const removal = wanted.removal(stream, shown.revisions);
+  if (removal !== null && (removal.isConfirmed || isRebuildable(shown, floor)))
+    return { kind: 'remove', shown, removal };
   if (isRebuildable(shown, floor)) return start(facts, 'outdated');
   const hasOurReducers = hasReducersOf(withoutTotals(wanted.next(stream)), shown.revisions);
   return hasOurReducers ? { kind: 'fold', keepsTotals: true } : { kind: 'adopt' };

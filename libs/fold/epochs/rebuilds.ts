@@ -2,7 +2,8 @@ import type { Logger } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { MarkSaver } from '../project/mark-saver.ts';
-import type { StreamRevisions } from '../totals/revisions.ts';
+import { compareRevisions } from '../reducers/reducer.ts';
+import { type StreamRevisions, shownRevisions } from '../totals/revisions.ts';
 import type { FoldMetrics } from '../worker/report.ts';
 import { type EpochFacts, type EpochStep, type StartReason, isRebuildable, nextEpochStep } from './epoch-step.ts';
 import { inheritLostCommits, type LossParts } from './lost-commits.ts';
@@ -49,7 +50,16 @@ export class Rebuilds {
     const { shown, build } = await this.#read(stream);
     const step = await this.#take(stream, await this.#decide(stream, 'turn', shown, build));
     if (step.kind !== 'abandon') return step;
-    return this.#take(stream, await this.#decide(stream, 'turn', await this.#options.views.mark(stream), null));
+    const next = await this.#take(
+      stream,
+      await this.#decide(stream, 'turn', await this.#options.views.mark(stream), null),
+    );
+    // A build with the shown revisions was a repair, which a removal does not replace.
+    const wasRepair =
+      shown !== null &&
+      compareRevisions(shownRevisions(step.build.revisions), shownRevisions(shown.revisions)) === 'same';
+    if (next.kind === 'remove' && wasRepair) await this.request(stream, next.shown);
+    return next;
   }
 
   /**
@@ -116,7 +126,7 @@ export class Rebuilds {
     return { build: await views.build(stream), shown: await views.mark(stream) };
   }
 
-  /** The floor can only prevent a start, so it is read only before one. */
+  /** The floor can only prevent a start or a removal, so it is read only before these. */
   async #decide(
     stream: string,
     reason: EpochFacts['reason'],
@@ -126,7 +136,8 @@ export class Rebuilds {
     const { opStore, wanted } = this.#options;
     const facts = { stream, shown, build, wanted, floor: 0n, reason };
     const step = nextEpochStep(facts);
-    return step.kind === 'start' ? nextEpochStep({ ...facts, floor: await opStore.floor(stream) }) : step;
+    if (step.kind !== 'start' && step.kind !== 'remove') return step;
+    return nextEpochStep({ ...facts, floor: await opStore.floor(stream) });
   }
 
   /** Returns the step that was taken, `continue` after a start, and RETRY if another worker came first. */
@@ -138,6 +149,13 @@ export class Rebuilds {
       metrics.epoch('build');
       log[step.why === 'operator' ? 'warn' : 'info'](logFields(stream, build), STARTED[step.why]);
       return { kind: 'continue', build };
+    }
+    if (step.kind === 'remove') {
+      const { epoch, watermark, version, notes } = step.shown;
+      const { kinds, revisions } = step.removal;
+      if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) === 'conflict') return RETRY;
+      log.info({ ...logFields(stream, step.shown), kinds }, 'kinds removed from the view: their rows will be deleted');
+      return { ...step, shown: { ...step.shown, version: version + 1, revisions } };
     }
     if (step.kind === 'abandon') {
       await views.abandonBuild(stream, step.build.epoch);

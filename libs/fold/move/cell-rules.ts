@@ -4,7 +4,7 @@ import { DELETION, type RegisterChange, type StoredCell, type StoredMark } from 
 import { parsePartitionName, parseStreamName } from '@tidemark/wire';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { ANY_DOMAIN, type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
-import { totalsOf } from '../totals/epoch-totals.ts';
+import { epochRulesOf } from '../totals/epoch-totals.ts';
 import { hasReducersOf, withoutTotals } from '../totals/revisions.ts';
 import type { CellRules } from './move-views.ts';
 
@@ -33,7 +33,7 @@ export class ReducedRules implements CellRules {
     if (isBuiltIn(mark) && !reducers?.some(isOwnEventReducer)) return () => 'higher';
     if (reducers === null || !hasReducersOf(revisionsOf(reducers), mark.revisions))
       throw refusal(stream, 'it was folded with other reducers: set FOLD_REDUCERS as for the fold-worker');
-    const totals = totalsOf(mark.revisions)?.kinds;
+    const totals = epochRulesOf(mark.revisions)?.kinds;
     const table = parseStreamName(parsePartitionName(stream)?.table ?? stream)?.table;
     const isRecord = ({ kind, field }: StoredCell): boolean =>
       kind === table && field === 'body' && !reducers.some(({ reshapes }) => reshapes?.(table));

@@ -16,6 +16,9 @@ import { digestsOf, type Reducer, Reducers, revisionsOf } from '../reducers/redu
 import { NO_METRICS, SILENT_LOG } from '../worker/report.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import { StreamProjector } from '../project/stream-projector.ts';
+import { unwantedKinds } from '../epochs/removed-rows.ts';
+import { isSameView } from '../read/table-marks.ts';
+import { isGapOf } from '../totals/gaps.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { Groups } from '../totals/group-cache.ts';
 import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
@@ -49,7 +52,7 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
     throw new Fault('conflict', 'it was folded with other reducers than those of FOLD_REDUCERS');
   const assertComparable = async () => {
     if (!(await canRebuild(opStore, stream, mark))) throw new Fault('conflict', 'ops were removed from its log');
-    if ((await views.mark(stream))?.epoch !== mark.epoch) throw new Fault('conflict', 'it was rebuilt concurrently');
+    if (!isSameView(mark, await views.mark(stream))) throw new Fault('conflict', 'it was rebuilt concurrently');
   };
   await assertComparable();
   const { foldedThrough } = mark.watermark;
@@ -75,9 +78,12 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
   const wrong = new Map<string, ViewDifference>();
   // These show something of an op below the watermark that the log does not give. No later op explains that.
   const certain = new Set<string>();
+  const unwanted = unwantedKinds(mark);
+  for (const kind of unwanted) kinds.delete(kind);
   for (const kind of kinds) {
     const isTotal = totals?.kinds.has(kind) === true;
     for await (const pair of differences(views, scratch, stream, kind)) {
+      if (pair.shown && isGapOf(unwanted, pair.shown)) continue;
       const difference = await judge(views, stream, mark.epoch, pair, isTotal);
       const { name } = difference;
       wrong.set(name, unsure.has(name) ? { ...difference, kind: 'parked' } : difference);

@@ -5,7 +5,7 @@ import { opTraceparent } from '@tidemark/wire';
 import type { Uncovered } from './mark-saver.ts';
 import type { Reduced, Reducers } from '../reducers/reducer.ts';
 import type { FoldMetrics, OpEnd } from '../worker/report.ts';
-import { totalsOf } from '../totals/epoch-totals.ts';
+import { epochRulesOf } from '../totals/epoch-totals.ts';
 
 export type OpCounts = Readonly<Record<OpEnd, number>>;
 
@@ -63,7 +63,7 @@ export class OpProjector {
     attempts = 1,
   ): Promise<FoldedOps> {
     this.#metrics?.reduced(ops.length);
-    const { kinds: totals, onlyCounted } = totalsOf(revisions) ?? {};
+    const { kinds: totals, onlyCounted } = epochRulesOf(revisions) ?? {};
     const isOfTotal = ({ kind }: ViewChange) => totals?.has(kind) === true;
     const reductions: Reduction[] = [];
     const unfoldable: Unfoldable[] = [];

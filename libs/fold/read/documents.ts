@@ -39,7 +39,7 @@ export async function findDocument(
   id: string,
   totals?: TotalsNotices,
 ): Promise<Found | null> {
-  return readKind(views, stream, kind, totals, async (reader, table) => {
+  return readKind(views, stream, kind, totals, 'document', async (reader, table) => {
     const document = await reader.document(stream, kind, id);
     if (document === null) return null;
     return {
@@ -55,12 +55,16 @@ async function readKind<Result>(
   stream: string,
   kind: string,
   totals: TotalsNotices | undefined,
+  what: 'document' | 'page',
   read: (reader: Reader, table: TableMarks) => Promise<Result>,
 ): Promise<Result> {
   const marksFor = () => totals?.marksFor(stream, kind) ?? TableMarks.read(views, [stream]);
   const first = await marksFor();
-  if (first.partitions.length === 0) return read(views, first);
+  // The rows of a total or of records may be removed during the read, which only a second read of the mark shows.
+  const isRemovable = totalOf(first, kind) !== null || (what === 'page' && totals?.partitions.isRecords(stream, kind));
+  if (first.partitions.length === 0 && !isRemovable) return read(views, first);
   return first.inOneEpoch(views, marksFor, async (table) => {
+    if (table.partitions.length === 0) return read(views, table);
     const total = totalOf(table, kind);
     if (total === null && !totals!.partitions.isRecords(stream, kind) && (await table.kinds(views)).has(kind))
       throw notMergeable(table, kind);
@@ -94,7 +98,7 @@ export async function findDocuments(
   filter: Where,
   totals?: TotalsNotices,
 ): Promise<Found> {
-  return readKind(views, stream, kind, totals, async (reader, table) => {
+  return readKind(views, stream, kind, totals, 'page', async (reader, table) => {
     const total = totalOf(table, kind);
     const where = total?.filterOf(filter) ?? filter;
     const page = await reader.documents(stream, kind, after, limit, undefined, where);

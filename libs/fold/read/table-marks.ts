@@ -1,6 +1,8 @@
 import { Fault } from '@tidemark/kernel';
 import type { StoredMark, StreamMark, Views } from '@tidemark/views';
 import type { FoldedThrough } from '@tidemark/wire/responses';
+import { unwantedKinds } from '../epochs/removed-rows.ts';
+import { removedIn } from '../totals/revisions.ts';
 
 const ATTEMPTS_MAX = 3;
 
@@ -36,7 +38,9 @@ export class TableMarks {
   }
 
   async kinds(views: Pick<Views, 'kinds'>): Promise<Set<string>> {
-    return new Set((await Promise.all(this.marks.map(({ stream, mark }) => views.kinds(stream, mark.epoch)))).flat());
+    const kinds = await Promise.all(this.marks.map(({ stream, mark }) => views.kinds(stream, mark.epoch)));
+    const unwanted = this.marks.flatMap(({ mark }) => unwantedKinds(mark));
+    return new Set(kinds.flat().filter((kind) => !unwanted.includes(kind)));
   }
 
   /**
@@ -52,8 +56,13 @@ export class TableMarks {
     const result = read(this);
     await result.catch(() => {});
     const now = await Promise.all(this.marks.map(({ stream }) => views.mark(stream)));
-    if (this.marks.every(({ mark }, at) => mark.epoch === now[at]?.epoch)) return result;
+    if (this.marks.every(({ mark }, at) => isSameView(mark, now[at] ?? null))) return result;
     if (attemptsLeft > 1) return (await renew()).inOneEpoch(views, renew, read, attemptsLeft - 1);
     throw new Fault('deadline', 'the view was rebuilt several times during the read: retry', { retryAfterMs: 1000 });
   }
+}
+
+/** A removal counts like a switch, because rows may have been deleted during the read. */
+export function isSameView(before: StoredMark, now: StoredMark | null): boolean {
+  return before.epoch === now?.epoch && removedIn(before.revisions).length === removedIn(now.revisions).length;
 }

@@ -1,8 +1,8 @@
-import type { Views } from '@tidemark/views';
+import type { Document, Views } from '@tidemark/views';
 import { type GapReason, type JsonValue, type TotalGap, memberField, readJson } from '@tidemark/wire';
 import { MergedViews } from '../read/merge.ts';
 import type { TableMarks } from '../read/table-marks.ts';
-import { entryIn, isFirstFormat } from './revisions.ts';
+import { entryIn, isFirstFormat, removedIn } from './revisions.ts';
 import { BODY, Total } from './total.ts';
 
 /**
@@ -22,17 +22,23 @@ export function gapRecord(total: string, reason: GapReason, field: string): Json
   return readJson(JSON.stringify({ total, reason, field }));
 }
 
+/** Whether the document counts gaps of one of these totals. Those few rows stay when a total is removed. */
+export function isGapOf(totals: readonly string[], { kind, id }: Pick<Document, 'kind' | 'id'>): boolean {
+  return kind === GAPS.rule.name && totals.some((total) => id.startsWith(`[${JSON.stringify(total)},`));
+}
+
 /** Returns null if an epoch does not count its gaps. */
 export async function readGaps(stored: Views, table: TableMarks): Promise<TotalGap[] | null> {
   if (table.marks.some(({ mark }) => isFirstFormat(entryIn(mark.revisions)?.definition ?? ''))) return null;
   const views = MergedViews.of(stored, table, GAPS);
+  const removed = table.marks.flatMap(({ mark }) => removedIn(mark.revisions));
   const gaps: TotalGap[] = [];
   for (let after: string | null = null; ;) {
     const { documents, next } = await views.documents(table.stream, GAPS.rule.name, after, 100);
     for (const { id, fields } of documents) {
       const { value } = fields.get(BODY)!.members.get('')!;
       const { total, reason, field } = JSON.parse(value) as TotalGap;
-      gaps.push({ total, reason, field, events: GAPS.groupOf(id, value, 0n).count });
+      if (!removed.includes(total)) gaps.push({ total, reason, field, events: GAPS.groupOf(id, value, 0n).count });
     }
     if (next === null) return gaps;
     after = next;

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Fault, LruMap, type Sleeper } from '@tidemark/kernel';
-import type { FoldRules, TotalRule } from '@tidemark/tables';
+import { type FoldRules, type TotalRule, changesFold } from '@tidemark/tables';
 import type { Document, StoredMark, Views } from '@tidemark/views';
 import { type QueryWarning, parseStreamName } from '@tidemark/wire';
 import { erasedThrough } from '../epochs/epoch-step.ts';
@@ -12,7 +12,16 @@ import { LOG_WAIT_MS, type Partitions, type Rules } from '../worker/partitions.t
 import { doubtsAbout, messagesOf, omissionWarnings } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { readGaps } from './gaps.ts';
-import { type Definition, definitionOf, definitionText, entryIn, inCurrentFormat, replaces } from './revisions.ts';
+import {
+  type Definition,
+  definitionOf,
+  definitionText,
+  entryIn,
+  findRemoval,
+  inCurrentFormat,
+  removedIn,
+  replaces,
+} from './revisions.ts';
 import type { Total } from './total.ts';
 
 export interface TotalsNoticesOptions extends ErasureParts {
@@ -56,12 +65,8 @@ export class TotalsNotices {
   saw(stream: string, mark: StoredMark, isKept = false): void {
     const known = this.#seen.get(stream);
     this.#seen.delete(stream);
-    if (
-      entryIn(mark.revisions) === null &&
-      !validOf(this.partitions.cachedRulesOf(stream))?.totals.length &&
-      !mark.notes?.lostCommits
-    )
-      return;
+    const rules = validOf(this.partitions.cachedRulesOf(stream));
+    if (entryIn(mark.revisions) === null && !(rules && changesFold(rules)) && !mark.notes?.lostCommits) return;
     if (this.#seen.size >= STREAMS_MAX) this.#seen.delete(this.#seen.keys().next().value!);
     this.#seen.set(stream, { mark, isKept: isKept || (known?.isKept === true && known.mark.epoch === mark.epoch) });
   }
@@ -81,16 +86,21 @@ export class TotalsNotices {
 
   /**
    * Returns true if the kind is in the table's file, and a rebuild is about to bring it. Throws `conflict` if no
-   * rebuild will, since an empty result would stay wrong.
+   * rebuild will, since an empty result would stay wrong, and `not_found` for a removed total.
    */
   async isAwaited(stream: string, kind: string, mark: StoredMark | null): Promise<boolean> {
     const rules = await this.#rulesOf(stream);
     if (mark !== null) this.#options.onRead(stream, mark);
     if (kind === (rules ?? (mark && definitionIn(mark)))?.table) return this.#areRecordsAwaited(stream, mark);
-    if (mark === null || !(await this.ruleInFile(stream, kind)) || namesIn(mark).includes(kind)) return false;
+    if (mark === null || namesIn(mark).includes(kind)) return false;
+    const missing = `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(kind)}`;
+    if (!rules?.totals.some(({ name }) => name === kind)) {
+      if (removedIn(mark.revisions).includes(kind)) throw new Fault('not_found', `${missing}: it was removed`);
+      return false;
+    }
     const problem = await this.#findDisagreement(stream, mark);
     if (problem === null) return true;
-    throw new Fault('conflict', `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(kind)}: ${problem}`);
+    throw new Fault('conflict', `${missing}: ${problem}`);
   }
 
   async #areRecordsAwaited(stream: string, mark: StoredMark | null): Promise<boolean> {
@@ -307,8 +317,12 @@ export class TotalsNotices {
     if (definitionText(rules) === (entry && inCurrentFormat(entry.definition))) return null;
     const file = `the file of table ${JSON.stringify(rules.table)}`;
     const what = rules.documents === definitionIn(mark)?.documents ? 'the totals' : 'the "documents" and totals';
-    if (replaces(rules, entry))
-      return isKept || this.partitions.isKept(stream) ? `${what} in ${file} cannot be computed, ${OPS_DELETED}` : null;
+    if (replaces(rules, entry)) {
+      const removal = findRemoval(rules, mark.revisions);
+      if (!this.partitions.isKept(stream) && (!isKept || removal?.isConfirmed)) return null;
+      if (removal?.isConfirmed === false) return `${file} ${unconfirmedText(rules, removal.kinds)}`;
+      return `${what} in ${file} cannot be computed, ${OPS_DELETED}`;
+    }
     if (entry === null) return null;
     const cure = `set "revision" to ${entry.revision + 1} to compute those of the file`;
     return rules.revision === entry.revision
@@ -331,6 +345,12 @@ const NO_FILE =
   'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
 const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
+
+function unconfirmedText({ table, revision }: FoldRules, kinds: readonly string[]): string {
+  const named = kinds.map((kind) => (kind === table ? 'the "documents"' : `the total ${kind}`)).join(' and ');
+  const fix = `repeat the tidemark table command with --yes, or add "discard": ${JSON.stringify({ revision, kinds })}`;
+  return `removes ${named}, but ops were deleted from the log, so this last copy stays active; undo the change, or to delete it for good, ${fix}`;
+}
 
 /** Returns nothing if the totals of the epoch have every event up to its watermark. */
 function lacksOf(mark: StoredMark): QueryWarning[] {

@@ -10,7 +10,7 @@ import {
   untraced,
 } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import type { FoldTables } from '@tidemark/tables';
+import { type FoldTables, changesFold } from '@tidemark/tables';
 import type { RosterEntry, StoredMark, Views } from '@tidemark/views';
 import { parsePartitionName } from '@tidemark/wire';
 import { backfillSeqBounds } from './backfill.ts';
@@ -23,6 +23,7 @@ import { type FoldMetrics, type FoldStatus, MarkFindings, NO_METRICS, SILENT_LOG
 import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
 import { countOf } from '../project/seq-ranges.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
+import { RemovedRows, unwantedKinds } from '../epochs/removed-rows.ts';
 import { type Due, StreamProjector } from '../project/stream-projector.ts';
 import { Partitions } from './partitions.ts';
 import { Sweep } from './sweep.ts';
@@ -163,7 +164,7 @@ export class FoldWorker {
     const partitions = (this.partitions = new Partitions(options));
     const wanted = (this.#wanted = new StreamRevisions(revisions, partitions.agreed));
     this.totals = new TotalsNotices({ ...options, partitions, onRead: (...read) => this.#queueIfOutdated(...read) });
-    const onRead = (stream: string, mark: StoredMark) => this.#saw(stream, mark);
+    const onRead = (stream: string, mark: StoredMark) => this.#read(stream, mark);
     this.#projector = new StreamProjector({
       pageOpsMax: PAGE_OPS_MAX,
       rangesMax: RANGES_MAX,
@@ -179,7 +180,7 @@ export class FoldWorker {
       onSaved: (stream, mark) => {
         this.#watch.saved(stream, mark);
         options.onProgress?.(stream);
-        onRead(stream, mark);
+        this.#saw(stream, mark);
       },
       onRead,
       yieldNow: () => this.#yieldNow(),
@@ -204,7 +205,9 @@ export class FoldWorker {
       this.#reviewTables(streams);
     });
     this.#reviewTables(
-      [...(options.tables?.all() ?? [])].filter(([, { totals }]) => totals.length > 0).map(([stream]) => stream),
+      [...(options.tables?.all() ?? [])]
+        .filter(([, rules]) => changesFold(rules) || rules.revision > 0)
+        .map(([stream]) => stream),
     );
   }
 
@@ -399,6 +402,16 @@ export class FoldWorker {
     if (isBehind && (this.#division?.expected(stream) ?? null) === null) this.#queue(stream, head);
   }
 
+  #read(stream: string, mark: StoredMark): void {
+    this.#saw(stream, mark);
+    if (unwantedKinds(mark).length > 0) this.#dropRemoved(stream);
+  }
+
+  #dropRemoved(stream: string): void {
+    const rows = new RemovedRows(this.#options.views, stream);
+    this.#tasks.add(`remove ${stream}`, async () => ((await rows.dropSome(DROPPED_ROWS_MAX)) ? 0 : null));
+  }
+
   #saw(stream: string, mark: StoredMark): void {
     this.#projector.forgetStale(stream, mark);
     this.#findings.read(stream, mark);
@@ -458,7 +471,7 @@ export class FoldWorker {
         this.#reviewTables((await this.partitions.layouts.streamsOf(stream)).slice(1));
         const mark = await this.#options.views.mark(stream);
         if (mark === null) return null;
-        this.#saw(stream, mark);
+        this.#read(stream, mark);
         await this.#projector.warnOfDeletedOps(stream, mark);
         this.#queueIfOutdated(stream, mark);
         return null;
@@ -476,6 +489,7 @@ export class FoldWorker {
 
   #schedule(stream: string, { build, drop, turn, kept }: Due): void {
     if (drop) this.#tasks.add(`drop ${stream}`, () => this.#dropRetired(stream));
+    if (drop) this.#dropRemoved(stream);
     if (turn) this.#queueAt(stream, turn.head, turn.atMs);
     if (build) this.#addBuild(stream);
     if (kept) this.totals.saw(stream, kept, true);

@@ -7,7 +7,7 @@ import { canRebuild } from '../epochs/rebuilds.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { Reducer } from '../reducers/reducer.ts';
 import { TableMarks } from '../read/table-marks.ts';
-import { definitionOf, definitionText, entryIn, inCurrentFormat, replaces } from '../totals/revisions.ts';
+import { definitionOf, definitionText, entryIn, findRemoval, inCurrentFormat, replaces } from '../totals/revisions.ts';
 
 interface PartitionsOptions {
   readonly opStore: OpStore;
@@ -95,8 +95,8 @@ export class Partitions {
       const entry = entryIn(mark.revisions);
       if (given && entry && definitionText(given) === inCurrentFormat(entry.definition)) continue;
       const stored = entry && { ...definitionOf(entry.definition), revision: entry.revision, indexed: [] };
-      if (given && replaces(given, entry) && !(await this.#canRebuild(stream)))
-        return { file, rules: stored, keptBy: stream };
+      const needsOps = given && replaces(given, entry) && !findRemoval(given, mark.revisions)?.isConfirmed;
+      if (needsOps && !(await this.#canRebuild(stream))) return { file, rules: stored, keptBy: stream };
       if (stored && stored.revision >= (rules?.revision ?? 0)) rules = stored;
     }
     return { file, rules };

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type Logger, asFault, compareUtf8 } from '@tidemark/kernel';
-import type { FoldTables } from '@tidemark/tables';
+import { type FoldTables, changesFold } from '@tidemark/tables';
 import type { Revisions, Roster, RosterEntry } from '@tidemark/views';
 import { fnv1a32 } from '@tidemark/wire';
 import { definitionText } from '../totals/revisions.ts';
@@ -87,8 +87,10 @@ export class Team {
 function nameOf({ revisions, tables }: TeamOptions): string {
   const reducers = [...revisions].map((entry) => JSON.stringify(entry));
   const totals = [...(tables?.all() ?? [])]
-    .filter(([, rules]) => rules.totals.length > 0)
-    .map(([stream, rules]) => JSON.stringify([stream, rules.revision, definitionText(rules)]));
+    .filter(([, rules]) => changesFold(rules))
+    .map(([stream, rules]) =>
+      JSON.stringify([stream, rules.revision, definitionText(rules), ...(rules.discard ?? [])]),
+    );
   return createHash('sha256')
     .update([...reducers, ...totals].sort().join())
     .digest('hex');

@@ -5,11 +5,21 @@ import type { Views } from '../port.ts';
 import { partOfDocument } from '../reading.ts';
 import { apply } from './apply.ts';
 import { listKinds, readCells, readDocument, readPage, searchRows } from './documents.ts';
-import { abandonBuild, dropEpochs, listMarks, marksOf, readMark, saveMark, startBuild, switchTo } from './marks.ts';
+import {
+  abandonBuild,
+  drop,
+  dropEpochs,
+  listMarks,
+  marksOf,
+  readMark,
+  saveMark,
+  startBuild,
+  switchTo,
+} from './marks.ts';
 import { listParked, park, unpark } from './parked.ts';
 import { readRegisters } from './registers.ts';
 import { probeViewsTable } from './tables.ts';
-import { ViewsTable } from './views-table.ts';
+import { ViewsTable, kindKeys } from './views-table.ts';
 
 export type { DynamoClient } from '@tidemark/driver/dynamodb';
 export { createViewsTable } from './tables.ts';
@@ -77,7 +87,12 @@ export function dynamoViews({ client, table: name, waits }: DynamoViewsOptions):
     startBuild: (...start) => open(() => startBuild(table, ...start)),
     switchTo: (...epoch) => open(() => switchTo(table, ...epoch)),
     abandonBuild: (...epoch) => open(() => abandonBuild(table, ...epoch)),
-    dropEpochs: (...drop) => open(() => dropEpochs(table, ...drop, PARALLEL_MAX)),
+    dropEpochs: (...step) => open(() => dropEpochs(table, ...step, PARALLEL_MAX)),
+    dropKind: (stream, epoch, kind, from, limit) =>
+      open(async () => {
+        const dropped = await drop(table, stream, kindKeys(epoch, kind, from), limit, PARALLEL_MAX);
+        return dropped > 0 ? from : null;
+      }),
     searchRows: (...seqs) => open(() => searchRows(table, ...seqs)),
     kinds: (...epoch) => open(() => listKinds(table, ...epoch)),
     cells: (...page) => open(() => readCells(table, ...page)),

@@ -255,7 +255,8 @@ export async function dropEpochs(table: ViewsTable, stream: string, limit: numbe
   return dropped;
 }
 
-async function drop(
+/** Deletes the first items of the range, and returns how many. */
+export async function drop(
   table: ViewsTable,
   stream: string,
   range: SortKeys,

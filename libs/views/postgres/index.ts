@@ -67,12 +67,25 @@ const KINDS = `
     FROM found WHERE name IS NOT NULL)
   SELECT name FROM found WHERE name IS NOT NULL`;
 
+/** Returns the last id, so that the next step need not pass the dead index entries of this one. */
+const DROP_KIND = `
+  WITH cells AS (
+    DELETE FROM view_cells WHERE ctid = ANY (ARRAY(
+      SELECT ctid FROM view_cells WHERE stream = $1 AND epoch = $2 AND kind = $3 AND id >= $4 ORDER BY id LIMIT $5))
+    RETURNING id
+  )
+  SELECT max(id) FROM cells`;
+
 function postgresViews(connection: PostgresConnection, documentBytesMax: number): Views {
   return {
     ...postgresMarks(connection),
     ...postgresEpochs(connection),
     ...postgresParked(connection),
     apply: (...given) => apply(connection, ...given),
+    async dropKind(...values) {
+      const [rows] = await connection.write<[string | null]>([{ text: DROP_KIND, values }], { plan: 'by_index' });
+      return rows?.[0]?.[0] ?? null;
+    },
     searchRows: (...given) => searchRows(connection, ...given),
     backfillSeqBounds: () => backfillSeqBounds(connection),
     kinds: async (...values) => (await connection.read<[string]>({ text: KINDS, values })).flat(),

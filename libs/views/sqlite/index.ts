@@ -56,6 +56,10 @@ const KINDS = `
     SELECT (SELECT min(kind) FROM cells WHERE stream = @stream AND epoch = @epoch AND kind > name) FROM found WHERE name IS NOT NULL)
   SELECT name FROM found WHERE name IS NOT NULL`;
 
+const DROP_KIND = `
+  DELETE FROM cells WHERE rowid IN (
+    SELECT rowid FROM cells WHERE stream = ? AND epoch = ? AND kind = ? AND id >= ? ORDER BY id LIMIT ?)`;
+
 function sqliteViews(file: string, handle: Handle, documentBytesMax: number): Views {
   const { apply } = prepareApply(handle);
   const { registers } = prepareRegisters(handle);
@@ -64,6 +68,7 @@ function sqliteViews(file: string, handle: Handle, documentBytesMax: number): Vi
   const parked = prepareParked(handle);
   const documents = prepareDocuments(handle, documentBytesMax);
   const kinds = handle.prepare<object, string>(KINDS).pluck();
+  const dropKind = handle.prepare(DROP_KIND);
   const probe = handle.prepare('SELECT 1 FROM marks LIMIT 1');
   const checkpoints = new BulkCheckpoints(file);
   const run = async <T>(work: () => T): Promise<T> => {
@@ -85,6 +90,9 @@ function sqliteViews(file: string, handle: Handle, documentBytesMax: number): Vi
     switchTo: (...given) => run(() => epochs.switchTo(...given)),
     abandonBuild: (...given) => run(() => epochs.abandonBuild(...given)),
     dropEpochs: (...given) => run(() => epochs.dropEpochs(...given)),
+    // Deleted rows leave the index at once, so the next call can begin at the same id.
+    dropKind: (stream, epoch, kind, from, limit) =>
+      run(() => (dropKind.run(stream, epoch, kind, from, limit).changes > 0 ? from : null)),
     searchRows: (...given) => run(() => searchRows(handle, ...given)),
     kinds: (stream, epoch) => run(() => kinds.all({ stream, epoch })),
     cells: (...given) => run(() => readCells(handle, ...given)),

@@ -145,6 +145,14 @@ export class MemoryViews implements Views {
     return dropped;
   }
 
+  async dropKind(stream: string, epoch: number, kind: string, from: string, limit: number): Promise<string | null> {
+    const rows = this.rows(stream, epoch, kind);
+    const left = [...rows.keys()].filter((id) => compareUtf8(id, from) >= 0);
+    const ids = left.sort(compareUtf8).slice(0, limit);
+    for (const id of ids) rows.delete(id);
+    return ids.at(-1) ?? null;
+  }
+
   async searchRows(
     stream: string,
     epoch: number,

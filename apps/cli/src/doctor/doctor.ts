@@ -22,6 +22,7 @@ import {
   warning,
   unreadStreams,
 } from '../health/findings.ts';
+import { growthNotes } from '../health/growth.ts';
 import { otherLog } from '../start/start-rules.ts';
 import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { serviceEnv } from '../start/supervisor.ts';
@@ -158,6 +159,7 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
     ...settings.flat(),
     ...(mismatch === null ? [] : [error('settings', mismatch, CORRECT)]),
     ...(deleted === null ? [] : [warning('tables', deleted, KEEP_THE_OPS)]),
+    ...(await growthNotes(env)),
     ...(stores.includes('embedded') || stores.includes('sqlite') ? [checkFolder(chosen.TIDEMARK_DATA)] : []),
     ...files,
     ...(stores.includes('postgres') && (env.DATABASE_URL || env.DATABASE_URL_FILE)

@@ -49,7 +49,7 @@ test.each([
   const line = `total calls plan --latest seats ${options}`;
   expect(await table(line)).toMatchObject({ code: 0, stderr: '' });
   expect(await partition()).toMatchObject({ code: 0, stderr: like(warning) });
-  expect(await table('total calls plan --remove')).toMatchObject({ code: 0, stderr: '' });
+  expect(await table('total calls plan --remove --yes')).toMatchObject({ code: 0, stderr: '' });
   expect(await table(line)).toMatchObject({ code: 0, stderr: like(warning) });
 });
 
@@ -60,4 +60,21 @@ test('a split names the paths of an export and the cost of small requests, and d
   expect(stderr).toContain('fewer than about 64 events');
   expect(stderr).not.toContain('warning');
   expect(await table('total calls peak --max price')).toMatchObject({ code: 0, stderr: '' });
+});
+
+test.each([
+  [0, /^$/],
+  [7, /ops of 0.calls were deleted.*--yes/],
+])('TOT-4: a removal at the floor %i is confirmed only by --yes, until something is added', async (floor, warning) => {
+  const relay = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => json(`{"head":9,"floor":${floor}}`));
+  const discard = () => JSON.stringify(readTable(place).discard);
+  expect((await table('total calls fine')).stdout).toContain('reads its whole log');
+  const printed = await table(`total calls fine --remove --json --relay ${relay.url}`).finally(() => relay.close());
+  expect([printed, discard()]).toMatchObject([{ code: 0, stderr: like(warning) }, undefined]);
+  await table('total calls fine --remove --yes');
+  expect(discard()).toBe('{"revision":2,"kinds":["fine"]}');
+  await table('documents calls off --yes');
+  expect(discard()).toBe('{"revision":3,"kinds":["fine","calls"]}');
+  await table('total calls fine');
+  expect(discard()).toBeUndefined();
 });

@@ -9,6 +9,7 @@ import type { Call } from '../kit/command.ts';
 import { prepareFolder } from '../init/init.ts';
 import { proposeFromFile } from './from-file.ts';
 import { fileOf, type Members, parseExactly, readTable, refuseInvalid, type TablePlace, writeTable } from './files.ts';
+import { planRemoval, revisionOf } from './removal.ts';
 import { ensureSecret, type NewSender, newSender, nextSteps, refuseNameOfRejects, senderMembers } from './sender.ts';
 import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
 
@@ -72,25 +73,42 @@ export async function total(call: Call): Promise<void> {
   const [tableName, name] = call.args;
   if (!tableName || !name) throw usage('total: give the table and a name for the total, such as: rides per_customer');
   const place = { folder: folderOfTables(), tenant: tenantOf(call), table: tableName };
+  if (call.flags.has('remove')) return removeTotal(call, place, name);
   const members = readTable(place);
   const before = (members.totals ?? {}) as Members;
   const isKnown = Object.hasOwn(before, name);
-  const removes = call.flags.has('remove');
-  if (removes && !isKnown) {
+  const rule = ruleOf(call, place, members);
+  const isSame = isKnown && JSON.stringify(before[name]) === JSON.stringify(rule);
+  const revision = revisionOf(members) + (isSame ? 0 : 1);
+  const { totals: _before, discard: _discard, ...others } = members;
+  const file = isSame ? fileOf(place) : writeTable(place, { ...others, revision, totals: { ...before, [name]: rule } });
+  const stream = streamName(place.tenant, tableName);
+  if (members.partitions) warnOfLatest(name, rule);
+  if (call.json) return sayJson({ stream, total: name, revision, written: isSame ? [] : [file] });
+  const what = isKnown ? 'replaced' : 'added';
+  say(isSame ? `${file} has this total already` : `wrote ${file}: ${what} the total ${name}, revision ${revision}`);
+  say(`read it with: tidemark documents ${stream} ${name}`);
+  if (!isSame) say(REBUILD_COST);
+}
+
+const REBUILD_COST = 'if the table has events, this reads its whole log, and needs as much space again as its view';
+
+/** With --yes the total may be gone from the file already, and the command only confirms that. */
+async function removeTotal(call: Call, place: TablePlace, name: string): Promise<void> {
+  const members = readTable(place);
+  const before = (members.totals ?? {}) as Members;
+  const isKnown = Object.hasOwn(before, name);
+  if (!isKnown && (!call.flags.has('yes') || name === place.table)) {
     const others = Object.keys(before).join(', ') || 'none';
     throw new Problem(`${fileOf(place)} has no total ${name}; it has: ${others}`, EXIT.notFound);
   }
-  const rule = removes ? undefined : ruleOf(call, place, members);
-  const isSame = isKnown && JSON.stringify(before[name]) === JSON.stringify(rule);
-  const revision = Number(JSON.stringify(members.revision ?? 0)) + (isSame ? 0 : 1);
-  const { totals: _before, ...others } = members;
-  const file = isSame ? fileOf(place) : writeTable(place, { ...others, revision, totals: { ...before, [name]: rule } });
-  const stream = streamName(place.tenant, tableName);
-  if (rule !== undefined && members.partitions) warnOfLatest(name, rule);
-  if (call.json) return sayJson({ stream, total: name, revision, written: isSame ? [] : [file] });
-  const what = removes ? 'removed' : isKnown ? 'replaced' : 'added';
-  say(isSame ? `${file} has this total already` : `wrote ${file}: ${what} the total ${name}, revision ${revision}`);
-  if (!removes) say(`read it with: tidemark documents ${stream} ${name}`);
+  const revision = revisionOf(members) + (isKnown ? 1 : 0);
+  const { discard, outcome } = await planRemoval(call, place, members, { kind: name, revision });
+  const file = writeTable(place, { ...members, revision, discard, totals: { ...before, [name]: undefined } });
+  if (!isKnown) complain(`${file} has no total ${name}, so this only confirms an earlier removal of that name`);
+  if (call.json)
+    return sayJson({ stream: streamName(place.tenant, place.table), total: name, revision, written: [file] });
+  sayAll([`wrote ${file}: removed the total ${name}, revision ${revision}`, outcome]);
 }
 
 function ruleOf(call: Call, place: TablePlace, members: Members): Members {
@@ -206,11 +224,15 @@ export async function documents(call: Call): Promise<void> {
   const place = { folder: folderOfTables(), tenant: tenantOf(call), table };
   const [members, isOn] = [readTable(place), state === 'on'];
   const isSame = (members.documents ?? true) === isOn;
-  const revision = Number(JSON.stringify(members.revision ?? 0)) + (isSame ? 0 : 1);
-  const written = isSame ? [] : [writeTable(place, { ...members, revision, documents: isOn ? undefined : false })];
+  const revision = revisionOf(members) + (isSame ? 0 : 1);
+  const isWritten = !isSame || (!isOn && call.flags.has('yes'));
+  const changed = { ...members, revision, documents: isOn ? undefined : false };
+  if (isWritten) refuseInvalid(place, changed);
+  const removal = isWritten && !isOn ? await planRemoval(call, place, members, { kind: table, revision }) : null;
+  const written = isWritten ? [writeTable(place, { ...changed, discard: removal?.discard })] : [];
   if (call.json) return sayJson({ stream: streamName(place.tenant, table), documents: isOn, revision, written });
-  say(`${isSame ? 'did not change' : 'wrote'} ${fileOf(place)}: documents are ${state}, revision ${revision}`);
-  if (!isSame) say('this rebuilds the view, and has no effect if ops of the table were deleted');
+  say(`${isWritten ? 'wrote' : 'did not change'} ${fileOf(place)}: documents are ${state}, revision ${revision}`);
+  if (isWritten) say(removal?.outcome ?? `${REBUILD_COST}; it has no effect if ops were deleted`);
 }
 
 export async function list(call: Call): Promise<number> {

@@ -58,6 +58,8 @@ export const table: Group = {
         'where JSON': 'count only matching records; syntax as in tidemark documents',
         force: 'accept fields outside the schema',
         remove: 'remove it instead',
+        yes: 'with --remove: delete it even if ops were deleted, so that it can never be computed again',
+        ...targetOptions('relay'),
       },
       run: async (call) => (await work()).total(call),
     },
@@ -74,8 +76,9 @@ export const table: Group = {
       run: async (call) => (await import('./partition.ts')).partition(call),
     },
     documents: {
-      summary: 'off keeps only the log and totals, which is faster and smaller; a change rebuilds',
+      summary: 'off keeps only the log and totals, which is faster and smaller; on rebuilds',
       args: 'TABLE on|off',
+      options: { yes: 'with off: delete them even if they are the last copy of the events', ...targetOptions('relay') },
       run: async (call) => (await work()).documents(call),
     },
     list: {

@@ -21,6 +21,12 @@ class BuildsErasedOps extends MemoryViews {
   }
 }
 
+class DropsKindAtOnce extends MemoryViews {
+  override dropKind(stream: string, epoch: number, kind: string, from: string): Promise<string | null> {
+    return super.dropKind(stream, epoch, kind, from, Infinity);
+  }
+}
+
 class FindsNoKinds extends MemoryViews {
   override async kinds(): Promise<string[]> {
     return [];
@@ -80,6 +86,7 @@ class SwitchesForItselfAlone extends MemoryViews {
 
 export const epochMutants: Mutants = {
   buildsErasedOps: (store) => new BuildsErasedOps(store),
+  dropsKindAtOnce: (store) => new DropsKindAtOnce(store),
   findsNoKinds: (store) => new FindsNoKinds(store),
   findsNoRows: (store) => new FindsNoRows(store),
   showsUnmarkedRows: (store) => new ShowsUnmarkedRows(store),

@@ -56,6 +56,33 @@ export const epochCases: readonly ConformanceCase<ViewsHarness>[] = [
     },
   },
   {
+    title: 'TOT-4: a kind is deleted in bounded steps, and other kinds, epochs and streams keep their rows',
+    kills: 'dropsKindAtOnce',
+    async run({ open }) {
+      const views = await open();
+      const ids = ['1', '2', 'x#y', 'é', '😀'];
+      const places: [string, number, string][] = [
+        [STREAM, EPOCH, 'a'],
+        [STREAM, EPOCH, 'a#b'],
+        [STREAM, EPOCH, 'ab'],
+        [STREAM, 2, 'a'],
+        ['other', EPOCH, 'a'],
+      ];
+      for (const [stream, epoch, kind] of places)
+        await views.apply(
+          stream,
+          epoch,
+          ids.map((id) => change({ kind, id })),
+        );
+      for (const place of places) {
+        let steps = 0;
+        let from = await views.dropKind(...place, '', 2);
+        for (; from !== null && steps < ids.length; steps++) from = await views.dropKind(...place, from, 2);
+        deepEqual([place, steps, await views.dropKind(...place, '', 2)], [place, 3, null]);
+      }
+    },
+  },
+  {
     title: 'LIF-17: each kind of a stream and epoch is listed once',
     kills: 'findsNoKinds',
     async run({ open }) {

@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import type { Watermark } from '@tidemark/wire/responses';
 import { ask } from '../testing/http.ts';
 import { EraseSite } from './erase-site.ts';
@@ -20,11 +21,12 @@ export async function livesWithoutDocuments(settings: Record<string, string> = {
   };
   const turn = async (state: string, revision: number) => {
     await run(`table documents rides ${state}`);
-    while ((await ask<Pick<Watermark, 'revisions'>>(`${stream}/watermark`)).revisions['(totals)'] !== revision)
-      await follow();
+    const fetchMark = () => ask<Pick<Watermark, 'revisions'>>(`${stream}/watermark`);
+    await until(async () => (await fetchMark()).revisions['(totals)'] === revision);
   };
   try {
     await at.load(`${HEAD}r1,Ana,10\n`);
+    await follow();
     await turn('off', 1);
     await at.load(`${HEAD}r2,Bo,20\n`);
     expect(await at.minutes()).toEqual({ Ana: 10, Bo: 20 });

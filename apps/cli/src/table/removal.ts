@@ -1,0 +1,65 @@
+import { partitionNames, streamName } from '@tidemark/wire';
+import type { StreamEnds } from '@tidemark/wire/responses';
+import { targetOf } from '../context/contexts.ts';
+import { type Api, streamRoute } from '../kit/api.ts';
+import type { Call } from '../kit/command.ts';
+import { complain, confirmByTyping, Problem } from '../kit/terminal.ts';
+import type { Members, TablePlace } from './files.ts';
+
+export interface PlannedRemoval {
+  /** The new `discard` of the table's file. */
+  readonly discard: { readonly revision: number; readonly kinds: readonly string[] } | undefined;
+  /** What the fold-worker will do. */
+  readonly outcome: string;
+}
+
+export const revisionOf = ({ revision = 0 }: Members): number => Number(JSON.stringify(revision));
+
+/**
+ * Asks for confirmation if `kind`, which `revision` removes, is the last copy of its events. The fold-worker enforces
+ * this, so the file can also be written without a confirmation, and while the relay is unreachable.
+ */
+export async function planRemoval(
+  call: Call,
+  place: TablePlace,
+  before: Members,
+  { kind, revision }: { readonly kind: string; readonly revision: number },
+): Promise<PlannedRemoval> {
+  // The fold-worker may not have applied the previous removal yet.
+  const kinds = new Set(confirmedIn(before));
+  const plan = (outcome: string): PlannedRemoval => ({
+    discard: kinds.size > 0 ? { revision, kinds: [...kinds] } : undefined,
+    outcome,
+  });
+  if (!call.flags.has('yes') && !kinds.has(kind)) {
+    const stream = streamName(place.tenant, place.table);
+    const isLastCopy = await hasDeletedOps(targetOf(call).api('relay'), stream).catch(nullIfProblem);
+    if (isLastCopy === null) return plan(`${DELETES}; if ops of the table were deleted, repeat this with --yes`);
+    if (!isLastCopy) return plan(DELETES);
+    complain(`warning: ops of ${stream} were deleted, so ${kind} can never be computed again; removing it needs --yes`);
+    if (!process.stdin.isTTY || call.json)
+      return plan(`the fold-worker keeps ${kind} until you repeat this with --yes`);
+    await confirmByTyping(kind);
+  }
+  kinds.add(kind);
+  return plan(`${DELETES}, even if they are the last copy`);
+}
+
+const DELETES = 'the fold-worker deletes the rows in the background';
+
+function confirmedIn(members: Members): string[] {
+  const discard = (members.discard ?? {}) as Members;
+  return revisionOf(discard) === revisionOf(members) && Array.isArray(discard.kinds) ? discard.kinds : [];
+}
+
+async function hasDeletedOps(relay: Api, table: string): Promise<boolean> {
+  const fetchEnds = (stream: string) => relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const first = await fetchEnds(table);
+  const others = await Promise.all(partitionNames(table, first.partitions ?? 0).map(fetchEnds));
+  return [first, ...others].some(({ floor, erased_through = 0 }) => BigInt(floor) > BigInt(erased_through));
+}
+
+function nullIfProblem(thrown: unknown): null {
+  if (thrown instanceof Problem) return null;
+  throw thrown;
+}

@@ -1,0 +1,43 @@
+import type { StoredMark, Views } from '@tidemark/views';
+import { definitionOf, entryIn, removedIn } from '../totals/revisions.ts';
+
+/**
+ * One pass that deletes the rows of the kinds that were removed from a stream's shown epoch (TOT-4). A kind never
+ * returns to its epoch, so any number of workers may do this at any time. A worker that has not seen the removal yet
+ * may write such rows again, so every sweep makes another pass.
+ */
+export class RemovedRows {
+  readonly #views: Pick<Views, 'mark' | 'dropKind'>;
+  readonly #stream: string;
+  /** The id at which each kind continues, or null if it is done. */
+  readonly #positions = new Map<string, string | null>();
+
+  constructor(views: Pick<Views, 'mark' | 'dropKind'>, stream: string) {
+    this.#views = views;
+    this.#stream = stream;
+  }
+
+  /** Deletes at most `limit` rows. Returns false at the end of the pass. */
+  async dropSome(limit: number): Promise<boolean> {
+    // The mark is read for every step, because a failover may have undone the removal.
+    const mark = await this.#views.mark(this.#stream);
+    if (mark === null) return false;
+    for (const kind of unwantedKinds(mark)) {
+      const key = `${mark.epoch} ${kind}`;
+      const from = this.#positions.get(key);
+      if (from === null) continue;
+      this.#positions.set(key, await this.#views.dropKind(this.#stream, mark.epoch, kind, from ?? '', limit));
+      return true;
+    }
+    return false;
+  }
+}
+
+/** The kinds that may have rows in the epoch although they are not part of it. */
+export function unwantedKinds({ revisions }: StoredMark): string[] {
+  const entry = entryIn(revisions);
+  if (entry === null) return [];
+  const { table, totals, documents } = definitionOf(entry.definition);
+  // In a table without totals, a worker of 0.3.0 writes documents although they are off.
+  return [...removedIn(revisions), ...(documents === false && totals.length === 0 ? [table] : [])];
+}
