@@ -105,6 +105,27 @@ function cutting(then: 'archive' | 'delete', weight: number): Action {
   };
 }
 
+/** It often deletes sales first, after which the removal needs a confirmation. The previous release cannot give one. */
+function removing(kind: rules.Removable, command: readonly string[]): Action {
+  return {
+    async run(model, site, pick) {
+      const canDelete = model.isReceiverUp && !has(model, '0.sales', 'archived') && !has(model, '0.sales', 'deleted');
+      // The first option of a deletion is the table of the sales.
+      if (pick([false, canDelete])) await cutting('delete', 1).run(model, site, (options) => options[0]!);
+      const isConfirmed = pick([true, true, false]) && model.isUpgraded;
+      const { minimum, kinds, discard } = rules.fileOf(model);
+      if (!kinds.includes(kind) && !isConfirmed) return;
+      await site.tidemark('table', ...command, ...(isConfirmed ? ['--yes'] : []));
+      if (kinds.includes(kind))
+        rules.revise(model, { minimum, kinds: kinds.filter((one) => one !== kind), discard: new Set(discard) });
+      if (isConfirmed) rules.fileOf(model).discard.add(kind);
+      rules.applyTableFile(model);
+      // Otherwise the next change could replace this file before the worker has read it.
+      await check(model, site);
+    },
+  };
+}
+
 async function untilCut(site: Deployment, name: StreamName, seq: number): Promise<void> {
   site.steps.push(`# wait until tidemark log readers shows the floor ${seq} for ${name}`);
   await untilPasses(async () => {
@@ -132,12 +153,14 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
   'change the total': {
     isConcurrent: true,
     async run(model, site, pick) {
-      model.fileRevision++;
-      if (pick([false, false, true])) model.withoutDocuments.push(model.fileRevision);
+      const kinds: rules.Removable[] = pick([false, false, true]) ? ['orders'] : ['sales', 'orders'];
+      rules.revise(model, { minimum: model.fileRevision + 1, kinds, discard: new Set() });
       writeTable(model, site);
       rules.applyTableFile(model);
     },
   },
+  'remove a total': removing('orders', ['total', 'sales', 'orders', '--remove']),
+  'turn documents off': removing('sales', ['documents', 'sales', 'off']),
   'add a consumer': adding('consumer', 1),
   'add a webhook': adding('webhook', 2),
   'move a cursor': {
@@ -266,13 +289,16 @@ export async function install(model: Model, site: Deployment, hasPacks: boolean)
   await site.start();
 }
 
-function writeTable({ fileRevision: revision, isSplit, withoutDocuments }: Model, site: Deployment): void {
-  const revenue = { by: ['customer'], sum: ['amount'], where: { amount: { gte: revision } } };
+function writeTable(model: Model, site: Deployment): void {
+  const { fileRevision: revision, isSplit } = model;
+  const { minimum, kinds, discard } = rules.fileOf(model);
+  const revenue = { by: ['customer'], sum: ['amount'], where: { amount: { gte: minimum } } };
   site.write('tables/0/tables/sales.json', {
     ...(isSplit ? { partitions: rules.PARTITIONS.length } : { ordered: true }),
-    ...(withoutDocuments.includes(revision) && { documents: false }),
+    ...(!kinds.includes('sales') && { documents: false }),
+    ...(discard.size > 0 && { discard: { revision, kinds: [...discard] } }),
     revision,
-    totals: { revenue },
+    totals: { revenue, ...(kinds.includes('orders') && { orders: { by: [] } }) },
   });
 }
 

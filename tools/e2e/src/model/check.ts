@@ -11,6 +11,8 @@ import {
   cursorsAt,
   entriesOf,
   isHealthy,
+  isRevenueOutdated,
+  shownOf,
   streamsOf,
   totalOf,
   unread,
@@ -78,6 +80,7 @@ export async function check(model: Model, site: Deployment): Promise<void> {
     await checkDocuments(model, site, stream);
   }
   await checkTotal(model, site);
+  await checkOrders(model, site);
   for (const reader of model.readers) await checkReader(model, site, reader);
   same(site.receiver.problems, [], 'the receiver');
 }
@@ -100,6 +103,8 @@ async function caughtUp(model: Model, site: Deployment): Promise<void> {
   // An empty table has no watermark that shows whether its file was reloaded.
   if (entriesOf(model, '0.sales').length === 0) await checkDocuments(model, site, '0.sales');
   if (model.revision < model.fileRevision)
+    assert.match(JSON.stringify(await site.get('fold-worker', '/readyz')), /ops were deleted/);
+  if (isRevenueOutdated(model))
     assert.ok((await site.get('fold-worker', TOTAL)).warning, 'an outdated total has no warning');
   for (const reader of model.readers.filter(({ kind }) => kind === 'webhook')) {
     for (const stream of await existing(site, reader.stream)) {
@@ -127,7 +132,7 @@ async function checkLog(model: Model, site: Deployment, stream: StreamName): Pro
 async function checkDocuments(model: Model, site: Deployment, stream: Source): Promise<void> {
   const route = `/v1/streams/${stream}/documents/${stream.replace('0.', '')}?limit=1000`;
   const entries = byId(entriesOf(model, stream));
-  if (stream === '0.sales' && model.withoutDocuments.includes(model.revision))
+  if (stream === '0.sales' && !shownOf(model).kinds.includes('sales'))
     return assert.rejects(site.get('fold-worker', route), /409.*documents\W+false/, 'documents that are turned off');
   const { documents, warning } = await site.get<Documents>('fold-worker', route);
   same(
@@ -138,7 +143,7 @@ async function checkDocuments(model: Model, site: Deployment, stream: Source): P
 }
 
 async function checkTotal(model: Model, site: Deployment): Promise<void> {
-  const [expected, isOutdated] = [totalOf(model), model.revision < model.fileRevision];
+  const [expected, isOutdated] = [totalOf(model), isRevenueOutdated(model)];
   const listed = await site.get<Documents>('fold-worker', TOTAL);
   same(
     listed.documents.map(({ fields }) => fields.body),
@@ -156,6 +161,16 @@ async function checkTotal(model: Model, site: Deployment): Promise<void> {
     [expected, isOutdated || matchesNothing],
     `the query, and whether it warns: ${warning}`,
   );
+}
+
+async function checkOrders(model: Model, site: Deployment): Promise<void> {
+  const { length } = entriesOf(model, '0.sales');
+  if (length === 0) return;
+  const response = site.get<{ rows: object[] }>('fold-worker', '/v1/streams/0.sales/totals/orders');
+  if (shownOf(model).kinds.includes('orders')) return same((await response).rows, [{ count: length }], 'the orders');
+  // Nothing shows when a worker has loaded a file that it cannot apply, so either refusal is right.
+  const refusal = model.revision < model.fileRevision ? /: 40[49] .*has no total/ : /: 404 .*has no total/;
+  await assert.rejects(response, refusal, 'a removed total');
 }
 
 async function checkReader(model: Model, site: Deployment, reader: Reader): Promise<void> {

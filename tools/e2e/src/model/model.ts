@@ -66,7 +66,18 @@ export interface Invoice {
   readonly arrivals: 'earlier' | 'now' | 'later';
 }
 
-/** The total counts the sales whose amount is at least `revision`. */
+/** The documents of the sales, and a second total, which counts them. */
+export type Removable = 'sales' | 'orders';
+
+/** One revision of the file of the sales. */
+export interface Definition {
+  /** The total `revenue` counts the sales with at least this amount. */
+  readonly minimum: number;
+  readonly kinds: readonly Removable[];
+  /** The kinds whose removal is confirmed. */
+  readonly discard: Set<Removable>;
+}
+
 export interface Stored {
   streams: Record<StreamName, Stream>;
   readers: Reader[];
@@ -80,8 +91,8 @@ export interface Model extends Stored {
   isUpgraded: boolean;
   isReceiverUp: boolean;
   fileRevision: number;
-  /** The revisions in which the table has no documents. */
-  readonly withoutDocuments: number[];
+  /** The first is that of revision 1. */
+  readonly definitions: Definition[];
   /** The table's file has partitions. */
   isSplit: boolean;
   wasRestored: boolean;
@@ -101,7 +112,7 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
     isUpgraded,
     isReceiverUp: true,
     fileRevision: 1,
-    withoutDocuments: [],
+    definitions: [{ minimum: 1, kinds: ['sales', 'orders'], discard: new Set() }],
     isSplit: false,
     wasRestored: false,
     files: [],
@@ -133,9 +144,21 @@ export function addEntries(model: Model, source: Source, count: number): Entry[]
     .map((event_id) => place(model, source, { event_id, amount: ++model.serial, customer: `c${model.serial % 3}` }));
 }
 
-/** A changed total takes effect unless it would need deleted events. */
+export const shownOf = ({ definitions, revision }: Model): Definition => definitions[revision - 1]!;
+export const fileOf = ({ definitions }: Model): Definition => definitions.at(-1)!;
+export const isRevenueOutdated = (model: Model): boolean => shownOf(model).minimum !== fileOf(model).minimum;
+
+export function revise(model: Model, definition: Definition): void {
+  model.definitions.push(definition);
+  model.fileRevision++;
+}
+
+/** After a deletion, a change takes effect only if it consists of confirmed removals. */
 export function applyTableFile(model: Model): void {
-  if (!has(model, '0.sales', 'deleted')) model.revision = model.fileRevision;
+  const { kinds, discard } = fileOf(model);
+  const isConfirmed = shownOf(model).kinds.every((kind) => kinds.includes(kind) || discard.has(kind));
+  if (!has(model, '0.sales', 'deleted') || (isConfirmed && !isRevenueOutdated(model)))
+    model.revision = model.fileRevision;
 }
 
 export function erase(model: Model, source: Source): void {
@@ -196,7 +219,7 @@ export function exportSales(model: Model): Set<ExportedFile['state'] | 'deleted'
 }
 
 export function totalOf(model: Model): object[] {
-  const counted = entriesOf(model, '0.sales').filter(({ amount }) => amount >= model.revision);
+  const counted = entriesOf(model, '0.sales').filter(({ amount }) => amount >= shownOf(model).minimum);
   return [...Map.groupBy(counted, ({ customer }) => customer)].sort().map(([customer, own]) => ({
     customer,
     count: own.length,
