@@ -445,6 +445,13 @@ export interface MarkNotes {
   readonly erasedThrough?: bigint;
   /** Seqs that a worker is about to skip. Its totals may pass them before it saves the watermark that says so. */
   readonly skipping?: readonly SeqRange[];
+  /** Unreadable ops that the totals lack, even if they are no longer parked. */
+  readonly uncounted?: readonly SeqRange[];
+  /**
+   * The build has reached the shown epoch at `through`. It is held back while `lacking`, the number of ops that only
+   * the shown totals have counted, is above 0.
+   */
+  readonly caughtUp?: { readonly through: bigint; readonly lacking: number };
   /** The epoch began as a copy from another store, where its mark had this epoch and version: `3.1520`. */
   readonly copyOf?: string;
 }

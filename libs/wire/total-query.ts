@@ -52,6 +52,8 @@ export const WARNING_CAUSES = [
   'ties',
   'definition',
   'old-format',
+  'unreadable-ops',
+  'held-rebuild',
   'deleted-ops',
   'lost-ops',
   'skipped-ops',

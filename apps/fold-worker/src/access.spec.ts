@@ -37,7 +37,7 @@ test('SEC-1: every route of the fold worker needs the right to read its stream, 
   const routes = routesOf(app).filter(
     ({ method, url }) => method !== 'HEAD' && !['/v1/openapi.json', '/v1/caller'].includes(url),
   );
-  expect(routes).toHaveLength(25);
+  expect(routes).toHaveLength(27);
   for (const { method, url } of routes) {
     const reads = url.endsWith('/totals/:name') ? 'query' : 'read';
     const action = method === 'GET' && !OPERATOR.test(url) ? reads : method === 'GET' ? 'observe' : 'admin';

@@ -15,6 +15,8 @@ const STREAM_ROUTES: Readonly<Record<string, Action>> = {
   'POST /v1/streams/:stream/parked/:seq/retry': 'admin',
   'DELETE /v1/streams/:stream/parked/:seq': 'admin',
   'POST /v1/streams/:stream/rebuild': 'admin',
+  'POST /v1/streams/:stream/rebuild/accept': 'admin',
+  'DELETE /v1/streams/:stream/rebuild': 'admin',
   'DELETE /v1/streams/:stream': 'admin',
 };
 

@@ -86,7 +86,14 @@ describe('what the fold worker answers', () => {
     expect(await ask('POST', '/v1/streams/none/rebuild')).toBe(404);
     expect(await ofStream('/rebuild', 'POST')).toBe(202);
     expect(await ofStream('/rebuild', 'POST')).toBe(409);
+    expect(await ofStream('/rebuild/accept', 'POST')).toBe(409);
+    const { epoch, watermark, version, revisions } = (await fold.views.build(STREAM))!;
+    const notes = { notFolded: new Map(), declared: new Map(), caughtUp: { through: 2n, lacking: 1 } };
+    await fold.views.saveMark(STREAM, epoch, watermark, version, revisions, notes);
     expect(await ask('GET', '/v1/fold/streams')).toBe(200);
+    expect(await ofStream('/rebuild/accept', 'POST')).toBe(204);
+    expect(await ofStream('/rebuild', 'DELETE')).toBe(204);
+    expect(await ofStream('/rebuild', 'DELETE')).toBe(409);
     expect(await ask('POST', '/v1/fold/rebuild')).toBe(202);
   });
 

@@ -16,11 +16,11 @@ export interface BuildProjectorOptions {
 /**
  * `none`: there is no build. `others`: there is one, for reducers other than ours. `refused`: none is possible, because
  * ops were removed from the log. `more`: the turn's pages are used up. `held`: it waits for missing ops. `switched`: it
- * is the shown epoch now, or the shown epoch was changed in place.
+ * is the shown epoch now, or the shown epoch was changed in place. `waiting`: see SwitchGate.
  */
 export type BuildProgress =
   | { readonly kind: 'none' | 'others' | 'refused' | 'more' | 'held'; readonly ops: number }
-  | { readonly kind: 'switched'; readonly ops: number; readonly mark: StoredMark };
+  | { readonly kind: 'switched' | 'waiting'; readonly ops: number; readonly mark: StoredMark };
 
 const PAGES_PER_TURN = 4;
 
@@ -61,7 +61,8 @@ export class BuildProjector {
     if (kind === 'retired') return { kind: 'more', ops };
     const foldLate = async (ranges: readonly SeqRange[]) => (await holes.foldLate(stream, mark, ranges)).ops;
     const step = await rebuilds.finish(stream, mark, foldLate);
-    if (step.kind === 'switch') return { kind: 'switched', ops, mark };
+    if (step.kind === 'switch') return { kind: 'switched', ops, mark: step.build };
+    if (step.kind === 'wait' && kind !== 'more') return { kind: 'waiting', ops, mark: step.build };
     if (step.kind === 'abandon' && step.why === 'ops_removed') return this.#refuse(stream, mark.watermark.floor, ops);
     return { kind: step.kind === 'continue' && kind !== 'more' ? 'held' : 'more', ops };
   }

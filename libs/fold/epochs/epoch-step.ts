@@ -30,7 +30,13 @@ export type EpochStep =
   | { readonly kind: 'fold'; readonly keepsTotals: boolean }
   | { readonly kind: 'start'; readonly why: StartReason; readonly revisions: Revisions; readonly after: bigint }
   | { readonly kind: 'continue'; readonly build: StoredMark }
-  | { readonly kind: 'abandon'; readonly build: StoredMark; readonly why: 'outdated' | 'ops_removed' }
+  | {
+      readonly kind: 'abandon';
+      readonly build: StoredMark;
+      readonly why: 'outdated' | 'ops_removed' | 'other_stream' | 'operator';
+    }
+  /** The build has caught up, but is held back, or waits for those of the table's other streams. */
+  | { readonly kind: 'wait'; readonly build: StoredMark }
   /** Show the build, unless there is an op in `recheck`: the seqs that only the build has skipped. */
   | { readonly kind: 'switch'; readonly build: StoredMark; readonly recheck: readonly SeqRange[] }
   /** Take kinds out of the shown epoch, which needs no ops. */

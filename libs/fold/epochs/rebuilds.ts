@@ -1,18 +1,16 @@
 import type { Logger } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import type { SeqRange, StoredMark, Views } from '@tidemark/views';
+import type { SeqRange, StoredMark } from '@tidemark/views';
 import type { MarkSaver } from '../project/mark-saver.ts';
 import { compareRevisions } from '../reducers/reducer.ts';
-import { type StreamRevisions, shownRevisions } from '../totals/revisions.ts';
+import { hasReducersOf, shownRevisions, withoutTotals } from '../totals/revisions.ts';
 import type { FoldMetrics } from '../worker/report.ts';
 import { type EpochFacts, type EpochStep, type StartReason, isRebuildable, nextEpochStep } from './epoch-step.ts';
 import { inheritLostCommits, type LossParts } from './lost-commits.ts';
+import { SwitchGate, type SwitchGateOptions } from './switch-gate.ts';
 
-export interface RebuildsOptions {
-  readonly opStore: Pick<OpStore, 'floor'>;
+export interface RebuildsOptions extends SwitchGateOptions {
   readonly timelines?: LossParts['timelines'];
-  readonly views: Views;
-  readonly wanted: StreamRevisions;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: Pick<FoldMetrics, 'epoch'>;
 }
@@ -27,6 +25,8 @@ const STARTED: Readonly<Record<StartReason, string>> = {
 const ABANDONED = {
   outdated: 'rebuild abandoned: its reducers are outdated',
   ops_removed: 'rebuild abandoned: ops were removed from the log',
+  other_stream: 'rebuild abandoned: ops were removed from another stream of the table',
+  operator: 'rebuild abandoned by an operator',
 } as const;
 
 /**
@@ -34,10 +34,12 @@ const ABANDONED = {
  * `nextEpochStep`, and takes the step. It keeps no state, so any process can continue after a crash.
  */
 export class Rebuilds {
+  readonly gate: SwitchGate;
   readonly #options: RebuildsOptions;
 
   constructor(options: RebuildsOptions) {
     this.#options = options;
+    this.gate = new SwitchGate(options);
   }
 
   /** What a turn has to do with the shown epoch. Changes nothing, and reads nothing if the epoch is up to date. */
@@ -48,7 +50,13 @@ export class Rebuilds {
   /** Abandons an outdated build and starts one that is due. `continue` has the build that this worker is to fold. */
   async prepare(stream: string): Promise<EpochStep> {
     const { shown, build } = await this.#read(stream);
-    const step = await this.#take(stream, await this.#decide(stream, 'turn', shown, build));
+    const due = await this.#decide(stream, 'turn', shown, build);
+    if (due.kind === 'abandon' && shown !== null) {
+      const canFold = hasReducersOf(withoutTotals(this.#options.wanted.next(stream)), due.build.revisions);
+      if (canFold && (await this.gate.isCommitted(stream, shown, due.build)))
+        return { kind: 'continue', build: due.build };
+    }
+    const step = await this.#take(stream, due);
     if (step.kind !== 'abandon') return step;
     const next = await this.#take(
       stream,
@@ -71,9 +79,16 @@ export class Rebuilds {
     build: StoredMark,
     foldLate: (ranges: readonly SeqRange[]) => Promise<number>,
   ): Promise<EpochStep> {
-    const step = await this.#decide(stream, 'advanced', await this.#options.views.mark(stream), build);
+    const shown = await this.#options.views.mark(stream);
+    const step = await this.#decide(stream, 'advanced', shown, build);
     if (step.kind === 'switch' && (await foldLate(step.recheck)) > 0) return RETRY;
-    return this.#take(stream, step);
+    if (step.kind !== 'switch' || shown === null) return this.#take(stream, step);
+    return this.#take(stream, (await this.gate.decide(stream, shown, build)) ?? RETRY);
+  }
+
+  /** Abandons a build for an operator. */
+  async cancel(stream: string, build: StoredMark): Promise<void> {
+    await this.#take(stream, { kind: 'abandon', build, why: 'operator' });
   }
 
   /** Starts a build for an operator. Returns `continue` or `refuse`. */

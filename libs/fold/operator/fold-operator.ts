@@ -8,6 +8,7 @@ import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
 import { MarkSaver } from '../project/mark-saver.ts';
 import { OpProjector } from '../project/op-projector.ts';
+import { erasedThrough } from '../epochs/epoch-step.ts';
 import { Rebuilds, canRebuild } from '../epochs/rebuilds.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
 import { type FoldStatus, NO_METRICS, SILENT_LOG } from '../worker/report.ts';
@@ -16,8 +17,9 @@ import { countOf } from '../project/seq-ranges.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
 import { TotalsProjector } from '../totals/totals-projector.ts';
-import { holesOf, progressOf } from '../read/documents.ts';
+import { buildProgressOf, holesOf, progressOf } from '../read/documents.ts';
 import { TableMarks } from '../read/table-marks.ts';
+import { lackingOpsOf } from '../totals/uncounted.ts';
 import { summarise } from './summary.ts';
 
 export interface FoldOperatorOptions extends Pick<
@@ -90,7 +92,7 @@ export class FoldOperator {
         head: heads[at]!,
         lag_ops: await this.#lagOf(stream, mark, heads[at]!),
         oldest_hole_ms: this.#oldestHoleMs(mark),
-        build: build && progressOf(build),
+        build: build && buildProgressOf(build),
         holes: holesOf(mark),
         parked: counts[at]!,
         not_folded: [...(mark.notes?.notFolded.values() ?? [])].reduce((sum, ops) => sum + ops, 0),
@@ -196,7 +198,8 @@ export class FoldOperator {
    * parked.
    */
   async drop(stream: string, seq: bigint): Promise<void> {
-    const { epoch, parked } = await this.#parkedAt(stream, seq);
+    const { epoch, revisions, parked } = await this.#parkedAt(stream, seq);
+    if (parked.opId === null && totalsOf(revisions) !== null) await this.#saver.noteUncounted(stream, epoch, seq);
     await this.#saver.noteLate(stream, epoch, seq);
     await this.#options.views.unpark(stream, epoch, seq);
     const fields = { stream, epoch, seq: String(seq), opId: parked.opId, reason: parked.reason };
@@ -206,7 +209,8 @@ export class FoldOperator {
   /**
    * Starts folding the stream again from its first op, while readers keep the shown epoch. Returns the new epoch.
    * Throws `not_found` if the stream has no mark, and `conflict` if a rebuild is running, ops were removed from the
-   * log, or the view was folded with newer reducers. A table is rebuilt in all its streams.
+   * log, or the view was folded with newer reducers. A table is rebuilt in all its streams. If its rebuild is held
+   * back, that begins again.
    */
   async rebuild(name: string): Promise<number> {
     const { marks } = await TableMarks.read(this.#options.views, await this.#streamsOf(name));
@@ -214,12 +218,52 @@ export class FoldOperator {
     // This throws the refusal of one stream before any other has begun.
     for (const { stream, mark } of marks)
       if (!(await canRebuild(this.#options.opStore, stream, mark))) return this.#rebuild(stream);
+    if ((await this.#buildsOf(name)).some(({ build }) => lackingOpsOf(build) > 0)) await this.#abandon(name);
     const starts = marks.map(({ stream }) => this.#rebuild(stream));
     const failures = (await Promise.allSettled(starts)).filter((one) => one.status === 'rejected');
     if (failures.length === 0 || failures.length === starts.length) return starts[0]!;
     const { code, message } = asFault(failures[0]!.reason);
     const begun = `a rebuild began in ${starts.length - failures.length} of the table's ${starts.length} streams`;
     throw new Fault(code, `${begun}, but ${message}`, { outcome: 'partly' });
+  }
+
+  /** Lets the builds of a table be shown although they lack ops. Throws `conflict` if none is held back. */
+  async acceptRebuild(name: string): Promise<void> {
+    const held = (await this.#buildsOf(name)).filter(({ build }) => lackingOpsOf(build) > 0);
+    if (held.length === 0)
+      throw new Fault('conflict', `stream ${JSON.stringify(name)} has no rebuild that is held back`);
+    for (const { stream, build } of held) {
+      await this.#saver.noteAccepted(stream, build.epoch);
+      await this.#options.worker.look(stream);
+    }
+  }
+
+  /**
+   * Abandons the builds of a table. They begin again if its file or the reducers still ask for them. Throws `conflict`
+   * if there are none, or they must be finished.
+   */
+  async cancelRebuild(name: string): Promise<void> {
+    const streams = await this.#abandon(name);
+    if (streams.length === 0) throw new Fault('conflict', `stream ${JSON.stringify(name)} is not being rebuilt`);
+    for (const stream of streams) await this.#options.worker.look(stream);
+  }
+
+  async #abandon(name: string): Promise<string[]> {
+    const builds = await this.#buildsOf(name);
+    const refusal = (why: string) => new Fault('conflict', `the rebuild of ${JSON.stringify(name)} continues: ${why}`);
+    for (const { stream, mark, build } of builds) {
+      if (erasedThrough(build) > erasedThrough(mark)) throw refusal('it is part of an erasure');
+      if (await this.#rebuilds.gate.isCommitted(stream, mark, build)) throw refusal('its streams are switching');
+    }
+    // Builds that are held back go last, because the others wait only while they exist.
+    builds.sort((a, b) => lackingOpsOf(a.build) - lackingOpsOf(b.build));
+    for (const { stream, build } of builds) await this.#rebuilds.cancel(stream, build);
+    return builds.map(({ stream }) => stream);
+  }
+
+  async #buildsOf(name: string): Promise<(StreamMark & { readonly build: StoredMark })[]> {
+    const states = await this.#options.views.marksOf(await this.#streamsOf(name));
+    return states.flatMap(({ stream, mark, build }) => (build === null ? [] : { stream, mark, build }));
   }
 
   async #rebuild(stream: string): Promise<number> {
@@ -278,7 +322,14 @@ export class FoldOperator {
 
   #rebuildsFor(tables: Pick<FoldTables, 'rulesOf'>): Rebuilds {
     const wanted = new StreamRevisions(this.#revisions, tables);
-    return new Rebuilds({ ...this.#options, wanted, log: this.#log, metrics: this.#options.metrics ?? NO_METRICS });
+    const { partitions } = this.#options.worker;
+    return new Rebuilds({
+      ...this.#options,
+      wanted,
+      partitions,
+      log: this.#log,
+      metrics: this.#options.metrics ?? NO_METRICS,
+    });
   }
 
   #streamsOf(stream: string): Promise<string[]> {

@@ -156,6 +156,21 @@ export class MarkSaver {
     return this.#note(stream, epoch, (notes) => withNeedsRebuild(notes, this.#options.declared));
   }
 
+  /** Notes that the totals lack this unreadable op. */
+  async noteUncounted(stream: string, epoch: number, seq: bigint): Promise<void> {
+    await this.#note(stream, epoch, (notes) => {
+      const uncounted = joined([...(notes?.uncounted ?? []), { from: seq, to: seq }]);
+      return { notFolded: new Map(), declared: this.#options.declared, ...notes, uncounted };
+    });
+  }
+
+  /** Lets a build that is held back be shown. False if it is retired. */
+  noteAccepted(stream: string, epoch: number): Promise<boolean> {
+    return this.#note(stream, epoch, (notes) =>
+      notes?.caughtUp ? { ...notes, caughtUp: { ...notes.caughtUp, lacking: 0 } } : notes,
+    );
+  }
+
   async #note(stream: string, epoch: number, change: (notes?: MarkNotes) => MarkNotes | undefined): Promise<boolean> {
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts++) {
       const mark = await this.#stored(stream, epoch);
@@ -225,7 +240,7 @@ export function withNotes(
   const declared = new Map([...ours, ...(notes?.declared ?? [])]);
   const { count, seqs } = notes?.late ?? { count: 0, seqs: [] };
   const allLate = { count: count + late.length, seqs: [...seqs, ...late].slice(-LATE_MAX) };
-  const isNoted = (notes?.needsRebuild ?? notes?.erasedThrough ?? notes?.skipping ?? notes?.lostCommits) !== undefined;
+  const isNoted = Object.keys(notes ?? {}).some((name) => name !== 'notFolded' && name !== 'declared');
   if (notFolded.size + declared.size + allLate.count === 0 && !isNoted) return undefined;
   return { ...notes, notFolded, declared, ...(allLate.count > 0 && { late: allLate }) };
 }

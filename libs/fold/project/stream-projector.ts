@@ -10,7 +10,7 @@ import { PausedRuns } from './page-run.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
 import { type ComparedMark, compareWithLog } from '../epochs/lost-commits.ts';
 import { missedErasure } from '../epochs/missed-erasure.ts';
-import { Rebuilds, canRebuild } from '../epochs/rebuilds.ts';
+import { Rebuilds, type RebuildsOptions, canRebuild } from '../epochs/rebuilds.ts';
 import { ANY_DOMAIN, type Reducers } from '../reducers/reducer.ts';
 import type { FoldMetrics } from '../worker/report.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
@@ -20,7 +20,7 @@ import { type StreamRevisions, entryIn, hasReducersOf, withTotals } from '../tot
 import { TotalsProjector } from '../totals/totals-projector.ts';
 import { emptyWatermark } from './watermark.ts';
 
-export interface StreamProjectorOptions {
+export interface StreamProjectorOptions extends Pick<RebuildsOptions, 'partitions'> {
   readonly opStore: OpStore;
   readonly timelines?: FoldTimelines | undefined;
   readonly views: Views;
@@ -66,6 +66,8 @@ export interface StreamProgress {
 export interface Due {
   /** A build has to be started or continued. */
   build?: true;
+  /** The stream has switched, so the builds of the table's other streams should follow at once. */
+  siblings?: true;
   /** Rows of retired epochs may have to be deleted. */
   drop?: true;
   /** The stream needs a turn at that time of the monotonic clock, even if no change names it. */
@@ -209,6 +211,7 @@ export class StreamProjector {
     this.#recent.delete(stream);
     onSaved(stream, mark);
     const due: Due = { drop: true };
+    if (mark.notes?.caughtUp) due.siblings = true;
     // The change that named a late op may have been served in the retired epoch.
     if (mark.watermark.skipped.length > 0 || isOutdated(stream, mark, wanted))
       due.turn = { head: mark.watermark.foldedThrough, atMs: clock.monotonic() };
@@ -263,8 +266,8 @@ export class StreamProjector {
    * epoch. That epoch begins after the last erasure, since nobody misses erased ops.
    */
   async #createMark(stream: string): Promise<StoredMark> {
-    const { opStore, views, wanted } = this.#options;
-    const revisions = wanted.next(stream);
+    const { opStore, views } = this.#options;
+    const revisions = await this.rebuilds.gate.firstRevisions(stream);
     // The change may name a stream that was deleted.
     if ((await opStore.head(stream)) === 0n) return { ...startOfEpoch(), epoch: FIRST_EPOCH, version: 0, revisions };
     const start = startOfEpoch((await missedErasure(this.#options, stream, null))?.through);
@@ -352,16 +355,26 @@ export class StreamProjector {
   async #rebuild(stream: string, mark: StoredMark, turn: StreamTurn, due: Due): Promise<StreamProgress | null> {
     const { kind, ops, due: afterSwitch } = await this.foldBuild(stream, turn.signal);
     if (kind === 'others') return null;
+    if (kind === 'refused') due.drop = true;
     if (kind === 'refused') return this.#takeOver(stream, mark);
     // The build continues even if no more changes arrive.
     Object.assign(due, afterSwitch, { build: true });
     // Readers need not wait for a long build. One that has reached the head is not outrun, so that it can be switched
     // to.
-    const projector = kind === 'more' ? this.#projectorOf(mark) : null;
+    const projector = kind === 'more' || kind === 'waiting' ? this.#projectorOf(mark) : null;
     if (projector !== null) {
       const shown = await projector.advance(stream, mark, { ...turn, pagesMax: PAGES_PER_TURN });
-      return { kind: 'more', mark: shown.mark, ops: ops + shown.ops, reason: '' };
+      const isHeld = kind === 'waiting' && shown.kind === 'held';
+      const reason = isHeld ? `seq ${shown.mark.watermark.foldedThrough + 1n} is missing, and may still arrive` : '';
+      return { kind: isHeld ? 'held' : 'more', mark: shown.mark, ops: ops + shown.ops, reason };
     }
+    if (kind === 'waiting')
+      return {
+        kind: 'held',
+        mark,
+        ops,
+        reason: 'the rebuild for newer reducers is held back, or waits for other streams',
+      };
     return {
       kind: kind === 'held' ? 'held' : 'more',
       mark,

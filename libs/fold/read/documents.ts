@@ -13,10 +13,11 @@ import {
   whyNothing,
 } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
-import type { EpochProgress, Hole, Kinds, Watermark } from '@tidemark/wire/responses';
+import type { BuildProgress, EpochProgress, Hole, Kinds, Watermark } from '@tidemark/wire/responses';
 import { GAPS } from '../totals/gaps.ts';
 import { type TotalsNotices, totalOf } from '../totals/notices.ts';
 import { shownRevisions } from '../totals/revisions.ts';
+import { lackingOpsOf } from '../totals/uncounted.ts';
 import { type MergedDocument, MergedViews, type Reader, mergeWatermarks, notMergeable } from './merge.ts';
 import { TableMarks } from './table-marks.ts';
 import { emptyWatermark } from '../project/watermark.ts';
@@ -200,7 +201,7 @@ async function watermarkOf(views: Views, stream: string): Promise<Watermark> {
     floor: watermark.floor,
     ...(notes?.notFolded.size ? { not_folded: Object.fromEntries(notes.notFolded) } : {}),
     revisions: Object.fromEntries(shownRevisions(mark.revisions)),
-    build: build && progressOf(build),
+    build: build && buildProgressOf(build),
   };
 }
 
@@ -212,4 +213,9 @@ export function holesOf({ watermark }: StoredMark): Hole[] {
 
 export function progressOf({ epoch, watermark }: StoredMark): EpochProgress {
   return { epoch, folded_through: watermark.foldedThrough };
+}
+
+export function buildProgressOf(build: StoredMark): BuildProgress {
+  const ops = lackingOpsOf(build);
+  return { ...progressOf(build), ...(ops > 0 && { lacking_ops: ops }) };
 }

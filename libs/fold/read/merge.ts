@@ -160,11 +160,16 @@ export function mergeWatermarks(all: readonly Watermark[]): Watermark {
   for (const [domain, ops] of all.flatMap(({ not_folded = {} }) => Object.entries(not_folded)))
     notFolded.set(domain, (notFolded.get(domain) ?? 0) + ops);
   const build = all.find((one) => one.build !== null)?.build ?? null;
+  const lacking = all.reduce((sum, one) => sum + (one.build?.lacking_ops ?? 0), 0);
   return {
     ...all[0]!,
     ...(notFolded.size > 0 && { not_folded: Object.fromEntries(notFolded) }),
     revisions: Object.fromEntries(names.map((name) => [name, Math.min(...folded.map((one) => one[name]!))])),
-    build: build && { ...build, folded_through: all.reduce((sum, one) => sum + (one.build ?? one).folded_through, 0n) },
+    build: build && {
+      ...build,
+      folded_through: all.reduce((sum, one) => sum + (one.build ?? one).folded_through, 0n),
+      ...(lacking > 0 && { lacking_ops: lacking }),
+    },
     partitions: all.slice(1).map(({ folded_through }) => folded_through),
   };
 }

@@ -86,7 +86,11 @@ export class TableRig extends Rig {
    * Runs a worker, and freezes it before its `nth` write. Until the returned function lets it finish, that is the same
    * as a kill. Returns null if it has fewer writes.
    */
-  async freezeAt(nth: number, options: Partial<FoldWorkerOptions> = {}): Promise<(() => Promise<void>) | null> {
+  async freezeAt(
+    nth: number,
+    options: Partial<FoldWorkerOptions> = {},
+    run = rest,
+  ): Promise<(() => Promise<void>) | null> {
     const frozen = Promise.withResolvers<true>();
     const thawed = Promise.withResolvers<void>();
     let writes = 0;
@@ -101,7 +105,7 @@ export class TableRig extends Rig {
         return Reflect.apply(this.views[name], this.views, args);
       };
     const views = replacing(this.views, Object.fromEntries(WRITES.map((name) => [name, guard(name)])));
-    const done = rest(this.worker({ ...options, views }));
+    const done = run(this.worker({ ...options, views }));
     if (!(await Promise.race([frozen.promise, done]))) return null;
     return () => {
       thawed.resolve();

@@ -23,6 +23,7 @@ import {
   replaces,
 } from './revisions.ts';
 import type { Total } from './total.ts';
+import { heldBackText, uncountedWarning } from './uncounted.ts';
 
 export interface TotalsNoticesOptions extends ErasureParts {
   readonly partitions: Partitions;
@@ -36,7 +37,6 @@ export interface TotalsNoticesOptions extends ErasureParts {
 const WAIT_MS = 10_000;
 const POLL_MS = 200;
 const STREAMS_MAX = 10_000;
-const PARKED_MAX = 100;
 const WARNINGS_MAX = 10;
 /** A warning is a header, which proxies limit. */
 const PROBLEMS_MAX = 3;
@@ -52,6 +52,8 @@ export class TotalsNotices {
   readonly #seen = new Map<string, { readonly mark: StoredMark; readonly isKept: boolean }>();
   /** The end of the last erasure that a shown epoch was found to have missed. */
   readonly #erasures = new LruMap<string, bigint>(STREAMS_MAX);
+  /** The warnings about builds that are held back, by stream. */
+  readonly #heldBack = new Map<string, string>();
 
   constructor(options: TotalsNoticesOptions) {
     this.partitions = options.partitions;
@@ -71,9 +73,17 @@ export class TotalsNotices {
     this.#seen.set(stream, { mark, isKept: isKept || (known?.isKept === true && known.mark.epoch === mark.epoch) });
   }
 
+  /** Remembers for `warnings` the stream's waiting build, or that it has none. */
+  sawBuild(stream: string, build: StoredMark | null): void {
+    const table = this.partitions.tableOf(stream);
+    const text = heldBackText(table, [build]);
+    if (text === null) this.#heldBack.delete(stream);
+    else this.#heldBack.set(stream, `stream ${JSON.stringify(table)}: ${text}`);
+  }
+
   /** What an operator should fix, each with the cure; a few of them. */
   warnings(): string[] {
-    const warnings = new Set<string>();
+    const warnings = new Set([...this.#heldBack.values()].slice(0, WARNINGS_MAX));
     for (const [stream, { mark, isKept }] of this.#seen) {
       const ofFile = this.#disagreement(stream, this.partitions.cachedRulesOf(stream), mark, isKept);
       const [ofStream] = this.#miscounts(stream, mark);
@@ -177,15 +187,22 @@ export class TotalsNotices {
     return warnings.join('; ') || null;
   }
 
-  /** The messages of the first few of `findProblems`. */
+  /** The messages of the first few of `findProblems`. Without a name, they also say why a rebuild is held back. */
   async problemsOf(table: TableMarks, name?: string): Promise<string[]> {
-    return (await this.findProblems(table, name)).slice(0, PROBLEMS_MAX).map(({ message }) => message);
+    const messages = (await this.findProblems(table, name)).slice(0, PROBLEMS_MAX).map(({ message }) => message);
+    if (name !== undefined) return messages;
+    const builds = await Promise.all(table.marks.map(({ stream }) => this.#options.views.build(stream)));
+    const heldBack = heldBackText(table.stream, builds);
+    return heldBack === null ? messages : [heldBack, ...messages];
   }
 
   /** Why the totals lack ops or count erased ones, and why the one with this name is not that of the table's file. */
   findProblems(table: TableMarks, name?: string): Promise<QueryWarning[]> {
     return this.#ofEach(table, async (stream, mark) => {
-      const [unread] = await Promise.all([this.#unreadOps(stream, mark), this.#lookForErasure(stream, mark)]);
+      const [unread] = await Promise.all([
+        uncountedWarning(this.#options.views, stream, mark),
+        this.#lookForErasure(stream, mark),
+      ]);
       return [...this.#miscounts(stream, mark), unread, name ? await this.#outdated(stream, name, mark) : null];
     });
   }
@@ -224,7 +241,7 @@ export class TotalsNotices {
     for (const { stream, mark } of marks) {
       const rules = this.partitions.isKept(stream) ? null : await this.#rulesOf(stream);
       const isDue = mark.notes?.needsRebuild || (rules !== null && replaces(rules, entryIn(mark.revisions)));
-      if (isDue && !(await this.#isKept(stream, mark))) return true;
+      if (isDue && !(await this.#isKept(stream, mark))) return (await this.#findHeldBack(stream)) === null;
     }
     return false;
   }
@@ -282,14 +299,6 @@ export class TotalsNotices {
     return `the stream has no total or kind ${JSON.stringify(kind.slice(0, 64))}: ${await this.knownTotals(table)}`;
   }
 
-  /** An event counts even if it is parked, but not one that the log cannot read. */
-  async #unreadOps(stream: string, { epoch }: StoredMark): Promise<QueryWarning | null> {
-    const parked = await this.#options.views.parked(stream, epoch, 0n, PARKED_MAX);
-    const unread = parked.find(({ opId }) => opId === null);
-    if (unread === undefined) return null;
-    return { message: `the op with seq ${unread.seq} cannot be read, and is not counted: see tidemark fold parked` };
-  }
-
   /** Returns null if the file defines the total as the epoch does, or there is no file to compare with. */
   async #outdated(stream: string, kind: string, mark: StoredMark): Promise<string | null> {
     const rules = await this.partitions.rulesOf(stream);
@@ -305,7 +314,17 @@ export class TotalsNotices {
   }
 
   async #findDisagreement(stream: string, mark: StoredMark): Promise<string | null> {
-    return this.#disagreement(stream, await this.partitions.rulesOf(stream), mark, await this.#isKept(stream, mark));
+    const rules = await this.partitions.rulesOf(stream);
+    return this.#disagreement(stream, rules, mark, await this.#isKept(stream, mark)) ?? this.#findHeldBack(stream);
+  }
+
+  /** Says why the rebuild of the stream's table is held back, or returns null if it is not. */
+  async #findHeldBack(stream: string): Promise<string | null> {
+    const states = await this.#options.views.marksOf([stream, ...(await this.partitions.siblingsOf(stream))]);
+    return heldBackText(
+      this.partitions.tableOf(stream),
+      states.map(({ build }) => build),
+    );
   }
 
   /** Returns null if the epoch has the totals of the file, or is being replaced by one that has. */
@@ -331,7 +350,11 @@ export class TotalsNotices {
   }
 
   async #isKept(stream: string, mark: StoredMark): Promise<boolean> {
-    return !(await canRebuild(this.#options.opStore, stream, mark));
+    const { opStore, views } = this.#options;
+    if (await canRebuild(opStore, stream, mark)) return false;
+    // A build that has caught up needs none of the deleted ops. It may have been shown since `mark` was read.
+    const [now] = await views.marksOf([stream]);
+    return now?.mark.epoch === mark.epoch && now.build?.notes?.caughtUp === undefined;
   }
 
   async #rulesOf(stream: string): Promise<FoldRules | null> {

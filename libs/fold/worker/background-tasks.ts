@@ -40,6 +40,12 @@ export class BackgroundTasks {
     this.#pending.set(name, { name, work, dueAtMs: this.#clock.monotonic(), failures: 0 });
   }
 
+  /** Ends the pause of a pending chore. */
+  wake(name: string): void {
+    const chore = this.#pending.get(name);
+    if (chore !== undefined) chore.dueAtMs = this.#clock.monotonic();
+  }
+
   nextDueMs(nowMs: number): number {
     let nextMs = Infinity;
     for (const { dueAtMs } of this.#pending.values()) nextMs = Math.min(nextMs, Math.max(0, dueAtMs - nowMs));

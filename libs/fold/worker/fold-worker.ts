@@ -174,6 +174,7 @@ export class FoldWorker {
       reducers: new Reducers(reducers),
       revisions,
       wanted,
+      partitions,
       declared: digestsOf(reducers),
       log,
       metrics,
@@ -288,7 +289,7 @@ export class FoldWorker {
   /** Gives the stream a turn soon, whichever worker owns it. */
   async look(stream: string): Promise<void> {
     this.#queue(stream, await this.#options.opStore.head(stream));
-    this.#addBuild(stream);
+    this.#wakeBuild(stream);
   }
 
   /** The others that this worker divides the streams with, or null if it cannot divide them. */
@@ -487,7 +488,8 @@ export class FoldWorker {
     this.#queue(stream, foldedThrough);
   }
 
-  #schedule(stream: string, { build, drop, turn, kept }: Due): void {
+  #schedule(stream: string, { build, drop, turn, kept, siblings }: Due): void {
+    if (siblings) this.#tasks.add(`siblings ${stream}`, () => this.#wakeSiblings(stream));
     if (drop) this.#tasks.add(`drop ${stream}`, () => this.#dropRetired(stream));
     if (drop) this.#dropRemoved(stream);
     if (turn) this.#queueAt(stream, turn.head, turn.atMs);
@@ -495,19 +497,36 @@ export class FoldWorker {
     if (kept) this.totals.saw(stream, kept, true);
   }
 
+  async #wakeSiblings(stream: string): Promise<null> {
+    const siblings = await this.partitions.siblingsOf(stream);
+    if (siblings.length === 0) return null;
+    for (const sibling of await this.#options.views.marksOf(siblings))
+      if (sibling.build?.notes?.caughtUp) this.#wakeBuild(sibling.stream);
+    return null;
+  }
+
+  #wakeBuild(stream: string): void {
+    this.#addBuild(stream);
+    this.#tasks.wake(`build ${stream}`);
+  }
+
   #addBuild(stream: string): void {
     this.#tasks.add(`build ${stream}`, async (signal) => {
       this.#options.onProgress?.(stream);
       const step = this.partitions.review(stream).then(() => this.#projector.foldBuild(stream, signal));
-      const { kind, due } = await step.catch((thrown: unknown) => {
+      const progress = await step.catch((thrown: unknown) => {
         const { attempt = 0, sinceMs = this.#options.clock.monotonic() } = this.#stuckBuilds.get(stream) ?? {};
         const message = `its rebuild is failing: ${asFault(thrown).message}`;
         this.#stuckBuilds.set(stream, { stream, kind: 'fault', message, attempt: attempt + 1, sinceMs });
         throw thrown;
       });
       this.#stuckBuilds.delete(stream);
+      const { kind, due } = progress;
       this.#schedule(stream, due);
-      if (kind === 'held') return RETRY.ceilingMs;
+      this.totals.sawBuild(stream, progress.kind === 'waiting' ? progress.mark : null);
+      // The build may have been abandoned, and no sweep looks for its rows beside a first epoch.
+      if (kind === 'none' || kind === 'refused') this.#schedule(stream, { drop: true });
+      if (kind === 'held' || kind === 'waiting') return RETRY.ceilingMs;
       return kind === 'more' ? 0 : null;
     });
   }

@@ -7,12 +7,20 @@ import { canRebuild } from '../epochs/rebuilds.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { Reducer } from '../reducers/reducer.ts';
 import { TableMarks } from '../read/table-marks.ts';
-import { definitionOf, definitionText, entryIn, findRemoval, inCurrentFormat, replaces } from '../totals/revisions.ts';
+import {
+  definitionOf,
+  definitionText,
+  definitionTextIn,
+  entryIn,
+  findRemoval,
+  inCurrentFormat,
+  replaces,
+} from '../totals/revisions.ts';
 
 interface PartitionsOptions {
   readonly opStore: OpStore;
   readonly timelines?: FoldTimelines | undefined;
-  readonly views: Pick<Views, 'mark'>;
+  readonly views: Pick<Views, 'mark' | 'build'>;
   readonly reducers: readonly Reducer[];
   readonly tables?: FoldTables | undefined;
   readonly sleeper: Sleeper;
@@ -27,6 +35,7 @@ interface Agreed {
   readonly rules?: Rules;
   /** The stream that keeps the earlier totals, because ops were deleted from it. */
   readonly keptBy?: string;
+  readonly isInDoubt?: true;
 }
 
 /** How long a read waits for the log before it continues without it. */
@@ -73,13 +82,29 @@ export class Partitions {
     return streams;
   }
 
+  /** Returns the other streams of the stream's table. */
+  async siblingsOf(stream: string): Promise<string[]> {
+    const table = (await this.layouts.tableOfPartition(stream)) ?? stream;
+    const streams = await this.layouts.streamsOf(table);
+    for (const partition of streams.slice(1)) this.#tables.set(partition, table);
+    return streams.filter((other) => other !== stream);
+  }
+
+  /** Makes the next `review` check again whether all streams can follow the table's file. */
+  reconsider(stream: string): void {
+    const table = this.tableOf(stream);
+    const known = this.#agreed.get(table);
+    if (known !== undefined) this.#agreed.set(table, { ...known, isInDoubt: true });
+  }
+
   /** Call this before an epoch of the stream may begin. It reads little unless the table's file has changed. */
   async review(stream: string): Promise<void> {
     const file = await this.rulesOf(stream);
     const table = this.tableOf(stream);
     const known = this.#agreed.get(table);
     const isCurrent = (known?.file ?? null) === file && (stream === table || known?.rules !== undefined);
-    if (isCurrent && (known?.keptBy === undefined || !(await this.#canRebuild(known.keptBy)))) return;
+    if (isCurrent && !known?.isInDoubt && (known?.keptBy === undefined || !(await this.#canFollow(known.keptBy, file))))
+      return;
     const streams = await this.layouts.streamsOf(table);
     this.#agreed.set(table, streams.length === 1 ? { file } : await this.#agree(streams, file));
   }
@@ -95,15 +120,21 @@ export class Partitions {
       const entry = entryIn(mark.revisions);
       if (given && entry && definitionText(given) === inCurrentFormat(entry.definition)) continue;
       const stored = entry && { ...definitionOf(entry.definition), revision: entry.revision, indexed: [] };
-      const needsOps = given && replaces(given, entry) && !findRemoval(given, mark.revisions)?.isConfirmed;
-      if (needsOps && !(await this.#canRebuild(stream))) return { file, rules: stored, keptBy: stream };
+      if (!(await this.#canFollow(stream, file))) return { file, rules: stored, keptBy: stream };
       if (stored && stored.revision >= (rules?.revision ?? 0)) rules = stored;
     }
     return { file, rules };
   }
 
-  async #canRebuild(stream: string): Promise<boolean> {
-    return canRebuild(this.#options.opStore, stream, await this.#options.views.mark(stream));
+  /** A build that is running may be ahead of the deleted ops. If it is not, it is abandoned in its next turn. */
+  async #canFollow(stream: string, file: Rules): Promise<boolean> {
+    const { opStore, views } = this.#options;
+    if (file === null || file === 'invalid') return true;
+    const build = await views.build(stream);
+    const mark = await views.mark(stream);
+    if (mark === null || !replaces(file, entryIn(mark.revisions))) return true;
+    if ([build, mark].some((one) => one && definitionTextIn(one.revisions) === definitionText(file))) return true;
+    return findRemoval(file, mark.revisions)?.isConfirmed || canRebuild(opStore, stream, mark);
   }
 
   /** The rules for new epochs, as of the last `review`. */

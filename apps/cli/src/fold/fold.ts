@@ -30,7 +30,11 @@ export const fold: Group = {
     rebuild: {
       summary: 'refold from the first op; readers see the old view meanwhile',
       args: 'STREAM...|--all',
-      options: { all: 'rebuild every stream' },
+      options: {
+        all: 'rebuild every stream',
+        'accept-loss': 'show a rebuild that is held back; its totals then lack the unreadable ops',
+        cancel: 'abandon the running rebuild; first undo the change that started it',
+      },
       run: rebuild,
     },
   },
@@ -72,7 +76,8 @@ function streams(call: Call): Promise<void> {
   const all = workerOf(call).list<FoldedStream>('/v1/fold/streams', 'streams');
   return sayEach(all, call, ({ stream, folded_through, head, lag_ops, epoch, build }) => {
     const built = build === null ? '' : `  epoch ${build.epoch} built through ${build.folded_through}`;
-    return `${stream}  ${folded_through} of ${head}, ${lag_ops} behind  epoch ${epoch}${built}`;
+    const held = build?.lacking_ops ? `, held back for ${build.lacking_ops} unreadable ops` : '';
+    return `${stream}  ${folded_through} of ${head}, ${lag_ops} behind  epoch ${epoch}${built}${held}`;
   });
 }
 
@@ -135,7 +140,19 @@ function rebuild(call: Call): Promise<number | void> {
   const { args, flags, json } = call;
   if (flags.has('all') === args.length > 0) throw usage('rebuild: give streams, or --all');
   const api = workerOf(call);
+  if (['all', 'accept-loss', 'cancel'].filter((flag) => flags.has(flag)).length > 1)
+    throw usage('rebuild: give only one of --all, --accept-loss and --cancel');
   if (flags.has('all')) return rebuildAll(api, json);
+  if (flags.has('accept-loss'))
+    return forEach(args, { done: 'accepted', key: 'of', json }, async (stream) => {
+      await api.request('POST', `${streamRoute(stream)}/rebuild/accept`);
+      return { line: 'accepted: the totals will lack the unreadable ops, and warn of that' };
+    });
+  if (flags.has('cancel'))
+    return forEach(args, { done: 'cancelled', key: 'of', json }, async (stream) => {
+      await api.request('DELETE', `${streamRoute(stream)}/rebuild`);
+      return { line: "cancelled; it begins again if the table's file or the reducers have a higher revision" };
+    });
   return forEach(args, { done: 'begun', key: 'of', json }, async (stream) => {
     const { epoch } = await api.request<Rebuild>('POST', `${streamRoute(stream)}/rebuild`);
     return { epoch, line: `building epoch ${epoch}` };

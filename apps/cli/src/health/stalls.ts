@@ -47,11 +47,14 @@ export async function findStalls(
 function findSuspects({ streams, worker }: FirstLook, marks: ReadonlyMap<string, Mark>): Stall[] {
   if (worker.feed_fault !== null) return [];
   const stuck = new Set(worker.stuck.map(({ stream }) => stream));
+  const heldBack = new Set(
+    [...marks.values()].filter(({ build }) => build?.lacking_ops).map((mark) => mark.table ?? mark.stream),
+  );
   return streams.flatMap(({ stream, lag }): Stall[] => {
     const mark = marks.get(stream);
     if (stuck.has(stream) || (mark === undefined && worker.refused > 0)) return [];
     if (lag === null || lag > 0n) return [{ stream, waiting: 'ops' }];
-    return mark?.build ? [{ stream, waiting: 'rebuild' }] : [];
+    return mark?.build && !heldBack.has(mark.table ?? stream) ? [{ stream, waiting: 'rebuild' }] : [];
   });
 }
 

@@ -76,12 +76,14 @@ export async function waitForTotals(
     const { revisions, build, ...marks } = await markOf(fold, stream);
     const hasTotals = (revisions['(totals)'] ?? -1) >= (table.revision ?? 0);
     if (hasTotals && sum(marksIn(marks)) >= seq) return;
-    if (hasTotals || build !== null) busyMs = performance.now();
+    if (hasTotals || (build !== null && !build.lacking_ops)) busyMs = performance.now();
     report(`waiting for the totals: ${stream} is counted through ${build?.folded_through ?? 0} of ${seq}`);
     if (performance.now() - busyMs < BEGIN_MS_MAX) continue;
     // The worker may know a better reason.
     await doubtsOfTotals(fold, stream, table);
-    const cure = 'give the fold-worker the same TIDEMARK_TABLES_DIR as ingest, and see tidemark doctor';
+    const cure = build?.lacking_ops
+      ? 'their rebuild is held back, and tidemark status says why'
+      : 'give the fold-worker the same TIDEMARK_TABLES_DIR as ingest, and see tidemark doctor';
     throw new Problem(
       `the events are stored, but the totals of the table ${table.name} are not being counted: ${cure}`,
     );

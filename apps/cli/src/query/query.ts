@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Concerns } from '@tidemark/fold/concerns';
 import { JsonObject, QUERY_PARAMETERS, parsePartitionName, streamName, writeJson } from '@tidemark/wire';
-import type { QueryResponse, QueryWarning } from '@tidemark/wire/responses';
+import type { QueryResponse, QueryWarning, Watermark } from '@tidemark/wire/responses';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import { type Api, type HttpResponse, type Read, segment, streamRoute } from '../kit/api.ts';
 import type { Call, Command } from '../kit/command.ts';
@@ -84,7 +84,16 @@ async function run(call: Call): Promise<number> {
     doubts.sayMoved(foldedThrough, BigInt(body.last_seq ?? 0));
     if (!isStrict) await doubts.sayIncomplete(foldedThrough, false);
   }
-  return isStrict ? judge([...warnings, ...uncheckedIn(stream, body, unstored)], accepted) : EXIT.ok;
+  if (!isStrict) return EXIT.ok;
+  return judge([...warnings, ...uncheckedIn(stream, body, unstored), ...(await findHeldRebuild(source))], accepted);
+}
+
+/** The rebuild may have been meant to repair the total. */
+async function findHeldRebuild({ api, stream }: Source): Promise<QueryWarning[]> {
+  const { build } = await api.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
+  if (!build?.lacking_ops) return [];
+  const what = `a rebuild is held back, because it cannot read ${build.lacking_ops} of the ops that this result has`;
+  return [{ cause: 'held-rebuild', count: BigInt(build.lacking_ops), message: `${what}: tidemark status has the fix` }];
 }
 
 const waits = ({ flags }: Call): boolean => flags.has('wait') || flags.has('strict');

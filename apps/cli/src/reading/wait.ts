@@ -58,14 +58,14 @@ export async function waitForEvents(
   });
 }
 
-/** Pauses briefly, and then for as long as a rebuild of the stream runs. Returns whether one did. */
+/** Pauses briefly, and then while a rebuild of the stream runs and is not held back. Returns whether one did. */
 export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise<boolean> {
   return withProgress(async (report) => {
     for (let highest = -1n; ;) {
       stall.check();
       await sleep(REBUILD_POLL_MS);
       const { build } = await fold.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
-      if (!build) return highest >= 0n;
+      if (!build || build.lacking_ops) return highest >= 0n;
       report(`waiting for the rebuild: ${stream} is counted through ${build.folded_through}`);
       if (BigInt(build.folded_through) > highest) stall.moved();
       highest = BigInt(build.folded_through);

@@ -1,0 +1,72 @@
+import type { ParkedOp, SeqRange, StoredMark, Views } from '@tidemark/views';
+import type { QueryWarning } from '@tidemark/wire';
+import { countOf, joined, runsOf } from '../project/seq-ranges.ts';
+
+const PAGE_OPS = 100;
+/** Every read of a total checks its parked ops, so that work is bounded. */
+const READ_PAGES_MAX = 50;
+
+/** Returns the ops that the epoch could not read: those that its mark names, and the parked ones above `after`. */
+export async function findUncounted(
+  views: Pick<Views, 'parked'>,
+  stream: string,
+  mark: StoredMark,
+  after: bigint,
+): Promise<SeqRange[]> {
+  const ranges = [...(mark.notes?.uncounted ?? [])];
+  for await (const page of unreadablePages(views, stream, mark, after)) ranges.push(...page);
+  return joined(ranges);
+}
+
+/** An event counts even if it is parked, but not one that the log cannot read. */
+export async function uncountedWarning(
+  views: Pick<Views, 'parked'>,
+  stream: string,
+  mark: StoredMark,
+): Promise<QueryWarning | null> {
+  const pages: SeqRange[][] = [];
+  for await (const page of unreadablePages(views, stream, mark, 0n)) {
+    pages.push(page);
+    if (page.length === 0 || pages.length === READ_PAGES_MAX) break;
+  }
+  const ranges = joined([...(mark.notes?.uncounted ?? []), ...pages.flat()]);
+  const [first] = ranges;
+  if (first === undefined) return null;
+  const count = countOf(ranges);
+  const what =
+    count === 1n
+      ? `the op with seq ${first.from} cannot be read, and is not counted`
+      : `${count} ops from seq ${first.from} on cannot be read, and are not counted`;
+  const message = `${what}: ${REPAIR} and run tidemark fold rebuild, or erase the table and import it again`;
+  return pages.length === READ_PAGES_MAX
+    ? { message: `at least ${message}` }
+    : { cause: 'unreadable-ops', count, message };
+}
+
+/** The number of ops for which the build is held back. */
+export const lackingOpsOf = (build: StoredMark | null): number => build?.notes?.caughtUp?.lacking ?? 0;
+
+/** Returns null unless one of the builds is held back. */
+export function heldBackText(table: string, builds: readonly (StoredMark | null)[]): string | null {
+  const ops = builds.reduce((sum, build) => sum + lackingOpsOf(build), 0);
+  if (ops === 0) return null;
+  return (
+    `the rebuild is held back, because it cannot read ${ops} of the ops that the shown totals have counted: ` +
+    `${REPAIR} and run tidemark fold rebuild ${table}, or run that with --accept-loss or --cancel`
+  );
+}
+
+const REPAIR = 'repair what tidemark log verify finds';
+
+async function* unreadablePages(
+  views: Pick<Views, 'parked'>,
+  stream: string,
+  { epoch }: StoredMark,
+  after: bigint,
+): AsyncGenerator<SeqRange[]> {
+  for (let next: bigint | undefined = after; next !== undefined;) {
+    const parked: readonly ParkedOp[] = await views.parked(stream, epoch, next, PAGE_OPS);
+    yield runsOf(parked.filter(({ opId }) => opId === null).map(({ seq }) => seq));
+    next = parked[PAGE_OPS - 1]?.seq;
+  }
+}
