@@ -33,7 +33,7 @@ export type EpochStep =
   | {
       readonly kind: 'abandon';
       readonly build: StoredMark;
-      readonly why: 'outdated' | 'ops_removed' | 'other_stream' | 'operator';
+      readonly why: 'outdated' | 'ops_removed' | 'other_stream' | 'unwanted' | 'operator';
     }
   /** The build has caught up, but is held back, or waits for those of the table's other streams. */
   | { readonly kind: 'wait'; readonly build: StoredMark }

@@ -26,6 +26,7 @@ const ABANDONED = {
   outdated: 'rebuild abandoned: its reducers are outdated',
   ops_removed: 'rebuild abandoned: ops were removed from the log',
   other_stream: 'rebuild abandoned: ops were removed from another stream of the table',
+  unwanted: 'rebuild abandoned: the file of the table no longer asks for it',
   operator: 'rebuild abandoned by an operator',
 } as const;
 

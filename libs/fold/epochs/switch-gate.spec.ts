@@ -38,6 +38,7 @@ describe('a changed total of a split table', () => {
     ['nothing', [], [2]],
     ['a deletion', [deleteOps], [1, 2]],
     ['a deletion in one stream', [(rig: TableRig) => rig.opStore.truncate(TABLE, 22n)], [1, 2]],
+    ['a reverted file', [(rig: TableRig) => rig.change(1, [PER_CUSTOMER])], [1, 2]],
     ['another change', [changeAgain], [3]],
     ['a deletion and another change', [deleteOps, changeAgain], [1, 2]],
   ])('FLD-7, PAR-4: is exact and alike in all streams after a stop at any write and %s', async (_, events, ends) => {

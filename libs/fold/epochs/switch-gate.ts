@@ -65,6 +65,8 @@ export class SwitchGate {
       return { kind: 'abandon', build, why: 'other_stream' };
     }
     const isHeld = !isRestore && (lackingOpsOf(build) > 0 || states.includes('held'));
+    if (!isHeld && states.includes('unasked') && revisionOf(build) > revisionOf(shown))
+      return { kind: 'abandon', build, why: 'unwanted' };
     if (!isHeld && !states.includes('behind')) return show;
     // Another build may have stored its note at the same time, so the others are read again after a new note.
     return build === caughtUp ? { kind: 'wait', build } : this.decide(stream, shown, build);
@@ -121,7 +123,10 @@ export class SwitchGate {
     const { opStore, wanted } = this.#options;
     if (build !== null && revisionOf(build) === revisionOf(ours)) return stateOfBuild(build);
     if (revisionOf(mark) >= revisionOf(ours)) return 'ready';
-    if (isRebuildable(mark, await opStore.floor(stream))) return 'behind';
+    if (isRebuildable(mark, await opStore.floor(stream))) {
+      const isAsked = revisionOf({ revisions: wanted.next(stream, mark.revisions) }) >= revisionOf(ours);
+      return isAsked || build !== null ? 'behind' : 'unasked';
+    }
     if (haveSameTotals(mark, ours)) return 'ready';
     return wanted.removal(stream, mark.revisions)?.isConfirmed ? 'behind' : 'unable';
   }
@@ -132,8 +137,11 @@ export class SwitchGate {
   }
 }
 
-/** `unable`: the stream needs a build, but ops were deleted from it. */
-type SiblingState = 'ready' | 'held' | 'behind' | 'unable';
+/**
+ * `unable`: the stream needs a build, but ops were deleted from it. `unasked`: it needs one, but none will start,
+ * because the table's file has an earlier revision.
+ */
+type SiblingState = 'ready' | 'held' | 'behind' | 'unable' | 'unasked';
 type Folded = Pick<StoredMark, 'revisions'>;
 
 function stateOfBuild(build: StoredMark): SiblingState {
