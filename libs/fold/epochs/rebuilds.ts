@@ -149,11 +149,18 @@ export class Rebuilds {
     shown: StoredMark | null,
     build: StoredMark | null,
   ): Promise<EpochStep> {
-    const { opStore, wanted } = this.#options;
+    const { opStore, wanted, partitions } = this.#options;
     const facts = { stream, shown, build, wanted, floor: 0n, reason };
     const step = nextEpochStep(facts);
     if (step.kind !== 'start' && step.kind !== 'remove') return step;
-    return nextEpochStep({ ...facts, floor: await opStore.floor(stream) });
+    const floor = await opStore.floor(stream);
+    const isRefused = step.kind === 'remove' && !step.removal.isConfirmed && !isRebuildable(shown, floor);
+    if (isRefused && partitions !== undefined && (await partitions.siblingsOf(stream)).length > 0) {
+      // Ops were deleted since the streams agreed on the removal, and another one may have made it already.
+      partitions.reconsider(stream);
+      await partitions.review(stream);
+    }
+    return nextEpochStep({ ...facts, floor });
   }
 
   /** Returns the step that was taken, `continue` after a start, and RETRY if another worker came first. */

@@ -144,3 +144,19 @@ test('TOT-4: the remaining totals of 0.2.0 keep their format', () => {
   const { revisions } = findRemoval(rules, new Map([...REVISIONS, [textOf(FINE, PER_CUSTOMER), 1]]))!;
   expect(entryIn(revisions)).toEqual({ definition: textOf(FINE), revision: 2, removed: [KEPT] });
 });
+
+test.each(['a new worker', 'the same worker', 'a worker with the earlier file'])(
+  'TOT-4: %s finishes a removal that one stream made before a deletion',
+  async (who) => {
+    const rig = await TableRig.create(2, PER_CUSTOMER, FINE);
+    rig.change(2, [PER_CUSTOMER]);
+    const running = rig.worker();
+    await running.partitions.review(TABLE);
+    await rig.freezeAt(2);
+    for (const stream of rig.streams) rig.opStore.truncate(stream, 2n);
+    if (who.includes('earlier')) rig.change(1, [PER_CUSTOMER, FINE]);
+    await rest(who.includes('same') ? running : rig.worker());
+    expect(await storedKinds(rig)).toEqual(['events', KEPT]);
+    expect(await rig.query(KEPT)).toMatchObject({ rows: [rig.exact], warnings: [] });
+  },
+);

@@ -23,6 +23,7 @@ export interface SwitchGateOptions {
   readonly partitions?: {
     siblingsOf(stream: string): Promise<string[]>;
     reconsider(stream: string): void;
+    review(stream: string): Promise<void>;
   };
 }
 

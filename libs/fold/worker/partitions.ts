@@ -1,7 +1,7 @@
 import type { Sleeper } from '@tidemark/kernel';
 import { Layouts, type OpStore } from '@tidemark/op-store';
-import type { FoldTables } from '@tidemark/tables';
-import type { Views } from '@tidemark/views';
+import type { FoldRules, FoldTables } from '@tidemark/tables';
+import type { StoredMark, StreamMark, Views } from '@tidemark/views';
 import { layoutName, parsePartitionName, parseStreamName } from '@tidemark/wire';
 import { canRebuild } from '../epochs/rebuilds.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
@@ -116,11 +116,13 @@ export class Partitions {
   async #agree(streams: readonly string[], file: Rules): Promise<Agreed> {
     const given = file === 'invalid' ? null : file;
     let rules = given;
-    for (const { stream, mark } of (await TableMarks.read(this.#options.views, streams)).marks) {
+    const { marks } = await TableMarks.read(this.#options.views, streams);
+    for (const { stream, mark } of marks) {
       const entry = entryIn(mark.revisions);
       if (given && entry && definitionText(given) === inCurrentFormat(entry.definition)) continue;
-      const stored = entry && { ...definitionOf(entry.definition), revision: entry.revision, indexed: [] };
-      if (!(await this.#canFollow(stream, file))) return { file, rules: stored, keptBy: stream };
+      const stored = rulesIn(mark);
+      if (!(await this.#canFollow(stream, file)))
+        return { file, rules: begunRemoval(marks, mark) ?? stored, keptBy: stream };
       if (stored && stored.revision >= (rules?.revision ?? 0)) rules = stored;
     }
     return { file, rules };
@@ -170,4 +172,19 @@ export class Partitions {
   isRecords(stream: string, kind: string): boolean {
     return kind === parseStreamName(stream)?.table && !this.#options.reducers.some(({ reshapes }) => reshapes?.(kind));
   }
+}
+
+/** What one stream has removed counts as confirmed for the others, because the rest of it can no longer be read. */
+function rulesIn({ revisions }: StoredMark): FoldRules | null {
+  const entry = entryIn(revisions);
+  if (entry === null) return null;
+  return { ...definitionOf(entry.definition), revision: entry.revision, indexed: [], discard: entry.removed ?? [] };
+}
+
+/** Returns the rules of the newest removal that another stream has made, and that `ours` has yet to make. */
+function begunRemoval(marks: readonly StreamMark[], ours: StoredMark): FoldRules | undefined {
+  return marks
+    .flatMap(({ mark }) => rulesIn(mark) ?? [])
+    .toSorted((a, b) => b.revision - a.revision)
+    .find((rules) => findRemoval(rules, ours.revisions)?.isConfirmed);
 }
