@@ -449,9 +449,14 @@ export interface MarkNotes {
   readonly uncounted?: readonly SeqRange[];
   /**
    * The build has reached the shown epoch at `through`. It is held back while `lacking`, the number of ops that only
-   * the shown totals have counted, is above 0.
+   * the shown epoch could read, is above 0, or while `lastCopy.ops` is.
    */
-  readonly caughtUp?: { readonly through: bigint; readonly lacking: number };
+  readonly caughtUp?: {
+    readonly through: bigint;
+    readonly lacking: number;
+    /** The kinds that only the shown epoch has, and the number of ops that were deleted during the build. */
+    readonly lastCopy?: { readonly kinds: readonly string[]; readonly ops: number };
+  };
   /** The epoch began as a copy from another store, where its mark had this epoch and version: `3.1520`. */
   readonly copyOf?: string;
 }

@@ -175,6 +175,18 @@ describe.each([0, 2])('a rebuild over two damaged ops, with %i partitions', (par
     expect(await rig.query(NAME)).toMatchObject({ rows: [rig.exact], warnings: [] });
   });
 
+  test('TOT-4: keeps the documents of these ops until their removal is confirmed', async () => {
+    rig.change(3, [PER_CUSTOMER], { documents: false });
+    await rig.send(1);
+    await work(worker);
+    for (const stream of rig.streams) expect(await rig.views.kinds(stream, 1)).toContain('events');
+    expect(worker.totals.warnings()).toContainEqual(like('--yes'));
+    expect((await rig.query(NAME)).rows).toEqual([rig.exact]);
+    rig.change(3, [PER_CUSTOMER], { documents: false, discard: ['events'] });
+    await work(worker);
+    expect([await rig.views.kinds(damaged, 1), worker.totals.warnings()]).toEqual([[NAME], []]);
+  });
+
   test('begins again after a repair', async () => {
     repair();
     await rig.operator(worker).rebuild(TABLE);
@@ -213,4 +225,38 @@ test('TOT-1: a total that never had an unreadable op keeps its warning when the 
   await rig.views.park(TABLE, 1, { seq: 2n, opId: null, reason: 'damaged', parkedAtMs: 0, attempts: 1 });
   await rig.operator(rig.worker()).drop(TABLE, 2n);
   expect((await rig.query(NAME)).warnings).toMatchObject([{ cause: 'unreadable-ops', count: 1 }]);
+});
+
+describe.each([0, 2])('a deletion behind a rebuild that drops kinds, with %i partitions', (partitions) => {
+  async function overtaken(discard: string[] = []): Promise<{ rig: TableRig; worker: FoldWorker }> {
+    const rig = await TableRig.create(partitions, PER_CUSTOMER);
+    rig.change(2, [ADDED], { documents: false, discard });
+    await work(rig.worker({ views: replacing(rig.views, { switchTo: () => Promise.reject(new Error('down')) }) }));
+    rig.opStore.truncate(rig.streams.at(-1)!, 2n);
+    const worker = rig.worker();
+    await work(worker);
+    return { rig, worker };
+  }
+
+  test('TOT-4: holds it back until the loss is accepted', async () => {
+    const { rig, worker } = await overtaken();
+    expect(await shownRevisions(rig)).not.toContain(2);
+    expect(worker.totals.warnings()).toContainEqual(like('last copy of per_customer and events'));
+    await rig.operator(worker).acceptRebuild(TABLE);
+    await rest(worker);
+    expect(await rig.query('added')).toMatchObject({ rows: [rig.exact], warnings: [] });
+  });
+
+  test('TOT-4: lets the change be undone', async () => {
+    const { rig, worker } = await overtaken();
+    rig.change(1, [PER_CUSTOMER]);
+    await rig.operator(worker).cancelRebuild(TABLE);
+    await rest(worker);
+    expect([(await rig.query(NAME)).rows, worker.totals.warnings()]).toEqual([[rig.exact], []]);
+  });
+
+  test('does not hold it back if the file confirms these kinds', async () => {
+    const { rig } = await overtaken([NAME, 'events']);
+    expect(await rig.query('added')).toMatchObject({ rows: [rig.exact], warnings: [] });
+  });
 });

@@ -11,7 +11,7 @@ import {
   withTotals,
   withoutTotals,
 } from '../totals/revisions.ts';
-import { findUncounted, lackingOpsOf } from '../totals/uncounted.ts';
+import { findUncounted, lackingOpsOf, unreadOpsOf } from '../totals/uncounted.ts';
 import { type EpochStep, erasedThrough, isRebuildable } from './epoch-step.ts';
 
 export interface SwitchGateOptions {
@@ -28,9 +28,10 @@ export interface SwitchGateOptions {
 }
 
 /**
- * Keeps a build that has caught up from making things worse (FLD-7). It could do that in two ways. The log may have
- * been damaged since the shown totals counted it. And the totals of a split table can be added up only under one
- * definition, so a small partition that switched early would take them offline until the largest stream follows.
+ * Keeps a build that has caught up from making things worse (FLD-7). It could do that in three ways. The log may have
+ * been damaged since the shown totals counted it. The build may drop a kind that a deletion has made the last copy of
+ * its events. And the totals of a split table can be added up only under one definition, so a small partition that
+ * switched early would take them offline until the largest stream follows.
  *
  *     a build catches up ─▶ it notes that, with what it lacks ─▶ all builds have, and lack nothing ─▶ each switches
  *
@@ -65,7 +66,11 @@ export class SwitchGate {
       this.#options.partitions?.reconsider(stream);
       return { kind: 'abandon', build, why: 'other_stream' };
     }
-    const isHeld = !isRestore && (lackingOpsOf(build) > 0 || states.includes('held'));
+    // Ops may have been deleted from another stream since its build stored its note.
+    const unnoted = await Promise.all(
+      needed.map(async (other) => other.build && this.#findLastCopy(other.stream, other.mark, other.build)),
+    );
+    const isHeld = !isRestore && (lackingOpsOf(build) > 0 || states.includes('held') || unnoted.some(Boolean));
     if (!isHeld && states.includes('unasked') && revisionOf(build) > revisionOf(shown))
       return { kind: 'abandon', build, why: 'unwanted' };
     if (!isHeld && !states.includes('behind')) return show;
@@ -107,17 +112,33 @@ export class SwitchGate {
     // Ops that the shown epoch has not reached are compared in a later turn.
     const uncounted = without(found, [{ from: through + 1n, to: 2n ** 63n }]);
     const added = without(uncounted, build.notes?.uncounted ?? []);
-    if (added.length === 0 && (!isSplit || build.notes?.caughtUp)) return build;
+    const lastCopy = await this.#findLastCopy(stream, shown, build);
+    if (added.length === 0 && lastCopy === null && (!isSplit || build.notes?.caughtUp)) return build;
     const lost = mayLack || added.length === 0 ? [] : without(added, await findUncounted(views, stream, shown, after));
     const notes = {
       notFolded: new Map(),
       declared: new Map(),
       ...build.notes,
       ...(uncounted.length > 0 && { uncounted }),
-      caughtUp: { through, lacking: lackingOpsOf(build) + Number(countOf(lost)) },
+      caughtUp: {
+        ...build.notes?.caughtUp,
+        through,
+        lacking: unreadOpsOf(build) + Number(countOf(lost)),
+        ...(lastCopy && { lastCopy }),
+      },
     };
     const saved = await views.saveMark(stream, epoch, watermark, version, revisions, notes);
     return saved === 'saved' ? { ...build, version: version + 1, notes } : null;
+  }
+
+  /** What the switch would delete for good without a confirmation (TOT-4). Null if the build has noted that already. */
+  async #findLastCopy(stream: string, shown: StoredMark, build: StoredMark): Promise<LastCopy | null> {
+    const { opStore, wanted } = this.#options;
+    if (build.notes?.caughtUp?.lastCopy !== undefined) return null;
+    const kinds = wanted.unconfirmedDrops(stream, shown.revisions, build.revisions);
+    if (kinds.length === 0) return null;
+    const deleted = (await opStore.floor(stream)) - erasedThrough(build);
+    return deleted > 0n ? { kinds, ops: Number(deleted) } : null;
   }
 
   async #stateOf({ stream, mark, build }: ViewState, ours: StoredMark): Promise<SiblingState> {
@@ -143,6 +164,7 @@ export class SwitchGate {
  * because the table's file has an earlier revision.
  */
 type SiblingState = 'ready' | 'held' | 'behind' | 'unable' | 'unasked';
+type LastCopy = { readonly kinds: readonly string[]; readonly ops: number };
 type Folded = Pick<StoredMark, 'revisions'>;
 
 function stateOfBuild(build: StoredMark): SiblingState {

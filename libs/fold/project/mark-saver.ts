@@ -166,9 +166,11 @@ export class MarkSaver {
 
   /** Lets a build that is held back be shown. False if it is retired. */
   noteAccepted(stream: string, epoch: number): Promise<boolean> {
-    return this.#note(stream, epoch, (notes) =>
-      notes?.caughtUp ? { ...notes, caughtUp: { ...notes.caughtUp, lacking: 0 } } : notes,
-    );
+    return this.#note(stream, epoch, (notes) => {
+      if (notes?.caughtUp === undefined) return notes;
+      const { through, lastCopy } = notes.caughtUp;
+      return { ...notes, caughtUp: { through, lacking: 0, ...(lastCopy && { lastCopy: { ...lastCopy, ops: 0 } }) } };
+    });
   }
 
   async #note(stream: string, epoch: number, change: (notes?: MarkNotes) => MarkNotes | undefined): Promise<boolean> {

@@ -372,7 +372,7 @@ const OPS_DELETED =
 function unconfirmedText({ table, revision }: FoldRules, kinds: readonly string[]): string {
   const named = kinds.map((kind) => (kind === table ? 'the "documents"' : `the total ${kind}`)).join(' and ');
   const fix = `repeat the tidemark table command with --yes, or add "discard": ${JSON.stringify({ revision, kinds })}`;
-  return `removes ${named}, but ops were deleted from the log, so this last copy stays active; undo the change, or to delete it for good, ${fix}`;
+  return `removes ${named}, but ops were deleted from the log or are damaged, so this last copy stays active; undo the change, or to delete it for good, ${fix}`;
 }
 
 /** Returns nothing if the totals of the epoch have every event up to its watermark. */

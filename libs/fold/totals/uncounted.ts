@@ -44,11 +44,25 @@ export async function uncountedWarning(
 }
 
 /** The number of ops for which the build is held back. */
-export const lackingOpsOf = (build: StoredMark | null): number => build?.notes?.caughtUp?.lacking ?? 0;
+export function lackingOpsOf(build: StoredMark | null): number {
+  return unreadOpsOf(build) + (build?.notes?.caughtUp?.lastCopy?.ops ?? 0);
+}
+
+/** The number of ops that only the shown epoch could read, unless their loss was accepted. */
+export const unreadOpsOf = (build: StoredMark | null): number => build?.notes?.caughtUp?.lacking ?? 0;
 
 /** Returns null unless one of the builds is held back. */
 export function heldBackText(table: string, builds: readonly (StoredMark | null)[]): string | null {
-  const ops = builds.reduce((sum, build) => sum + lackingOpsOf(build), 0);
+  const ops = builds.reduce((sum, build) => sum + unreadOpsOf(build), 0);
+  const lastCopy = builds.map((build) => build?.notes?.caughtUp?.lastCopy).find((one) => one && one.ops > 0);
+  if (lastCopy !== undefined) {
+    const unread = ops > 0 ? `, and it cannot read ${ops} of the ops` : '';
+    return (
+      `the rebuild is held back, because ops were deleted meanwhile, so it would delete the last copy of ` +
+      `${lastCopy.kinds.join(' and ')}${unread}: run tidemark fold rebuild ${table} --accept-loss, ` +
+      'or undo the change and run that with --cancel'
+    );
+  }
   if (ops === 0) return null;
   return (
     `the rebuild is held back, because it cannot read ${ops} of the ops that the shown totals have counted: ` +

@@ -16,6 +16,7 @@ import {
   inCurrentFormat,
   replaces,
 } from '../totals/revisions.ts';
+import { unreadOpsOf } from '../totals/uncounted.ts';
 
 interface PartitionsOptions {
   readonly opStore: OpStore;
@@ -31,9 +32,9 @@ export type Rules = ReturnType<FoldTables['rulesOf']>;
 /** What all streams of a table are folded with, while its file stays the same. */
 interface Agreed {
   readonly file: Rules;
-  /** Undefined if the table has no partitions. */
+  /** Undefined if the table has no partitions, and no damage keeps it from following its file. */
   readonly rules?: Rules;
-  /** The stream that keeps the earlier totals, because ops were deleted from it. */
+  /** The stream that keeps the earlier totals, because ops were deleted from it or are damaged. */
   readonly keptBy?: string;
   readonly isInDoubt?: true;
 }
@@ -106,7 +107,8 @@ export class Partitions {
     if (isCurrent && !known?.isInDoubt && (known?.keptBy === undefined || !(await this.#canFollow(known.keptBy, file))))
       return;
     const streams = await this.layouts.streamsOf(table);
-    this.#agreed.set(table, streams.length === 1 ? { file } : await this.#agree(streams, file));
+    const decidesAlone = streams.length === 1 && !(await this.#removesUnreadable(table, file));
+    this.#agreed.set(table, decidesAlone ? { file } : await this.#agree(streams, file));
   }
 
   /**
@@ -136,7 +138,16 @@ export class Partitions {
     const mark = await views.mark(stream);
     if (mark === null || !replaces(file, entryIn(mark.revisions))) return true;
     if ([build, mark].some((one) => one && definitionTextIn(one.revisions) === definitionText(file))) return true;
+    if (build !== null && (await this.#removesUnreadable(stream, file))) return false;
     return findRemoval(file, mark.revisions)?.isConfirmed || canRebuild(opStore, stream, mark);
+  }
+
+  /** Whether the file removes, without a confirmation, the last copy of ops that a build has found damaged. */
+  async #removesUnreadable(stream: string, file: Rules): Promise<boolean> {
+    const { views } = this.#options;
+    if (file === null || file === 'invalid' || unreadOpsOf(await views.build(stream)) === 0) return false;
+    const mark = await views.mark(stream);
+    return mark !== null && findRemoval(file, mark.revisions)?.isConfirmed === false;
   }
 
   /** The rules for new epochs, as of the last `review`. */

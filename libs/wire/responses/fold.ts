@@ -22,7 +22,7 @@ export type NotFolded = FoldedThrough & { error: string; heads?: readonly bigint
 export type EpochProgress = FoldedThrough & { epoch: number };
 export type Hole = { from: bigint; to: bigint; first_seen_ms: number };
 export type StreamHoles = FoldedThrough & { stream: string; holes: readonly Hole[] };
-/** With `lacking_ops` the rebuild is held back: it cannot read so many ops that the shown totals have counted. */
+/** With `lacking_ops` the rebuild is held back: so many ops of the shown view are unreadable or deleted. */
 export type BuildProgress = EpochProgress & { lacking_ops?: number };
 type StreamMark = StreamHoles & EpochProgress & { build: BuildProgress | null };
 

@@ -76,7 +76,7 @@ function streams(call: Call): Promise<void> {
   const all = workerOf(call).list<FoldedStream>('/v1/fold/streams', 'streams');
   return sayEach(all, call, ({ stream, folded_through, head, lag_ops, epoch, build }) => {
     const built = build === null ? '' : `  epoch ${build.epoch} built through ${build.folded_through}`;
-    const held = build?.lacking_ops ? `, held back for ${build.lacking_ops} unreadable ops` : '';
+    const held = build?.lacking_ops ? `, held back for ${build.lacking_ops} unreadable or deleted ops` : '';
     return `${stream}  ${folded_through} of ${head}, ${lag_ops} behind  epoch ${epoch}${built}${held}`;
   });
 }
@@ -146,7 +146,7 @@ function rebuild(call: Call): Promise<number | void> {
   if (flags.has('accept-loss'))
     return forEach(args, { done: 'accepted', key: 'of', json }, async (stream) => {
       await api.request('POST', `${streamRoute(stream)}/rebuild/accept`);
-      return { line: 'accepted: the totals will lack the unreadable ops, and warn of that' };
+      return { line: 'accepted: the rebuild will be shown; if its totals lack unreadable ops, they warn of that' };
     });
   if (flags.has('cancel'))
     return forEach(args, { done: 'cancelled', key: 'of', json }, async (stream) => {

@@ -92,7 +92,7 @@ async function run(call: Call): Promise<number> {
 async function findHeldRebuild({ api, stream }: Source): Promise<QueryWarning[]> {
   const { build } = await api.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
   if (!build?.lacking_ops) return [];
-  const what = `a rebuild is held back, because it cannot read ${build.lacking_ops} of the ops that this result has`;
+  const what = `a rebuild is held back, because ${build.lacking_ops} of this result's ops are unreadable or deleted`;
   return [{ cause: 'held-rebuild', count: BigInt(build.lacking_ops), message: `${what}: tidemark status has the fix` }];
 }
 
