@@ -260,3 +260,21 @@ describe.each([0, 2])('a deletion behind a rebuild that drops kinds, with %i par
     expect(await rig.query('added')).toMatchObject({ rows: [rig.exact], warnings: [] });
   });
 });
+
+function damageFirstOp(rig: TableRig): void {
+  const { ops } = rig.opLog.streams.get(TABLE)!;
+  ops[0] = { ...ops[0]!, op: { ...ops[0]!.op, extra: '{' } };
+}
+
+test('FLD-7: a first total does not drop the document of a damaged op', async () => {
+  const rig = await TableRig.create(0);
+  damageFirstOp(rig);
+  rig.change(2, [PER_CUSTOMER]);
+  const worker = rig.worker();
+  await work(worker);
+  expect((await rig.views.documents(TABLE, 'events', null, 9)).documents).toHaveLength(3);
+  expect(worker.totals.warnings()).toEqual([like('cannot read 1 of the ops')]);
+  rig.change(3, []);
+  await work(worker);
+  expect([await rig.views.build(TABLE), worker.totals.warnings()]).toEqual([null, []]);
+});

@@ -8,6 +8,7 @@ import {
   entryIn,
   hasReducersOf,
   inCurrentFormat,
+  kindsOf,
   withTotals,
   withoutTotals,
 } from '../totals/revisions.ts';
@@ -55,7 +56,7 @@ export class SwitchGate {
       erasedThrough(caughtUp) > erasedThrough(shown) ||
       (isRestore && haveSameTotals(shown, caughtUp)) ||
       hasSwitchBegun(shown, caughtUp, siblings);
-    const mayLack = mustSwitch || isRestore || !hasTotals(shown);
+    const mayLack = mustSwitch || isRestore || keepsNothing(shown);
     const build = await this.#noteCaughtUp(stream, shown, caughtUp, { mayLack, isSplit: siblings.length > 0 });
     if (build === null) return null;
     const show: EpochStep = { kind: 'switch', build, recheck: [] };
@@ -180,6 +181,11 @@ function hasSwitchBegun(shown: StoredMark, build: StoredMark, siblings: readonly
 /** Such a build does not wait: readers can mix both epochs, and the new reducers cannot continue the shown one. */
 function onlyChangesReducers(shown: StoredMark, build: StoredMark): boolean {
   return haveSameTotals(shown, build) && !hasReducersOf(withoutTotals(build.revisions), shown.revisions);
+}
+
+function keepsNothing({ revisions }: Folded): boolean {
+  const entry = entryIn(revisions);
+  return entry !== null && kindsOf(definitionOf(entry.definition)).length === 0;
 }
 
 function hasTotals({ revisions }: Folded): boolean {

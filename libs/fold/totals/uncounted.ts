@@ -65,7 +65,7 @@ export function heldBackText(table: string, builds: readonly (StoredMark | null)
   }
   if (ops === 0) return null;
   return (
-    `the rebuild is held back, because it cannot read ${ops} of the ops that the shown totals have counted: ` +
+    `the rebuild is held back, because it cannot read ${ops} of the ops that the shown view has: ` +
     `${REPAIR} and run tidemark fold rebuild ${table}, or run that with --accept-loss or --cancel`
   );
 }
