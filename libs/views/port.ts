@@ -439,6 +439,8 @@ export interface MarkNotes {
   readonly late?: LateOps;
   /** It has ops that a restore of the log has lost, or its totals lack an op that came late. It is to be replaced. */
   readonly needsRebuild?: true;
+  /** A late op is the only reason for `needsRebuild`. Without this note, a restore may be the reason. */
+  readonly isOnlyLate?: true;
   /** Seqs that the log lost after they were folded, and may have given to other ops since. */
   readonly lostCommits?: SeqRange;
   /** The epoch began after this seq, because the stream was erased through it. It has nothing of those ops. */

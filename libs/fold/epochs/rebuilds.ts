@@ -103,7 +103,7 @@ export class Rebuilds {
    */
   async replace(stream: string, mark: StoredMark, saver: MarkSaver): Promise<boolean> {
     const step = await this.#decide(stream, 'wrong', mark, null);
-    if (step.kind === 'start' && (await saver.noteNeedsRebuild(stream, mark.epoch))) {
+    if (step.kind === 'start' && (await saver.noteNeedsRebuild(stream, mark.epoch, 'restore'))) {
       await this.#options.views.abandonBuild(stream, mark.epoch);
       await this.#take(stream, step);
     }
@@ -114,9 +114,9 @@ export class Rebuilds {
   async recount(stream: string, saver: MarkSaver): Promise<void> {
     const { views } = this.#options;
     const build = await views.build(stream);
-    if (build !== null) await saver.noteNeedsRebuild(stream, build.epoch);
+    if (build !== null) await saver.noteNeedsRebuild(stream, build.epoch, 'late');
     const shown = await views.mark(stream);
-    if (shown === null || !(await saver.noteNeedsRebuild(stream, shown.epoch))) return;
+    if (shown === null || !(await saver.noteNeedsRebuild(stream, shown.epoch, 'late'))) return;
     await this.#take(stream, await this.#decide(stream, 'wrong', shown, null));
   }
 

@@ -278,3 +278,26 @@ test('FLD-7: a first total does not drop the document of a damaged op', async ()
   await work(worker);
   expect([await rig.views.build(TABLE), worker.totals.warnings()]).toEqual([null, []]);
 });
+
+test('FLD-7, LIF-14: the rebuild for a late op is held back despite an old restore, but not after a new one', async () => {
+  const rig = await TableRig.create(0, PER_CUSTOMER);
+  damageFirstOp(rig);
+  await rig.views.park(TABLE, 1, { seq: 3n, opId: null, reason: 'damaged', parkedAtMs: 0, attempts: 1 });
+  const jumps: [bigint, bigint][] = [];
+  const timelines = { base: 1n, async refresh() {}, jumps: async () => jumps };
+  const worker = rig.worker({ timelines });
+  await rig.operator(worker).retry(TABLE, 3n);
+  await work(worker);
+  expect((await rig.query(NAME)).rows).toEqual([rig.exact]);
+  expect(worker.totals.warnings()).toContainEqual(like('held back'));
+
+  rig.opLog.streams.get(TABLE)!.ops.pop();
+  jumps.push([3n, 1000n]);
+  timelines.base = 1000n;
+  rig.opStore.givenHeads.set(TABLE, 1000n);
+  rig.opStore.burnedThrough = async (_, after) => (after >= 2n && after < 1000n ? 1000n : after);
+  const restarted = rig.worker({ timelines });
+  restarted.sweepNow();
+  await work(restarted);
+  expect(await rig.query(NAME)).toMatchObject({ rows: [{ count: 1 }], warnings: [{ cause: 'unreadable-ops' }] });
+});

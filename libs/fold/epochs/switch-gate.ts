@@ -51,7 +51,8 @@ export class SwitchGate {
   async decide(stream: string, shown: StoredMark, caughtUp: StoredMark): Promise<EpochStep | null> {
     const siblings = await this.#siblingsOf(stream);
     // The shown epoch may have ops that were lost in a restore or erased, so it must go.
-    const isRestore = shown.notes?.needsRebuild === true && (this.#options.timelines?.base ?? 0n) > 0n;
+    const mayHaveLostOps = shown.notes?.needsRebuild === true && !shown.notes.isOnlyLate;
+    const isRestore = mayHaveLostOps && (this.#options.timelines?.base ?? 0n) > 0n;
     const mustSwitch =
       erasedThrough(caughtUp) > erasedThrough(shown) ||
       (isRestore && haveSameTotals(shown, caughtUp)) ||

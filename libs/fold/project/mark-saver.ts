@@ -107,7 +107,12 @@ export class MarkSaver {
     const passed = passedWithoutProof(noted);
     const isWrong = await totals.hasLateOps(stream, passed, counted);
     const open = withSkipping(notes, declared, without(unproved(counted, passed), counted.skipped));
-    const saved = await this.#replace(stream, noted, counted, isWrong ? withNeedsRebuild(open, declared) : open);
+    const saved = await this.#replace(
+      stream,
+      noted,
+      counted,
+      isWrong ? withNeedsRebuild(open, declared, 'late') : open,
+    );
     if (saved === null) return null;
     totals.saved(stream, saved, counting);
     for (const [reason, count] of counting.tally.gaps) metrics.gaps?.(reason, count);
@@ -152,8 +157,8 @@ export class MarkSaver {
   }
 
   /** Notes that the epoch has ops which the log has lost, or lacks some in its totals. False if it is retired. */
-  noteNeedsRebuild(stream: string, epoch: number): Promise<boolean> {
-    return this.#note(stream, epoch, (notes) => withNeedsRebuild(notes, this.#options.declared));
+  noteNeedsRebuild(stream: string, epoch: number, cause: RebuildCause): Promise<boolean> {
+    return this.#note(stream, epoch, (notes) => withNeedsRebuild(notes, this.#options.declared, cause));
   }
 
   /** Notes that the totals lack this unreadable op. */
@@ -195,8 +200,16 @@ export class MarkSaver {
   }
 }
 
-function withNeedsRebuild(notes: MarkNotes | undefined, declared: MarkNotes['declared']): MarkNotes {
-  return { notFolded: new Map(), declared, ...notes, needsRebuild: true };
+type RebuildCause = 'late' | 'restore';
+
+function withNeedsRebuild(
+  notes: MarkNotes | undefined,
+  declared: MarkNotes['declared'],
+  cause: RebuildCause,
+): MarkNotes {
+  const { isOnlyLate, ...others }: MarkNotes = { notFolded: new Map(), declared, ...notes };
+  const mayBeRestore = cause === 'restore' || (others.needsRebuild && !isOnlyLate);
+  return { ...others, needsRebuild: true, ...(!mayBeRestore && { isOnlyLate: true }) };
 }
 
 function withSkipping(

@@ -230,6 +230,7 @@ export const markCases: readonly ConformanceCase<ViewsHarness>[] = [
         declared: new Map([['event', 'a1b2']]),
         late: { count: 1000, seqs: [2n ** 53n + 1n, 7n] },
         needsRebuild: true,
+        isOnlyLate: true,
         uncounted: [{ from: 5n, to: 2n ** 53n + 1n }],
         caughtUp: { through: 2n ** 53n + 1n, lacking: 2 },
         lostCommits: { from: 3n, to: 2n ** 53n + 1n },
