@@ -1,9 +1,16 @@
-import type { Logger } from '@tidemark/kernel';
+import { Fault, type Logger } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import type { SeqRange, StoredMark } from '@tidemark/views';
 import type { MarkSaver } from '../project/mark-saver.ts';
 import { compareRevisions } from '../reducers/reducer.ts';
-import { hasReducersOf, shownRevisions, withoutTotals } from '../totals/revisions.ts';
+import {
+  entryIn,
+  hasReducersOf,
+  inCurrentFormat,
+  shownRevisions,
+  withTotals,
+  withoutTotals,
+} from '../totals/revisions.ts';
 import type { FoldMetrics } from '../worker/report.ts';
 import { type EpochFacts, type EpochStep, type StartReason, isRebuildable, nextEpochStep } from './epoch-step.ts';
 import { inheritLostCommits, type LossParts } from './lost-commits.ts';
@@ -14,6 +21,8 @@ export interface RebuildsOptions extends SwitchGateOptions {
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: Pick<FoldMetrics, 'epoch'>;
 }
+
+const CONFLICTS_MAX = 20;
 
 const STARTED: Readonly<Record<StartReason, string>> = {
   outdated: 'rebuild started for newer reducers or totals',
@@ -89,7 +98,24 @@ export class Rebuilds {
 
   /** Abandons a build for an operator. */
   async cancel(stream: string, build: StoredMark): Promise<void> {
+    await this.#adoptRevision(stream);
     await this.#take(stream, { kind: 'abandon', build, why: 'operator' });
+  }
+
+  /** A change that was undone leaves the same totals under a higher revision, which would start the build again. */
+  async #adoptRevision(stream: string): Promise<void> {
+    const { views, wanted } = this.#options;
+    for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts++) {
+      const shown = await views.mark(stream);
+      const entry = shown && entryIn(shown.revisions);
+      if (shown === null || entry === null) return;
+      const next = entryIn(wanted.next(stream, shown.revisions))!;
+      if (next.revision === entry.revision || next.definition !== inCurrentFormat(entry.definition)) return;
+      const revisions = withTotals(withoutTotals(shown.revisions), { ...entry, revision: next.revision });
+      const { epoch, watermark, version, notes } = shown;
+      if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) === 'saved') return;
+    }
+    throw new Fault('unavailable', `the rebuild of ${JSON.stringify(stream)} continues: its view is busy, so retry`);
   }
 
   /** Starts a build for an operator. Returns `continue` or `refuse`. */

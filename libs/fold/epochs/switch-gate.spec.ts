@@ -203,6 +203,16 @@ describe.each([0, 2])('a rebuild over two damaged ops, with %i partitions', (par
     expect([worker.totals.warnings(), await rig.views.kinds(damaged, 2)]).toEqual([[], []]);
   });
 
+  test('stays cancelled after the new total is removed under a higher revision', async () => {
+    rig.change(3, [PER_CUSTOMER]);
+    await work(worker);
+    await rig.operator(worker).cancelRebuild(TABLE);
+    await rig.send(1);
+    await rest(worker);
+    expect(await rig.query(NAME)).toMatchObject({ rows: [rig.exact], warnings: [] });
+    expect([(await readWatermark(rig.views, ...rig.streams)).build, worker.totals.warnings()]).toEqual([null, []]);
+  });
+
   test('ERA-1: does not hold up an erasure', async () => {
     for (const stream of rig.streams) await rig.opStore.erase(stream);
     expect(await rig.operator(worker).erase(TABLE, null)).toMatchObject({ isDone: true });
