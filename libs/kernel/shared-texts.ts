@@ -25,7 +25,8 @@ export const SKIPPED_FOR_TYPE = 'where: documents were skipped only because';
 /** The advice of relay, fold-worker and command for a log that ends below a watermark. */
 export const LOST_COMMITS_FIX =
   'stop the services, run tidemark restore --in-place, start them, and resend the recent events of all tables, ' +
-  'except those whose view that command says cannot be rebuilt';
+  'except those whose view that command says cannot be rebuilt; ' +
+  'resend nothing older than the ids setting of a retention rule, or it may count twice';
 
 /** The advice of relay and fold-worker for a split table whose file asks for an order. */
 export const SPLIT_FOR_GOOD =

@@ -26,6 +26,7 @@ import {
 } from '../kit/terminal.ts';
 import { openLogToWrite, openServiceViews, PARTS, writerSettings } from '../wiring.ts';
 import { copyBackup, isOpenElsewhere } from './files.ts';
+import { forgottenIdsWarning } from './forgotten-ids.ts';
 
 /** No service runs yet, so `verify` need not spare the stores. */
 const VERIFY_MIB_PER_SEC = '100000';
@@ -112,6 +113,8 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
     await announceTimeline(parts);
     if (leavesArchive) await leaveArchive(parts);
     if (await hasWebhooks(parts.consumers)) complain(WEBHOOKS_HELD);
+    const forgotten = await forgottenIdsWarning(parts);
+    if (forgotten !== null) complain(forgotten);
     if (archive === null || leavesArchive) return true;
     return await recoverAll(call, parts, report);
   } finally {
