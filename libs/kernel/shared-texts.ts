@@ -32,3 +32,6 @@ export const LOST_COMMITS_FIX =
 export const SPLIT_FOR_GOOD =
   'the table is split for good, even after an erasure, so "ordered" and "entity" cannot work; ' +
   'send the events to a table with a new name';
+
+/** Ends the 404 for a total that the view had, which the command tells from that for an unknown name. */
+export const TOTAL_REMOVED = 'it was removed';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { Fault, LruMap, type Sleeper } from '@tidemark/kernel';
+import { Fault, LruMap, type Sleeper, TOTAL_REMOVED } from '@tidemark/kernel';
 import { type FoldRules, type TotalRule, changesFold } from '@tidemark/tables';
 import type { Document, StoredMark, Views } from '@tidemark/views';
 import { type QueryWarning, parseStreamName } from '@tidemark/wire';
@@ -105,7 +105,7 @@ export class TotalsNotices {
     if (mark === null || namesIn(mark).includes(kind)) return false;
     const missing = `stream ${JSON.stringify(stream)} has no total ${JSON.stringify(kind)}`;
     if (!rules?.totals.some(({ name }) => name === kind)) {
-      if (removedIn(mark.revisions).includes(kind)) throw new Fault('not_found', `${missing}: it was removed`);
+      if (removedIn(mark.revisions).includes(kind)) throw new Fault('not_found', `${missing}: ${TOTAL_REMOVED}`);
       return false;
     }
     const problem = await this.#findDisagreement(stream, mark);

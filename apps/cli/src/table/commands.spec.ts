@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { json, listenPlainly } from '@tidemark/service-kit/plain';
+import { EXIT } from '../kit/terminal.ts';
 import { type Printed, printedBy } from '../testing/printed.ts';
 import { readTable, type TablePlace, writeTable } from './files.ts';
 
@@ -71,10 +72,30 @@ test.each([
   expect((await table('total calls fine')).stdout).toContain('reads its whole log');
   const printed = await table(`total calls fine --remove --json --relay ${relay.url}`).finally(() => relay.close());
   expect([printed, discard()]).toMatchObject([{ code: 0, stderr: like(warning) }, undefined]);
-  await table('total calls fine --remove --yes');
+  await confirmRemoval('fine');
   expect(discard()).toBe('{"revision":2,"kinds":["fine"]}');
   await table('documents calls off --yes');
   expect(discard()).toBe('{"revision":3,"kinds":["fine","calls"]}');
   await table('total calls fine');
   expect(discard()).toBeUndefined();
+});
+
+/** The fold-worker has the total `fine`, and has removed `gone`. */
+async function confirmRemoval(name: string): Promise<Printed> {
+  const responses = [
+    json('{"kinds":["calls","fine"]}'),
+    { ...json(`{"error":"no total: ${name === 'gone' ? 'it was removed' : 'its totals are fine'}"}`), status: 404 },
+  ];
+  const fold = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => responses.shift()!);
+  return table(`total calls ${name} --remove --yes --fold ${fold.url}`).finally(() => fold.close());
+}
+
+test('--remove --yes refuses a mistyped name, but can be repeated after the removal', async () => {
+  expect(await confirmRemoval('fnie')).toMatchObject({
+    code: EXIT.notFound,
+    stdout: '',
+    stderr: like(/no total fnie/),
+  });
+  expect(readTable(place)).toEqual({});
+  expect(await confirmRemoval('gone')).toMatchObject({ code: 0, stdout: like(/confirmed the removal/) });
 });

@@ -9,7 +9,7 @@ import type { Call } from '../kit/command.ts';
 import { prepareFolder } from '../init/init.ts';
 import { proposeFromFile } from './from-file.ts';
 import { fileOf, type Members, parseExactly, readTable, refuseInvalid, type TablePlace, writeTable } from './files.ts';
-import { planRemoval, revisionOf } from './removal.ts';
+import { planRemoval, revisionOf, wasTotal } from './removal.ts';
 import { ensureSecret, type NewSender, newSender, nextSteps, refuseNameOfRejects, senderMembers } from './sender.ts';
 import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
 
@@ -98,17 +98,18 @@ async function removeTotal(call: Call, place: TablePlace, name: string): Promise
   const members = readTable(place);
   const before = (members.totals ?? {}) as Members;
   const isKnown = Object.hasOwn(before, name);
-  if (!isKnown && (!call.flags.has('yes') || name === place.table)) {
+  const mayConfirm = call.flags.has('yes') && name !== place.table;
+  if (!isKnown && !(mayConfirm && (await wasTotal(call, place, members, name)))) {
     const others = Object.keys(before).join(', ') || 'none';
     throw new Problem(`${fileOf(place)} has no total ${name}; it has: ${others}`, EXIT.notFound);
   }
   const revision = revisionOf(members) + (isKnown ? 1 : 0);
   const { discard, outcome } = await planRemoval(call, place, members, { kind: name, revision });
   const file = writeTable(place, { ...members, revision, discard, totals: { ...before, [name]: undefined } });
-  if (!isKnown) complain(`${file} has no total ${name}, so this only confirms an earlier removal of that name`);
   if (call.json)
     return sayJson({ stream: streamName(place.tenant, place.table), total: name, revision, written: [file] });
-  sayAll([`wrote ${file}: removed the total ${name}, revision ${revision}`, outcome]);
+  const what = isKnown ? 'removed' : 'confirmed the removal of';
+  sayAll([`wrote ${file}: ${what} the total ${name}, revision ${revision}`, outcome]);
 }
 
 function ruleOf(call: Call, place: TablePlace, members: Members): Members {

@@ -1,5 +1,6 @@
+import { TOTAL_REMOVED } from '@tidemark/kernel';
 import { partitionNames, streamName } from '@tidemark/wire';
-import type { StreamEnds } from '@tidemark/wire/responses';
+import type { Kinds, StreamEnds } from '@tidemark/wire/responses';
 import { targetOf } from '../context/contexts.ts';
 import { type Api, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
@@ -43,6 +44,25 @@ export async function planRemoval(
   }
   kinds.add(kind);
   return plan(`${DELETES}, even if they are the last copy`);
+}
+
+/** Tells an earlier removal from a mistyped name. The file has neither, so this asks the fold-worker. */
+export async function wasTotal(call: Call, place: TablePlace, members: Members, name: string): Promise<boolean> {
+  if (confirmedIn(members).includes(name)) return true;
+  const fold = targetOf(call).api('fold');
+  const route = streamRoute(streamName(place.tenant, place.table));
+  try {
+    if ((await fold.request<Kinds>('GET', `${route}/documents`)).kinds.includes(name)) return true;
+    // A total without groups is not listed.
+    const response = await fold.send('GET', `${route}/totals/${encodeURIComponent(name)}`);
+    if (response.status === 404) return response.text.includes(TOTAL_REMOVED);
+    if (response.status >= 300) throw fold.refusal(response);
+    return true;
+  } catch (thrown) {
+    if (!(thrown instanceof Problem)) throw thrown;
+    const what = `nothing was written: the table's file has no total ${name}, and only the fold-worker knows if it had one`;
+    throw new Problem([what, ...thrown.lines], thrown.exitCode);
+  }
 }
 
 const DELETES = 'the fold-worker deletes the rows in the background';

@@ -59,7 +59,7 @@ export const table: Group = {
         force: 'accept fields outside the schema',
         remove: 'remove it instead',
         yes: 'with --remove: delete it even if ops were deleted, so that it can never be computed again',
-        ...targetOptions('relay'),
+        ...targetOptions('relay', 'fold'),
       },
       run: async (call) => (await work()).total(call),
     },

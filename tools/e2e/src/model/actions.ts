@@ -114,7 +114,7 @@ function removing(kind: rules.Removable, command: readonly string[]): Action {
       if (pick([false, canDelete])) await cutting('delete', 1).run(model, site, (options) => options[0]!);
       const isConfirmed = pick([true, true, false]) && model.isUpgraded;
       const { minimum, kinds, discard } = rules.fileOf(model);
-      if (!kinds.includes(kind) && !isConfirmed) return;
+      if (!kinds.includes(kind) && !(isConfirmed && rules.shownOf(model).kinds.includes(kind))) return;
       await site.tidemark('table', ...command, ...(isConfirmed ? ['--yes'] : []));
       if (kinds.includes(kind))
         rules.revise(model, { minimum, kinds: kinds.filter((one) => one !== kind), discard: new Set(discard) });
