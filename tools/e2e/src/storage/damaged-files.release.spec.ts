@@ -11,20 +11,25 @@ const INVOICE = ['query', 'calls', 'usage', '--wait', '--strict'];
 jest.setTimeout(300_000);
 beforeAll(buildServices);
 
+/** The events are folded, and then lost with the log's `-wal` file. Only ingest keeps running. */
+async function sendAndLose(site: MeteredSite, events: readonly number[]): Promise<void> {
+  // The last process that closes the log moves its commits into the main file.
+  await site.stop(['fold-worker']);
+  await site.stop(['relay']);
+  await site.start(['relay', 'fold-worker']);
+  await site.send(events);
+  await site.usage();
+  await site.kill('relay');
+  await site.kill('fold-worker');
+  for (const suffix of ['-wal', '-shm']) rmSync(path.join(site.data, `relay.sqlite${suffix}`));
+}
+
 test('LIF-28: a backlog does not hide a lost -wal file, and the advice ends with exact totals', async () => {
   await using site = new MeteredSite();
   await site.start();
   await site.send(range(0, 100));
   await site.usage();
-  // The last process that closes the log moves its commits into the main file.
-  await site.stop(['fold-worker']);
-  await site.stop(['relay']);
-  await site.start(['relay', 'fold-worker']);
-  await site.send(range(100, 200));
-  await site.usage();
-  await site.kill('relay');
-  await site.kill('fold-worker');
-  for (const suffix of ['-wal', '-shm']) rmSync(path.join(site.data, `relay.sqlite${suffix}`));
+  await sendAndLose(site, range(100, 200));
 
   await site.send(range(200, 450));
   await site.start(['relay']);
@@ -66,6 +71,33 @@ test('LIF-28: the advice also repairs a log that has lost all its ops', async ()
   await site.start();
   await site.send(range(0, 150));
   await untilPasses(async () => expect(await site.usage()).toEqual(usageOf(range(0, 150))));
+});
+
+test('LIF-28: after a deletion the advice names the loss, which an invoice must accept', async () => {
+  await using site = new MeteredSite();
+  site.setRule({ streams: ['*'], age: '1s', then: 'delete' });
+  await site.start();
+  await site.send(range(0, 100));
+  await site.untilCut('calls', 1);
+  await sendAndLose(site, range(100, 120));
+  await site.start(['relay', 'fold-worker']);
+  await site.send(range(120, 150));
+  expect((await site.usage()).warning).toContain(LOST_COMMITS_FIX);
+
+  await site.stop();
+  expect(await site.run('restore', '--in-place')).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('cannot be rebuilt'),
+  });
+  await site.start();
+  const warning = expect.stringMatching(/may lack up to 20 events.*tidemark erase/);
+  await untilPasses(async () => expect(await site.usage()).toMatchObject({ count: 130, warning }));
+  expect((await site.run(...INVOICE)).code).not.toBe(0);
+  await site.tidemark(...INVOICE, '--accept', 'lost-ops=20');
+
+  await site.tidemark('erase', 'calls', '--yes');
+  await site.send(range(0, 150));
+  expect(await site.usage()).toEqual(usageOf(range(0, 150)));
 });
 
 test('the advice for damaged ids ends with exact totals', async () => {

@@ -49,6 +49,20 @@ export class MeteredSite extends Deployment {
     });
   }
 
+  setRule(rule: object): void {
+    this.write('retention.json', { rules: [rule] });
+    const file = path.join(this.folder, 'retention.json');
+    this.set({ RELAY_RETENTION_FILE: file, RELAY_RETENTION_SECS: '1', FOLD_SWEEP_SECS: '10' });
+  }
+
+  /** Waits until retention has removed the table's ops through this seq from the database. */
+  untilCut(table: string, seq: number): Promise<void> {
+    return untilPasses(async () => {
+      const { streams } = await this.get<{ streams: { stream: string; floor: number }[] }>('relay', '/v1/log/readers');
+      expect(streams.find(({ stream }) => stream === `0.${table}`)?.floor).toBeGreaterThanOrEqual(seq);
+    });
+  }
+
   async crash(): Promise<void> {
     await Promise.all(SERVICES.map((name) => this.kill(name)));
   }

@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { skipped } from '@tidemark/tools-services/testing';
-import { untilPasses } from '../testing/deployment.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { LoopDisk } from './loop-disk.ts';
 import { eventOf, MeteredSite, range, usageOf } from './metered-site.ts';
@@ -60,10 +59,10 @@ testOnDisk('RLY-6: power cuts under load lose no acknowledged event, and count n
     new Sender(site, 'expiring', 20, { retention: '24h' }),
   ];
   site.set({ TIDEMARK_ARCHIVE: `file://${disk.mountPoint}/archive` });
-  setRule(site, { streams: ['*'], age: '1s' });
+  site.setRule({ streams: ['*'], age: '1s' });
   await site.start();
   for (let cut = 1; cut <= CUTS; cut++) {
-    if (cut === CUTS) await untilCut(site, 'packed', 1);
+    if (cut === CUTS) await site.untilCut('packed', 1);
     await cutUnderLoad(site, disk, senders);
     await expectExactTotals(site, senders);
   }
@@ -73,15 +72,15 @@ testOnDisk('RLY-6: power cuts under load lose no acknowledged event, and count n
 testOnDisk('LIF-4: a power cut keeps the totals of ops that a rule has just deleted', async (site, disk) => {
   const sender = new Sender(site, 'calls', 20, { documents: false });
   site.define('early');
-  setRule(site, { streams: ['*'], age: '1s', then: 'delete' });
+  site.setRule({ streams: ['*'], age: '1s', then: 'delete' });
   await site.start();
   // Nothing is deleted in the first minute, and by then the kernel has written the views unasked.
   await site.send(range(0, 100), 'early');
-  await untilCut(site, 'early', 1);
+  await site.untilCut('early', 1);
   disk.sync();
   await site.send(range(0, 1000));
   sender.acknowledged = 1000;
-  await untilCut(site, 'calls', 900);
+  await site.untilCut('calls', 900);
   await cutUnderLoad(site, disk, [sender]);
   await expectExactTotals(site, [sender]);
 });
@@ -108,20 +107,6 @@ function testOnDisk(title: string, run: (site: MeteredSite, disk: LoopDisk) => P
     } finally {
       disk.remove();
     }
-  });
-}
-
-function setRule(site: MeteredSite, rule: object): void {
-  site.write('retention.json', { rules: [rule] });
-  const file = path.join(site.folder, 'retention.json');
-  site.set({ RELAY_RETENTION_FILE: file, RELAY_RETENTION_SECS: '1', FOLD_SWEEP_SECS: '10' });
-}
-
-/** Waits until retention has removed the table's ops through this seq from the database. */
-function untilCut(site: MeteredSite, table: string, seq: number): Promise<void> {
-  return untilPasses(async () => {
-    const { streams } = await site.get<{ streams: { stream: string; floor: number }[] }>('relay', '/v1/log/readers');
-    expect(streams.find(({ stream }) => stream === `0.${table}`)?.floor).toBeGreaterThanOrEqual(seq);
   });
 }
 
