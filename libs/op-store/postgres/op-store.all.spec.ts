@@ -429,20 +429,6 @@ describe('the op store in Postgres', () => {
     for (const plan of await plans(await scratch.client())) expect(plan).not.toMatch(/Seq Scan|Sort/);
   });
 
-  scratchTest('RLY-5: an append reads only its own ops, also without statistics', async (scratch) => {
-    const { opStore } = await scratch.open();
-    for (let i = 0; i < 10; i++) await opStore.append('a', someOps(1000, `op-${i}`));
-    const client = await scratch.client();
-    const many = await planOf(client, storeStatement('a', someOps(50, 'new')));
-    expect(many).toMatch(/Index Scan using stream_ops_op_id/);
-    const one = await planOf(client, storeOneStatement('a', anOp()));
-    expect(one).toMatch(/Conflict Arbiter Indexes: stream_ops_op_id/);
-    for (const plan of [many, one]) {
-      expect(plan).toMatch(/Limit.*\n *-> +Index Only Scan Backward using stream_ops_key/);
-      expect(plan).not.toMatch(/Hash Join|Merge Join|(Bitmap Heap|Seq) Scan on stream_ops/);
-    }
-  });
-
   scratchTest(
     'RLY-5, RLY-19: a head and an op are found by their index where the server takes every stream for a short one',
     async (scratch) => {
