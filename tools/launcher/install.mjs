@@ -142,9 +142,24 @@ async function npmCi() {
 
 const fits = (names, own) => names === undefined || names.includes(own);
 
+/**
+ * Returns the program and the arguments that run npm without a shell. On Windows `npm` is a batch file, and the shell
+ * that it needs would split a path with spaces, so Node runs npm's script instead.
+ * @param {string[]} args
+ * @returns {[program: string, args: string[]]}
+ */
+export function npmCommand(args) {
+  if (process.platform !== 'win32') return ['npm', args];
+  const { npm_execpath: running = '', PATH = '' } = process.env;
+  const folders = [...PATH.split(path.delimiter), path.dirname(process.execPath)];
+  const scripts = [running, ...folders.map((folder) => path.resolve(folder, 'node_modules/npm/bin/npm-cli.js'))];
+  const script = scripts.find((file) => file.endsWith('npm-cli.js') && existsSync(file));
+  // Some version managers have an npm.exe.
+  return script === undefined ? ['npm', args] : [process.execPath, [script, ...args]];
+}
+
 function runNpm(args, cwd = root) {
-  const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
-  const child = spawn(npm, args, { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(...npmCommand(args), { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   child.stdout.on('data', (chunk) => (output += chunk));
   child.stderr.on('data', (chunk) => (output += chunk));
