@@ -165,13 +165,13 @@ export class IngestService {
     if (admission.kind === 'refused') return admission.answer;
     const { signature, sender, table } = admission;
     const { headers, body, receivedMs } = request;
-    const forged =
-      signature && (verify(signature, body, sender.keys) ?? checkBodyTime(sender.format, body, receivedMs));
+    const forged = signature && (verify(signature, body, sender.keys) ?? checkBodyTime(sender, body, receivedMs));
     if (forged !== null) return this.#noted(request, refuseSignature(request, forged)).answer;
     const decoded = await readRecords(sender.format, {
       headers,
       body,
       idField: table.idField,
+      keepsHeaders: sender.keepsHeaders,
       pause: this.#parts.pause,
     });
     if (signature !== null && decoded.kind === 'refused') this.signatures.refused(request, decoded.error);

@@ -8,6 +8,7 @@ export {
   guardOf,
   identityOf,
   onTable,
+  queryTokenOf,
   requireRight,
   withheldRefusal,
 } from './auth/guard.ts';

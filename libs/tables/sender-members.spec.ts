@@ -42,6 +42,12 @@ test.each([
   [{ id_field: ['a', 'b', 'c', 'd', 'e'] }, 'id_field: must be one field, or a list of 2 to 4'],
   [{ id_field: ['a', '/a'] }, 'id_field: a field is given twice'],
   [{ id_field: ['a', '$.b'] }, 'id_field[1]: is neither the name of a field'],
+  [
+    { sender: { format: 'linear', secret: 's', tolerance_hours: 25 } },
+    'sender.tolerance_hours: must be a whole number',
+  ],
+  [{ sender: { format: 'stripe', secret: 's', tolerance_hours: 8 } }, 'sender: only the format linear has'],
+  [{ sender: { format: 'github', secret: 's', keep_headers: true } }, 'sender: only the format shopify has'],
   [{ sender: { format: 'paypal' } }, 'sender.format: must be one of json, cloudevents'],
   [{ sender: { format: 'stripe' } }, 'sender: the format stripe needs "secret"'],
   [{ sender: { format: 'segment', secret: 's' } }, 'sender: the format segment takes a token'],

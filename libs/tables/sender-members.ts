@@ -21,6 +21,8 @@ export const idField = z.unknown().transform((written, context): IdField => {
   return parsed.data ?? z.NEVER;
 });
 
+const HOURS = 'must be a whole number of hours from 1 to 24';
+
 /** The member `sender`, without its keys. */
 export const sender = z
   .strictObject({
@@ -29,13 +31,19 @@ export const sender = z
       .string()
       .regex(SECRET_NAME, 'must be the name of a file in INGEST_SECRETS_DIR: letters, digits, _ . and -')
       .optional(),
+    tolerance_hours: z.int(HOURS).min(1, HOURS).max(24, HOURS).optional(),
+    keep_headers: z.boolean('must be true or false').optional(),
   })
-  .transform(({ format, secret = null }, context): SenderSettings => {
+  .transform(({ format, secret = null, tolerance_hours, keep_headers }, context): SenderSettings => {
     if (isSigned(format) && secret === null)
       return refuse(context, `the format ${format} needs "secret", the name of a file in INGEST_SECRETS_DIR`);
     if (!isSigned(format) && secret !== null)
       return refuse(context, `the format ${format} takes a token and checks no signature; remove "secret"`);
-    return { format, secret, keys: [] };
+    if (tolerance_hours !== undefined && format !== 'linear')
+      return refuse(context, 'only the format linear has "tolerance_hours"; remove it');
+    if (keep_headers !== undefined && format !== 'shopify')
+      return refuse(context, 'only the format shopify has "keep_headers"; remove it');
+    return { format, secret, keys: [], toleranceHours: tolerance_hours, keepsHeaders: keep_headers };
   });
 
 /** Reports an `id_field` that the header Idempotency-Key could not fill. */

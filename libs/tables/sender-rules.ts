@@ -1,19 +1,9 @@
 import type { KeyObject } from 'node:crypto';
 import { type Field, memberField } from '@tidemark/wire';
+import { HEADER_FIELDS, SIGNED_FORMATS, type SignedFormat } from '@tidemark/wire/vendors';
 
-/** The formats whose requests carry a signature instead of a token. */
-export const SIGNED_FORMATS = [
-  'standard-webhooks',
-  'github',
-  'stripe',
-  'shopify',
-  'slack',
-  'paddle',
-  'linear',
-] as const;
 export const SENDER_FORMATS = ['json', 'cloudevents', 'segment', ...SIGNED_FORMATS] as const;
 
-export type SignedFormat = (typeof SIGNED_FORMATS)[number];
 /** How the requests of a sender become records. */
 export type SenderFormat = (typeof SENDER_FORMATS)[number];
 
@@ -27,6 +17,10 @@ export interface SenderSettings {
   readonly secret: string | null;
   /** Any of them may have signed a request. Only ingest reads them; a key does not print its bytes. */
   readonly keys: readonly KeyObject[];
+  /** Linear only: how old a body may be, if that is longer than the default. */
+  readonly toleranceHours?: number | undefined;
+  /** Shopify only: records also keep the optional headers. */
+  readonly keepsHeaders?: boolean | undefined;
 }
 
 /** Several fields that are the id together. The id is the JSON array of their texts. */
@@ -62,7 +56,7 @@ export const SENDER_ID_FIELDS: Readonly<Record<SenderFormat, IdField>> = {
 };
 
 /** The formats whose records wrap the body, and take their `id` from a header. */
-export const WRAPPED_FORMATS: readonly SenderFormat[] = ['standard-webhooks', 'github', 'shopify', 'linear'];
+export const WRAPPED_FORMATS: readonly SenderFormat[] = SIGNED_FORMATS.filter((format) => format in HEADER_FIELDS);
 
 /** True if the table has a sender, and two of its records with different ids of the format can be duplicates. */
 export function overridesId({ sender, idField }: { sender?: SenderSettings | null; idField: IdField }): boolean {

@@ -15,6 +15,7 @@ import {
   identityOf,
   isAllowedOrigin,
   limitUnproven,
+  queryTokenOf,
   send,
   traceparentFor,
   withheldRefusal,
@@ -44,6 +45,7 @@ export class SendersController {
   @Post([...SENDER_ROUTES])
   async receive(@Req() request: FastifyRequest, @Res() reply: FastifyReply) {
     const events = { ...headOf(request, this.#clock), body: bodyOf(request), traceparent: traceparentFor(request) };
+    if (events.hasQueryToken) reply.header('cache-control', 'private');
     return send(reply, await this.#ingest.receive(events));
   }
 
@@ -51,8 +53,9 @@ export class SendersController {
   @Options('/v1/in/:tenant/:table')
   handshake(@Req() request: FastifyRequest, @Res() reply: FastifyReply) {
     const head = headOf(request, this.#clock);
+    const hasToken = request.headers.authorization !== undefined || head.hasQueryToken;
     // A sender may omit its token here. It then gets the same response for every name, which reveals no table.
-    if (head.refuseStranger !== undefined && request.headers.authorization === undefined) return send(reply, CONSENT);
+    if (head.refuseStranger !== undefined && !hasToken) return send(reply, CONSENT);
     const admission = this.#ingest.admitSender(head);
     if (admission.kind === 'refused') return send(reply, admission.answer);
     const { format } = admission.sender;
@@ -97,6 +100,7 @@ function headOf(request: FastifyRequest, clock: Clock): SenderHead {
     headers: request.raw.headersDistinct,
     receivedMs: clock.now(),
     sender: identityOf(request) ?? undefined,
+    hasQueryToken: queryTokenOf(request) !== null,
     refuseStranger: refusal && (() => forStranger(refusal())),
   };
 }

@@ -164,6 +164,21 @@ test('the page of a foreign origin is refused, and so is another tenant in the h
   expect(await post(open, '0/seg', body, { origin: 'https://app.example', 'x-tenant-id': '0' })).toMatch(/^200/);
 });
 
+test('access_token is a token for cloudevents tables only', async () => {
+  const body = '{"specversion":"1.0","id":"in-url","source":"s","type":"t"}';
+  const headers = { 'content-type': 'application/cloudevents+json' };
+  const accepted = await fetch(`${closed.url}/v1/in/0/ce?access_token=0`, { method: 'POST', headers, body });
+  expect(await accepted.json()).toMatchObject({ succeeded: 1 });
+  expect(accepted.headers.get('cache-control')).toBe('private');
+  expect(await post(closed, '0/ce?access_token=bad', body, headers)).toMatch(/^401/);
+  expect(await post(closed, '0/ce?access_token=other', body, headers)).toMatch(/^403/);
+  expect(await post(closed, '0/ce?access_token=0', body, { ...headers, ...token('bad') })).toMatch(/^401/);
+  expect(await post(closed, '0/plain?access_token=0', '{}')).toMatch(/^401 only a cloudevents table/);
+  expect(await post(closed, '0/hook?access_token=0', '{}', FORGED)).toMatch(/^401/);
+  expect(await post(closed, '../ingest?table=ce&access_token=0', body)).toMatch(/^401/);
+  expect(await post(open, '0/plain?access_token=0', '{}')).toMatch(/^200/);
+});
+
 test('the handshake of CloudEvents checks the table for a known caller, and reveals none to others', async () => {
   const shake = async ({ url }: Ingest, table: string, given: Given = {}, body: string | null = null) => {
     const headers = { 'webhook-request-origin': 'grid.example', ...given };
@@ -182,6 +197,8 @@ test('the handshake of CloudEvents checks the table for a known caller, and reve
     expect(await shake(closed, table, token('other'))).toBe('403');
   }
   expect(await shake(closed, 'nothing', token('0'))).toBe('404');
+  expect(await shake(closed, 'ce?access_token=0')).toBe('200 * *');
+  expect(await shake(closed, 'ce?access_token=bad')).toBe('401');
   expect(await shake(open, 'plain')).toBe('400');
   expect(await shake(open, 'ce', { 'webhook-request-origin': '' })).toBe('400');
   expect(await shake(closed, 'ce', {}, '{}')).toBe('400');

@@ -67,3 +67,39 @@ test("SND-4: Slack's challenge is answered only if it is signed, and is not stor
   await ingest.deliver('slack', deliveryOf('slack', 'url_verification', now));
   expect(ingest.events()).toHaveLength(1);
 });
+
+test("Linear's late retries are accepted only if the table asks for it, and a time in the future never is", async () => {
+  const aged = (minutes: number) =>
+    ingest.deliver('linear', deliveryOf('linear', `${minutes}`, now - minutes * 60_000));
+  expect(await aged(61)).toMatch(/^401 .*set sender.tolerance_hours to 8/);
+  ingest.setOptions('linear', { toleranceHours: 8 });
+  for (const minutes of [61, 421, 480]) expect(await aged(minutes)).toMatch(/^200 .*"succeeded":1/);
+  expect(await aged(481)).toMatch(/^401 .*older than/);
+  expect(await aged(-6)).toMatch(/^401 .*more than 5 minutes/);
+});
+
+test("Shopify's optional headers are kept in both spellings", async () => {
+  ingest.setOptions('shopify', { keepsHeaders: true });
+  await ingest.deliver('shopify', deliveryOf('shopify', 'a', now));
+  const { headers, body } = deliveryOf('shopify', 'b', now);
+  const short = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.replace(/^x-/, ''), value]));
+  const more = { 'shopify-action': 'update', 'shopify-handle': 'prices', 'shopify-triggered-at': 'noon' };
+  await ingest.deliver('shopify', { headers: { ...short, ...more }, body });
+  const kept = { topic: 'orders/create', api_version: '2026-01', event_id: 'one-action' };
+  expect(ingest.events().map(({ data }) => JSON.parse(data))).toMatchObject([
+    { id: 'a', ...kept },
+    { id: 'b', ...kept, action: 'update', handle: 'prices', triggered_at: 'noon' },
+  ]);
+});
+
+test("Shopify's optional headers do not count in the fingerprint, and its body does", async () => {
+  const reserve = jest.spyOn(ingest.deduplicator, 'reserve');
+  const fingerprint = async (body: string) => {
+    await ingest.deliver('shopify', deliveryOf('shopify', 'a', now, { body }));
+    return reserve.mock.lastCall?.[0][0]?.fingerprint;
+  };
+  const without = await fingerprint(DATA);
+  ingest.setOptions('shopify', { keepsHeaders: true });
+  expect(await fingerprint(DATA)).toBe(without);
+  expect(await fingerprint('{}')).not.toBe(without);
+});

@@ -17,6 +17,8 @@ export interface SenderHead {
   readonly receivedMs: number;
   /** Absent if the service does not authenticate its callers, or the caller is a stranger. */
   readonly sender?: Sender | undefined;
+  /** The token came in the parameter `access_token`. */
+  readonly hasQueryToken?: boolean;
   /**
    * Set for a stranger: a caller without a token that may write to the table. It makes the one refusal that he gets for
    * a wrong signature, an unknown tenant and an unknown table.
@@ -68,6 +70,9 @@ export function admitSender(head: SenderHead, tables: Tables): AdmittedSender | 
   if (table === undefined) return refusal(404, `unknown table: ${head.table}`);
   if (sender === null)
     return refusal(404, `the table ${head.table} has no sender: add one to its file, or use /v1/ingest`);
+  // Proxies log URLs, so only the format whose specification demands it takes a token there.
+  if (head.sender !== undefined && head.hasQueryToken && sender.format !== 'cloudevents')
+    return refusal(401, 'only a cloudevents table takes access_token: send the token in the header Authorization');
   const permit = permitOf(table.grants, head.sender ?? null);
   if (permit === null) return refusal(403, 'forbidden: no role of the caller may insert into the table');
   return { kind: 'admitted', tenant, table, sender, permit, signature: null };

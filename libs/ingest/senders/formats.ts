@@ -1,11 +1,12 @@
 import { Fault, type FaultCode } from '@tidemark/kernel';
-import type { IdField, SenderFormat } from '@tidemark/tables';
+import { type IdField, type SenderFormat, isSigned } from '@tidemark/tables';
 import { quoteJson } from '@tidemark/wire';
+import { HEADER_FIELDS, otherSpelling, SHOPIFY_OPTIONAL_FIELDS, type SignedFormat } from '@tidemark/wire/vendors';
 import { readContentType } from '../admit.ts';
 import { type BodyFormat, type Decoded, type RawRecord, type Records, decode, decodeOrNull } from '../decode.ts';
 import { misreading } from '../misread.ts';
 import { binaryEvent, isBinary, isStructured } from './cloudevents.ts';
-import { type Headers, mediaTypeOf, requiredHeader, webhookHeader } from './headers.ts';
+import { type Headers, headerOf, mediaTypeOf, nameIn, requiredHeader } from './headers.ts';
 import { withIdempotencyKey } from './idempotency-key.ts';
 import { jsonProblem, refusedRecord } from './record-text.ts';
 import { isEnvelope, segmentEvents } from './segment.ts';
@@ -15,7 +16,7 @@ import { withoutSlackToken } from './slack.ts';
 /** The records of a request, or why it has none in this format. */
 export async function readRecords(format: SenderFormat, request: FormatRequest): Promise<Decoded> {
   try {
-    return await FORMATS[format](request);
+    return isSigned(format) ? webhook(format, request) : await FORMATS[format](request);
   } catch (thrown) {
     if (!(thrown instanceof Fault)) throw thrown;
     return { kind: 'refused', status: STATUSES[thrown.code] ?? 400, error: thrown.message };
@@ -34,31 +35,15 @@ interface FormatRequest {
   readonly headers: Headers;
   readonly body: Uint8Array;
   readonly idField: IdField;
+  readonly keepsHeaders?: boolean | undefined;
   /** Lets other requests run while a long body is checked. */
   readonly pause: () => Promise<void>;
 }
 
-const FORMATS: Readonly<Record<SenderFormat, Format>> = {
+const FORMATS: Readonly<Record<Exclude<SenderFormat, SignedFormat>, Format>> = {
   json,
   cloudevents,
   segment: ({ body }) => segmentEvents(body),
-  'standard-webhooks': ({ headers, body }) => webhook(headers, body, { id: webhookHeader(headers, 'id') }),
-  github: ({ headers, body }) =>
-    webhook(headers, body, {
-      id: requiredHeader(headers, 'X-GitHub-Delivery'),
-      event: requiredHeader(headers, 'X-GitHub-Event'),
-    }),
-  stripe: ({ headers, body }) => webhook(headers, body, null),
-  shopify: ({ headers, body }) =>
-    webhook(headers, body, {
-      // X-Shopify-Event-Id is optional, and all deliveries that one action causes share it.
-      id: requiredHeader(headers, 'X-Shopify-Webhook-Id'),
-      topic: requiredHeader(headers, 'X-Shopify-Topic'),
-      shop: requiredHeader(headers, 'X-Shopify-Shop-Domain'),
-    }),
-  slack: ({ headers, body }) => webhook(headers, withoutSlackToken(body), null),
-  paddle: ({ headers, body }) => webhook(headers, body, null),
-  linear: ({ headers, body }) => webhook(headers, body, { id: requiredHeader(headers, 'Linear-Delivery') }),
 };
 
 /** Release 0.2.0 accepts these senders in a `json` table, with a token in the URL, so that must keep working. */
@@ -97,12 +82,29 @@ function recordsOf(format: BodyFormat, body: Uint8Array): Records {
   return decoded;
 }
 
-/** The record has the `members` and the `body`. Without members it is the body. */
-function webhook(headers: Headers, body: Uint8Array, members: Readonly<Record<string, string>> | null): Records {
+function webhook(format: SignedFormat, request: FormatRequest): Records {
+  const { headers, body } = request;
+  const members = readHeaderFields(format, request);
   if (mediaTypeOf(headers) === 'application/x-www-form-urlencoded')
     throw new Fault('unsupported', 'the body is a form: choose the content type application/json at the sender');
   if (body.length === 0) throw new Fault('malformed', 'empty body');
-  return { kind: 'single', record: webhookRecord(body, members) };
+  return { kind: 'single', record: webhookRecord(format === 'slack' ? withoutSlackToken(body) : body, members) };
+}
+
+/** Returns the fields that the record has beside `body`, or null if the record is the body. */
+function readHeaderFields(format: SignedFormat, request: FormatRequest): Record<string, string> | null {
+  const { headers, keepsHeaders } = request;
+  const required = HEADER_FIELDS[format];
+  if (required === undefined) return null;
+  const fields: Record<string, string> = {};
+  for (const [field, name] of Object.entries(required))
+    fields[field] = requiredHeader(headers, nameIn(headers, format, name));
+  if (!keepsHeaders) return fields;
+  for (const [field, name] of Object.entries(SHOPIFY_OPTIONAL_FIELDS)) {
+    const value = headerOf(headers, name) ?? headerOf(headers, otherSpelling(name));
+    if (value !== null) fields[field] = value;
+  }
+  return fields;
 }
 
 const NOT_UTF8 = 'invalid json: the body is not UTF-8';

@@ -1,4 +1,5 @@
 import { Fault } from '@tidemark/kernel';
+import { otherSpelling, SCHEMES, type SignedFormat } from '@tidemark/wire/vendors';
 
 /**
  * The headers of a request by their names in lower case, each with all its values. A character of a value is one byte.
@@ -31,8 +32,9 @@ export function unquoted(value: string): string {
   return quoted === undefined ? value : quoted.replace(/\\(.)/g, '$1');
 }
 
-/** Standard Webhooks began as the scheme of Svix, which still sends the headers under its own name. */
-export function webhookHeader(headers: Headers, part: 'id' | 'timestamp' | 'signature'): string {
-  const isSvix = headers['webhook-signature'] === undefined && headers['svix-signature'] !== undefined;
-  return requiredHeader(headers, `${isSvix ? 'svix' : 'webhook'}-${part}`);
+/** Returns the name that a header of the format has in this request. The signature's header decides the spelling. */
+export function nameIn(headers: Headers, format: SignedFormat, name: string): string {
+  const has = (one: string): boolean => headers[one.toLowerCase()] !== undefined;
+  const { header } = SCHEMES[format];
+  return !has(header) && has(otherSpelling(header)) ? otherSpelling(name) : name;
 }

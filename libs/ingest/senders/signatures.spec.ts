@@ -1,5 +1,5 @@
 import { createHmac, createSecretKey } from 'node:crypto';
-import type { SignedFormat } from '@tidemark/tables';
+import { SIGNED_FORMATS, type SignedFormat, signRequest } from '@tidemark/wire/vendors';
 import { headersOf } from '../testing/world.ts';
 import { readSignature, verify } from './signatures.ts';
 
@@ -52,3 +52,17 @@ test.each<[string, SignedFormat, Given]>([
   expect(verdict(format, headers)).toBe(expected);
   if (expected === 'valid') expect(verdict(format, headers, Buffer.from('{"é":1.0}'))).toBe('mismatch');
 });
+
+test.each(SIGNED_FORMATS)(
+  'what the relay signs as %s is valid, and a second key signs if libraries try it',
+  (format) => {
+    const request = { id: 'm', body: BODY, nowMs: NOW * 1000 };
+    const unknown = createSecretKey(Buffer.from('gone'));
+    const verdictWith = (keys: typeof KEYS): string =>
+      verdict(format, Object.fromEntries(new Headers(signRequest(format, request, keys))));
+    expect(verdictWith([...KEYS, unknown])).toBe('valid');
+    expect(verdictWith([unknown, ...KEYS])).toBe(
+      ['stripe', 'standard-webhooks'].includes(format) ? 'valid' : 'mismatch',
+    );
+  },
+);

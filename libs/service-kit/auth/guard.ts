@@ -33,7 +33,8 @@ interface GuardParts {
   readonly layouts?: Partitions | undefined;
   /**
    * Routes on which a signature can replace the token. The guard refuses nobody there: the route must ask for
-   * `withheldRefusal`, and answer with it unless the request proves itself.
+   * `withheldRefusal`, and answer with it unless the request proves itself. These routes also take a token from the
+   * URL, and must check `queryTokenOf` where they do not want one.
    */
   readonly signedRoutes?: readonly string[] | undefined;
   readonly clock: Clock;
@@ -77,6 +78,12 @@ export function identityOf({ judged }: FastifyRequest): Caller | null {
  */
 export function withheldRefusal(request: FastifyRequest): (() => HttpResponse) | undefined {
   return request.withheldRefusal;
+}
+
+/** The parameter `access_token`, if it is given once. An Authorization header takes precedence. */
+export function queryTokenOf({ headers, query }: FastifyRequest): string | null {
+  const token = (query as Record<string, unknown>)['access_token'];
+  return headers.authorization === undefined && typeof token === 'string' && token !== '' ? token : null;
 }
 
 /**
@@ -136,13 +143,14 @@ export function guardOf({ authenticator, access, layouts, signedRoutes = [], clo
   );
 
   const judge = async (request: FastifyRequest): Promise<Judgement> => {
-    const credentials = readCredentials(request.headers.authorization);
+    const route = request.routeOptions.url ?? '';
+    const token = signedRoutes.includes(route) ? queryTokenOf(request) : null;
+    const credentials: Credentials = token ? { kind: 'token', token } : readCredentials(request.headers.authorization);
     if (credentials.kind === 'none') return { kind: 'unauthenticated', reason: null };
     if (credentials.kind === 'unreadable') return { kind: 'unauthenticated', reason: 'neither Bearer nor Basic' };
     const verdict = await authenticator.authenticate(credentials.token);
     if (verdict.kind === 'refused') return { kind: 'unauthenticated', reason: verdict.reason };
     const { caller } = verdict;
-    const route = request.routeOptions.url ?? '';
     // Everybody may know their own rights.
     if (route === '/v1/caller') return { kind: 'passed', caller };
     const asked = route === '/metrics' ? METRICS : access(routeRequest(request, route));

@@ -52,3 +52,13 @@ test('an unknown format, and a name that rejects need, are refused', () => {
   expect(() => refuseNameOfRejects(placeOf('b_rejected'), false)).toThrow('keeps the rejects of b');
   for (const table of ['a', 'c_rejected']) refuseNameOfRejects(placeOf(table), false);
 });
+
+test.each([
+  ['linear', { tolerance_hours: 8 }],
+  ['shopify', { keep_headers: true }],
+  ['stripe', {}],
+])('a new table of %s asks for %j', (format, options) => {
+  const members = senderMembers(newSender(placeOf('t'), format), []);
+  writeTable(placeOf('t'), members);
+  expect(members.sender).toEqual({ format, secret: 'acme.t', ...options });
+});

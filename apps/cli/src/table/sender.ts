@@ -40,10 +40,16 @@ export function newSender(place: TablePlace, given: string): NewSender {
   return { format, address, secretFile: isSigned(format) ? path.join(folder, name) : null };
 }
 
+/** What a new table asks for. Linear's last retry comes about seven hours after the event. */
+const OPTIONS: Readonly<Partial<Record<SenderFormat, Members>>> = {
+  linear: { tolerance_hours: 8 },
+  shopify: { keep_headers: true },
+};
+
 export function senderMembers({ format, secretFile }: NewSender, id: readonly string[]): Members {
   const secret = secretFile === null ? undefined : path.basename(secretFile);
   return {
-    sender: { format, secret },
+    sender: { format, secret, ...OPTIONS[format] },
     id_field: id.length > 1 ? id : (id[0] ?? writtenIdField(SENDER_ID_FIELDS[format])),
   };
 }
@@ -100,6 +106,9 @@ export function nextSteps(sender: NewSender, { tenant, table }: TablePlace): str
     '  from outside, use your public host with the same path',
     PROOFS[sender.format](sender.secretFile === null ? '' : shown(sender.secretFile)),
     `records that the table refuses are kept in ${streamName(tenant, rejectsTable(table))}`,
+    ...Object.keys(OPTIONS[sender.format] ?? {}).map(
+      (option) => `upgrade all services before they read this file: 0.3.0 refuses a tenant with sender.${option}`,
+    ),
   ];
 }
 

@@ -1,6 +1,7 @@
 import { createHmac } from 'node:crypto';
 import { fixedTables } from '@tidemark/ingest';
 import { SECRET, senderTable } from '@tidemark/ingest/testing';
+import type { SenderSettings } from '@tidemark/tables';
 import { decodeEvent } from '@tidemark/wire';
 import { startIngest } from './ingest.ts';
 
@@ -58,6 +59,10 @@ export async function startVendors() {
   const publish = jest.spyOn(ingest.broker, 'publish');
   return {
     ...ingest,
+    /** Does what an edit of the table's file would. */
+    setOptions(vendor: Vendor, options: Partial<SenderSettings>): void {
+      Object.assign(tables[VENDORS.indexOf(vendor)]!.sender!, options);
+    },
     events: () => publish.mock.calls.map(([, body]) => decodeEvent(body)),
     async deliver(table: string, delivery: Delivery): Promise<string> {
       const answer = await fetch(`${ingest.url}/v1/in/0/${table}`, { method: 'POST', ...delivery });
