@@ -102,11 +102,26 @@ class StreamCopy {
     const unfinished = copy ? copy.build : await target.build(stream);
     if (unfinished !== null) await target.abandonBuild(stream, unfinished.epoch);
     const epoch = known !== null && this.#isCopied(known) ? known.epoch : await this.#copy();
-    if (hasParked) await this.#copyParked(epoch);
+    if (hasParked) await this.#copyParked(this.#mark, epoch);
     let hasRetired = epoch !== known?.epoch || unfinished !== null || copy?.mayHaveRetiredRows;
     while (hasRetired) hasRetired = (await target.dropEpochs(stream, DROPPED_ROWS_MAX)) > 0;
-    // A rebuild, or an erasure of the documents, begins again.
-    if (build !== null) await target.startBuild(stream, build.revisions, erasedThrough(build));
+    if (build !== null) await this.#continueBuild(build);
+  }
+
+  /**
+   * A rebuild, or an erasure of the documents, begins again. One that has caught up is copied, because its ops may have
+   * been deleted, and the other streams of its table may have switched (FLD-7).
+   */
+  async #continueBuild(build: StoredMark): Promise<void> {
+    const { source, target } = this.#options;
+    const stream = this.#stream;
+    const copy = await target.startBuild(stream, build.revisions, erasedThrough(build));
+    if (copy === 'conflict' || build.notes?.caughtUp === undefined) return;
+    await this.#copyCells(build, copy.epoch);
+    await this.#copyParked(build, copy.epoch);
+    // The rows of an abandoned build may have been dropped while they were read.
+    if ((await source.build(stream))?.epoch !== build.epoch) await target.abandonBuild(stream, copy.epoch);
+    else await target.saveMark(stream, copy.epoch, build.watermark, copy.version, build.revisions, build.notes);
   }
 
   get #name(): string {
@@ -118,9 +133,23 @@ class StreamCopy {
   }
 
   async #copy(): Promise<number> {
-    const { source, target, rules, onProgress } = this.#options;
+    const { target } = this.#options;
     const [stream, mark] = [this.#stream, this.#mark];
     const { epoch, version } = await this.#startEpoch();
+    await this.#copyCells(mark, epoch);
+    const notes = { notFolded: new Map(), declared: new Map(), ...mark.notes, copyOf: this.#name };
+    const saved = await target.saveMark(stream, epoch, mark.watermark, version, mark.revisions, notes);
+    if (saved === 'conflict' || (await target.switchTo(stream, epoch)) === 'conflict')
+      throw this.#fault(
+        'conflict',
+        'the target is in use, or is ahead of the source: stop its workers, or empty its views',
+      );
+    return epoch;
+  }
+
+  async #copyCells(mark: StoredMark, epoch: number): Promise<void> {
+    const { source, target, rules, onProgress } = this.#options;
+    const stream = this.#stream;
     let written = 0n;
     for await (const cells of pagesOf(source, stream, mark.epoch)) {
       const ruleOf = (await rules?.of(stream, mark, cells)) ?? (() => 'higher' as const);
@@ -135,14 +164,6 @@ class StreamCopy {
     }
     for await (const cells of pagesOf(target, stream, epoch)) written -= digestOf(cells);
     if (written !== 0n) throw this.#fault('corrupt', 'the copy of its documents differs from the original');
-    const notes = { notFolded: new Map(), declared: new Map(), ...mark.notes, copyOf: this.#name };
-    const saved = await target.saveMark(stream, epoch, mark.watermark, version, mark.revisions, notes);
-    if (saved === 'conflict' || (await target.switchTo(stream, epoch)) === 'conflict')
-      throw this.#fault(
-        'conflict',
-        'the target is in use, or is ahead of the source: stop its workers, or empty its views',
-      );
-    return epoch;
   }
 
   async #startEpoch(): Promise<StoredMark> {
@@ -156,11 +177,11 @@ class StreamCopy {
   }
 
   /** An operator can drop a parked op without a change of the mark. */
-  async #copyParked(epoch: number): Promise<void> {
+  async #copyParked(mark: StoredMark, epoch: number): Promise<void> {
     const { source, target } = this.#options;
     const stale = new Set<bigint>();
     for await (const { seq } of parkedOf(target, this.#stream, epoch)) stale.add(seq);
-    for await (const op of parkedOf(source, this.#stream, this.#mark.epoch))
+    for await (const op of parkedOf(source, this.#stream, mark.epoch))
       if (!stale.delete(op.seq)) await target.park(this.#stream, epoch, op);
     for (const seq of stale) await target.unpark(this.#stream, epoch, seq);
   }

@@ -75,7 +75,7 @@ export class TableRig extends Rig {
   }
 
   queries(views: Views = this.views): Queries {
-    return new Queries({ views, tables: this.tables, totals: this.worker().totals });
+    return new Queries({ views, tables: this.tables, totals: this.worker({ views }).totals });
   }
 
   async query(name: string, views?: Views): Promise<ReturnType<JSON['parse']>> {
