@@ -447,8 +447,10 @@ export interface MarkNotes {
   readonly erasedThrough?: bigint;
   /** Seqs that a worker is about to skip. Its totals may pass them before it saves the watermark that says so. */
   readonly skipping?: readonly SeqRange[];
-  /** Unreadable ops that the totals lack, even if they are no longer parked. */
+  /** Vanished or unreadable ops that the totals lack, even if they are no longer parked. */
   readonly uncounted?: readonly SeqRange[];
+  /** The highest seq that the mark has passed without an op, apart from jumps, removed ops and `uncounted`. */
+  readonly lastUnused?: bigint;
   /**
    * The build has reached the shown epoch at `through`. It is held back while `lacking`, the number of ops that only
    * the shown epoch could read, is above 0, or while `lastCopy.ops` is.

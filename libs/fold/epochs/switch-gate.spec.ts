@@ -1,3 +1,5 @@
+import { MemoryViews } from '@tidemark/views/testing';
+import { moveViews } from '../move/move-views.ts';
 import { readWatermark } from '../read/documents.ts';
 import { TABLE, TableRig } from '../testing/table-rig.ts';
 import { PER_CUSTOMER, aTotal, replacing, rest } from '../testing/totals.ts';
@@ -78,6 +80,18 @@ describe('a changed total of a split table', () => {
     changeAgain(rig);
     await work(rig.worker({ views: replacing(rig.views, { startBuild: failure }) }));
     expect(await shownRevisions(rig)).toEqual([2, 2, 2]);
+  });
+
+  test('FLD-7, MOV-2: finishes a switch that has begun, after a deletion and a move', async () => {
+    const rig = await changed();
+    const switchTo = (stream: string, epoch: number) =>
+      stream === TABLE ? rig.views.switchTo(stream, epoch) : Promise.reject(new Error('the views are down'));
+    await work(rig.worker({ views: replacing(rig.views, { switchTo }) }));
+    deleteOps(rig);
+    const target = new MemoryViews();
+    await moveViews({ source: rig.views, target });
+    await work(rig.worker({ views: target }));
+    expect(await rig.query(NAME, target)).toMatchObject({ rows: [rig.exact], warnings: [] });
   });
 
   test('FLD-7: stays live while one stream is slow, also in partitions that begin meanwhile', async () => {
@@ -268,6 +282,50 @@ describe.each([0, 2])('a deletion behind a rebuild that drops kinds, with %i par
   test('does not hold it back if the file confirms these kinds', async () => {
     const { rig } = await overtaken([NAME, 'events']);
     expect(await rig.query('added')).toMatchObject({ rows: [rig.exact], warnings: [] });
+  });
+});
+
+describe.each([0, 2])('a rebuild over a seq without an op, with %i partitions', (partitions) => {
+  const removeSecondLast = (rig: TableRig) => rig.opLog.streams.get(rig.streams.at(-1)!)!.ops.splice(-2, 1);
+
+  test('FLD-7: is held back if the shown total has that op, and warns until the op is back', async () => {
+    const rig = await TableRig.create(partitions, PER_CUSTOMER);
+    const removed = removeSecondLast(rig);
+    const worker = rig.worker();
+    const operator = rig.operator(worker);
+    await operator.rebuild(TABLE);
+    await Promise.all([work(worker), work(rig.worker())]);
+    expect((await rig.query(NAME)).rows).toEqual([rig.exact]);
+    expect((await readWatermark(rig.views, ...rig.streams)).build).toMatchObject({ lacking_ops: 1 });
+    for (const step of [() => operator.acceptRebuild(TABLE), () => operator.rebuild(TABLE)]) {
+      await step();
+      await rig.finish();
+      expect(await rig.query(NAME)).toMatchObject({
+        rows: [{ count: rig.exact.count - 1 }],
+        warnings: [{ cause: 'unreadable-ops', count: 1 }],
+      });
+    }
+    rig.opLog.streams.get(rig.streams.at(-1)!)!.ops.splice(-1, 0, ...removed);
+    await operator.rebuild(TABLE);
+    await rig.finish();
+    expect(await rig.query(NAME)).toMatchObject({ rows: [rig.exact], warnings: [] });
+  });
+
+  test('FLD-7: passes a seq that was always unused, and still notices a later loss', async () => {
+    const rig = await TableRig.create(partitions, PER_CUSTOMER);
+    await rig.send(2);
+    removeSecondLast(rig);
+    await rig.send(2);
+    await rig.finish();
+    for (const revision of [2, 3]) {
+      rig.change(revision, [PER_CUSTOMER, aTotal(`added_${revision}`, {})]);
+      await rig.finish();
+      expect((await rig.query(`added_${revision}`)).warnings).toEqual([]);
+    }
+    removeSecondLast(rig);
+    rig.change(4, [CHANGED]);
+    await work(rig.worker());
+    expect((await readWatermark(rig.views, ...rig.streams)).build).toMatchObject({ lacking_ops: 1 });
   });
 });
 

@@ -113,7 +113,7 @@ export class SwitchGate {
     const found = hasTotals(build) ? await findUncounted(views, stream, build, after) : [];
     // Ops that the shown epoch has not reached are compared in a later turn.
     const uncounted = without(found, [{ from: through + 1n, to: 2n ** 63n }]);
-    const added = without(uncounted, build.notes?.uncounted ?? []);
+    const added = without(uncounted, [{ from: 0n, to: after }]);
     const lastCopy = await this.#findLastCopy(stream, shown, build);
     if (added.length === 0 && lastCopy === null && (!isSplit || build.notes?.caughtUp)) return build;
     const lost = mayLack || added.length === 0 ? [] : without(added, await findUncounted(views, stream, shown, after));

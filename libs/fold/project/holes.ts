@@ -2,6 +2,7 @@ import type { Clock } from '@tidemark/kernel';
 import type { SeenOp } from '@tidemark/op-store';
 import type { Hole, SeqRange, StoredMark, WatermarkState } from '@tidemark/views';
 import { I64_MAX } from '@tidemark/wire';
+import { classifyEmptySeqs, type EmptySeqs } from './empty-seqs.ts';
 import type { Uncovered } from './mark-saver.ts';
 import type { OpCounts, OpProjector } from './op-projector.ts';
 import type { SeqEnd } from '../worker/report.ts';
@@ -177,7 +178,8 @@ export class HoleProjector {
     mark: StoredMark,
     { state, uncovered, late, onSaved }: Unsaved,
   ): Promise<StoredMark | null> {
-    const saved = state === mark.watermark ? mark : await this.#parts.saver.save(stream, mark, state, uncovered, late);
+    const saved =
+      state === mark.watermark ? mark : await this.#parts.saver.save(stream, mark, state, { uncovered, late });
     for (const count of onSaved) count();
     return saved;
   }
@@ -215,7 +217,7 @@ export class HoleProjector {
       this.#warn(stream, mark, range, 'too many skipped seqs: late ops in this range will not be noticed');
     state = coverAll(state, await crossJumps(this.#parts, stream, mark, expired), clock.now());
     if (state === mark.watermark) return mark;
-    const saved = await saver.save(stream, mark, state);
+    const saved = await saver.save(stream, mark, state, { empty: [missing.empty, { unused: expired, vanished: [] }] });
     missing.count();
     count.seqs('skipped', countOf(expired));
     count.seqs('forgotten', countOf(forgotten));
@@ -295,6 +297,7 @@ export async function passMissing(
   readonly floor: bigint;
   /** The mark has to pass these too. */
   readonly jumps: readonly SeqRange[];
+  readonly empty: EmptySeqs;
   /** Call this after the mark is saved. */
   readonly count: () => void;
 }> {
@@ -314,6 +317,7 @@ export async function passMissing(
   return {
     floor: truncated.at(-1)?.to ?? 0n,
     jumps,
+    empty: await classifyEmptySeqs(parts, stream, mark, burned),
     count() {
       count.seqs('burned', countOf(burned));
       count.seqs('truncated', countOf(truncated));

@@ -2,6 +2,7 @@ import { Fault } from '@tidemark/kernel';
 import type { MarkNotes, SeqRange, StoredMark, Views, WatermarkState } from '@tidemark/views';
 import { compareRevisions } from '../reducers/reducer.ts';
 import type { FoldMetrics } from '../worker/report.ts';
+import { type EmptySeqs, withEmptySeqs } from './empty-seqs.ts';
 import { joined, without } from './seq-ranges.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { type Counting, type TotalsProjector, passedWithoutProof, unproved } from '../totals/totals-projector.ts';
@@ -20,6 +21,17 @@ export interface MarkSaverOptions {
 export interface Uncovered {
   readonly seq: bigint;
   readonly domain: string;
+}
+
+/** What was found between the stored mark and the new watermark. */
+export interface Passed {
+  /** Each is counted once, by the worker whose mark passes it first. */
+  readonly uncovered?: readonly Uncovered[];
+  /** The seqs of ops that took effect although the stored mark had passed them. */
+  readonly late?: readonly bigint[];
+  readonly empty?: readonly EmptySeqs[];
+  /** The totals, as far as the caller has brought them. */
+  readonly counting?: Counting | null;
 }
 
 /**
@@ -41,18 +53,13 @@ export class MarkSaver {
    * worker saved in between, both are merged. Resolves to null if the epoch is no longer shown or built, or its mark
    * was deleted, or newer reducers took it over; what was folded is then of no use.
    *
-   * `uncovered` holds the ops between `mark` and `watermark` that no reducer covers. Each is counted once, by the
-   * worker whose mark passes it first. `late` holds the seqs of ops that took effect although `mark` had passed them.
-   * `counting` holds the totals as far as the caller has brought them. No mark is stored before the totals have reached
-   * it, not even a merged one.
+   * No mark is stored before the totals have reached it, not even a merged one.
    */
   async save(
     stream: string,
     mark: StoredMark,
     watermark: WatermarkState,
-    uncovered: readonly Uncovered[] = [],
-    late: readonly bigint[] = [],
-    counting: Counting | null = null,
+    { uncovered = [], late = [], empty = [], counting = null }: Passed = {},
   ): Promise<StoredMark | null> {
     const { metrics, declared } = this.#options;
     let stored = mark;
@@ -61,7 +68,7 @@ export class MarkSaver {
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts++) {
       // Totals that another worker has passed would lack the ops between.
       const isBehind = (counting?.through ?? 0n) < stored.watermark.foldedThrough;
-      const saved = await this.#saveOn(stream, stored, next, notes, isBehind ? null : counting);
+      const saved = await this.#saveOn(stream, stored, next, withEmptySeqs(notes, empty), isBehind ? null : counting);
       if (saved !== null) return saved;
       metrics.conflict();
       const newer = await this.#storedSince(stream, stored);

@@ -2,6 +2,7 @@ import type { ReadPage } from '@tidemark/op-store';
 import type { StoredMark, WatermarkState } from '@tidemark/views';
 import type { Tracer } from '@tidemark/kernel';
 import { traceparentsOf } from '@tidemark/wire';
+import type { EmptySeqs } from './empty-seqs.ts';
 import { type Step, type StepParts, passMissing } from './holes.ts';
 import type { Uncovered } from './mark-saver.ts';
 import { runsOf, without } from './seq-ranges.ts';
@@ -43,6 +44,7 @@ export class PageRun {
   readonly #stream: string;
   readonly #head: bigint;
   readonly #uncovered: Uncovered[] = [];
+  readonly #empty: EmptySeqs[] = [];
   readonly #onSaved: (() => void)[] = [];
   #watermark: WatermarkState;
   #counting: Counting | null = null;
@@ -83,6 +85,7 @@ export class PageRun {
     this.#watermark = withFloor(coverAll(watermark, [range, ...missing.jumps], clock.now()), missing.floor);
     this.#ops += ops.length;
     this.#uncovered.push(...counts.uncovered);
+    this.#empty.push(missing.empty);
     this.#onSaved.push(() => count.ops(counts), missing.count);
     this.#isOpen = this.#gainsByWaiting();
   }
@@ -102,7 +105,8 @@ export class PageRun {
 
   async save(): Promise<Step> {
     const { saver } = this.#parts;
-    const saved = await saver.save(this.#stream, this.mark, this.#watermark, this.#uncovered, [], this.#counting);
+    const passed = { uncovered: this.#uncovered, empty: this.#empty, counting: this.#counting };
+    const saved = await saver.save(this.#stream, this.mark, this.#watermark, passed);
     for (const count of this.#onSaved) count();
     return { mark: saved, ops: this.#ops };
   }

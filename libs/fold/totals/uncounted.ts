@@ -5,6 +5,8 @@ import { countOf, joined, runsOf } from '../project/seq-ranges.ts';
 const PAGE_OPS = 100;
 /** Every read of a total checks its parked ops, so that work is bounded. */
 const READ_PAGES_MAX = 50;
+/** A mark notes no more ranges of vanished ops, so that it stays small enough for DynamoDB. */
+export const UNCOUNTED_RANGES_MAX = 1000;
 
 /** Returns the ops that the epoch could not read: those that its mark names, and the parked ones above `after`. */
 export async function findUncounted(
@@ -38,7 +40,7 @@ export async function uncountedWarning(
       ? `the op with seq ${first.from} cannot be read, and is not counted`
       : `${count} ops from seq ${first.from} on cannot be read, and are not counted`;
   const message = `${what}: ${REPAIR} and run tidemark fold rebuild, or erase the table and import it again`;
-  return pages.length === READ_PAGES_MAX
+  return pages.length === READ_PAGES_MAX || ranges.length >= UNCOUNTED_RANGES_MAX
     ? { message: `at least ${message}` }
     : { cause: 'unreadable-ops', count, message };
 }

@@ -26,7 +26,7 @@ function flipBitOfPack(): number {
   return pack_ops;
 }
 
-test('FLD-7: a rebuild over a damaged pack is held back, and each of the three fixes ends that', async () => {
+test('FLD-7: a rebuild over a damaged or vanished pack is held back, and each of the three fixes ends that', async () => {
   const invoice = (total: string) => site.run('query', 'calls', total, '--strict', '--json');
   const rebuild = (...flags: string[]) => site.tidemark('fold', 'rebuild', '0.calls', ...flags);
   const whole = { code: 0, stdout: '{"count":600}\n' };
@@ -56,4 +56,15 @@ test('FLD-7: a rebuild over a damaged pack is held back, and each of the three f
   flipBitOfPack();
   await rebuild();
   expect(await invoice('added')).toMatchObject(whole);
+
+  using log = new DatabaseSync(`${site.folder}/data/relay.sqlite`, { timeout: 30_000 });
+  const first = `stream_id = '0.calls' AND seq = (SELECT min(seq) FROM stream_rows WHERE pack_ops > 0)`;
+  log.exec(`CREATE TEMP TABLE copy AS SELECT * FROM stream_rows WHERE ${first}`);
+  log.exec(`DELETE FROM stream_rows WHERE ${first}`);
+  await rebuild();
+  // The row has one op of its own beside those of its pack.
+  expect(await invoice('usage')).toMatchObject({ ...whole, code: 1, stderr: like(`held-rebuild=${lost + 1}`) });
+  log.exec('INSERT INTO stream_rows SELECT * FROM copy');
+  await rebuild();
+  expect(await invoice('usage')).toMatchObject(whole);
 });
