@@ -1,5 +1,5 @@
-import { type Where, parseWhere, recordMeets } from '@tidemark/views';
-import { JsonNumber, type JsonValue, type QueryScope, findIn, memberField, parseField, readJson } from '@tidemark/wire';
+import { type Where, parseWhere, placeOf, recordMeets } from '@tidemark/views';
+import { JsonNumber, type JsonValue, type QueryScope, findIn, readJson } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import { keyOf } from '../totals/group-id.ts';
 import { Periods } from '../totals/periods.ts';
@@ -84,7 +84,7 @@ function parseRecord(text: string | null): JsonValue {
 
 /** Returns null unless the field is there once, as a number, a boolean or a string that is not empty. */
 function plainValueAt(record: JsonValue, field: string): JsonValue {
-  const found = findIn(record, parseField(field) ?? memberField(field));
+  const found = findIn(record, placeOf(field));
   if (found.kind !== 'value' || found.value === '') return null;
   return typeof found.value !== 'object' || found.value instanceof JsonNumber ? found.value : null;
 }

@@ -64,9 +64,9 @@ export function planQuery(
   return { total, filters, window, keys, distinct, order: orderOf(total, distinct, query.order), limit };
 }
 
-function periodAt({ by, timeAt }: Total, parameter: string): number {
+function periodAt({ arrivalAt, timeAt }: Total, parameter: string): number {
   const isArrival = parameter.startsWith('arrived');
-  const at = isArrival ? by.findIndex(({ field }) => field === null) : timeAt;
+  const at = isArrival ? arrivalAt : timeAt;
   if (at >= 0) return at;
   const [what, example] = isArrival ? ['period of arrival', ''] : ['period', '"field":"time",'];
   throw refused(parameter, `the total has no ${what}; add one such as {${example}"every":"day"} to its "by"`);

@@ -1,7 +1,8 @@
 import { type Event, Total } from '@tidemark/fold/total';
 import type { TotalRule } from '@tidemark/tables';
 import { LENIENT_RULES, parseTenant, tableFileName } from '@tidemark/tables/files';
-import { type GapReason, type JsonValue, findIn, memberField, parseField } from '@tidemark/wire';
+import { placeOf } from '@tidemark/views';
+import { type GapReason, type JsonValue, findIn } from '@tidemark/wire';
 import type { TableList } from '@tidemark/wire/responses';
 import type { Api } from '../kit/api.ts';
 import { complain } from '../kit/terminal.ts';
@@ -76,7 +77,7 @@ function findGaps(total: Total, event: Event, report: (reason: Reason, field: st
   total.findGaps(event, placed, report);
   for (const [at, { field }] of total.by.entries()) if (field && placed?.values[at] === '') report('empty', field.text);
   for (const { field } of placed === null ? total.where : [])
-    if (findIn(event.record, parseField(field) ?? memberField(field)).kind === 'absent') report('unfiltered', field);
+    if (findIn(event.record, placeOf(field)).kind === 'absent') report('unfiltered', field);
 }
 
 const EFFECTS: Readonly<Record<Reason, string>> = {
