@@ -174,6 +174,13 @@ export interface Views {
   ): Promise<DocumentPage>;
 
   /**
+   * Lists one register of the documents of a kind in the shown epoch, in UTF-8 order of their ids. A page is one
+   * snapshot, and has every row that was read for it. It is meant for the groups of a total: it ignores deletions, and
+   * does not find an empty id. The method is missing where `documents` costs no more.
+   */
+  scan?(request: ScanRequest): Promise<ScanPage>;
+
+  /**
    * Makes conditions on these fields and members fast, for existing and new documents, and removes all other indexes:
    * of several workers the last decides. An index never changes which documents are found, and never refuses a change.
    * It may take minutes. `busy`: another worker is changing the indexes, and nothing was done. A store without indexes
@@ -374,6 +381,39 @@ export interface DocumentPage extends Deletions {
   /** A field for whose type alone the page skipped a document, such as for "42" where 42 was asked for. */
   readonly mistyped?: string;
   /** `after` of the following page, or null if this is the last. */
+  readonly next: string | null;
+}
+
+export interface ScanRequest {
+  readonly stream: string;
+  readonly kind: string;
+  readonly field: string;
+  /** The page begins above this text, or at the start if it is null. */
+  readonly after: string | null;
+  /** At least 1. */
+  readonly limit: number;
+  /** The page ends with the value that reaches this size. Default DOCUMENTS_PAGE_BYTES_MAX. */
+  readonly bytesMax?: number;
+  /** Lets the store skip the ids outside this range. It still returns some of them, so test each row. */
+  readonly range?: ElementRange | undefined;
+}
+
+/**
+ * For ids that are compact JSON arrays of strings and nulls. An id is outside the range if its element at the position
+ * `at` is a string below `low`, or not below `high`. Bounds and element are short texts of dates or times. An id may be
+ * truncated after 500 bytes.
+ */
+export interface ElementRange {
+  readonly at: number;
+  readonly low: string;
+  readonly high: string;
+}
+
+export type ScanRow = [id: string, value: string, seq: bigint];
+
+export interface ScanPage {
+  readonly rows: readonly ScanRow[];
+  /** `after` of the following page, which may be empty, or null if this is the last. */
   readonly next: string | null;
 }
 

@@ -1,5 +1,5 @@
 import { Fault, highest } from '@tidemark/kernel';
-import type { Document, DocumentPage, Views } from '@tidemark/views';
+import type { DocumentPage, ScanPage, ScanRequest, ScanRow, Views } from '@tidemark/views';
 import type { QueryWarning } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import {
@@ -13,10 +13,11 @@ import {
 } from '../totals/doubts.ts';
 import { isTooLong } from '../totals/group-id.ts';
 import { BODY } from '../totals/total.ts';
+import { FiguresParser } from './figures-parser.ts';
 import type { Key, Plan } from './plan.ts';
 import { ASK_FOR_LESS, Rows } from './rows.ts';
 import { arrivalsSinceMs } from './scope.ts';
-import { Seeker } from './seek.ts';
+import { Seeker, findInnerRange, isWorthSkipping } from './seek.ts';
 
 const FIRST_PAGE = 32;
 const PAGE_MAX = 1024;
@@ -42,6 +43,7 @@ export class Scan {
   readonly plan: Plan;
   /** For each position in `by`, the events in the rows whose value there is null or empty. */
   readonly ungrouped: bigint[];
+  readonly #figures: FiguresParser;
   readonly #groupsMax: number;
   readonly #firstPage: number;
   readonly #sinceMs: number;
@@ -57,6 +59,7 @@ export class Scan {
     { groupsMax = GROUPS_MAX, firstPage = FIRST_PAGE }: { groupsMax?: number; firstPage?: number } = {},
   ) {
     this.plan = plan;
+    this.#figures = new FiguresParser(plan.total);
     this.#groupsMax = groupsMax;
     this.#firstPage = firstPage;
     this.ungrouped = plan.total.by.map(() => 0n);
@@ -70,24 +73,30 @@ export class Scan {
 
   /** Calls `afterPage` between pages, which may throw to end the scan. `partition` is the stream's number, or 0. */
   async read(
-    views: Pick<Views, 'documents'>,
+    views: Pick<Views, 'documents' | 'scan'>,
     stream: string,
     partition: number,
     afterPage: () => Promise<void>,
   ): Promise<void> {
     const seeker = new Seeker(this.plan);
+    // A rare spelling such as 42.00 is noticed only if a page includes it, so such queries page alike in every store.
+    const hasNumbers = this.#numbers.some((numbers) => numbers.size > 0);
+    const innerRange = hasNumbers ? undefined : findInnerRange(this.plan);
+    const kind = this.plan.total.rule.name;
     const matchedMax = this.#matched + this.#groupsMax;
+    let range = innerRange;
     let size = this.#firstPage;
     for (let after = seeker.next(null); after !== undefined;) {
-      const { documents, next } = await views.documents(stream, this.plan.total.rule.name, after, size);
-      this.groupsRead += documents.length;
-      const matches = documents.map((document) => this.#add(document, partition));
+      const { rows, next } = await readPage(views, { stream, kind, field: BODY, after, limit: size, range });
+      this.groupsRead += rows.length;
+      const matches = rows.map((row) => this.#add(row, partition));
       if (this.#matched > matchedMax) throw new Fault('invalid', TOO_MANY_GROUPS);
       await afterPage();
       after = next === null ? undefined : seeker.next(next);
       // Where the wanted groups are close together, reading on is cheaper than a request for each jump.
       const runs = matches.filter((isMatch, nth) => isMatch && !matches[nth - 1]).length;
       size = after === next || runs > size / FIRST_PAGE ? Math.min(2 * size, PAGE_MAX) : FIRST_PAGE;
+      range = innerRange && isWorthSkipping(this.plan, innerRange, rows) ? innerRange : undefined;
     }
   }
 
@@ -142,13 +151,12 @@ export class Scan {
   }
 
   /** Returns whether the group matches. */
-  #add({ id, fields }: Document, partition: number): boolean {
+  #add([id, value, seq]: ScanRow, partition: number): boolean {
     const { total, filters, window, keys: grouped, distinct } = this.plan;
-    const { value, version } = fields.get(BODY)!.members.get('')!;
     const keys = total.keysOf(id, value);
     const match = this.#match(keys);
     if (match === false) return false;
-    const figures = total.figuresOf(value, partition);
+    const figures = this.#figures.parse(value, partition);
     if (match !== true) {
       const { message = match.nearMiss, count = 0n } = this.nearMiss ?? {};
       this.nearMiss = { cause: 'spellings', count: count + figures.count, message };
@@ -156,7 +164,7 @@ export class Scan {
     }
     this.#matched++;
     for (const [at, key] of keys.entries()) if (key !== null) this.#present.add(at);
-    this.lastSeq = highest(this.lastSeq, version.seq);
+    this.lastSeq = highest(this.lastSeq, seq);
     if (isTooLong(id) && [...grouped, ...distinct].some((at) => isTooLong(`${keys[at]}…`)))
       this.#shortened += figures.count;
     const needsTime = (at: number) => filters[at]?.kind === 'range' || (window !== null && at === total.timeAt);
@@ -189,4 +197,15 @@ export class Scan {
     }
     return nearMiss === null || { nearMiss };
   }
+}
+
+async function readPage(views: Pick<Views, 'documents' | 'scan'>, request: ScanRequest): Promise<ScanPage> {
+  if (views.scan) return views.scan(request);
+  const { stream, kind, field, after, limit } = request;
+  const { documents, next } = await views.documents(stream, kind, after, limit);
+  const rows = documents.map(({ id, fields }): ScanRow => {
+    const { value, version } = fields.get(field)!.members.get('')!;
+    return [id, value, version.seq];
+  });
+  return { rows, next };
 }

@@ -1,4 +1,5 @@
 import { compareUtf8 } from '@tidemark/kernel';
+import type { ElementRange, ScanRow } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import { groupId } from '../totals/group-id.ts';
@@ -10,6 +11,7 @@ type Span = readonly [low: string, high: string];
 
 /** A shortened id sorts like its whole form only as far as this. */
 const SAFE_BYTES = 500;
+const SAMPLE_ROWS = 4;
 const EVERY_PART: Span = ['', '~'];
 
 /**
@@ -81,6 +83,25 @@ export class Seeker {
   #partOf(key: Key): string {
     return this.#isArray && key !== null ? quoteJson(key) : groupId([key]);
   }
+}
+
+/**
+ * The first range that follows an unfiltered field, such as a month of every customer. A Seeker would need a request
+ * for each customer, so a store that can skips for it.
+ */
+export function findInnerRange({ total, filters }: Plan): ElementRange | undefined {
+  for (const [at, filter] of filters.entries()) {
+    if (filter?.kind !== 'range' || !filters.slice(0, at).includes(null)) continue;
+    const [low, high] = total.by[at]!.periods!.textRange(filter.fromMs, filter.toMs);
+    return { at, low, high };
+  }
+  return undefined;
+}
+
+/** Judges by the end of a page. Where each customer has only one group, jumps cost more than reading every row. */
+export function isWorthSkipping({ total }: Plan, { at }: ElementRange, rows: readonly ScanRow[]): boolean {
+  const prefixes = rows.slice(-SAMPLE_ROWS).map(([id, body]) => JSON.stringify(total.keysOf(id, body).slice(0, at)));
+  return new Set(prefixes).size < SAMPLE_ROWS;
 }
 
 /** The key and, for a number, its usual other spellings. Their groups are not counted, but cause a warning. */

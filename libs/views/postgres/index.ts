@@ -16,6 +16,7 @@ import { SCHEMA, declareIndexes } from './schema.ts';
 import { postgresParked } from './parked.ts';
 import { readRegisters } from './registers.ts';
 import { openRoster } from './roster.ts';
+import { scan } from './scan.ts';
 import { backfillSeqBounds, keepSeqBounds } from './seq-bounds.ts';
 
 export interface PostgresViewsOptions extends DatabaseOptions {
@@ -95,6 +96,7 @@ function postgresViews(connection: PostgresConnection, documentBytesMax: number)
       wholeDocument(kind, id, await readPart(connection, stream, kind, id, null, bytesMax), bytesMax),
     documentPart: (...given) => readPart(connection, ...given),
     documents: (...given) => readPage(connection, documentBytesMax, ...given),
+    scan: (request) => scan(connection, request),
     setIndexes: (...given) => setIndexes(connection, ...given),
     ping: () => connection.ping('view_marks', 'stream'),
     close: () => connection.close(),

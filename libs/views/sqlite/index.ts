@@ -16,6 +16,7 @@ import { setIndexes } from './indexes.ts';
 import { prepareEpochs, prepareMarks } from './marks.ts';
 import { prepareParked } from './parked.ts';
 import { prepareRegisters } from './registers.ts';
+import { prepareScan } from './scan.ts';
 import { SCHEMA } from './schema.ts';
 
 export interface SqliteViewsOptions {
@@ -67,6 +68,7 @@ function sqliteViews(file: string, handle: Handle, documentBytesMax: number): Vi
   const epochs = prepareEpochs(handle);
   const parked = prepareParked(handle);
   const documents = prepareDocuments(handle, documentBytesMax);
+  const scan = prepareScan(handle);
   const kinds = handle.prepare<object, string>(KINDS).pluck();
   const dropKind = handle.prepare(DROP_KIND);
   const probe = handle.prepare('SELECT 1 FROM marks LIMIT 1');
@@ -106,6 +108,7 @@ function sqliteViews(file: string, handle: Handle, documentBytesMax: number): Vi
     document: (...given) => run(() => documents.document(...given)),
     documentPart: (...given) => run(() => documents.documentPart(...given)),
     documents: (...given) => run(() => documents.documents(...given)),
+    scan: (request) => run(() => scan(request)),
     setIndexes: (indexes) => run(() => setIndexes(handle, indexes)).then(() => 'done'),
     overwriteRemoved: () => checkpoints.ended().then(() => run(() => emptyWriteAheadLog(handle))),
     flush: () => syncWriteAheadLog(file),

@@ -1,7 +1,8 @@
 import type { Views } from '../port.ts';
 
+type Optional = 'overwriteRemoved' | 'flush' | 'openRoster' | 'backfillSeqBounds' | 'scan';
+
 /** Methods of Views as SQLite runs them: synchronously. */
-export type Sync<Name extends Exclude<keyof Views, 'overwriteRemoved' | 'flush' | 'openRoster' | 'backfillSeqBounds'>> =
-  {
-    readonly [Each in Name]: (...given: Parameters<Views[Each]>) => Awaited<ReturnType<Views[Each]>>;
-  };
+export type Sync<Name extends Exclude<keyof Views, Optional>> = {
+  readonly [Each in Name]: (...given: Parameters<Views[Each]>) => Awaited<ReturnType<Views[Each]>>;
+};

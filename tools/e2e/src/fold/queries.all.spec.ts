@@ -32,12 +32,18 @@ const VALUES = [
   'a b',
   'a"',
   'a,',
+  'a\\',
+  '","',
+  '\0',
+  '7.0',
+  '7.00',
   '\n',
   '~',
   '=1+1',
   'é',
   '\ue000',
   '😀',
+  'x'.repeat(440),
   'x'.repeat(490),
   'x'.repeat(499),
 ];
@@ -209,18 +215,22 @@ async function trial(views: Views, seed: number, queryCount: number) {
       limit: limit?.toString(),
     };
     // Pages of one or two groups jump wherever they can.
-    const pageMax = pick([1, 2, 1000]);
+    const pageMax = pick([1, 2, 5, 1000]);
     const documents: Views['documents'] = (of, kind, after, size) =>
       views.documents(of, kind, after, Math.min(size, pageMax));
-    const queries = new Queries({
-      ...parts,
-      totals: worker.totals,
-      views: { ...views, mark: (of) => views.mark(of), documents },
+    const ask = async (source: Views) => {
+      const queries = new Queries({ ...parts, totals: worker.totals, views: source });
+      const { text, warning } = await queries.run({ stream, name: 't', parameters, claimOf: claim && (() => claim) });
+      return { ...withDigits(text), warning, groups_read: undefined };
+    };
+    const { scan, ...withoutScan } = { ...views, mark: (of: string) => views.mark(of), documents };
+    const found = await ask({
+      ...withoutScan,
+      ...(scan && { scan: (request) => scan({ ...request, limit: Math.min(request.limit, pageMax) }) }),
     });
-    const found = withDigits(
-      (await queries.run({ stream, name: 't', parameters, claimOf: claim && (() => claim) })).text,
-    );
     const asked = { seed, members, parameters };
+    // The arithmetic knows no warnings, so a sample is also compared with the read that DynamoDB uses.
+    if (scan && nth % 5 === 0) expect([asked, found]).toEqual([asked, await ask(withoutScan)]);
     expect([asked, found.rows, found.more, found.undated, found.last_seq]).toEqual([
       asked,
       rows.slice(0, limit).map(({ row }) => row),

@@ -1,0 +1,70 @@
+/**
+ * A month of every customer is many short runs of ids. A round trip for each would cost far more than its rows, so one
+ * statement jumps from run to run:
+ *
+ *     ["acme","2025-01-01"]   a stop, which reveals the prefix ["acme",
+ *     ["acme","2026-03-01"]   its run: the ids with that prefix that are in the range
+ *     ["acme","2026-03-02"]
+ *     ["acme",null]           the next stop. Nulls sort after all strings, and their run is the rest of the prefix.
+ *     ["bolt","2025-06-01"]   the next stop
+ */
+import type { PostgresConnection } from '@tidemark/driver/postgres';
+import { DOCUMENTS_PAGE_BYTES_MAX, type ScanPage, type ScanRequest, type ScanRow } from '../port.ts';
+import { PREFIX_BYTES_MAX, prefixPattern } from '../scan.ts';
+import { cutAtNul, isStorable } from './schema.ts';
+
+/** The subquery hides the kind from the planner, which could otherwise choose the partial index of a field. */
+const selectRows = (condition: string, limit: string): string => `
+  SELECT id, value, seq FROM view_cells
+  WHERE stream = $1 AND epoch = (SELECT epoch FROM view_marks WHERE stream = $1 AND role = 'shown')
+    AND kind = (SELECT $2::text) AND field = $3 AND member = '' AND value IS NOT NULL AND ${condition}
+  ORDER BY id LIMIT ${limit}`;
+
+/**
+ * The first row above `after`, with the bounds of its run, and the text above which the next stop lies. Without a
+ * usable prefix the run is empty. OFFSET keeps the pattern from being matched once for each use of the prefix.
+ */
+const selectStop = (after: string): string => `
+  SELECT id, value, seq, greatest(id, prefix || $8) AS low,
+    prefix || CASE WHEN id < prefix || 'null' THEN $9 ELSE '~' END AS high,
+    greatest(id, prefix || CASE WHEN id < prefix || 'null' THEN 'null' ELSE '~' END) AS resume
+  FROM (
+    SELECT *, CASE WHEN octet_length(matched) <= ${PREFIX_BYTES_MAX} THEN matched END AS prefix FROM (
+      SELECT *, substring(id, $7::text) AS matched FROM (${selectRows(`id > ${after}`, '1')}) found OFFSET 0
+    ) parsed
+  ) checked`;
+
+/** Returns the rows up to the one that reaches $6 bytes. Large values behind it are neither read nor sent. */
+const upToBytes = (rows: string): string => `
+  SELECT id, value, seq FROM (
+    SELECT *, sum(octet_length(value)) OVER (ORDER BY id ROWS UNBOUNDED PRECEDING) AS upto FROM (${rows}) page
+  ) summed
+  WHERE upto - octet_length(value) < $6 ORDER BY id`;
+
+const EVERY_ROW = upToBytes(selectRows('id > $4', '$5'));
+
+/**
+ * The lateral join can only run as a loop over the stops, so the rows reach LIMIT in the order of their ids, and it
+ * ends the recursion. An ORDER BY before it would read all stops of the kind for every page.
+ */
+const IN_RANGE = upToBytes(`
+  WITH RECURSIVE stops AS (
+    (${selectStop('$4')})
+    UNION ALL
+    SELECT following.* FROM stops, LATERAL (${selectStop('stops.resume')}) following)
+  SELECT run.* FROM stops, LATERAL (
+    SELECT stops.id, stops.value, stops.seq
+    UNION ALL
+    (${selectRows('id > stops.low AND id < stops.high', '$5')})) run
+  LIMIT $5`);
+
+export async function scan(connection: PostgresConnection, request: ScanRequest): Promise<ScanPage> {
+  const { stream, kind, field, after, limit, range, bytesMax = DOCUMENTS_PAGE_BYTES_MAX } = request;
+  if (!isStorable(stream, kind, field)) return { rows: [], next: null };
+  const values = [stream, kind, field, cutAtNul(after ?? ''), limit, bytesMax];
+  if (range) values.push(prefixPattern(range), `"${range.low}`, `"${range.high}`);
+  const rows = await connection.read<ScanRow>({ text: range ? IN_RANGE : EVERY_ROW, values });
+  const bytes = rows.reduce((sum, [, value]) => sum + Buffer.byteLength(value), 0);
+  const isFull = rows.length >= limit || bytes >= bytesMax;
+  return { rows, next: isFull ? rows.at(-1)![0] : null };
+}
