@@ -1,3 +1,4 @@
+import { globSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import path from 'node:path';
 import { run } from './programs.ts';
@@ -34,4 +35,20 @@ export async function unpackRelease(release: Release, folder: string): Promise<v
   await run('git', ['archive', '--output', archive, release], { cwd: REPOSITORY });
   await run('tar', ['-xf', archive, '-C', folder]);
   await rm(archive);
+}
+
+/**
+ * Unpacks a release below an empty folder, and returns its root. Its imports find the release's own packages first, and
+ * those of the registry one folder further up.
+ */
+export async function checkOutRelease(release: Release, scratch: string): Promise<string> {
+  const checkout = path.join(scratch, 'checkout');
+  mkdirSync(path.join(checkout, 'node_modules/@tidemark'), { recursive: true });
+  await unpackRelease(release, checkout);
+  for (const manifest of globSync('libs/**/package.json', { cwd: checkout })) {
+    const { name } = JSON.parse(readFileSync(path.join(checkout, manifest), 'utf8')) as { name: string };
+    symlinkSync(path.join(checkout, path.dirname(manifest)), path.join(checkout, 'node_modules', name));
+  }
+  symlinkSync(path.join(REPOSITORY, 'node_modules'), path.join(scratch, 'node_modules'));
+  return checkout;
 }

@@ -1,20 +1,10 @@
 // node release-builder.ts COMMIT FOLDER: the process in which `buildRelease` builds a release with its own bundler
 // setup.
-import {
-  cpSync,
-  existsSync,
-  globSync,
-  mkdirSync,
-  readFileSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-} from 'node:fs';
+import { cpSync, existsSync, mkdirSync, realpathSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { FIRST_RELEASE, OwnFolder, type Release, unpackRelease } from '@tidemark/tools-services';
+import { FIRST_RELEASE, OwnFolder, type Release, checkOutRelease } from '@tidemark/tools-services';
 import Sqlite from 'better-sqlite3';
 import { type InputOptions, type OutputChunk, rolldown } from 'rolldown';
 import { root } from './root.ts';
@@ -48,26 +38,13 @@ async function buildOnce(release: Release, folder: string): Promise<void> {
   const scratch = await OwnFolder.make(realpathSync(tmpdir()), 'release');
   try {
     if (existsSync(folder)) return;
-    const checkout = await checkOut(release, scratch.path);
+    const checkout = await checkOutRelease(release, scratch.path);
     requireOwnSources(await bundle(partsOf(release), checkout), checkout);
     install(checkout, folder);
   } finally {
     await scratch.remove();
     lock.close();
   }
-}
-
-/** Imports find the release's own packages first, and those of the registry one folder further up. */
-async function checkOut(release: Release, scratch: string): Promise<string> {
-  const checkout = path.join(scratch, 'checkout');
-  mkdirSync(path.join(checkout, 'node_modules/@tidemark'), { recursive: true });
-  await unpackRelease(release, checkout);
-  for (const manifest of globSync('libs/**/package.json', { cwd: checkout })) {
-    const { name } = JSON.parse(readFileSync(path.join(checkout, manifest), 'utf8')) as { name: string };
-    symlinkSync(path.join(checkout, path.dirname(manifest)), path.join(checkout, 'node_modules', name));
-  }
-  symlinkSync(path.join(root, 'node_modules'), path.join(scratch, 'node_modules'));
-  return checkout;
 }
 
 async function bundle({ apps, client }: Parts, checkout: string): Promise<OutputChunk[]> {
