@@ -3,17 +3,10 @@
  * cannot tell these apart. So each mark notes the last unused seq that it passed: above that, its epoch had an op at
  * every seq, and a build that finds none there lacks that op (FLD-7).
  */
-import { highest } from '@tidemark/kernel';
-import type { MarkNotes, SeqRange, StoredMark } from '@tidemark/views';
+import type { SeqRange, StoredMark } from '@tidemark/views';
 import type { RestoreParts } from '../epochs/restores.ts';
-import { UNCOUNTED_RANGES_MAX } from '../totals/uncounted.ts';
+import type { EmptySeqs } from './mark-saver.ts';
 import { joined, without } from './seq-ranges.ts';
-
-export interface EmptySeqs {
-  readonly unused: readonly SeqRange[];
-  /** The shown epoch has folded ops with these seqs, or knows that it lacks them. */
-  readonly vanished: readonly SeqRange[];
-}
 
 /** Classifies the seqs without an op that `mark` is about to pass. */
 export async function classifyEmptySeqs(
@@ -34,20 +27,6 @@ export async function classifyEmptySeqs(
   }
   const vanished = without(empty, joined(unused));
   return { unused: without(empty, vanished), vanished };
-}
-
-export function withEmptySeqs(notes: MarkNotes | undefined, passed: readonly EmptySeqs[]): MarkNotes | undefined {
-  const lastUnused = highest(0n, ...passed.map(({ unused }) => unused.at(-1)?.to ?? 0n));
-  const vanished = passed.flatMap((seqs) => seqs.vanished);
-  if (lastUnused === 0n && vanished.length === 0) return notes;
-  const uncounted = joined([...(notes?.uncounted ?? []), ...vanished]).slice(0, UNCOUNTED_RANGES_MAX);
-  return {
-    notFolded: new Map(),
-    declared: new Map(),
-    ...notes,
-    ...(lastUnused > (notes?.lastUnused ?? 0n) && { lastUnused }),
-    ...(vanished.length > 0 && { uncounted }),
-  };
 }
 
 function usedSeqsOf({ watermark, notes }: StoredMark): SeqRange[] {

@@ -1,11 +1,11 @@
-import { Fault } from '@tidemark/kernel';
+import { Fault, highest } from '@tidemark/kernel';
 import type { MarkNotes, SeqRange, StoredMark, Views, WatermarkState } from '@tidemark/views';
 import { compareRevisions } from '../reducers/reducer.ts';
 import type { FoldMetrics } from '../worker/report.ts';
-import { type EmptySeqs, withEmptySeqs } from './empty-seqs.ts';
 import { joined, without } from './seq-ranges.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { type Counting, type TotalsProjector, passedWithoutProof, unproved } from '../totals/totals-projector.ts';
+import { UNCOUNTED_RANGES_MAX } from '../totals/uncounted.ts';
 import { isCovered, knows, union } from './watermark.ts';
 
 export interface MarkSaverOptions {
@@ -21,6 +21,13 @@ export interface MarkSaverOptions {
 export interface Uncovered {
   readonly seq: bigint;
   readonly domain: string;
+}
+
+/** Seqs without an op that the mark passes. */
+export interface EmptySeqs {
+  readonly unused: readonly SeqRange[];
+  /** The shown epoch has folded ops with these seqs, or knows that it lacks them. */
+  readonly vanished: readonly SeqRange[];
 }
 
 /** What was found between the stored mark and the new watermark. */
@@ -228,6 +235,20 @@ function withSkipping(
   if (notes === undefined) return undefined;
   const { skipping: _, ...others } = notes;
   return others;
+}
+
+function withEmptySeqs(notes: MarkNotes | undefined, passed: readonly EmptySeqs[]): MarkNotes | undefined {
+  const lastUnused = highest(0n, ...passed.map(({ unused }) => unused.at(-1)?.to ?? 0n));
+  const vanished = passed.flatMap((seqs) => seqs.vanished);
+  if (lastUnused === 0n && vanished.length === 0) return notes;
+  const uncounted = joined([...(notes?.uncounted ?? []), ...vanished]).slice(0, UNCOUNTED_RANGES_MAX);
+  return {
+    notFolded: new Map(),
+    declared: new Map(),
+    ...notes,
+    ...(lastUnused > (notes?.lastUnused ?? 0n) && { lastUnused }),
+    ...(vanished.length > 0 && { uncounted }),
+  };
 }
 
 function contended(stream: string): Fault {
