@@ -1,13 +1,18 @@
 import { z } from 'zod';
-import {
-  type Settings,
-  SettingsProblem,
-  address,
-  olderTablesSettings,
-  sharedSettings,
-  integer,
-} from '@tidemark/service-kit/plain';
+import { DUPLICATE_WINDOW_MS } from '@tidemark/kernel';
+import { type Settings, address, olderTablesSettings, sharedSettings, integer } from '@tidemark/service-kit/plain';
+import type { SettingsRule } from '@tidemark/service-kit/settings';
 import { ingestStoreSettings } from '@tidemark/stores/settings';
+
+/** How much the clocks of services that share a table of ids may differ (DDP-7). */
+const SKEW_MS = 5000;
+
+/**
+ * A client that waits as long as it is asked to can publish its event again up to two leases after the first reserve,
+ * and a second later because waits are whole seconds. The broker must still recognise the event then (ING-6).
+ */
+const LEASE_SECS_MAX = Math.floor((DUPLICATE_WINDOW_MS - 1000) / 2000);
+const DYNAMODB_LEASE_SECS_MAX = Math.floor((DUPLICATE_WINDOW_MS - 1000 - SKEW_MS) / 2000);
 
 export const ingestSettings = {
   ...sharedSettings,
@@ -19,8 +24,9 @@ export const ingestSettings = {
     .optional()
     .describe("folder of senders' signing secrets, one per file; unset: `secrets`, beside the tables folder"),
   ...ingestStoreSettings,
-  INGEST_DEDUPE_LEASE_SECS: integer({ min: 1, max: 3600, default: 30 }).describe(
-    "seconds a request holds its claimed ids. Twice this plus one must fit the queue's 2-minute dedupe window: at most 59, or 57 with `dynamodb` (5 seconds of clock skew)",
+  INGEST_DEDUPE_LEASE_SECS: integer({ min: 1, max: LEASE_SECS_MAX, default: 30 }).describe(
+    'seconds a request holds its claimed ids; two leases must fit into the 2 minutes in which the queue drops ' +
+      `repeats. With ids in DynamoDB, clock skew lowers the maximum to ${DYNAMODB_LEASE_SECS_MAX}`,
   ),
   INGEST_QUEUE_BYTES: z
     .string()
@@ -42,25 +48,13 @@ export function queueBytes({ INGEST_QUEUE_BYTES, TIDEMARK_BROKER }: IngestSettin
   return INGEST_QUEUE_BYTES ?? (TIDEMARK_BROKER === 'nats' ? GIB : 50n * GIB);
 }
 
-/** How much the clocks of services that share a table of ids may differ (DDP-7). */
-const SKEW_MS = 5000;
-
-/**
- * Refuses a lease that is too long for the duplicate window of the broker (ING-6). A client that waits as long as it is
- * asked to can publish its event again up to two leases after the first reserve, and a second later because waits are
- * whole seconds. The broker must still recognise it.
- */
-export function refuseLongLease(
-  leaseMs: number,
-  duplicateWindowMs: number,
-  dedupe: IngestSettings['INGEST_DEDUPE'],
-): void {
-  const skewMs = dedupe === 'dynamodb' ? SKEW_MS : 0;
-  const latestRetryMs = leaseMs + Math.ceil(leaseMs / 1000) * 1000 + 1000 + skewMs;
-  if (latestRetryMs <= duplicateWindowMs) return;
-  const secondsMax = Math.floor((duplicateWindowMs - 1000 - skewMs) / 2000);
-  throw new SettingsProblem([
-    `INGEST_DEDUPE_LEASE_SECS: must be at most ${secondsMax}: a retry may come ${latestRetryMs / 1000} s after the first try, ` +
-      `and the broker drops repeats for ${duplicateWindowMs / 1000} s`,
-  ]);
-}
+/** Refuses a lease that is within the setting's range, but leaves no room for the clock skew on DynamoDB. */
+export const leaseRule: SettingsRule = ({ INGEST_DEDUPE, INGEST_DEDUPE_LEASE_SECS }) => {
+  const seconds = Number(INGEST_DEDUPE_LEASE_SECS);
+  const isTooLong = seconds > DYNAMODB_LEASE_SECS_MAX && seconds <= LEASE_SECS_MAX;
+  if (INGEST_DEDUPE !== 'dynamodb' || !isTooLong) return [];
+  return [
+    `INGEST_DEDUPE_LEASE_SECS: must be at most ${DYNAMODB_LEASE_SECS_MAX} with INGEST_DEDUPE=dynamodb, ` +
+      `which allows for ${SKEW_MS / 1000} seconds of clock skew`,
+  ];
+};

@@ -9,7 +9,7 @@ import {
 } from '@tidemark/service-kit';
 import openApi from '../../../docs/protocol/ingest.openapi.json' with { type: 'json' };
 import { SENDER_ROUTES, ingestAccess } from './access.ts';
-import { ingestSettings } from './config.ts';
+import { ingestSettings, leaseRule } from './config.ts';
 import { checkTables } from './settings/open-tables.ts';
 import { openIngest } from './wiring.ts';
 
@@ -18,7 +18,7 @@ export const ingest: ServiceDefinition<typeof ingestSettings> = {
   summary: 'events over HTTP, deduplicated by id and queued once',
   prefix: 'INGEST_',
   settings: ingestSettings,
-  rules: [brokerRule, databaseRule, tablesRule],
+  rules: [brokerRule, databaseRule, tablesRule, leaseRule],
   addressSetting: 'INGEST_ADDR',
   http: {
     bodyBytesMax: INGEST_BODY_BYTES_MAX,

@@ -106,7 +106,7 @@ test('OPS-2: a bad setting is one clear line naming it and exit 1', async () => 
   const ended = await start().ended;
   expect(ended.code).toBe(1);
   expect(complaint(ended)).toHaveLength(1);
-  expect(complaint(ended)[0]).toMatch(/^ingest: INGEST_DEDUPE_LEASE_SECS: must be at most 59/);
+  expect(complaint(ended)[0]).toMatch(/^ingest: INGEST_DEDUPE_LEASE_SECS: must be .* 59, not "90"/);
 });
 
 /** Resolves when no service of the site runs any more; the test's time limit is the bound. */
