@@ -1,4 +1,4 @@
-// npm run docs: generates the reference of settings, metrics, commands and error codes from the code.
+// npm run docs: generates the reference of settings, metrics, commands, routes and error codes from the code.
 import { readFileSync, writeFileSync } from 'node:fs';
 import module from 'node:module';
 import path from 'node:path';

@@ -1,5 +1,6 @@
 import path from 'node:path';
 import ts from 'typescript';
+import { anchorOf } from './reference/markdown.ts';
 import { type SourceFile, type Violation, at, isCode, nodesOf, parse, productionPaths } from './source.ts';
 
 const LINK = /\[[^\]]*\]\(([^)\s]+)\)/g;
@@ -62,18 +63,9 @@ function linksOf(file: SourceFile): Link[] {
   });
 }
 
-/** The anchors of the headings, as GitHub creates them. */
 function anchorsOf({ text }: SourceFile): Set<string> {
   const headings = [...text.matchAll(/^#+ +(.+)$/gm)].map(([, title = '']) => title);
-  return new Set(
-    headings.map((title) =>
-      title
-        .toLowerCase()
-        .replace(/[^\p{L}\p{N} _-]/gu, '')
-        .trim()
-        .replaceAll(' ', '-'),
-    ),
-  );
+  return new Set(headings.map(anchorOf));
 }
 
 function unreachable(documents: ReadonlyMap<string, SourceFile>): Violation[] {

@@ -24,6 +24,28 @@ export function table(header: readonly string[], rows: readonly (readonly string
 
 export const code = (text: string): string => `\`${text}\``;
 
+/** The anchor of a heading, as GitHub creates it. */
+export function anchorOf(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N} _-]/gu, '')
+    .trim()
+    .replaceAll(' ', '-');
+}
+
+const COLUMNS_MAX = 120;
+
+/** Breaks a paragraph into lines, but never within a code span. */
+export function wrap(paragraph: string): string {
+  const lines: string[] = [];
+  for (const word of paragraph.match(/(?:`[^`]*`|\S)+/g) ?? []) {
+    const last = lines.at(-1);
+    if (last !== undefined && last.length + word.length < COLUMNS_MAX) lines[lines.length - 1] = `${last} ${word}`;
+    else lines.push(word);
+  }
+  return lines.join('\n');
+}
+
 const MARKUP = /`[^`]*`|(docs\/[\w/-]+\.md)(#[\w-]+)?|\b([A-Z]+(?:_[A-Z\d]+)+)\b/g;
 
 /** Turns a description from the code into Markdown for `page`: variables become code, and paths of pages links. */
