@@ -1,4 +1,5 @@
 import { accessSync, constants, statSync, type Stats } from 'node:fs';
+import { open } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { Fault } from './fault.ts';
@@ -24,6 +25,19 @@ export function assertWritable(...files: readonly string[]): void {
 /** An SQLite file and the two that SQLite keeps next to it while it is open. */
 export function sqliteFiles(file: string): string[] {
   return [file, `${file}-wal`, `${file}-shm`];
+}
+
+/** Writes a file's content to disk. Windows does that only through a writable handle. */
+export async function syncFile(file: string): Promise<void> {
+  const handle = await open(file, 'r+');
+  await handle.sync().finally(() => handle.close());
+}
+
+/** Writes the names in a folder to disk. Does nothing on Windows, which refuses that and journals them itself. */
+export async function syncFolder(folder: string): Promise<void> {
+  if (os.platform() === 'win32') return;
+  const handle = await open(folder, 'r');
+  await handle.sync().finally(() => handle.close());
 }
 
 interface Found {

@@ -16,6 +16,9 @@ export const NO_RETENTION = 'this log has no retention and no archive';
 export const ADDRESS_IN_USE = 'is already in use by another process';
 export const STORE_UNREACHABLE = 'a store cannot be reached: the service is not ready, and tries again';
 
+/** `tidemark start` sends this to a service in place of SIGTERM on Windows, where every signal kills. */
+export const STOP_MESSAGE = 'tidemark: stop';
+
 /** Followed by the permission that a store has denied. */
 export const SERVICE_DENIED = 'the service is denied';
 

@@ -1,8 +1,9 @@
 import { hash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { link, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { link, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Fault, type Random } from '@tidemark/kernel';
+import { syncFolder } from '@tidemark/kernel/files';
 import type { Archive } from '../port.ts';
 
 /** An archive in a folder, which the first write creates. */
@@ -48,7 +49,7 @@ export function connectFolderArchive({
     folders: () => list('.', true),
     async remove(name) {
       await rm(at(name)).catch(orNull);
-      await sync(path.dirname(at(name))).catch(orNull);
+      await syncFolder(path.dirname(at(name))).catch(orNull);
     },
     close: async () => {},
   };
@@ -70,9 +71,11 @@ async function create(file: string, unfinished: string, bytes: Uint8Array): Prom
 }
 
 async function write<T>(file: string, unfinished: string, bytes: Uint8Array, publish: Publish<T>): Promise<T> {
-  const folder = path.dirname(file);
+  // On Windows mkdir returns a path in this form, and the loop below compares the two.
+  const folder = path.toNamespacedPath(path.dirname(file));
   // Another process may have made the folder and died before it synced its parent.
-  const top = path.dirname((await mkdir(folder, { recursive: true })) ?? folder);
+  const created = (await mkdir(folder, { recursive: true })) ?? folder;
+  const top = path.dirname(path.toNamespacedPath(created));
   let result: T;
   try {
     await writeFile(unfinished, bytes, { flush: true });
@@ -80,8 +83,8 @@ async function write<T>(file: string, unfinished: string, bytes: Uint8Array, pub
   } finally {
     await rm(unfinished, { force: true });
   }
-  for (let inner = folder; inner !== top; inner = path.dirname(inner)) await sync(inner);
-  await sync(top);
+  for (let inner = folder; inner !== top; inner = path.dirname(inner)) await syncFolder(inner);
+  await syncFolder(top);
   return result;
 }
 
@@ -96,9 +99,4 @@ const linkIfAbsent: Publish<boolean> = (unfinished, file) =>
 async function tail(file: string, length: number): Promise<Buffer> {
   const start = Math.max(0, (await stat(file)).size - length);
   return Buffer.concat(await createReadStream(file, { start }).toArray());
-}
-
-async function sync(folder: string): Promise<void> {
-  const handle = await open(folder, 'r');
-  await handle.sync().finally(() => handle.close());
 }

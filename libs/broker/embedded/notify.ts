@@ -1,7 +1,8 @@
 import { once } from 'node:events';
-import { closeSync, existsSync, mkdirSync, openSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, openSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { type Server, type Socket, connect, createServer } from 'node:net';
-import { join, resolve } from 'node:path';
+import { platform } from 'node:os';
+import { join, relative, resolve } from 'node:path';
 import { Fault, type Random, type Sleeper } from '@tidemark/kernel';
 import { NOTIFICATION_BYTES_MAX, type NotificationWatch, canNotify } from '../port.ts';
 
@@ -10,6 +11,9 @@ export interface NotificationsOptions {
   readonly sleeper: Sleeper;
   readonly random: Random;
 }
+
+/** On Windows a process listens on a named pipe, and an empty file in the place of its socket announces the name. */
+const HAS_PIPES = platform() === 'win32';
 
 /** Bytes that may wait for the end of a turn; more is dropped. */
 const PENDING_BYTES_MAX = 1024 * 1024;
@@ -110,7 +114,7 @@ class Sender {
 
   /** A socket that refuses belongs to a killed process: a living one names its socket only once it listens. */
   #failed(name: string, { code }: NodeJS.ErrnoException): void {
-    if (code === 'ECONNREFUSED') this.#folder.remove(name);
+    if (code === (HAS_PIPES ? 'ENOENT' : 'ECONNREFUSED')) this.#folder.remove(name);
   }
 }
 
@@ -162,14 +166,16 @@ class Receiver {
   /** The socket gets its final name once it listens: before, others would take it for that of a killed process. */
   async #open(): Promise<Server> {
     this.#folder.create();
-    const address = this.#folder.address(`${this.#name}.new`);
+    const draft = HAS_PIPES ? this.#name : `${this.#name}.new`;
+    const address = this.#folder.address(draft);
     if (address === undefined) throw new Error('the path of the data folder is too long for a Unix socket');
     const server = createServer((socket) => this.#accept(socket));
     server.maxConnections = CONNECTIONS_MAX;
     server.listen(address);
     await once(server, 'listening');
     server.on('error', () => {}); // A connection that is not accepted only misses notifications.
-    renameSync(this.#folder.path(`${this.#name}.new`), this.#folder.path(this.#name));
+    if (HAS_PIPES) writeFileSync(this.#folder.path(this.#name), '');
+    else renameSync(this.#folder.path(draft), this.#folder.path(this.#name));
     return server;
   }
 
@@ -207,6 +213,7 @@ function parseLine(line: string): [topic: string, detail: string] | undefined {
 
 /** Systems truncate longer socket addresses. */
 const ADDRESS_BYTES_MAX = 100;
+const fitsAddress = (path: string): boolean => Buffer.byteLength(path) <= ADDRESS_BYTES_MAX;
 const OPEN_FOLDERS = '/proc/self/fd';
 const SUFFIX = '.sock';
 
@@ -234,9 +241,13 @@ class SocketFolder {
 
   /** A path to the socket that is short enough for an address; undefined if there is none. */
   address(name: string): string | undefined {
+    if (HAS_PIPES) return `\\\\.\\pipe\\tidemark-${name}`;
     const path = join(this.#path, name);
-    if (Buffer.byteLength(path) <= ADDRESS_BYTES_MAX) return path;
-    if (!existsSync(OPEN_FOLDERS)) return undefined;
+    if (fitsAddress(path)) return path;
+    if (!existsSync(OPEN_FOLDERS)) {
+      const nearby = relative('.', path);
+      return fitsAddress(nearby) ? nearby : undefined;
+    }
     this.#handle ??= openSync(this.#path, 'r');
     return `${OPEN_FOLDERS}/${this.#handle}/${name}`;
   }

@@ -1,4 +1,4 @@
-import { ADDRESS_IN_USE, asFault } from '@tidemark/kernel';
+import { ADDRESS_IN_USE, asFault, STOP_MESSAGE } from '@tidemark/kernel';
 import type { Logger } from '../telemetry/log.ts';
 import { SettingsProblem } from '../settings/settings.ts';
 import { systemSleeper } from './system.ts';
@@ -94,7 +94,8 @@ export class Lifecycle {
   }
 
   /**
-   * Shuts down on SIGINT, on SIGTERM, or when the parent process that started this one with an IPC channel has ended.
+   * Shuts down on SIGINT, on SIGTERM, or when the parent process that started this one with an IPC channel has ended or
+   * asks for it.
    */
   exitOnSignal(): void {
     let firstMs = 0;
@@ -110,6 +111,7 @@ export class Lifecycle {
     process.on('SIGTERM', () => stop('SIGTERM'));
     if (process.channel !== undefined && process.channel !== null) {
       process.channel.unref();
+      process.on('message', (message) => message === STOP_MESSAGE && stop('the parent process asked'));
       process.on('disconnect', () => stop('the parent process ended'));
     }
   }

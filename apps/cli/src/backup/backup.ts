@@ -1,17 +1,7 @@
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type Database from 'better-sqlite3';
+import { syncFile, syncFolder } from '@tidemark/kernel/files';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { BACKUP_NOTE, type BackupNote } from '@tidemark/stores/backup-note';
 import { opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
@@ -131,13 +121,6 @@ function freeze(Sqlite: typeof Database, stores: readonly Store[]) {
   }
 }
 
-/** SQLite does not sync a copy to disk. */
-export function sync(file: string): void {
-  const handle = openSync(file, 'r');
-  fsyncSync(handle);
-  closeSync(handle);
-}
-
 async function backUp(stores: readonly Store[], folder: string, json: boolean, report: Progress): Promise<void> {
   const { default: Sqlite } = await import('better-sqlite3');
   const unfinished = `${folder}.unfinished`;
@@ -163,16 +146,17 @@ async function backUp(stores: readonly Store[], folder: string, json: boolean, r
     mark?.(copied);
     copied.close();
     if (mark !== undefined || (hasLog && place === QUEUE)) writeStamp(copy, stamp);
-    sync(copy);
-    sync(path.dirname(copy));
+    // SQLite does not sync a copy to disk.
+    await syncFile(copy);
+    await syncFolder(path.dirname(copy));
     const [file, bytes] = [path.join(folder, place), statSync(copy).size];
     if (json) sayJson({ file, bytes });
     else say(`${file}  ${(bytes / 1e6).toFixed(1)} MB`);
   }
   writeNote(stores, unfinished, folder);
-  sync(unfinished);
+  await syncFolder(unfinished);
   renameSync(unfinished, folder);
-  sync(path.dirname(folder));
+  await syncFolder(path.dirname(folder));
 }
 
 function eventsIn(queue: Database.Database): number {
@@ -183,7 +167,8 @@ function writeNote(stores: readonly Store[], unfinished: string, folder: string)
   const log = stores.find(({ mark }) => mark !== undefined);
   const note: BackupNote = {
     folder: path.join(realpathSync(path.dirname(folder)), path.basename(folder)),
-    files: stores.map(({ place }) => place),
+    // A backup of Windows can be restored elsewhere.
+    files: stores.map(({ place }) => place.replaceAll(path.sep, '/')),
     log: log === undefined ? null : path.resolve(log.file),
     archive: process.env.TIDEMARK_ARCHIVE || null,
   };

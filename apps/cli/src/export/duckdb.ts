@@ -27,7 +27,8 @@ export function loadDuckDb(): DuckDb {
     return load(load.resolve(PACKAGE, { paths: [cache, import.meta.dirname] })) as DuckDb;
   } catch (error) {
     const reason = (error as NodeJS.ErrnoException).code === 'MODULE_NOT_FOUND' ? '' : ` (${messageOf(error)})`;
-    const install = `npm install --prefix '${cache.replaceAll("'", `'\\''`)}' ${PACKAGE}@${manifest.onDemand[PACKAGE]}`;
+    const quoted = process.platform === 'win32' ? `"${cache}"` : `'${cache.replaceAll("'", `'\\''`)}'`;
+    const install = `npm install --prefix ${quoted} ${PACKAGE}@${manifest.onDemand[PACKAGE]}`;
     throw new Problem([`sql needs DuckDB${reason}; install it with:`, install]);
   }
 }

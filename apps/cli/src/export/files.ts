@@ -34,10 +34,13 @@ export interface Footer {
 export const fileAfter = (seq: bigint): string => `${String(seq + 1n).padStart(19, '0')}.parquet`;
 export const isFinished = (name: string): boolean => /^\d{19}\.parquet$/.test(name);
 
+/** A single letter before the colon is a drive of Windows. */
+export const isUrl = (place: string): boolean => /^\w{2,}:\//.test(place);
+
 /** Opens a folder or `s3://bucket/prefix` for the work, and turns its faults into problems. */
 export async function withPlace(text: string, endpoint: string | undefined, work: (place: Archive) => Promise<void>) {
   const { openArchive } = await import('../wiring.ts');
-  const TIDEMARK_ARCHIVE = /^\w+:\//.test(text) ? text : pathToFileURL(text).href;
+  const TIDEMARK_ARCHIVE = isUrl(text) ? text : pathToFileURL(text).href;
   const settings = { TIDEMARK_ARCHIVE, TIDEMARK_ARCHIVE_ENDPOINT: endpoint, AWS_REGION: process.env.AWS_REGION };
   const place = await openArchive(settings, { random, sleeper }, 'export');
   if (place === null) throw usage(`${text} must be a folder, or s3://bucket/prefix with letters, digits and _.=-`);

@@ -6,7 +6,7 @@ import { csvCell } from '../reading/csv.ts';
 import { Grid } from '../reading/grid.ts';
 import { pointerTo } from '../reading/rows.ts';
 import { jsonOf, loadDuckDb, type Result, withViews } from './duckdb.ts';
-import { type Footer, isFinished, miscount, readFooter, warnOf, withPlace } from './files.ts';
+import { type Footer, isFinished, isUrl, miscount, readFooter, warnOf, withPlace } from './files.ts';
 
 export const sql: Command = {
   summary: 'query an exported folder with DuckDB',
@@ -24,7 +24,7 @@ async function run(call: Call): Promise<void> {
   const [folder, query] = call.args;
   if (!folder || !query) throw usage("give a folder and a query, such as: tidemark sql lake 'SHOW TABLES'");
   if (call.json && call.flags.has('csv')) throw usage('give --csv or --json, not both');
-  if (/^\w+:\//.test(folder)) throw usage('sql needs the path of a folder: copy the files there, as with aws s3 sync');
+  if (isUrl(folder)) throw usage('sql needs the path of a folder: copy the files there, as with aws s3 sync');
   const duckdb = loadDuckDb();
   await withPlace(folder, undefined, async (place) => {
     await withViews(duckdb, folder, await viewsOf(place), async (connection) => {

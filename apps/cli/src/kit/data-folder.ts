@@ -1,10 +1,10 @@
-import { accessSync, constants, mkdirSync, statSync } from 'node:fs';
+import { accessSync, constants, mkdirSync, rmSync, statSync } from 'node:fs';
 import path from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import { messageOf, Problem } from './terminal.ts';
 
 const SQLITE_BUSY = 5;
-/** This database stays open for as long as the process lives. */
+/** This database stays open until the folder is removed or the process ends. */
 let held: DatabaseSync;
 
 /**
@@ -33,6 +33,13 @@ export async function holdFolder(folder: string): Promise<void> {
       `Tidemark is already running on ${path.resolve(folder)} (pid ${pid}): stop it, or set TIDEMARK_DATA and the addresses`,
     );
   }
+}
+
+/** Removes the folder that this process holds. Windows cannot delete an open file, so the lock is released first. */
+export function removeHeldFolder(folder: string): void {
+  held.close();
+  // A virus scanner may still have a new file open.
+  rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
 }
 
 /** The folder and those above it, the highest first. */

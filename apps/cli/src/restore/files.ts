@@ -3,12 +3,12 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, realpathSync, renameSync
 import { copyFile } from 'node:fs/promises';
 import path from 'node:path';
 import Sqlite from 'better-sqlite3';
+import { syncFile, syncFolder } from '@tidemark/kernel/files';
 import { type BackupNote, readBackupNote } from '@tidemark/stores/backup-note';
 import { dedupeFolder, opLogFile, queueFile, viewsFile } from '@tidemark/stores/files';
 import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { copyMarker } from '@tidemark/stores/maintenance';
 import type { CommandSettings } from '@tidemark/stores/settings';
-import { sync } from '../backup/backup.ts';
 import type { Call } from '../kit/command.ts';
 import { holdFolder } from '../kit/data-folder.ts';
 import { messageOf, say, sayJson, withProgress } from '../kit/terminal.ts';
@@ -59,13 +59,13 @@ export async function copyBackup(folder: string, settings: CommandSettings, { fl
     throw error;
   }
   await copyIds(folder, settings);
-  for (const aside of moveAside(usedFiles(all))) {
+  for (const aside of await moveAside(usedFiles(all))) {
     if (json) sayJson({ replaced: aside });
     else say(`the replaced files are in ${aside}: delete it when you no longer need them`);
   }
   for (const { to } of copies) renameSync(staged(to), to);
   for (const { to: file } of copies) {
-    sync(path.dirname(file));
+    await syncFolder(path.dirname(file));
     const bytes = statSync(file).size;
     if (json) sayJson({ file, bytes });
     else say(`${file}  ${(bytes / 1e6).toFixed(1)} MB`);
@@ -93,9 +93,9 @@ async function copyIds(folder: string, settings: CommandSettings): Promise<void>
   mkdirSync(staged(to));
   for (const name of readdirSync(from)) {
     await copyWritable(path.join(from, name), path.join(staged(to), name));
-    sync(path.join(staged(to), name));
+    await syncFile(path.join(staged(to), name));
   }
-  sync(staged(to));
+  await syncFolder(staged(to));
   renameSync(staged(to), to);
 }
 
@@ -147,12 +147,12 @@ function refuseUsed(all: readonly Copy[], data: string): void {
 }
 
 /** Moves each file into a new folder beside it, because the stores may be on different disks. Returns the folders. */
-function moveAside(files: readonly string[]): string[] {
+async function moveAside(files: readonly string[]): Promise<string[]> {
   const name = `${REPLACED}${new Date().toISOString().replaceAll(':', '')}`;
   const folders = [...new Set(files.map((file) => path.dirname(asideOf(file, name))))];
   for (const folder of folders) mkdirSync(folder);
   for (const file of files) renameSync(file, asideOf(file, name));
-  for (const folder of folders) sync(folder);
+  for (const folder of folders) await syncFolder(folder);
   return folders;
 }
 
@@ -222,7 +222,7 @@ async function stage({ from, to, isLog }: Copy): Promise<void> {
   } finally {
     db.close();
   }
-  sync(staged(to));
+  await syncFile(staged(to));
 }
 
 const hasLifetime = (db: Sqlite.Database): boolean =>

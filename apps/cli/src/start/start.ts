@@ -9,7 +9,7 @@ import type { Stats } from '@tidemark/wire/responses';
 import { CONSOLE, type Listener, localUrl, SERVICES } from '../kit/addresses.ts';
 import { Api } from '../kit/api.ts';
 import type { Call, Command } from '../kit/command.ts';
-import { holdFolder } from '../kit/data-folder.ts';
+import { holdFolder, removeHeldFolder } from '../kit/data-folder.ts';
 import { deletedTotals, KEEP_THE_OPS } from '../health/deleted-totals.ts';
 import { giveTotal, playDemo, type Urls } from './demo.ts';
 import { describeEnvFile } from '../config.ts';
@@ -76,7 +76,7 @@ async function runDemo(call: Call): Promise<number> {
   const tables = giveTotal(env, input === undefined);
   try {
     const code = await supervise(call, env, THREE, () => playDemo(urlsOf(env), input, call.json));
-    if (own !== null) rmSync(own, { recursive: true, force: true });
+    if (own !== null) removeHeldFolder(own);
     return code;
   } catch (error) {
     if (own !== null && existsSync(own)) complain(`the demo left its data and logs in ${own}`);
@@ -148,7 +148,8 @@ async function explained(cause: unknown, relay: Api): Promise<unknown> {
   if ((await healthOf(relay, 3000)).error !== null) return cause;
   // A relay that checks tokens does not tell, and the pid of one in a container means nothing here.
   const stats = await relay.request<Stats>('GET', '/v1/stats').catch(() => null);
-  const who = stats?.host === hostname() ? `pid ${stats.pid}` : `lsof -i :${new URL(relay.url).port} shows the pid`;
+  const lookup = process.platform === 'win32' ? 'netstat -ano' : `lsof -i :${new URL(relay.url).port}`;
+  const who = stats?.host === hostname() ? `pid ${stats.pid}` : `${lookup} shows the pid`;
   const cure = `stop it (${who}), or set RELAY_ADDR, INGEST_ADDR and FOLD_ADDR`;
   return new Problem([...cause.lines, `Tidemark is already running at ${relay.url}: ${cure}`]);
 }

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LogLimiter, STORE_UNREACHABLE } from '@tidemark/kernel';
+import { LogLimiter, STOP_MESSAGE, STORE_UNREACHABLE } from '@tidemark/kernel';
 import { type Listener, localUrl } from '../kit/addresses.ts';
 import type { Host } from '../kit/command.ts';
 import { complain, messageOf, Problem } from '../kit/terminal.ts';
@@ -130,7 +130,8 @@ export class Supervisor {
     const secs = (Number(prestop) || 0) + (Number(drain) || 20) + STOP_MARGIN_SECS;
     const late = setTimeout(() => this.kill(), secs * 1000);
     const ends = [...this.#children].map(async ([app, child]) => {
-      child.process.kill('SIGTERM');
+      if (process.platform === 'win32') child.process.send(STOP_MESSAGE);
+      else child.process.kill('SIGTERM');
       const how = await child.gone;
       const { exitCode, signalCode } = child.process;
       // The signal itself ends a service only while it loads, before it has taken any work.
