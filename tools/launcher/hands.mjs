@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
+import { isolated } from './isolated.mjs';
 import { Problem, complain, say } from './terminal.mjs';
 
 const script = path.join(import.meta.dirname, 'script.mjs');
@@ -20,6 +21,7 @@ export const hands = () => ({ say, complain, makeTables, stop: stopSignal() });
 /** As an operator does it: npm run tables. */
 function makeTables(endpoint) {
   const child = spawn(process.execPath, [script, 'tables', '--endpoint', endpoint], {
+    env: isolated(process.env),
     stdio: ['ignore', 'ignore', 'inherit'],
   });
   return new Promise((resolve, reject) => {

@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { isolated } from './isolated.mjs';
 import { GC_FLAGS, toolEnvironment } from './node24.mjs';
 import { root } from './paths.mjs';
 import { duration, say } from './terminal.mjs';
@@ -10,8 +11,6 @@ import { duration, say } from './terminal.mjs';
 const JEST = ['--experimental-vm-modules', '--disable-warning=ExperimentalWarning', 'node_modules/jest/bin/jest.js'];
 /** Tests start hundreds of Node processes, which then compile each file only once. */
 const COMPILED = { NODE_COMPILE_CACHE: path.join(root, 'node_modules/.cache/tidemark') };
-const SETTING = /^(TIDEMARK|RELAY|INGEST|FOLD|CONSOLE)_/;
-const TEST_VARIABLE = /^TIDEMARK_(CACHE|COMPOSE_TEST|CRASH_MOMENTS|PROPERTY_SEED|REQUIRE_DATA|SEED|SHARED_DATA)$/;
 const SLOWEST = 10;
 /** How `testWith` of libs/kernel ends the title of a test that lacks its data. */
 const NO_DATA = ' [no sample data]';
@@ -49,12 +48,10 @@ export async function runJest({ suite, args, coverage = false }) {
   }
 }
 
-/** Without the settings that the user has exported for their own services, such as a token or a context. */
 function testEnvironment() {
-  const kept = Object.entries(toolEnvironment()).filter(([name]) => !SETTING.test(name) || TEST_VARIABLE.test(name));
   // Root runs Postgres as another user, who must reach its folder.
   const isClosed = process.getuid?.() === 0 && !othersCanEnter(realpathSync(os.tmpdir()));
-  return { ...Object.fromEntries(kept), ...(isClosed && { TMPDIR: '/tmp' }) };
+  return { ...isolated(toolEnvironment()), ...(isClosed && { TMPDIR: '/tmp' }) };
 }
 
 function othersCanEnter(folder) {

@@ -2,12 +2,13 @@
 import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isolated } from './isolated.mjs';
 import { underNode24 } from './node24.mjs';
 import { root } from './paths.mjs';
 
 await underNode24(fileURLToPath(import.meta.url), (args) => {
   const main = path.join(root, 'tools/e2e/src/model/main.ts');
-  const env = { ...process.env, NODE_COMPILE_CACHE: path.join(root, 'node_modules/.cache/tidemark') };
+  const env = { ...isolated(process.env), NODE_COMPILE_CACHE: path.join(root, 'node_modules/.cache/tidemark') };
   const child = spawn(process.execPath, [main, ...args], { cwd: root, env, stdio: 'inherit' });
   return new Promise((resolve) => child.once('exit', (code) => resolve(code ?? 1)));
 });

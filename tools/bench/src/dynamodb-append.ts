@@ -1,7 +1,7 @@
 // One stream in DynamoDB, 8 writers on two relays that push 50 ops at a time, 15 ms each way: rounds of up to 49 ops
 // against the single-op protocol; and, where a partition key takes no more than 1,000 write units a second, against
-// that ceiling. With a region and credentials of AWS in the environment it runs there, and costs what it writes.
-//   node tools/bench/src/dynamodb-append.ts [--quick]
+// that ceiling. With --aws it runs on AWS, and costs what it writes.
+//   node tools/bench/src/dynamodb-append.ts [--quick] [--aws]
 import { delay, limitWriteUnits } from '@tidemark/tools-services';
 import { openPlace } from './dynamodb/place.ts';
 import { RelayPair } from './dynamodb/relay-pair.ts';
@@ -13,12 +13,16 @@ const DELAY_MS = 15;
 const KEY_UNITS_PER_SECOND = 1000;
 /** A round of 49: the counter, the check, and a claim and an op for each, at two units. */
 const UNITS_PER_OP = (2 + 2 + 49 * 4) / 49;
+const UNITS_PER_SINGLE_OP = 8;
 
 const quick = process.argv.includes('--quick');
 const rounds = quick ? 1 : 5;
 const pushes = { many: quick ? 5 : 20, single: 1, bounded: quick ? 2 : 6 };
 
-const place = await openPlace();
+const fullPushes = 1 + rounds * (pushes.many + pushes.bounded);
+const unitsOfPushes = fullPushes * UNITS_PER_OP + rounds * pushes.single * UNITS_PER_SINGLE_OP;
+// Each stored round may cost the other relay a cancelled one, which is billed too.
+const place = await openPlace({ writeUnits: 2 * SHAPE.writers * SHAPE.batch * unitsOfPushes });
 place.proxy?.add(delay(DELAY_MS));
 const open = async (name: string, opsMax: number) => {
   const settings = { ...place.settings(await place.newTables()), RELAY_DYNAMODB_MAX_OPS_PER_ROUND: String(opsMax) };

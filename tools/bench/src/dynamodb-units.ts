@@ -1,7 +1,7 @@
 // Write units for each stored op in DynamoDB, with 1 and with 4 writers of one stream, each op an item of about 1 KB:
 // rounds of up to 49 ops, pushed 500 at a time as clients do, against the single-op protocol. Cancelled rounds count.
-// With a region and credentials of AWS in the environment it runs there, and costs what it writes.
-//   node tools/bench/src/dynamodb-units.ts [--quick]
+// With --aws it runs on AWS, and costs what it writes.
+//   node tools/bench/src/dynamodb-units.ts [--quick] [--aws]
 import { availableParallelism } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type DynamoMetrics, dynamoOpStore } from '@tidemark/op-store/dynamodb';
@@ -23,7 +23,9 @@ const work = quick
   ? { many: { pushes: 2, batch: 500 }, single: { pushes: 1, batch: 50 } }
   : { many: { pushes: 8, batch: 500 }, single: { pushes: 4, batch: 50 } };
 
-const place = await openPlace();
+const unitsOfWriter = 4.1 * work.many.pushes * work.many.batch + 8 * work.single.pushes * work.single.batch;
+// One writer and then four, each of whose rounds may cancel a round of the other three.
+const place = await openPlace({ writeUnits: (1 + 4 * 4) * unitsOfWriter });
 place.proxy?.add(delay(DELAY_MS));
 const quiet = { info: () => {}, warn: () => {} };
 const unmeasured: DynamoMetrics = { round: () => {}, hole: () => {}, collision: () => {} };

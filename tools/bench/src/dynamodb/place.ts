@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DeleteTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { createTables, type TableNames } from '@tidemark/op-store/dynamodb/tables';
@@ -21,17 +22,51 @@ export interface Place {
 }
 
 const STAND_IN = { region: 'us-east-1', credentials: { accessKeyId: 'bench', secretAccessKey: 'bench' } };
+/** A relay inherits the shell's variables, which these replace. */
+const STAND_IN_SETTINGS = {
+  AWS_REGION: STAND_IN.region,
+  AWS_ACCESS_KEY_ID: STAND_IN.credentials.accessKeyId,
+  AWS_SECRET_ACCESS_KEY: STAND_IN.credentials.secretAccessKey,
+  AWS_SESSION_TOKEN: '',
+  AWS_PROFILE: '',
+};
+
+/** On demand in us-east-1. */
+const USD_PER_MILLION_WRITE_UNITS = 0.625;
 
 /**
- * AWS where the environment holds a region and credentials, and no DYNAMODB_ENDPOINT; else a stand-in behind the fault
- * proxy.
+ * Opens a stand-in behind the fault proxy. Opens AWS instead only if the benchmark gives an estimate of its load, the
+ * command line has `--aws`, and the user accepts the cost.
  */
-export async function openPlace(): Promise<Place> {
-  const { AWS_REGION, AWS_ACCESS_KEY_ID, AWS_PROFILE, DYNAMODB_ENDPOINT } = process.env;
-  const place =
-    AWS_REGION && (AWS_ACCESS_KEY_ID || AWS_PROFILE) && !DYNAMODB_ENDPOINT ? onAws(AWS_REGION) : await onStandIn();
+export async function openPlace(estimate?: { readonly writeUnits: number }): Promise<Place> {
+  const isAws = estimate !== undefined && process.argv.includes('--aws');
+  const place = isAws ? onAws(await confirmRegion(estimate.writeUnits)) : await onStandIn();
   console.log(`DynamoDB: ${place.name}`);
   return place;
+}
+
+/** Resolves to the region if the user agrees, and ends the process otherwise. */
+async function confirmRegion(writeUnits: number): Promise<string> {
+  const { AWS_REGION: region, AWS_PROFILE: profile, DYNAMODB_ENDPOINT: endpoint } = process.env;
+  if (!region) refuse('set AWS_REGION');
+  if (endpoint) refuse('unset DYNAMODB_ENDPOINT, which names another server');
+  const credentials = profile ? `the profile ${profile}` : 'your default credentials';
+  const usd = ((writeUnits / 1e6) * USD_PER_MILLION_WRITE_UNITS).toFixed(2);
+  console.log(`This creates tables on AWS in ${region} with ${credentials}, and deletes them at the end.`);
+  console.log(`It uses about ${Math.round(writeUnits)} write units: ${usd} USD at the prices of us-east-1.`);
+  process.stdout.write('Type yes to continue: ');
+  if ((await readLine()) !== 'yes') refuse('the cost was not accepted');
+  return region;
+}
+
+async function readLine(): Promise<string> {
+  for await (const line of createInterface(process.stdin)) return line.trim();
+  return '';
+}
+
+function refuse(reason: string): never {
+  console.error(`--aws: ${reason}; nothing was sent to AWS`);
+  process.exit(1);
 }
 
 function onAws(region: string): Place {
@@ -44,9 +79,10 @@ function onAws(region: string): Place {
     openClient: () => new DynamoDBClient({ region }),
     settings: (tables) => ({ ...settingsOf(tables), AWS_REGION: region }),
     newTables: async () => {
-      const tables = await makeTables(direct);
+      const tables = newNames();
+      console.log(`creating ${tables.opsTable} and ${tables.registryTable}: delete them if this run does not finish`);
       made.push(tables.opsTable, tables.registryTable);
-      return tables;
+      return makeTables(direct, tables);
     },
     close: async () => {
       for (const TableName of made) await direct.send(new DeleteTableCommand({ TableName }));
@@ -65,8 +101,8 @@ async function onStandIn(): Promise<Place> {
     proxy,
     direct,
     openClient: () => new DynamoDBClient({ ...STAND_IN, endpoint: proxy.endpoint }),
-    settings: (tables) => ({ ...settingsOf(tables), DYNAMODB_ENDPOINT: proxy.endpoint }),
-    newTables: () => makeTables(direct),
+    settings: (tables) => ({ ...settingsOf(tables), ...STAND_IN_SETTINGS, DYNAMODB_ENDPOINT: proxy.endpoint }),
+    newTables: () => makeTables(direct, newNames()),
     close: async () => {
       direct.destroy();
       await proxy.close();
@@ -81,9 +117,12 @@ const settingsOf = ({ opsTable, registryTable }: TableNames) => ({
   RELAY_DYNAMODB_REGISTRY_TABLE: registryTable,
 });
 
-async function makeTables(client: DynamoDBClient): Promise<TableNames> {
+function newNames(): TableNames {
   const id = randomUUID();
-  const names = { opsTable: `bench_ops_${id}`, registryTable: `bench_registry_${id}` };
+  return { opsTable: `bench_ops_${id}`, registryTable: `bench_registry_${id}` };
+}
+
+async function makeTables(client: DynamoDBClient, names: TableNames): Promise<TableNames> {
   await createTables(client, names, { sleep: (ms) => sleep(ms) });
   return names;
 }

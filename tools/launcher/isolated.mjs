@@ -1,0 +1,15 @@
+const SETTING = /^(TIDEMARK|RELAY|INGEST|FOLD|CONSOLE)_/;
+const TEST_VARIABLE = /^TIDEMARK_(CACHE|COMPOSE_TEST|CRASH_MOMENTS|PROPERTY_SEED|REQUIRE_DATA|SEED|SHARED_DATA)$/;
+
+/**
+ * The environment of a test or benchmark. It lacks what the user has exported for their own services, such as a token,
+ * an archive or the credentials of AWS.
+ * @param {NodeJS.ProcessEnv} env
+ * @returns {NodeJS.ProcessEnv}
+ */
+export function isolated(env, { keepsAws = false } = {}) {
+  const kept = Object.entries(env).filter(([name]) => !SETTING.test(name) || TEST_VARIABLE.test(name));
+  if (keepsAws) return Object.fromEntries(kept);
+  const withoutAws = kept.filter(([name]) => !name.startsWith('AWS_'));
+  return { ...Object.fromEntries(withoutAws), AWS_EC2_METADATA_DISABLED: 'true' };
+}
