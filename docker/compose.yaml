@@ -70,7 +70,7 @@ services:
       FOLD_VIEWS: sqlite
 
   dynamodb:
-    image: amazon/dynamodb-local
+    image: amazon/dynamodb-local:3.3.1
     command: [-jar, DynamoDBLocal.jar, -sharedDb, -inMemory]
     environment: { DDB_LOCAL_TELEMETRY: '0' }
     cap_drop: [ALL]
@@ -78,6 +78,7 @@ services:
     restart: unless-stopped
     healthcheck:
       <<: *every-5s
+      # Without --fail, because a healthy server responds to an unsigned request with 400.
       test: [CMD-SHELL, 'curl -s -o /dev/null http://127.0.0.1:8000/']
 
   nats:
@@ -92,10 +93,13 @@ services:
       test: [CMD, wget, --spider, --quiet, 'http://127.0.0.1:8222/healthz']
 
   postgres:
-    image: postgres:16
+    image: postgres:16.16
     environment: { POSTGRES_USER: tidemark, POSTGRES_PASSWORD: tidemark, POSTGRES_DB: tidemark }
     security_opt: ['no-new-privileges:true']
     restart: unless-stopped
+    # Docker's defaults are too small for parallel queries, and too short for the last checkpoint.
+    shm_size: 256mb
+    stop_grace_period: 90s
     volumes: ['postgres:/var/lib/postgresql/data']
     healthcheck:
       <<: *every-5s

@@ -20,7 +20,7 @@ spec:
         { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: dynamodb
-          image: amazon/dynamodb-local
+          image: amazon/dynamodb-local:3.3.1
           imagePullPolicy: IfNotPresent
           args: [-jar, DynamoDBLocal.jar, -sharedDb, -inMemory]
           env: [{ name: DDB_LOCAL_TELEMETRY, value: '0' }]

@@ -36,7 +36,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: postgres
-          image: postgres:16
+          image: postgres:16.16
           env:
             - { name: POSTGRES_USER, value: tidemark }
             - { name: POSTGRES_PASSWORD, value: tidemark }

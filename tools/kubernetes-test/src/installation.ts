@@ -29,9 +29,9 @@ const BACKING: Readonly<Record<Preset, Backing>> = {
 
 /** What runs in them, and its images. */
 const SERVERS: Readonly<Record<string, readonly (readonly [name: string, image: string])[]>> = {
-  'postgres.yaml': [['statefulset/postgres', 'postgres:16']],
+  'postgres.yaml': [['statefulset/postgres', 'postgres:16.16']],
   'aws.yaml': [
-    ['deployment/dynamodb', 'amazon/dynamodb-local'],
+    ['deployment/dynamodb', 'amazon/dynamodb-local:3.3.1'],
     ['statefulset/nats', 'nats:2.15.1-alpine'],
   ],
 };
