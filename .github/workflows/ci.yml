@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 45
     # The tests take their servers from Debian. Node 20 is the oldest that must be able to start the npm scripts.
     container:
-      image: node:20-bookworm
+      image: node:20.20.2-bookworm
       # Tests attach strace to servers, and mount small disks to fill them.
       options: --init --privileged --shm-size 1g
     steps:
@@ -31,3 +31,28 @@ jobs:
       - run: npm test
       - run: npm run test:all -- --rest
         if: ${{ !cancelled() }}
+
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    defaults:
+      run:
+        # PowerShell would take the -- of npm for itself.
+        shell: bash
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          # Too old for the apps, so that the launcher must fetch Node 24.
+          node-version: 22
+      - run: npm start -- --demo
+      - run: npx nx run-many -t build
+      - name: Back up and restore
+        run: |
+          TIDEMARK_DATA=data/original npx tidemark demo
+          TIDEMARK_DATA=data/original npx tidemark backup data/backup
+          TIDEMARK_DATA=data/restored npx tidemark restore data/backup

@@ -20,7 +20,8 @@ const natives = {
   transform: {
     filter: { id: new RegExp(`node_modules/(${NATIVE.join('|')})/(lib/)?binding\\.js$`) },
     handler(text, id) {
-      const place = JSON.stringify(path.relative(installed(''), path.dirname(id)));
+      // A package that is built on Windows must run elsewhere too.
+      const place = JSON.stringify(path.relative(installed(''), path.dirname(id)).replaceAll(path.sep, '/'));
       return text.replaceAll('__dirname', `require('node:path').join(PACKAGE_CHUNKS, '../native', ${place})`);
     },
   },

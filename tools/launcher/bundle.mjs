@@ -6,7 +6,7 @@ import { NODE_MIN, outDir, root } from './paths.mjs';
 import { pageAssets } from './page-assets.mjs';
 
 // rolldown's own helpers must not stay outside the bundle.
-const ours = /^(\.|\/|@tidemark\/|@oxc-project\/runtime)/;
+const ours = /^(\.|@tidemark\/|@oxc-project\/runtime)/;
 
 const thread = /new URL\('(\.\/[\w-]+-thread\.ts)', import\.meta\.url\)/g;
 
@@ -66,7 +66,7 @@ export const input = (project) => ({
   cwd: path.join(root, project),
   platform: 'node',
   tsconfig: path.join(root, 'tsconfig.json'),
-  external: (id) => !ours.test(id),
+  external: (id) => !ours.test(id) && !path.isAbsolute(id),
   plugins: [nodeCheck(project), threads, nest, pageAssets],
   transform: { target: 'node24' },
   // These warnings only say that the machine is busy.
@@ -74,7 +74,7 @@ export const input = (project) => ({
 });
 
 /** libs/op-store/sqlite/index.ts -> op-store-sqlite */
-const packageOf = (file) => /libs\/(.+)\/index\.ts$/.exec(file ?? '')?.[1].replaceAll('/', '-');
+const packageOf = (file) => /.*libs[\\/](.+)[\\/]index\.ts$/.exec(file ?? '')?.[1].replaceAll(/[\\/]/g, '-');
 
 /** Adapters are imported lazily, so each stays a chunk of its own and is loaded only when its setting asks for it. */
 export const output = (project) => ({

@@ -2,14 +2,14 @@
 import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { GC_FLAGS, toolEnvironment } from './node24.mjs';
-import { root } from './paths.mjs';
+import { NX, root } from './paths.mjs';
 import { duration, say } from './terminal.mjs';
 
-const BUILD = ['build', '.bin/nx', 'run-many', '-t', 'build', '--output-style=static'];
+const BUILD = ['build', NX, 'run-many', '-t', 'build', '--output-style=static'];
 /** Needs the project graph that the build creates. */
-const LINT = ['lint', '.bin/oxlint', '--deny-warnings', '.'];
+const LINT = ['lint', 'oxlint/bin/oxlint', '--deny-warnings', '.'];
 const ON_SOURCES = [
-  ['format', '.bin/oxfmt', '--check', '.'],
+  ['format', 'oxfmt/bin/oxfmt', '--check', '.'],
   ['types', 'typescript-native/bin/tsc', '-p', '.'],
   ['page types', 'typescript-native/bin/tsc', '-p', 'apps/console/page'],
 ];
@@ -39,7 +39,7 @@ async function runCheck([name, command, ...args]) {
 }
 
 function runTool(command, args) {
-  const child = spawn(process.execPath, [...GC_FLAGS, path.join(root, 'node_modules', command), ...args], {
+  const child = spawn(process.execPath, [...GC_FLAGS, path.resolve(root, 'node_modules', command), ...args], {
     cwd: root,
     env: toolEnvironment(),
   });

@@ -7,6 +7,8 @@ export const root = path.resolve(fileURLToPath(import.meta.url), '../../..');
 export const isCheckout = existsSync(path.join(root, 'apps'));
 /** The oldest Node that the apps run on. */
 export const NODE_MIN = [24, 9];
+/** Run it with Node: on Windows the files in node_modules/.bin are shell scripts. */
+export const NX = path.join(root, 'node_modules/nx/dist/bin/nx.js');
 /** Where the build of a project (its folder, such as apps/relay) goes. */
 export const outDir = (project) => path.join(root, 'dist', project);
 /**

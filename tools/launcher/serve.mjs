@@ -4,10 +4,15 @@ import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { watch } from 'rolldown';
 import { input, output } from './bundle.mjs';
+import { nodeForApps } from './node24.mjs';
 import { NODE_FLAGS, outDir } from './paths.mjs';
 
 const [project, ...nodeArgs] = process.argv.slice(2);
 const entry = path.join(outDir(project), 'main.js');
+const node = await nodeForApps().catch((error) => {
+  console.error('[serve]', error.message);
+  process.exit(1);
+});
 let app;
 let stopping = false;
 let turn = Promise.resolve();
@@ -22,7 +27,9 @@ async function stopApp() {
       clearTimeout(hard);
       resolve();
     });
-    running.kill('SIGTERM');
+    // On Windows every signal kills. An app also drains when its IPC channel closes.
+    if (process.platform === 'win32' && running.connected) running.disconnect();
+    else running.kill('SIGTERM');
   });
 }
 
@@ -30,7 +37,7 @@ async function restartApp(buildMs) {
   await stopApp();
   if (stopping) return;
   console.log(`[serve] built in ${buildMs} ms, starting ${project}`);
-  const started = spawn(process.execPath, [...NODE_FLAGS, ...nodeArgs, entry], { stdio: 'inherit' });
+  const started = spawn(node, [...NODE_FLAGS, ...nodeArgs, entry], { stdio: ['inherit', 'inherit', 'inherit', 'ipc'] });
   started.once('exit', (code) => {
     if (app === started) console.error(`[serve] ${project} ended (exit code ${code}); waiting for a change`);
   });

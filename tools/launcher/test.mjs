@@ -21,9 +21,15 @@ npm run test:mutants -- FILE      only the mutants of one file: small changes to
 
 const OWN_FLAGS = ['--all', '--coverage', '--long', '--mutants', '--quick', '--release', '--rest'];
 const NO_TESTS = { passed: 0, failed: 0, skipped: 0 };
+const LINUX_PLACE = process.platform === 'win32' ? 'WSL 2' : 'a container or a virtual machine';
+const NEED_LINUX = `the tests need Linux, so run them in ${LINUX_PLACE}`;
 
 /** @param {'quick' | 'rest' | 'all'} suite */
 async function runGate(suite, coverage) {
+  if (process.platform !== 'linux') {
+    const failed = suite === 'rest' ? [] : await runChecks();
+    return close(NO_TESTS, [...failed, `no test ran: ${NEED_LINUX}`]);
+  }
   const [failedChecks, failedDownloads] = await Promise.all([suite === 'rest' ? [] : runChecks(), download(suite)]);
   if (failedDownloads.length > 0) return close(NO_TESTS, [...failedChecks, ...failedDownloads]);
   const tests = await runJest({ suite, args: [], coverage });
@@ -85,6 +91,8 @@ await underNode24(fileURLToPath(import.meta.url), async (given) => {
     return 0;
   }
   const args = given.filter((arg) => !OWN_FLAGS.includes(arg));
+  const isGate = args.length === 0 && !['--long', '--mutants', '--release'].some(has);
+  if (!isGate && process.platform !== 'linux') say(`some may fail: ${NEED_LINUX}`);
   if (has('--long')) return runLong(args);
   if (has('--mutants')) return runMutants(args);
   if (has('--release')) return close(await runJest({ suite: 'release', args }), []);

@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installOnDemand } from './install.mjs';
-import { underNode24 } from './node24.mjs';
-import { outDir, root } from './paths.mjs';
+import { toolEnvironment, underNode24 } from './node24.mjs';
+import { NX, outDir, root } from './paths.mjs';
 import { Problem, complain, say } from './terminal.mjs';
 
 const USAGE = `npm run todo               start the example application until Ctrl-C, and print its address
@@ -39,9 +39,7 @@ await underNode24(fileURLToPath(import.meta.url), async (args) => {
     return 0;
   }
   if (args.length > 0) throw new Problem(`unknown arguments: ${args.join(' ')}\n${USAGE}`);
-  const PATH = `${path.dirname(process.execPath)}${path.delimiter}${process.env.PATH}`;
-  const env = { ...process.env, NX_DAEMON: 'false', PATH };
-  execFileSync(path.join(root, 'node_modules/.bin/nx'), ['build', 'client'], { cwd: root, env });
+  execFileSync(process.execPath, [NX, 'build', 'client'], { cwd: root, env: toolEnvironment() });
   const { createServer } = await installOnDemand('vite', []);
   const server = await createServer({
     root: path.join(root, 'docs/examples/todo'),

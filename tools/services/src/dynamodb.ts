@@ -14,7 +14,7 @@ import { type Server, startOnFreePort } from './server.ts';
  * sent.
  */
 export async function startDynamodb(parent: string): Promise<Server> {
-  const file = standIn();
+  const file = dynamodbProgram();
   const folder = await OwnFolder.make(parent, 'dynamodb');
   const database = path.join(folder.path, 'dynamodb.sqlite');
   const server = await startOnFreePort(folder, async (port) => ({
@@ -37,7 +37,7 @@ export async function dynamodbFolder(): Promise<string> {
   return (await isThere(memory, constants.W_OK)) ? memory : tmpdir();
 }
 
-function standIn(): string {
+export function dynamodbProgram(): string {
   const name = `@dynoxide/${process.platform}-${process.arch}`;
   try {
     const manifest = createRequire(import.meta.filename).resolve(`${name}/package.json`);

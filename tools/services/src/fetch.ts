@@ -3,6 +3,7 @@ import { chromiumProgram } from './chromium.ts';
 import { composeCommand } from './compose.ts';
 import { type CondaProgram, condaProgram } from './conda.ts';
 import { installPackage } from './debian.ts';
+import { dynamodbProgram } from './dynamodb.ts';
 import { etcdProgram } from './kubernetes.ts';
 import { natsProgram } from './nats.ts';
 import { pgbouncerPackage } from './pgbouncer.ts';
@@ -15,7 +16,12 @@ type Fetches = Readonly<Record<string, (env: NodeJS.ProcessEnv) => Promise<unkno
 const ofConda = (...names: CondaProgram[]): Fetches =>
   Object.fromEntries(names.map((name) => [name, (env) => condaProgram(name, env)]));
 
-const OF_QUICK: Fetches = { postgres: postgresPrograms, 'nats-server': natsProgram, strace: straceProgram };
+const OF_QUICK: Fetches = {
+  dynamodb: async (env) => env['DYNAMODB_ENDPOINT'] || dynamodbProgram(),
+  postgres: postgresPrograms,
+  'nats-server': natsProgram,
+  strace: straceProgram,
+};
 
 /** The programs that the two steps of the gate need. */
 const NEEDED: Readonly<Record<GateStep, Fetches>> = {

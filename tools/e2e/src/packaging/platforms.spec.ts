@@ -1,0 +1,62 @@
+// What Linux can check of other platforms. The job `platforms` of the workflow runs on the real ones.
+import { fork, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { STOP_MESSAGE } from '@tidemark/kernel';
+import { newSite, type Site } from '../testing/launcher.ts';
+import { root } from '../testing/root.ts';
+
+let site: Site;
+beforeEach(async () => {
+  site = await newSite();
+});
+afterEach(() => site.remove());
+
+/** Runs a Node that names another platform. */
+function runAs(platform: string, args: readonly string[], env: NodeJS.ProcessEnv) {
+  const preload = `data:text/javascript,Object.defineProperty(process, 'platform', { value: '${platform}' })`;
+  return spawnSync(process.execPath, ['--import', preload, ...args], { cwd: root, env, encoding: 'utf8' });
+}
+
+function callLauncher(platform: string, file: string, call: string, env: NodeJS.ProcessEnv): unknown {
+  const script = `import('./tools/launcher/${file}').then((loaded) => console.log(JSON.stringify(loaded.${call})))`;
+  return JSON.parse(runAs(platform, ['-e', script], env).stdout);
+}
+
+test('a checkout with the defaults of Git for Windows has Unix line ends', () => {
+  const files = ['docker/tidemark.mjs', 'docker/kubernetes/chart/files/settings.txt'];
+  spawnSync('git', ['-c', 'core.autocrlf=true', 'checkout-index', `--prefix=${site.folder}/`, ...files], { cwd: root });
+  for (const file of files) expect(readFileSync(path.join(site.folder, file), 'utf8')).not.toContain('\r');
+});
+
+test('on Windows the launcher runs the script of npm with Node, also under another package manager', () => {
+  const script = path.join(site.folder, 'node_modules/npm/bin/npm-cli.js');
+  mkdirSync(path.dirname(script), { recursive: true });
+  writeFileSync(script, '');
+  const env = { PATH: site.folder, npm_execpath: import.meta.filename };
+  expect(callLauncher('win32', 'install.mjs', `npmCommand(['ci'])`, env)).toEqual([process.execPath, [script, 'ci']]);
+});
+
+test.each([
+  ['win32', 'the tests need Linux, so run them in WSL 2'],
+  ['darwin', 'the tests need Linux, so run them in a container or a virtual machine'],
+])('on %s the gate fails with one reason', (platform, reason) => {
+  const { status, stdout } = runAs(platform, ['tools/launcher/test.mjs', '--rest'], { PATH: site.folder });
+  expect([status, stdout.split('\n')[0]]).toEqual([1, `FAIL no test ran: ${reason}`]);
+});
+
+test('tests and benchmarks get neither the AWS credentials nor the settings of the shell', () => {
+  const shell = { AWS_PROFILE: 'live', AWS_ACCESS_KEY_ID: 'key', TIDEMARK_ARCHIVE: 's3://live', TIDEMARK_SEED: '7' };
+  expect(callLauncher('linux', 'isolated.mjs', `isolated(${JSON.stringify(shell)})`, {})).toEqual({
+    TIDEMARK_SEED: '7',
+    AWS_EC2_METADATA_DISABLED: 'true',
+  });
+});
+
+test('a service drains without a signal, even if its parent asks while it still loads', async () => {
+  const env = { CONSOLE_ADDR: '127.0.0.1:0' };
+  const child = fork(path.join(root, 'apps/console/src/main.ts'), { env, execArgv: [], silent: true });
+  child.send(STOP_MESSAGE);
+  expect(await once(child, 'exit')).toEqual([0, null]);
+});
