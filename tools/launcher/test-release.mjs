@@ -77,7 +77,11 @@ async function nats() {
 }
 
 /** The conformance cases of all ports, and the tests of SQL that differs between versions. */
-const ON_EVERY_POSTGRES = ['/postgres/(conformance|copies|connection|plans)\\.', '/lifetime-stores\\.all'];
+const ON_EVERY_POSTGRES = [
+  '/postgres/(conformance|copies|connection|plans)\\.',
+  '/lifetime-stores\\.all',
+  '/views/scan\\.',
+];
 
 async function postgres() {
   const { POSTGRES_VERSIONS } = await import('../services/src/postgres-versions.ts');

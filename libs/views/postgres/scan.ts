@@ -44,19 +44,22 @@ const upToBytes = (rows: string): string => `
 const EVERY_ROW = upToBytes(selectRows('id > $4', '$5'));
 
 /**
- * The lateral join can only run as a loop over the stops, so the rows reach LIMIT in the order of their ids, and it
- * ends the recursion. An ORDER BY before it would read all stops of the kind for every page.
+ * Each step adds the run of the last stop, and the next stop. `taken` counts the rows so far, and ends the recursion
+ * when the page is full. If that cuts a run short, the stop behind it is one row too many, and the last LIMIT drops it.
+ * Every LIMIT has its ORDER BY, so the result does not depend on the plan.
  */
 const IN_RANGE = upToBytes(`
-  WITH RECURSIVE stops AS (
-    (${selectStop('$4')})
+  WITH RECURSIVE walk AS (
+    SELECT *, 1::bigint AS taken FROM (${selectStop('$4')}) stop
     UNION ALL
-    SELECT following.* FROM stops, LATERAL (${selectStop('stops.resume')}) following)
-  SELECT run.* FROM stops, LATERAL (
-    SELECT stops.id, stops.value, stops.seq
-    UNION ALL
-    (${selectRows('id > stops.low AND id < stops.high', '$5')})) run
-  LIMIT $5`);
+    SELECT step.* FROM walk, LATERAL (
+      SELECT *, walk.taken + count(*) OVER () FROM (
+        (${selectStop('walk.resume')})
+        UNION ALL
+        SELECT *, NULL, NULL, NULL FROM (${selectRows('id > walk.low AND id < walk.high', '$5 - walk.taken')}) run
+      ) added) step
+    WHERE walk.resume IS NOT NULL AND walk.taken < $5)
+  SELECT id, value, seq FROM walk ORDER BY id LIMIT $5`);
 
 export async function scan(connection: PostgresConnection, request: ScanRequest): Promise<ScanPage> {
   const { stream, kind, field, after, limit, range, bytesMax = DOCUMENTS_PAGE_BYTES_MAX } = request;
