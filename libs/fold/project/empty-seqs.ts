@@ -4,6 +4,7 @@
  * every seq, and a build that finds none there lacks that op (FLD-7).
  */
 import type { SeqRange, StoredMark } from '@tidemark/views';
+import { parsePartitionName, parseStreamName } from '@tidemark/wire';
 import type { RestoreParts } from '../epochs/restores.ts';
 import type { EmptySeqs } from './mark-saver.ts';
 import { joined, without } from './seq-ranges.ts';
@@ -15,7 +16,7 @@ export async function classifyEmptySeqs(
   mark: StoredMark,
   empty: readonly SeqRange[],
 ): Promise<EmptySeqs> {
-  const shown = empty.length === 0 ? null : await views.mark(stream);
+  const shown = empty.length > 0 && canHaveTotals(stream) ? await views.mark(stream) : null;
   if (shown === null || shown.epoch >= mark.epoch) return { unused: empty, vanished: [] };
   const unused = without(empty, usedSeqsOf(shown));
   const [first] = without(empty, unused);
@@ -27,6 +28,11 @@ export async function classifyEmptySeqs(
   }
   const vanished = without(empty, joined(unused));
   return { unused: without(empty, vanished), vanished };
+}
+
+/** Only totals warn of vanished ops. On other streams the list would just make every write of the mark larger. */
+function canHaveTotals(stream: string): boolean {
+  return parseStreamName(stream) !== null || parsePartitionName(stream) !== null;
 }
 
 function usedSeqsOf({ watermark, notes }: StoredMark): SeqRange[] {
