@@ -32,6 +32,11 @@ export class Members {
     return this.value(name) === null ? null : this.text(name);
   }
 
+  /** Reads `next` of a list. Only an explicit null ends the list. */
+  next(): string | null {
+    return this.has('next') ? this.textOrNull('next') : wrong('next', 'a string or null');
+  }
+
   int64(name: string): bigint {
     const value = this.value(name);
     return (value instanceof JsonNumber ? parseInt64(value.text) : null) ?? wrong(name, 'a 64-bit integer');

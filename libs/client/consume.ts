@@ -2,7 +2,15 @@ import { partitionNames } from '@tidemark/wire/partitions';
 import { Members } from './answer-json.ts';
 import { type Page, tailByPolls, type TailOptions } from './pull.ts';
 import { RelayClient } from './relay-client.ts';
-import { type ConnectOptions, following, type Request, segment, Service, ServiceError } from './service.ts';
+import {
+  type ConnectOptions,
+  following,
+  type HttpResponse,
+  type Request,
+  segment,
+  Service,
+  ServiceError,
+} from './service.ts';
 
 export interface ConsumeOptions<Seq = bigint> extends TailOptions {
   /** Creates the consumer at this cursor if there is none at the start. That needs the right `admin`. */
@@ -143,7 +151,7 @@ async function claimOrCreate(
   } catch (thrown) {
     if (from === undefined || !hasStatus(thrown, 404)) throw thrown;
     const body = `{"from":${from === 'head' ? '"head"' : from}}`;
-    await service.call(jsonRequest('PUT', path, body, claim.signal), () => null);
+    await service.call(jsonRequest('PUT', path, body, claim.signal), cursorIn);
     return claimOrCreate(service, claim, path, undefined);
   }
 }
@@ -229,7 +237,7 @@ class Lease {
 
   async #send(signal: AbortSignal | undefined): Promise<void> {
     try {
-      await this.#service.call(this.#request(false, signal), ({ body }) => Members.of(body).int64('cursor'));
+      await this.#service.call(this.#request(false, signal), cursorIn);
     } catch (thrown) {
       if (signal?.aborted) return;
       this.#failure ??= { thrown };
@@ -246,6 +254,8 @@ class Lease {
 function jsonRequest(method: 'POST' | 'PUT', path: string, body: string, signal: AbortSignal | undefined): Request {
   return { method, path, body, signal, headers: { 'content-type': 'application/json' } };
 }
+
+const cursorIn = ({ body }: HttpResponse): bigint => Members.of(body).int64('cursor');
 
 function hasStatus(thrown: unknown, status: number): thrown is ServiceError {
   return thrown instanceof ServiceError && thrown.status === status;

@@ -13,6 +13,14 @@ export function authorization(url: URL, token: string | undefined): Readonly<Rec
   return { authorization: `Basic ${base64(credentials)}` };
 }
 
+/**
+ * Whether fetch can send the text, from which it drops surrounding white space. For any other text it throws an error
+ * that looks like a missing network.
+ */
+export function isHeaderValue(text: string): boolean {
+  return !/[^\t\n\r -~\x80-\xff]/.test(text) && !/[\n\r]/.test(text.trim());
+}
+
 /** RFC 7617 with UTF-8. */
 function base64(text: string): string {
   return btoa(String.fromCharCode(...new TextEncoder().encode(text)));

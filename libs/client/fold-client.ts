@@ -260,7 +260,7 @@ function pageIn(answer: HttpResponse, stream: string): DocumentsPage {
   const members = Members.of(answer.body);
   const foldedThrough = members.int64('folded_through');
   const documents = members.list('documents').map((one) => documentIn(one, foldedThrough, stream));
-  const next = members.textOrNull('next');
+  const next = members.next();
   return {
     kind: 'page',
     documents,

@@ -149,3 +149,38 @@ test('an answer with fewer results than records is refused', async () => {
   const { ingest } = ingestOf(() => answer(200, '{"results":[]}'));
   expect(await ingest.post(['{}'])).toMatchObject({ outcomes: [], error: { status: 200, outcome: 'unknown' } });
 });
+
+describe('while every request fails at once', () => {
+  function outage(lastsMs: number, options = {}) {
+    const accepted = '{"ok":true,"results":[{"index":1,"ok":true}]}';
+    const service: ScriptedService = new ScriptedService(() =>
+      service.time.monotonic() < lastsMs ? answer(502) : answer(200, accepted),
+    );
+    return { service, ingest: connectIngest({ ...service.options, ...options }) };
+  }
+
+  test('post and postOne outlast an outage of 110 seconds', async () => {
+    const { ingest, service } = outage(110_000);
+    const results = await service.ended(Promise.all([ingest.post(['{}']), ingest.postOne('{}')]));
+    expect(results).toMatchObject([{ outcomes: [{ kind: 'stored' }], error: null }, { kind: 'stored' }]);
+  });
+
+  test('they give up within two minutes, or after the attempts that the caller allows', async () => {
+    const endless = outage(Infinity);
+    await expect(endless.service.ended(endless.ingest.postOne('{}'))).rejects.toMatchObject({ status: 502 });
+    expect(endless.service.time.monotonic()).toBeLessThanOrEqual(120_000);
+    const { ingest, service } = outage(Infinity, { retry: { attemptsMax: 3 } });
+    await service.ended(ingest.post(['{}']));
+    expect(service.seen).toHaveLength(3);
+  });
+});
+
+test.each(['[7,8]', '\ufeff\n [{}]'])('postOne refuses the list %j, and sends nothing', async (list) => {
+  const { ingest, service } = ingestOf(remembering());
+  await expect(ingest.postOne(list)).rejects.toThrow('use post for a list');
+  expect(service.seen).toEqual([]);
+});
+
+test('a tenant that cannot be sent in a header is refused at once', () => {
+  expect(() => ingestOf(remembering(), { tenant: 'a\nb' })).toThrow('tenant must be the name of a tenant');
+});

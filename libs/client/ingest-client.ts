@@ -1,4 +1,6 @@
+import { Fault } from '@tidemark/kernel';
 import { Members } from './answer-json.ts';
+import { isHeaderValue } from './credentials.ts';
 import { Post, type Refused } from './post.ts';
 import {
   type HttpResponse,
@@ -9,6 +11,7 @@ import {
   type Request,
   Service,
   ServiceError,
+  shown,
 } from './service.ts';
 import { Uplink } from './uplink.ts';
 
@@ -60,7 +63,10 @@ export class IngestClient {
   readonly #tenant: Readonly<Record<string, string>>;
 
   constructor(options: IngestOptions) {
-    this.#service = new Service(options);
+    // Only time limits the retries, because the caller often has no other copy of an event.
+    this.#service = new Service(options, { attemptsMax: Infinity });
+    if (!isHeaderValue(String(options.tenant ?? '')))
+      throw new TypeError(`options: tenant must be the name of a tenant, not ${shown(options.tenant)}`);
     this.#uplink = new Uplink(this.#service);
     this.#path = `/v1/ingest?table=${encodeURIComponent(options.table ?? 'events')}`;
     this.#tenant = options.tenant === undefined ? {} : { 'x-tenant-id': options.tenant };
@@ -72,9 +78,11 @@ export class IngestClient {
    */
   async postOne(record: string, options: PostOptions = {}): Promise<RecordOutcome> {
     checkText('a record, as JSON text,', record);
+    if (record.trimStart().startsWith('['))
+      throw new TypeError('postOne takes one record, not a list: nothing was sent; use post for a list');
     const request = { ...this.#request(this.#path, 'application/json', options), body: record };
     const read = ({ headers, body }: HttpResponse): RecordOutcome => {
-      const kind = Members.of(body).has('duplicate') ? 'duplicate' : 'stored';
+      const kind = acceptanceIn(Members.of(body));
       return { kind, op: headers.get('tidemark-op') };
     };
     return this.#service.call(request, read, repeatsOf(options));
@@ -124,15 +132,22 @@ function repeatsOf({ withoutIds }: PostOptions): (error: ServiceError) => boolea
   return (error) => isTransient(error) && (withoutIds !== true || error.outcome === 'not-done');
 }
 
+/** Throws unless the result says that the record was accepted: a gateway may send any JSON with a 200. */
+function acceptanceIn(result: Members): 'stored' | 'duplicate' {
+  if (result.value('duplicate') === true) return 'duplicate';
+  if (result.value('ok') === true) return 'stored';
+  throw new Fault('invalid', 'expected ok or duplicate to be true');
+}
+
 function outcomeOf(result: Members): RecordOutcome {
   if (result.has('error')) return { kind: 'refused', reason: result.text('error') };
-  return { kind: result.has('duplicate') ? 'duplicate' : 'stored', op: result.textOrNull('op') };
+  return { kind: acceptanceIn(result), op: result.textOrNull('op') };
 }
 
 function detailedOutcomeOf(result: Members): DetailedOutcome {
   if (result.has('error')) return { kind: 'refused', reason: result.text('error') };
-  if (result.has('valid')) return { kind: 'valid', record: result.textOrNull('record') };
+  if (result.value('valid') === true) return { kind: 'valid', record: result.textOrNull('record') };
   const [op, content] = [result.textOrNull('op'), result.textOrNull('content')];
-  if (!result.has('duplicate')) return { kind: 'stored', op };
+  if (acceptanceIn(result) === 'stored') return { kind: 'stored', op };
   return { kind: 'duplicate', op, content: content === 'same' || content === 'different' ? content : 'unknown' };
 }

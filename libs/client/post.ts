@@ -122,5 +122,7 @@ function lineOf(record: string): Line {
 function resultsIn({ body }: HttpResponse, records: number): Members[] {
   const results = Members.of(body).list('results');
   if (results.length !== records) throw new Fault('invalid', `results: ${results.length} of ${records}`);
+  if (results.some((result, at) => result.count('index') !== at + 1))
+    throw new Fault('invalid', 'results: not in the order of the records');
   return results;
 }

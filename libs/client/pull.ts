@@ -1,5 +1,6 @@
 import { decodePage, type Op, parseInt64 } from '@tidemark/wire';
 import {
+  adviceFor,
   type HttpRequest,
   type CallOptions,
   failure,
@@ -226,7 +227,7 @@ async function* eventStream(world: World, url: string, ask: HttpRequest): AsyncG
 
 async function opened(world: World, url: string, ask: HttpRequest, signal: AbortSignal) {
   const response = await fetched(world, url, ask, signal);
-  if (response.status !== 200) throw refused(await whole(response), world.clock);
+  if (response.status !== 200) throw refused(await whole(response), world.clock, adviceFor(ask, response));
   // The relay sends a 503 as a stream that ends at once, for the sake of EventSource.
   if (response.headers.has('tidemark-outcome')) {
     const body = new TextEncoder().encode('the relay cannot send events now');

@@ -95,7 +95,7 @@ export function storedIn({ headers, body }: HttpResponse, batch: Pick<Batch, 'op
   return { seq: parseInt64(headers.get('tidemark-seq') ?? ''), repeated: repeated === null ? null : Number(repeated) };
 }
 
-function checkAppended(answer: Members, { ops }: Pick<Batch, 'ops'>): void {
+export function checkAppended(answer: Members, { ops }: Pick<Batch, 'ops'>): void {
   const appended = answer.count('appended');
   if (appended !== ops) throw new Fault('invalid', `appended: ${appended} of ${ops}`);
 }

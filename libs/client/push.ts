@@ -12,7 +12,7 @@ import {
   utf8Length,
 } from './service.ts';
 
-interface Progress {
+export interface Progress {
   /** Number of ops, from the first one, that are certainly stored, now or before. */
   readonly stored: number;
   /** Highest seq among them; null if there are none or the relay does not report it. */
@@ -38,17 +38,18 @@ type Stop =
   | { readonly kind: 'op_refused'; readonly op: Op; readonly error: ServiceError }
   | { readonly kind: 'interrupted'; readonly unknown: number; readonly error: ServiceError };
 
-/** Pushes the ops in their order, batch by batch. */
+/** Pushes the ops in their order, batch by batch. Calls `onProgress` after each request that stored some. */
 export async function pushAll(
   queue: PushQueue,
   stream: string,
   ops: readonly Op[],
   { signal }: CallOptions,
+  onProgress: (progress: Progress) => void = () => {},
 ): Promise<PushOutcome> {
   checkOps(ops);
   // Throws for a stream that could not be read.
   segment(stream);
-  const push = new Push(queue, stream, signal);
+  const push = new Push(queue, stream, signal, onProgress);
   for (const batch of batchesOf(ops)) {
     const stop = batch.kind === 'ops' ? await push.store(batch.ops) : impossible(batch.op, batch.reason);
     if (stop !== null) return { ...stop, ...push.progress };
@@ -60,16 +61,23 @@ class Push {
   readonly #queue: PushQueue;
   readonly #stream: string;
   readonly #signal: AbortSignal | undefined;
+  readonly #onProgress: (progress: Progress) => void;
   #stored = 0;
   /** How many ops, from the first one, may be stored. */
   #unsure = 0;
   #highestSeq: bigint | null = null;
   #repeated: number | undefined;
 
-  constructor(queue: PushQueue, stream: string, signal: AbortSignal | undefined) {
+  constructor(
+    queue: PushQueue,
+    stream: string,
+    signal: AbortSignal | undefined,
+    onProgress: (progress: Progress) => void,
+  ) {
     this.#queue = queue;
     this.#stream = stream;
     this.#signal = signal;
+    this.#onProgress = onProgress;
   }
 
   get progress(): Progress {
@@ -90,7 +98,9 @@ class Push {
         if (!(error instanceof ServiceError)) throw error;
         const stop = await this.#afterRefusal(piece, error);
         if (stop !== null) return stop;
+        continue;
       }
+      this.#onProgress(this.progress);
     }
     return null;
   }

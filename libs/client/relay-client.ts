@@ -1,3 +1,4 @@
+import { Fault } from '@tidemark/kernel';
 import type { Op } from '@tidemark/wire';
 import { Members } from './answer-json.ts';
 import {
@@ -70,6 +71,9 @@ export interface StreamsPage {
   /** `after` for the next page; null on the last one. */
   readonly next: string | null;
 }
+
+/** The statuses of a relay that does not track machines. */
+const NO_PRESENCE: readonly number[] = [404, 405];
 
 /** Sends nothing: an unreachable relay shows at the first call. */
 export const connectRelay = (options: ConnectOptions): RelayClient => new RelayClient(options);
@@ -145,14 +149,18 @@ export class RelayClient {
     { signal }: CallOptions = {},
   ): Promise<boolean> {
     const body = JSON.stringify({ machine_id: machineId, name, interval_secs: intervalSecs });
-    const request = { ...post(`${pathOf(stream)}/machines`, body), signal, answers: [404, 405] };
-    return this.#service.call(request, ({ status }) => status === 204);
+    const request = { ...post(`${pathOf(stream)}/machines`, body), signal, answers: NO_PRESENCE };
+    return this.#service.call(request, ({ status }) => {
+      if (NO_PRESENCE.includes(status)) return false;
+      if (status !== 204) throw new Fault('invalid', 'expected the status 204');
+      return true;
+    });
   }
 
   /** Machines that announced themselves recently, or null if this relay does not track machines. */
   async machines(stream: string, { signal }: CallOptions = {}): Promise<Machines | null> {
-    const request = { method: 'GET', path: `${pathOf(stream)}/machines`, signal, answers: [404, 405] } as const;
-    return this.#service.call(request, ({ status, body }) => (status === 200 ? machinesIn(body) : null));
+    const request = { method: 'GET', path: `${pathOf(stream)}/machines`, signal, answers: NO_PRESENCE } as const;
+    return this.#service.call(request, ({ status, body }) => (NO_PRESENCE.includes(status) ? null : machinesIn(body)));
   }
 
   /** Describes a stream for an operator. It takes time proportional to the length of the stream. */
@@ -181,7 +189,7 @@ export class RelayClient {
     if (limit !== undefined) query.set('limit', String(limit));
     return this.#service.call({ method: 'GET', path: `/v1/streams?${query}`, signal }, ({ body }) => {
       const members = Members.of(body);
-      return { streams: members.list('streams').map(headIn), next: members.textOrNull('next') };
+      return { streams: members.list('streams').map(headIn), next: members.next() };
     });
   }
 }

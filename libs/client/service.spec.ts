@@ -117,6 +117,25 @@ describe('a function as token', () => {
     await expect(hanging).rejects.toMatchObject({ message: 'aborted', outcome: 'not-done' });
   });
 
+  test.each(['<html>\n</html>', '\nt', 'a\0b', 'a\x7fb', '€'])(
+    '%j cannot be sent, and counts as refused',
+    async (bad) => {
+      const renewed = relayWith(({ refused }) => (refused ? 'new' : bad), page);
+      await renewed.relay.pull('s', 0n);
+      expect(renewed.sent()).toEqual(['new']);
+      for (const token of [bad, () => bad]) {
+        const { relay, sent } = relayWith(token, page, Infinity);
+        const message = expect.stringContaining('the token was not sent');
+        await expect(relay.pull('s', 0n)).rejects.toMatchObject({ status: 401, outcome: 'not-done', message });
+        expect(sent()).toEqual([]);
+      }
+    },
+  );
+
+  test('a token may end with the line break of its file, which fetch drops', async () => {
+    expect(await relayWith(() => 't\r\n', page).relay.pull('s', 0n)).toMatchObject({ next: 9n });
+  });
+
   test('what is no token is never sent as text', async () => {
     expect(() => relayWith(untyped(Promise.resolve('t')), page)).toThrow('token must be a string or a function');
     const { relay, sent } = relayWith(() => untyped({ access_token: 't' }), page);
@@ -139,4 +158,18 @@ test('calls work without what Safari 16 lacks, and leave no listener on the sign
   const calls = lacking.flatMap(({ mock }) => mock.calls as unknown[]);
   jest.restoreAllMocks();
   expect([calls, getEventListeners(signal, 'abort')]).toEqual([[], []]);
+});
+
+test('the option fetch is called without a receiver, as a browser demands', async () => {
+  const fetch = jest.fn(async () => answer(200, '{"ops":[],"next":9}'));
+  await connectRelay({ ...service().options, fetch }).pull('s', 0n);
+  expect(fetch.mock.contexts).toEqual([undefined]);
+});
+
+test('a 403 that is not from the service names a gateway and the size of the body', async () => {
+  const { options } = new ScriptedService(() => answer(403, 'Forbidden'));
+  await expect(connectIngest(options).postOne('{"a":"€"}')).rejects.toThrow('a gateway refused a body of 11 bytes');
+  await expect(connectRelay(options).events('s', 0n).next()).rejects.toThrow('a gateway refused the request');
+  const own = new ScriptedService(() => answer(403, 'no grant', { 'tidemark-outcome': 'not-done' }));
+  await expect(connectIngest(own.options).postOne('{}')).rejects.toThrow(/^status 403: no grant$/);
 });

@@ -8,7 +8,7 @@ import {
   type Sleeper,
 } from '@tidemark/kernel';
 import { OP_FIELDS, parseInt64 } from '@tidemark/wire';
-import { authorization, type TokenSource } from './credentials.ts';
+import { authorization, isHeaderValue, type TokenSource } from './credentials.ts';
 import { type World, worldWith } from './world.ts';
 
 export interface RetryRules {
@@ -31,8 +31,8 @@ export interface ConnectOptions extends Partial<World> {
   /** Time limit of one request including its answer; default 30 s. The wait of a long poll is added. */
   readonly timeoutMs?: number;
   /**
-   * Default: 8 attempts within 2 minutes, with random waits of 200 ms to 10 s. Applies to each call, and to each batch
-   * of a push.
+   * Applies to each call, and to each batch of a push or post. By default, ingest is retried for 2 minutes, with random
+   * waits of up to 10 s. Other calls also end after 8 attempts, which take about 11 s if each fails at once.
    */
   readonly retry?: Partial<RetryRules>;
 }
@@ -52,6 +52,7 @@ const RETRY: RetryRules = {
   giveUpAfterMs: 120_000,
   backoff: { baseMs: 200, ceilingMs: 10_000 },
 };
+const UNUSABLE_TOKEN = 'the token was not sent: it has a line break or another character that a header cannot have';
 
 export type Request = Omit<HttpRequest, 'timeoutMs'> & { readonly waitMs?: number };
 
@@ -67,7 +68,7 @@ export class Service {
   readonly #timeoutMs: number;
   readonly #retry: RetryRules;
 
-  constructor(options: ConnectOptions) {
+  constructor(options: ConnectOptions, defaultRetry: Partial<RetryRules> = {}) {
     checkOptions(options);
     const url = new URL(options.url);
     this.world = worldWith(options);
@@ -77,7 +78,7 @@ export class Service {
     url.username = url.password = url.search = url.hash = '';
     this.#base = url.href.replace(/\/$/, '');
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
-    this.#retry = { ...RETRY, ...options.retry };
+    this.#retry = { ...RETRY, ...defaultRetry, ...options.retry };
   }
 
   get timeoutMs(): number {
@@ -115,6 +116,9 @@ export class Service {
   async ask(request: Request, tokenRefused: boolean): Promise<HttpRequest & { readonly url: string }> {
     const { waitMs = 0, headers, ...rest } = request;
     const credentials = await this.#credentials(tokenRefused, request.signal);
+    // With the status of a refused token, a source of tokens is asked for a new one.
+    if (!Object.values(credentials).every(isHeaderValue))
+      throw new ServiceError(UNUSABLE_TOKEN, { status: 401, outcome: 'not-done' });
     const timeoutMs = this.#timeoutMs + waitMs;
     return { ...rest, headers: { ...credentials, ...headers }, timeoutMs, url: this.#base + request.path };
   }
@@ -238,7 +242,15 @@ export async function exchange(wire: Wire, url: string, ask: HttpRequest): Promi
     within(wire.sleeper, ask.timeoutMs, fetched(wire, url, ask, signal).then(ask.read ?? whole)),
   );
   if ((answer.status >= 200 && answer.status < 300) || ask.answers?.includes(answer.status)) return answer;
-  throw refused(answer, wire.clock, answer.status === 404 && ask.path.includes('%2F') ? MISROUTED : '');
+  throw refused(answer, wire.clock, adviceFor(ask, answer));
+}
+
+/** Ends the message of a refusal that a gateway may have caused. The services' own have `Tidemark-Outcome`. */
+export function adviceFor({ path, body }: HttpRequest, { status, headers }: Omit<HttpResponse, 'body'>): string {
+  if (status === 404 && path.includes('%2F')) return MISROUTED;
+  if (status !== 403 || statedOutcome(headers) !== null) return '';
+  if (body === undefined) return ' (a gateway refused the request: check its access rules)';
+  return ` (a gateway refused a body of ${utf8Length(body)} bytes: check its size limit and its access rules)`;
 }
 
 /** Ends the message of a 404 that may not be the answer to what was asked. */
@@ -247,7 +259,9 @@ export const MISROUTED = ' (check the URL of the service, and that no gateway tu
 /** Resolves with the head of the answer, before its body has arrived. */
 export function fetched(wire: Wire, url: string, ask: HttpRequest, signal: AbortSignal): Promise<Response> {
   const { method, headers = {}, body } = ask;
-  return wire.fetch(url, { method, headers, signal, ...(body !== undefined && { body }) });
+  // A browser's fetch throws if it is called as a method of another object.
+  const { fetch } = wire;
+  return fetch(url, { method, headers, signal, ...(body !== undefined && { body }) });
 }
 
 export async function whole(response: Response): Promise<HttpResponse> {

@@ -15,6 +15,9 @@ export async function token({ refused }) {
   // The first error ends the call. After any other the client tries again.
   if (response.status === 401) throw new ServiceError('sign in again', { status: 401, outcome: 'not-done' });
   if (!response.ok) throw new Error(`the login answered ${response.status}`);
-  kept = await response.text();
+  const text = (await response.text()).trim();
+  // Offline, a service worker or a captive portal may respond with a page.
+  if (!/^[\w.~+/=-]+$/.test(text)) throw new Error('the login did not answer with a token');
+  kept = text;
   return kept;
 }

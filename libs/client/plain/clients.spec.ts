@@ -98,7 +98,8 @@ test('a read with minSeq or minOp resolves once it is folded', async () => {
 });
 
 test('records are objects, or their JSON text', async () => {
-  const service = serviceOf(() => answer(200, '{"results":[{"index":1,"ok":true},{"index":2,"ok":true}]}'));
+  const bodies = ['{"results":[{"index":1,"ok":true},{"index":2,"ok":true}]}', '{"ok":true}'];
+  const service = serviceOf(() => answer(200, bodies.shift()));
   const ingest = connectIngest(service.options);
   await ingest.post([{ event_id: 'a' }, '{"event_id":"b", "n":1.0}']);
   await ingest.postOne({ event_id: 'c' });

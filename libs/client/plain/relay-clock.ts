@@ -1,4 +1,6 @@
-import { type CallOptions, segment, type Service, ServiceError } from '../service.ts';
+import { Members } from '../answer-json.ts';
+import { checkAppended } from '../push-requests.ts';
+import { type CallOptions, type HttpResponse, segment, type Service, ServiceError } from '../service.ts';
 
 interface Reading {
   /** Null if the relay does not report its time. */
@@ -42,7 +44,7 @@ export class RelayClock {
     const headers = { 'content-type': 'application/json' };
     const request = { method: 'POST', path, headers, body: '{"ops":[]}', signal } as const;
     try {
-      const date = Date.parse(await this.#service.call(request, (answer) => answer.headers.get('date') ?? ''));
+      const date = await this.#service.call(request, dateIn);
       if (Math.abs(clock.now() - askedAtMs) > DOUBT_MS) return null;
       return { relayMs: Number.isNaN(date) ? null : date, wallMs: clock.now(), monotonicMs: clock.monotonic() };
     } catch (error) {
@@ -51,4 +53,10 @@ export class RelayClock {
       throw error;
     }
   }
+}
+
+/** Throws for a response that is not the relay's, such as a cached page, whose date may be days old. */
+function dateIn({ headers, body }: HttpResponse): number {
+  checkAppended(Members.of(body), { ops: 0 });
+  return Date.parse(headers.get('date') ?? '');
 }

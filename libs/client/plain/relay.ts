@@ -7,7 +7,7 @@ import {
   tailByPolls,
   type TailOptions,
 } from '../pull.ts';
-import { pushAll } from '../push.ts';
+import { type Progress as ExactProgress, pushAll } from '../push.ts';
 import { pushIf, type PushIfOutcome as ExactPushIfOutcome } from '../push-if.ts';
 import { PushQueue } from '../push-queue.ts';
 import { type CallOptions, checkList, type ConnectOptions, Service, type ServiceError } from '../service.ts';
@@ -18,7 +18,7 @@ import { bigintOf, CONNECT_OPTIONS, only, seq } from './values.ts';
 
 export type { Page };
 
-interface Progress {
+export interface PushProgress {
   /** Number of ops, from the first one, that are certainly stored, now or before. */
   readonly stored: number;
   /** Highest seq among them; null if there are none. */
@@ -36,9 +36,14 @@ interface Progress {
  * again from `stored` on.
  */
 export type PushOutcome =
-  | ({ readonly kind: 'pushed' } & Progress)
-  | ({ readonly kind: 'op_refused'; readonly op: Op; readonly error: ServiceError } & Progress)
-  | ({ readonly kind: 'interrupted'; readonly unknown: number; readonly error: ServiceError } & Progress);
+  | ({ readonly kind: 'pushed' } & PushProgress)
+  | ({ readonly kind: 'op_refused'; readonly op: Op; readonly error: ServiceError } & PushProgress)
+  | ({ readonly kind: 'interrupted'; readonly unknown: number; readonly error: ServiceError } & PushProgress);
+
+export interface PushOptions extends CallOptions {
+  /** Called after each request that stored ops, with all that the push has stored so far. */
+  readonly onProgress?: (progress: PushProgress) => void;
+}
 
 export type PushIfOutcome = ExactPushIfOutcome<number>;
 
@@ -69,11 +74,12 @@ export class RelayClient {
   }
 
   /** Appends the ops to the stream, in their order. {@link Writer.push} does it for the ops that a writer keeps. */
-  async push(stream: string, ops: readonly NewOp[], options: CallOptions = {}): Promise<PushOutcome> {
+  async push(stream: string, ops: readonly NewOp[], options: PushOptions = {}): Promise<PushOutcome> {
     checkList(ops);
-    const outcome = await pushAll(this.#pushes, stream, ops.map(exactOp), only(options, 'signal'));
-    const highestSeq = outcome.highestSeq === null ? null : seq(outcome.highestSeq);
-    const progress = { stored: outcome.stored, highestSeq, repeated: outcome.repeated };
+    const { signal, onProgress } = only(options, 'signal onProgress');
+    const report = (progress: ExactProgress) => onProgress?.(plainProgress(progress));
+    const outcome = await pushAll(this.#pushes, stream, ops.map(exactOp), { signal }, report);
+    const progress = plainProgress(outcome);
     return outcome.kind === 'op_refused'
       ? { ...outcome, ...progress, op: plainOp(outcome.op) }
       : { ...outcome, ...progress };
@@ -121,6 +127,10 @@ export class RelayClient {
 const PULL_OPTIONS = 'limit waitSecs signal';
 
 const cursor = (since: number) => bigintOf('since', since);
+
+function plainProgress({ stored, highestSeq, repeated }: ExactProgress): PushProgress {
+  return { stored, highestSeq: highestSeq === null ? null : seq(highestSeq), repeated };
+}
 
 async function* plainPages(pages: AsyncIterable<ExactPage>): AsyncGenerator<Page, void, undefined> {
   for await (const page of pages) yield plainPage(page);

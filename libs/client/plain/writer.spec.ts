@@ -1,5 +1,5 @@
-import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { PushLog, ScriptedService, answer, broken } from '../testing/service.ts';
+import { ManualTime, SeededRandom, until } from '@tidemark/kernel/testing';
+import { PushLog, ScriptedService, answer, broken, idsIn } from '../testing/service.ts';
 import { isLater, type Op, valueOf } from './op.ts';
 import { connectRelay } from './relay.ts';
 import { writer, type WriterOptions } from './writer.ts';
@@ -75,7 +75,9 @@ test('writes are pending until the documents have them', async () => {
 });
 
 test('a push whose answer was lost is told how many ops were repeats', async () => {
-  const service = new ScriptedService(() => answer(200, '{"appended":1}', { 'tidemark-repeated': '1' }));
+  const service = new ScriptedService(({ body }) =>
+    answer(200, `{"appended":${idsIn(body).length}}`, { 'tidemark-repeated': '1' }),
+  );
   const me = writerWith();
   me.set('item', 'a', 'title', 'x');
   expect(await me.push(connectRelay(service.options), 's')).toMatchObject({ stored: 1, repeated: 1 });
@@ -451,4 +453,34 @@ test('what a writer sees while its state is full still counts', () => {
   isFull = false;
   expect(['a', 'b'].map((id) => me.set('item', id, 'x', 1).lamport)).toEqual([8e15 + 2, 9e15 + 1]);
   expect(me.unpushed).toHaveLength(2);
+});
+
+test.each([
+  ['whole batches', 500],
+  ['the parts of a batch that a gateway accepts', 125],
+])('%s leave the state while the push still waits for the network', async (_, opsMax) => {
+  const log = new PushLog();
+  let isOffline = false;
+  const { options } = new ScriptedService(({ body }) => {
+    if (idsIn(body).length > opsMax) return answer(413);
+    isOffline = log.ids.length === 2 * opsMax;
+    return isOffline ? null : log.store(body);
+  });
+  const me = writerWith({ stream: 's' });
+  const ops = Array.from({ length: 1100 }, (_, n) => me.set('item', 'a', 'title', n));
+  me.pending(0);
+  void me.push(connectRelay(options));
+  await until(() => isOffline);
+  const nextVisit = writerWith({ stream: 's', state: { ...me.state } });
+  expect(ids(nextVisit.unpushed)).toEqual(ids(ops.slice(2 * opsMax)));
+  expect(ids(nextVisit.pending(opsMax))).toEqual(ids(ops.slice(opsMax)));
+});
+
+test('the date of a cached page does not renumber an op into the past', async () => {
+  const date = new Date(time.now() - 3 * 86_400_000).toUTCString();
+  const { options } = new ScriptedService(() => answer(200, '<html>', { date }));
+  const me = writerWith({ stream: 's' });
+  const op = me.set('item', 'a', 'title', 'later');
+  expect(await me.push(connectRelay(options))).toMatchObject({ stored: 0, error: { status: 200 } });
+  expect(me.unpushed).toEqual([op]);
 });

@@ -4,7 +4,7 @@ import { type World, worldWith } from '../world.ts';
 import { KeptOps } from './kept-ops.ts';
 import { Lamports, type Sighting } from './lamports.ts';
 import type { Op } from './op.ts';
-import type { PushOutcome } from './relay.ts';
+import type { PushOptions, PushOutcome, PushProgress } from './relay.ts';
 import { competesWithEvents, hasEvents, numberedAsEvents, type Pulls } from './table-ops.ts';
 import { bigintOf, int64, type Int64, only } from './values.ts';
 
@@ -61,7 +61,7 @@ export interface Pushed {
 
 /** The relay that a writer pushes to. */
 interface Target extends Pulls {
-  push(stream: string, ops: readonly Op[], options?: CallOptions): Promise<PushOutcome>;
+  push(stream: string, ops: readonly Op[], options?: PushOptions): Promise<PushOutcome>;
   time?(stream: string, options: CallOptions): Promise<number | null>;
 }
 
@@ -249,8 +249,7 @@ export class Writer {
     let highestSeq: number | null = null;
     const refused: { op: Op; error: ServiceError }[] = [];
     while (waiting.length > 0) {
-      const outcome = await relay.push(stream, waiting, options);
-      for (const op of waiting.slice(0, outcome.stored)) this.#ops.markPushed(op, stream, outcome.highestSeq ?? 0);
+      const outcome = await this.#pushAndMark(relay, stream, waiting, options);
       stored += outcome.stored;
       repeated += outcome.repeated ?? 0;
       if (outcome.highestSeq !== null) highestSeq = Math.max(highestSeq ?? 0, outcome.highestSeq);
@@ -259,6 +258,19 @@ export class Writer {
       waiting = waiting.slice(outcome.stored + 1);
     }
     return { stored, repeated, highestSeq, refused, error: null };
+  }
+
+  /** Ops stop waiting after each request, because the page may be closed before a long push returns. */
+  async #pushAndMark(relay: Target, stream: string, ops: readonly Op[], options: CallOptions): Promise<PushOutcome> {
+    let marked = 0;
+    const mark = ({ stored, highestSeq }: PushProgress): void => {
+      for (const op of ops.slice(marked, stored)) this.#ops.markPushed(op, stream, highestSeq ?? 0);
+      marked = stored;
+    };
+    const outcome = await relay.push(stream, ops, { ...options, onProgress: mark });
+    // An application's own target may not report progress.
+    mark(outcome);
+    return outcome;
   }
 
   /** The time and 80 random bits. Ids that ascend land on few pages of the log's index, and random ones on all. */

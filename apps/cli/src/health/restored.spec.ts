@@ -124,10 +124,11 @@ test.each<[string, HttpResponse, HttpResponse, string[], number]>([
 });
 
 test.each([0, BASE])('demo counts the folded ops of a restored log from the watermark %i', async (before) => {
+  const results = Array.from({ length: 1000 }, (_, at) => ({ index: at + 1, ok: true, op: '0'.repeat(32) }));
   const urls = await serve(({ pathname, search }) => {
     if (pathname.endsWith('/watermark')) return body({ folded_through: search === '' ? before : BASE + 1000 });
     if (pathname.endsWith('/tables')) return body({ tables: [{ name: 'events', id_field: 'event_id' }] });
-    if (pathname.endsWith('/ingest')) return body({ results: Array(1000).fill({ op: '0'.repeat(32) }) });
+    if (pathname.endsWith('/ingest')) return body({ results });
     if (pathname.endsWith('/lag')) return RESTORED;
     return body({ pending: 0, head: BASE + 1000, documents: [] });
   });

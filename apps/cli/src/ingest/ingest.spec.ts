@@ -25,7 +25,7 @@ type Routes = Record<string, object | number | object[]>;
 
 const USUAL: Routes = {
   tables: { tables: [{ name: 'events', id_field: 'event_id' }] },
-  ingest: { results: [{ ok: true, op: OP }] },
+  ingest: { results: [{ index: 1, ok: true, op: OP }] },
   watermark: MARK,
   parked: { parked: [], next: null },
   all: { documents: [] },
@@ -45,7 +45,9 @@ async function ingest(line: string, routes: Routes = {}) {
 const like = expect.stringMatching;
 
 test.each([{}, { content: 'unknown' }])('ING-13: a duplicate that was not compared is reported: %j', async (detail) => {
-  expect(await ingest('a.json --json', { ingest: { results: [{ duplicate: true, op: OP, ...detail }] } })).toEqual({
+  expect(
+    await ingest('a.json --json', { ingest: { results: [{ index: 1, duplicate: true, op: OP, ...detail }] } }),
+  ).toEqual({
     code: 0,
     stdout: '{"stream":"0.events","accepted":0,"duplicates":1,"failed":0,"unchecked":1}\n',
     stderr: like(/^warning: 1 of the duplicates could not be compared/),
@@ -105,7 +107,7 @@ describe('--dry-run', () => {
   const dryRun = (usage: object) =>
     ingest('calls.json --dry-run', {
       tables: { tables: [{ name: 'events', id_field: 'event_id', totals: { usage } }] },
-      ingest: { results: CALLS.map(() => ({ valid: true })) },
+      ingest: { results: CALLS.map((_, at) => ({ index: at + 1, valid: true })) },
     });
 
   test.each([
