@@ -1,10 +1,11 @@
 // node tools/launcher/build-client.mjs [FOLDER [--unpacked]] -> dist/libs/client, or the folder: @tidemark/client with
 // its packed file.
 import { execFileSync } from 'node:child_process';
-import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { rolldown } from 'rolldown';
 import { dts } from 'rolldown-plugin-dts';
+import { npmCommand } from './install.mjs';
 import { outDir, root } from './paths.mjs';
 
 const folder = path.resolve(process.argv[2] ?? outDir('libs/client'));
@@ -13,6 +14,12 @@ const { version, license } = JSON.parse(await readFile(path.join(root, 'package.
 /** `exact` is what programs in this repository import as @tidemark/libs-client. */
 const input = { index: 'libs/client/plain/index.ts', exact: 'libs/client/index.ts' };
 
+/**
+ * A Node that can require an ES module takes `module-sync`, so that `import` and `require` give the same ServiceError.
+ * TypeScript finds the types beside each file.
+ */
+const entry = (name) => ({ 'module-sync': `./${name}.js`, require: `./commonjs/${name}.js`, default: `./${name}.js` });
+
 const manifest = {
   name: '@tidemark/client',
   version,
@@ -20,11 +27,8 @@ const manifest = {
   license,
   type: 'module',
   sideEffects: false,
-  exports: {
-    '.': { types: './index.d.ts', default: './index.js' },
-    './exact': { types: './exact.d.ts', default: './exact.js' },
-  },
-  files: ['*.js', '*.d.ts'],
+  exports: { '.': entry('index'), './exact': entry('exact') },
+  files: ['*.js', '*.d.ts', 'commonjs'],
   engines: { node: '>=20.3' },
 };
 
@@ -54,13 +58,29 @@ const imports = output.flatMap((file) => [...(file.imports ?? []), ...(file.dyna
 const foreign = imports.filter((name) => !output.some(({ fileName }) => fileName === name));
 if (foreign.length > 0) throw new Error(`the client must not need ${foreign.join(', ')}`);
 
-await mkdir(folder, { recursive: true });
+// The same code and types as CommonJS, which Jest needs by default.
+const commonjs = path.join(folder, 'commonjs');
+const converted = await rolldown({
+  input: Object.keys(input).map((name) => `./${name}.js`),
+  cwd: folder,
+  tsconfig: false,
+});
+await converted.write({ dir: commonjs, format: 'cjs', strict: true, chunkFileNames: '[name].js' });
+await converted.close();
+await writeFile(path.join(commonjs, 'package.json'), '{ "type": "commonjs", "sideEffects": false }\n');
+for (const { fileName } of output) {
+  if (fileName.endsWith('.d.ts')) await copyFile(path.join(folder, fileName), path.join(commonjs, fileName));
+}
+
 await writeFile(path.join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
 await copyFile(path.join(root, 'LICENSE'), path.join(folder, 'LICENSE'));
 const page = await readFile(path.join(root, 'docs/protocol/client.md'), 'utf8');
 // The package does not have the other pages.
 await writeFile(path.join(folder, 'README.md'), page.replace(/\[([^\]]+)\]\((?!#|https?:)[^)]*\)/g, '$1'));
 if (process.argv[3] !== '--unpacked') {
-  const packed = execFileSync('npm', ['pack', '--silent', '--ignore-scripts'], { cwd: folder, encoding: 'utf8' });
+  const packed = execFileSync(...npmCommand(['pack', '--silent', '--ignore-scripts']), {
+    cwd: folder,
+    encoding: 'utf8',
+  });
   console.log(path.relative(root, path.join(folder, packed.trim())));
 }
