@@ -10,6 +10,7 @@ const OPTIONS = {
   events: { type: 'string' },
   minutes: { type: 'string' },
   guide: { type: 'boolean' },
+  example: { type: 'boolean' },
   help: { type: 'boolean' },
 };
 

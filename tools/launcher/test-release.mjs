@@ -96,7 +96,7 @@ async function postgres() {
 async function compose() {
   // Imported here, because an older Node starts this file.
   const { LAST_RELEASE } = await import('../services/src/releases.ts');
-  return [['--guide'], [], ['--postgres'], ['--postgres', '--release', LAST_RELEASE]].map((args) =>
+  return [['--guide'], ['--example'], [], ['--postgres'], ['--postgres', '--release', LAST_RELEASE]].map((args) =>
     npm('test:compose', ...args),
   );
 }

@@ -5,6 +5,7 @@ test('without arguments there are defaults', () => {
   expect(readArguments({})).toEqual({
     help: false,
     guide: false,
+    example: false,
     stores: 'mixed',
     release: null,
     events: 3000,
@@ -18,6 +19,7 @@ test.each([
   [{ events: '1e3' }, '--events'],
   [{ events: '' }, '--events'],
   [{ guide: true, postgres: true }, '--guide'],
+  [{ example: true, postgres: true }, '--example'],
   [{ minutes: '0' }, '--minutes'],
   [{ minutes: '601' }, '--minutes'],
   [{ release: '0.1.0' }, '--release: expected'],

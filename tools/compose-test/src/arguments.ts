@@ -10,6 +10,7 @@ export const usage = `npm run test:compose [-- options]     the three images on 
   --events N        events and ops that must be accepted; default 3000
   --minutes N       time for all of it after the images are built; default 15
   --guide           instead of all this, run the first steps of docker/README.md
+  --example         instead of all this, run the example project of docs/test-your-application.md
   --help            this text
 
 Needs a Docker engine. Where none answers, TIDEMARK_COMPOSE_TEST=1 starts one here (Debian, as root), with stand-ins for
@@ -21,6 +22,7 @@ Everything that was started is removed in every case.`;
 export interface Arguments {
   readonly help: boolean;
   readonly guide: boolean;
+  readonly example: boolean;
   readonly stores: Stores;
   /** What one replica of each app runs. Null means this build, like the other. */
   readonly release: Release | null;
@@ -30,7 +32,8 @@ export interface Arguments {
 
 /** The arguments, or what is wrong with them. */
 export function readArguments(values: Readonly<Record<string, string | boolean | undefined>>): Arguments | string {
-  if (values['guide'] === true && Object.keys(values).length > 1) return '--guide: takes no other option';
+  for (const name of ['guide', 'example'])
+    if (values[name] === true && Object.keys(values).length > 1) return `--${name}: takes no other option`;
   const events = integer(values['events'], 3000, { min: 100, max: 1_000_000 });
   if (events === null) return '--events: expected a whole number from 100 to 1000000';
   const minutes = integer(values['minutes'], 15, { min: 1, max: 600 });
@@ -39,7 +42,15 @@ export function readArguments(values: Readonly<Record<string, string | boolean |
   if (release !== null && release !== LAST_RELEASE)
     return `--release: expected ${LAST_RELEASE}, the only release that can run beside this build`;
   const stores = values['postgres'] === true ? 'postgres' : 'mixed';
-  return { help: values['help'] === true, guide: values['guide'] === true, stores, release, events, minutes };
+  return {
+    help: values['help'] === true,
+    guide: values['guide'] === true,
+    example: values['example'] === true,
+    stores,
+    release,
+    events,
+    minutes,
+  };
 }
 
 function integer(

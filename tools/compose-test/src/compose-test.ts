@@ -2,6 +2,7 @@ import { ServerAbsent, requireRelease } from '@tidemark/tools-services';
 import type { Arguments } from './arguments.ts';
 import { makeBaseImages } from './base-images.ts';
 import { findEngine } from './engine.ts';
+import { followExampleGuide } from './example.ts';
 import { followComposeGuide } from './guide.ts';
 import type { Bench, ComposeHands, Hands, Step } from './hands.ts';
 import { Guardian } from './held.ts';
@@ -14,7 +15,11 @@ const LOG_LINES_SHOWN = 15;
 
 /** Resolves to the exit code, when nothing is left of what was started. */
 export const runComposeTest = (args: Arguments, hands: ComposeHands): Promise<number> =>
-  withEngine(hands, (bench) => (args.guide ? followComposeGuide(bench, hands.stop) : test(args, hands, bench)));
+  withEngine(hands, (bench) => {
+    if (args.guide) return followComposeGuide(bench, hands.stop);
+    if (args.example) return followExampleGuide(bench, hands.stop);
+    return test(args, hands, bench);
+  });
 
 /** Runs a test that needs a Docker engine with base images, and removes what it leaves. Resolves to the exit code. */
 export async function withEngine(hands: Hands, work: (bench: Bench) => Promise<void>): Promise<number> {

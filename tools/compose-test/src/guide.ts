@@ -11,8 +11,19 @@ const SHELL = path.join(import.meta.dirname, '../guide.sh');
 const PORTS = [8787, 8788, 8789];
 const STEP_MS_MAX = 15 * 60_000;
 
-/** Runs each block in a shell of its own, in the root of the repository. Throws if it fails or lacks an output line. */
+/** Runs the steps of a guide that uses the default ports. */
 export async function followGuide(
+  page: string,
+  variables: Readonly<Record<string, string>>,
+  bench: Bench,
+  signal: AbortSignal,
+): Promise<void> {
+  for (const port of PORTS) await requireFree(port, page);
+  await runSteps(page, variables, bench, signal);
+}
+
+/** Runs each block in a shell of its own, in the root of the repository. Throws if it fails or lacks an output line. */
+export async function runSteps(
   page: string,
   variables: Readonly<Record<string, string>>,
   { engine, step }: Bench,
@@ -20,7 +31,6 @@ export async function followGuide(
 ): Promise<void> {
   const steps = stepsOfPage(root, page);
   if (steps.length === 0) throw new Error(`${page} has no block "sh first-steps"`);
-  for (const port of PORTS) await requireFree(port, page);
   const env = { ...engine.env, ...variables, GUIDE_HOST_NETWORK: String(engine.own) };
   for (const { line, commands, output } of steps) {
     step(`${page}:${line}: ${commands.split('\n')[0]}`);

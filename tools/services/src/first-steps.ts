@@ -3,7 +3,11 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 
 /** The guides whose first steps need an engine or a cluster, by the test that follows them. */
-export const CONTAINER_GUIDES = { compose: 'docker/README.md', kubernetes: 'docs/operating/kubernetes.md' } as const;
+export const CONTAINER_GUIDES = {
+  compose: 'docker/README.md',
+  example: 'docs/test-your-application.md',
+  kubernetes: 'docs/operating/kubernetes.md',
+} as const;
 
 /** A block `sh first-steps`, and the lines of the blocks `text output` after it. */
 export interface Step {

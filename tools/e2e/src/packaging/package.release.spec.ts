@@ -1,6 +1,18 @@
-import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
+import { setInterval } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { until } from '@tidemark/kernel/testing';
+import { connectFold } from '@tidemark/libs-client';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { onDemand } from '../testing/application.ts';
 import { runFirstJob } from '../testing/first-job.ts';
@@ -12,6 +24,7 @@ const MS_MAX = 900_000;
 jest.setTimeout(MS_MAX);
 
 let machine: Site;
+let packedFile: string;
 let packed: string;
 let services: Launcher | undefined;
 
@@ -58,7 +71,8 @@ beforeAll(async () => {
   machine = await newSite();
   Object.assign(machine.env, { PATH: barePath(), XDG_CACHE_HOME: path.join(machine.folder, 'cache') });
   const file = await run(root, ['npm', 'pack', '--silent', '--pack-destination', machine.folder]);
-  packed = await install('from a file', path.join(machine.folder, file.trim()));
+  packedFile = path.join(machine.folder, file.trim());
+  packed = await install('from a file', packedFile);
 });
 
 afterEach(async () => {
@@ -166,5 +180,92 @@ test('an early Node 20 runs the command, and a built service tells it in one lin
   expect(await begin(packed, [node, 'node_modules/tidemark/dist/package/relay/main.js']).ended).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(/^relay: Node 24\.9 or newer is needed, but this is 20\.[\d.]+\n$/),
+  });
+});
+
+describe('the metered service of the manual', () => {
+  let project: string;
+  let site: Site;
+  let tidemark: Launcher | undefined;
+  let service: Launcher | undefined;
+
+  beforeAll(async () => {
+    site = await newSite();
+    project = path.join(site.folder, 'project');
+    cpSync(path.join(packed, 'node_modules/tidemark/docs/examples/metered-service'), project, { recursive: true });
+    await run(project, ['npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', packedFile]);
+    await run(project, ['npm', 'run', 'build']);
+  });
+  afterEach(async () => {
+    await Promise.all([service?.destroy(site), tidemark?.destroy(site)]);
+    service = tidemark = undefined;
+  });
+  afterAll(() => site.remove());
+
+  async function startTidemark(): Promise<void> {
+    const command = [process.execPath, 'node_modules/.bin/tidemark', 'start'] as const;
+    tidemark = begin(project, command, { ...site.env, TIDEMARK_TABLES_DIR: 'tables' });
+    await tidemark.says(/Try:/);
+  }
+
+  /** Starts both, and resolves to the URL of the service. */
+  async function startService(): Promise<string> {
+    await startTidemark();
+    service = begin(project, ['node', 'dist/src/main.js'], { PORT: '0', METER_INGEST_URL: site.urls.ingest });
+    const [, url = ''] = await service.says(/listening at (\S+)\n/);
+    return url;
+  }
+
+  /** Makes ten requests a second. */
+  async function shout(url: string, customer: string, requests: number): Promise<void> {
+    let served = 0;
+    for await (const _ of setInterval(100)) {
+      const response = await fetch(`${url}/shout/abc`, { headers: { 'x-customer': customer } });
+      expect(await response.json()).toEqual({ text: 'ABC' });
+      served += 1;
+      if (served === requests) return;
+    }
+  }
+
+  async function expectBilled(customer: string, requests: number): Promise<void> {
+    expect(await (await fetch(`${site.urls.relay}/v1/intake?wait=55`)).json()).toEqual({ pending: 0 });
+    const fold = connectFold({ url: site.urls.fold });
+    const usage = await fold.query('0.requests', 'usage', { where: { customer }, minSeq: 'head' });
+    expect(usage).toMatchObject({ rows: [{ count: String(requests), sum: { characters: String(3 * requests) } }] });
+  }
+
+  test("passes its tests without Docker, whatever Tidemark's settings in the shell are", async () => {
+    const ended = await begin(project, ['npm', 'run', 'test:local'], { TIDEMARK_STORE: 'unknown' }).ended;
+    expect(ended).toMatchObject({ code: 0, stderr: expect.stringContaining('3 passed') });
+  });
+
+  test('also compiles with the module resolution of Node 16', async () => {
+    expect(await run(project, ['npx', 'tsc', '--noEmit', '--module', 'node16'])).toBe('');
+  });
+
+  test('loses no event while Tidemark is dead for 30 seconds', async () => {
+    const url = await startService();
+    await shout(url, 'outage', 10);
+    await tidemark?.destroy(site);
+    await shout(url, 'outage', 300);
+    await startTidemark();
+    await shout(url, 'outage', 10);
+    service?.signal('SIGTERM');
+    // The meter would have logged it if the client had given up.
+    expect(await service?.ended).toMatchObject({ stderr: '' });
+    await expectBilled('outage', 320);
+  });
+
+  test('loses none of the events that are waiting at SIGTERM', async () => {
+    const url = await startService();
+    // Ingest is paused until the service has closed its server, so that events are certainly waiting.
+    const ingest = servicePids(site).get('ingest') as number;
+    process.kill(ingest, 'SIGSTOP');
+    await shout(url, 'shutdown', 20);
+    service?.signal('SIGTERM');
+    await until(async () => (await fetch(url, { method: 'HEAD' }).catch(() => null)) === null);
+    process.kill(ingest, 'SIGCONT');
+    await service?.ended;
+    await expectBilled('shutdown', 20);
   });
 });
