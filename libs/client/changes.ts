@@ -1,6 +1,7 @@
 import { Fault } from '@tidemark/kernel';
 import { Members } from './answer-json.ts';
 import { documentIn, type FoldedDocument, warningIn } from './folded-document.ts';
+import { POLL_MS, unlessAborted, WAIT_SECS } from './pull.ts';
 import { type CallOptions, queryOf, segment, type Service } from './service.ts';
 
 export interface ChangesOptions extends CallOptions {
@@ -41,10 +42,6 @@ export interface ChangesPage<Document = FoldedDocument> extends Deletions {
   readonly warning?: string;
 }
 
-const WAIT_SECS = 25;
-/** Minimum time between two answers without a change. */
-const POLL_MS = 1000;
-
 /** Yields all documents of a kind, page by page, and then every change of them until the signal aborts. */
 export async function* changesOf(
   service: Service,
@@ -58,14 +55,10 @@ export async function* changesOf(
     const query = queryOf({ wait: waitSecs, prefix, limit, since });
     const path = `/v1/streams/${segment(stream)}/changes/${segment(kind)}?${query}`;
     const askedAtMs = clock.monotonic();
-    let page: ChangesPage;
-    try {
-      const request = { method: 'GET', path, signal, waitMs: waitSecs * 1000 } as const;
-      page = await service.call(request, (answer) => ({ ...pageIn(Members.of(answer.body)), ...warningIn(answer) }));
-    } catch (thrown) {
-      if (signal?.aborted) return;
-      throw thrown;
-    }
+    const request = { method: 'GET', path, signal, waitMs: waitSecs * 1000 } as const;
+    const reading = service.call(request, (answer) => ({ ...pageIn(Members.of(answer.body)), ...warningIn(answer) }));
+    const page: ChangesPage | null = await unlessAborted(reading, signal);
+    if (page === null) return;
     if (page.next === since) {
       const leftMs = POLL_MS - (clock.monotonic() - askedAtMs);
       if (leftMs > 0) await sleeper.sleep(leftMs, signal);

@@ -14,11 +14,11 @@ export function authorization(url: URL, token: string | undefined): Readonly<Rec
 }
 
 /**
- * Whether fetch can send the text, from which it drops surrounding white space. For any other text it throws an error
+ * Whether fetch can send the text, from which it drops trailing white space. For any other text it throws an error
  * that looks like a missing network.
  */
 export function isHeaderValue(text: string): boolean {
-  return !/[^\t\n\r -~\x80-\xff]/.test(text) && !/[\n\r]/.test(text.trim());
+  return /^[\t -~\x80-\xff]*[ \t\n\r]*$/.test(text);
 }
 
 /** RFC 7617 with UTF-8. */

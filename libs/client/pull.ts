@@ -82,9 +82,9 @@ export interface TailOptions extends PullOptions {
   readonly waitSecs?: number;
 }
 
-const WAIT_SECS = 25;
-/** Minimum time between two empty answers, for relays that do not wait. */
-const POLL_MS = 1000;
+export const WAIT_SECS = 25;
+/** Minimum time between two empty answers, for services that do not wait. */
+export const POLL_MS = 1000;
 
 /** Yields new pages by long poll until the signal aborts. */
 export async function* tailByPolls(
@@ -113,7 +113,7 @@ export async function* tailByPolls(
 }
 
 /** null when the signal aborted the work, which is the normal end of a tail. */
-async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T | null> {
+export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T | null> {
   try {
     return await work;
   } catch (thrown) {
@@ -159,8 +159,8 @@ async function connection(service: Service, ops: string, since: bigint, options:
   const query = queryOf({ since, limit });
   const path = `${ops}?${query}`;
   const request = { method: 'GET', path, signal, headers: { accept: 'text/event-stream' } } as const;
-  const { url, ...ask } = await service.ask(request, tokenRefused);
-  return eventStream(service.world, url, ask);
+  const ask = await service.ask(request, tokenRefused);
+  return eventStream(service.world, ask);
 }
 
 function pageIn(data: string): Page {
@@ -202,12 +202,12 @@ const IDLE_MS = 60_000;
  * The items of one connection, in order. Ends when the connection ends, and throws a ServiceError when connecting
  * fails, the connection breaks or it becomes silent. Leaving the loop early closes the connection.
  */
-async function* eventStream(world: World, url: string, ask: HttpRequest): AsyncGenerator<StreamItem, void, undefined> {
+async function* eventStream(world: World, ask: HttpRequest): AsyncGenerator<StreamItem, void, undefined> {
   const leave = following(ask.signal);
   const { signal } = leave;
   let body: ReadableStreamDefaultReader<Uint8Array> | undefined;
   try {
-    const { reader, lostAfter } = await within(world.sleeper, ask.timeoutMs, opened(world, url, ask, signal));
+    const { reader, lostAfter } = await within(world.sleeper, ask.timeoutMs, opened(world, ask, signal));
     body = reader;
     if (lostAfter !== undefined) yield { kind: 'loss', lostAfter };
     const decoder = new TextDecoder('utf-8', { fatal: true });
@@ -225,8 +225,8 @@ async function* eventStream(world: World, url: string, ask: HttpRequest): AsyncG
   }
 }
 
-async function opened(world: World, url: string, ask: HttpRequest, signal: AbortSignal) {
-  const response = await fetched(world, url, ask, signal);
+async function opened(world: World, ask: HttpRequest, signal: AbortSignal) {
+  const response = await fetched(world, ask, signal);
   if (response.status !== 200) throw refused(await whole(response), world.clock, adviceFor(ask, response));
   // The relay sends a 503 as a stream that ends at once, for the sake of EventSource.
   if (response.headers.has('tidemark-outcome')) {

@@ -2,8 +2,8 @@ import { Fault } from '@tidemark/kernel';
 import type { Op } from '@tidemark/wire';
 import { Members } from './answer-json.ts';
 import { encode } from './push.ts';
-import { storedIn } from './push-requests.ts';
-import { type HttpResponse, type CallOptions, checkOps, segment, type Service, ServiceError } from './service.ts';
+import { pushRequest, storedIn } from './push-requests.ts';
+import { type HttpResponse, type CallOptions, checkOps, type Service, ServiceError } from './service.ts';
 
 /**
  * `pushed`: the stream has all ops, from this call or an earlier one with their ids. `head_differs`: none was stored.
@@ -26,10 +26,9 @@ export async function pushIf(
   { signal }: CallOptions,
 ): Promise<PushIfOutcome> {
   checkOps(ops);
-  const path = `/v1/streams/${segment(stream)}/ops?head=${head}`;
-  const headers = { 'content-type': 'application/json' };
-  const body = `{"ops":[${ops.map(textOf)}]}`;
-  return service.call({ method: 'POST', path, headers, body, signal, answers: [412] }, (answer): PushIfOutcome => {
+  const push = pushRequest(stream, ops.map(textOf).join(), signal);
+  const request = { ...push, path: `/v1${push.path}?head=${head}`, answers: [412] };
+  return service.call(request, (answer): PushIfOutcome => {
     if (answer.status !== 412) return pushedIn(answer, ops.length);
     const members = Members.of(answer.body);
     return { kind: 'head_differs', head: members.int64('head'), floor: members.int64('floor') };

@@ -79,14 +79,17 @@ export class Attempt {
 
 export async function sendAlone(service: Service, attempt: Attempt): Promise<Stored> {
   const { stream, batch, signal } = attempt;
-  const path = `/streams/${segment(stream)}/ops`;
-  const headers = { 'content-type': 'application/json' };
-  const request = { method: 'POST', path, headers, body: `{"ops":[${batch.text}]}`, signal } as const;
-  const { url, ...ask } = await service.ask(request, batch.tokenRefused);
+  const ask = await service.ask(pushRequest(stream, batch.text, signal), batch.tokenRefused);
   // The request follows the signal by itself.
   attempt.leaveRequest = () => {};
-  const answer = await exchange(service.world, url, ask);
+  const answer = await exchange(service.world, ask);
   return readAs(() => storedIn(answer, batch), answer.status);
+}
+
+/** `ops` has the JSON texts of the ops, separated by commas. */
+export function pushRequest(stream: string, ops: string, signal: AbortSignal | undefined): Request {
+  const path = `/streams/${segment(stream)}/ops`;
+  return { method: 'POST', path, headers: { 'content-type': 'application/json' }, body: `{"ops":[${ops}]}`, signal };
 }
 
 export function storedIn({ headers, body }: HttpResponse, batch: Pick<Batch, 'ops'>): Stored {
@@ -95,7 +98,7 @@ export function storedIn({ headers, body }: HttpResponse, batch: Pick<Batch, 'op
   return { seq: parseInt64(headers.get('tidemark-seq') ?? ''), repeated: repeated === null ? null : Number(repeated) };
 }
 
-export function checkAppended(answer: Members, { ops }: Pick<Batch, 'ops'>): void {
+function checkAppended(answer: Members, { ops }: Pick<Batch, 'ops'>): void {
   const appended = answer.count('appended');
   if (appended !== ops) throw new Fault('invalid', `appended: ${appended} of ${ops}`);
 }
@@ -108,8 +111,8 @@ const JOINED: Request = { method: 'POST', path: '/v1/pushes', headers: { 'conten
  */
 export async function takesJoined(service: Service): Promise<boolean> {
   try {
-    const { url, ...ask } = await service.ask({ ...JOINED, body: '' }, false);
-    const { status, headers, body } = await exchange(service.world, url, ask);
+    const ask = await service.ask({ ...JOINED, body: '' }, false);
+    const { status, headers, body } = await exchange(service.world, ask);
     return status === 200 && body.length === 0 && headers.get('content-type')?.startsWith(NDJSON) === true;
   } catch {
     return false;
@@ -120,7 +123,7 @@ export async function takesJoined(service: Service): Promise<boolean> {
 export async function sendJoined(service: Service, wanted: readonly Attempt[]): Promise<void> {
   const unwanted = new AbortController();
   const tokenRefused = wanted.some(({ batch }) => batch.tokenRefused);
-  const { url, ...ask } = await service.ask({ ...JOINED, signal: unwanted.signal }, tokenRefused);
+  const ask = await service.ask({ ...JOINED, signal: unwanted.signal }, tokenRefused);
   const attempts = wanted.filter(({ isEnded }) => !isEnded);
   const areEnded = () => attempts.every(({ isEnded }) => isEnded);
   const leaveRequest = () => void (areEnded() && unwanted.abort());
@@ -135,7 +138,7 @@ export async function sendJoined(service: Service, wanted: readonly Attempt[]): 
     return { status: response.status, headers: response.headers, body: new Uint8Array() };
   };
   try {
-    const { status } = await exchange(service.world, url, { ...ask, body, read });
+    const { status } = await exchange(service.world, { ...ask, body, read });
     if (!areEnded()) throw new ServiceError('the response lacks a push', { status, outcome: 'unknown' });
   } catch (thrown) {
     if (!areEnded()) throw thrown;

@@ -34,6 +34,8 @@ export type PushOutcome =
   | ({ readonly kind: 'op_refused'; readonly op: Op; readonly error: ServiceError } & Progress)
   | ({ readonly kind: 'interrupted'; readonly unknown: number; readonly error: ServiceError } & Progress);
 
+type OnProgress = (progress: Progress) => void;
+
 type Stop =
   | { readonly kind: 'op_refused'; readonly op: Op; readonly error: ServiceError }
   | { readonly kind: 'interrupted'; readonly unknown: number; readonly error: ServiceError };
@@ -44,7 +46,7 @@ export async function pushAll(
   stream: string,
   ops: readonly Op[],
   { signal }: CallOptions,
-  onProgress: (progress: Progress) => void = () => {},
+  onProgress?: OnProgress,
 ): Promise<PushOutcome> {
   checkOps(ops);
   // Throws for a stream that could not be read.
@@ -61,19 +63,14 @@ class Push {
   readonly #queue: PushQueue;
   readonly #stream: string;
   readonly #signal: AbortSignal | undefined;
-  readonly #onProgress: (progress: Progress) => void;
+  readonly #onProgress: OnProgress | undefined;
   #stored = 0;
   /** How many ops, from the first one, may be stored. */
   #unsure = 0;
   #highestSeq: bigint | null = null;
   #repeated: number | undefined;
 
-  constructor(
-    queue: PushQueue,
-    stream: string,
-    signal: AbortSignal | undefined,
-    onProgress: (progress: Progress) => void,
-  ) {
+  constructor(queue: PushQueue, stream: string, signal: AbortSignal | undefined, onProgress?: OnProgress) {
     this.#queue = queue;
     this.#stream = stream;
     this.#signal = signal;
@@ -100,7 +97,7 @@ class Push {
         if (stop !== null) return stop;
         continue;
       }
-      this.#onProgress(this.progress);
+      this.#onProgress?.(this.progress);
     }
     return null;
   }

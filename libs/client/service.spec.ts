@@ -125,7 +125,7 @@ describe('a function as token', () => {
       expect(renewed.sent()).toEqual(['new']);
       for (const token of [bad, () => bad]) {
         const { relay, sent } = relayWith(token, page, Infinity);
-        const message = expect.stringContaining('the token was not sent');
+        const message = expect.stringContaining('not a valid header value');
         await expect(relay.pull('s', 0n)).rejects.toMatchObject({ status: 401, outcome: 'not-done', message });
         expect(sent()).toEqual([]);
       }

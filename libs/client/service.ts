@@ -52,9 +52,8 @@ const RETRY: RetryRules = {
   giveUpAfterMs: 120_000,
   backoff: { baseMs: 200, ceilingMs: 10_000 },
 };
-const UNUSABLE_TOKEN = 'the token was not sent: it has a line break or another character that a header cannot have';
 
-export type Request = Omit<HttpRequest, 'timeoutMs'> & { readonly waitMs?: number };
+export type Request = Omit<HttpRequest, 'url' | 'timeoutMs'> & { readonly waitMs?: number };
 
 /**
  * Sends requests to one service and repeats them while that may help. All requests of the clients are safe to repeat
@@ -62,10 +61,10 @@ export type Request = Omit<HttpRequest, 'timeoutMs'> & { readonly waitMs?: numbe
  */
 export class Service {
   readonly world: World;
+  readonly timeoutMs: number;
   readonly #base: string;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #tokenSource: TokenSource | null;
-  readonly #timeoutMs: number;
   readonly #retry: RetryRules;
 
   constructor(options: ConnectOptions, defaultRetry: Partial<RetryRules> = {}) {
@@ -77,12 +76,8 @@ export class Service {
     this.#headers = typeof token === 'function' ? {} : authorization(url, token);
     url.username = url.password = url.search = url.hash = '';
     this.#base = url.href.replace(/\/$/, '');
-    this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
+    this.timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     this.#retry = { ...RETRY, ...defaultRetry, ...options.retry };
-  }
-
-  get timeoutMs(): number {
-    return this.#timeoutMs;
   }
 
   get giveUpAfterMs(): number {
@@ -107,19 +102,19 @@ export class Service {
 
   /** Sends a request once. */
   async attempt<T>(request: Request, read: (answer: HttpResponse) => T, tokenRefused: boolean): Promise<T> {
-    const { url, ...ask } = await this.ask(request, tokenRefused);
-    const answer = await exchange(this.world, url, ask);
+    const ask = await this.ask(request, tokenRefused);
+    const answer = await exchange(this.world, ask);
     return readAs(() => read(answer), answer.status);
   }
 
   /** The complete request of one attempt, with URL, credentials and time limit. */
-  async ask(request: Request, tokenRefused: boolean): Promise<HttpRequest & { readonly url: string }> {
+  async ask(request: Request, tokenRefused: boolean): Promise<HttpRequest> {
     const { waitMs = 0, headers, ...rest } = request;
     const credentials = await this.#credentials(tokenRefused, request.signal);
     // With the status of a refused token, a source of tokens is asked for a new one.
-    if (!Object.values(credentials).every(isHeaderValue))
-      throw new ServiceError(UNUSABLE_TOKEN, { status: 401, outcome: 'not-done' });
-    const timeoutMs = this.#timeoutMs + waitMs;
+    if (!isHeaderValue(credentials.authorization ?? ''))
+      throw new ServiceError('the token is not a valid header value', { status: 401, outcome: 'not-done' });
+    const timeoutMs = this.timeoutMs + waitMs;
     return { ...rest, headers: { ...credentials, ...headers }, timeoutMs, url: this.#base + request.path };
   }
 
@@ -134,7 +129,7 @@ export class Service {
     let token: unknown;
     try {
       token = await attempted(signal, (left) =>
-        within(this.world.sleeper, this.#timeoutMs, Promise.race([source({ refused }), rejectedBy(left)])),
+        within(this.world.sleeper, this.timeoutMs, Promise.race([source({ refused }), rejectedBy(left)])),
       );
     } catch (thrown) {
       if (signal?.aborted) throw aborted(signal, 'not-done');
@@ -212,6 +207,7 @@ export function readAs<T>(read: () => T, status: number): T {
 /** A request to a service. */
 export interface HttpRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  readonly url: string;
   /** Relative to the service's URL, with the query. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
@@ -237,9 +233,9 @@ export interface Wire {
 }
 
 /** Sends the request once. Every failure is a ServiceError whose outcome tells what is known about the work. */
-export async function exchange(wire: Wire, url: string, ask: HttpRequest): Promise<HttpResponse> {
+export async function exchange(wire: Wire, ask: HttpRequest): Promise<HttpResponse> {
   const answer = await attempted(ask.signal, (signal) =>
-    within(wire.sleeper, ask.timeoutMs, fetched(wire, url, ask, signal).then(ask.read ?? whole)),
+    within(wire.sleeper, ask.timeoutMs, fetched(wire, ask, signal).then(ask.read ?? whole)),
   );
   if ((answer.status >= 200 && answer.status < 300) || ask.answers?.includes(answer.status)) return answer;
   throw refused(answer, wire.clock, adviceFor(ask, answer));
@@ -249,16 +245,15 @@ export async function exchange(wire: Wire, url: string, ask: HttpRequest): Promi
 export function adviceFor({ path, body }: HttpRequest, { status, headers }: Omit<HttpResponse, 'body'>): string {
   if (status === 404 && path.includes('%2F')) return MISROUTED;
   if (status !== 403 || statedOutcome(headers) !== null) return '';
-  if (body === undefined) return ' (a gateway refused the request: check its access rules)';
-  return ` (a gateway refused a body of ${utf8Length(body)} bytes: check its size limit and its access rules)`;
+  return ` (a gateway refused ${body ? `a body of ${utf8Length(body)} bytes` : 'the request'}: check its rules)`;
 }
 
 /** Ends the message of a 404 that may not be the answer to what was asked. */
 export const MISROUTED = ' (check the URL of the service, and that no gateway turns %2F in a path into a slash)';
 
 /** Resolves with the head of the answer, before its body has arrived. */
-export function fetched(wire: Wire, url: string, ask: HttpRequest, signal: AbortSignal): Promise<Response> {
-  const { method, headers = {}, body } = ask;
+export function fetched(wire: Wire, ask: HttpRequest, signal: AbortSignal): Promise<Response> {
+  const { url, method, headers = {}, body } = ask;
   // A browser's fetch throws if it is called as a method of another object.
   const { fetch } = wire;
   return fetch(url, { method, headers, signal, ...(body !== undefined && { body }) });

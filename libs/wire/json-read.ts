@@ -71,10 +71,14 @@ export function readJsonMembers(text: string, names: readonly string[]): JsonVal
 }
 
 /** A pattern for the content of a string without escapes or surrogates. */
-export const PLAIN_TEXT = String.raw`[^"\\\0-\x1f\ud800-\udfff]*`;
-const FLAT_MEMBER = String.raw`"${PLAIN_TEXT}":(?:"${PLAIN_TEXT}"|-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null)`;
+export const PLAIN_TEXT = '[^"\\\\\\0-\\x1f\\ud800-\\udfff]*';
 /** Many records are compact objects of scalars, which this validates faster than the scanner. */
-const FLAT_OBJECT = new RegExp(`^\\{${FLAT_MEMBER}(?:,${FLAT_MEMBER}){0,200}\\}$`);
+const FLAT_OBJECT = /* @__PURE__ */ flatObject();
+
+function flatObject(): RegExp {
+  const member = String.raw`"${PLAIN_TEXT}":(?:"${PLAIN_TEXT}"|-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null)`;
+  return new RegExp(`^\\{${member}(?:,${member}){0,200}\\}$`);
+}
 
 /** Validates the whole text as readJson does, without building values. */
 export function checkJson(text: string): void {

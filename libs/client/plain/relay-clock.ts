@@ -1,6 +1,5 @@
-import { Members } from '../answer-json.ts';
-import { checkAppended } from '../push-requests.ts';
-import { type CallOptions, type HttpResponse, segment, type Service, ServiceError } from '../service.ts';
+import { pushRequest, storedIn } from '../push-requests.ts';
+import { type CallOptions, type HttpResponse, type Service, ServiceError } from '../service.ts';
 
 interface Reading {
   /** Null if the relay does not report its time. */
@@ -40,11 +39,8 @@ export class RelayClock {
   async #read(stream: string, { signal }: CallOptions): Promise<Reading | null> {
     const { clock } = this.#service.world;
     const askedAtMs = clock.now();
-    const path = `/streams/${segment(stream)}/ops`;
-    const headers = { 'content-type': 'application/json' };
-    const request = { method: 'POST', path, headers, body: '{"ops":[]}', signal } as const;
     try {
-      const date = await this.#service.call(request, dateIn);
+      const date = await this.#service.call(pushRequest(stream, '', signal), dateIn);
       if (Math.abs(clock.now() - askedAtMs) > DOUBT_MS) return null;
       return { relayMs: Number.isNaN(date) ? null : date, wallMs: clock.now(), monotonicMs: clock.monotonic() };
     } catch (error) {
@@ -56,7 +52,7 @@ export class RelayClock {
 }
 
 /** Throws for a response that is not the relay's, such as a cached page, whose date may be days old. */
-function dateIn({ headers, body }: HttpResponse): number {
-  checkAppended(Members.of(body), { ops: 0 });
-  return Date.parse(headers.get('date') ?? '');
+function dateIn(response: HttpResponse): number {
+  storedIn(response, { ops: 0 });
+  return Date.parse(response.headers.get('date') ?? '');
 }

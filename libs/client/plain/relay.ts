@@ -76,9 +76,9 @@ export class RelayClient {
   /** Appends the ops to the stream, in their order. {@link Writer.push} does it for the ops that a writer keeps. */
   async push(stream: string, ops: readonly NewOp[], options: PushOptions = {}): Promise<PushOutcome> {
     checkList(ops);
-    const { signal, onProgress } = only(options, 'signal onProgress');
+    const { onProgress } = only(options, 'signal onProgress');
     const report = (progress: ExactProgress) => onProgress?.(plainProgress(progress));
-    const outcome = await pushAll(this.#pushes, stream, ops.map(exactOp), { signal }, report);
+    const outcome = await pushAll(this.#pushes, stream, ops.map(exactOp), options, report);
     const progress = plainProgress(outcome);
     return outcome.kind === 'op_refused'
       ? { ...outcome, ...progress, op: plainOp(outcome.op) }

@@ -132,7 +132,7 @@ test.each([
 const PAGE = `import { connectFold, connectRelay, writer } from '@tidemark/client';
 const given = new URLSearchParams(location.search);
 const relay = connectRelay({ url: given.get('relay') });
-const fold = connectFold({ url: given.get('fold') });
+const fold = connectFold({ url: given.get('fold'), fetch });
 const me = writer({ state: localStorage });
 for (const title of ['Order bread', 'Order flour']) me.set('item', 'flour', 'title', title);
 const { stored, highestSeq } = await me.push(relay, 'pages');
