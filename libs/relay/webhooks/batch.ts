@@ -1,9 +1,11 @@
 /** The ops of one request of a webhook: how they are read from the log, named and signed. */
-import { createHmac, hash, type KeyObject } from 'node:crypto';
+import { hash, type KeyObject } from 'node:crypto';
 import { Fault } from '@tidemark/kernel';
 import type { OpStore, SequencedOp } from '@tidemark/op-store';
 import { encodeOp, quoteJson } from '@tidemark/wire';
-import { type Content, type Payload, payloadOf } from './payload.ts';
+import { signRequest } from '@tidemark/wire/vendors';
+import { type Content, type Payload, payloadOf, type ReadyContent } from './payload.ts';
+import { isShopifyEvent, respell } from './vendor.ts';
 
 /** The seqs above `after`, up to `last`. */
 export interface Range {
@@ -87,19 +89,19 @@ export function batchId(generation: string, { after, last }: Range): string {
   return `msg_${hash('sha256', `${generation} ${after} ${last}`).slice(0, 32)}`;
 }
 
-/** The headers of Standard Webhooks, with a signature for each key. */
+/** All headers of one attempt, with a fresh signature. */
 export function signedHeaders(
-  id: string,
-  body: Buffer,
+  ownId: string,
+  { body, headers, format = 'standard-webhooks' }: ReadyContent,
   keys: readonly KeyObject[],
   nowMs: number,
 ): Record<string, string> {
-  const timestamp = String(Math.floor(nowMs / 1000));
-  const sign = (key: KeyObject): string =>
-    createHmac('sha256', key).update(`${id}.${timestamp}.`).update(body).digest('base64');
-  return {
-    'webhook-id': id,
-    'webhook-timestamp': timestamp,
-    'webhook-signature': keys.map((key) => `v1,${sign(key)}`).join(' '),
-  };
+  // A vendor that uses Standard Webhooks has an id of its own.
+  const id = headers?.['webhook-id'] ?? ownId;
+  const signature = signRequest(format, { id, body, nowMs }, keys);
+  if (headers === undefined) return signature;
+  const all = { ...headers, ...signature };
+  // Many handlers read these headers by the names that Svix gives them, and pass only those to its library.
+  if (format === 'standard-webhooks') return { ...all, ...respell(signature) };
+  return { ...(isShopifyEvent(all) ? respell(all) : all), 'webhook-id': id };
 }

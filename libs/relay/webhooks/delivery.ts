@@ -9,9 +9,11 @@ import {
   type FilterState,
   type ParkedBatch,
   randomToken,
+  type SequencedOp,
   type WebhookState,
 } from '@tidemark/op-store';
 import type { Where } from '@tidemark/views';
+import type { SignedFormat } from '@tidemark/wire/vendors';
 import {
   AHEAD_MS,
   type Batch,
@@ -25,7 +27,7 @@ import {
   signedHeaders,
 } from './batch.ts';
 import { Filter } from './filter.ts';
-import { type Payload, svixHeaders } from './payload.ts';
+import { isPassedOver, type Payload } from './payload.ts';
 import {
   askedPauseMs,
   fixOf,
@@ -67,7 +69,7 @@ export interface DeliveryParts extends Runtime {
   /** Ends within a fixed time, and at once when `unwanted` aborts. Never rejects. */
   post(request: WebhookRequest, unwanted: AbortSignal): Promise<Reply>;
   /** The keys that the file has now. Rejects with what the operator has to fix. */
-  keysIn(secretFile: string): Promise<readonly KeyObject[]>;
+  keysIn(secretFile: string, format?: SignedFormat): Promise<readonly KeyObject[]>;
   /** While it has a reason, no request is made. */
   readonly hold: { readonly reason: string | null };
   readonly log: Pick<Logger, 'info' | 'warn'>;
@@ -133,7 +135,7 @@ export class Delivery {
     this.#webhook = webhook;
     this.#row = row;
     this.#token = row.lease?.token;
-    this.#filter = webhook.where && new Filter(parts, webhook.where, row.webhook.filter ?? null);
+    this.#filter = this.#newFilter(webhook, row.webhook.filter ?? null);
   }
 
   get missesField(): boolean {
@@ -186,13 +188,17 @@ export class Delivery {
   notice(webhook: Webhook, row: WebhookRow, head: bigint): void {
     const differs = (key: keyof Webhook): boolean => !isDeepStrictEqual(webhook[key], this.#webhook[key]);
     const isChanged = (['url', 'parkOn', 'payload', 'where'] as const).some(differs);
-    if (differs('where')) this.#filter = webhook.where && new Filter(this.#parts, webhook.where, null);
+    if (differs('where') || differs('payload')) this.#filter = this.#newFilter(webhook, this.#filter?.state ?? null);
     const { parked } = row.webhook;
     const isAsked = parked.some((one) => one.wantsRetry) || parked.length < this.#row.webhook.parked.length;
     this.#webhook = webhook;
     this.#knownHead = head;
     if (isChanged || (isAsked && row.version !== this.#row.version)) this.interrupt();
     else if (head > row.cursor) this.wake();
+  }
+
+  #newFilter(webhook: Webhook, state: FilterState | null): Filter | undefined {
+    return webhook.where && new Filter(this.#parts, webhook.where, state, (one) => isWanted(one, webhook));
   }
 
   async #step(hasWaited: boolean): Promise<Wait> {
@@ -214,15 +220,23 @@ export class Delivery {
     const webhook = this.#webhook;
     const limits = { ops: webhook.limits.ops, bytes: Math.min(webhook.limits.bytes, this.#bytesMax) };
     const matches = this.#filter?.next(webhook.stream, after, webhook.limits.bytes);
-    return batchOf(webhook, await (matches ?? readPage(this.#parts.opStore, webhook.stream, after, limits)), limits);
+    if (matches !== undefined) return batchOf(webhook, await matches, limits);
+    const page = await readPage(this.#parts.opStore, webhook.stream, after, limits);
+    const ops = page.ops.filter((one) => isWanted(one, webhook));
+    // No request follows, and SQLite reads on this thread: many deletions in a row would block the relay.
+    if (ops.length < page.ops.length) await this.#parts.sleeper.sleep(0);
+    return batchOf(webhook, { ...page, ops }, limits);
   }
 
   /** A changed filter applies under the old id, because a new id could have an op applied twice. */
   async #readAgain(range: Range | ParkedBatch): Promise<Batch> {
     const all = await readRange(this.#parts.opStore, this.#row.stream, range);
-    const ops = all.filter((one) => this.#filter?.meets(one) ?? true);
+    const ops = all.filter((one) => this.#filter?.meets(one) ?? isWanted(one, this.#webhook));
     if ('id' in range && ops.length === 0 && all.length > 0)
-      throw new Fault('conflict', '"where" no longer matches any of its events: change that, or drop the batch');
+      throw new Fault(
+        'conflict',
+        '"where", "payload" or "as" now excludes all its ops: change that, or drop the batch',
+      );
     return batchOf(this.#webhook, { ...range, ops });
   }
 
@@ -365,7 +379,7 @@ export class Delivery {
     return 'none';
   }
 
-  /** A batch whose ops are all erased counts as accepted, without a request. */
+  /** A batch whose ops are all erased or passed over counts as accepted, without a request. */
   async #post(id: string, batch: Batch, parked: number): Promise<{ reply: Reply; verdict: Verdict }> {
     const reply: Reply = batch.ops === 0 ? { kind: 'answered', status: 204 } : await this.#request(id, batch);
     const verdict = verdictOf(reply, this.#webhook.parkOn, parked);
@@ -380,13 +394,12 @@ export class Delivery {
     if (hold.reason !== null) return { kind: 'withheld', reason: hold.reason, cause: 'unsent' };
     let keys: readonly KeyObject[];
     try {
-      keys = await this.#parts.keysIn(secretFile);
+      keys = await this.#parts.keysIn(secretFile, content.format);
     } catch (thrown) {
       return { kind: 'withheld', reason: asFault(thrown).message, cause: 'unsent' };
     }
     const { signal } = this.#ended;
-    const signed = signedHeaders(id, content.body, keys, clock.now());
-    const headers = content.headers ? { ...content.headers, ...signed, ...svixHeaders(signed) } : signed;
+    const headers = signedHeaders(id, content, keys, clock.now());
     const reply = await this.#parts.post({ url, headers, body: content.body }, signal);
     return signal.aborted && reply.kind === 'unanswered'
       ? { kind: 'withheld', reason: 'the relay is shutting down' }
@@ -443,6 +456,8 @@ export class Delivery {
     return { stream: this.#row.stream, webhook: this.#row.name };
   }
 }
+
+const isWanted = (one: SequencedOp, { stream, payload }: Webhook): boolean => !isPassedOver(one, stream, payload);
 
 /**
  * Returns the reason to store in the row. Every reader of the stream may see it, and the message of a store may name

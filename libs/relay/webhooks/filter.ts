@@ -18,12 +18,20 @@ export class Filter {
   readonly #parts: { readonly opStore: BatchLog; readonly clock: Clock };
   readonly #where: Where;
   readonly #digest: string;
+  readonly #isWanted: (one: SequencedOp) => boolean;
   #scanned: Scanned | null = null;
   #state: FilterState | null;
 
-  constructor(parts: { opStore: BatchLog; clock: Clock }, where: Where, stored: FilterState | null) {
+  /** An op that fails `isWanted` is no match, and shows nothing about the fields. */
+  constructor(
+    parts: { opStore: BatchLog; clock: Clock },
+    where: Where,
+    stored: FilterState | null,
+    isWanted: (one: SequencedOp) => boolean,
+  ) {
     this.#parts = parts;
     this.#where = where;
+    this.#isWanted = isWanted;
     this.#digest = hash('sha256', JSON.stringify(where)).slice(0, 16);
     this.#state = stored?.digest === this.#digest ? stored : null;
   }
@@ -64,6 +72,7 @@ export class Filter {
   }
 
   meets({ seq, op }: SequencedOp): boolean {
+    if (!this.#isWanted({ seq, op })) return false;
     const record = storedJson(op.value ?? 'null');
     if (this.#state?.missing !== null) this.#checkFields(record, seq);
     return recordMeets(record, this.#where);

@@ -1,41 +1,99 @@
 /** The request of a webhook that sends single events. Pure. */
 import type { SequencedOp } from '@tidemark/op-store';
 import { storedJson } from '@tidemark/views';
-import { type Field, findIn, jsonSpan } from '@tidemark/wire';
+import {
+  type Field,
+  findIn,
+  JsonNumber,
+  jsonSpan,
+  type JsonValue,
+  parsePartitionName,
+  parseStreamName,
+} from '@tidemark/wire';
+import type { SignedFormat } from '@tidemark/wire/vendors';
+import { type Vendor, vendorHeaders } from './vendor.ts';
 
 export interface Payload {
   /** The part of the record that is the body. An empty path is the whole record. */
   readonly field: Field;
   /** The fields that are sent as headers, by the name of the header. */
   readonly headers: Readonly<Record<string, Field>>;
+  /** Set if events are sent as this vendor would send them. */
+  readonly vendor?: Vendor | undefined;
 }
 
-/** Only a single event has `headers`. */
-export type Content =
-  | { readonly kind: 'ready'; readonly body: Buffer; readonly headers?: Readonly<Record<string, string>> }
-  | { readonly kind: 'unfit'; readonly problem: string };
+export interface ReadyContent {
+  readonly kind: 'ready';
+  readonly body: Buffer;
+  /** Only a single event has them. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The vendor in whose scheme it must be signed. */
+  readonly format?: SignedFormat | undefined;
+}
+
+export type Content = ReadyContent | { readonly kind: 'unfit'; readonly problem: string };
+
+/** Servers refuse a request whose headers exceed 8 or 16 KiB together. */
+const HEADER_CHARS_MAX = 1024;
+
+/**
+ * True for an op that is not an event, and that the webhook passes without a request (CON-3). A vendor sends nothing
+ * but events. Any other webhook also sends a pushed op that has its fields, because receivers may rely on those.
+ */
+export function isPassedOver(one: SequencedOp, stream: string, payload: Payload | undefined): boolean {
+  if (payload === undefined) return false;
+  const { domain, targetKind, field, opType, value } = one.op;
+  const table = parseStreamName(parsePartitionName(stream)?.table ?? stream)?.table ?? targetKind;
+  if (domain === 'event' && targetKind === table && field === 'body' && opType === 'set' && value !== null)
+    return false;
+  if (payload.vendor !== undefined) return true;
+  // The ops of another domain may be an application's own events, which a misspelt field must not drop.
+  return (domain === 'event' || opType === 'delete') && payloadOf(one, payload).kind === 'unfit';
+}
 
 /** The body is cut out of the record's text, so it keeps every digit, escape and space. */
-export function payloadOf({ seq, op }: SequencedOp, payload: Payload): Content {
+export function payloadOf({ seq, op }: SequencedOp, { field, headers, vendor }: Payload): Content {
   const text = op.value ?? 'null';
   const record = storedJson(text);
   const unfit = (what: string): Content => ({ kind: 'unfit', problem: `the event ${seq} ${what}` });
-  if (record === null) return unfit('has no JSON value for "payload"');
-  const { kind } = findIn(record, payload.field);
-  if (kind !== 'value')
-    return unfit(`${kind === 'absent' ? 'lacks' : 'repeats'} the "payload" field ${payload.field.text}`);
-  const headers: Record<string, string> = {};
-  for (const [name, field] of Object.entries(payload.headers)) {
-    const found = findIn(record, field);
-    if (found.kind !== 'value' || typeof found.value !== 'string' || !/^[ -~]{0,1024}$/.test(found.value))
-      return unfit(`has no string of up to 1,024 printable ASCII characters in ${field.text}, for the header ${name}`);
-    headers[name] = found.value;
+  const option = vendor ? `"as": "${vendor.format}"` : '"payload"';
+  if (record === null) return unfit(`has no JSON value for ${option}`);
+  const { kind } = findIn(record, field);
+  if (kind !== 'value') return unfit(`${kind === 'absent' ? 'lacks' : 'repeats'} the ${option} field ${field.text}`);
+  const ofVendor = vendor && vendorHeaders(record, vendor);
+  if (ofVendor?.kind === 'unfit') return unfit(ofVendor.problem);
+  const values = new Map<string, JsonValue>();
+  for (const [name, source] of Object.entries(headers)) {
+    const found = findIn(record, source);
+    if (found.kind === 'absent') return unfit(`lacks the field ${source.text} for the header ${name}`);
+    values.set(name, found.kind === 'value' ? found.value : null);
   }
-  const { start, end } = jsonSpan(text, payload.field.path)!;
-  return { kind: 'ready', body: Buffer.from(text.slice(start, end)), headers };
+  const { start, end } = jsonSpan(text, field.path)!;
+  const encoded = encodeHeaders(new Map([...values, ...(ofVendor?.values ?? [])]));
+  return { kind: 'ready', body: Buffer.from(text.slice(start, end)), headers: encoded, format: vendor?.format };
 }
 
-/** Many handlers read these headers by the names that Svix gives them, and pass only those to its library. */
-export function svixHeaders(signed: Readonly<Record<string, string>>): Record<string, string> {
-  return Object.fromEntries(Object.entries(signed).map(([name, value]) => [name.replace('webhook', 'svix'), value]));
+/** Any sender can choose a value, so none may stop the webhook. The request names those that did not fit. */
+function encodeHeaders(values: ReadonlyMap<string, JsonValue>): Record<string, string> {
+  const headers: Record<string, string> = {};
+  const encoded: string[] = [];
+  const omitted: string[] = [];
+  for (const [name, value] of values) {
+    const text = scalarText(value);
+    const ascii = text === null || /^[ -~]*$/.test(text) ? text : encodeURIComponent(text.toWellFormed());
+    if (ascii === null || ascii.length > HEADER_CHARS_MAX) {
+      omitted.push(name);
+      continue;
+    }
+    headers[name] = ascii;
+    if (ascii !== text) encoded.push(name);
+  }
+  if (encoded.length > 0) headers['Tidemark-Encoded-Headers'] = encoded.join(', ');
+  if (omitted.length > 0) headers['Tidemark-Omitted-Headers'] = omitted.join(', ');
+  return headers;
+}
+
+function scalarText(value: JsonValue): string | null {
+  if (value instanceof JsonNumber) return value.text;
+  return typeof value === 'string' || typeof value === 'boolean' ? String(value) : null;
 }

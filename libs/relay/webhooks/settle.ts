@@ -67,6 +67,8 @@ export function fixOf(
     if (ops === 1) return ` to one op ${size}: raise its size limit, add 413 to park_on, ${skip}`;
     return ` to a batch ${size} that it may have applied before: raise its size limit, or ${recut}`;
   }
+  if (content.format === 'linear' && reply.kind === 'answered' && reply.status === 400)
+    return `, as Linear's library does for a body older than 60 seconds: see docs/handlers.md#linear, ${skip}`;
   // A size limit can also show as a 400, a 500 or a closed connection.
   if (ops > limits.ops && mayBeApplied(reply))
     return `; this batch of ${ops} ops was created before "batch" was lowered: if it is too large, ${recut}`;

@@ -5,6 +5,7 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { Layouts } from '@tidemark/op-store';
 import { MemoryConsumerStore, MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
 import { parseWhere, placeOf } from '@tidemark/views';
+import type { Op } from '@tidemark/wire';
 import { Consumers } from '../consumers/consumers.ts';
 import { TableConsumers } from '../consumers/table-consumers.ts';
 import type { Webhook } from './delivery.ts';
@@ -419,7 +420,7 @@ describe('payload and where', () => {
     ['{"t":"a"}', /event 1 lacks the "payload" field body.* move s crm 1`/],
     ['{"body":1,"body":2}', /event 1 repeats/],
     ['text', /event 1 has no JSON value/],
-    ['{"body":{},"t":"a\\nb"}', /in t, for the header X-Topic/],
+    ['{"body":{}}', /lacks the field t for the header X-Topic/],
   ])('CON-3: the event %s stops the webhook until a filter excludes it', async (record, reason) => {
     const site = new Site();
     const members = { payload: 'body', headers: { 'X-Topic': 't' } };
@@ -474,6 +475,40 @@ describe('payload and where', () => {
     await site.events({ type: 'paid' });
     const relay = await site.start(entry({ where: { type: 'refund', amount: { gt: 0.5 } } }));
     expect([(await site.row()).cursor, relay.warnings()]).toEqual([1n, []]);
+  });
+});
+
+describe.each([undefined, { n: { gt: 0 } }])('ops that are not events, with the filter %j', (where) => {
+  const EVENT = { domain: 'event', targetKind: 'calls', field: 'body', opType: 'set' };
+  const MIXED: Partial<Op>[] = [
+    { opType: 'delete', value: null },
+    { value: '{"n":2}' },
+    { field: 'review', value: '{"n":3}' },
+    { field: 'review', value: 'checked' },
+    { targetKind: 'notes', value: '{"n":5}' },
+    { domain: 'task', value: '{"n":6}' },
+    { value: '{"n":7}' },
+    { domain: 'task', opType: 'delete', value: null },
+  ];
+
+  test.each([
+    ['payload sends those that fit', undefined, [2, 3, 5, 6, 7]],
+    ['a vendor sends none', { format: 'stripe' as const }, [2, 7]],
+  ])('CON-3: %s, and passes the others, also in a partition', async (_, vendor, expected) => {
+    const site = new Site();
+    const plain = entry({ payload: '', ...(where && { where }) });
+    const relay = await site.start({ ...plain, stream: '0.calls', payload: { ...plain.payload!, vendor } });
+    for (const stream of ['0.calls', '0.calls~2of2']) {
+      if (stream !== '0.calls') await writeLayout(site.log, '0.calls', 2);
+      await site.log.append(
+        stream,
+        someOps(MIXED.length, stream).map((op, at) => ({ ...op, ...EVENT, ...MIXED[at] })),
+      );
+      await site.pass(30);
+      expect(site.sent().flat()).toEqual(expected);
+      expect(await site.store.get(stream, 'crm')).toMatchObject({ cursor: 8n, webhook: { failure: null } });
+    }
+    expect([site.logged, relay.warnings()]).toEqual([[], []]);
   });
 });
 

@@ -5,15 +5,19 @@ import { parseWhere } from '@tidemark/views';
 import {
   CONSUMER_NAME,
   CONSUMER_NAME_RULE,
+  type Field,
   I64_MAX,
   JsonNumber,
   JsonObject,
   type JsonValue,
+  memberField,
   parseField,
   parseInt64,
+  parseStreamName,
   readJson,
   writeJson,
 } from '@tidemark/wire';
+import { HEADER_FIELDS, SIGNED_FORMATS } from '@tidemark/wire/vendors';
 import { z } from 'zod';
 
 export const WEBHOOKS_MAX = 10_000;
@@ -40,10 +44,12 @@ const isNoSecret = (given: string): boolean => !/^whsec_[A-Za-z0-9+/]{24,}={0,2}
 const FIELD = 'must be the name of a field, a JSON pointer such as "/body", or "" for the whole record';
 const HEADERS = 'must map header names that begin with X- to fields, such as {"X-GitHub-Event":"event"}';
 
+const WHOLE_RECORD: Field = { text: '', path: [] };
+
 const fieldSchema = z
   .string({ error: FIELD })
   .refine((given) => given === '' || parseField(given) !== null, FIELD)
-  .transform((given) => parseField(given) ?? { text: '', path: [] });
+  .transform((given) => parseField(given) ?? WHOLE_RECORD);
 
 const whereSchema = z.string().transform((given, context) => {
   try {
@@ -62,6 +68,8 @@ const entrySchema = z.strictObject(
     secret_file: text(/./, 'must be the path of the file with the signing secret').refine(isNoSecret, NO_SECRET),
     from: z.union([z.literal('head'), integer(0n, I64_MAX, FROM)], { error: FROM }).default('head'),
     batch: integer(1n, BATCH_OPS_MAX).optional(),
+    as: z.enum(SIGNED_FORMATS, `must be one of ${SIGNED_FORMATS.join(', ')}`).optional(),
+    api_version: text(/^(\d{4}-\d\d|unstable)$/, "must be a version of Shopify's API, such as 2026-10").optional(),
     payload: fieldSchema.optional(),
     headers: z.record(z.string().regex(/^x-[\w-]+$/i), fieldSchema, { error: HEADERS }).optional(),
     where: whereSchema.optional(),
@@ -91,17 +99,31 @@ export function parseWebhooks(bytes: Uint8Array, folder: string) {
   const entries = parsed.data.webhooks;
   const bytesMax = Math.min(BATCH_BYTES_MAX, Math.floor(ALL_BATCHES_BYTES / entries.length));
   const names = new Set<string>();
-  return entries.map(({ name, stream, url, secret_file, from, batch, park_on, payload: field, headers, where }, at) => {
+  return entries.map((entry, at) => {
+    const { name, stream, url, secret_file, from, batch, park_on, as: format, headers = {}, where } = entry;
     const refusal = (what: string): Fault => new Fault('misconfigured', `webhooks[${at}].${what}`);
     if (names.has(`${name}/${stream}`)) throw refusal('name: an earlier webhook of this stream has this name');
-    if (field && (batch ?? 1n) > 1n) throw refusal('batch: remove it, because "payload" sends one event per request');
-    if (headers && !field) throw refusal('headers: needs "payload", because a batch has several events');
-    const payload = field && { field, headers: headers ?? {} };
+    const conflict = findConflict(entry);
+    if (conflict !== null) throw refusal(conflict);
+    const vendorBody = format && (format in HEADER_FIELDS ? memberField('body') : WHOLE_RECORD);
+    const field = vendorBody ?? entry.payload;
+    const payload = field && { field, headers, vendor: format && { format, apiVersion: entry.api_version } };
     names.add(`${name}/${stream}`);
     const limits = { ops: payload ? 1 : Number(batch ?? 100n), bytes: bytesMax };
     const secretFile = path.resolve(folder, secret_file);
     return { name, stream, url, secretFile, from, limits, parkOn: park_on.map(Number), payload, where };
   });
+}
+
+function findConflict(entry: z.output<typeof entrySchema>): string | null {
+  const { stream, as: format, api_version, payload, batch = 1n, headers } = entry;
+  if (format && parseStreamName(stream) === null) return 'stream: must be TENANT.TABLE, because "as" forwards a table';
+  if (format && payload) return 'payload: remove it, because "as" sends the body that the vendor sent';
+  if (api_version && format !== 'shopify') return 'api_version: remove it, because only "as": "shopify" sends one';
+  if ((format || payload) && batch > 1n)
+    return `batch: remove it, because "${format ? 'as' : 'payload'}" sends one event per request`;
+  if (headers && !format && !payload) return 'headers: needs "payload", because a batch has several events';
+  return null;
 }
 
 /** Converts JSON to plain values for the schema, with integers as bigints and a filter as its text. */

@@ -6,7 +6,7 @@ import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { inspectDatabase } from '@tidemark/stores/maintenance';
 import { FIX_FILE } from '@tidemark/wire/checks';
 import type { Identity, LostFiles, RetentionCheck } from '@tidemark/wire/responses';
-import { ALL_SERVICES, type Service, SERVICES } from '../kit/addresses.ts';
+import { ALL_SERVICES, isLoopbackAddress, type Service, SERVICES } from '../kit/addresses.ts';
 import type { Api, HttpResponse } from '../kit/api.ts';
 import type { Call, Command, Host } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
@@ -127,7 +127,7 @@ async function checkRights(api: Api, isLocal: boolean): Promise<Finding> {
     return ok('rights', `${app} grants ${name}: ${rights.join('; ') || 'nothing'}`);
   }
   const address = (isLocal && process.env[setting]) || new URL(api.url).host;
-  return /^(127\.[\d.]+|localhost|\[::1\])(:|$)/.test(address)
+  return isLoopbackAddress(address)
     ? ok('rights', `${app} needs no token on its loopback address`)
     : warning(
         'rights',
@@ -153,12 +153,14 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
   const mismatch = host.image ? null : otherLog(env);
   const files = await Promise.all(storeFiles(env).map(checkFile));
   const deleted = await deletedTotals(env);
+  const { forwardingFindings } = await import('../webhook/forwarding.ts');
   const chosen = withStoreDefaults(env);
   const stores = services.flatMap((one) => STORE_CHOICES[one]).map((name) => chosen[name]);
   return [
     ...settings.flat(),
     ...(mismatch === null ? [] : [error('settings', mismatch, CORRECT)]),
     ...(deleted === null ? [] : [warning('tables', deleted, KEEP_THE_OPS)]),
+    ...forwardingFindings(env),
     ...(await growthNotes(env)),
     ...(stores.includes('embedded') || stores.includes('sqlite') ? [checkFolder(chosen.TIDEMARK_DATA)] : []),
     ...files,

@@ -20,3 +20,6 @@ export const CONSOLE: Listener = { app: 'console', setting: 'CONSOLE_ADDR', port
 export function localUrl({ setting, port }: Listener, env: NodeJS.ProcessEnv = process.env): string {
   return `http://${(env[setting] || `127.0.0.1:${port}`).replace(/^(0\.0\.0\.0|\[::\]):/, '127.0.0.1:')}`;
 }
+
+/** Takes a host, with or without a port. */
+export const isLoopbackAddress = (address: string): boolean => /^(127\.[\d.]+|localhost|\[::1\])(:|$)/.test(address);

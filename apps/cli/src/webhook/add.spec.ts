@@ -1,7 +1,9 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { writeTable } from '../table/files.ts';
 import { printedBy } from '../testing/printed.ts';
+import { forwardingFindings } from './forwarding.ts';
 
 const home = process.cwd();
 let folder: string;
@@ -9,6 +11,7 @@ beforeEach(() => process.chdir((folder = mkdtempSync(path.join(os.tmpdir(), 'tid
 afterEach(() => {
   process.chdir(home);
   delete process.env['RELAY_WEBHOOKS_FILE'];
+  delete process.env['TIDEMARK_TABLES_DIR'];
   rmSync(folder, { recursive: true });
 });
 
@@ -44,4 +47,45 @@ test('a file with a mistake is left alone', async () => {
   writeFileSync('webhooks.json', '[]');
   expect(await add('a')).toMatchObject({ code: 1, stderr: expect.stringContaining('webhooks.json: the document') });
   expect(readdirSync('.')).toEqual(['webhooks.json']);
+});
+
+describe('--as', () => {
+  function setSender(format: string | null, table = 'orders'): void {
+    process.env['TIDEMARK_TABLES_DIR'] = 'tables';
+    writeTable({ folder: 'tables', tenant: '0', table }, format === null ? {} : { sender: { format, secret: 's' } });
+  }
+
+  test.each([
+    ['paypal', 'stripe', 'orders', 'as: must be one of'],
+    ['stripe', 'github', 'orders', "the table's sender is github, not stripe"],
+    ['stripe', null, 'orders', 'no sender that signs'],
+    ['stripe', 'stripe', 'other', 'has no table orders'],
+    ['shopify', 'shopify', 'orders', 'give --api-version'],
+  ])('%s is refused if the sender is %s and the table %s', async (format, sender, table, problem) => {
+    setSender(sender, table);
+    expect(await add('a', '--as', format)).toMatchObject({ code: 2, stderr: expect.stringContaining(problem) });
+    expect(readdirSync('.')).toEqual(['tables']);
+  });
+
+  test('says who can get a request signed, and what the library refuses', async () => {
+    setSender('linear');
+    const { stdout } = await add('a', '--as', 'linear');
+    expect(stdout).toMatch(/also through \/v1\/ingest.*older than 60 seconds.*upgrade all relays/s);
+  });
+
+  test('doctor warns of an open address without authentication, and finds a table with another sender', async () => {
+    setSender('shopify');
+    await add('plain');
+    await add('a', '--as', 'shopify', '--api-version', '2026-10');
+    const env = { RELAY_WEBHOOKS_FILE: 'webhooks.json', TIDEMARK_TABLES_DIR: 'tables', TIDEMARK_AUTH: 'none' };
+    expect(forwardingFindings({ ...env, INGEST_ADDR: '127.0.0.1:1', RELAY_ADDR: '[::1]:2' })).toEqual([]);
+    expect(forwardingFindings({ ...env, INGEST_ADDR: '0.0.0.0:1', TIDEMARK_AUTH: 'tokens' })).toEqual([]);
+    const what = 'anyone who can reach 0.0.0.0:1 can have the webhook a of 0.orders sign a request as shopify';
+    for (const setting of ['INGEST_ADDR', 'RELAY_ADDR'])
+      expect(forwardingFindings({ ...env, [setting]: '0.0.0.0:1' })).toMatchObject([{ level: 'warning', what }]);
+    setSender('stripe');
+    expect(forwardingFindings(env)).toMatchObject([
+      { level: 'error', what: expect.stringContaining('is stripe, not') },
+    ]);
+  });
 });

@@ -6,8 +6,10 @@ import { checkJson } from '@tidemark/wire';
 import { ENV_FILE } from '../config.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
 import { EXIT, messageOf, Problem, sayAll, sayJson, usage } from '../kit/terminal.ts';
+import { folderOfTables } from '../table/commands.ts';
 import { type Members, parseExactly, writeMembers } from '../table/files.ts';
 import { ensureSecret } from '../table/sender.ts';
+import { checkForwarding } from './forwarding.ts';
 
 export function add(call: Call): void {
   const [stream, name, url] = call.args;
@@ -18,9 +20,11 @@ export function add(call: Call): void {
   if (others.some((one) => one.stream === stream && one.name === name))
     throw new Problem(`the webhook ${name} of ${stream} exists, and was not changed: edit ${file}`);
   const secret = `webhook-secrets/${name}@${encodeURIComponent(stream)}`;
-  const entry = entryText(call, { name, stream, url, secret_file: secret });
+  const { as: format, 'api-version': apiVersion } = call.values;
+  const entry = entryText(call, { name, stream, url, secret_file: secret, as: format, api_version: apiVersion });
   const all = [...others.map((one) => JSON.stringify(one)), entry];
   const webhooks = entriesIn(() => `{"webhooks":[${all.join()}]}`, '', EXIT.usage);
+  const notes = format === undefined ? [] : checkForwarding({ stream, format, apiVersion }, folderOfTables());
   const secretFile = path.join(path.dirname(file), secret);
   const written = [
     // The secret comes first, because a relay refuses a file that names a missing one.
@@ -28,10 +32,11 @@ export function add(call: Call): void {
     writeMembers(file, { webhooks }),
     ...(named ? [] : [addSetting(`RELAY_WEBHOOKS_FILE=${file}`)]),
   ];
-  if (call.json) return sayJson({ stream, name, secret_file: secretFile, written });
+  if (call.json) return sayJson({ stream, name, secret_file: secretFile, written, ...(format && { notes }) });
   sayAll([
     ...written.map((one) => `wrote ${one}`),
-    `secret: give the receiver the line in ${secretFile}`,
+    `secret: give the receiver the line in ${secretFile}${format ? ", in place of the vendor's secret" : ''}`,
+    ...notes,
     ...(stream.includes('.') ? [] : [`if ${stream} is a table, change the stream to TENANT.${stream} in ${file}`]),
     ...(named ? [] : ['if tidemark start is running, restart it once: it has no webhooks file yet']),
   ]);

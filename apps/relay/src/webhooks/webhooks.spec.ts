@@ -47,6 +47,15 @@ describe('the file', () => {
     expect(one).toMatchObject({ limits: { ops: 1 }, payload, where: [{ field: 'n', test: 'eq', value: '0.5' }] });
   });
 
+  test('gives a vendor the text of a secret as its key, also if another webhook decodes the same file', async () => {
+    const secrets = new WebhooksFile(file, new ManualTime());
+    const secretFile = path.join(folder, 'secret');
+    const keys = [...(await secrets.keysIn(secretFile)), ...(await secrets.keysIn(secretFile, 'stripe'))];
+    expect(keys.map((key) => key.symmetricKeySize)).toEqual([16, 30]);
+    const [one] = await read(fileWith({ ...CRM, stream: '0.t', as: 'github', secret_file: 'wrong' }));
+    expect(one).toMatchObject({ limits: { ops: 1 }, payload: { field: { path: ['body'] } } });
+  });
+
   test('takes long secrets on lines of their own, with a byte order mark and CRLF', async () => {
     const secrets = path.join(folder, 'two');
     writeFileSync(secrets, `\ufeffwhsec_${'A'.repeat(64)}\r\nwhsec_${'B'.repeat(88)}\r\n`);
@@ -79,6 +88,11 @@ describe('the file', () => {
     [fileWith({ ...CRM, payload: '', headers: { host: 'a' } }), 'webhooks[0].headers.host: must map header names'],
     [fileWith({ ...CRM, where: 'paid' }), 'webhooks[0].where: expected a JSON object'],
     [fileWith({ ...CRM, where: { n: { gt: 2, lt: 1 } } }), 'webhooks[0].where: the conditions on "n" can never'],
+    [fileWith({ ...CRM, as: 'paypal' }), 'webhooks[0].as: must be one of standard-webhooks, github'],
+    [fileWith({ ...CRM, as: 'stripe' }), 'webhooks[0].stream: must be TENANT.TABLE'],
+    [fileWith({ ...CRM, stream: '0.t', as: 'stripe', payload: '' }), 'webhooks[0].payload: remove it'],
+    [fileWith({ ...CRM, stream: '0.t', as: 'stripe', batch: 2 }), 'webhooks[0].batch: remove it, because "as"'],
+    [fileWith({ ...CRM, api_version: '2026-10' }), 'webhooks[0].api_version: remove it'],
     [fileWith(CRM, CRM), 'webhooks[1].name: an earlier webhook of this stream has this name'],
     [fileWith({ ...CRM, secret_file: 'none' }), `webhooks[0].secret_file: ${folder}/none is missing`],
     [

@@ -11,7 +11,7 @@ import type { Preparation, Prepared } from './run-steps.ts';
 
 export const PREPARATIONS: Readonly<Record<string, Preparation>> = {
   'docs/export.md': async (folder) => ({ env: await duckDbEnv(folder) }),
-  'docs/handlers.md': expressAndSvix,
+  'docs/handlers.md': expressAndStripe,
   'docs/operating/buckets.md': bucket,
   'docs/operating/migrating.md': logOfAnotherRelay,
   'docs/tutorial.md': checkoutAndVite,
@@ -31,8 +31,8 @@ const OTHER_LOG = `
     ('notes', 1, 1, 'a', 1, 42, 'task', 'item', 'flour', 'title', 'set', '"Order 1 kg"', 'mira', ''),
     ('notes', 2, 1, 'b', 2, 42, 'task', 'item', 'flour', 'title', 'set', '"Order 2 kg"', 'mira', '');`;
 
-async function expressAndSvix(folder: string): Promise<Prepared> {
-  symlinkSync(await onDemand('express', 'svix'), path.join(folder, 'node_modules'));
+async function expressAndStripe(folder: string): Promise<Prepared> {
+  symlinkSync(await onDemand('express', 'stripe'), path.join(folder, 'node_modules'));
   return {};
 }
 
