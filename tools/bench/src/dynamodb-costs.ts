@@ -24,6 +24,8 @@ const PRICES: Cost = { write: 0.625, read: 0.125, polls: 0.2 };
 const KINDS = ['write', 'read', 'polls'] as const;
 const TABLE = { revision: 1, totals: { per_customer: { by: ['customer'], sum: ['amount'] } } };
 const IDLE_MS = process.argv.includes('--quick') ? 10_000 : 60_000;
+const STEADY = { rate: 100, leadEvents: 400, events: process.argv.includes('--quick') ? 1000 : 3000 };
+const LATE_MS_MAX = 1500;
 const HOUR_MS = 3_600_000;
 
 const build = await thisBuild();
@@ -58,6 +60,12 @@ try {
     printRow(name, await measure(batches * events, () => post(ingest, batches, events, bytes), idle), 1e6, 'a million');
   const repeat = async () => assert.equal((await send(ingest, sent - 500, 500, 2000)).duplicates, 500);
   printRow('a duplicate', await measure(500, repeat, idle), 1e6, 'a million');
+  printRow(
+    `an event of 300 bytes, singly at ${STEADY.rate} a second`,
+    await measureSteady(ingest, idle),
+    1e6,
+    'a million',
+  );
   printRow('an idle hour', idle, 730, 'a month');
   await verify(fold);
 } finally {
@@ -100,24 +108,48 @@ async function measure(count: number, work: () => Promise<void>, idleHour?: Cost
   return cost;
 }
 
+/** Sends single events at even intervals, without waiting for the responses. */
+async function measureSteady(ingest: string, idleHour: Cost): Promise<Cost> {
+  const requests: Promise<unknown>[] = [];
+  const beganAtMs = performance.now();
+  const flow = async (events: number): Promise<void> => {
+    for (let nth = 0; nth < events; nth++) {
+      await sleep(Math.max(0, beganAtMs + (1000 * requests.length) / STEADY.rate - performance.now()));
+      requests.push(send(ingest, sent++, 1, 300).then(({ succeeded }) => succeeded, String));
+    }
+  };
+  await flow(STEADY.leadEvents);
+  const cost = await measure(STEADY.events, () => flow(STEADY.events), idleHour);
+  const endedAtMs = performance.now();
+  for (const succeeded of await Promise.all(requests)) assert.equal(succeeded, 1);
+  await untilFolded();
+  const lateMs = Math.round(performance.now() - endedAtMs);
+  if (lateMs > LATE_MS_MAX) console.error(`The services were ${lateMs} ms behind, so the next row is too low.`);
+  return cost;
+}
+
 /** Sends each batch when the one before is folded. */
 async function post(ingest: string, batches: number, events: number, bytes: number): Promise<void> {
-  // A read through the services would be counted.
-  const mark = { TableName: 'tidemark_views', Key: { stream_id: { S: '0.usage' }, sk: { S: '.mark' } } };
-  const folded = async () => (await direct.send(new GetItemCommand(mark))).Item?.['shown']?.M?.['folded_through']?.N;
   for (let batch = 0; batch < batches; batch++) {
     assert.equal((await send(ingest, sent, events, bytes)).succeeded, events);
     sent += events;
-    const signal = AbortSignal.timeout(120_000);
-    while ((await folded()) !== `${sent}`) await sleep(50, undefined, { signal });
+    await untilFolded();
   }
+}
+
+async function untilFolded(): Promise<void> {
+  // A read through the services would be counted.
+  const mark = { TableName: 'tidemark_views', Key: { stream_id: { S: '0.usage' }, sk: { S: '.mark' } } };
+  const folded = async () => (await direct.send(new GetItemCommand(mark))).Item?.['shown']?.M?.['folded_through']?.N;
+  const signal = AbortSignal.timeout(120_000);
+  while ((await folded()) !== `${sent}`) await sleep(50, undefined, { signal });
 }
 
 async function send(ingest: string, first: number, length: number, bytes: number) {
   const text = 'x'.repeat(bytes - 60);
   const events = Array.from({ length }, (_, nth) => ({
     event_id: `e${first + nth}`,
-    customer: `c${nth % 10}`,
+    customer: `c${(first + nth) % 10}`,
     amount: 1,
     text,
   }));

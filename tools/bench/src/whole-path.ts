@@ -4,9 +4,11 @@ import { strict as assert } from 'node:assert';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { median } from './measure/median.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { fillQueue, pushBeside, timeAppend } from './whole-path/backlog.ts';
 import type { Ids } from './whole-path/events.ts';
+import { type Figures, Singles } from './whole-path/singles.ts';
 import {
   Baseline,
   type Build,
@@ -27,25 +29,30 @@ Words select what is run. Where no word of a group is given, all of the group ar
   systems  totals (Tidemark without documents), documents, equal (a table with a total), bare (only the table)
   jobs     batches  4 writers post batches of 1,000: the first 300,000 events, and the last 300,000 of 1.5 million
            singly   64 writers post 30,000 single events
+           steady   single events arrive at 200 a second: what one costs, and its time to the total
+           waiting  one sender, and then four, post 300 single events and wait for the total after each
+           lone     the times of an idle tenant's single event
            push     the time from a push to its document, on idle services
            backlog  the same while 10^6 events wait in the queue
            memory   the peak memory of the services with 200 MB of large events in the queue
-Ids and systems apply to batches and singly.
+Ids and systems apply to batches and singly. Steady, waiting and lone run without documents.
 
-  --release         also runs the last release, with documents; in batches only for the first 300,000 events
+  --release         also runs the last release; in batches and singly with documents, and for at most 300,000 events
   --against FOLDER  also runs the built services of another checkout
   --events NUMBER   ends the batches after so many events, with one table below 600,000; also bounds singly and backlog
+  --rate NUMBER     events a second in steady, from 10 to 9999
   --quick           very few events, to see that it works
   --profile FOLDER  the services write processor profiles there
 
 Examples:
   npm run bench -- whole-path embedded batches random totals equal
+  npm run bench -- whole-path postgres steady --release
   npm run bench -- whole-path postgres singly --release --events 10000`;
 
 const STORES = ['embedded', 'postgres'] as const;
 const IDS = ['random', 'ascending'] as const;
 const SYSTEMS = ['totals', 'documents', 'equal', 'bare'] as const;
-const JOBS = { batches, singly, push, backlog, memory };
+const JOBS = { batches, singly, steady, waiting, lone, push, backlog, memory };
 const BATCHES: Load = { writers: 4, batch: 1000 };
 const SINGLY: Load = { writers: 64, batch: 1 };
 const FULL = {
@@ -57,6 +64,11 @@ const FULL = {
   starts: 11,
   besideMs: 10_000,
   largeBytes: 200e6,
+  warmUp: 6000,
+  steady: { leadMs: 3000, measuredMs: 5000 },
+  singlesTurns: 3,
+  awaited: 300,
+  lone: 11,
 };
 const QUICK = {
   first: 6000,
@@ -67,8 +79,16 @@ const QUICK = {
   starts: 1,
   besideMs: 500,
   largeBytes: 2e6,
+  warmUp: 600,
+  steady: { leadMs: 2500, measuredMs: 2000 },
+  singlesTurns: 1,
+  awaited: 20,
+  lone: 1,
 };
 const TURNS = 5;
+const STEADY_RATE = 200;
+/** After this time without events, a relay has given up the tenant's queue. */
+const IDLE_MS = 3000;
 const PUSH_PAUSE_MS_MAX = 40;
 const TIME_COLUMNS = ['Pushes', 'To the document, ms: p50', 'p90', 'Longest'];
 const LARGE_EVENT_BYTES = [8000, 900_000];
@@ -94,7 +114,7 @@ printJson('whole-path', new Map([...figures, ...ratios]), [...ratios.values()][0
 
 function readArguments() {
   const [flag, text] = [{ type: 'boolean' }, { type: 'string' }] as const;
-  const options = { release: flag, quick: flag, help: flag, events: text, profile: text, against: text };
+  const options = { release: flag, quick: flag, help: flag, events: text, rate: text, profile: text, against: text };
   try {
     const parsed = parseArgs({ options, allowPositionals: true });
     const unknown = parsed.positionals.find(
@@ -102,6 +122,7 @@ function readArguments() {
     );
     if (unknown !== undefined) throw new Error(`${unknown} is none of the words below.`);
     if (!/^[1-9]\d*000$/.test(parsed.values.events ?? '1000')) throw new Error('--events takes a multiple of 1000.');
+    if (!/^[1-9]\d{1,3}$/.test(parsed.values.rate ?? '10')) throw new Error('--rate takes a number from 10 to 9999.');
     if (!parsed.values.help) return parsed;
     console.log(HELP);
     process.exit(0);
@@ -148,6 +169,83 @@ async function singly(store: Store): Promise<void> {
     await inTurns(systems, SINGLY, turn, turn);
     await report(`${store}, singly, ${ids} ids`, await inTurns(systems, SINGLY, events, turn));
   });
+}
+
+async function steady(store: Store): Promise<void> {
+  const load = { ...sizes.steady, rate: Number(flags.rate ?? STEADY_RATE) };
+  const systems = [...withoutDocuments(store), new Baseline(store, 'random', true)];
+  await withSingles(systems, async (all) => {
+    await inTurns(systems, SINGLY, sizes.warmUp, sizes.warmUp);
+    const turns = all.map((): Figures[] => []);
+    for (let turn = 1; turn <= sizes.singlesTurns; turn++) {
+      console.error(`Turn ${turn} of ${sizes.singlesTurns} at ${load.rate} events a second`);
+      for (const [nth, singles] of all.entries()) turns[nth]!.push(await singles.steadyTurn(load));
+    }
+    const columns: Figures[] = [];
+    for (const [nth, { system, times }] of all.entries()) {
+      const syncs = store === 'embedded' ? await new Singles(system).tracedTurn(load) : [];
+      columns.push(new Map([...mediansOf(turns[nth]!), ...syncs, ...times]));
+    }
+    reportSingles(`${store}, one of ${load.rate} events a second`, systems, columns);
+  });
+}
+
+/** Each number of senders gets new services, as an integration test does. */
+async function waiting(store: Store): Promise<void> {
+  for (const senders of [1, 4]) {
+    const systems = withoutDocuments(store);
+    await withSingles(systems, async (all) => {
+      const columns: Figures[] = [];
+      for (const singles of all) {
+        const ms = await singles.waitingTurn({ senders, events: sizes.awaited, pauseMs: 0 });
+        columns.push(new Map([[`The first ${sizes.awaited} events, ms`, ms], ...singles.times]));
+      }
+      reportSingles(`${store}, waiting senders: ${senders}`, systems, columns);
+    });
+  }
+}
+
+async function lone(store: Store): Promise<void> {
+  const systems = withoutDocuments(store);
+  const load = { senders: 1, events: 1, pauseMs: IDLE_MS / systems.length };
+  await withSingles(systems, async (all) => {
+    for (const system of systems) await new Singles(system).waitingTurn({ ...load, events: 20, pauseMs: 0 });
+    await sleep(IDLE_MS);
+    for (let turn = 0; turn < sizes.lone; turn++) for (const singles of all) await singles.waitingTurn(load);
+    const columns = all.map(({ times }) => times);
+    reportSingles(`${store}, a lone event`, systems, columns);
+  });
+}
+
+function withoutDocuments(store: Store): System[] {
+  return builds.map((build) => new Tidemark(build, store, 'random', false));
+}
+
+function withSingles(systems: readonly System[], measure: (all: readonly Singles[]) => Promise<void>): Promise<void> {
+  return whileRunning(systems, async () => {
+    await measure(systems.map((system) => new Singles(system)));
+    await Promise.all(systems.map((system) => system.verify()));
+  });
+}
+
+function mediansOf(turns: readonly Figures[]): Figures {
+  return new Map([...turns[0]!.keys()].map((name) => [name, median(turns.map((turn) => turn.get(name)!))]));
+}
+
+/** Prints a column for each system, with the rows that the first has. */
+function reportSingles(title: string, systems: readonly System[], columns: readonly Figures[]): void {
+  const rows: string[][] = [];
+  for (const [row, ours] of columns[0]!) {
+    const values = columns.map((column) => column.get(row));
+    rows.push([row, ...values.map(figure)]);
+    for (const [nth, { name }] of systems.entries()) {
+      const value = values[nth];
+      if (!value || row.startsWith('-')) continue;
+      figures.set(`${title}: ${row}: ${name}`, value);
+      if (nth > 0) ratios.set(`${title}: ${row} / ${name}`, ours / value);
+    }
+  }
+  printMarkdown([title, ...systems.map(({ name }) => name)], rows);
 }
 
 /** Measures the chosen systems, on new stores for each kind of ids. */

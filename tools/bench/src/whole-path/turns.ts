@@ -86,15 +86,18 @@ export function bodiesOf(system: System, { writers, batch, bytes }: Load, events
 export async function post(system: System, bodies: readonly (readonly Body[])[]): Promise<void> {
   const write = async (own: readonly Body[]) => {
     const connection = await Connection.open(system.endpoint);
-    for (const { text, events } of own) {
-      const type = events === 1 ? 'application/json' : 'application/x-ndjson';
-      const { status, body } = await connection.post('/v1/ingest?table=events', text, type);
-      const isStored = status === 200 && body.includes(events === 1 ? '"ok":true' : `"succeeded":${events}`);
-      if (!isStored) assert.fail(`${system.name} answered ${status}: ${body.toString().slice(0, 500)}`);
-    }
+    for (const body of own) await postBody(system, connection, body);
     connection.close();
   };
   await Promise.all(bodies.map(write));
+}
+
+/** Throws unless all its events are stored. */
+export async function postBody(system: System, connection: Connection, { text, events }: Body): Promise<void> {
+  const type = events === 1 ? 'application/json' : 'application/x-ndjson';
+  const { status, body } = await connection.post('/v1/ingest?table=events', text, type);
+  const isStored = status === 200 && body.includes(events === 1 ? '"ok":true' : `"succeeded":${events}`);
+  if (!isStored) assert.fail(`${system.name} answered ${status}: ${body.toString().slice(0, 500)}`);
 }
 
 /** For all events that the system has. */

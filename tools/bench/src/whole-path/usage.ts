@@ -64,12 +64,36 @@ export async function keptBytesOf(server: Server): Promise<number> {
     const sizes = "SELECT sum(pg_total_relation_size(relid)) FROM pg_stat_user_tables WHERE relname NOT LIKE 'queue%'";
     return Number((await client.query(sizes).finally(() => client.end())).rows[0].sum);
   }
-  let bytes = diskBytesOf(server, 'dedupe/*');
-  for (const file of globSync(path.join(server.folder, 'data/*.sqlite'))) {
-    const db = new Sqlite(file, { readonly: true });
-    const read = (name: string) => db.pragma(name, { simple: true }) as number;
-    bytes += (read('page_count') - read('freelist_count')) * read('page_size');
-    db.close();
-  }
+  const files = globSync(path.join(server.folder, 'data/*.sqlite'));
+  return files.reduce((bytes, file) => bytes + usedBytes(file), diskBytesOf(server, 'dedupe/*'));
+}
+
+/** The size of the op log in the server's data folder, without its free pages. */
+export function sqliteLogBytes(server: Server): number {
+  return usedBytes(path.join(server.folder, 'data/relay.sqlite'));
+}
+
+function usedBytes(file: string): number {
+  const db = new Sqlite(file, { readonly: true });
+  const read = (name: string) => db.pragma(name, { simple: true }) as number;
+  const bytes = (read('page_count') - read('freelist_count')) * read('page_size');
+  db.close();
   return bytes;
+}
+
+type PostgresCounters = Readonly<Record<'transactions' | 'syncs' | 'walBytes', number>>;
+
+/** Postgres 18 has no `wal_sync`, so its syncs are NaN. */
+const COUNTERS = `
+  SELECT (SELECT sum(xact_commit) FROM pg_stat_database)::float8 AS transactions,
+    coalesce(to_jsonb(wal) ->> 'wal_sync', 'NaN')::float8 AS syncs,
+    (pg_current_wal_insert_lsn() - '0/0')::float8 AS "walBytes"
+  FROM pg_stat_wal AS wal`;
+
+/** What the server has done so far. The transactions include those that only read. */
+export async function postgresCounters(server: Server): Promise<PostgresCounters> {
+  const client = new pg.Client(server.endpoint);
+  await client.connect();
+  const { rows } = await client.query<PostgresCounters>(COUNTERS).finally(() => client.end());
+  return rows[0]!;
 }
