@@ -7,6 +7,7 @@ export * from './fault.ts';
 export * from './limits.ts';
 export * from './log-limiter.ts';
 export * from './lru-map.ts';
+export * from './pace.ts';
 export * from './problems.ts';
 export * from './secret-text.ts';
 export * from './shared-texts.ts';

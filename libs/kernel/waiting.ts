@@ -1,5 +1,8 @@
 import type { Random, Sleeper } from './environment.ts';
 
+/** An abort without a reason builds an exception with a stack trace. */
+const WOKEN = 'woken';
+
 /**
  * Lets callers sleep until something changes. To miss no change between a look and the wait, note `wakes` before the
  * look:
@@ -23,7 +26,7 @@ export class WaitQueue {
 
   wakeAll(): void {
     this.#wakes++;
-    for (const waiting of this.#waiting) waiting.abort();
+    for (const waiting of this.#waiting) waiting.abort(WOKEN);
   }
 
   /**
@@ -33,7 +36,7 @@ export class WaitQueue {
   async wait(sleeper: Sleeper, ms: number, signal?: AbortSignal, seen = this.#wakes): Promise<void> {
     if (this.#wakes !== seen || signal?.aborted) return;
     const woken = new AbortController();
-    const wake = (): void => woken.abort();
+    const wake = (): void => woken.abort(WOKEN);
     this.#waiting.add(woken);
     signal?.addEventListener('abort', wake, { once: true });
     await sleeper.sleep(ms, woken.signal);

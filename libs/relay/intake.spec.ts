@@ -7,6 +7,7 @@ import type { Op } from '@tidemark/wire';
 import { encodeEvent, idempotencyKey, occurrenceKey } from '@tidemark/wire';
 import { eventOp } from './event-op.ts';
 import { Intake, type IntakeOptions, MigratingIntake } from './intake.ts';
+import { queueLease } from './queue-leases.ts';
 import { partOf } from './queue-shares.ts';
 import { routerOf } from './testing/router.ts';
 
@@ -227,6 +228,76 @@ test('OPS-4: what is in hand of a broken stream has an end, and then the tenant 
   world.opStore.broken = null;
   await world.pass(3000);
   expect([(await world.log('0.hot')).length, (await world.log('0.calm')).length]).toEqual([600, 1]);
+});
+
+describe('a busy queue', () => {
+  let ids: string[];
+  let stop: AbortController;
+  let intake: Intake;
+
+  async function publish(count: number, more: object = {}): Promise<void> {
+    for (let nth = 0; nth < count; nth++) {
+      const id = `e${ids.length}`;
+      ids.push(id);
+      await world.publish(id, 'events', more);
+    }
+  }
+
+  /** Each millisecond gives the relay time for all its steps. */
+  async function passSlowly(ms: number): Promise<void> {
+    for (let passed = 0; passed < ms; passed++) await world.pass(1);
+  }
+
+  const storedIds = async (): Promise<string[]> => (await world.log()).map(({ targetId }) => targetId);
+
+  // After 100 events a second, each test begins in the middle of a pause.
+  beforeEach(async () => {
+    ids = [];
+    stop = new AbortController();
+    intake = world.start(world.relay(), stop.signal);
+    for (let ms = 0; ms < 1450; ms += 10) {
+      await publish(1);
+      await world.pass(10);
+    }
+    expect(world.counts.appended).toBeLessThan(ids.length);
+  });
+
+  test('BRK-5: is appended ten times a second, in order', async () => {
+    expect(world.opStore.sizes.slice(-3)).toEqual([10, 10, 10]);
+    await passSlowly(100);
+    expect(await storedIds()).toEqual(ids);
+  });
+
+  test('has no pause after a full fetch', async () => {
+    await publish(1500);
+    await passSlowly(100);
+    expect(await storedIds()).toEqual(ids);
+  });
+
+  test('has no pause after a fetch of many bytes', async () => {
+    await publish(6, { text: 'x'.repeat(100_000) });
+    await passSlowly(80);
+    await publish(1);
+    await passSlowly(2);
+    expect(await storedIds()).toEqual(ids);
+  });
+
+  test('is not idle during a pause', async () => {
+    const appendedWhenIdle = intake.waitUntilIdle(5000, stop.signal).then(() => world.counts.appended);
+    await world.pass(1000);
+    expect(await appendedWhenIdle).toBe(ids.length);
+  });
+
+  test('BRK-5: is released at once by a relay that stops in a pause, and the next one continues', async () => {
+    const holder = async () => (await world.broker.heldLeases()).get(queueLease(TENANT));
+    expect(await holder()).toBe('relay-1');
+    stop.abort();
+    await passSlowly(2);
+    expect(await holder()).toBeUndefined();
+    world.start();
+    await world.pass(1000);
+    expect([await storedIds(), world.counts.repeated]).toEqual([ids, 0]);
+  });
 });
 
 describe('batches that grow', () => {

@@ -40,6 +40,7 @@ import { PostgresConsumer } from './consume.ts';
 import { DECLINED, JointPublisher } from './joint-publish.ts';
 import { acquireLease, heldLeases, leaseOwner, leaseTerm, leaseTerms } from './leases.ts';
 import { Notifications } from './notify.ts';
+import { PacedNotifier } from './paced-notifier.ts';
 import { Publisher } from './publish.ts';
 import { QueueTail } from './queue-tail.ts';
 import {
@@ -303,7 +304,9 @@ class PostgresBroker implements PostgresQueues {
     this.#queues.set(tenant, queue);
     const { clock, sleeper, random } = this.#options;
     const parts = { connection: this.#connection, clock, duplicateWindowMs: this.duplicateWindowMs };
-    const tail = new QueueTail(queue.id, { ...parts, onStored: () => this.#notifications.changed(queue.id) });
+    const notify = (): void => this.#notifications.changed(queue.id);
+    const notifier = new PacedNotifier(notify, clock, sleeper, this.#stopping.signal);
+    const tail = new QueueTail(queue.id, { ...parts, onStored: (messages) => notifier.published(messages) });
     return new Publisher(tail, { sleeper, random });
   }
 

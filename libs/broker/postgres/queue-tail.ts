@@ -16,7 +16,7 @@ export interface TailParts {
   readonly clock: Clock;
   readonly duplicateWindowMs: number;
   /** Called when messages were stored. */
-  onStored(): void;
+  onStored(messages: number): void;
 }
 
 /** A message with the bytes of its key, and with what it counts against the budget. */
@@ -147,7 +147,7 @@ export class QueueTail {
     if (nth !== null && seq !== null) {
       const keys = entries.map(({ key }) => key);
       this.#learn(nth, seq, keys);
-      this.#parts.onStored();
+      this.#parts.onStored(entries.length);
       return { kind: 'stored', seq };
     }
     if (knownIds) return { kind: 'known_ids', keys: uuidsIn(knownIds) as Buffer[] };

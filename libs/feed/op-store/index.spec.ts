@@ -102,6 +102,15 @@ describe('a notification of an append', () => {
     expect(streamsOf(await unrung)).toEqual(['unrung']);
   });
 
+  test('makes frequent polls unnecessary', async () => {
+    const { store, time, feed } = await belled();
+    const polls = jest.spyOn(store, 'changes');
+    const reading = feed.read(10, 200);
+    for (let ms = 0; ms < 200; ms += 10) await pass(time, 10);
+    await reading;
+    expect(polls).toHaveBeenCalledTimes(2);
+  });
+
   test('FLD-3: during a poll leads to another poll at once', async () => {
     const { store, time, feed, ring } = await belled();
     const changes = store.changes.bind(store);

@@ -14,7 +14,7 @@ export interface OpStoreFeedOptions {
   readonly sleeper: Sleeper;
   /** Notifications of appends: the store's own, or those of a broker. The log is polled as well. */
   readonly bells?: readonly Bell[];
-  /** First wait after a change; doubles while nothing changes, up to pollMsMax. */
+  /** First wait after a change; doubles while nothing changes, up to pollMsMax. Default: 2, or 250 with notifications. */
   readonly pollMsMin?: number;
   /** Default: 100, or 1000 with notifications. */
   readonly pollMsMax?: number;
@@ -22,13 +22,15 @@ export interface OpStoreFeedOptions {
 
 const POLL_MS_MIN = 2;
 const POLL_MS_MAX = 100;
+const NOTIFIED_POLL_MS_MIN = 250;
 const NOTIFIED_POLL_MS_MAX = 1000;
 
 /** A feed that reads the log itself. Closing it leaves the store open. */
 export async function connectOpStoreFeed(options: OpStoreFeedOptions): Promise<Feed> {
-  const { bells = [], pollMsMin = POLL_MS_MIN } = options;
+  const { bells = [] } = options;
   const appends = new WaitQueue();
   const watches = await watchesOf(bells, () => appends.wakeAll());
+  const pollMsMin = options.pollMsMin ?? (watches.length > 0 ? NOTIFIED_POLL_MS_MIN : POLL_MS_MIN);
   const pollMsMax = options.pollMsMax ?? (watches.length > 0 ? NOTIFIED_POLL_MS_MAX : POLL_MS_MAX);
   return new OpStoreFeed({ ...options, appends, watches, pollMsMin, pollMsMax });
 }
