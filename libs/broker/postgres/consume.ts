@@ -148,7 +148,7 @@ export class PostgresConsumer implements Consumer {
     type Fresh = [...Row, version: bigint | null, through: bigint, dueUs: bigint];
     const most = Math.min(max, IN_FLIGHT_MAX - Number(countOf(runs)));
     const values = [this.#queue.id, through, most, this.#id, version, openOf(runs), this.#ackWaitUs];
-    const statement = { text: FRESH, values };
+    const statement = { text: FRESH, values, keepsPlan: true };
     const [rows = []] = most > 0 ? await this.#parts.connection.write<Fresh>([statement], { sync: 'never' }) : [];
     const [first] = rows;
     // Others may have taken what is new: then their place is the newer one.
@@ -210,7 +210,9 @@ export class PostgresConsumer implements Consumer {
   async #move({ version }: Place, sync: 'commit' | 'never', change: Change): Promise<boolean> {
     const { through, runs, settled, bytes } = change;
     const values = [this.#id, version, settled, bytes, openOf(runs), through];
-    const [rows = []] = await this.#parts.connection.write<[bigint]>([{ text: MOVE, values }], { sync });
+    const [rows = []] = await this.#parts.connection.write<[bigint]>([{ text: MOVE, values, keepsPlan: true }], {
+      sync,
+    });
     const next = rows[0]?.[0];
     if (next === undefined) this.#forget();
     else this.#moved({ version: next, through, runs });
@@ -224,7 +226,7 @@ export class PostgresConsumer implements Consumer {
 
   async #look(): Promise<Place> {
     type Look = [version: bigint, through: bigint, open: bigint[], nowUs: bigint];
-    const [row] = await this.#parts.connection.read<Look>({ text: PLACE, values: [this.#id] });
+    const [row] = await this.#parts.connection.read<Look>({ text: PLACE, values: [this.#id], keepsPlan: true });
     if (row === undefined) throw new Fault('corrupt', `${this.#queue.name} has lost a consumer`);
     const [version, through, open, nowUs] = row;
     this.#aheadUs = nowUs - microseconds(this.#parts.clock.monotonic());

@@ -1,4 +1,10 @@
-import { Proxy, ScratchSchema, closeAfterTest, requireStandby } from '@tidemark/driver/postgres/testing';
+import {
+  Proxy,
+  ScratchSchema,
+  closeAfterTest,
+  requireStandby,
+  expectPlansToSurviveGrowth,
+} from '@tidemark/driver/postgres/testing';
 import { until } from '@tidemark/kernel/testing';
 import { serverTests, startedHere, type PresentService } from '@tidemark/tools-services/testing';
 import pg from 'pg';
@@ -181,3 +187,27 @@ jointTest('ING-2: the plan that was made for tiny tables reads as few rows of la
   // Scans would read 20,000 rows of each table.
   expect((await schema.query(counts)).rows[0].read).toBeLessThan(2000);
 });
+
+for (const statistics of ['missing', 'of tiny tables'])
+  jointTest(
+    `a consumer's kept plans suit a queue of many single events, with statistics ${statistics}`,
+    async ({ open, schema }) => {
+      for (const table of ['queue_batches', 'queue_places']) {
+        await schema.query(`ALTER TABLE ${table} SET (autovacuum_enabled = off)`);
+        if (statistics !== 'missing') await schema.query(`VACUUM ANALYZE ${table}`);
+      }
+      const { broker, publish } = await open({ poolMax: 1 });
+      const consumer = await join(broker);
+      const ids = numbered('id-', 202);
+      const passEvents = async (count: number): Promise<void> => {
+        const texts = ids.splice(0, count);
+        for (const text of texts) await publish([text]);
+        expect(await drain(consumer)).toHaveLength(count);
+      };
+      const grow = async (): Promise<void> => {
+        await passEvents(200);
+        await schema.query(`INSERT INTO queue_places SELECT -n, 1, 0, 0, 0, '{}' FROM generate_series(1, 1000) n`);
+      };
+      await expectPlansToSurviveGrowth(3, () => passEvents(1), grow);
+    },
+  );

@@ -109,13 +109,18 @@ const FETCH_BYTES_MAX = 16_777_216;
 
 /**
  * Parameters: queue, through, most messages, consumer, version, open runs, ack wait in microseconds. Delivers what was
- * never delivered. Without a new version the consumer has moved meanwhile.
+ * never delivered. Without a new version the consumer has moved meanwhile. `start` is the only row that can begin
+ * before the next message and hold it; a row has at most 1,000 messages.
  */
 export const FRESH = `
-  WITH fresh AS MATERIALIZED (
+  WITH start AS MATERIALIZED (
+    SELECT coalesce((
+      SELECT nth FROM queue_batches WHERE queue_id = $1 AND nth > $2::bigint - 1000 AND nth <= $2::bigint + 1
+      ORDER BY nth DESC LIMIT 1), $2::bigint + 1) AS nth),
+  fresh AS MATERIALIZED (
     SELECT nth, seq, count, messages FROM queue_batches
-    WHERE queue_id = $1 AND nth > $2::bigint - 1000 AND nth <= $2::bigint + $3 AND nth + count > $2::bigint + 1 AND bytes <= ${FETCH_BYTES_MAX} + (
-      SELECT bytes FROM queue_batches WHERE queue_id = $1 AND nth > $2::bigint - 1000 AND nth + count > $2::bigint + 1 ORDER BY nth LIMIT 1)),
+    WHERE queue_id = $1 AND nth >= (SELECT nth FROM start) AND nth <= $2::bigint + $3 AND nth + count > $2::bigint + 1 AND bytes <= ${FETCH_BYTES_MAX} + (
+      SELECT bytes FROM queue_batches WHERE queue_id = $1 AND nth >= (SELECT nth FROM start) AND nth + count > $2::bigint + 1 ORDER BY nth LIMIT 1)),
   last AS (SELECT least(max(nth + count - 1), $2::bigint + $3) AS nth FROM fresh HAVING count(*) > 0),
   taken AS (DELETE FROM queue_places USING last WHERE consumer_id = $4 AND version = $5 RETURNING settled, settled_bytes),
   placed AS (

@@ -21,6 +21,11 @@ export interface Statement {
    * transaction may run on another. Name only a statement whose plan does not depend on how large the tables are.
    */
   readonly name?: string;
+  /**
+   * Names the statement, and plans its transaction `by_index`. Behind a pooler it has no effect. Use it for a constant
+   * text that runs for every event, and test that a plan which was made for small tables also suits large ones.
+   */
+  readonly keepsPlan?: boolean;
   readonly values: readonly unknown[];
 }
 
@@ -83,11 +88,9 @@ export class PostgresConnection {
     answerMsMax = msMax + SILENCE_MS_MAX,
   ): Promise<Row[]> {
     const client = await this.#acquire();
-    const settled = await transact<Row>(
-      client,
-      [this.#begin(client, msMax, statement.isFullScan ? NO_JIT : INDEX_SCANS), statement, COMMIT],
-      answerMsMax,
-    );
+    const scans = statement.isFullScan ? NO_JIT : INDEX_SCANS;
+    const planning = hasKeptPlan(client, [statement]) ? BY_INDEX : scans;
+    const settled = await transact<Row>(client, [this.#begin(client, msMax, planning), statement, COMMIT], answerMsMax);
     return this.#settle(client, settled)[1] as Row[];
   }
 
@@ -192,7 +195,7 @@ export class PostgresConnection {
     statements: readonly Statement[],
     { sync, msMax, plan }: { sync: WriteOptions['sync']; msMax: number; plan: WriteOptions['plan'] },
   ): [write: Statement[], flush: Statement[]] {
-    const planning = plan === 'by_index' ? BY_INDEX : '';
+    const planning = plan === 'by_index' || hasKeptPlan(client, statements) ? BY_INDEX : '';
     const transaction = (how: string, body: readonly Statement[]) => [
       this.#begin(client, msMax, planning + how),
       ...body,
@@ -329,6 +332,19 @@ function stageOf(settled: readonly PromiseSettledResult<unknown>[], failed: numb
   return isRefused ? 'transaction' : 'loose';
 }
 
+function hasKeptPlan(client: PoolClient, statements: readonly Statement[]): boolean {
+  return sessionOf(client)?.isDirect === true && statements.some(({ keepsPlan }) => keepsPlan);
+}
+
+/** The names of the statements that keep their plans, by text. */
+const planNames = new Map<string, string>();
+
+function planNameOf(text: string): string {
+  const name = planNames.get(text) ?? `tidemark_plan_${planNames.size}`;
+  planNames.set(text, name);
+  return name;
+}
+
 function transact<Row extends unknown[]>(
   client: PoolClient,
   statements: readonly Statement[],
@@ -344,9 +360,11 @@ function transact<Row extends unknown[]>(
 
 async function run<Row extends unknown[]>(
   client: PoolClient,
-  { text, values, name }: Statement,
+  statement: Statement,
   silenceMsMax: number,
 ): Promise<Row[]> {
+  const { text, values, keepsPlan } = statement;
+  const name = keepsPlan ? planNameOf(text) : statement.name;
   const named = name !== undefined && sessionOf(client)?.isDirect ? { name } : {};
   const query = { text, ...named, values: [...values], rowMode: 'array' as const, query_timeout: silenceMsMax };
   return (await client.query<Row>(query)).rows;

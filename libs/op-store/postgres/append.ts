@@ -15,7 +15,8 @@ export const TYPES: Readonly<Record<OpFieldKind, string>> = {
  * Returns the previous head, then the seqs of ops that were stored already. Seqs are numbered over the new ops alone,
  * so a repeat burns none (RLY-4, RLY-5).
  *
- * Each op is looked up by itself: for a join the planner may choose to read the whole stream.
+ * Each op is looked up by itself: for a join the planner may choose to read the whole stream. The plan is not kept,
+ * because one that was made for a log of one op searches for the ids in the index of seqs.
  *
  * A conditional append stores only if no op is known and the head is its last value. It also returns the head without
  * the base, as number -1.
@@ -85,7 +86,7 @@ export async function append(
   ops: readonly Op[],
 ): Promise<AppendOutcome[]> {
   const single = ops.length === 1 ? storeOneStatement(stream, ops[0] as Op) : null;
-  const seq = single && (await appendOne(connection, stream, single, 'tidemark_store_one'));
+  const seq = single && (await appendOne(connection, stream, single));
   return seq === null ? appendAll(connection, stream, ops) : [{ kind: 'stored', seq }];
 }
 
@@ -114,7 +115,7 @@ export async function tryAppendIf(
   }
   const { values } = storeOneStatement(stream, ops[0] as Op);
   const storing = { text: STORE_ONE_IF, values: [...values, head] };
-  const seq = await appendOne(connection, stream, storing, 'tidemark_store_one_if');
+  const seq = await appendOne(connection, stream, storing);
   return seq === null ? null : { kind: 'appended', outcomes: [{ kind: 'stored', seq }] };
 }
 
@@ -142,26 +143,11 @@ export async function appendIf(
 }
 
 /** Null if nothing was written, and a statement for any number of ops finds out why. */
-async function appendOne(
-  connection: PostgresConnection,
-  stream: string,
-  storing: Statement,
-  planName: string,
-): Promise<bigint | null> {
+async function appendOne(connection: PostgresConnection, stream: string, storing: Statement): Promise<bigint | null> {
   if (isLarge(storing.values)) return null;
-  const name = isLong.has(connection) ? { name: planName } : {};
-  const [, answer] = await connection.write<[bigint]>([streamLock(1, stream), { ...storing, ...name }]);
-  const seq = answer?.[0]?.[0] ?? null;
-  if (seq !== null && seq >= LONG) isLong.add(connection);
-  return seq;
+  const [, answer] = await connection.write<[bigint]>([streamLock(1, stream), { ...storing, keepsPlan: true }]);
+  return answer?.[0]?.[0] ?? null;
 }
-
-/**
- * With this many ops in a log the planner uses its indexes, and may keep the plan: one for a short log would read all
- * of a long one later.
- */
-const LONG = 10_000n;
-const isLong = new WeakSet<PostgresConnection>();
 
 /** Returns the statement that stores one new op. Run it under the stream's lock. */
 export function storeOneStatement(stream: string, op: Op): Statement {

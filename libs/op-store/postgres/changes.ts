@@ -61,6 +61,7 @@ export async function changes(connection: PostgresConnection, from: string, limi
   const rows = await connection.read<[now: string, changedIn: string, stream: string, head: bigint]>({
     text: CHANGED,
     values: [since, changedIn, stream, limit],
+    keepsPlan: true,
   });
   const [first, last] = [rows[0], rows.at(-1)];
   const changed = rows.map(([, , name, head]) => ({ stream: name, head }));

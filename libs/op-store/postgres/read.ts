@@ -35,7 +35,7 @@ export async function readAhead(connection: PostgresConnection, ...asked: Asked)
 
 function rowsAbove(connection: PostgresConnection, [stream, after, limit, bytesMax]: Asked): Promise<OpRow[]> {
   const values = [stream, after > 0n ? after : 0n, Math.max(limit, 0), bytesMax];
-  return connection.read<OpRow>({ text: ABOVE, values });
+  return connection.read<OpRow>({ text: ABOVE, values, keepsPlan: true });
 }
 
 /** Not min(seq), for the reason given at HEAD. */

@@ -42,7 +42,7 @@ const selectEnd = (id: string): string => `
   FROM coalesce((SELECT head FROM stream_erasures WHERE stream_id = ${id}), 0) AS erased`;
 
 export async function head(connection: PostgresConnection, stream: string): Promise<bigint> {
-  const [row] = await connection.read<[bigint]>({ text: selectEnd('$1'), values: [stream] });
+  const [row] = await connection.read<[bigint]>({ text: selectEnd('$1'), values: [stream], keepsPlan: true });
   return row?.[0] as bigint;
 }
 

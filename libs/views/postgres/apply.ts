@@ -76,7 +76,7 @@ function applying(text: string, stream: string, epoch: number, changes: readonly
   const versions = changes.map(versionOf);
   const numbers = (['rank', 'lamport', 'site', 'seq'] as const).map((part) => versions.map((version) => version[part]));
   const values = changes.map((change) => (change.effect === 'remove' ? null : change.value));
-  return { text, values: [stream, epoch, effects, ...names, ...numbers, values] };
+  return { text, values: [stream, epoch, effects, ...names, ...numbers, values], keepsPlan: text === APPLY };
 }
 
 function versionOf(change: CellChange): RegisterVersion {

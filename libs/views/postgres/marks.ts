@@ -39,7 +39,7 @@ export function postgresMarks(
       const isFirst = expectedVersion === 0;
       const statements = isFirst
         ? [epochLock(stream), { text: INSERT, values }]
-        : [{ text: REPLACE, values: [...values, expectedVersion] }];
+        : [{ text: REPLACE, values: [...values, expectedVersion], keepsPlan: true }];
       const answers = await connection.write(statements);
       return answers.at(-1)!.length === 1 ? 'saved' : 'conflict';
     },
@@ -62,7 +62,7 @@ async function readMark(
 ): Promise<StoredMark | null> {
   if (!isStorable(stream)) return null;
   const text = `SELECT ${COLUMNS} FROM view_marks WHERE stream = $1 AND role = '${role}'`;
-  const [row] = await connection.read<MarkTuple>({ text, values: [stream] });
+  const [row] = await connection.read<MarkTuple>({ text, values: [stream], keepsPlan: true });
   return row ? toMark(toMarkRow(row)) : null;
 }
 

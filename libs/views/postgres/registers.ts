@@ -20,5 +20,5 @@ export async function readRegisters(
   member = '',
 ): Promise<ReadonlyMap<string, Member>> {
   const values = [stream, epoch, kind, field, ids.filter((id) => isStorable(id)), member];
-  return toRegisters(await connection.read<RegisterRow>({ text: SEVERAL, values }));
+  return toRegisters(await connection.read<RegisterRow>({ text: SEVERAL, values, keepsPlan: true }));
 }

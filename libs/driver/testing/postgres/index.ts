@@ -180,3 +180,4 @@ export class ScratchSchema {
   }
 }
 export { rowsScanned } from './rows-scanned.ts';
+export { expectPlansToSurviveGrowth } from './kept-plans.ts';
