@@ -14,7 +14,7 @@ export interface OpStoreFeedOptions {
   readonly sleeper: Sleeper;
   /** Notifications of appends: the store's own, or those of a broker. The log is polled as well. */
   readonly bells?: readonly Bell[];
-  /** First wait after a change; doubles while nothing changes, up to pollMsMax. Default: 2, or 250 with notifications. */
+  /** First wait after a change; doubles up to pollMsMax. Default: 2, or 250 with notifications. */
   readonly pollMsMin?: number;
   /** Default: 100, or 1000 with notifications. */
   readonly pollMsMax?: number;
