@@ -491,6 +491,8 @@ export interface MarkNotes {
   readonly uncounted?: readonly SeqRange[];
   /** The highest seq that the mark has passed without an op, apart from jumps, removed ops and `uncounted`. */
   readonly lastUnused?: bigint;
+  /** The last few jumps between timelines that the mark of a table has crossed. */
+  readonly jumps?: readonly SeqRange[];
   /**
    * The build has reached the shown epoch at `through`. It is held back while `lacking`, the number of ops that only
    * the shown epoch could read, is above 0, or while `lastCopy.ops` is.

@@ -52,6 +52,28 @@ test('FLD-7, LIF-14: no rebuild after a restore takes the jump or a torn transac
   expect(await rig.query(ADDED.name)).toMatchObject({ rows: [{ count: 2 }], warnings: [] });
 });
 
+test('FLD-7: a rebuild is held back if the last op before a jump has vanished, and its warning stays', async () => {
+  const rig = await TableRig.create(0, PER_CUSTOMER);
+  const { ops } = rig.opLog.streams.get(TABLE)!;
+  rig.opStore.givenHeads.set(TABLE, BASE);
+  rig.opStore.burnedThrough = async (_, after) => (after >= ops.length ? BASE : after);
+  const jumps = async (_: string, after: bigint): Promise<Gap[]> =>
+    after < BASE ? [[ops.at(-1)!.seq + 1n, BASE]] : [];
+  const worker = rig.worker({ timelines: { base: BASE, async refresh() {}, jumps } });
+  const operator = rig.operator(worker);
+  await sweep(worker);
+  ops.pop();
+  await operator.rebuild(TABLE);
+  for (let tick = 0; tick < 30; tick++) await worker.tick();
+  expect((await rig.query(PER_CUSTOMER.name)).rows).toEqual([rig.exact]);
+  for (const step of [() => operator.acceptRebuild(TABLE), () => operator.rebuild(TABLE)]) {
+    await step();
+    await sweep(worker);
+    const warnings = [{ cause: 'unreadable-ops', count: 1 }];
+    expect(await rig.query(PER_CUSTOMER.name)).toMatchObject({ rows: [{ count: 2 }], warnings });
+  }
+});
+
 test('FLD-7, MOV-2: a rebuild over a vanished op is still held back after a move', async () => {
   const rig = await TableRig.create(0, PER_CUSTOMER);
   const target = new MemoryViews();

@@ -7,27 +7,48 @@ import type { SeqRange, StoredMark } from '@tidemark/views';
 import { parsePartitionName, parseStreamName } from '@tidemark/wire';
 import type { RestoreParts } from '../epochs/restores.ts';
 import type { EmptySeqs } from './mark-saver.ts';
-import { joined, without } from './seq-ranges.ts';
+import { holds, joined, without } from './seq-ranges.ts';
+
+type Parts = Pick<RestoreParts, 'opStore' | 'views' | 'timelines'>;
 
 /** Classifies the seqs without an op that `mark` is about to pass. */
 export async function classifyEmptySeqs(
-  { views, timelines }: Pick<RestoreParts, 'views' | 'timelines'>,
+  parts: Parts,
   stream: string,
   mark: StoredMark,
-  empty: readonly SeqRange[],
+  { burned, jumps }: { readonly burned: readonly SeqRange[]; readonly jumps: readonly SeqRange[] },
 ): Promise<EmptySeqs> {
-  const shown = empty.length > 0 && canHaveTotals(stream) ? await views.mark(stream) : null;
-  if (shown === null || shown.epoch >= mark.epoch) return { unused: empty, vanished: [] };
-  const unused = without(empty, usedSeqsOf(shown));
-  const [first] = without(empty, unused);
-  if (first === undefined) return { unused, vanished: [] };
-  // A backup can split a transaction. Such ops are lost with the restore, and get new seqs when they are resent.
-  for (const [start] of (await timelines?.jumps(stream, first.from)) ?? []) {
+  if (burned.length + jumps.length === 0 || !canHaveTotals(stream)) return { unused: burned };
+  const shown = await parts.views.mark(stream);
+  if (shown === null || shown.epoch >= mark.epoch) return { unused: burned, jumps };
+  const empty = joined([...burned, ...(await addedToJumps(parts, stream, shown, jumps))]);
+  const used = without(empty, without(empty, usedSeqsOf(shown)));
+  const vanished = used[0] ? without(used, await tornSeqs(parts, stream, used[0].from)) : [];
+  return { unused: without(burned, vanished), vanished, jumps: without(jumps, vanished) };
+}
+
+/** A jump begins after the last stored op of its timeline, so it grows if that op vanishes. */
+async function addedToJumps(
+  { opStore, timelines }: Parts,
+  stream: string,
+  { watermark, notes }: StoredMark,
+  jumps: readonly SeqRange[],
+): Promise<SeqRange[]> {
+  const mayBeRestore = watermark.foldedThrough < (timelines?.base ?? 0n) || (notes?.needsRebuild && !notes.isOnlyLate);
+  const crossed = mayBeRestore ? [] : (notes?.jumps ?? []);
+  const known = jumps.filter(({ to }) => holds(crossed, { from: to, to }));
+  const added = without(known, crossed);
+  return added.length === 0 ? [] : without(added, [{ from: 0n, to: await opStore.floor(stream) }]);
+}
+
+/** A backup can split a transaction. Such ops are lost with the restore, and get new seqs when they are resent. */
+async function tornSeqs({ timelines }: Parts, stream: string, after: bigint): Promise<SeqRange[]> {
+  const torn: SeqRange[] = [];
+  for (const [start] of (await timelines?.jumps(stream, after)) ?? []) {
     const holes = (await timelines?.holes?.(stream, start - 1n)) ?? [];
-    unused.push(...holes.map(([from, to]) => ({ from, to })));
+    torn.push(...holes.map(([from, to]) => ({ from, to })));
   }
-  const vanished = without(empty, joined(unused));
-  return { unused: without(empty, vanished), vanished };
+  return joined(torn);
 }
 
 /** Only totals warn of vanished ops. On other streams the list would just make every write of the mark larger. */

@@ -217,7 +217,7 @@ export class HoleProjector {
       this.#warn(stream, mark, range, 'too many skipped seqs: late ops in this range will not be noticed');
     state = coverAll(state, await crossJumps(this.#parts, stream, mark, expired), clock.now());
     if (state === mark.watermark) return mark;
-    const saved = await saver.save(stream, mark, state, { empty: [missing.empty, { unused: expired, vanished: [] }] });
+    const saved = await saver.save(stream, mark, state, { empty: [missing.empty, { unused: expired }] });
     missing.count();
     count.seqs('skipped', countOf(expired));
     count.seqs('forgotten', countOf(forgotten));
@@ -317,7 +317,7 @@ export async function passMissing(
   return {
     floor: truncated.at(-1)?.to ?? 0n,
     jumps,
-    empty: await classifyEmptySeqs(parts, stream, mark, burned),
+    empty: await classifyEmptySeqs(parts, stream, mark, { burned, jumps }),
     count() {
       count.seqs('burned', countOf(burned));
       count.seqs('truncated', countOf(truncated));

@@ -27,7 +27,8 @@ export interface Uncovered {
 export interface EmptySeqs {
   readonly unused: readonly SeqRange[];
   /** The shown epoch has folded ops with these seqs, or knows that it lacks them. */
-  readonly vanished: readonly SeqRange[];
+  readonly vanished?: readonly SeqRange[];
+  readonly jumps?: readonly SeqRange[];
 }
 
 /** What was found between the stored mark and the new watermark. */
@@ -237,10 +238,13 @@ function withSkipping(
   return others;
 }
 
+const JUMPS_MAX = 10;
+
 function withEmptySeqs(notes: MarkNotes | undefined, passed: readonly EmptySeqs[]): MarkNotes | undefined {
   const lastUnused = highest(0n, ...passed.map(({ unused }) => unused.at(-1)?.to ?? 0n));
-  const vanished = passed.flatMap((seqs) => seqs.vanished);
-  if (lastUnused === 0n && vanished.length === 0) return notes;
+  const vanished = passed.flatMap((seqs) => seqs.vanished ?? []);
+  const jumps = passed.flatMap((seqs) => seqs.jumps ?? []);
+  if (lastUnused === 0n && vanished.length === 0 && jumps.length === 0) return notes;
   const uncounted = joined([...(notes?.uncounted ?? []), ...vanished]).slice(0, UNCOUNTED_RANGES_MAX);
   return {
     notFolded: new Map(),
@@ -248,6 +252,7 @@ function withEmptySeqs(notes: MarkNotes | undefined, passed: readonly EmptySeqs[
     ...notes,
     ...(lastUnused > (notes?.lastUnused ?? 0n) && { lastUnused }),
     ...(vanished.length > 0 && { uncounted }),
+    ...(jumps.length > 0 && { jumps: joined([...(notes?.jumps ?? []), ...jumps]).slice(-JUMPS_MAX) }),
   };
 }
 

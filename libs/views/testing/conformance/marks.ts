@@ -233,6 +233,7 @@ export const markCases: readonly ConformanceCase<ViewsHarness>[] = [
         isOnlyLate: true,
         uncounted: [{ from: 5n, to: 2n ** 53n + 1n }],
         lastUnused: 2n ** 53n + 1n,
+        jumps: [{ from: 7n, to: 2n ** 53n + 1n }],
         caughtUp: { through: 2n ** 53n + 1n, lacking: 2 },
         lostCommits: { from: 3n, to: 2n ** 53n + 1n },
       };
