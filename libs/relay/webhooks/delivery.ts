@@ -27,7 +27,8 @@ import {
   signedHeaders,
 } from './batch.ts';
 import { Filter } from './filter.ts';
-import { isPassedOver, type Payload } from './payload.ts';
+import { isPassedOver, StrayOps } from './non-events.ts';
+import type { Payload } from './payload.ts';
 import {
   askedPauseMs,
   fixOf,
@@ -111,6 +112,7 @@ export class Delivery {
   readonly #news = new WaitQueue();
   /** Ends the wait after a failure, which an append must not. */
   readonly #interruptions = new WaitQueue();
+  readonly #strayOps: StrayOps;
   #webhook: Webhook;
   #row: WebhookRow;
   /**
@@ -135,6 +137,7 @@ export class Delivery {
     this.#webhook = webhook;
     this.#row = row;
     this.#token = row.lease?.token;
+    this.#strayOps = new StrayOps(parts.opStore, row.stream);
     this.#filter = this.#newFilter(webhook, row.webhook.filter ?? null);
   }
 
@@ -286,6 +289,11 @@ export class Delivery {
     const { clock, log } = this.#parts;
     const id = batchId(this.#row.webhook.generation, batch);
     const following = this.#readAhead(batch);
+    const lacksFields = batch.ops === 1 && batch.content.kind === 'unfit';
+    if (lacksFields && (await this.#strayOps.areAllIn(batch, this.#webhook.limits.bytes))) {
+      await this.#pass(batch, await following(), null);
+      return 'none';
+    }
     const { reply, verdict } = await this.#post(id, batch, this.#row.webhook.parked.length);
     if (mayBeApplied(reply)) this.#unapplied = null;
     if (verdict.kind === 'failed') return this.#afterFailure(batch, reply, verdict.reason);

@@ -2,7 +2,8 @@ import { createSecretKey } from 'node:crypto';
 import { anOp } from '@tidemark/op-store/testing';
 import { memberField } from '@tidemark/wire';
 import { signedHeaders } from './batch.ts';
-import { isPassedOver, type Payload, payloadOf } from './payload.ts';
+import { isPassedOver } from './non-events.ts';
+import { type Payload, payloadOf } from './payload.ts';
 import type { Vendor } from './vendor.ts';
 
 const PLAIN: Payload = { field: memberField('body'), headers: { 'X-A': memberField('a') } };
@@ -62,4 +63,10 @@ test("Shopify's stored API version precedes the configured one, and its Events k
   expect(forward(vendor, { ...order, api_version: '2026-10' })).toMatchObject({ 'X-Shopify-API-Version': '2026-10' });
   const names = Object.keys(forward(vendor, { ...order, action: 'update' }));
   expect(names.filter((name) => !name.startsWith('Shopify-'))).toEqual(['webhook-id']);
+});
+
+test("a vendor's header has the bytes that ingest received, unless no request can have had them", () => {
+  const received = Buffer.from('Café').toString('latin1');
+  expect(forward({ format: 'github' }, { event: received })).toMatchObject({ 'X-GitHub-Event': received });
+  expect(forward({ format: 'github' }, { event: 'a\n€' })).toMatchObject({ 'X-GitHub-Event': 'a%0A%E2%82%AC' });
 });

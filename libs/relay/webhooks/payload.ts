@@ -1,15 +1,7 @@
 /** The request of a webhook that sends single events. Pure. */
 import type { SequencedOp } from '@tidemark/op-store';
 import { storedJson } from '@tidemark/views';
-import {
-  type Field,
-  findIn,
-  JsonNumber,
-  jsonSpan,
-  type JsonValue,
-  parsePartitionName,
-  parseStreamName,
-} from '@tidemark/wire';
+import { type Field, findIn, JsonNumber, jsonSpan, type JsonValue } from '@tidemark/wire';
 import type { SignedFormat } from '@tidemark/wire/vendors';
 import { type Vendor, vendorHeaders } from './vendor.ts';
 
@@ -35,21 +27,9 @@ export type Content = ReadyContent | { readonly kind: 'unfit'; readonly problem:
 
 /** Servers refuse a request whose headers exceed 8 or 16 KiB together. */
 const HEADER_CHARS_MAX = 1024;
-
-/**
- * True for an op that is not an event, and that the webhook passes without a request (CON-3). A vendor sends nothing
- * but events. Any other webhook also sends a pushed op that has its fields, because receivers may rely on those.
- */
-export function isPassedOver(one: SequencedOp, stream: string, payload: Payload | undefined): boolean {
-  if (payload === undefined) return false;
-  const { domain, targetKind, field, opType, value } = one.op;
-  const table = parseStreamName(parsePartitionName(stream)?.table ?? stream)?.table ?? targetKind;
-  if (domain === 'event' && targetKind === table && field === 'body' && opType === 'set' && value !== null)
-    return false;
-  if (payload.vendor !== undefined) return true;
-  // The ops of another domain may be an application's own events, which a misspelt field must not drop.
-  return (domain === 'event' || opType === 'delete') && payloadOf(one, payload).kind === 'unfit';
-}
+const PRINTABLE_ASCII = /^[ -~]*$/;
+/** Ingest stores a vendor's header with one character for each byte, and Node sends it the same way. */
+const HEADER_BYTES = /^[\t -~\x80-\xff]*$/;
 
 /** The body is cut out of the record's text, so it keeps every digit, escape and space. */
 export function payloadOf({ seq, op }: SequencedOp, { field, headers, vendor }: Payload): Content {
@@ -69,24 +49,28 @@ export function payloadOf({ seq, op }: SequencedOp, { field, headers, vendor }: 
     values.set(name, found.kind === 'value' ? found.value : null);
   }
   const { start, end } = jsonSpan(text, field.path)!;
-  const encoded = encodeHeaders(new Map([...values, ...(ofVendor?.values ?? [])]));
+  const encoded = encodeHeaders(values, ofVendor?.values ?? new Map());
   return { kind: 'ready', body: Buffer.from(text.slice(start, end)), headers: encoded, format: vendor?.format };
 }
 
 /** Any sender can choose a value, so none may stop the webhook. The request names those that did not fit. */
-function encodeHeaders(values: ReadonlyMap<string, JsonValue>): Record<string, string> {
+function encodeHeaders(
+  own: ReadonlyMap<string, JsonValue>,
+  ofVendor: ReadonlyMap<string, JsonValue>,
+): Record<string, string> {
   const headers: Record<string, string> = {};
   const encoded: string[] = [];
   const omitted: string[] = [];
-  for (const [name, value] of values) {
+  for (const [name, value] of new Map([...own, ...ofVendor])) {
     const text = scalarText(value);
-    const ascii = text === null || /^[ -~]*$/.test(text) ? text : encodeURIComponent(text.toWellFormed());
-    if (ascii === null || ascii.length > HEADER_CHARS_MAX) {
+    const allowed = ofVendor.has(name) ? HEADER_BYTES : PRINTABLE_ASCII;
+    const sent = text === null || allowed.test(text) ? text : encodeURIComponent(text.toWellFormed());
+    if (sent === null || sent.length > HEADER_CHARS_MAX) {
       omitted.push(name);
       continue;
     }
-    headers[name] = ascii;
-    if (ascii !== text) encoded.push(name);
+    headers[name] = sent;
+    if (sent !== text) encoded.push(name);
   }
   if (encoded.length > 0) headers['Tidemark-Encoded-Headers'] = encoded.join(', ');
   if (omitted.length > 0) headers['Tidemark-Omitted-Headers'] = omitted.join(', ');

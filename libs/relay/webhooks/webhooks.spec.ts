@@ -510,6 +510,40 @@ describe.each([undefined, { n: { gt: 0 } }])('ops that are not events, with the 
     }
     expect([site.logged, relay.warnings()]).toEqual([[], []]);
   });
+
+  async function deliver(stream: string, ops: Partial<Op>[]) {
+    const site = new Site();
+    await site.log.append(
+      stream,
+      someOps(ops.length, stream).map((op, at) => ({ ...op, ...EVENT, ...ops[at] })),
+    );
+    await site.start({ ...entry({ payload: 'body', ...(where && { where }) }), stream });
+    await site.pass(30);
+    const row = await site.store.get(stream, 'crm');
+    return { sent: site.sent().flat(), cursor: row?.cursor, reason: row?.webhook?.failure?.reason };
+  }
+  const FIT = { value: '{"n":1,"body":{"n":1}}' };
+  const UNFIT = { value: '{"n":2}' };
+  const TASK = { ...UNFIT, domain: 'task' };
+
+  test.each([
+    ['before', [TASK, TASK, FIT]],
+    ['after', [FIT, TASK, TASK]],
+  ])('CON-3: ops of another domain %s an event do not stop the webhook of a table', async (_, ops) => {
+    expect(await deliver('0.calls', ops)).toEqual({ sent: [1], cursor: 3n, reason: undefined });
+  });
+
+  test('CON-3: an event that follows them and lacks the field does', async () => {
+    expect(await deliver('0.calls', [TASK, UNFIT, FIT])).toMatchObject({ sent: [], cursor: 1n });
+  });
+
+  test.each([
+    ['orders', { ...UNFIT, field: 'placed' }],
+    ['shop.orders', { ...UNFIT, targetKind: 'order' }],
+    ['shop.orders', TASK],
+  ])("CON-3: a misspelt field drops nothing from an application's own stream %s: %j", async (stream, op) => {
+    expect(await deliver(stream, [op, op])).toEqual({ sent: [], cursor: 0n, reason: expect.stringContaining('lacks') });
+  });
 });
 
 test('PAR-7: the webhook of a table continues in its partitions, and a later one begins at their heads', async () => {

@@ -1,0 +1,62 @@
+/** Decides which ops a webhook of single events passes without a request, because they are not events (CON-3). */
+import { asFault } from '@tidemark/kernel';
+import type { SequencedOp } from '@tidemark/op-store';
+import { type Op, parsePartitionName, parseStreamName } from '@tidemark/wire';
+import { BATCH_OPS_MAX, type BatchLog, type Range, readRange } from './batch.ts';
+import { type Payload, payloadOf } from './payload.ts';
+
+const tableOf = (stream: string): string | undefined =>
+  parseStreamName(parsePartitionName(stream)?.table ?? stream)?.table;
+
+const isOnRecord = (op: Op, stream: string): boolean => op.domain === 'event' && op.targetKind === tableOf(stream);
+
+const isEvent = (op: Op, stream: string): boolean =>
+  op.field === 'body' && op.opType === 'set' && op.value !== null && isOnRecord(op, stream);
+
+/**
+ * True if the op alone shows that it needs no request. A vendor sends nothing but events. Any other webhook also sends
+ * a pushed op that has its fields, because receivers may rely on those.
+ */
+export function isPassedOver(one: SequencedOp, stream: string, payload: Payload | undefined): boolean {
+  if (payload === undefined || isEvent(one.op, stream)) return false;
+  if (payload.vendor !== undefined) return true;
+  return (one.op.opType === 'delete' || isOnRecord(one.op, stream)) && payloadOf(one, payload).kind === 'unfit';
+}
+
+/**
+ * Recognises other ops that were pushed to a table. In an application's own stream such ops are the events, which a
+ * misspelt field must not drop. A name like `shop.orders` fits both, so only an event in the stream proves a table.
+ */
+export class StrayOps {
+  readonly #log: BatchLog;
+  readonly #stream: string;
+  #isTable = false;
+
+  constructor(log: BatchLog, stream: string) {
+    this.#log = log;
+    this.#stream = stream;
+  }
+
+  /** True if the stream is a table's, and the range has none of its events. Throws the faults of the log. */
+  async areAllIn(range: Range, bytesMax: number): Promise<boolean> {
+    if (tableOf(this.#stream) === undefined) return false;
+    if (this.#hasEvent(await readRange(this.#log, this.#stream, range))) return false;
+    const earlier = range.after > BATCH_OPS_MAX ? range.after - BigInt(BATCH_OPS_MAX) : 0n;
+    for (const after of [range.last, earlier]) this.#isTable ||= await this.#hasEventAfter(after, bytesMax);
+    return this.#isTable;
+  }
+
+  async #hasEventAfter(after: bigint, bytesMax: number): Promise<boolean> {
+    try {
+      const page = await this.#log.read(this.#stream, after, BATCH_OPS_MAX, bytesMax);
+      return this.#hasEvent(page.ops);
+    } catch (thrown) {
+      if (asFault(thrown).code === 'gone') return false;
+      throw thrown;
+    }
+  }
+
+  #hasEvent(ops: readonly SequencedOp[]): boolean {
+    return ops.some(({ op }) => isEvent(op, this.#stream));
+  }
+}
