@@ -103,3 +103,13 @@ test("Shopify's optional headers do not count in the fingerprint, and its body d
   expect(await fingerprint(DATA)).toBe(without);
   expect(await fingerprint('{}')).not.toBe(without);
 });
+
+test("an order's own name counts in the fingerprint, if it is posted to a Shopify table without a delivery", async () => {
+  const reserve = jest.spyOn(ingest.deduplicator, 'reserve');
+  const fingerprint = async (name: string) => {
+    const request = { headers: { 'content-type': 'application/json' }, body: JSON.stringify({ id: 'order', name }) };
+    expect(await ingest.deliver('../../ingest?table=shopify', request)).toMatch(/^200/);
+    return reserve.mock.lastCall?.[0][0]?.fingerprint;
+  };
+  expect(await fingerprint('#1001')).not.toBe(await fingerprint('#1002'));
+});
