@@ -73,6 +73,18 @@ describe('--as', () => {
     expect(stdout).toMatch(/also through \/v1\/ingest.*older than 60 seconds.*upgrade all relays/s);
   });
 
+  test.each([
+    ['github', 'X-GitHub-Delivery, X-GitHub-Event'],
+    ['shopify', 'X-Shopify-Webhook-Id, X-Shopify-Shop-Domain'],
+  ])('is suggested for --payload on a table of %s, with the headers that are missing', async (format, missing) => {
+    setSender(format);
+    const { stdout } = await add('a', '--payload', '/body', '--headers', '{"x-shopify-topic":"topic"}');
+    expect(stdout).toContain(`will lack ${missing}`);
+    expect(stdout).toContain(`"as": "${format}"`);
+    setSender(null);
+    expect((await add('b', '--payload', '/body')).stdout).not.toContain('"as"');
+  });
+
   test('doctor warns of an open address without authentication, and finds a table with another sender', async () => {
     setSender('shopify');
     await add('plain');

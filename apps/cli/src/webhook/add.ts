@@ -9,7 +9,7 @@ import { EXIT, messageOf, Problem, sayAll, sayJson, usage } from '../kit/termina
 import { folderOfTables } from '../table/commands.ts';
 import { type Members, parseExactly, writeMembers } from '../table/files.ts';
 import { ensureSecret } from '../table/sender.ts';
-import { checkForwarding } from './forwarding.ts';
+import { checkForwarding, payloadNotes } from './forwarding.ts';
 
 export function add(call: Call): void {
   const [stream, name, url] = call.args;
@@ -25,6 +25,8 @@ export function add(call: Call): void {
   const all = [...others.map((one) => JSON.stringify(one)), entry];
   const webhooks = entriesIn(() => `{"webhooks":[${all.join()}]}`, '', EXIT.usage);
   const notes = format === undefined ? [] : checkForwarding({ stream, format, apiVersion }, folderOfTables());
+  if (call.values.payload !== undefined)
+    notes.push(...payloadNotes(stream, Object.keys(webhooks.at(-1)?.headers ?? {})));
   const secretFile = path.join(path.dirname(file), secret);
   const written = [
     // The secret comes first, because a relay refuses a file that names a missing one.
@@ -32,7 +34,7 @@ export function add(call: Call): void {
     writeMembers(file, { webhooks }),
     ...(named ? [] : [addSetting(`RELAY_WEBHOOKS_FILE=${file}`)]),
   ];
-  if (call.json) return sayJson({ stream, name, secret_file: secretFile, written, ...(format && { notes }) });
+  if (call.json) return sayJson({ stream, name, secret_file: secretFile, written, ...(notes.length > 0 && { notes }) });
   sayAll([
     ...written.map((one) => `wrote ${one}`),
     `secret: give the receiver the line in ${secretFile}${format ? ", in place of the vendor's secret" : ''}`,

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
 import { parseWebhooks } from '@tidemark/stores/webhooks';
 import { parseStreamName } from '@tidemark/wire';
-import { SIGNED_FORMATS } from '@tidemark/wire/vendors';
+import { HEADER_FIELDS, SCHEMES, SIGNED_FORMATS, type SignedFormat } from '@tidemark/wire/vendors';
 import { error, type Finding, warning } from '../health/findings.ts';
 import { isLoopbackAddress } from '../kit/addresses.ts';
 import { messageOf, usage } from '../kit/terminal.ts';
@@ -39,6 +39,32 @@ const LIMITS: Readonly<Record<string, readonly string[]>> = {
   slack: ['the "token" in each body is null: the handler must verify the signature instead'],
   paddle: ["Paddle's library refuses a signature after 5 seconds: keep the clocks of relay and handler in sync"],
 };
+
+/** For `--payload` on a vendor's table: what a handler that was written for the vendor will miss. */
+export function payloadNotes(stream: string, headers: readonly string[]): string[] {
+  const format = findVendor(stream);
+  // Every webhook signs in this scheme.
+  if (format === undefined || format === 'standard-webhooks') return [];
+  const sent = headers.map((name) => name.toLowerCase());
+  const missing = Object.values(HEADER_FIELDS[format] ?? {}).filter((name) => !sent.includes(name.toLowerCase()));
+  return [
+    `requests will lack ${[...missing, SCHEMES[format].header].join(', ')}`,
+    `  if the handler was written for ${format}, replace "payload" with "as": "${format}" in the entry`,
+  ];
+}
+
+/** `--payload` needs no table file, so a missing one is no error. */
+function findVendor(stream: string): SignedFormat | undefined {
+  const folder = tablesFolderOf(process.env)?.folder;
+  const name = parseStreamName(stream);
+  if (folder === undefined || name === null) return undefined;
+  try {
+    const sender = readTable({ folder, ...name }).sender as Members | undefined;
+    return SIGNED_FORMATS.find((one) => one === sender?.format);
+  } catch {
+    return undefined;
+  }
+}
 
 /** The findings of `doctor`. The relay reads no table files, so it cannot find a mismatch itself. */
 export function forwardingFindings(env: NodeJS.ProcessEnv): Finding[] {
