@@ -1,5 +1,6 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { stepsOfPage } from '@tidemark/tools-services';
 import type { Launcher } from './launcher.ts';
 import { root } from './root.ts';
 
@@ -18,9 +19,8 @@ export const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum
 
 /** The arguments of each command in the first steps of the guide to totals, with `init` before and a filter after. */
 function commandsOfManual(): string[][] {
-  const [, block = ''] =
-    /```sh first-steps\n([^`]*)```/.exec(readFileSync(path.join(root, 'docs/totals.md'), 'utf8')) ?? [];
-  const lines = ['init', ...block.trim().split('\n'), 'documents 0.rides --where {"customer":"Bo"}'];
+  const steps = stepsOfPage(root, 'docs/totals.md').flatMap(({ commands }) => commands.trim().split('\n'));
+  const lines = ['init', ...steps, 'documents 0.rides --where {"customer":"Bo"}'];
   return lines.map((line) => line.replace(/^tidemark |docs\/examples\//g, '').split(' '));
 }
 
