@@ -11,7 +11,7 @@ const KEEP_RATE_MIN = 45;
 /** The share of the measured rate that must still arrive with pauses. */
 const KEEP_SHARE = 0.75;
 /** How far the events may fall behind that rate. At the start, a pause must gather half of the measured rate. */
-const SLACK_MS = { first: PAUSE_MS / 3, max: 3 * PAUSE_MS };
+const SLACK_MS = { first: 33, max: 300 };
 /** Then the rate is measured again, because other senders may have come, which would be faster without pauses. */
 const PACING_MS_MAX = 30_000;
 const RETRY_MS_MAX = 16_000;
