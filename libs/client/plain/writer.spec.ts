@@ -484,3 +484,14 @@ test('the date of a cached page does not renumber an op into the past', async ()
   expect(await me.push(connectRelay(options))).toMatchObject({ stored: 0, error: { status: 200 } });
   expect(me.unpushed).toEqual([op]);
 });
+
+test("an op stays until an application's own target has stored it, whatever that passes its options to", async () => {
+  const log = new PushLog();
+  const mirror = connectRelay(new ScriptedService(({ body }) => log.store(body)).options);
+  const relay = connectRelay(new ScriptedService(() => answer(403)).options);
+  const push: typeof relay.push = (...args) => mirror.push(...args).then(() => relay.push(...args));
+  const me = writerWith({ stream: 's' });
+  const op = me.set('item', 'a', 'title', 'x');
+  expect(await me.push({ push })).toMatchObject({ stored: 0, error: { status: 403 } });
+  expect(me.unpushed).toEqual([op]);
+});

@@ -4,7 +4,7 @@ import { type World, worldWith } from '../world.ts';
 import { KeptOps } from './kept-ops.ts';
 import { Lamports, type Sighting } from './lamports.ts';
 import type { Op } from './op.ts';
-import type { PushOptions, PushOutcome, PushProgress } from './relay.ts';
+import { type PushOptions, type PushOutcome, type PushProgress, RelayClient } from './relay.ts';
 import { competesWithEvents, hasEvents, numberedAsEvents, type Pulls } from './table-ops.ts';
 import { bigintOf, int64, type Int64, only } from './values.ts';
 
@@ -267,8 +267,9 @@ export class Writer {
       for (const op of ops.slice(marked, stored)) this.#ops.markPushed(op, stream, highestSeq ?? 0);
       marked = stored;
     };
-    const outcome = await relay.push(stream, ops, { ...options, onProgress: mark });
-    // An application's own target may not report progress.
+    // An application's own target may pass its options on to a push of other ops, or to a second relay.
+    const pushOptions = relay instanceof RelayClient ? { ...options, onProgress: mark } : options;
+    const outcome = await relay.push(stream, ops, pushOptions);
     mark(outcome);
     return outcome;
   }
