@@ -15,10 +15,15 @@ const { version, license } = JSON.parse(await readFile(path.join(root, 'package.
 const input = { index: 'libs/client/plain/index.ts', exact: 'libs/client/index.ts' };
 
 /**
- * A Node that can require an ES module takes `module-sync`, so that `import` and `require` give the same ServiceError.
- * TypeScript finds the types beside each file.
+ * A bundler takes `module`, and a Node that can require an ES module takes `module-sync`, so that `import` and
+ * `require` give the same ServiceError. TypeScript finds the types beside each file.
  */
-const entry = (name) => ({ 'module-sync': `./${name}.js`, require: `./commonjs/${name}.js`, default: `./${name}.js` });
+const entry = (name) => ({
+  module: `./${name}.js`,
+  'module-sync': `./${name}.js`,
+  require: `./commonjs/${name}.js`,
+  default: `./${name}.js`,
+});
 
 const manifest = {
   name: '@tidemark/client',

@@ -156,6 +156,16 @@ async function bundled(vite: string, page: string): Promise<string> {
   return read(path.join(application.folder, 'dist', script));
 }
 
+test('a bundle that both imports and requires the client has one ServiceError', async () => {
+  const vite = path.join(await onDemand('vite'), 'vite/bin/vite.js');
+  application.write('required.cjs', "exports.ServiceError = require('@tidemark/client').ServiceError;");
+  const page = `import { ServiceError } from '@tidemark/client';
+    import required from './required.cjs';
+    console.log(required.ServiceError === ServiceError ? 'same' : 'copy');`;
+  const file = application.write('mixed.mjs', await bundled(vite, page));
+  expect(await application.run(process.execPath, file)).toBe('same\n');
+});
+
 test('only a page that imports connectConsumer has the code of consume', async () => {
   const vite = path.join(await onDemand('vite'), 'vite/bin/vite.js');
   expect(await bundled(vite, PAGE)).not.toContain('lease_secs');
