@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import {
   cpSync,
   existsSync,
@@ -8,6 +9,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { connect } from 'node:net';
 import path from 'node:path';
 import { setInterval } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
@@ -227,6 +229,12 @@ describe('the metered service of the manual', () => {
     }
   }
 
+  /** Sends SIGTERM, and resolves when the service no longer accepts connections. */
+  async function closeServer(url: string): Promise<void> {
+    service?.signal('SIGTERM');
+    await until(async () => (await fetch(url, { method: 'HEAD' }).catch(() => null)) === null);
+  }
+
   async function expectBilled(customer: string, requests: number): Promise<void> {
     expect(await (await fetch(`${site.urls.relay}/v1/intake?wait=55`)).json()).toEqual({ pending: 0 });
     const fold = connectFold({ url: site.urls.fold });
@@ -237,6 +245,12 @@ describe('the metered service of the manual', () => {
   test("passes its tests without Docker, whatever Tidemark's settings in the shell are", async () => {
     const ended = await begin(project, ['npm', 'run', 'test:local'], { TIDEMARK_STORE: 'unknown' }).ended;
     expect(ended).toMatchObject({ code: 0, stderr: expect.stringContaining('3 passed') });
+  });
+
+  test('runs no test without its own Tidemark, also if an editor starts Jest directly', async () => {
+    // This PATH has no Docker.
+    const ended = await begin(project, ['npx', 'jest'], { METER_INGEST_URL: site.urls.ingest }).ended;
+    expect(ended).toMatchObject({ code: 1, stderr: expect.stringContaining('without Docker: npm run test:local') });
   });
 
   test('also compiles with the module resolution of Node 16', async () => {
@@ -262,10 +276,22 @@ describe('the metered service of the manual', () => {
     const ingest = servicePids(site).get('ingest') as number;
     process.kill(ingest, 'SIGSTOP');
     await shout(url, 'shutdown', 20);
-    service?.signal('SIGTERM');
-    await until(async () => (await fetch(url, { method: 'HEAD' }).catch(() => null)) === null);
+    await closeServer(url);
     process.kill(ingest, 'SIGCONT');
     await service?.ended;
     await expectBilled('shutdown', 20);
+  });
+
+  test('serves and bills a request that is arriving at SIGTERM, and lets no gateway reuse its connection', async () => {
+    const url = await startService();
+    const gateway = connect(Number(new URL(url).port), '127.0.0.1');
+    gateway.write('GET /shout/abc HTTP/1.1\r\nhost: service\r\nx-customer: gateway\r\n');
+    await once(gateway, 'connect');
+    await shout(url, 'gateway', 1);
+    await closeServer(url);
+    gateway.write('\r\n');
+    expect((await gateway.toArray()).join('')).toMatch(/^HTTP\/1.1 200 .*connection: close/is);
+    await service?.ended;
+    await expectBilled('gateway', 2);
   });
 });
