@@ -1,4 +1,4 @@
-import { type FSWatcher, watch } from 'node:fs';
+import { type FSWatcher, realpathSync, watch } from 'node:fs';
 import { lstat, readFile, readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import { Fault, type Sleeper, fileText } from '@tidemark/kernel';
@@ -221,7 +221,8 @@ class FolderWatches {
 /** Null if the file system does not support watches, or has none left. */
 function watchOrNull(folder: string, changed: () => void): FSWatcher | null {
   try {
-    const watcher = watch(folder, { persistent: false }, changed);
+    // On Windows, Node can abort if a watched path has a short name such as RUNNER~1, as temporary folders often do.
+    const watcher = watch(realpathSync.native(folder), { persistent: false }, changed);
     watcher.on('error', () => watcher.close());
     return watcher;
   } catch {
