@@ -60,6 +60,19 @@ test('QRY-2: ignores no option, and fails for an unknown total', async () => {
   expect(refused).toMatchObject({ code: 2, seen: ['totals/usage?to='] });
 });
 
+test('does not retry the notes that follow the rows, and warns of skipped seqs once', async () => {
+  const run = (more: object) =>
+    query('--json', {
+      '/usage': [bodyOf({ rows: [], folded_through: 5, ...more })],
+      '/watermark': [bodyOf({ skipped: [[2, 2]] })],
+      '/lag': [{ status: 503, body: 'down' }, bodyOf({})],
+    });
+  const warnings = [{ cause: 'skipped-ops', count: 1, message: '1 skipped seqs' }];
+  expect(await run({ warnings })).toMatchObject({ code: 0, stderr: 'warning: 1 skipped seqs\n' });
+  // A fold-worker of 0.3.0 does not warn itself.
+  expect((await run({})).stderr).toMatch(/^warning: .* skipped seqs.*\n$/);
+});
+
 describe('QRY-5: --wait', () => {
   const result = (count: number) =>
     json(JSON.stringify({ rows: [{ count }], folded_through: count, cutoff: '2020-04-18T04:00:00.000Z' }));

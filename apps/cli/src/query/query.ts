@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Concerns } from '@tidemark/fold/concerns';
-import { JsonObject, QUERY_PARAMETERS, parsePartitionName, streamName, writeJson } from '@tidemark/wire';
+import { JsonNumber, JsonObject, QUERY_PARAMETERS, parsePartitionName, streamName, writeJson } from '@tidemark/wire';
 import type { QueryResponse, QueryWarning, Watermark } from '@tidemark/wire/responses';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import { type Api, type HttpResponse, type Read, segment, streamRoute } from '../kit/api.ts';
@@ -49,9 +49,16 @@ export const query: Command = {
   run,
 };
 
-type Body = Read<QueryResponse<bigint>>;
+interface Result {
+  /** With every digit of their amounts. */
+  readonly rows: readonly JsonObject[];
+  readonly body: Omit<Read<QueryResponse<bigint>>, 'rows'>;
+  /** The header `Tidemark-Warning`. */
+  readonly warning: string | null;
+}
 
 const TIMEOUT_MS = 600_000;
+const NOTES_TIMEOUT_MS = 3000;
 
 async function run(call: Call): Promise<number> {
   const [table, total] = call.args;
@@ -68,24 +75,27 @@ async function run(call: Call): Promise<number> {
   const apis = waits(call) ? waitApisOf(target) : null;
   const source = { api: apis?.fold ?? retrying(target.api('fold')), stream, kind: total };
 
-  const { response, unstored } =
-    apis === null
-      ? { response: await request(call, source), unstored: null }
-      : await waitAndRequest(call, source, apis);
-  await printResult(call, source.api, response);
-  const body = source.api.jsonOf<QueryResponse<bigint>>(response);
-  const warnings = [...(unstored?.warnings ?? []), ...warningsIn(response, body)];
-  const doubts = new Doubts(source, { isTotal: true, hasWaited: apis !== null });
+  const { result, unstored } =
+    apis === null ? { result: await request(call, source), unstored: null } : await waitAndRequest(call, source, apis);
+  await printResult(call, result);
+  const { body } = result;
+  const warnings = [...(unstored?.warnings ?? []), ...warningsIn(result)];
+  // The rows are printed, so optional notes are not worth a retry.
+  const doubts = new Doubts({ ...source, api: target.api('fold') }, { isTotal: true, hasWaited: apis !== null });
   if (!isStrict) for (const { message } of warnings) doubts.warn(message);
   // A customer's token gets no seqs.
   if (body.folded_through !== undefined) {
     const foldedThrough = BigInt(body.folded_through);
     if (!call.json) doubts.sayWatermark(foldedThrough, body.partitions !== undefined);
     doubts.sayMoved(foldedThrough, BigInt(body.last_seq ?? 0));
-    if (!isStrict) await doubts.sayIncomplete(foldedThrough, false);
+    if (!isStrict)
+      await doubts.sayIncomplete(foldedThrough, false, {
+        knowsLacks: body.warnings !== undefined,
+        timeoutMs: NOTES_TIMEOUT_MS,
+      });
   }
   if (!isStrict) return EXIT.ok;
-  return judge([...warnings, ...uncheckedIn(stream, body, unstored), ...(await findHeldRebuild(source))], accepted);
+  return judge([...warnings, ...uncheckedIn(stream, result, unstored), ...(await findHeldRebuild(source))], accepted);
 }
 
 /** The rebuild may have been meant to repair the total. */
@@ -102,12 +112,12 @@ async function waitAndRequest(
   call: Call,
   source: Source,
   apis: WaitApis,
-): Promise<{ response: HttpResponse; unstored: Unstored }> {
+): Promise<{ result: Result; unstored: Unstored }> {
   const { api, stream } = source;
   // This first request finds mistakes before the wait, and resolves the bounds in the zones of the total.
-  let body = api.jsonOf<QueryResponse<bigint>>(await request(call, source));
+  let result = await request(call, source);
   for (;;) {
-    const { scope, cutoff } = body;
+    const { scope, cutoff } = result.body;
     const { head, ...unstored } = await waitForEvents(
       apis,
       stream,
@@ -117,27 +127,26 @@ async function waitAndRequest(
     const stall = rebuildStall(stream);
     // An operator's rebuild may be the repair of a wrong total.
     if (call.flags.has('strict')) await waitForRebuild(api, stream, stall);
-    let response: HttpResponse;
     for (; ; await waitForRebuild(api, stream, stall)) {
-      response = await request(call, source, head === null ? {} : { min_seq: String(head), wait: '25' });
-      body = api.jsonOf<QueryResponse<bigint>>(response);
-      if (!body.rebuilding) break;
+      result = await request(call, source, head === null ? {} : { min_seq: String(head), wait: '25' });
+      if (!result.body.rebuilding) break;
     }
+    const { body } = result;
     // A changed total may have another zone or `where`, so that other events concern it.
     const isSameScope = scope === undefined || body.scope === undefined || isDeepStrictEqual(scope, body.scope);
-    if (isSameScope && cutoff === body.cutoff) return { response, unstored };
+    if (isSameScope && cutoff === body.cutoff) return { result, unstored };
   }
 }
 
 /** A customer's token, and any token at a fold-worker of 0.3.0, gets only the header. */
-function warningsIn({ headers }: HttpResponse, { warnings }: Body): QueryWarning[] {
-  const message = headers.get('tidemark-warning');
+function warningsIn({ body: { warnings }, warning: message }: Result): QueryWarning[] {
   if (warnings === undefined) return message === null ? [] : [{ message }];
   return warnings.map(({ count, ...rest }) => (count === undefined ? rest : { ...rest, count: BigInt(count) }));
 }
 
 /** Reasons why the absence of warnings proves nothing. */
-function uncheckedIn(stream: string, { scope, warnings, more }: Body, unstored: Unstored | null): QueryWarning[] {
+function uncheckedIn(stream: string, { body }: Result, unstored: Unstored | null): QueryWarning[] {
+  const { scope, warnings, more } = body;
   if (warnings === undefined || unstored?.isRelayOld)
     return [{ message: 'services of 0.3.0 cannot tell whether a result is complete: upgrade all services' }];
   if (more) return [{ message: '--limit left out rows: raise it, or leave it out' }];
@@ -149,7 +158,7 @@ function uncheckedIn(stream: string, { scope, warnings, more }: Body, unstored: 
 const rebuildStall = (stream: string): Stall =>
   new Stall(`the rebuild of ${stream} does not advance, so nothing was printed: see tidemark fold status`);
 
-async function request(call: Call, { api, stream, kind }: Source, wait = {}): Promise<HttpResponse> {
+async function request(call: Call, { api, stream, kind }: Source, wait = {}): Promise<Result> {
   const parameters = new URLSearchParams(wait);
   for (const name of QUERY_PARAMETERS) {
     const value = call.values[name.replace('_', '-')];
@@ -159,7 +168,7 @@ async function request(call: Call, { api, stream, kind }: Source, wait = {}): Pr
     report(`adding up ${kind}`);
     return api.send('GET', `${streamRoute(stream)}/totals/${segment(kind)}?${parameters}`, { timeoutMs: TIMEOUT_MS });
   });
-  if (response.status === 200) return response;
+  if (response.status === 200) return parseResult(api, response);
   // Partitions switch to a new definition one by one, and cannot be added up until all have.
   if (response.status === 503 && waits(call) && (await waitForRebuild(api, stream, rebuildStall(stream))))
     return request(call, { api, stream, kind }, wait);
@@ -167,16 +176,28 @@ async function request(call: Call, { api, stream, kind }: Source, wait = {}): Pr
   throw response.status === 400 ? usage(refusal.message) : refusal;
 }
 
-async function printResult(call: Call, api: Api, response: HttpResponse): Promise<void> {
-  const rows = bodyOf(api, response).members.get('rows');
+/** Parses the rows only once, since they can take many megabytes. */
+function parseResult(api: Api, response: HttpResponse): Result {
+  const members = new Map(bodyOf(api, response).members);
+  const rows = members.get('rows');
   if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.unexpectedResponse();
-  const { columns, more, rows: parsed } = api.jsonOf<QueryResponse<bigint>>(response);
+  members.delete('rows');
+  const body = api.jsonOf<QueryResponse<bigint>>({ ...response, text: writeJson(new JsonObject(members)) });
+  return { rows, body, warning: response.headers.get('tidemark-warning') };
+}
+
+async function printResult(call: Call, { rows, body: { columns, more } }: Result): Promise<void> {
   if (rows.length > 0) print(call, rows);
   else if (columns && call.flags.has('csv')) sayRaw([columns.map(csvCell).join()], '\r\n');
   await flush();
   if (more || !call.json) complain(`${rows.length} rows${more ? '; --limit left out more' : ''}`);
-  if (parsed.every(({ count }) => count === 0) && call.values['arrived-to'] && !call.values['arrived-from'])
+  if (rows.every(hasNoEvents) && call.values['arrived-to'] && !call.values['arrived-from'])
     complain('--arrived-to excludes events that were sent or imported after it, whatever their event time');
+}
+
+function hasNoEvents({ members }: JsonObject): boolean {
+  const count = members.get('count');
+  return count instanceof JsonNumber && count.text === '0';
 }
 
 function print({ json, flags }: Call, objects: readonly JsonObject[]): void {

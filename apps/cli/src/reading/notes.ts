@@ -1,6 +1,6 @@
 import { JsonNumber, JsonObject, type JsonValue, parseStreamName } from '@tidemark/wire';
 import type { Kinds, Lag, Paged, StreamHead, Watermark } from '@tidemark/wire/responses';
-import { type Api, streamRoute, type Read } from '../kit/api.ts';
+import { type Api, streamRoute, type Read, type Request } from '../kit/api.ts';
 import { complain, Problem, shortened } from '../kit/terminal.ts';
 import { type Document, type Source, totalOf } from './pages.ts';
 
@@ -9,8 +9,8 @@ import { type Document, type Source, totalOf } from './pages.ts';
 const NAMES_MAX = 10;
 
 /** Returns null if the token may not use the route, or the service is unreachable. */
-async function ifAnswered<T>(api: Api, route: string): Promise<Read<T> | null> {
-  return api.request<T>('GET', route).catch((error: unknown) => {
+async function ifAnswered<T>(api: Api, route: string, request?: Request): Promise<Read<T> | null> {
+  return api.request<T>('GET', route, request).catch((error: unknown) => {
     if (error instanceof Problem) return null;
     throw error;
   });
@@ -119,21 +119,29 @@ export class Doubts {
       complain(`not a snapshot: the stream moved from seq ${foldedThrough} to ${lastSeq} during the read`);
   }
 
-  /** Asks how far the stream is folded. An empty answer and a total look complete even when they are not. */
-  async sayIncomplete(foldedThrough: bigint, isEmpty: boolean): Promise<void> {
+  /**
+   * Asks how far the stream is folded. An empty answer and a total look complete even when they are not. `knowsLacks`:
+   * the response had its own warnings of deleted and skipped ops.
+   */
+  async sayIncomplete(
+    foldedThrough: bigint,
+    isEmpty: boolean,
+    { knowsLacks = false, ...request }: { knowsLacks?: boolean; timeoutMs?: number } = {},
+  ): Promise<void> {
     if (!this.#hasTotals && !isEmpty) return;
     const { api, stream, kind } = this.#source;
     const [mark, lag] = await Promise.all([
-      ifAnswered<Watermark>(api, `${streamRoute(stream)}/watermark`),
-      ifAnswered<Lag>(api, `${streamRoute(stream)}/lag`),
+      ifAnswered<Watermark>(api, `${streamRoute(stream)}/watermark`, request),
+      ifAnswered<Lag>(api, `${streamRoute(stream)}/lag`, request),
     ]);
     const extent = mark?.partitions ? 'incomplete' : `only complete through seq ${foldedThrough}`;
     if (!this.#hasWaited && BigInt(lag?.lag_ops ?? 0) > 0n)
       this.warn(`${kind} is ${extent}: ${lag?.lag_ops} ops are not folded yet`);
     if (mark?.build) this.warn(`${stream} is being rebuilt: new and changed totals and reducers show after that`);
-    if (this.#hasTotals && BigInt(mark?.floor ?? 0) > 0n)
+    const mayLack = this.#hasTotals && !knowsLacks;
+    if (mayLack && BigInt(mark?.floor ?? 0) > 0n)
       this.warn(`${kind} may lack events up to seq ${mark?.floor}, which were deleted before they were folded`);
-    if (this.#hasTotals && mark?.skipped?.length)
+    if (mayLack && mark?.skipped?.length)
       this.warn(`${kind} lacks events that may still arrive in skipped seqs; see tidemark fold mark ${stream}`);
     for (const [domain, ops] of Object.entries((isEmpty && mark?.not_folded) || {}))
       this.warn(`no reducer folded ${ops} ops of the domain ${domain} in ${stream}; see tidemark fold status`);
