@@ -3,3 +3,4 @@ export * from './folder-tables.ts';
 export * from './settings-folder.ts';
 export { LENIENT_RULES, type TableFile, type TableFileRules } from './table-file.ts';
 export * from './tenant-settings.ts';
+export { parseArrival } from './void-members.ts';

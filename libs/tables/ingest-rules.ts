@@ -52,7 +52,7 @@ export interface TimestampField extends Field {
 
 /** Members of a table's file as JSON texts, with all digits of their numbers. */
 export type WrittenMembers = Readonly<
-  Record<'schema' | 'indexed' | 'revision' | 'totals', string> & { documents?: string }
+  Record<'schema' | 'indexed' | 'revision' | 'totals', string> & { documents?: string; void_entries?: string }
 >;
 
 /** What stands for the members that a file leaves out. */

@@ -19,9 +19,9 @@ export function tablesReport(
   return { folder, problems: problems.slice(0, PROBLEMS_MAX), rules };
 }
 
-function fingerprintOf({ revision, indexed, totals, documents }: FoldRules): string {
+function fingerprintOf({ revision, indexed, totals, documents, void: voids = [] }: FoldRules): string {
   return createHash('sha256')
-    .update(JSON.stringify([revision, indexed, totals, ...(documents === false ? [documents] : [])]))
+    .update(JSON.stringify([revision, indexed, totals, ...(documents === false ? [documents] : []), ...voids]))
     .digest('hex')
     .slice(0, 16);
 }

@@ -16,6 +16,7 @@ import { jumpedAbove } from '../epochs/restores.ts';
 import { countOf } from '../project/seq-ranges.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
+import { isEventOf } from '../totals/voids.ts';
 import { TotalsProjector } from '../totals/totals-projector.ts';
 import { buildProgressOf, holesOf, progressOf } from '../read/documents.ts';
 import { TableMarks } from '../read/table-marks.ts';
@@ -177,7 +178,8 @@ export class FoldOperator {
       return { kind: 'parked', reason };
     }
     // Totals count every event that can be read, parked or not. This one they have passed.
-    if (parked.opId === null && totalsOf(revisions)?.eventOf(seen)) {
+    const totals = parked.opId === null ? totalsOf(revisions) : null;
+    if (totals && seen.op && isEventOf(totals.table, seen.op)) {
       await this.#rebuilds.recount(stream, this.#saver);
       await worker.look(stream);
     }

@@ -26,7 +26,8 @@ export async function findOmissions(
   const warnings = [...skippedWarnings(table), ...omissionWarnings(total, mistyped)];
 
   const misspelt = await scan.definitionDoubts(MergedViews.of(views, table, total), table.stream, pause);
-  if (misspelt.length > 0 && (await totals.hasOps(table))) warnings.push(...misspelt.map(definitionWarning));
+  if (misspelt.length > 0 && (await totals.hasOps(table, total.rule.name)))
+    warnings.push(...misspelt.map(definitionWarning));
 
   const inFile = await totals.ruleInFile(table.stream, total.rule.name);
   for (const at of customerFields(total, inFile?.own)) {

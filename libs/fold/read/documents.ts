@@ -16,7 +16,7 @@ import { quoteJson } from '@tidemark/wire';
 import type { BuildProgress, EpochProgress, Hole, Kinds, Watermark } from '@tidemark/wire/responses';
 import { GAPS } from '../totals/gaps.ts';
 import { type TotalsNotices, totalOf } from '../totals/notices.ts';
-import { shownRevisions } from '../totals/revisions.ts';
+import { definitionIn, shownRevisions } from '../totals/revisions.ts';
 import { lackingOpsOf } from '../totals/uncounted.ts';
 import { type MergedDocument, MergedViews, type Reader, mergeWatermarks, notMergeable } from './merge.ts';
 import { TableMarks } from './table-marks.ts';
@@ -192,6 +192,11 @@ async function watermarkOf(views: Views, stream: string): Promise<Watermark> {
   const mark = (await views.mark(stream)) ?? NO_MARK;
   const build = await views.build(stream);
   const { watermark, notes } = mark;
+  const voids = definitionIn(mark)?.void?.map(({ where, arrivedFrom, arrivedTo }) => ({
+    where,
+    arrived_from: arrivedFrom,
+    arrived_to: arrivedTo,
+  }));
   return {
     stream,
     ...progressOf(mark),
@@ -201,6 +206,7 @@ async function watermarkOf(views: Views, stream: string): Promise<Watermark> {
     floor: watermark.floor,
     ...(notes?.notFolded.size ? { not_folded: Object.fromEntries(notes.notFolded) } : {}),
     revisions: Object.fromEntries(shownRevisions(mark.revisions)),
+    ...(voids && { void: voids }),
     build: build && buildProgressOf(build),
   };
 }

@@ -160,11 +160,13 @@ export function mergeWatermarks(all: readonly Watermark[]): Watermark {
   for (const [domain, ops] of all.flatMap(({ not_folded = {} }) => Object.entries(not_folded)))
     notFolded.set(domain, (notFolded.get(domain) ?? 0) + ops);
   const build = all.find((one) => one.build !== null)?.build ?? null;
+  const voids = all.find((one) => one.void !== undefined)?.void;
   const lacking = all.reduce((sum, one) => sum + (one.build?.lacking_ops ?? 0), 0);
   return {
     ...all[0]!,
     ...(notFolded.size > 0 && { not_folded: Object.fromEntries(notFolded) }),
     revisions: Object.fromEntries(names.map((name) => [name, Math.min(...folded.map((one) => one[name]!))])),
+    ...(voids && { void: voids }),
     build: build && {
       ...build,
       folded_through: all.reduce((sum, one) => sum + (one.build ?? one).folded_through, 0n),

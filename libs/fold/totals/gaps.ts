@@ -3,7 +3,7 @@ import { type GapReason, type JsonValue, type TotalGap, memberField, readJson } 
 import { MergedViews } from '../read/merge.ts';
 import type { TableMarks } from '../read/table-marks.ts';
 import { entryIn, isFirstFormat, removedIn } from './revisions.ts';
-import { BODY, Total } from './total.ts';
+import { BODY, type Placed, Total } from './total.ts';
 
 /**
  * Counts, for all totals of an epoch, the events that a bill may overlook. It is itself a total, over one derived event
@@ -18,7 +18,16 @@ export const GAPS = new Total({
   max: [],
 });
 
-export function gapRecord(total: string, reason: GapReason, field: string): JsonValue {
+const KEPT = 'kept';
+
+/**
+ * A total whose `where` matches nothing warns, unless the table is empty. The watermark cannot show that all events are
+ * voided, so with a `void` list this row counts the others. It is no gap.
+ */
+export const placeKept = (total: string): Placed =>
+  GAPS.place({ seq: 0n, record: gapRecord(total, KEPT, ''), arrivedAt: '' })!;
+
+export function gapRecord(total: string, reason: GapReason | typeof KEPT, field: string): JsonValue {
   return readJson(JSON.stringify({ total, reason, field }));
 }
 
@@ -37,8 +46,11 @@ export async function readGaps(stored: Views, table: TableMarks): Promise<TotalG
     const { documents, next } = await views.documents(table.stream, GAPS.rule.name, after, 100);
     for (const { id, fields } of documents) {
       const { value } = fields.get(BODY)!.members.get('')!;
-      const { total, reason, field } = JSON.parse(value) as TotalGap;
-      if (!removed.includes(total)) gaps.push({ total, reason, field, events: GAPS.groupOf(id, value, 0n).count });
+      const { total, reason, field } = JSON.parse(value) as Omit<TotalGap, 'reason'> & {
+        reason: GapReason | typeof KEPT;
+      };
+      if (reason === KEPT || removed.includes(total)) continue;
+      gaps.push({ total, reason, field, events: GAPS.groupOf(id, value, 0n).count });
     }
     if (next === null) return gaps;
     after = next;

@@ -11,9 +11,10 @@ import { TableMarks } from '../read/table-marks.ts';
 import { LOG_WAIT_MS, type Partitions, type Rules } from '../worker/partitions.ts';
 import { doubtsAbout, messagesOf, omissionWarnings } from './doubts.ts';
 import { totalsOf } from './epoch-totals.ts';
-import { readGaps } from './gaps.ts';
+import { GAPS, readGaps } from './gaps.ts';
 import {
   type Definition,
+  definitionIn,
   definitionOf,
   definitionText,
   entryIn,
@@ -22,7 +23,7 @@ import {
   removedIn,
   replaces,
 } from './revisions.ts';
-import type { Total } from './total.ts';
+import { BODY, type Total } from './total.ts';
 import { heldBackText, uncountedWarning } from './uncounted.ts';
 
 export interface TotalsNoticesOptions extends ErasureParts {
@@ -150,7 +151,10 @@ export class TotalsNotices {
 
   /** Whether the streams define the total differently (PAR-4). Throws `conflict` if no rebuild will end that. */
   async #differs(table: TableMarks, kind: string): Promise<boolean> {
-    const [first, ...others] = table.marks.map(({ mark }) => totalIn(mark, kind)?.rule);
+    const [first, ...others] = table.marks.map(({ mark }) => {
+      const rule = totalIn(mark, kind)?.rule;
+      return rule && { ...rule, void: definitionIn(mark)?.void };
+    });
     if (others.every((rule) => isDeepStrictEqual(rule, first))) return false;
     const [problem] = await this.#ofEach(table, async (stream, mark) => [await this.#findDisagreement(stream, mark)]);
     if (problem === undefined) return true;
@@ -181,7 +185,7 @@ export class TotalsNotices {
     const doubts = doubtsAbout(total, documents, isAll);
     const warnings = [
       ...(await this.problemsOf(table, kind)),
-      ...(doubts.length > 0 && (documents.length > 0 || (await this.hasOps(table))) ? doubts : []),
+      ...(doubts.length > 0 && (documents.length > 0 || (await this.hasOps(table, kind))) ? doubts : []),
       ...messagesOf(await this.#omissionsOf(table, total)),
     ];
     return warnings.join('; ') || null;
@@ -225,9 +229,18 @@ export class TotalsNotices {
     return [...problems.values()];
   }
 
-  /** Whether an epoch has passed an op. After a restore its watermark rises without any. */
-  async hasOps({ marks }: TableMarks): Promise<boolean> {
+  /**
+   * Whether an epoch has passed an op. After a restore its watermark rises without any. With the name of a total that
+   * has a `where`, voided events do not count.
+   */
+  async hasOps({ marks }: TableMarks, name?: string): Promise<boolean> {
     for (const { stream, mark } of marks) {
+      const kept = name && totalsOf(mark.revisions)?.kept.get(name);
+      if (kept) {
+        const rows = await this.#options.views.registers(stream, mark.epoch, GAPS.rule.name, BODY, [kept.id]);
+        if (rows.size > 0) return true;
+        continue;
+      }
       let passed = erasedThrough(mark);
       const jumps = await this.#options.timelines?.jumps(stream, passed).catch(() => []);
       for (const [from, to] of jumps ?? []) if (from <= passed + 1n) passed = to;
@@ -305,8 +318,8 @@ export class TotalsNotices {
     if (rules === null) return null;
     if (rules === 'invalid' || this.partitions.isStale(stream))
       return 'the table file is invalid, so this is its earlier total: run tidemark doctor';
-    const alone = ({ table, totals }: Pick<FoldRules, 'table' | 'totals'>) =>
-      definitionText({ table, totals: totals.filter(({ name }) => name === kind) });
+    const alone = ({ table, totals, void: voids }: Definition) =>
+      definitionText({ table, totals: totals.filter(({ name }) => name === kind), void: voids });
     const entry = entryIn(mark.revisions)!;
     if (alone(rules) === alone(definitionOf(entry.definition))) return null;
     const rebuilding = `this is still the total of revision ${entry.revision}, until revision ${rules.revision} is computed`;
@@ -335,7 +348,7 @@ export class TotalsNotices {
     if (rules === null) return namesIn(mark).length === 0 ? null : NO_FILE;
     if (definitionText(rules) === (entry && inCurrentFormat(entry.definition))) return null;
     const file = `the file of table ${JSON.stringify(rules.table)}`;
-    const what = rules.documents === definitionIn(mark)?.documents ? 'the totals' : 'the "documents" and totals';
+    const what = describeChange(rules, definitionIn(mark));
     if (replaces(rules, entry)) {
       const removal = findRemoval(rules, mark.revisions);
       if (!this.partitions.isKept(stream) && (!isKept || removal?.isConfirmed)) return null;
@@ -369,6 +382,12 @@ const NO_FILE =
 const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
 
+function describeChange(file: Definition, shown: Definition | null): string {
+  const hasOtherVoids = !isDeepStrictEqual(new Set(file.void), new Set(shown?.void));
+  const totals = hasOtherVoids ? 'totals with the "void" list' : 'totals';
+  return file.documents === shown?.documents ? `the ${totals}` : `the "documents" and ${totals}`;
+}
+
 function unconfirmedText({ table, revision }: FoldRules, kinds: readonly string[]): string {
   const named = kinds.map((kind) => (kind === table ? 'the "documents"' : `the total ${kind}`)).join(' and ');
   const fix = `repeat the tidemark table command with --yes, or add "discard": ${JSON.stringify({ revision, kinds })}`;
@@ -396,14 +415,6 @@ export const totalOf = ({ marks }: TableMarks, name: string): Total | null => to
 
 function totalIn(mark: StoredMark | null, name: string): Total | null {
   return mark !== null && namesIn(mark).includes(name) ? totalsOf(mark.revisions)!.all.get(name)! : null;
-}
-
-const definitions = new LruMap<string, Definition>(1000);
-
-/** Returns the definition of the epoch's totals, even if this process could not compute them. */
-function definitionIn({ revisions }: StoredMark): Definition | null {
-  const entry = entryIn(revisions);
-  return entry && definitions.getOrInsert(entry.definition, () => definitionOf(entry.definition));
 }
 
 const namesIn = (mark: StoredMark): string[] => definitionIn(mark)?.totals.map(({ name }) => name) ?? [];

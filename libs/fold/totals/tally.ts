@@ -51,6 +51,8 @@ export class Tally {
     for (const total of totals.all.values()) {
       const places = events.map((event) => total.place(event));
       await this.#addTo(total, events, places);
+      const kept = totals.kept.get(total.rule.name);
+      if (kept) await this.#addTo(GAPS, events, Array<Placed>(events.length).fill(kept));
       const gaps = gapEvents(total, events, places);
       for (const { reason } of gaps) this.gaps.set(reason, (this.gaps.get(reason) ?? 0) + 1);
       if (gaps.length > 0)

@@ -33,6 +33,8 @@ export interface Watermark extends StreamMark {
   not_folded?: Record<string, number>;
   /** By domain. The key `(totals)` stands for the table's file. */
   revisions: Record<string, number>;
+  /** The entries whose events the shown totals leave out. `where` is JSON text. */
+  void?: readonly { where: string; arrived_from: string | null; arrived_to: string }[];
 }
 
 export interface FoldedStream extends StreamMark {

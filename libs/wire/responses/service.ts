@@ -32,6 +32,8 @@ export interface ListedTable<Schema = unknown, Total = unknown> {
   indexed?: readonly string[];
   revision?: number;
   totals?: Record<string, Total>;
+  /** The length of the file's `void` list, unless that is empty. */
+  void_entries?: number;
 }
 
 export type TableList<Schema = unknown, Total = unknown> = { tables: readonly ListedTable<Schema, Total>[] };

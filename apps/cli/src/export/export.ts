@@ -75,6 +75,10 @@ async function run(call: Call): Promise<void> {
       }
       warnOfChanges(stored() ?? wanted, wanted);
       if (partitions > 0) sayPaths(where, parts[0]!, partitions);
+      if (definition.void_entries)
+        complain(
+          `${table} has voided events, which the files include: tidemark table void ${name} --list has the filters`,
+        );
       if (values.hold) sayUnheld(parts, partitions);
       if (flags.has('strict')) assertNoNewNulls(parts);
     }),

@@ -25,9 +25,9 @@ export interface Waited extends Unstored {
   readonly head: bigint | null;
 }
 
-export function waitApisOf({ api, named }: Target): WaitApis {
+export function waitApisOf({ api, named }: Target, what = '--wait'): WaitApis {
   // The relay of another deployment would have nothing to wait for.
-  if (named.includes('fold') !== named.includes('relay')) throw usage('--wait: give both --fold and --relay');
+  if (named.includes('fold') !== named.includes('relay')) throw usage(`${what}: give both --fold and --relay`);
   return { relay: retrying(api('relay')), fold: retrying(api('fold')) };
 }
 
@@ -43,11 +43,7 @@ export async function waitForEvents(
 ): Promise<Waited> {
   const topic = topicOf(stream);
   return withProgress(async (report) => {
-    if (topic !== null) {
-      if (cutoff !== undefined) await waitForCutoff(relay, topic.tenant, cutoff, report);
-      if (!(await waitForQueue(relay, topic.tenant, report)))
-        throw new Problem(`${relay.url} does not show its queue: give a relay with RELAY_INTAKE=on as --relay`);
-    }
+    if (topic !== null) await waitForArrivals(relay, topic.tenant, cutoff, report);
     const unstored = topic && (await findUnstored({ ...topic, relay, concerns, report }));
     const { head, partitions } = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
     await waitForFold(fold, stream, partitions ? 'head' : BigInt(head), report);
@@ -73,13 +69,31 @@ export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise
   });
 }
 
+/** Waits until the events that were acknowledged before the call, or arrived before `cutoff`, have left the queue. */
+export async function waitForArrivals(
+  relay: Api,
+  tenant: string,
+  cutoff: string | undefined,
+  report: Progress,
+): Promise<void> {
+  if (cutoff !== undefined) await waitForCutoff(relay, tenant, cutoff, report);
+  if (!(await waitForQueue(relay, tenant, report)))
+    throw new Problem(`${relay.url} does not show its queue: give a relay with RELAY_INTAKE=on as --relay`);
+}
+
+/** Returns the relay's time in milliseconds, rounded down to a second. */
+export async function fetchRelayTime(relay: Api, tenant: string): Promise<number> {
+  const response = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
+  if (response.status !== 200 && response.status !== 404) throw relay.refusal(response);
+  const ms = Date.parse(response.headers.get('date') ?? '');
+  if (Number.isNaN(ms)) throw new Problem(`${relay.url} sends no Date header: let your gateway pass it on`);
+  return ms;
+}
+
 /** Uses the earlier of the relay's clock and this machine's, because either may be ahead. */
 async function waitForCutoff(relay: Api, tenant: string, cutoff: string, report: Progress): Promise<void> {
   for (; ; await sleep(1000)) {
-    const response = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
-    if (response.status !== 200 && response.status !== 404) throw relay.refusal(response);
-    const aheadMs = Date.parse(cutoff) - Math.min(Date.now(), Date.parse(response.headers.get('date') ?? ''));
-    if (Number.isNaN(aheadMs)) throw new Problem(`${relay.url} sends no Date header: let your gateway pass it on`);
+    const aheadMs = Date.parse(cutoff) - Math.min(await fetchRelayTime(relay, tenant), Date.now());
     if (aheadMs <= -ARRIVAL_LAG_MS) return;
     if (aheadMs > CUTOFF_WAIT_MS_MAX)
       throw usage(`the cutoff ${cutoff} is more than an hour away: run this after it, or without --wait for a draft`);

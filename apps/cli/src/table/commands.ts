@@ -148,7 +148,7 @@ function ownerOf(text: string): [field: string, { claim: string }] {
   throw usage('--own: give a grouped field and a claim, such as customer=org; nothing was written');
 }
 
-function conditionsOf(text: string): Members {
+export function conditionsOf(text: string): Members {
   try {
     parseWhere(text);
     return parseExactly(text) as Members;

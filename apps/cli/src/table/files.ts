@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import path from 'node:path';
 import { fileText } from '@tidemark/kernel';
+import type { FoldRules } from '@tidemark/tables';
 import { LENIENT_RULES, parseTenant, readSettingsText, tableFileName } from '@tidemark/tables/files';
 import { JsonObject } from '@tidemark/wire';
 import { EXIT, messageOf, Problem, rawJSON } from '../kit/terminal.ts';
@@ -55,10 +56,19 @@ export function readTable(place: TablePlace): Members {
   return parseExactly(text) as Members;
 }
 
+export const UNWRITTEN = 'nothing was written';
+
 /** The problems that the services would find in these members. */
 export function refuseInvalid(place: TablePlace, members: Members): void {
+  parseRules(place, members);
+}
+
+/** What a fold-worker makes of these members. Throws like `refuseInvalid`. */
+export function parseRules(place: TablePlace, members: Members): FoldRules {
+  const parsed = parseFile(place, laidOut(members));
+  if (parsed.kind === 'good') return parsed.settings.tables.get(place.table)!.fold;
   const problems = problemsOf(place, laidOut(members)).map((problem) => `${fileOf(place)}: ${problem}`);
-  if (problems.length > 0) throw new Problem([...problems, 'nothing was written'], EXIT.usage);
+  throw new Problem([...problems, UNWRITTEN], EXIT.usage);
 }
 
 export function writeTable(place: TablePlace, members: Members): string {
@@ -83,9 +93,13 @@ export function writeMembers(file: string, members: Members): string {
   }
 }
 
-function problemsOf({ tenant, table }: TablePlace, text: string): readonly string[] {
-  const name = tableFileName(table);
-  const parsed = parseTenant(tenant, new Map([[name, { kind: 'text', text }]]), LENIENT_RULES);
+function parseFile({ tenant, table }: TablePlace, text: string): ReturnType<typeof parseTenant<null>> {
+  return parseTenant(tenant, new Map([[tableFileName(table), { kind: 'text', text }]]), LENIENT_RULES);
+}
+
+function problemsOf(place: TablePlace, text: string): readonly string[] {
+  const name = tableFileName(place.table);
+  const parsed = parseFile(place, text);
   return parsed.kind === 'good' ? [] : parsed.problems.map((problem) => problem.replace(`${name}: `, ''));
 }
 

@@ -72,7 +72,7 @@ function confirmedIn(members: Members): string[] {
   return revisionOf(discard) === revisionOf(members) && Array.isArray(discard.kinds) ? discard.kinds : [];
 }
 
-async function hasDeletedOps(relay: Api, table: string): Promise<boolean> {
+export async function hasDeletedOps(relay: Api, table: string): Promise<boolean> {
   const fetchEnds = (stream: string) => relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const first = await fetchEnds(table);
   const others = await Promise.all(partitionNames(table, first.partitions ?? 0).map(fetchEnds));

@@ -85,7 +85,7 @@ beforeAll(async () => {
     path.join(site.folder, 'old-bill.sh'),
     SCRIPT.replace('first=2026', 'first=2024').replace(/^mv .*/m, ''),
   );
-  const tables = GUIDE.match(/^tidemark table .*/gm)!.join('\n');
+  const tables = GUIDE.match(/^tidemark table (?!void).*/gm)!.join('\n');
   expect(await bash(tables.replaceAll('minute', 'day').replace('docs/', `"${root}"/docs/`))).toMatchObject({ code: 0 });
   const file = path.join(site.folder, 'tables/0/tables/calls.json');
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), sender: { format: 'json' } }));
@@ -133,7 +133,7 @@ test("QRY-3: the guide's queries read at most twice as many groups with ten time
   const young = await countGroupsRead();
   await addHistory(73, 730);
   const old = await countGroupsRead();
-  expect(young).toHaveLength(8);
+  expect(young).toHaveLength(10);
   for (const [nth, groups] of young.entries()) {
     expect(groups).toBeGreaterThan(0);
     expect(old[nth]).toBeLessThanOrEqual(2 * groups);

@@ -184,6 +184,11 @@ serverTests('postgres')(
       await splitAndFold(views).finally(() => views.close());
       expect(await read()).toEqual([expectedRow(2 * COUNT)]);
 
+      const [plain, voided] = [String.raw`{\"table`, String.raw`{\"void\":[],\"table`];
+      await redefineOnePartition(plain, voided);
+      expect(await read()).toEqual([]);
+      await redefineOnePartition(voided, plain);
+
       // The partition differs in another total, then in this one, and then lacks it.
       await redefineOnePartition('Europe/Berlin', 'UTC');
       expect(await read()).toEqual([expectedRow(2 * COUNT)]);

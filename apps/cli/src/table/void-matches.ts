@@ -1,0 +1,106 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Voids, isEventOf, parseRecord, readArrivalMs } from '@tidemark/fold/voids';
+import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
+import type { VoidRule } from '@tidemark/tables';
+import { mistypedInRecord, parseWhere, placeOf, recordMeets, valuesInRecord } from '@tidemark/views';
+import { type Op, streamName } from '@tidemark/wire';
+import type { StreamEnds } from '@tidemark/wire/responses';
+import { type Api, streamRoute } from '../kit/api.ts';
+import { Stall } from '../kit/queue.ts';
+import { type Progress, shortened } from '../kit/terminal.ts';
+import type { TablePlace } from './files.ts';
+
+const PAGE_OPS = 10_000;
+const SAMPLES_MAX = 5;
+const POLL_MS = 200;
+
+/** The events that a new entry of the `void` list would take out, and those that it narrowly misses. */
+export class Matches {
+  /** The matching events that no earlier entry has voided. */
+  count = 0;
+  readonly #entry: Voids;
+  readonly #earlier: Voids;
+  readonly #samples: string[] = [];
+  /** The fields of the filter that no event in the range has. */
+  readonly #absent: Set<string>;
+  /** By field, the number of events that fail the filter only for its type. */
+  readonly #mistyped = new Map<string, number>();
+  #inRange = 0;
+  #voided = 0;
+  #firstMs = Infinity;
+  #lastMs = -Infinity;
+
+  constructor(entry: VoidRule, earlier: readonly VoidRule[]) {
+    this.#entry = new Voids([entry]);
+    this.#earlier = new Voids(earlier);
+    this.#absent = new Set(parseWhere(entry.where).map(({ field }) => field));
+  }
+
+  /** Reads the table's whole log, which is not sorted by arrival. */
+  async read(relay: Api, { tenant, table }: TablePlace, report: Progress): Promise<void> {
+    for (const stream of await relay.streamsOf(streamName(tenant, table))) {
+      const { floor, head } = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+      const stall = new Stall(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
+      for (let cursor = BigInt(floor); cursor < BigInt(head); stall.check()) {
+        report(`reading ${stream}: seq ${cursor} of ${head}, ${this.count} events match`);
+        const page = await pull(relay, stream, cursor);
+        if (page === null) break;
+        for (const op of page.ops) if (isEventOf(table, op)) this.#add(op);
+        // On DynamoDB a pull can end below the head for a moment.
+        if (page.next === cursor) await sleep(POLL_MS);
+        else stall.moved();
+        cursor = page.next;
+      }
+    }
+  }
+
+  describe(): string[] {
+    const lines = [`${this.count + this.#voided} of the ${this.#inRange} events in this range of arrival match`];
+    if (this.#voided > 0) lines.push(`${this.#voided} of them are voided already`);
+    if (this.count > 0) {
+      const [first, last] = [this.#firstMs, this.#lastMs].map((ms) => new Date(ms).toISOString());
+      lines.push(`the first to be voided arrived at ${first}, and the last at ${last}; examples:`, ...this.#samples);
+    }
+    for (const field of this.#inRange > 0 ? this.#absent : [])
+      lines.push(`no event in the range has the field ${JSON.stringify(field)}; write a nested one as /data/model`);
+    for (const [field, count] of this.#mistyped)
+      lines.push(
+        `warning: ${count} events stay counted only because ${JSON.stringify(field)} has another type there, ` +
+          'such as "7" for 7: void them with a filter of that type',
+      );
+    return lines;
+  }
+
+  #add(event: Op): void {
+    const [where] = this.#entry.filtersFor(event);
+    if (where === undefined) return;
+    this.#inRange++;
+    const record = parseRecord(event.value);
+    for (const field of this.#absent) if (valuesInRecord(record, placeOf(field)).length > 0) this.#absent.delete(field);
+    if (!recordMeets(record, where)) {
+      const field = mistypedInRecord(record, where);
+      if (field !== null && !this.#earlier.includes(event))
+        this.#mistyped.set(field, (this.#mistyped.get(field) ?? 0) + 1);
+    } else if (this.#earlier.includes(event)) this.#voided++;
+    else this.#addMatch(event);
+  }
+
+  #addMatch(event: Op): void {
+    const ms = readArrivalMs(event);
+    this.count++;
+    this.#firstMs = Math.min(this.#firstMs, ms);
+    this.#lastMs = Math.max(this.#lastMs, ms);
+    if (this.#samples.length < SAMPLES_MAX) this.#samples.push(`  ${shortened(event.value ?? '')}`);
+  }
+}
+
+/** Returns null at the end of a split table's old stream. */
+async function pull(relay: Api, stream: string, since: bigint): Promise<Page | null> {
+  try {
+    return await connectRelay(relay.connection).pull(stream, since, { limit: PAGE_OPS });
+  } catch (error) {
+    if (!(error instanceof ServiceError)) throw error;
+    if (error.status === 409 && error.partitions !== undefined) return null;
+    throw relay.failure(error);
+  }
+}

@@ -1,0 +1,160 @@
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { json, listenPlainly } from '@tidemark/service-kit/plain';
+import { tablesReport } from '@tidemark/tables';
+import { type Printed, printedBy } from '../testing/printed.ts';
+import { fileOf, parseRules, readTable, type TablePlace, writeTable } from './files.ts';
+
+const like = expect.stringMatching;
+const TABLE = { revision: 1, totals: { usage: { by: [] } } };
+const ENTRY = { where: { n: 7 }, arrived_to: '2020-03-05T00:00:00.000Z', reason: 'twice' };
+const ADD = '--where {"n":7} --arrived-to 2020-03-05 --reason twice --yes';
+const OPS = [
+  ['03', '7'],
+  ['05', '7'],
+  ['04', '"7"'],
+  ['02', '7'],
+  ['04', '9007199254740993'],
+].map(([day, n], nth) => ({
+  envelope_version: 1,
+  op_id: `${nth}`,
+  lamport: 1,
+  site: 0,
+  author: '',
+  domain: 'event',
+  target_kind: 'calls',
+  target_id: `${nth}`,
+  field: 'body',
+  op_type: 'set',
+  value: `{"n":${n}}`,
+  wall_clock: `2020-03-${day}T00:00:00Z`,
+}));
+const DELETED = { head: () => ({ head: 5, floor: 1 }) };
+
+let place: TablePlace;
+const fileText = (): string => readFileSync(fileOf(place), 'utf8');
+const withList = (...entries: object[]): string => writeTable(place, { ...TABLE, void: entries });
+
+beforeEach(() => {
+  place = { folder: mkdtempSync(path.join(os.tmpdir(), 'tidemark-void-')), tenant: '0', table: 'calls' };
+  jest.replaceProperty(process, 'env', { ...process.env, TIDEMARK_TABLES_DIR: place.folder });
+  writeTable(place, TABLE);
+});
+afterEach(() => {
+  jest.restoreAllMocks();
+  rmSync(place.folder, { recursive: true });
+});
+
+/** Bodies by the last segment of the path. Null is a 403. */
+type Routes = Record<string, () => object | null>;
+
+async function run(options: string, changed: Routes = {}, date = () => new Date()): Promise<Printed> {
+  const routes: Routes = {
+    0: () => ({ pending: 0 }),
+    head: () => ({ head: 5, floor: 0 }),
+    ops: () => ({ ops: OPS, next: 5 }),
+    watermark: () => ({ revisions: { '(totals)': 1 }, build: null }),
+    'table-files': () => tablesReport('', [], [['0.calls', parseRules(place, readTable(place))]]),
+    ...changed,
+  };
+  const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async ({ url = '' }) => {
+    const body = routes[path.posix.basename(url.split('?')[0]!)]?.();
+    return body ? json(JSON.stringify(body), { date: date().toUTCString() }) : { status: 403, body: 'no grant' };
+  });
+  const line = `table void calls --relay ${server.url} --fold ${server.url} ${options}`;
+  return printedBy(line.split(' ')).finally(() => server.close());
+}
+
+test('shows what matches, and adds an entry that can be listed and undone', async () => {
+  expect(await run(ADD)).toEqual({
+    code: 0,
+    stdout: like(/entry 1 voids 2 events, revision 2\nthe fold-workers have revision 2/),
+    stderr: like(
+      /^2 of the 4 .*\n.*03-02T.*03-03T.*\n( {2}{"n":7}\n){2}warning: 1 events [^]*--undo 1, until retention/,
+    ),
+  });
+  expect(JSON.parse(fileText())).toEqual({ ...TABLE, revision: 2, void: [ENTRY] });
+  expect(await run(ADD)).toMatchObject({ code: 1, stderr: like(/2 of them are voided already/) });
+  await run(ADD.replace('7', '9007199254740993'));
+  expect((await run('--list')).stdout).toMatch(/\n1 .*{"n":7} +twice\n2 .*{"n":9007199254740993} +twice\n$/);
+  await run('--undo 2 --yes');
+  expect(JSON.parse((await run('--undo 1 --yes --json')).stdout)).toMatchObject({ ...ENTRY, deployed: true });
+  expect(JSON.parse(fileText())).toEqual({ ...TABLE, revision: 5 });
+});
+
+test("TOT-5: the range ends by the relay's clock if that is earlier, and its events are awaited", async () => {
+  const times = ['00:00:00', '00:01:01', '00:01:02', '00:01:02', '00:01:02'];
+  let polls = 0;
+  const routes = {
+    0: () => ({ pending: ++polls < times.length ? 1 : 0, oldest_ms: 1e9 }),
+    ops: () => ({ ops: polls === times.length ? OPS : [], next: 5 }),
+  };
+  const { stdout } = await run(
+    '--where {"n":7} --reason r --yes --json',
+    routes,
+    () => new Date(`2020-03-04T${times[polls - 1]}Z`),
+  );
+  expect(JSON.parse(stdout)).toMatchObject({ arrived_to: '2020-03-04T00:00:02.000Z', events: 2 });
+});
+
+test.each<[string, RegExp, Routes?, object?]>([
+  [ADD.replace('7', '8'), /0 of the 4 events[^]*nothing to void/],
+  [ADD.replace('"n"', '"m"'), /no event in the range has the field "m"/],
+  [ADD.replace('"n":7', ''), /must name a field/],
+  [ADD.replace('7', '[7]'), /--where: .* can only be compared/],
+  [ADD.replace('2020', '2999'), /is in the future/],
+  [`${ADD} --arrived-from 2020-03-05`, /range of arrival is empty/],
+  [`${ADD} --arrived-from yesterday`, /--arrived-from: must be a date/],
+  ['--where {"n":7} --yes', /--reason/],
+  ['--undo 1 --yes', /has no entry 1/],
+  [ADD, /ops of 0.calls were deleted/, DELETED],
+  [ADD, /get the current file/, { watermark: () => ({ revisions: { '(totals)': 2 } }) }],
+  [ADD, /has no total/, {}, { totals: {} }],
+  [ADD, /at most 100 entries/, {}, { void: Array(100).fill(ENTRY) }],
+  [ADD, /at most 16384 bytes/, {}, { void: [{ ...ENTRY, reason: 'x'.repeat(16_300) }] }],
+])('refuses %s with %s, and changes nothing', async (options, why, routes = {}, file = {}) => {
+  writeTable(place, { ...TABLE, ...file });
+  const before = fileText();
+  const { code, stderr } = await run(options, routes);
+  expect([code > 0, stderr, fileText()]).toEqual([true, like(why), before]);
+  expect(stderr.match(/nothing was written/g)).toHaveLength(1);
+});
+
+test('notices a deletion, or another change of the file, during its read of the log', async () => {
+  const during = (action: () => unknown) => () => {
+    action();
+    return { ops: OPS, next: 5 };
+  };
+  const ends = { head: 5, floor: 0 };
+  expect((await run(ADD, { head: () => ends, ops: during(() => ends.floor++) })).stderr).toMatch(/were deleted/);
+  expect((await run(ADD, { ops: during(() => withList()) })).stderr).toMatch(/has changed meanwhile/);
+  expect(JSON.parse(fileText())).toEqual({ ...TABLE, void: [] });
+});
+
+test('after a deletion, only an entry that has not taken effect can be undone', async () => {
+  withList(ENTRY);
+  const undo = (mark: object) => run('--undo 1 --yes', { ...DELETED, watermark: () => ({ revisions: {}, ...mark }) });
+  const shown = { where: '{"n":7}', arrived_from: null, arrived_to: ENTRY.arrived_to };
+  expect(await undo({ void: [shown] })).toMatchObject({ code: 1, stderr: like(/is final/) });
+  expect(await undo({ build: {} })).toMatchObject({ code: 1, stderr: like(/running recount/) });
+  expect(await undo({ void: [{ ...shown, where: '{"n":8}' }] })).toMatchObject({ code: 0 });
+});
+
+test('says if a worker has another list under the same revision, or cannot be asked', async () => {
+  let nowMs = 0;
+  jest.spyOn(performance, 'now').mockImplementation(() => (nowMs += 8000));
+  const other = tablesReport('', [], [['0.calls', parseRules(place, { ...TABLE, revision: 2 })]]);
+  expect((await run(ADD, { 'table-files': () => other })).stdout).toMatch(/not all fold-workers .* deploy the file/);
+  expect((await run('--undo 1 --yes', { 'table-files': () => null })).stdout).toMatch(/unknown .* deploy the file/);
+});
+
+test.each([
+  [{ arrived_to: undefined }, /arrived_to: must be a date/],
+  [{ arrived_from: '04.03.2020' }, /arrived_from: must be a date/],
+  [{ reason: ' ' }, /reason: must say why/],
+  [{ where: undefined }, /where: must be an object/],
+  [{ arrived_form: '2020-03-04' }, /arrived_form/],
+])('a file whose entry has %o is invalid', (change, why) => {
+  expect(() => withList({ ...ENTRY, ...change })).toThrow(why);
+});

@@ -1,0 +1,220 @@
+import type { VoidRule } from '@tidemark/tables';
+import { parseArrival } from '@tidemark/tables/files';
+import { streamName } from '@tidemark/wire';
+import type { Watermark } from '@tidemark/wire/responses';
+import { targetOf } from '../context/contexts.ts';
+import { type Read, streamRoute } from '../kit/api.ts';
+import { type Call, wholeOption } from '../kit/command.ts';
+import {
+  complain,
+  confirmByTyping,
+  EXIT,
+  Problem,
+  say,
+  sayJson,
+  sayTable,
+  usage,
+  withProgress,
+} from '../kit/terminal.ts';
+import { type WaitApis, fetchRelayTime, waitApisOf, waitForArrivals } from '../reading/wait.ts';
+import { conditionsOf, folderOfTables, tenantOf } from './commands.ts';
+import { waitForDeployment } from './deployed.ts';
+import {
+  fileOf,
+  type Members,
+  parseRules,
+  readTable,
+  refuseInvalid,
+  type TablePlace,
+  UNWRITTEN,
+  writeTable,
+} from './files.ts';
+import { hasDeletedOps, revisionOf } from './removal.ts';
+import { Matches } from './void-matches.ts';
+
+/** An entry of `void`, as the table's file has it. */
+interface Entry {
+  readonly where: Members;
+  readonly arrived_from?: string | undefined;
+  readonly arrived_to: string;
+  readonly reason: string;
+}
+
+interface Job extends WaitApis {
+  readonly call: Call;
+  readonly place: TablePlace;
+  readonly stream: string;
+  /** The table's file when the command began. */
+  readonly before: Members;
+}
+
+/** A change that the user has confirmed. */
+interface Change {
+  readonly after: Members;
+  readonly summary: string;
+  /** For `--json`. */
+  readonly result: object;
+}
+
+const ENTRY_OPTIONS = ['where', 'reason', 'arrived-from', 'arrived-to'];
+/** The relay's clock is known from a cached header with whole seconds. */
+const CLOCK_SLACK_MS = 2000;
+const RECOUNT = 'All totals are recounted from the whole log, which also changes invoices that you have closed.';
+
+export async function voidEvents(call: Call): Promise<void> {
+  const [table] = call.args;
+  const adds = ENTRY_OPTIONS.some((name) => call.values[name] !== undefined);
+  const undone = wholeOption(call, 'undo', 1n);
+  if (!table || [adds, undone !== undefined, call.flags.has('list')].filter(Boolean).length !== 1)
+    throw usage('void: give the table, and either --where with --reason, or --list, or --undo N');
+  const place = { folder: folderOfTables(), tenant: tenantOf(call), table };
+  const before = readTable(place);
+  refuseInvalid(place, before);
+  if (call.flags.has('list')) return list(call, entriesOf(before));
+
+  const job = { call, place, before, stream: streamName(place.tenant, table), ...waitApisOf(targetOf(call), 'void') };
+  const change = await (adds ? planEntry(job) : planUndo(job, Number(undone))).catch((error: unknown) => {
+    if (!(error instanceof Problem) || error.lines.includes(UNWRITTEN)) throw error;
+    throw new Problem([...error.lines, UNWRITTEN], error.exitCode);
+  });
+  await apply(job, change);
+}
+
+const entriesOf = (members: Members): readonly Entry[] => (members.void ?? []) as Entry[];
+
+function list({ json }: Call, entries: readonly Entry[]): void {
+  if (json) return entries.forEach((entry, at) => sayJson({ entry: at + 1, ...entry }));
+  if (entries.length === 0) return say('no events are voided');
+  const rows = entries.map(({ where, arrived_from = '-', arrived_to, reason }, at) => [
+    at + 1,
+    arrived_from,
+    arrived_to,
+    JSON.stringify(where),
+    reason,
+  ]);
+  sayTable([['ENTRY', 'ARRIVED FROM', 'ARRIVED TO', 'WHERE', 'REASON'], ...rows]);
+}
+
+async function planEntry(job: Job): Promise<Change> {
+  const { call, place, before, relay } = job;
+  const entry = await buildEntry(job);
+  const after = withEntries(before, [...entriesOf(before), entry]);
+  const { totals, void: rules = [] } = parseRules(place, after);
+  if (totals.length === 0) throw new Problem(`${place.table} has no total, and voiding changes only totals`);
+  await assertRecountable(job);
+
+  const matches = new Matches(rules.at(-1)!, rules.slice(0, -1));
+  await withProgress(async (report) => {
+    await waitForArrivals(relay, place.tenant, entry.arrived_to, report);
+    await matches.read(relay, place, report);
+  });
+  matches.describe().forEach(complain);
+  if (matches.count === 0) throw new Problem('there is nothing to void: check --where and the range of arrival');
+  complain(RECOUNT);
+  complain('The log, documents, webhooks and exports keep these events, so a replacement needs a new id.');
+  complain(`You can undo this with --undo ${rules.length}, until retention deletes ops of the table.`);
+  if (rules.length === 1) complain('Upgrade all services first: version 0.3.0 refuses a tenant with voided events.');
+  if (!call.flags.has('yes')) await confirmByTyping(place.table);
+  await assertRecountable(job);
+  const summary = `entry ${rules.length} voids ${matches.count} events`;
+  return { after, summary, result: { entry: rules.length, ...entry, events: matches.count } };
+}
+
+async function buildEntry({ call, place, relay }: Job): Promise<Entry> {
+  const { where, reason } = call.values;
+  if (where === undefined) throw usage(`--where: say which events are wrong, as in '{"model":"large"}'`);
+  if (!reason?.trim()) throw usage(`--reason: say why the events are wrong, as in 'counted twice'`);
+  const conditions = conditionsOf(where);
+  const from = parseTimeOption(call, 'arrived-from');
+  const to = parseTimeOption(call, 'arrived-to');
+  // With a clock that is ahead, the entry would also take out the corrected events.
+  const nowMs = Math.min(Date.now(), (await fetchRelayTime(relay, place.tenant)) + CLOCK_SLACK_MS);
+  const now = new Date(nowMs).toISOString();
+  if (to !== undefined && Date.parse(to) > nowMs)
+    throw usage(`--arrived-to: ${to} is in the future; leave it out to end the range now, at ${now}`);
+  return { where: conditions, arrived_from: from, arrived_to: to ?? now, reason };
+}
+
+function parseTimeOption({ values }: Call, name: string): string | undefined {
+  const text = values[name];
+  const time = text === undefined ? undefined : parseArrival(text);
+  if (time === null) throw usage(`--${name}: must be a date or a time, such as 2026-03-04 or 2026-03-04T09:30:00Z`);
+  return time;
+}
+
+/** An empty list is left out, because 0.3.0 refuses the field. `discard` applies only to the earlier revision. */
+function withEntries(before: Members, entries: readonly Entry[]): Members {
+  return {
+    ...before,
+    revision: revisionOf(before) + 1,
+    discard: undefined,
+    void: entries.length > 0 ? entries : undefined,
+  };
+}
+
+async function assertRecountable(job: Job): Promise<void> {
+  await fetchShown(job);
+  if (await hasDeletedOps(job.relay, job.stream))
+    throw new Problem(
+      `ops of ${job.stream} were deleted, so it cannot be recounted: post the opposite amounts instead`,
+    );
+}
+
+/** Throws if the file is older than the totals, because the workers would ignore its next revision. */
+async function fetchShown({ fold, stream, place, before }: Job): Promise<Read<Watermark>> {
+  const mark = await fold.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
+  const shown = mark.revisions['(totals)'] ?? 0;
+  if (shown <= revisionOf(before)) return mark;
+  const what = `${fileOf(place)} has revision ${revisionOf(before)}, but the totals have revision ${shown}`;
+  throw new Problem(`${what}: get the current file first`);
+}
+
+async function planUndo(job: Job, number: number): Promise<Change> {
+  const { call, place, before } = job;
+  const entries = entriesOf(before);
+  const entry = entries[number - 1];
+  const rule = parseRules(place, before).void?.[number - 1];
+  if (rule === undefined)
+    throw new Problem(`--undo: ${place.table} has no entry ${number}; --list shows them`, EXIT.notFound);
+  await assertUndoable(job, rule);
+  complain(`The events of this entry will count again, unless another one matches them: ${JSON.stringify(entry)}`);
+  complain(RECOUNT);
+  if (!call.flags.has('yes')) await confirmByTyping(place.table);
+  await assertUndoable(job, rule);
+  const summary = `removed entry ${number}${number < entries.length ? ' and renumbered the later ones' : ''}`;
+  return {
+    after: withEntries(before, entries.toSpliced(number - 1, 1)),
+    summary,
+    result: { undone: number, ...entry },
+  };
+}
+
+/** If a deletion came before an entry's recount, the entry never took effect, and removing it ends the warning. */
+async function assertUndoable(job: Job, { where, arrivedFrom, arrivedTo }: VoidRule): Promise<void> {
+  const isDeleted = await hasDeletedOps(job.relay, job.stream);
+  const { build, void: shown = [] } = await fetchShown(job);
+  if (!isDeleted) return;
+  const what = `ops of ${job.stream} were deleted`;
+  if (shown.some((one) => one.where === where && one.arrived_from === arrivedFrom && one.arrived_to === arrivedTo))
+    throw new Problem(`${what}, so this entry is final: send its events again with new ids`);
+  if (build && !build.lacking_ops)
+    throw new Problem(`${what}, and a running recount may still make this entry final: retry when it has ended`);
+}
+
+async function apply({ call, place, stream, before }: Job, { after, summary, result }: Change): Promise<void> {
+  if (JSON.stringify(readTable(place)) !== JSON.stringify(before))
+    throw new Problem([`${fileOf(place)} has changed meanwhile: run the command again`, UNWRITTEN]);
+  const file = writeTable(place, after);
+  const rules = parseRules(place, after);
+  const { revision } = rules;
+  if (!call.json) say(`wrote ${file}: ${summary}, revision ${revision}`);
+  const deployed = await waitForDeployment(targetOf(call).api('fold'), stream, rules);
+  if (call.json) sayJson({ stream, ...result, revision, written: [file], deployed });
+  (call.json ? complain : say)(describeDeployment(deployed, revision));
+}
+
+function describeDeployment(deployed: boolean | null, revision: number): string {
+  if (deployed) return `the fold-workers have revision ${revision}: tidemark query --wait now waits for the recount`;
+  const what = deployed === null ? 'it is unknown whether the fold-workers have' : 'not all fold-workers have';
+  return `${what} revision ${revision}: deploy the file before you bill, or queries show the earlier figures`;
+}
