@@ -1,5 +1,6 @@
 import { strict as assert } from 'node:assert';
 import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
 import { createUnpackedLog, useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import { Webhook } from 'standardwebhooks';
 import { duckDbEnv } from '../export/export-site.ts';
@@ -113,11 +114,11 @@ function removing(kind: rules.Removable, command: readonly string[]): Action {
       // The first option of a deletion is the table of the sales.
       if (pick([false, canDelete])) await cutting('delete', 1).run(model, site, (options) => options[0]!);
       const isConfirmed = pick([true, true, false]) && model.isUpgraded;
-      const { minimum, kinds, discard } = rules.fileOf(model);
+      const { kinds, discard } = rules.fileOf(model);
       if (!kinds.includes(kind) && !(isConfirmed && rules.shownOf(model).kinds.includes(kind))) return;
       await site.tidemark('table', ...command, ...(isConfirmed ? ['--yes'] : []));
       if (kinds.includes(kind))
-        rules.revise(model, { minimum, kinds: kinds.filter((one) => one !== kind), discard: new Set(discard) });
+        rules.revise(model, { kinds: kinds.filter((one) => one !== kind), discard: new Set(discard) });
       if (isConfirmed) rules.fileOf(model).discard.add(kind);
       rules.applyTableFile(model);
       // Otherwise the next change could replace this file before the worker has read it.
@@ -154,13 +155,25 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
     isConcurrent: true,
     async run(model, site, pick) {
       const kinds: rules.Removable[] = pick([false, false, true]) ? ['orders'] : ['sales', 'orders'];
-      rules.revise(model, { minimum: model.fileRevision + 1, kinds, discard: new Set() });
+      rules.revise(model, { minimum: model.fileRevision + 1, kinds });
       writeTable(model, site);
       rules.applyTableFile(model);
     },
   },
   'remove a total': removing('orders', ['total', 'sales', 'orders', '--remove']),
   'turn documents off': removing('sales', ['documents', 'sales', 'off']),
+  void: {
+    weight: 2,
+    isPossible: ({ isUpgraded }) => isUpgraded,
+    async run(model, site, pick) {
+      const undoes = pick([false, rules.shownOf(model).voids.length > 0]);
+      await (undoes ? undoVoid : voidSales)(model, site, pick);
+      rules.applyTableFile(model);
+      // Three sales in a row have every customer.
+      await send(site, '0.sales', rules.addEntries(model, '0.sales', pick([3, 0])));
+      await check(model, site);
+    },
+  },
   'add a consumer': adding('consumer', 1),
   'add a webhook': adding('webhook', 2),
   'move a cursor': {
@@ -291,12 +304,14 @@ export async function install(model: Model, site: Deployment, hasPacks: boolean)
 
 function writeTable(model: Model, site: Deployment): void {
   const { fileRevision: revision, isSplit } = model;
-  const { minimum, kinds, discard } = rules.fileOf(model);
+  const { minimum, kinds, discard, voids } = rules.fileOf(model);
   const revenue = { by: ['customer'], sum: ['amount'], where: { amount: { gte: minimum } } };
+  const entries = voids.map(({ customer, arrivedTo }) => ({ where: { customer }, arrived_to: arrivedTo, reason: 'r' }));
   site.write('tables/0/tables/sales.json', {
     ...(isSplit ? { partitions: rules.PARTITIONS.length } : { ordered: true }),
     ...(!kinds.includes('sales') && { documents: false }),
     ...(discard.size > 0 && { discard: { revision, kinds: [...discard] } }),
+    ...(entries.length > 0 && { void: entries }),
     revision,
     totals: { revenue, ...(kinds.includes('orders') && { orders: { by: [] } }) },
   });
@@ -381,6 +396,34 @@ async function consume(model: Model, site: Deployment, reader: Reader): Promise<
     await site.post('relay', `${route}/commit`, { body: { lease: claim.lease, cursor, release: true } });
     reader.cursors[stream] += entries.length;
   }
+}
+
+/**
+ * The command waits a minute, so most entries are written into the file directly. After a deletion the command must
+ * refuse, and the entry is written all the same, as if the deletion had come between the command and the recount.
+ */
+async function voidSales(model: Model, site: Deployment, pick: Pick): Promise<void> {
+  const entries = rules.addEntries(model, '0.sales', pick([1, 2]));
+  await send(site, '0.sales', entries);
+  const endMs = Date.now() + 1;
+  await until(() => Date.now() > endMs);
+  const { customer } = pick(entries);
+  const entry = { customer, revision: model.fileRevision + 1, arrivedTo: new Date(endMs).toISOString() };
+  rules.revise(model, { voids: [...rules.fileOf(model).voids, entry] });
+  const options = [`--where={"customer":"${customer}"}`, `--arrived-to=${entry.arrivedTo}`, '--reason=r', '--yes'];
+  const run = () => site.tidemark('table', 'void', 'sales', ...options);
+  if (has(model, '0.sales', 'deleted')) await assert.rejects(run(), /were deleted/);
+  else if (pick([false, false, true])) return assert.match(await run(), /^the fold-workers have revision/m);
+  writeTable(model, site);
+}
+
+async function undoVoid(model: Model, site: Deployment, pick: Pick): Promise<void> {
+  const { voids } = rules.fileOf(model);
+  const at = voids.indexOf(pick(rules.shownOf(model).voids));
+  const undone = site.tidemark('table', 'void', 'sales', `--undo=${at + 1}`, '--yes');
+  if (has(model, '0.sales', 'deleted')) return assert.rejects(undone, /this entry is final/);
+  await undone;
+  rules.revise(model, { voids: voids.toSpliced(at, 1) });
 }
 
 /** Ingest is restarted, so that the model knows which event is the first of the partitions. */

@@ -8,6 +8,7 @@ import {
   STREAMS,
   type Source,
   type StreamName,
+  countedSales,
   cursorsAt,
   entriesOf,
   isHealthy,
@@ -150,7 +151,7 @@ async function checkTotal(model: Model, site: Deployment): Promise<void> {
     expected,
     `the total, with the warning ${listed.warning}`,
   );
-  const matchesNothing = expected.length === 0 && entriesOf(model, '0.sales').length > 0;
+  const matchesNothing = expected.length === 0 && countedSales(model).length > 0;
   same(listed.warning !== null, isOutdated || matchesNothing, `whether the total warns: ${listed.warning}`);
   const { rows, warning } = await site.get<{ rows: object[] }>(
     'fold-worker',
@@ -164,8 +165,8 @@ async function checkTotal(model: Model, site: Deployment): Promise<void> {
 }
 
 async function checkOrders(model: Model, site: Deployment): Promise<void> {
-  const { length } = entriesOf(model, '0.sales');
-  if (length === 0) return;
+  if (entriesOf(model, '0.sales').length === 0) return;
+  const { length } = countedSales(model);
   const response = site.get<{ rows: object[] }>('fold-worker', '/v1/streams/0.sales/totals/orders');
   if (shownOf(model).kinds.includes('orders')) return same((await response).rows, [{ count: length }], 'the orders');
   // Nothing shows when a worker has loaded a file that it cannot apply, so either refusal is right.

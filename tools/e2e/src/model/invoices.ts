@@ -1,7 +1,7 @@
 // The rule of `query --strict`: it fails exactly if an event that concerns the invoice is not counted.
 import type { Deployment } from '../testing/deployment.ts';
 import { same } from './check.ts';
-import { type Invoice, type Model, type Stray, causesOf, entriesOf, isRevenueOutdated, totalOf } from './model.ts';
+import { type Invoice, type Model, type Stray, causesOf, countedSales, isRevenueOutdated, totalOf } from './model.ts';
 
 export const CALLS = {
   sender: { format: 'json' },
@@ -47,7 +47,7 @@ export async function checkInvoices(model: Model, site: Deployment): Promise<voi
     for (const arrivals of ['earlier', 'now', 'later'] as const)
       await checkInvoice(model, site, { customer: 'c1', arrivals });
     const rows = totalOf(model);
-    const warns = isRevenueOutdated(model) || (rows.length === 0 && entriesOf(model, '0.sales').length > 0);
+    const warns = isRevenueOutdated(model) || (rows.length === 0 && countedSales(model).length > 0);
     const { code, stdout, stderr } = await site.run('query', 'sales', 'revenue', '--by=customer', '--strict', '--json');
     const lines = rows.map((row) => `${JSON.stringify(row)}\n`);
     same([code, stdout], [warns ? 1 : 0, lines.join('')], `the invoice of the sales: ${stderr}`);

@@ -69,6 +69,13 @@ export interface Invoice {
 /** The documents of the sales, and a second total, which counts them. */
 export type Removable = 'sales' | 'orders';
 
+/** It takes out the customer's sales that arrived before the file had this revision. */
+export interface Void {
+  readonly customer: string;
+  readonly revision: number;
+  readonly arrivedTo: string;
+}
+
 /** One revision of the file of the sales. */
 export interface Definition {
   /** The total `revenue` counts the sales with at least this amount. */
@@ -76,6 +83,7 @@ export interface Definition {
   readonly kinds: readonly Removable[];
   /** The kinds whose removal is confirmed. */
   readonly discard: Set<Removable>;
+  readonly voids: readonly Void[];
 }
 
 export interface Stored {
@@ -93,6 +101,8 @@ export interface Model extends Stored {
   fileRevision: number;
   /** The first is that of revision 1. */
   readonly definitions: Definition[];
+  /** By amount, the revision of the file when an entry arrived. A lost entry that is sent again arrives anew. */
+  readonly arrivals: Map<number, number>;
   /** The table's file has partitions. */
   isSplit: boolean;
   wasRestored: boolean;
@@ -112,7 +122,8 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
     isUpgraded,
     isReceiverUp: true,
     fileRevision: 1,
-    definitions: [{ minimum: 1, kinds: ['sales', 'orders'], discard: new Set() }],
+    definitions: [{ minimum: 1, kinds: ['sales', 'orders'], discard: new Set(), voids: [] }],
+    arrivals: new Map(),
     isSplit: false,
     wasRestored: false,
     files: [],
@@ -133,6 +144,7 @@ export const cursorsAt = ({ streams }: Stored, from: 0 | 'head'): Reader['cursor
 export function place(model: Model, source: Source, entry: Entry): Entry {
   const partition = PARTITIONS[Number.parseInt(hash('sha256', `0/sales/${entry.event_id}`).slice(0, 8), 16) % 2]!;
   model.streams[source === '0.sales' && model.isSplit ? partition : source].entries.push(entry);
+  model.arrivals.set(entry.amount, model.fileRevision);
   return entry;
 }
 
@@ -146,10 +158,11 @@ export function addEntries(model: Model, source: Source, count: number): Entry[]
 
 export const shownOf = ({ definitions, revision }: Model): Definition => definitions[revision - 1]!;
 export const fileOf = ({ definitions }: Model): Definition => definitions.at(-1)!;
-export const isRevenueOutdated = (model: Model): boolean => shownOf(model).minimum !== fileOf(model).minimum;
+export const isRevenueOutdated = (model: Model): boolean =>
+  shownOf(model).minimum !== fileOf(model).minimum || shownOf(model).voids !== fileOf(model).voids;
 
-export function revise(model: Model, definition: Definition): void {
-  model.definitions.push(definition);
+export function revise(model: Model, change: Partial<Definition>): void {
+  model.definitions.push({ ...fileOf(model), discard: new Set(), ...change });
   model.fileRevision++;
 }
 
@@ -218,8 +231,15 @@ export function exportSales(model: Model): Set<ExportedFile['state'] | 'deleted'
   return met;
 }
 
+/** The sales that are not voided. */
+export function countedSales(model: Model): Entry[] {
+  const isVoided = ({ customer, amount }: Entry) =>
+    shownOf(model).voids.some((one) => one.customer === customer && model.arrivals.get(amount)! < one.revision);
+  return entriesOf(model, '0.sales').filter((entry) => !isVoided(entry));
+}
+
 export function totalOf(model: Model): object[] {
-  const counted = entriesOf(model, '0.sales').filter(({ amount }) => amount >= shownOf(model).minimum);
+  const counted = countedSales(model).filter(({ amount }) => amount >= shownOf(model).minimum);
   return [...Map.groupBy(counted, ({ customer }) => customer)].sort().map(([customer, own]) => ({
     customer,
     count: own.length,

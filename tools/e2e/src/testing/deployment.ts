@@ -128,7 +128,7 @@ export class Deployment {
 
   /** Runs a command that must succeed. */
   async tidemark(...args: string[]): Promise<string> {
-    this.steps.push(`tidemark ${args.map((one) => (one.includes(' ') ? `"${one}"` : one)).join(' ')}`);
+    this.steps.push(`tidemark ${args.map((one) => (/[ "]/.test(one) ? JSON.stringify(one) : one)).join(' ')}`);
     const { code, stdout, stderr } = await this.run(...args);
     assert.equal(code, 0, `tidemark ${args.join(' ')} failed:\n${stdout}${stderr}`);
     return stdout;
