@@ -96,7 +96,7 @@ export const table: Group = {
         ...targetOptions('relay', 'fold'),
       },
       notes: [
-        "It waits until the end of the range is a minute old, reads the whole log, and adds an entry to the table's file.",
+        "It waits until the end of the range is a minute old, reads the whole log, and changes the table's file.",
         'It needs the permissions read and observe, and is refused once retention has deleted ops of the table.',
         'Examples:',
         `  tidemark table void calls --where '{"model":"large"}' --arrived-from 2026-03-04 --reason 'counted twice'`,

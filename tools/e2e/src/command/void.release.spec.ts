@@ -146,7 +146,7 @@ test.concurrent.each(STORES)('TOT-5: on %s, a table equals one that never had it
   expect(await readAll(site, 'split')).toEqual(await readAll(site, 'whole'));
 });
 
-test.concurrent('TOT-5: the last release leaves totals with a list alone, and continues them after the undo', async () => {
+test.concurrent('TOT-5: the last release continues voided totals only after the last undo', async () => {
   const site = await deploy('sqlite', { calls: { totals: { usage: { by: [] } } }, other: {} });
   const released = await buildRelease(LAST_RELEASE);
   const send = (table: string, event_id: string) =>
