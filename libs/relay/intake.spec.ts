@@ -373,6 +373,17 @@ describe('batches that grow', () => {
     expect([Math.max(...world.opStore.sizes), world.counts.appended]).toEqual([128, 300]);
   });
 
+  test('events that a pause has gathered are no flood, and do not wait a second time', async () => {
+    world.start(world.relay({ batchSize: new BatchSize(world.time, 256, 512) }));
+    let waitingMax = 0;
+    for (let ms = 0; ms < 1800; ms += 10) {
+      await arrive(14);
+      waitingMax = Math.max(waitingMax, published - world.counts.appended);
+    }
+    expect(world.opStore.sizes).toContain(140);
+    expect(waitingMax).toBeLessThanOrEqual(140);
+  });
+
   test('in a flood a batch waits until it is full, or nothing more comes', async () => {
     await flood();
     for (let n = 0; n < 5; n++) await arrive(128);

@@ -47,6 +47,11 @@ export class WaitingEvents {
     this.#added.wakeAll();
   }
 
+  /** Call this when the fetches pause. A pause gathers events already, so a batch must not wait for more. */
+  endFlood(): void {
+    this.#flood.events = 0;
+  }
+
   /** The oldest events. It waits for no more once `stop` has aborted. */
   async take(stop: AbortSignal): Promise<Delivery[]> {
     const { batchSize, clock } = this.#options;
