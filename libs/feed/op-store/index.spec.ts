@@ -102,6 +102,17 @@ describe('a notification of an append', () => {
     expect(streamsOf(await unrung)).toEqual(['unrung']);
   });
 
+  test('FLD-3: is not lost behind an empty page that only moves the position', async () => {
+    const { store, time, feed, ring } = await belled();
+    await raise(store, 'earlier', 1n);
+    jest.spyOn(store, 'changes').mockResolvedValueOnce({ changed: [], position: await store.position() });
+    await raise(store, 'later', 1n);
+    ring();
+    const reading = feed.read(10, 60_000).then((batch) => [streamsOf(batch), time.monotonic()]);
+    for (let ms = 0; ms < 300; ms += 10) await pass(time, 10);
+    expect(await reading).toEqual([['later'], 0]);
+  });
+
   test('makes frequent polls unnecessary', async () => {
     const { store, time, feed } = await belled();
     const polls = jest.spyOn(store, 'changes');

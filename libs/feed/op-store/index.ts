@@ -81,12 +81,15 @@ class OpStoreFeed implements Feed {
     const endsAtMs = clock.monotonic() + waitMs;
     for (let pollMs = pollMsMin; ; pollMs = Math.min(2 * pollMs, pollMsMax)) {
       const seen = appends.wakes;
+      const from = this.#position;
       const batch = await this.#poll(max).catch((thrown: unknown) => {
         this.#position = null;
         throw thrown;
       });
       const leftMs = endsAtMs - clock.monotonic();
       if (batch.changes.length > 0 || batch.needsPass || leftMs <= 0 || signal?.aborted) return batch;
+      // An empty page that moves the position may be followed by changes whose notification has passed.
+      if (batch.position !== from) continue;
       await appends.wait(sleeper, Math.min(pollMs, leftMs), signal, seen);
     }
   }
