@@ -1,32 +1,11 @@
-import { expectPlansToSurviveGrowth, rowsScanned } from '@tidemark/driver/postgres/testing';
+import { rowsScanned } from '@tidemark/driver/postgres/testing';
 import { until } from '@tidemark/kernel/testing';
-import { serverTests } from '@tidemark/tools-services/testing';
 import { headsOf } from '../index.ts';
 import { NO_LIFETIME } from '../lifetime.ts';
 import { someOps } from '../testing/index.ts';
-import { Scratch } from '../testing/postgres/scratch.ts';
-
-function scratchTest(title: string, run: (scratch: Scratch) => Promise<void>): void {
-  serverTests('postgres')(
-    title,
-    async ({ endpoint }) => {
-      const scratch = await new Scratch(endpoint).make();
-      await run(scratch).finally(() => scratch.remove());
-    },
-    60_000,
-  );
-}
-
-/** The arguments are SQL expressions of `n`, which counts from 0. */
-const insertOps = (count: number, stream: string, seq: string, opId: string) => `
-  INSERT INTO stream_ops (
-    stream_id, seq, op_id, envelope_version, lamport, site, target_kind, target_id, field, op_type, author, wall_clock)
-  SELECT ${stream}, ${seq}, ${opId}, 1, 7, 42, 'item', 'i', 'title', 'set', 'bob', ''
-  FROM generate_series(0, ${count - 1}) n`;
+import { expectKeptPlansToSuit, IDS, insertOps, scratchTest } from '../testing/postgres/plans.ts';
 
 const STATISTICS = { missing: 0, 'of one other stream': 1, 'of short streams': 200, 'of single ops': 10_000 };
-// Their length decides which of the two indexes looks cheaper.
-const IDS = { short: `'o' || n`, long: 'md5(n::text)' };
 
 for (const [statistics, streams] of Object.entries(STATISTICS))
   for (const [ids, opId] of Object.entries(IDS))
@@ -73,45 +52,9 @@ for (const [statistics, streams] of Object.entries(STATISTICS))
       });
     });
 
-/** The ops and streams of the log when it is analysed. */
-const FIRST_STATISTICS = {
-  missing: null,
-  'of an empty log': [0, 1],
-  'of one op': [1, 1],
-  'of a short stream': [60, 1],
-  'of a few single ops': [60, 60],
-  'of single ops': [500, 500],
-} as const;
-
-for (const [statistics, analyzed] of Object.entries(FIRST_STATISTICS))
-  scratchTest(`kept plans suit a grown log, with statistics ${statistics}`, async (scratch) => {
-    const { opStore, lifetime } = await scratch.open({ poolMax: 1 });
-    await lifetime.enable();
-    const client = await scratch.client();
-    const tables = ['stream_ops', 'stream_changes', 'stream_erasures'];
-    for (const table of tables) await client.query(`ALTER TABLE ${table} SET (autovacuum_enabled = false)`);
-    if (analyzed !== null) {
-      const [ops, streams] = analyzed;
-      await client.query(insertOps(ops, `'other-' || n % ${streams}`, `n / ${streams} + 1`, IDS.long));
-      await client.query(`VACUUM ANALYZE ${tables.join()}`);
-    }
-    const fresh = someOps(12);
-    const pass = async (): Promise<void> => {
-      const position = await opStore.position();
-      await opStore.append('s', fresh.splice(0, 1));
-      await opStore.append('s', fresh.splice(0, 4));
-      await opStore.appendIf('s', fresh.splice(0, 1), await opStore.head('s'));
-      expect((await opStore.read('s', 0n, 5)).ops).toHaveLength(5);
-      expect((await opStore.changes(position, 10)).changed).toMatchObject([{ stream: 's' }]);
-    };
-    // Long names fill many pages of the indexes with few rows.
-    const grow = `
-      ${insertOps(1000, `'s'`, 'n + 7', IDS.long)};
-      INSERT INTO stream_changes SELECT (SELECT string_agg(md5(n || '-' || part), '') FROM generate_series(1, 30) part), '3'
-      FROM generate_series(1, 1000) n;
-      INSERT INTO stream_erasures SELECT generate_series(1, 1000), 1, 0`;
-    await expectPlansToSurviveGrowth(5, pass, () => client.query(grow));
-  });
+scratchTest('the plans that were kept for a log of one op suit a grown log', (scratch) =>
+  expectKeptPlansToSuit(scratch, [1, 1], IDS.long),
+);
 
 scratchTest('the search for vanished streams looks each one up by its key', async (scratch) => {
   const { lifetime } = await scratch.open();
