@@ -3,6 +3,8 @@ import { serverTests } from '@tidemark/tools-services/testing';
 import { NOTHING_FOLDED } from '../port.ts';
 import { STREAM, Scratch, change } from '../testing/postgres/scratch.ts';
 
+const postgresTest = serverTests('postgres');
+
 const GROW = `
   INSERT INTO view_cells
   SELECT stream, epoch, kind, md5(n::text), field, member, shape, rank, lamport, site, seq, value
@@ -12,7 +14,7 @@ const GROW = `
   FROM view_marks, generate_series(1, 5000) n`;
 
 for (const statistics of ['missing', 'of empty tables'])
-  serverTests('postgres')(
+  postgresTest(
     `the kept plans of a fold suit grown tables, with statistics ${statistics}`,
     async ({ endpoint }) => {
       const scratch = await Scratch.make(endpoint);

@@ -3,8 +3,10 @@ import { serverTests } from '@tidemark/tools-services/testing';
 import { someOps } from '../index.ts';
 import { Scratch } from './scratch.ts';
 
+const postgresTest = serverTests('postgres');
+
 export function scratchTest(title: string, run: (scratch: Scratch) => Promise<void>): void {
-  serverTests('postgres')(
+  postgresTest(
     title,
     async ({ endpoint }) => {
       const scratch = await new Scratch(endpoint).make();
