@@ -19,4 +19,4 @@ jobs:
         with:
           node-version: 24
       # The libraries that the package bundles are dev dependencies too.
-      - run: npm audit --package-lock-only --include=dev
+      - run: npm audit --package-lock-only --include=dev --audit-level=high

@@ -1,5 +1,5 @@
-# The release check, one job for each part, and then the files of a release as artifacts of the run. Nothing is
-# published. CONTRIBUTING.md says what the parts check.
+# The release check, one job for each step, and then the files of a release as artifacts of the run. Nothing is
+# published. CONTRIBUTING.md says what the steps check.
 name: Release
 
 on:
@@ -13,28 +13,58 @@ permissions:
   contents: read
 
 jobs:
-  specs:
+  plan:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - id: list
+        run: |
+          steps=$(npm run --silent test:release -- --matrix)
+          echo "steps=$steps" >>"$GITHUB_OUTPUT"
+
+  debian:
+    needs: plan
     strategy:
       fail-fast: false
       matrix:
-        part: [installs, anywhere, clusters, takeover, nats, postgres, moto, alerts, variations, coverage]
+        step: ${{ fromJSON(needs.plan.outputs.steps).debian }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: node:20-bookworm
+      image: node:20.20.2-bookworm
       # Tests attach strace to servers, and mount small disks to fill them.
       options: --init --privileged --shm-size 1g
+    env:
+      STEP: ${{ matrix.step }}
     steps:
       - uses: actions/checkout@v4
         with:
           # The tests build the released commits.
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - run: npm run test:release -- ${{ matrix.part }}
+      - run: npm run test:release -- "$STEP"
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ github.job }}-${{ strategy.job-index }}
+          path: dist/release-logs
 
-  compose:
+  docker:
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.plan.outputs.steps).docker }}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    env:
+      STEP: ${{ matrix.step }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -42,22 +72,20 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
-      - run: npm run test:release -- compose
-
-  kubernetes:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v4
+      - if: startsWith(matrix.step, 'kubernetes/')
+        uses: azure/setup-helm@v4
         with:
-          fetch-depth: 0
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 24
-      - uses: helm/kind-action@v1
+          version: v4.2.0
+      - if: startsWith(matrix.step, 'kubernetes/')
+        uses: helm/kind-action@v1
         with:
           cluster_name: kind
-      - run: KUBECONFIG="$HOME/.kube/config" npm run test:release -- kubernetes --load-image 'kind load docker-image'
+      - run: KUBECONFIG="$HOME/.kube/config" npm run test:release -- "$STEP" --load-image 'kind load docker-image'
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ github.job }}-${{ strategy.job-index }}
+          path: dist/release-logs
 
   version:
     runs-on: ubuntu-24.04
@@ -76,7 +104,7 @@ jobs:
           echo "version=$version" >>"$GITHUB_OUTPUT"
 
   packages:
-    needs: [specs, compose, kubernetes, version]
+    needs: [debian, docker, version]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
@@ -99,7 +127,7 @@ jobs:
           if-no-files-found: error
 
   images:
-    needs: [specs, compose, kubernetes, version]
+    needs: [debian, docker, version]
     strategy:
       matrix:
         app: [relay, ingest, fold-worker, console]
@@ -127,7 +155,7 @@ jobs:
           if-no-files-found: error
 
   chart:
-    needs: [specs, compose, kubernetes, version]
+    needs: [debian, docker, version]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:

@@ -7,6 +7,7 @@ import { runJest } from './jest.mjs';
 import { testMutants } from './mutants.mjs';
 import { underNode24 } from './node24.mjs';
 import { sourceFiles } from './paths.mjs';
+import { runSteps } from './steps.mjs';
 import { Problem, duration, say } from './terminal.mjs';
 
 const USAGE = `npm test                          build, types, format, lint and quick tests: the first step of the gate
@@ -66,13 +67,12 @@ function sayWhatIsLeft(suite) {
 }
 
 async function runLong(args) {
-  const tests = await runJest({ suite: 'long', args });
-  return args.length > 0 ? close(tests, []) : runMutants([], tests);
+  return args.length > 0 ? close(await runJest({ suite: 'long', args }), []) : runSteps('test:long', []);
 }
 
-async function runMutants(files, { passed, failed, skipped } = NO_TESTS) {
+async function runMutants(files) {
   const mutants = await testMutants(files);
-  return close({ passed: passed + mutants.passed, failed, skipped }, mutants.problems);
+  return close({ ...NO_TESTS, passed: mutants.passed }, mutants.problems);
 }
 
 /** CI reads the last line. */

@@ -162,7 +162,7 @@ test('building needs no other registry than that of its base images', () => {
 });
 
 test('every image that is pulled has a tag with its whole version', async () => {
-  const files = ['*compose*.yaml', 'tools/kubernetes-test/backing', '.github/workflows/ci.yml'];
+  const files = ['*compose*.yaml', 'tools/kubernetes-test/backing', '.github/workflows'];
   const lines = await run('git', ['grep', '-hE', '^ +image: [a-z]', '--', ...files], { cwd: root });
   const pulled = lines.match(/(?<=image: )(?!tidemark-)\S+/g) ?? [];
   expect(pulled.length).toBeGreaterThan(3);

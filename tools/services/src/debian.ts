@@ -6,12 +6,13 @@ import { OwnFolder } from './own-folder.ts';
 import { isThere, onPath, run } from './programs.ts';
 
 // A stable suite keeps its versions, and its Go programs run on older Debians as they are.
-export const STABLE = 'trixie';
+const STABLE = 'trixie';
 /**
  * The suite for a program that is too old in the stable suite. Its versions change, so only the release check may use
  * it.
  */
 export const TESTING = 'forky';
+export const DEBIAN_SUITES = [STABLE, TESTING];
 const keyring = '/usr/share/keyrings/debian-archive-keyring.gpg';
 
 /**

@@ -10,10 +10,10 @@ while read -r word signal; do
   pid=$word drop=$signal
 done
 if [ "$pid" != none ]; then
-  kill -s "$drop" "$pid"
+  kill -s "$drop" -- "$pid"
   n=0
-  while kill -0 "$pid" && [ $n -lt 50 ]; do sleep 0.1; n=$((n + 1)); done
-  kill -s KILL "$pid"
+  while kill -s 0 -- "$pid" && [ $n -lt 50 ]; do sleep 0.1; n=$((n + 1)); done
+  kill -s KILL -- "$pid"
 fi
 rm -rf "$1"
 sleep 1
@@ -41,7 +41,7 @@ export class OwnFolder {
     return new OwnFolder(await mkdtemp(path.join(parent, `tidemark-${name}-`)));
   }
 
-  /** When this process dies, `signal` goes to the process `pid` before the folder is removed. */
+  /** When this process dies, `signal` goes to `pid`, a group if it is negative, before the folder is removed. */
   guard(pid: number, signal: NodeJS.Signals): void {
     this.#guardian.stdin?.write(`${pid} ${signal.replace('SIG', '')}\n`);
   }

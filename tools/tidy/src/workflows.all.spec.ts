@@ -18,17 +18,19 @@ test('the workflow of the gate runs the same steps as .ci/run', () => {
   expect(steps('.github/workflows/ci.yml')).toEqual(steps('.ci/run'));
 });
 
-test('the workflow of the release check runs every part of it', async () => {
-  const help = await run(process.execPath, ['tools/launcher/test-release.mjs', '--help'], { cwd: root });
-  const parts = help.match(/(?<=^ {2})[a-z]+(?= {2})/gm) ?? [];
-  const inWorkflow = read('.github/workflows/release.yml').match(/(?<=part: \[)[^\]]+|(?<=test:release -- )[a-z]+/g);
-  expect(inWorkflow?.flatMap((names) => names.split(', '))).toEqual(parts);
+test('the workflow of the release check has a job for each list of steps', async () => {
+  const matrix = JSON.parse(
+    await run(process.execPath, ['tools/launcher/test-release.mjs', '--matrix'], { cwd: root }),
+  );
+  expect(read('.github/workflows/release.yml').match(/(?<=outputs\.steps\)\.)\w+/g)).toEqual(Object.keys(matrix));
+  expect(matrix.debian).toEqual(expect.arrayContaining(['model', 'mutants', 'coverage']));
+  expect(matrix.docker).toEqual(expect.arrayContaining(['compose/guide', 'kubernetes/guide']));
 });
 
 test('the release workflow keeps the package, the client, each image and the chart, and cannot publish them', () => {
   const workflow = read('.github/workflows/release.yml');
   const artifacts = workflow.match(/(?<=upload-artifact@v\d+\s+with:\s+name: )[a-z]+/g);
-  expect(artifacts).toEqual(['package', 'client', 'image', 'chart']);
+  expect(artifacts).toEqual(['logs', 'logs', 'package', 'client', 'image', 'chart']);
   // The command has no image of its own, because it is in all of them.
   const apps = readdirSync(path.join(root, 'apps')).filter((app) => app !== 'cli');
   expect(/app: \[(.*)\]/.exec(workflow)?.[1]?.split(', ').sort()).toEqual(apps.sort());

@@ -1,0 +1,102 @@
+import { spawn } from 'node:child_process';
+import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { OwnFolder } from '@tidemark/tools-services';
+import type { Step } from './steps.ts';
+
+export interface StepOptions {
+  readonly root: string;
+  readonly env: NodeJS.ProcessEnv;
+  readonly stop: AbortSignal;
+  /** Whether the output also goes to the terminal. */
+  readonly echoes?: boolean;
+  readonly loadImage?: string | undefined;
+  readonly ownCluster?: boolean | undefined;
+}
+
+export interface Outcome {
+  readonly passed: boolean;
+  readonly seconds: number;
+  /** Those that the step has printed, each in a line such as `NATS 2.10.27`. */
+  readonly versions: Record<string, string>;
+}
+
+/** This only ends a hang. */
+const STEP_MS_MAX = 2 * 3_600_000;
+const VERSION_LINE = /(^NATS|^Postgres|Docker engine) (\d+\.[\w.+-]+)/gm;
+
+export const logFileOf = ({ name }: Step): string => `dist/release-logs/${name.replaceAll('/', '-')}.log`;
+
+/** The step ends with this process, also after `kill -9`. Its previous log is replaced. */
+export async function runStep(step: Step, options: StepOptions): Promise<Outcome> {
+  const logFile = path.join(options.root, logFileOf(step));
+  const command = commandOf(step, options);
+  mkdirSync(path.dirname(logFile), { recursive: true });
+  writeFileSync(logFile, `$ ${command.join(' ')}\n`);
+  const startedMs = performance.now();
+  const passed = await succeeds(command, options, (output) => {
+    appendFileSync(logFile, output);
+    if (options.echoes) process.stdout.write(output);
+  });
+  const versions = [...readFileSync(logFile, 'utf8').matchAll(VERSION_LINE)].map((match) => match.slice(1));
+  return { passed, seconds: Math.ceil((performance.now() - startedMs) / 1000), versions: Object.fromEntries(versions) };
+}
+
+/** How the machine gets its cluster is no part of the step's key. */
+function commandOf({ command, needs }: Step, { loadImage, ownCluster }: StepOptions): readonly string[] {
+  if (!needs?.includes('cluster')) return command;
+  if (ownCluster) return ['.ci/kubernetes', ...command.slice(command.indexOf('--') + 1)];
+  return loadImage === undefined ? command : [...command, '--load-image', loadImage];
+}
+
+async function succeeds(
+  [program, ...args]: readonly string[],
+  { root, env, stop }: StepOptions,
+  log: (output: string | Buffer) => void,
+): Promise<boolean> {
+  const guard = await OwnFolder.make(tmpdir(), 'step');
+  // With CI, a missing server is a failure and not a skip. The process group is needed because npm forwards no signal.
+  const child = spawn(program!, args, {
+    cwd: root,
+    env: { ...env, CI: 'true' },
+    stdio: ['ignore', 'pipe', 'pipe'],
+    detached: true,
+  });
+  if (child.pid !== undefined) guard.guard(-child.pid, 'SIGINT');
+  child.stdout.on('data', log);
+  child.stderr.on('data', log);
+  child.once('error', (error) => log(`cannot start ${program}: ${error.message}\n`));
+  const interrupt = (): void => signalGroup(child.pid, 'SIGINT');
+  stop.addEventListener('abort', interrupt);
+  if (stop.aborted) interrupt();
+  const deadline = setTimeout(() => {
+    log('the step hangs, and is killed\n');
+    signalGroup(child.pid, 'SIGKILL');
+  }, STEP_MS_MAX);
+  const code = await new Promise((resolve) => child.once('close', resolve));
+  clearTimeout(deadline);
+  stop.removeEventListener('abort', interrupt);
+  await guard.remove();
+  return code === 0;
+}
+
+function signalGroup(pid: number | undefined, signal: NodeJS.Signals): void {
+  try {
+    if (pid !== undefined) process.kill(-pid, signal);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+  }
+}
+
+/** Calls `run` for each step in order. Neighbours that allow it run in up to `lanes` calls at a time. */
+export async function inTurn(steps: readonly Step[], lanes: number, run: (step: Step) => Promise<void>): Promise<void> {
+  const waiting = [...steps];
+  const runLane = async (): Promise<void> => {
+    while (waiting[0]?.isParallel) await run(waiting.shift()!);
+  };
+  while (waiting.length > 0) {
+    if (waiting[0]!.isParallel) await Promise.all(Array.from({ length: lanes }, runLane));
+    else await run(waiting.shift()!);
+  }
+}
