@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 import { run } from '@tidemark/tools-services';
 import { Checkout, RECORD_FILE } from './checkout.ts';
 import { checkMachine } from './prerequisites.ts';
-import { Release } from './release.ts';
+import { Release, withoutOverrides } from './release.ts';
 import { runStep, type StepOptions } from './run-step.ts';
 import { allSteps, isNamed, PARTS, type Step, SUITES } from './steps.ts';
 
@@ -64,12 +64,13 @@ export async function releaseCommand(args: string[], terminal: Terminal): Promis
   if (positionals[0] !== undefined) await setVersion(checkout, positionals[0], terminal);
   const stepOptions = { ...terminal, loadImage: values['load-image'], ownCluster: values['own-cluster'] };
   say('checking the prerequisites');
-  const machine = await checkMachine(release.due(chosen), stepOptions);
+  const machine = await checkMachine(release.due(chosen), { ...stepOptions, env: withoutOverrides(terminal.env) });
   await release.run(chosen, { ...stepOptions, machine, minutes });
   if (stop.aborted) return 130;
   say('');
   const code = release.status();
-  if (code === 0) say(publishingHelp(checkout.version));
+  if (code === 0)
+    say(release.due().length === 0 ? publishingHelp(checkout.version) : 'to build the packages: npm run release');
   return code;
 }
 
@@ -83,19 +84,28 @@ export async function testCommand(suite: keyof typeof SUITES, args: string[], te
   const steps = select(all, positionals.length > 0 ? positionals : SUITES[suite]);
   if (values.list) return print(steps.map(({ name }) => name).join('\n'), terminal);
   const cluster = { loadImage: values['load-image'], ownCluster: values['own-cluster'] };
+  const stepOptions = { ...terminal, ...cluster, echoes: true, allowsMissingServers: suite === 'test:long' };
   const lines = [''];
   const failed: string[] = [];
   for (const step of steps) {
     if (stop.aborted) break;
     say(`\n== ${step.name}`);
-    const { passed, seconds } = await runStep(step, { ...terminal, ...cluster, echoes: true });
-    lines.push(`${passed ? 'ok  ' : 'FAIL'} ${step.name} (${seconds} s)`);
+    const { passed, hasSkipped, seconds } = await runStep(step, stepOptions);
+    lines.push(`${passed ? 'ok  ' : 'FAIL'} ${step.name} (${seconds} s)${hasSkipped ? ', with skipped tests' : ''}`);
     if (!passed) failed.push(step.name);
   }
   say(lines.join('\n'));
   if (stop.aborted) return 130;
-  if (failed.length > 0) say(`to repeat the failed steps: npm run test:release -- ${failed.join(' ')}`);
+  const again = [...failed, ...clusterFlags(cluster)].join(' ');
+  if (failed.length > 0) say(`to repeat the failed steps: npm run test:release -- ${again}`);
+  // Like npm test, it ends with the line that CI reads. Here it counts steps.
+  say(`${steps.length - failed.length} passed, ${failed.length} failed, 0 skipped`);
   return failed.length === 0 ? 0 : 1;
+}
+
+function clusterFlags({ loadImage, ownCluster }: Pick<StepOptions, 'loadImage' | 'ownCluster'>): string[] {
+  if (ownCluster) return ['--own-cluster'];
+  return loadImage === undefined ? [] : ['--load-image', `'${loadImage.replaceAll("'", "'\\''")}'`];
 }
 
 function select(steps: readonly Step[], names: readonly string[]): Step[] {

@@ -3,12 +3,14 @@ import path from 'node:path';
 
 export interface Result {
   readonly key: string;
+  /** The key of the code that a benchmark ran. It tells a fixed benchmark from a flaky one. */
+  readonly codeKey?: string;
   readonly commit: string;
-  /** `flaky`: it passed after it had failed with the same key. */
-  readonly result: 'passed' | 'failed' | 'flaky';
+  /** `flaky`: it passed after it had failed on the same files. `partial`: it skipped tests. */
+  readonly result: 'passed' | 'failed' | 'flaky' | 'partial';
   readonly seconds: number;
   readonly versions: Readonly<Record<string, string>>;
-  /** Why a flaky step failed. A person adds this, and the step then counts as passed. */
+  /** Why a step is flaky or partial. A person adds this, and the step then counts as passed. */
   readonly cause?: string;
 }
 
@@ -33,15 +35,13 @@ export class ReleaseRecord {
   state(name: string, key: string): State {
     const latest = this.latest(name);
     if (latest?.key !== key) return 'pending';
-    return latest.result === 'flaky' && latest.cause?.trim() ? 'passed' : latest.result;
+    return latest.result !== 'failed' && latest.cause?.trim() ? 'passed' : latest.result;
   }
 
   /** Replaces the file atomically. */
   save(name: string, run: Result): void {
     const results = this.#read();
-    const before = results[name];
-    const isFlaky = run.result === 'passed' && before?.key === run.key && before.result !== 'passed';
-    results[name] = isFlaky ? { ...run, result: 'flaky', cause: before.cause ?? '' } : run;
+    results[name] = resultAfter(results[name], run);
     const ordered = Object.fromEntries(this.#names.map((step) => [step, results[step]]));
     mkdirSync(path.dirname(this.#file), { recursive: true });
     writeFileSync(`${this.#file}.new`, `${JSON.stringify(ordered, null, 2)}\n`, { flush: true });
@@ -57,4 +57,13 @@ export class ReleaseRecord {
       throw new Error(`cannot read ${this.#file}: ${String(cause)}; fix it, or restore it from git`, { cause });
     }
   }
+}
+
+/** A flaky step stays so until it has a cause, because nearly every commit changes its key. */
+function resultAfter(before: Result | undefined, run: Result): Result {
+  if (run.result === 'failed') return run;
+  const hasFailed = before?.result === 'failed' && before.key === run.key && before.codeKey === run.codeKey;
+  const lacksCause = before?.result === 'flaky' && !before.cause?.trim();
+  if (hasFailed || lacksCause) return { ...run, result: 'flaky', cause: '' };
+  return run.result === 'partial' ? { ...run, cause: '' } : run;
 }

@@ -1,11 +1,11 @@
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { type Checkout, RECORD_FILE } from './checkout.ts';
 import { holdsFigures, Keys } from './keys.ts';
 import type { Machine } from './prerequisites.ts';
 import { ReleaseRecord, type State } from './record.ts';
-import { inTurn, logFileOf, runStep, type StepOptions } from './run-step.ts';
+import { failureLogOf, inTurn, logFileOf, runStep, type StepOptions } from './run-step.ts';
 import type { Step } from './steps.ts';
 
 export interface RunOptions extends StepOptions {
@@ -16,6 +16,16 @@ export interface RunOptions extends StepOptions {
 
 /** The time that is assumed for a step that has never passed. */
 const UNKNOWN_SECONDS = 20 * 60;
+/** These variables change what the tests check, and no key covers them. */
+const TEST_OVERRIDE =
+  /^(DATABASE_URL|NATS_URL|DYNAMODB_ENDPOINT|DEBIAN_SUITE|TIDEMARK_(SEED|PROPERTY_SEED|CRASH_MOMENTS))$/;
+
+export function withoutOverrides(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  return Object.fromEntries(Object.entries(env).filter(([name]) => !TEST_OVERRIDE.test(name)));
+}
+
+/** This file has the key for which the step's output was built. */
+const outputKeyFileOf = (step: Step): string => logFileOf(step).replace(/log$/, 'key');
 
 /** Runs the steps that have not passed on the committed files, and records each result. */
 export class Release {
@@ -60,7 +70,8 @@ export class Release {
     try {
       await inTurn(due, availableParallelism(), async (step) => {
         const fits = performance.now() + this.#secondsOf(step) * 1000 <= endsAtMs;
-        if (!fits || options.stop.aborted) return;
+        if (options.stop.aborted) return;
+        if (!fits) return this.#say(`skipped  ${step.name}: it may not finish within --minutes ${options.minutes}`);
         this.#say(`running  ${step.name} (${due.indexOf(step) + 1} of ${due.length}), into ${logFileOf(step)}`);
         await this.#runAndRecord(step, options);
       });
@@ -71,29 +82,36 @@ export class Release {
 
   async #runAndRecord(step: Step, options: RunOptions): Promise<void> {
     const checkout = this.#checkout;
-    const key = new Keys(checkout).of(step);
+    const keys = new Keys(checkout);
+    const key = keys.of(step);
+    const isFigure = step.inputs === 'minor version';
+    const code = isFigure ? { codeKey: keys.of({ ...step, inputs: { tools: ['bench'] } }) } : {};
     const commit = checkout.head();
-    const { passed, seconds, versions } = await runStep(step, options);
+    const env = withoutOverrides(options.env);
+    const { passed, hasSkipped, seconds, versions } = await runStep(step, { ...options, env });
     if (options.stop.aborted) return;
-    if (passed && step.inputs === 'minor version')
-      checkout.commit(`docs: publish ${step.name}`, checkout.changed().filter(holdsFigures));
+    const run = { key, ...code, commit, seconds, versions: { ...options.machine.versions, ...versions } };
+    if (!passed) this.#record.save(step.name, { result: 'failed', ...run });
+    else if (isFigure) checkout.commit(`docs: publish ${step.name}`, checkout.changed().filter(holdsFigures));
     const [changed] = checkout.changed();
     if (changed !== undefined || new Keys(checkout).of(step) !== key)
-      throw new Error(`${changed ?? 'HEAD'} changed while ${step.name} ran, so its result was not recorded`);
-    const result = passed ? 'passed' : 'failed';
-    this.#record.save(step.name, {
-      key,
-      commit,
-      result,
-      seconds,
-      versions: { ...options.machine.versions, ...versions },
-    });
+      throw new Error(`${changed ?? 'HEAD'} changed while ${step.name} ran, so the step has not passed`);
+    if (passed) {
+      if (step.output !== undefined) writeFileSync(path.join(checkout.root, outputKeyFileOf(step)), key);
+      this.#record.save(step.name, { result: hasSkipped ? 'partial' : 'passed', ...run });
+    }
     this.#say(this.#lineOf(step, this.#record.state(step.name, key)));
   }
 
   #isDue(step: Step, keys: Keys): boolean {
-    const lacksOutput = step.output !== undefined && !existsSync(path.join(this.#checkout.root, step.output));
-    return lacksOutput || ['pending', 'failed'].includes(this.#stateOf(step, keys));
+    return this.#lacksOutput(step, keys) || ['pending', 'failed', 'partial'].includes(this.#stateOf(step, keys));
+  }
+
+  #lacksOutput(step: Step, keys: Keys): boolean {
+    if (step.output === undefined) return false;
+    const keyFile = outputKeyFileOf(step);
+    const exist = [step.output, keyFile].every((file) => existsSync(path.join(this.#checkout.root, file)));
+    return !exist || this.#checkout.read(keyFile) !== keys.of(step);
   }
 
   #hasPrerequisites({ name, needs = [] }: Step, { missing }: Machine): boolean {
@@ -117,7 +135,8 @@ export class Release {
       pending: '',
       passed: ` (${this.#secondsOf(step)} s)`,
       failed: `: see ${logFileOf(step)}`,
-      flaky: `: it failed on the same files before; fix that, or write its "cause" into ${RECORD_FILE}`,
+      flaky: `: it failed and then passed; see ${failureLogOf(step)}, and write its "cause" into ${RECORD_FILE}`,
+      partial: `: it skipped tests; add what ${logFileOf(step)} names, or write its "cause" into ${RECORD_FILE}`,
     };
     return `${state.padEnd(9)}${step.name}${details[state]}`;
   }

@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { OwnFolder } from '@tidemark/tools-services';
@@ -11,12 +11,16 @@ export interface StepOptions {
   readonly stop: AbortSignal;
   /** Whether the output also goes to the terminal. */
   readonly echoes?: boolean;
+  /** Whether a test that lacks its server is skipped, unless CI is set. By default it fails. */
+  readonly allowsMissingServers?: boolean;
   readonly loadImage?: string | undefined;
   readonly ownCluster?: boolean | undefined;
 }
 
 export interface Outcome {
   readonly passed: boolean;
+  /** Whether it ran no test, or left out one that this machine cannot run. */
+  readonly hasSkipped: boolean;
   readonly seconds: number;
   /** Those that the step has printed, each in a line such as `NATS 2.10.27`. */
   readonly versions: Record<string, string>;
@@ -24,11 +28,16 @@ export interface Outcome {
 
 /** This only ends a hang. */
 const STEP_MS_MAX = 2 * 3_600_000;
+/** How long the output is read after a step's exit. A process that it left behind may keep the pipes open. */
+const OUTPUT_MS_MAX = 1000;
+/** Jest's number of skipped tests cannot serve, because it includes those that `-t` leaves to other steps. */
+const SKIP_LINE = /\bSKIPPED[ :]|^skipped: \d+ tests whose sample data|^0 passed, 0 failed/m;
 const VERSION_LINE = /(^NATS|^Postgres|Docker engine) (\d+\.[\w.+-]+)/gm;
 
 export const logFileOf = ({ name }: Step): string => `dist/release-logs/${name.replaceAll('/', '-')}.log`;
+export const failureLogOf = (step: Step): string => logFileOf(step).replace(/log$/, 'failed.log');
 
-/** The step ends with this process, also after `kill -9`. Its previous log is replaced. */
+/** The step ends with this process, also after `kill -9`. Its log is replaced, but that of its last failure stays. */
 export async function runStep(step: Step, options: StepOptions): Promise<Outcome> {
   const logFile = path.join(options.root, logFileOf(step));
   const command = commandOf(step, options);
@@ -39,8 +48,15 @@ export async function runStep(step: Step, options: StepOptions): Promise<Outcome
     appendFileSync(logFile, output);
     if (options.echoes) process.stdout.write(output);
   });
-  const versions = [...readFileSync(logFile, 'utf8').matchAll(VERSION_LINE)].map((match) => match.slice(1));
-  return { passed, seconds: Math.ceil((performance.now() - startedMs) / 1000), versions: Object.fromEntries(versions) };
+  if (!passed && !options.stop.aborted) copyFileSync(logFile, path.join(options.root, failureLogOf(step)));
+  const log = readFileSync(logFile, 'utf8');
+  const versions = [...log.matchAll(VERSION_LINE)].map((match) => match.slice(1));
+  return {
+    passed,
+    hasSkipped: !step.maySkip && SKIP_LINE.test(log),
+    seconds: Math.ceil((performance.now() - startedMs) / 1000),
+    versions: Object.fromEntries(versions),
+  };
 }
 
 /** How the machine gets its cluster is no part of the step's key. */
@@ -52,14 +68,14 @@ function commandOf({ command, needs }: Step, { loadImage, ownCluster }: StepOpti
 
 async function succeeds(
   [program, ...args]: readonly string[],
-  { root, env, stop }: StepOptions,
+  { root, env, stop, allowsMissingServers }: StepOptions,
   log: (output: string | Buffer) => void,
 ): Promise<boolean> {
   const guard = await OwnFolder.make(tmpdir(), 'step');
   // With CI, a missing server is a failure and not a skip. The process group is needed because npm forwards no signal.
   const child = spawn(program!, args, {
     cwd: root,
-    env: { ...env, CI: 'true' },
+    env: allowsMissingServers ? env : { ...env, CI: 'true' },
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   });
@@ -74,6 +90,11 @@ async function succeeds(
     log('the step hangs, and is killed\n');
     signalGroup(child.pid, 'SIGKILL');
   }, STEP_MS_MAX);
+  const closePipes = (): void => {
+    child.stdout.destroy();
+    child.stderr.destroy();
+  };
+  child.once('exit', () => setTimeout(closePipes, OUTPUT_MS_MAX).unref());
   const code = await new Promise((resolve) => child.once('close', resolve));
   clearTimeout(deadline);
   stop.removeEventListener('abort', interrupt);

@@ -13,7 +13,9 @@ export interface Step {
   readonly needs?: readonly Prerequisite[];
   /** It uses one core, and does not depend on timing. */
   readonly isParallel?: boolean;
-  /** The step runs again if this file is missing. */
+  /** It skips tests on purpose. */
+  readonly maySkip?: boolean;
+  /** The step runs again if this file is missing, or was built from other files. */
   readonly output?: string;
 }
 
@@ -83,7 +85,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     about: 'npm test in a private clone of HEAD, beside npm start; needs the ports 8787 to 8790',
     steps: (specs) => {
       const inputs = { specs: ofGate(specs, /(?<!\.all)\.spec\./), pages: 'all' } as const;
-      return [{ name: '', command: script('test-anywhere'), inputs, needs: ['ports'] }];
+      return [{ name: '', command: script('test-anywhere'), inputs, needs: ['ports'], maySkip: true }];
     },
   },
   compose: { about: 'the images under load and kills; needs a Docker engine', steps: composeSteps },

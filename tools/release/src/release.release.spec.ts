@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { Checkout, RECORD_FILE } from './checkout.ts';
+import { testCommand } from './commands.ts';
 import { Release, type RunOptions } from './release.ts';
 import type { Step } from './steps.ts';
 
@@ -69,6 +70,74 @@ test('a step that passes after a failure on the same files blocks the release un
   expect(await run(steps)).toEqual([1]);
   sh(`sed -i 's/"cause": ""/"cause": "a download failed"/' ${RECORD_FILE}`);
   expect(await run(steps)).toEqual([0]);
+});
+
+test('a flaky step keeps the log of its failure, and still needs a cause after another change', async () => {
+  const steps = [step('a', 'cat ../luck')];
+  await run(steps);
+  sh('touch ../luck');
+  await run(steps);
+  sh('touch change; git add change; git commit -m change');
+  expect(await run(steps)).toEqual(['a', 1]);
+  expect(new Checkout(root).read('dist/release-logs/a.failed.log')).toContain('cat: ');
+});
+
+test('a failure counts also if it leaves a file behind', async () => {
+  const steps = [step('a', 'touch core; false')];
+  await expect(run(steps)).rejects.toThrow('core changed while a ran');
+  expect(releaseOf(steps).status()).toBe(1);
+});
+
+test('a benchmark that passes after its fix is not flaky', async () => {
+  const steps = [step('figures', 'test -f fix', { inputs: 'minor version' })];
+  expect(await run(steps)).toEqual(['figures', 1]);
+  sh('touch fix; git add fix; git commit -m fix');
+  expect(await run(steps)).toEqual(['figures', 0]);
+});
+
+test.each([
+  'SKIPPED a full disk: no right to mount a small disk',
+  'skipped: 2 tests whose sample data is missing',
+  '0 passed, 0 failed, 7 skipped',
+])('a step that reports skipped tests has not passed (%#)', async (output) => {
+  const steps = [step('a', 'cat ../output'), step('b', 'cat ../output')];
+  writeFileSync(`${folder}/output`, `${output}\n`);
+  expect(await run(steps)).toEqual(['a', 'b', 2]);
+  sh(`sed -i '0,/"cause": ""/s//"cause": "checked by hand"/' ${RECORD_FILE}`);
+  writeFileSync(`${folder}/output`, '10 passed, 0 failed, 7 skipped\n');
+  expect(await run(steps)).toEqual(['b', 0]);
+});
+
+test('variables of the shell neither shorten a step nor replace its servers', async () => {
+  const env = { ...process.env, TIDEMARK_CRASH_MOMENTS: '1', NATS_URL: 'mine' };
+  expect(await run([step('a', 'test -z "$TIDEMARK_CRASH_MOMENTS$NATS_URL"')], { env })).toEqual(['a', 0]);
+});
+
+test('packages of older files are built again, although another clone has passed the step', async () => {
+  const steps = [step('a', 'touch dist/a', { output: 'dist/a' })];
+  await run(steps);
+  sh('mv dist ../older; touch change; git add change; git commit -m change');
+  await run(steps);
+  sh('rm -r dist; mv ../older dist');
+  expect(await run(steps)).toEqual(['a', 0]);
+});
+
+test('a process that a step leaves behind does not hold up the run', async () => {
+  const leak = 'setsid sh -c "while test -e ../ran; do sleep 0.1; done" &';
+  expect(await run([step('a', leak)])).toEqual(['a', 0]);
+});
+
+test('only test:release sets CI, and its command to repeat a step keeps the cluster', async () => {
+  sh('mkdir -p libs tools/sim; touch libs/a.long.spec.ts libs/a.release.spec.ts tools/sim/a.long.spec.ts');
+  writeFileSync(`${folder}/npm`, '#!/bin/sh\ntest -z "$CI"', { mode: 0o755 });
+  const stop = new AbortController().signal;
+  const terminal = { root, env: { PATH: folder }, stop, say: (line: string) => lines.push(line) };
+  expect(await testCommand('test:long', ['mutants'], terminal)).toBe(0);
+  expect(await testCommand('test:release', ['kubernetes/guide', '--load-image', 'kind load'], terminal)).toBe(1);
+  expect(lines.slice(-2)).toEqual([
+    "to repeat the failed steps: npm run test:release -- kubernetes/guide --load-image 'kind load'",
+    '0 passed, 1 failed, 0 skipped',
+  ]);
 });
 
 test('a step starts only if its last duration fits into the time', async () => {
