@@ -3,7 +3,9 @@ import { serverTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
 import { ask } from '../testing/http.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
-import { ServiceProcess } from '../testing/service-process.ts';
+import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+
+beforeAll(buildServices, 120_000);
 
 serverTests('postgres')(
   'OPS-4: doctor fails through both fold-workers while one of them cannot fold its stream',
