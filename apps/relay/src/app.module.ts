@@ -2,6 +2,7 @@ import { type DynamicModule, Module } from '@nestjs/common';
 import type { LifetimeParts, Retention } from '@tidemark/lifetime';
 import type { Layouts, OpStore, PrefixRegistry } from '@tidemark/op-store';
 import type {
+  AnnounceErasure,
   DeadLetters,
   EventIntake,
   PresenceService,
@@ -22,7 +23,6 @@ import { ConsumersController } from './consumers.controller.ts';
 import { LifetimeController, RETENTION } from './lifetime.controller.ts';
 import {
   ANNOUNCE_ERASURE,
-  type AnnounceErasure,
   CONSUMERS,
   DEAD_LETTERS,
   DeadLettersController,

@@ -12,6 +12,7 @@ import {
   MemoryPresenceBoard,
 } from '@tidemark/op-store/testing';
 import {
+  type AnnounceErasure,
   Consumers,
   DeadLetters,
   guardingPartitions,
@@ -37,7 +38,6 @@ import {
   systemSleeper,
 } from '@tidemark/service-kit';
 import { AppModule } from '../app.module.ts';
-import type { AnnounceErasure } from '../operator.controller.ts';
 import { relay } from '../relay.ts';
 import { relayScale } from '../scale.ts';
 

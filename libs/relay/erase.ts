@@ -1,0 +1,67 @@
+import type { Topic } from '@tidemark/broker';
+import { Fault, type Logger, asFault } from '@tidemark/kernel';
+import type { Layouts, OpStore } from '@tidemark/op-store';
+import { parseStreamName } from '@tidemark/wire';
+import type { ErasedStream } from '@tidemark/wire/responses';
+import type { Consumers } from './consumers/consumers.ts';
+
+/**
+ * Tells ingest that the log of a table was erased, so that it accepts the same records again. Null if this relay has no
+ * broker to do so.
+ */
+export type AnnounceErasure = ((topic: Topic) => Promise<void>) | null;
+
+export interface EraseOptions {
+  readonly opStore: OpStore;
+  readonly layouts: Layouts;
+  readonly consumers: Pick<Consumers, 'dropErased'>;
+  readonly announceErasure: AnnounceErasure;
+  readonly log: Pick<Logger, 'warn'>;
+}
+
+/**
+ * Erases a stream, or a table with all its partitions. Heads and layout stay, and later ops follow. Ingest accepts the
+ * records of an erased table again. It is not atomic: after a fault with the outcome `partly`, call it again.
+ * `caller` has the log fields that identify the request.
+ */
+export async function eraseStream(options: EraseOptions, stream: string, caller: object): Promise<ErasedStream> {
+  const { opStore, layouts, consumers, log } = options;
+  const call = { ...caller, stream };
+  const table = await layouts.tableOfPart(stream);
+  if (table !== null) throw new Fault('conflict', `not erased: ${stream} is part of a table; erase ${table}`);
+  log.warn(call, 'erasing a stream');
+  const streams = await layouts.streamsOf(stream);
+  let erased = await opStore.erase(stream);
+  for (const partition of streams.slice(1))
+    erased += await opStore.erase(partition).catch(partly(`erased only up to ${partition}`));
+  log.warn({ ...call, erased: String(erased) }, 'stream erased');
+  await acceptRecordsAgain(options, stream, call);
+  for (const one of streams)
+    await consumers.dropErased(one).catch(partly('erased, but webhooks still count its parked batches'));
+  const obstacle = await opStore.overwriteRemoved?.(stream);
+  if (obstacle) log.warn(call, `files still have bytes of the erased stream: ${obstacle}`);
+  const head = await opStore.head(stream).catch((thrown: unknown) => {
+    const { code, message } = asFault(thrown);
+    throw new Fault(code, `erased; ${message}`, { outcome: 'done', cause: thrown });
+  });
+  const split = streams.length > 1 && { partitions: streams.length - 1 };
+  return { stream, erased, head, ...split, ...(obstacle && { not_overwritten: obstacle }) };
+}
+
+async function acceptRecordsAgain({ announceErasure, log }: EraseOptions, stream: string, call: object): Promise<void> {
+  const topic = parseStreamName(stream);
+  if (topic === null) return;
+  if (announceErasure === null) {
+    const what = 'ingest still treats the records of the erased stream as duplicates';
+    return log.warn(call, `${what}: erase it again through a relay with RELAY_INTAKE=on`);
+  }
+  const what = 'erased, but ingest was not notified and still treats the records as duplicates';
+  await announceErasure(topic).catch(partly(what));
+}
+
+function partly(what: string): (cause: unknown) => never {
+  return (cause) => {
+    const { code, message } = asFault(cause);
+    throw new Fault(code, `${what}: erase it again; ${message}`, { outcome: 'partly', cause });
+  };
+}
