@@ -1,3 +1,15 @@
+/**
+ * Divides the streams among the workers of a team (FLD-11).
+ *
+ * Every worker hears of every change. Folding a stream twice is safe, but if all workers fold all streams, a second
+ * worker adds no speed. So each stream has an owner, which `team.ts` computes from the list of workers.
+ *
+ * An owner can hang or miss a change, and two workers can disagree about the list. Ownership is therefore only a hint.
+ * A worker remembers each changed stream of another owner until the marks show that the work is done. It folds the
+ * stream itself if it becomes the owner, or if the marks do not move for half a lease.
+ *
+ * A stream that is left to another worker holds back no checkpoint, so this is only for feeds that store none.
+ */
 import { type Clock, type Sleeper, asFault, highest } from '@tidemark/kernel';
 import type { RosterEntry, ViewState, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
@@ -36,13 +48,7 @@ const LEFT_MAX = 100_000;
 const PAGE_STREAMS = 500;
 const STEP_MS_MAX = 1000;
 
-/**
- * Divides the streams among the workers of a team (FLD-11). It is only a hint: every worker hears of every change, and
- * remembers a stream of another until it has seen that the work is done. It takes the stream when it becomes its owner,
- * or when the marks stand still for half a lease. So nothing is left out when workers disagree, hang, or miss a change.
- *
- * A stream that is left to another holds back no checkpoint, so this is only for feeds that store none.
- */
+/** Decides which streams this worker leaves to their owners, and takes over those that make no progress. */
 export class Division {
   readonly team: Team;
   readonly #options: DivisionOptions;

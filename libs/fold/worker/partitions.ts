@@ -1,3 +1,14 @@
+/**
+ * The fold works stream by stream, but a split table has several streams and only one file of rules. That causes two
+ * problems.
+ *
+ * First, a name proves nothing, because a client may push to `0.calls~1of4` although `0.calls` was never split. So a
+ * stream gets a table's rules only if the layout in the log lists it as a partition.
+ *
+ * Second, a read adds up the totals of all streams, so they must share one definition. If the file gains a total but
+ * retention has deleted ops of one partition, that partition cannot be rebuilt. Then no stream follows the file, and
+ * all keep the earlier totals. `review` makes that decision for the whole table, and `agreed` holds the result.
+ */
 import type { Sleeper } from '@tidemark/kernel';
 import { Layouts, type OpStore } from '@tidemark/op-store';
 import type { FoldRules, FoldTables } from '@tidemark/tables';
@@ -42,10 +53,7 @@ interface Agreed {
 /** How long a read waits for the log before it continues without it. */
 export const LOG_WAIT_MS = 1000;
 
-/**
- * A split table has one file but several streams, and only the log can tell whether `0.calls~1of4` is one of them or
- * just has such a name. This class looks that up, and gives each partition the rules of its table.
- */
+/** Finds the table of each partition, and the rules that all streams of that table are folded with. */
 export class Partitions {
   readonly layouts: Layouts;
   readonly #options: PartitionsOptions;

@@ -1,3 +1,13 @@
+/**
+ * Appends events from a queue that may be an older copy of itself. Such a queue causes two problems.
+ *
+ * It reuses its numbers, and an event without an id is named by its number. If the log has event 7 and the queue goes
+ * back to 6, the next event is also named 7, and the log would drop it as a repeat. A real repeat has the same time of
+ * receipt as the stored op. So if the times differ, the new event gets its time added to its id.
+ *
+ * It may also still hold events of a stream that was erased after the copy was made. Appending them would undo the
+ * erasure, so events that arrived before both the erasure and the restore are dropped.
+ */
 import { mapConcurrent } from '@tidemark/kernel';
 import type { AppendOutcome, LifetimeStore, Note, OpStore, Segment, StreamLifetime } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';

@@ -1,6 +1,10 @@
 /**
- * Applies the rules to a whole page of streams at once, as far as that only needs notes. `cut.ts` does the rest, stream
- * by stream.
+ * Finds the streams for which retention has work.
+ *
+ * A log may have very many streams, and in most of them nothing is due. `cut.ts` would need several requests for each
+ * stream to find that out. This file asks the same `nextStep` for a whole page of streams, and batches the reads that
+ * it needs. It saves only notes: the current head, and when to check the stream again. A stream that has work, or that
+ * the batched reads cannot decide, goes on to `cut.ts`.
  */
 import type { Segment, StreamHead, StreamLifetime } from '@tidemark/op-store';
 import { changeEach, readLifetimes, shortRanges } from '../pages.ts';
