@@ -44,6 +44,22 @@ export function parsePartitionName(name: string): PartitionName | null {
   return isInRange ? { table: match[1]!, nth, partitions } : null;
 }
 
+/** The table that a partition's name refers to, or else the stream itself. */
+export function withoutPartition(stream: string): string {
+  return parsePartitionName(stream)?.table ?? stream;
+}
+
+/**
+ * Turns `0.calls~3of16` into `0.calls~3`, and likewise any other name with such an ending. Fold-workers of all releases
+ * divide streams by the result, so it must not become as strict as {@link parsePartitionName}.
+ */
+export function withoutPartitionCount(stream: string): string {
+  return stream.replace(/(?<=~\d+)of\d+$/, '');
+}
+
+/** The `calls` of `0.calls` or `0.calls~3of16`, still escaped. It checks no ranges, which keeps web bundles small. */
+export const tableTokenOf = (stream: string): string | undefined => /^[\w%-]+\.(.+?)(~\d+of\d+)?$/.exec(stream)?.[1];
+
 /** The partition of the id with this `idempotencyKey`. Stored events depend on it, so it must never change. */
 export function partitionOfKey(table: string, key: string, partitions: number): string {
   return partitionName(table, 1 + (Number.parseInt(key.slice(0, 8), 16) % partitions), partitions);

@@ -1,4 +1,4 @@
-import { parsePartitionName } from '@tidemark/wire/partitions';
+import { withoutPartition } from '@tidemark/wire/partitions';
 
 /** The stream of a table is `<tenant>.<table>`, both percent-encoded. */
 export const streamOf = (tenant: string, table: string): string => `${escaped(tenant)}.${escaped(table)}`;
@@ -9,15 +9,12 @@ const escaped = (name: string): string =>
     (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`,
   );
 
-/** The table that a partition's name refers to, or else the stream itself. */
-export const tableOf = (stream: string): string => parsePartitionName(stream)?.table ?? stream;
-
 /** Returns null if the stream belongs to no table. */
 export function topicOf(stream: string): { tenant: string; table: string } | null {
-  const [tenant, table] = tableOf(stream)
+  const [tenant, table] = withoutPartition(stream)
     .split('.')
     .map((part) => new URLSearchParams(`name=${part}`).get('name')!);
-  return tenant && table && streamOf(tenant, table) === tableOf(stream) ? { tenant, table } : null;
+  return tenant && table && streamOf(tenant, table) === withoutPartition(stream) ? { tenant, table } : null;
 }
 
 /** The rejected records of a table are the events of the table with this ending. */

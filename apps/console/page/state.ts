@@ -1,8 +1,8 @@
 import { createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
+import { withoutPartition } from '@tidemark/wire/partitions';
 import type { Identity } from '@tidemark/wire/responses';
 import { type Query, type Refusal, withQuery } from './api.ts';
-import { tableOf } from './names.ts';
 
 /** A change that the user must confirm. `run` resolves to what has happened. */
 export interface Change {
@@ -28,7 +28,7 @@ export function useRight(action: string, tenant: string | null = null, stream: s
   const fits = (pattern: string) =>
     pattern.endsWith('*')
       ? stream?.startsWith(pattern.slice(0, -1))
-      : stream !== null && [stream, tableOf(stream)].includes(pattern);
+      : stream !== null && [stream, withoutPartition(stream)].includes(pattern);
   return useContext(Session).caller.grants.some(
     ({ actions, tenants, streams }) =>
       (actions.includes(action) || (action === 'observe' && actions.includes('admin'))) &&

@@ -1,5 +1,6 @@
 // Ops that delete or replace the record of an event. They compete with events, whose lamports count microseconds.
 import { escapeToken } from '@tidemark/kernel';
+import { tableTokenOf } from '@tidemark/wire/partitions';
 import { type CallOptions, ServiceError } from '../service.ts';
 import { isFarAhead } from './lamports.ts';
 import type { Op } from './op.ts';
@@ -13,7 +14,7 @@ export interface Pulls {
 export function competesWithEvents({ targetKind, field, opType }: Op, stream: string): boolean {
   // The push refuses a kind with half of a character.
   const table = escapeToken(targetKind.toWellFormed());
-  return (opType === 'delete' || field === 'body') && /^[\w%-]+\.(.+?)(~\d+of\d+)?$/.exec(stream)?.[1] === table;
+  return (opType === 'delete' || field === 'body') && tableTokenOf(stream) === table;
 }
 
 const FIRST_OPS = 10;

@@ -1,7 +1,7 @@
 import { Fault, LruMap } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import { DELETION, type RegisterChange, type StoredCell, type StoredMark } from '@tidemark/views';
-import { parsePartitionName, parseStreamName } from '@tidemark/wire';
+import { parseStreamName, withoutPartition } from '@tidemark/wire';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { ANY_DOMAIN, type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
 import { epochRulesOf } from '../totals/epoch-totals.ts';
@@ -34,7 +34,7 @@ export class ReducedRules implements CellRules {
     if (reducers === null || !hasReducersOf(revisionsOf(reducers), mark.revisions))
       throw refusal(stream, 'it was folded with other reducers: set FOLD_REDUCERS as for the fold-worker');
     const totals = epochRulesOf(mark.revisions)?.kinds;
-    const table = parseStreamName(parsePartitionName(stream)?.table ?? stream)?.table;
+    const table = parseStreamName(withoutPartition(stream))?.table;
     const isRecord = ({ kind, field }: StoredCell): boolean =>
       kind === table && field === 'body' && !reducers.some(({ reshapes }) => reshapes?.(table));
     const isDeletion = ({ field, member }: StoredCell): boolean =>

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { type Logger, asFault, compareUtf8 } from '@tidemark/kernel';
 import { type FoldTables, changesFold } from '@tidemark/tables';
 import type { Revisions, Roster, RosterEntry } from '@tidemark/views';
+import { withoutPartitionCount } from '@tidemark/wire';
 import { fnv1a32 } from '@tidemark/wire';
 import { definitionText } from '../totals/revisions.ts';
 
@@ -99,8 +100,6 @@ function nameOf({ revisions, tables }: TeamOptions): string {
 /** A prime above any number of workers. */
 const BASE = 65_537;
 
-/** Without it the partitions of a table have a running number. */
-const PARTITION_COUNT = /(?<=~\d+)of\d+$/;
 const FROM_LAST_NUMBER = /(?<!\d)\d+\D*$/;
 
 /**
@@ -110,7 +109,8 @@ const FROM_LAST_NUMBER = /(?<!\d)\d+\D*$/;
  * it.
  */
 export function placeOf(name: string, workers: number): number {
-  const stream = name.replace(PARTITION_COUNT, '');
+  // Without the count, the partitions of a table end in a running number.
+  const stream = withoutPartitionCount(name);
   const first = Math.max(0, stream.search(FROM_LAST_NUMBER));
   // The low bits of this hash depend on few bits of the text.
   let place = (fnv1a32(stream.slice(0, first)) >>> 16) % workers;

@@ -1,6 +1,6 @@
 import { asFault, Fault, mapConcurrent } from '@tidemark/kernel';
 import type { Consumer, ConsumerKey, Layouts } from '@tidemark/op-store';
-import { type ClaimRequest, type MoveRequest, type NewConsumer, parsePartitionName } from '@tidemark/wire';
+import { type ClaimRequest, type MoveRequest, type NewConsumer, withoutPartition } from '@tidemark/wire';
 import type { ConsumerStatus, Paged } from '@tidemark/wire/responses';
 import { refuseIfSplit } from '../partitioned.ts';
 import type { Consumers, Created } from './consumers.ts';
@@ -79,10 +79,9 @@ export class TableConsumers {
   /** Each row stands for itself. Those of a split table have `partitions`. */
   async list(after: string | null, limit: number): Promise<Paged<'consumers', ConsumerStatus>> {
     const { consumers, next } = await this.rows.list(after, limit);
-    const tableOf = ({ stream }: ConsumerKey): string => parsePartitionName(stream)?.table ?? stream;
-    const split = await this.#layouts.among(consumers.map(tableOf));
+    const split = await this.#layouts.among(consumers.map(({ stream }) => withoutPartition(stream)));
     const marked = consumers.map((one) => {
-      const streams = split.get(tableOf(one));
+      const streams = split.get(withoutPartition(one.stream));
       return streams?.includes(one.stream) ? { ...one, partitions: streams.length - 1 } : one;
     });
     return { consumers: marked, next };

@@ -1,12 +1,11 @@
 /** Decides which ops a webhook of single events passes without a request, because they are not events (CON-3). */
 import { asFault } from '@tidemark/kernel';
 import type { SequencedOp } from '@tidemark/op-store';
-import { type Op, parsePartitionName, parseStreamName } from '@tidemark/wire';
+import { type Op, parseStreamName, withoutPartition } from '@tidemark/wire';
 import { BATCH_OPS_MAX, type BatchLog, type Range, readRange } from './batch.ts';
 import { type Payload, payloadOf } from './payload.ts';
 
-const tableOf = (stream: string): string | undefined =>
-  parseStreamName(parsePartitionName(stream)?.table ?? stream)?.table;
+const tableOf = (stream: string): string | undefined => parseStreamName(withoutPartition(stream))?.table;
 
 const isOnRecord = (op: Op, stream: string): boolean => op.domain === 'event' && op.targetKind === tableOf(stream);
 

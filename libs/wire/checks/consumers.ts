@@ -1,4 +1,4 @@
-import { parsePartitionName } from '../partitions.ts';
+import { withoutPartition } from '../partitions.ts';
 import type { ConsumerStatus } from '../responses/index.ts';
 import { type Facts, note, quoted, type Seen, type Trouble, warning } from './check.ts';
 
@@ -81,8 +81,7 @@ export function* withoutOps(facts: Facts): Iterable<Trouble> {
       yield note(`${titleOf(one)} waits for the first op of its stream`, 'check that the stream is spelled correctly');
 }
 
-export const tableOf = (row: Consumer): string =>
-  (row.partitions && parsePartitionName(row.stream)?.table) || row.stream;
+export const tableOf = (row: Consumer): string => (row.partitions ? withoutPartition(row.stream) : row.stream);
 const titleOf = ({ kind, name, stream }: Consumer): string => `the ${kind} ${name} of ${stream}`;
 
 const command = (action: string, { stream, name }: Consumer): string =>

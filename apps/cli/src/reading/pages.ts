@@ -3,9 +3,9 @@ import {
   JsonNumber,
   JsonObject,
   type JsonValue,
-  parsePartitionName,
   parseStreamName,
   readJson,
+  withoutPartition,
 } from '@tidemark/wire';
 import { type HttpResponse, type Api, segment, streamRoute } from '../kit/api.ts';
 
@@ -39,7 +39,7 @@ export interface Page {
 
 /** The table that the name of a stream or of a partition refers to. */
 export const topicOf = (stream: string): ReturnType<typeof parseStreamName> =>
-  parseStreamName(parsePartitionName(stream)?.table ?? stream);
+  parseStreamName(withoutPartition(stream));
 
 export const listRoute = ({ stream, kind }: Source): string => `${streamRoute(stream)}/documents/${segment(kind)}`;
 
