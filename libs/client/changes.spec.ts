@@ -1,12 +1,12 @@
 import { connectFold } from './fold-client.ts';
 import { connectFold as connectPlain } from './plain/fold.ts';
-import { ScriptedService, answer } from './testing/service.ts';
+import { ScriptedService, httpResponse } from './testing/service.ts';
 
 const page = (next: string, ids: readonly string[], rest = '"removed":[],"complete":true') => {
   const documents = ids.map(
     (id) => `{"kind":"k","id":"${id}","fields":{"n":1},"versions":{"n":{"lamport":7,"site":1,"seq":2}}}`,
   );
-  return answer(
+  return httpResponse(
     200,
     `{"reset":${next === '1'},"documents":[${documents.join()}],${rest},"folded_through":9,"next":"${next}"}`,
   );

@@ -1,5 +1,5 @@
 import { Fault } from '@tidemark/kernel';
-import { Members } from './answer-json.ts';
+import { Members } from './response-json.ts';
 import { documentIn, type FoldedDocument, warningIn } from './folded-document.ts';
 import { POLL_MS, unlessAborted, WAIT_SECS } from './pull.ts';
 import { type CallOptions, queryOf, segment, type Service } from './service.ts';

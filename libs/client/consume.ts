@@ -1,5 +1,5 @@
 import { partitionNames } from '@tidemark/wire/partitions';
-import { Members } from './answer-json.ts';
+import { Members } from './response-json.ts';
 import { type Page, tailByPolls, type TailOptions } from './pull.ts';
 import { RelayClient } from './relay-client.ts';
 import {

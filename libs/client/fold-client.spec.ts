@@ -1,6 +1,6 @@
 import { JsonNumber } from '@tidemark/wire';
 import { connectFold } from './fold-client.ts';
-import { type Script, ScriptedService, answer } from './testing/service.ts';
+import { type Script, ScriptedService, httpResponse } from './testing/service.ts';
 
 const foldOf = (script: Script) => {
   const service = new ScriptedService(script);
@@ -9,15 +9,15 @@ const foldOf = (script: Script) => {
 const document =
   '{"stream":"s","kind":"k","id":"a/b","fields":{"n":9007199254740993},"versions":{"n":{"lamport":4611686018427387904,"site":1,"seq":9}},"folded_through":9}';
 const mark = (seq: number) =>
-  answer(
+  httpResponse(
     200,
     `{"stream":"s","epoch":1,"folded_through":${seq},"ahead":[[${seq + 2},${seq + 4}]],"holes":[],"skipped":[[1,1]],"floor":0}`,
   );
-const missing = (id: string) => answer(404, JSON.stringify({ error: `no document "${id}" of kind "k"` }));
-const late = (seq: number) => answer(504, `{"error":"not yet","folded_through":${seq}}`);
+const missing = (id: string) => httpResponse(404, JSON.stringify({ error: `no document "${id}" of kind "k"` }));
+const late = (seq: number) => httpResponse(504, `{"error":"not yet","folded_through":${seq}}`);
 
 test('FLD-8: a document has all its digits, or is null', async () => {
-  const { fold, service } = foldOf((_, nth) => (nth === 1 ? answer(200, document) : missing('x')));
+  const { fold, service } = foldOf((_, nth) => (nth === 1 ? httpResponse(200, document) : missing('x')));
   expect(await fold.document('s/1', 'k', 'a/b')).toEqual({
     kind: 'document',
     id: 'a/b',
@@ -30,22 +30,24 @@ test('FLD-8: a document has all its digits, or is null', async () => {
 });
 
 test.each([
-  ['an unknown route', () => answer(404, '{"error":"not found"}')],
-  ['a page of a gateway', () => answer(404, '<html>')],
+  ['an unknown route', () => httpResponse(404, '{"error":"not found"}')],
+  ['a page of a gateway', () => httpResponse(404, '<html>')],
   ['the 404 of another document', () => missing('a/b')],
-  ['another document', () => answer(200, document)],
+  ['another document', () => httpResponse(200, document)],
 ])('FLD-8: %s is an error that names the gateway, and not a missing document', async (_, script) => {
   await expect(foldOf(script).fold.document('s', 'k', '/a/b')).rejects.toThrow('no gateway turns %2F');
 });
 
 test('a 404 names the gateway if the path has an escaped slash', async () => {
-  const { fold } = foldOf(() => answer(404));
+  const { fold } = foldOf(() => httpResponse(404));
   await expect(fold.watermark('team/a')).rejects.toThrow(/^status 404 .*no gateway turns %2F/);
   await expect(fold.watermark('team')).rejects.toThrow(/^status 404$/);
 });
 
 test('FLD-8: documents come in pages', async () => {
-  const { fold, service } = foldOf(() => answer(200, `{"documents":[${document}],"next":"a/b","folded_through":9}`));
+  const { fold, service } = foldOf(() =>
+    httpResponse(200, `{"documents":[${document}],"next":"a/b","folded_through":9}`),
+  );
   const page = await fold.documents('s', 'k', { after: 'a', limit: 1, where: { n: { gt: 1 } } });
   expect(page).toMatchObject({ kind: 'page', next: 'a/b', foldedThrough: 9n, documents: [{ id: 'a/b' }] });
   expect(service.seen[0]?.url).toBe(
@@ -55,9 +57,11 @@ test('FLD-8: documents come in pages', async () => {
 
 test('FLD-8: a list reads on until it has a document, and remembers the deletions that it passed', async () => {
   const pages = [
-    answer(200, '{"documents":[],"next":"1","folded_through":7,"deleted_lamport":5}', { 'tidemark-warning': 'why' }),
-    answer(200, '{"documents":[],"next":"2","folded_through":8,"deleted_lamport":3}'),
-    answer(200, `{"documents":[${document}],"next":"a/b","folded_through":9}`),
+    httpResponse(200, '{"documents":[],"next":"1","folded_through":7,"deleted_lamport":5}', {
+      'tidemark-warning': 'why',
+    }),
+    httpResponse(200, '{"documents":[],"next":"2","folded_through":8,"deleted_lamport":3}'),
+    httpResponse(200, `{"documents":[${document}],"next":"a/b","folded_through":9}`),
   ];
   const { fold, service } = foldOf((_, nth) => pages[nth - 1]!);
   expect(await fold.documents('s', 'k', { where: { n: 1 } })).toEqual({
@@ -74,19 +78,19 @@ test('FLD-8: a list reads on until it has a document, and remembers the deletion
 test('FLD-8: a list that finds nothing up to the end has the warning of its first page', async () => {
   const { fold } = foldOf((_, nth) =>
     nth === 1
-      ? answer(200, '{"documents":[],"next":"1","folded_through":7}', { 'tidemark-warning': 'why' })
-      : answer(200, '{"documents":[],"next":null,"folded_through":7}'),
+      ? httpResponse(200, '{"documents":[],"next":"1","folded_through":7}', { 'tidemark-warning': 'why' })
+      : httpResponse(200, '{"documents":[],"next":null,"folded_through":7}'),
   );
   expect(await fold.documents('s', 'k', { where: { n: 1 } })).toMatchObject({ next: null, warning: 'why' });
 });
 
 test('FLD-8: a list that never advances is an error, and is not read for ever', async () => {
-  const { fold } = foldOf(() => answer(200, '{"documents":[],"next":"1","folded_through":7}'));
+  const { fold } = foldOf(() => httpResponse(200, '{"documents":[],"next":"1","folded_through":7}'));
   await expect(fold.documents('s', 'k')).rejects.toThrow('the list does not advance');
 });
 
 test('FLD-8: conditions keep all digits, and an undefined one is not left out', async () => {
-  const { fold, service } = foldOf(() => answer(200, '{"documents":[],"next":null,"folded_through":7}'));
+  const { fold, service } = foldOf(() => httpResponse(200, '{"documents":[],"next":null,"folded_through":7}'));
   const where = { id: 2n ** 63n, fare: { gt: new JsonNumber('0.10') }, at: new Date(0), who: undefined };
   await fold.documents('s', 'k', { where });
   expect(new URL(service.seen[0]!.url).searchParams.get('where')).toBe(
@@ -127,7 +131,9 @@ test('FLD-8: an op in the log is waited for without limit, and one that is not t
   const waited = (seq: (nth: number) => number) => {
     const { fold, service } = foldOf((_, nth) => {
       service.time.advance(25_000);
-      return nth < 20 ? answer(504, '{"error":"no","folded_through":1}', { 'tidemark-seq': `${seq(nth)}` }) : mark(8);
+      return nth < 20
+        ? httpResponse(504, '{"error":"no","folded_through":1}', { 'tidemark-seq': `${seq(nth)}` })
+        : mark(8);
     });
     return fold.waitForOp('s', 'a');
   };
@@ -141,7 +147,7 @@ test('FLD-8: an op in the log is waited for without limit, and one that is not t
 });
 
 test("a proxy's 504 is no answer of the fold-worker, and is asked past", async () => {
-  const { fold, service } = foldOf((_, nth) => (nth === 1 ? answer(504, '<html>') : mark(1)));
+  const { fold, service } = foldOf((_, nth) => (nth === 1 ? httpResponse(504, '<html>') : mark(1)));
   expect(await service.ended(fold.watermark('s'))).toMatchObject({ foldedThrough: 1n });
 });
 
@@ -149,8 +155,10 @@ test('a list keeps the warning of an empty page that skipped documents for their
   const skipped = 'where: documents were skipped only because "n" has another type';
   const { fold } = foldOf((_, nth) =>
     nth === 1
-      ? answer(200, '{"documents":[],"next":"1","folded_through":7}', { 'tidemark-warning': `old; ${skipped}` })
-      : answer(200, `{"documents":[${document}],"next":null,"folded_through":7}`, { 'tidemark-warning': 'old; new' }),
+      ? httpResponse(200, '{"documents":[],"next":"1","folded_through":7}', { 'tidemark-warning': `old; ${skipped}` })
+      : httpResponse(200, `{"documents":[${document}],"next":null,"folded_through":7}`, {
+          'tidemark-warning': 'old; new',
+        }),
   );
   expect(await fold.documents('s', 'k')).toMatchObject({ warning: `old; ${skipped}; new` });
 });

@@ -1,6 +1,6 @@
 import { Fault, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
 import { JsonNumber, type JsonValue, parseInt64 } from '@tidemark/wire';
-import { Members } from './answer-json.ts';
+import { Members } from './response-json.ts';
 import { type ChangesOptions, changesOf, type ChangesPage, type Deletions, deletionsIn } from './changes.ts';
 import { documentIn, type FoldedDocument, warningIn } from './folded-document.ts';
 import { only } from './plain/values.ts';

@@ -1,5 +1,5 @@
 import type { JsonValue } from '@tidemark/wire';
-import { Members } from './answer-json.ts';
+import { Members } from './response-json.ts';
 import type { HttpResponse } from './service.ts';
 
 export interface FoldedDocument {

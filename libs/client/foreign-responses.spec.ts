@@ -4,7 +4,7 @@ import { FoldClient } from './fold-client.ts';
 import { IngestClient } from './ingest-client.ts';
 import { RelayClient as PlainRelayClient } from './plain/relay.ts';
 import type { ServiceOptions } from './service.ts';
-import { answer, opsOf, ScriptedService } from './testing/service.ts';
+import { httpResponse, opsOf, ScriptedService } from './testing/service.ts';
 
 type Call = keyof ConsumerClient | keyof IngestClient | keyof FoldClient | keyof PlainRelayClient;
 
@@ -62,7 +62,7 @@ test.each<[status: number, body: string, accepting: Call[]]>([
   [200, '{"ok":true}', ['postOne']],
   [204, '', ['announce']],
 ])('the response %i %j is a success only for %j', async (status, body, expected) => {
-  const { options } = new ScriptedService(() => answer(status, body));
+  const { options } = new ScriptedService(() => httpResponse(status, body));
   const accepting: string[] = [];
   for (const [name, call] of Object.entries(callsWith(options))) {
     await call().then(
@@ -74,7 +74,9 @@ test.each<[status: number, body: string, accepting: Call[]]>([
 });
 
 test('a page does not count as the creation of a consumer', async () => {
-  const { options } = new ScriptedService(({ method }) => (method === 'PUT' ? answer(200, '<html>') : answer(404)));
+  const { options } = new ScriptedService(({ method }) =>
+    method === 'PUT' ? httpResponse(200, '<html>') : httpResponse(404),
+  );
   const consuming = new ConsumerClient(options).consume('s', 'c', () => {}, { from: 0n });
   await expect(consuming).rejects.toThrow('not a response of this service');
 });

@@ -1,5 +1,5 @@
 import { connectIngest } from './ingest-client.ts';
-import { type Script, ScriptedService, answer, broken } from './testing/service.ts';
+import { type Script, ScriptedService, httpResponse, broken } from './testing/service.ts';
 
 const ingestOf = (script: Script, options = {}) => {
   const service = new ScriptedService(script);
@@ -16,13 +16,14 @@ function remembering() {
       known.add(line);
       return `{"index":${i + 1},"${duplicate ? 'duplicate' : 'ok'}":true,"op":"op of ${line.length}"}`;
     });
-    return answer(200, `{"total":${lines.length},"results":[${results.join(',')}]}`);
+    return httpResponse(200, `{"total":${lines.length},"results":[${results.join(',')}]}`);
   };
 }
 
 test('ING-1: one record is stored or a duplicate, and has its op id', async () => {
   const { ingest, service } = ingestOf(
-    (_, nth) => answer(200, nth === 1 ? '{"ok":true}' : '{"duplicate":true}', nth < 3 ? { 'tidemark-op': 'abc' } : {}),
+    (_, nth) =>
+      httpResponse(200, nth === 1 ? '{"ok":true}' : '{"duplicate":true}', nth < 3 ? { 'tidemark-op': 'abc' } : {}),
     { tenant: 't1', table: 'a b' },
   );
   expect(await ingest.postOne('{"event_id":1}')).toEqual({ kind: 'stored', op: 'abc' });
@@ -38,7 +39,7 @@ test('ING-1: one record is stored or a duplicate, and has its op id', async () =
 
 test('ING-1: records are sent as NDJSON, and each gets its outcome', async () => {
   const results = '[{"index":1,"ok":true,"op":"x"},{"index":2,"error":"invalid json"},{"index":3,"duplicate":true}]';
-  const { ingest, service } = ingestOf(() => answer(200, `{"total":3,"results":${results}}`));
+  const { ingest, service } = ingestOf(() => httpResponse(200, `{"total":3,"results":${results}}`));
   expect(await ingest.post(['{\r\n "a": 1\n}', ' ', '{"b":2}'])).toEqual({
     outcomes: [
       { kind: 'stored', op: 'x' },
@@ -63,7 +64,8 @@ test('a request has at most 10,000 records and 16 MiB', async () => {
 test('after a lost answer or a 503 the same body is sent again, when the service may', async () => {
   const store = remembering();
   const { ingest, service } = ingestOf((request, nth) => {
-    if (nth === 1) return answer(503, '{"error":"in flight"}', { 'retry-after': '30', 'tidemark-outcome': 'not-done' });
+    if (nth === 1)
+      return httpResponse(503, '{"error":"in flight"}', { 'retry-after': '30', 'tidemark-outcome': 'not-done' });
     const stored = store(request);
     return nth === 2 ? broken() : stored;
   });
@@ -75,7 +77,7 @@ test('after a lost answer or a 503 the same body is sent again, when the service
 
 test('records without ids are sent again only after what was certainly not done', async () => {
   const notDone = { 'tidemark-outcome': 'not-done' };
-  const { ingest, service } = ingestOf((_, nth) => (nth < 3 ? answer(503, '', notDone) : broken()));
+  const { ingest, service } = ingestOf((_, nth) => (nth < 3 ? httpResponse(503, '', notDone) : broken()));
   const { outcomes, error } = await service.ended(ingest.post(['{}'], { withoutIds: true }));
   expect([outcomes, error?.outcome, service.seen.length]).toEqual([[], 'unknown', 3]);
 });
@@ -83,7 +85,7 @@ test('records without ids are sent again only after what was certainly not done'
 test('where posts end early, the outcomes so far are kept', async () => {
   const store = remembering();
   const { ingest, service } = ingestOf((request, nth) =>
-    nth === 1 ? store(request) : answer(403, '{"error":"forbidden"}', { 'tidemark-outcome': 'not-done' }),
+    nth === 1 ? store(request) : httpResponse(403, '{"error":"forbidden"}', { 'tidemark-outcome': 'not-done' }),
   );
   const many = Array.from({ length: 10_001 }, (_, i) => `{"event_id":${i}}`);
   const { outcomes, error } = await service.ended(ingest.post(many));
@@ -92,7 +94,9 @@ test('where posts end early, the outcomes so far are kept', async () => {
 
 test('a batch that a gateway finds too large is halved, and a record that is too large alone is refused', async () => {
   const store = remembering();
-  const { ingest, service } = ingestOf((request) => (request.body.length > 40 ? answer(413, 'big') : store(request)));
+  const { ingest, service } = ingestOf((request) =>
+    request.body.length > 40 ? httpResponse(413, 'big') : store(request),
+  );
   const ids = [1, 2, 'x'.repeat(40), 3, 4, 'x'.repeat(16 * 1024 * 1024), 1];
   const { outcomes, error } = await ingest.post(ids.map((id) => `{"event_id":"${id}"}`));
   expect([error, outcomes.map((one) => (one.kind === 'refused' ? one.reason : one.kind))]).toEqual([
@@ -111,7 +115,7 @@ test('a batch that a gateway finds too large is halved, and a record that is too
 });
 
 test('a 413 after an attempt that may have stored the batch ends the post', async () => {
-  const { ingest, service } = ingestOf((_, nth) => (nth === 1 ? broken() : answer(413)));
+  const { ingest, service } = ingestOf((_, nth) => (nth === 1 ? broken() : httpResponse(413)));
   const ended = await service.ended(ingest.post(['{"event_id":1}']));
   expect(ended).toMatchObject({ outcomes: [], error: { status: 413, outcome: 'unknown' } });
 });
@@ -131,7 +135,7 @@ describe('an uplink that carries only so many bytes within the time limit', () =
 
   test('leaves the records of a request without an answer unknown, even if a later piece is refused', async () => {
     const store = remembering();
-    const { ingest, service } = slow((request, nth) => (nth === 3 ? store(request) : answer(403)));
+    const { ingest, service } = slow((request, nth) => (nth === 3 ? store(request) : httpResponse(403)));
     const { outcomes, error } = await service.ended(ingest.post(records));
     expect([outcomes.length, error?.status, error?.outcome]).toEqual([2, 403, 'unknown']);
   });
@@ -146,7 +150,7 @@ describe('an uplink that carries only so many bytes within the time limit', () =
 });
 
 test('an answer with fewer results than records is refused', async () => {
-  const { ingest } = ingestOf(() => answer(200, '{"results":[]}'));
+  const { ingest } = ingestOf(() => httpResponse(200, '{"results":[]}'));
   expect(await ingest.post(['{}'])).toMatchObject({ outcomes: [], error: { status: 200, outcome: 'unknown' } });
 });
 
@@ -154,7 +158,7 @@ describe('while every request fails at once', () => {
   function outage(lastsMs: number, options = {}) {
     const accepted = '{"ok":true,"results":[{"index":1,"ok":true}]}';
     const service: ScriptedService = new ScriptedService(() =>
-      service.time.monotonic() < lastsMs ? answer(502) : answer(200, accepted),
+      service.time.monotonic() < lastsMs ? httpResponse(502) : httpResponse(200, accepted),
     );
     return { service, ingest: connectIngest({ ...service.options, ...options }) };
   }

@@ -1,5 +1,5 @@
 import { Fault } from '@tidemark/kernel';
-import { Members } from './answer-json.ts';
+import { Members } from './response-json.ts';
 import { isHeaderValue } from './credentials.ts';
 import { Post, type Refused } from './post.ts';
 import {

@@ -1,7 +1,14 @@
 // Cuts the records of one call of `post` into requests.
 import { Fault, INGEST_BODY_BYTES_MAX, RESULTS_MAX } from '@tidemark/kernel';
-import { Members } from './answer-json.ts';
-import { type HttpResponse, type Patience, type Request, type Service, ServiceError, utf8Length } from './service.ts';
+import { Members } from './response-json.ts';
+import {
+  type HttpResponse,
+  type RetryBudget,
+  type Request,
+  type Service,
+  ServiceError,
+  utf8Length,
+} from './service.ts';
 import type { Uplink } from './uplink.ts';
 
 export interface PostParts<Outcome> {
@@ -66,7 +73,7 @@ export class Post<Outcome> {
   }
 
   /** False if it failed, and it is time for the next attempt. Throws if there is none. */
-  async #attempt(lines: readonly Line[], patience: Patience): Promise<boolean> {
+  async #attempt(lines: readonly Line[], patience: RetryBudget): Promise<boolean> {
     const { service, uplink, request, repeats, read } = this.#parts;
     const body = lines.map(({ text }) => text).join('');
     const bytes = lines.reduce((sum, line) => sum + line.bytes, 0);

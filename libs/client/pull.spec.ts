@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { EventStreamParser, type StreamItem } from './pull.ts';
 import { connectRelay } from './relay-client.ts';
 import type { RetryRules } from './service.ts';
-import { answer, broken, opsOf, type Script, ScriptedService } from './testing/service.ts';
+import { httpResponse, broken, opsOf, type Script, ScriptedService } from './testing/service.ts';
 
 const event = (next: bigint, ...ids: string[]) => `id: ${next}\ndata: ${encodePage(opsOf(...ids), next)}\n\n`;
 const JSON_TYPE = { 'content-type': 'application/json' };
@@ -79,7 +79,7 @@ test('a relay that cannot be reached for all attempts in a row ends the tail wit
 
 test('a stream that stands for a 503 is tried again when the relay says, and ends the tail as a 503', async () => {
   const headers = { 'content-type': 'text/event-stream', 'retry-after': '5', 'tidemark-outcome': 'not-done' };
-  const { next, service } = tailOf(() => answer(200, 'retry: 5000\n\n', headers), { attemptsMax: 2 });
+  const { next, service } = tailOf(() => httpResponse(200, 'retry: 5000\n\n', headers), { attemptsMax: 2 });
   await expect(next()).rejects.toMatchObject({ status: 503, outcome: 'not-done', retryAfterMs: 5000 });
   expect(service.seen).toHaveLength(2);
 });
@@ -95,12 +95,14 @@ test('anything received resets the count of failures; a silent connection does n
 });
 
 test('RLY-17: a cursor above the head ends the tail with an error that has the head', async () => {
-  const { next } = tailOf(() => answer(409, '{"error":"above","head":3}', { ...JSON_TYPE, 'tidemark-head': '3' }));
+  const { next } = tailOf(() =>
+    httpResponse(409, '{"error":"above","head":3}', { ...JSON_TYPE, 'tidemark-head': '3' }),
+  );
   await expect(next()).rejects.toMatchObject({ status: 409, head: 3n, outcome: 'not-done' });
 });
 
 test.each([
-  ['a page instead of events', () => answer(200, `${encodePage([], 5n)}`, JSON_TYPE)],
+  ['a page instead of events', () => httpResponse(200, `${encodePage([], 5n)}`, JSON_TYPE)],
   ['an event that is no page', () => connection(['data: x\n\n'])],
 ])('%s ends the tail at once', async (_, script) => {
   const { next, service } = tailOf(script);
@@ -113,7 +115,7 @@ test('an abort ends the tail, whether it waits for an event or for the next atte
   const ended = waiting.next();
   waiting.ends.abort();
   expect(await ended).toEqual({ done: true, value: undefined });
-  const failing = tailOf(() => answer(503, '', { 'retry-after': '20' }));
+  const failing = tailOf(() => httpResponse(503, '', { 'retry-after': '20' }));
   const next = failing.next();
   await until(() => failing.service.waits.length >= 1);
   failing.ends.abort();

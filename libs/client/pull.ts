@@ -7,7 +7,7 @@ import {
   fetched,
   following,
   isTransient,
-  type Patience,
+  type RetryBudget,
   queryOf,
   readAs,
   refused,
@@ -171,7 +171,7 @@ function pageIn(data: string): Page {
 class FailuresInARow {
   readonly #service: Service;
   readonly #signal: AbortSignal | undefined;
-  #patience: Patience | null = null;
+  #patience: RetryBudget | null = null;
   #retryMs = 0;
 
   constructor(service: Service, signal: AbortSignal | undefined) {

@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import type { Op } from '@tidemark/wire';
-import { Members } from './answer-json.ts';
+import { Members } from './response-json.ts';
 import { encode } from './push.ts';
 import { pushRequest, storedIn } from './push-requests.ts';
 import { type HttpResponse, type CallOptions, checkOps, type Service, ServiceError } from './service.ts';

@@ -2,7 +2,7 @@ import type { Op } from '@tidemark/wire';
 import type { PushOutcome } from './push.ts';
 import { connectRelay } from './relay-client.ts';
 import type { CallOptions, ServiceOptions } from './service.ts';
-import { answer, broken, idsIn, opsOf, type Script, ScriptedService, type Seen } from './testing/service.ts';
+import { httpResponse, broken, idsIn, opsOf, type Script, ScriptedService, type Seen } from './testing/service.ts';
 
 const NDJSON = { 'content-type': 'application/x-ndjson' };
 const isJoined = ({ url }: Seen) => url.endsWith('/v1/pushes');
@@ -48,9 +48,12 @@ class Scene {
   }
 
   relay(request: Seen): Response {
-    if (isJoined(request)) return answer(200, this.lines(request).join(''), NDJSON);
+    if (isJoined(request)) return httpResponse(200, this.lines(request).join(''), NDJSON);
     const { appended, seq, repeated } = this.#store(request.body);
-    return answer(200, `{"appended":${appended}}`, { 'tidemark-seq': `${seq}`, 'tidemark-repeated': `${repeated}` });
+    return httpResponse(200, `{"appended":${appended}}`, {
+      'tidemark-seq': `${seq}`,
+      'tidemark-repeated': `${repeated}`,
+    });
   }
 
   lines({ body }: Seen): string[] {
@@ -95,11 +98,11 @@ test('RLY-24: a request has at most 32 pushes, and a large push goes alone', asy
 const ANSWERS: [string, (request: Seen) => ReturnType<Script>][] = [
   ...[204, 400, 401, 403, 404, 405, 413, 415, 422, 429, 500, 502].map((status): (typeof ANSWERS)[number] => [
     `status ${status}`,
-    () => answer(status, 'no such route'),
+    () => httpResponse(status, 'no such route'),
   ]),
-  ['a page to sign in', () => answer(200, '<html>\nSign in\n</html>')],
-  ['an empty 200', () => answer(200)],
-  ['the request itself', ({ body }) => answer(200, body, NDJSON)],
+  ['a page to sign in', () => httpResponse(200, '<html>\nSign in\n</html>')],
+  ['an empty 200', () => httpResponse(200)],
+  ['the request itself', ({ body }) => httpResponse(200, body, NDJSON)],
   ['a broken connection', () => broken()],
   ['nothing', () => null],
 ];
@@ -119,7 +122,7 @@ describe.each(ANSWERS)('RLY-24: behind a gateway that answers joined pushes with
 
 test('a relay without the route costs no attempt, and is asked ever less often, until it has it', async () => {
   const scene = new Scene({ retry: { attemptsMax: 1 } });
-  scene.gateway = (request) => (isJoined(request) ? answer(503, '', { 'retry-after': '3600' }) : undefined);
+  scene.gateway = (request) => (isJoined(request) ? httpResponse(503, '', { 'retry-after': '3600' }) : undefined);
   const pushAfter = async (ms: number) => {
     scene.service.time.advance(ms);
     expect(kinds(await scene.pushAll('a1', 'b1'))).toEqual(['pushed']);
@@ -144,9 +147,9 @@ test.each([
   const earlier: Promise<PushOutcome>[] = [];
   for (const [id, failure] of [
     ['a1', null],
-    ['a2', answer(503)],
+    ['a2', httpResponse(503)],
   ] as const) {
-    scene.gateway = ({ body }) => (body === '' ? answer(404) : failure);
+    scene.gateway = ({ body }) => (body === '' ? httpResponse(404) : failure);
     earlier.push(scene.push(id, stop));
     await settled();
   }
@@ -164,7 +167,7 @@ test('RLY-23: a refused push fails alone, and one that may succeed is repeated a
     '{"line":2,"status":422,"outcome":"not-done","error":"a NUL"}',
     '{"line":3,"status":503,"outcome":"unknown","error":"late","retry_after":5}',
   ];
-  scene.gateway = (request) => (isJoined(request) ? answer(200, `${lines.join('\n')}\n`) : undefined);
+  scene.gateway = (request) => (isJoined(request) ? httpResponse(200, `${lines.join('\n')}\n`) : undefined);
   expect(await scene.pushAll('a1', 'b1', 'c1', 'd1')).toMatchObject([
     { kind: 'interrupted', unknown: 0, error: { status: 403, message: 'status 403: no grant' } },
     { kind: 'op_refused', op: { opId: 'b1' }, error: { status: 422 } },
@@ -182,9 +185,9 @@ test.each([
 ])('a push whose line %s does not count as stored, and stays unknown', async (_, change) => {
   const scene = await Scene.joining();
   scene.gateway = (request) => {
-    if (!isJoined(request)) return answer(403);
+    if (!isJoined(request)) return httpResponse(403);
     const [first, second] = scene.lines(request);
-    return answer(200, first + change(second!));
+    return httpResponse(200, first + change(second!));
   };
   expect(await scene.pushAll('a1', 'b1')).toMatchObject([pushed(1n), { kind: 'interrupted', stored: 0, unknown: 1 }]);
 });
@@ -218,10 +221,10 @@ test('a token that has expired is replaced, whether the request or only a push o
   const scene = await Scene.joining({ token: ({ refused }) => `t${refused ? ++tokens : tokens}` });
   const denied = '{"line":1,"status":403,"outcome":"not-done","error":"no grant"}\n';
   scene.gateway = ({ headers }) =>
-    headers.authorization === 'Bearer t0' ? answer(200, denied + denied.replace('1', '2')) : undefined;
+    headers.authorization === 'Bearer t0' ? httpResponse(200, denied + denied.replace('1', '2')) : undefined;
   expect(kinds(await scene.pushAll('a1', 'b1'))).toEqual(['pushed']);
   expect([scene.requests, tokens]).toEqual([['[a1,b1]', '[a1,b1]'], 1]);
-  scene.gateway = ({ headers }) => (headers.authorization === 'Bearer t1' ? answer(401) : undefined);
+  scene.gateway = ({ headers }) => (headers.authorization === 'Bearer t1' ? httpResponse(401) : undefined);
   expect(kinds(await scene.pushAll('a2', 'b2'))).toEqual(['pushed']);
 });
 

@@ -1,7 +1,7 @@
 // The two requests that carry pushes: one push alone, and several in `POST /v1/pushes`.
 import { Fault, type Outcome } from '@tidemark/kernel';
 import { parseInt64, quoteJson, readJson } from '@tidemark/wire';
-import { Members } from './answer-json.ts';
+import { Members } from './response-json.ts';
 import {
   aborted,
   type HttpResponse,

@@ -4,7 +4,7 @@ import type { Op } from '@tidemark/wire';
 import type { PushOutcome } from './push.ts';
 import { connectRelay } from './relay-client.ts';
 import type { CallOptions } from './service.ts';
-import { answer, broken, idsIn, opsOf, PushLog, type Script, ScriptedService } from './testing/service.ts';
+import { httpResponse, broken, idsIn, opsOf, PushLog, type Script, ScriptedService } from './testing/service.ts';
 
 const log = () => new PushLog();
 const pushed = async (script: Script, ops: readonly Op[], options: CallOptions = {}) => {
@@ -16,7 +16,7 @@ const letters = (n: number) => opsOf(...'abcdefghijklmnopqrstuvwxyz'.slice(0, n)
 const numbered = (n: number) => opsOf(...Array.from({ length: n }, (_, i) => `op-${i}`));
 
 test('ops go to their stream as JSON without loss, and the highest seq comes back as a bigint', async () => {
-  const big = answer(200, '{"appended":1}', { 'tidemark-seq': '9223372036854775807' });
+  const big = httpResponse(200, '{"appended":1}', { 'tidemark-seq': '9223372036854775807' });
   const { service, outcome } = await pushed(() => big, opsOf('x'));
   expect(outcome).toEqual({ kind: 'pushed', stored: 1, highestSeq: 2n ** 63n - 1n });
   expect(service.seen[0]).toMatchObject({ method: 'POST', url: 'http://service/streams/a%2Fb/ops' });
@@ -56,7 +56,7 @@ test('a batch has at most 8 MiB, to the byte', async () => {
 test('after a 413 the batch is halved until the too large op is found; ops before it are stored, ops after it are not sent', async () => {
   const relay = log();
   const { outcome, batches } = await pushed(
-    ({ body }) => (body.includes('"f"') ? answer(413, 'too large') : relay.store(body)),
+    ({ body }) => (body.includes('"f"') ? httpResponse(413, 'too large') : relay.store(body)),
     letters(8),
   );
   expect(batches).toEqual(['abcdefgh', 'abcd', 'efgh', 'ef', 'e', 'f']);
@@ -67,7 +67,7 @@ test('after a 413 the batch is halved until the too large op is found; ops befor
 
 test('413 for too many ops at once ends with all of them stored, in their order', async () => {
   const relay = log();
-  const few: Script = ({ body }) => (idsIn(body).length > 2 ? answer(413) : relay.store(body));
+  const few: Script = ({ body }) => (idsIn(body).length > 2 ? httpResponse(413) : relay.store(body));
   expect((await pushed(few, letters(7))).outcome).toEqual({ kind: 'pushed', stored: 7, highestSeq: 7n });
   expect(relay.ids.join('')).toBe('abcdefg');
 });
@@ -107,10 +107,10 @@ test('a relay that does not answer is asked again after the timeout', async () =
 test('waits double with jitter, and are never shorter than Retry-After, in seconds or as a date', async () => {
   const relay = log();
   const service: ScriptedService = new ScriptedService(({ body }, nth) => {
-    if (nth === 1 || nth === 2) return answer(500);
-    if (nth === 3) return answer(503, '{"error":"busy"}', { 'retry-after': '5', 'tidemark-outcome': 'not-done' });
+    if (nth === 1 || nth === 2) return httpResponse(500);
+    if (nth === 3) return httpResponse(503, '{"error":"busy"}', { 'retry-after': '5', 'tidemark-outcome': 'not-done' });
     const date = new Date(Math.ceil(service.time.now() / 1000) * 1000 + 9000).toUTCString();
-    return nth === 4 ? answer(429, '', { 'retry-after': date }) : relay.store(body);
+    return nth === 4 ? httpResponse(429, '', { 'retry-after': date }) : relay.store(body);
   });
   expect((await service.ended(connectRelay(service.options).push('s', letters(1)))).kind).toBe('pushed');
   expect(service.waits.slice(0, 3)).toEqual([100, 200, 5000]);
@@ -123,7 +123,7 @@ test('ops that may be stored are reported as unknown, even if the last attempt c
   const notDone = { 'tidemark-outcome': 'not-done' };
   const { outcome } = await pushed(({ body }, nth) => {
     if (nth === 1) return relay.store(body);
-    return nth === 2 ? broken() : answer(503, '', notDone);
+    return nth === 2 ? broken() : httpResponse(503, '', notDone);
   }, numbered(700));
   expect(outcome).toMatchObject({ kind: 'interrupted', stored: 500, highestSeq: 500n, unknown: 200 });
   expect(outcome.kind === 'interrupted' && outcome.error).toMatchObject({ status: 503, outcome: 'unknown' });
@@ -133,17 +133,17 @@ test('what a refused batch stored in part stays unknown while its halves are ref
   const { outcome } = await pushed(
     (_request, nth) =>
       nth === 1
-        ? answer(422, 'op "c" holds a NUL', { 'tidemark-outcome': 'partly' })
-        : answer(503, '', { 'tidemark-outcome': 'not-done' }),
+        ? httpResponse(422, 'op "c" holds a NUL', { 'tidemark-outcome': 'partly' })
+        : httpResponse(503, '', { 'tidemark-outcome': 'not-done' }),
     letters(5),
   );
   expect(outcome).toMatchObject({ kind: 'interrupted', stored: 0, unknown: 5 });
 });
 
 test.each<[string, Script, number]>([
-  ['a refusal that was certainly not done', () => answer(503, '', { 'tidemark-outcome': 'not-done' }), 0],
-  ['a refusal that stored a part', () => answer(503, '', { 'tidemark-outcome': 'partly' }), 3],
-  ['a bare 500 of an older relay', () => answer(500), 3],
+  ['a refusal that was certainly not done', () => httpResponse(503, '', { 'tidemark-outcome': 'not-done' }), 0],
+  ['a refusal that stored a part', () => httpResponse(503, '', { 'tidemark-outcome': 'partly' }), 3],
+  ['a bare 500 of an older relay', () => httpResponse(500), 3],
   ['a connection that was refused', () => broken('ECONNREFUSED'), 0],
   ['a connection that broke', () => broken(), 3],
 ])('after %s for 8 attempts, so many ops may be stored: %#', async (_, script, unknown) => {
@@ -153,7 +153,7 @@ test.each<[string, Script, number]>([
 });
 
 test('no attempt begins past the deadline, and none is waited for that would', async () => {
-  const { outcome, service } = await pushed(() => answer(503, '', { 'retry-after': '50' }), letters(1));
+  const { outcome, service } = await pushed(() => httpResponse(503, '', { 'retry-after': '50' }), letters(1));
   expect([outcome.kind, service.seen.length]).toEqual(['interrupted', 3]);
   expect(service.time.monotonic()).toBeLessThan(110_000);
 });
@@ -161,7 +161,7 @@ test('no attempt begins past the deadline, and none is waited for that would', a
 test.each([400, 401, 403, 404, 405, 409, 415])(
   '%i is not tried again, and nothing behind it is sent',
   async (status) => {
-    const { outcome, service } = await pushed(() => answer(status, 'no'), numbered(501));
+    const { outcome, service } = await pushed(() => httpResponse(status, 'no'), numbered(501));
     expect(outcome).toMatchObject({ kind: 'interrupted', stored: 0, unknown: 0, error: { status } });
     expect(service.seen).toHaveLength(1);
   },
@@ -170,14 +170,14 @@ test.each([400, 401, 403, 404, 405, 409, 415])(
 test.each(['<html>welcome</html>', '{"ops":[],"next":0}', '{"appended":2}'])(
   '200 with %s is no answer of a relay: what was pushed is unknown',
   async (body) => {
-    const { outcome, service } = await pushed(() => answer(200, body), letters(1));
+    const { outcome, service } = await pushed(() => httpResponse(200, body), letters(1));
     expect(outcome).toMatchObject({ kind: 'interrupted', stored: 0, unknown: 1, error: { status: 200 } });
     expect(service.seen).toHaveLength(1);
   },
 );
 
 test('a relay that does not tell its seqs is fine', async () => {
-  const { outcome } = await pushed(() => answer(200, '{"appended":1}'), letters(1));
+  const { outcome } = await pushed(() => httpResponse(200, '{"appended":1}'), letters(1));
   expect(outcome).toEqual({ kind: 'pushed', stored: 1, highestSeq: null });
 });
 
@@ -198,7 +198,9 @@ test('an abort while waiting ends the push, and what was under way is unknown; o
 
 test('an abort between attempts ends the push without another', async () => {
   const ends = new AbortController();
-  const service = new ScriptedService(() => answer(503, '', { 'retry-after': '20', 'tidemark-outcome': 'not-done' }));
+  const service = new ScriptedService(() =>
+    httpResponse(503, '', { 'retry-after': '20', 'tidemark-outcome': 'not-done' }),
+  );
   const work = connectRelay(service.options).push('s', letters(1), { signal: ends.signal });
   await until(() => service.waits.length !== 0);
   ends.abort();

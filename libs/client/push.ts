@@ -6,7 +6,7 @@ import {
   type CallOptions,
   checkOps,
   isTransient,
-  type Patience,
+  type RetryBudget,
   segment,
   ServiceError,
   utf8Length,
@@ -103,7 +103,7 @@ class Push {
   }
 
   /** False if it failed, and it is time for the next attempt. Throws if there is none. */
-  async #attempt(ops: readonly EncodedOp[], patience: Patience): Promise<boolean> {
+  async #attempt(ops: readonly EncodedOp[], patience: RetryBudget): Promise<boolean> {
     const end = this.#stored + ops.length;
     const batch = {
       text: ops.map(({ text }) => text).join(','),

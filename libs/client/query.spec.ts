@@ -1,6 +1,6 @@
 import { connectFold as connectExact } from './index.ts';
 import { connectFold } from './plain/index.ts';
-import { ScriptedService, answer } from './testing/service.ts';
+import { ScriptedService, httpResponse } from './testing/service.ts';
 
 const warning = 'outdated';
 const ROWS = '"rows":[{"c":null,"count":2,"sum":{"a":9007199254740993.10,"b":null}}],"more":true,"undated":3';
@@ -10,7 +10,7 @@ describe.each([
   ['exact', connectExact, BigInt],
 ] as const)('the %s client', (_name, connect, integer) => {
   function foldOf(body: string, status = 200) {
-    const service = new ScriptedService(() => answer(status, body, { 'tidemark-warning': warning }));
+    const service = new ScriptedService(() => httpResponse(status, body, { 'tidemark-warning': warning }));
     return { fold: connect(service.options), seen: service.seen };
   }
 

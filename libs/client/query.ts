@@ -1,5 +1,5 @@
 import { JsonNumber, JsonObject, type JsonValue } from '@tidemark/wire';
-import { Members } from './answer-json.ts';
+import { Members } from './response-json.ts';
 
 type Key = string | number | bigint | boolean | null;
 

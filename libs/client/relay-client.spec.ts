@@ -2,7 +2,7 @@ import { encodePage } from '@tidemark/wire';
 import type { Page } from './pull.ts';
 import { connectRelay } from './relay-client.ts';
 import type { ServiceOptions } from './service.ts';
-import { answer, broken, opsOf, type Script, ScriptedService } from './testing/service.ts';
+import { httpResponse, broken, opsOf, type Script, ScriptedService } from './testing/service.ts';
 
 const I64_MAX = 2n ** 63n - 1n;
 
@@ -12,7 +12,7 @@ function relayOf(script: Script, options: Partial<ServiceOptions> = {}) {
 }
 
 const cursorIn = (url: string) => BigInt(new URL(url).searchParams.get('since') ?? '0');
-const page = (next: bigint, ...ids: string[]) => answer(200, `${encodePage(opsOf(...ids), next)}`);
+const page = (next: bigint, ...ids: string[]) => httpResponse(200, `${encodePage(opsOf(...ids), next)}`);
 
 async function all(pages: AsyncIterable<Page>): Promise<Page[]> {
   const found: Page[] = [];
@@ -75,7 +75,7 @@ describe('pull', () => {
   });
 
   test('a failed pull is repeated from its cursor with waits between, and finally fails with the last error', async () => {
-    const { relay, service } = relayOf(() => answer(503, '{"error":"busy"}', { 'retry-after': '2' }));
+    const { relay, service } = relayOf(() => httpResponse(503, '{"error":"busy"}', { 'retry-after': '2' }));
     await expect(service.ended(relay.pull('s', 4n))).rejects.toMatchObject({
       name: 'ServiceError',
       status: 503,
@@ -137,10 +137,10 @@ describe('tail by long poll', () => {
 describe('the small routes', () => {
   test('RLY-15: a prefix is registered, reassigned, or not kept here', async () => {
     const given = [
-      answer(200, '{"outcome":"registered"}'),
-      answer(200, '{"outcome":"reassigned","new_prefix":"d7rm"}'),
+      httpResponse(200, '{"outcome":"registered"}'),
+      httpResponse(200, '{"outcome":"reassigned","new_prefix":"d7rm"}'),
     ];
-    const { relay, service } = relayOf((_, nth) => given[nth - 1] ?? answer(404));
+    const { relay, service } = relayOf((_, nth) => given[nth - 1] ?? httpResponse(404));
     const register = () => relay.register('s', 'aaaa', 'uuid-B');
     expect(await register()).toEqual({ kind: 'registered' });
     expect(await register()).toEqual({ kind: 'reassigned', newPrefix: 'd7rm' });
@@ -154,7 +154,7 @@ describe('the small routes', () => {
   test('RLY-15: machines are announced and listed if the relay tracks them', async () => {
     const machine = '{"machine_id":"m1","name":"Mac","last_seen":1790000000,"age_secs":42,"interval_secs":300}';
     const { relay } = relayOf(({ method }) =>
-      method === 'POST' ? answer(204) : answer(200, `{"machines":[${machine}],"truncated":false}`),
+      method === 'POST' ? httpResponse(204) : httpResponse(200, `{"machines":[${machine}],"truncated":false}`),
     );
     expect(await relay.announce('s', { machineId: 'm1', name: 'Mac', intervalSecs: 300 })).toBe(true);
     expect(await relay.machines('s')).toEqual({
@@ -162,14 +162,14 @@ describe('the small routes', () => {
       truncated: false,
     });
     for (const status of [404, 405]) {
-      const without = relayOf(() => answer(status)).relay;
+      const without = relayOf(() => httpResponse(status)).relay;
       expect(await without.announce('s', { machineId: 'm1', name: 'Mac', intervalSecs: 300 })).toBe(false);
       expect(await without.machines('s')).toBeNull();
     }
   });
 
   test('an announcement out of its bounds rejects in the words of the relay', async () => {
-    const { relay } = relayOf(() => answer(400, 'name must not be blank.'));
+    const { relay } = relayOf(() => httpResponse(400, 'name must not be blank.'));
     await expect(relay.announce('s', { machineId: 'm', name: ' ', intervalSecs: 1 })).rejects.toMatchObject({
       message: 'status 400: name must not be blank.',
       outcome: 'not-done',
@@ -178,8 +178,11 @@ describe('the small routes', () => {
 
   test('RLY-19: streams are listed, described and erased', async () => {
     const { relay, service } = relayOf(({ method, url }) => {
-      if (url.includes('?')) return answer(200, '{"streams":[{"stream":"b","head":9}],"next":"b"}');
-      return answer(200, `{"stream":"a/b","head":9223372036854775807,"${method === 'GET' ? 'burned' : 'erased'}":2}`);
+      if (url.includes('?')) return httpResponse(200, '{"streams":[{"stream":"b","head":9}],"next":"b"}');
+      return httpResponse(
+        200,
+        `{"stream":"a/b","head":9223372036854775807,"${method === 'GET' ? 'burned' : 'erased'}":2}`,
+      );
     });
     expect(await relay.streams({ after: 'a', limit: 1 })).toEqual({ streams: [{ stream: 'b', head: 9n }], next: 'b' });
     expect(await relay.describe('a/b')).toEqual({ stream: 'a/b', head: I64_MAX, burned: 2n });
@@ -215,7 +218,7 @@ describe('where and as whom', () => {
   test.each(['', '.', '..', '\ud800'])(
     'a stream that no path can name is refused without a request: %j',
     async (stream) => {
-      const { relay, service } = relayOf(() => answer(404));
+      const { relay, service } = relayOf(() => httpResponse(404));
       const refused = { name: 'ServiceError', status: null, outcome: 'not-done' };
       await expect(relay.push(stream, opsOf('a'))).rejects.toMatchObject(refused);
       await expect(relay.pages(stream, 0n).next()).rejects.toMatchObject(refused);

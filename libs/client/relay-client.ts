@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import type { Op } from '@tidemark/wire';
-import { Members } from './answer-json.ts';
+import { Members } from './response-json.ts';
 import {
   type Page,
   type PullOptions,

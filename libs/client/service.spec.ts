@@ -5,7 +5,7 @@ import { connectFold } from './fold-client.ts';
 import { connectIngest } from './ingest-client.ts';
 import { connectRelay } from './relay-client.ts';
 import { ServiceError, type ServiceOptions } from './service.ts';
-import { answer, opsOf, type Script, ScriptedService } from './testing/service.ts';
+import { httpResponse, opsOf, type Script, ScriptedService } from './testing/service.ts';
 
 const untyped = <T>(value: unknown) => value as T;
 const service = () => new ScriptedService(() => null);
@@ -49,7 +49,7 @@ test('a missing stream and a record that is not a string are reported as such', 
 });
 
 describe('a function as token', () => {
-  const page = () => answer(200, '{"ops":[],"next":9}');
+  const page = () => httpResponse(200, '{"ops":[],"next":9}');
   const ENDED = 'the right to read this stream has ended\n';
 
   /** A source that keeps its token until that is refused. */
@@ -65,32 +65,34 @@ describe('a function as token', () => {
   }
 
   test.each([401, 403])('after a %i the request is sent once more, at once and with a new token', async (status) => {
-    const renewed = relayWith(renewing(), (_, nth) => (nth === 1 ? answer(status) : page()));
+    const renewed = relayWith(renewing(), (_, nth) => (nth === 1 ? httpResponse(status) : page()));
     expect(await renewed.relay.pull('s', 0n)).toMatchObject({ next: 9n });
     expect([renewed.sent(), renewed.scripted.waits]).toEqual([['t1', 't2'], []]);
-    const refused = relayWith(renewing(), () => answer(status), 8);
+    const refused = relayWith(renewing(), () => httpResponse(status), 8);
     await expect(refused.relay.pull('s', 0n)).rejects.toMatchObject({ status, outcome: 'not-done' });
     expect(refused.sent()).toEqual(['t1', 't2']);
   });
 
   test('a fixed token is not sent again, nor is a request that was partly carried out', async () => {
-    const fixed = relayWith('t', () => answer(401), 8);
+    const fixed = relayWith('t', () => httpResponse(401), 8);
     await expect(fixed.relay.pull('s', 0n)).rejects.toMatchObject({ status: 401 });
-    const partly = relayWith(renewing(), () => answer(403, '', { 'tidemark-outcome': 'partly' }), 8);
+    const partly = relayWith(renewing(), () => httpResponse(403, '', { 'tidemark-outcome': 'partly' }), 8);
     await expect(partly.relay.pull('s', 0n)).rejects.toMatchObject({ outcome: 'partly' });
     expect([fixed.sent(), partly.sent()]).toEqual([['t'], ['t1']]);
   });
 
   test('a tail goes on although one token after the other expires during its wait', async () => {
     const statuses = [401, 401, 403];
-    const { relay, sent } = relayWith(renewing(), (_, nth) => (nth > 3 ? page() : answer(statuses[nth - 1]!, ENDED)));
+    const { relay, sent } = relayWith(renewing(), (_, nth) =>
+      nth > 3 ? page() : httpResponse(statuses[nth - 1]!, ENDED),
+    );
     expect((await relay.tail('s', 0n).next()).value).toMatchObject({ next: 9n });
     expect(sent()).toEqual(['t1', 't2', 't3', 't4']);
   });
 
   test('events connect again with a new token', async () => {
-    const events = () => answer(200, 'data: {"ops":[],"next":9}\n\n', { 'content-type': 'text/event-stream' });
-    const { relay, sent } = relayWith(renewing(), (_, nth) => (nth === 1 ? answer(401) : events()));
+    const events = () => httpResponse(200, 'data: {"ops":[],"next":9}\n\n', { 'content-type': 'text/event-stream' });
+    const { relay, sent } = relayWith(renewing(), (_, nth) => (nth === 1 ? httpResponse(401) : events()));
     const pages = relay.events('s', 0n);
     expect((await pages.next()).value).toMatchObject({ next: 9n });
     await pages.return();
@@ -149,7 +151,9 @@ test('calls work without what Safari 16 lacks, and leave no listener on the sign
   const { signal } = new AbortController();
   const text = '{"ops":[],"next":9}';
   const { options } = new ScriptedService((_, nth) =>
-    nth === 1 ? answer(200, text) : answer(200, `data: ${text}\n\n`, { 'content-type': 'text/event-stream' }),
+    nth === 1
+      ? httpResponse(200, text)
+      : httpResponse(200, `data: ${text}\n\n`, { 'content-type': 'text/event-stream' }),
   );
   await connectRelay(options).pull('s', 0n, { signal });
   const pages = connectRelay(options).events('s', 0n, { signal });
@@ -161,15 +165,15 @@ test('calls work without what Safari 16 lacks, and leave no listener on the sign
 });
 
 test('the option fetch is called without a receiver, as a browser demands', async () => {
-  const fetch = jest.fn(async () => answer(200, '{"ops":[],"next":9}'));
+  const fetch = jest.fn(async () => httpResponse(200, '{"ops":[],"next":9}'));
   await connectRelay({ ...service().options, fetch }).pull('s', 0n);
   expect(fetch.mock.contexts).toEqual([undefined]);
 });
 
 test('a 403 that is not from the service names a gateway and the size of the body', async () => {
-  const { options } = new ScriptedService(() => answer(403, 'Forbidden'));
+  const { options } = new ScriptedService(() => httpResponse(403, 'Forbidden'));
   await expect(connectIngest(options).postOne('{"a":"€"}')).rejects.toThrow('a gateway refused a body of 11 bytes');
   await expect(connectRelay(options).events('s', 0n).next()).rejects.toThrow('a gateway refused the request');
-  const own = new ScriptedService(() => answer(403, 'no grant', { 'tidemark-outcome': 'not-done' }));
+  const own = new ScriptedService(() => httpResponse(403, 'no grant', { 'tidemark-outcome': 'not-done' }));
   await expect(connectIngest(own.options).postOne('{}')).rejects.toThrow(/^status 403: no grant$/);
 });

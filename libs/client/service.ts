@@ -118,8 +118,8 @@ export class Service {
     return { ...rest, headers: { ...credentials, ...headers }, timeoutMs, url: this.#base + request.path };
   }
 
-  patience(signal: AbortSignal | undefined): Patience {
-    return new Patience(this.world, this.#retry, signal, this.#tokenSource !== null);
+  patience(signal: AbortSignal | undefined): RetryBudget {
+    return new RetryBudget(this.world, this.#retry, signal, this.#tokenSource !== null);
   }
 
   /** A source of tokens that fails or hangs counts as a failed attempt, since it usually needs the network too. */
@@ -145,7 +145,7 @@ const rejectedBy = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
 
 /** Limits the attempts of one call. */
-export class Patience {
+export class RetryBudget {
   readonly #world: World;
   readonly #rules: RetryRules;
   readonly #signal: AbortSignal | undefined;

@@ -1,11 +1,11 @@
-import { type DedupeKey, answerRepeats } from './port.ts';
+import { type DedupeKey, resolveRepeats } from './port.ts';
 
 const keyOf = (id: string): DedupeKey => ({ tenant: 'acme', table: 'clicks', id });
 
-describe('answerRepeats', () => {
+describe('resolveRepeats', () => {
   test('DDP-1: the store is asked for each key once, and repeats are duplicates whatever the first occurrence got', async () => {
     const asked: string[] = [];
-    const claims = await answerRepeats(['a', 'b', 'a', 'b', 'a'].map(keyOf), async (ids) => {
+    const claims = await resolveRepeats(['a', 'b', 'a', 'b', 'a'].map(keyOf), async (ids) => {
       asked.push(...ids.map(({ stored }) => stored));
       return ids.map(({ key }) => ({ status: 'in_flight', key }));
     });
@@ -21,15 +21,15 @@ describe('answerRepeats', () => {
   });
 
   test('DDP-1: without keys the store is not asked', async () => {
-    await expect(answerRepeats([], () => Promise.reject(new Error('asked')))).resolves.toEqual([]);
+    await expect(resolveRepeats([], () => Promise.reject(new Error('asked')))).resolves.toEqual([]);
   });
 
   test('DDP-1: a store that answers too few keys is a defect', async () => {
-    await expect(answerRepeats([keyOf('a')], async () => [])).rejects.toThrow('answers every key');
+    await expect(resolveRepeats([keyOf('a')], async () => [])).rejects.toThrow('answers every key');
   });
 
   test('RLY-2: an id that cannot be written as UTF-8 is refused before the store is asked', async () => {
-    const reserving = answerRepeats([keyOf('\ud800')], () => Promise.reject(new Error('asked')));
+    const reserving = resolveRepeats([keyOf('\ud800')], () => Promise.reject(new Error('asked')));
     await expect(reserving).rejects.toMatchObject({ code: 'invalid' });
   });
 });

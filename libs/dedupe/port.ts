@@ -116,7 +116,7 @@ export function storedKeyOf({ tenant, table, id, erasures = 0n }: DedupeKey): st
  * A helper for adapters. It resolves the keys that are repeated within one call, so that `reserveDistinct` gets each
  * key once. Without keys that function is not called.
  */
-export async function answerRepeats(
+export async function resolveRepeats(
   keys: readonly DedupeKey[],
   reserveDistinct: (ids: readonly StoredId[]) => Promise<readonly Claim[]>,
 ): Promise<readonly Claim[]> {

@@ -1,6 +1,6 @@
 import { isTenantId, writtenIdField } from '@tidemark/tables';
 import type { ListedTable } from '@tidemark/wire/responses';
-import { type IngestResponse, refuse } from './answer.ts';
+import { type IngestResponse, refuse } from './response.ts';
 import type { BodyFormat } from './decode.ts';
 import { type Permit, type Sender, permitOf } from './permission.ts';
 import { DEFAULT_TENANT, type TableSettings, type Tables, lookupRefusal } from './tables.ts';

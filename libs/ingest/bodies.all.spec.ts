@@ -1,19 +1,19 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 import { sharedData, testWith } from '@tidemark/kernel/testing';
-import { IngestWorld, NDJSON, type Post, type Answered } from './testing/world.ts';
+import { IngestWorld, NDJSON, type Post, type ParsedResponse } from './testing/world.ts';
 
 const ENDS = ['succeeded', 'failed', 'duplicates'] as const;
 
 /** Sends the body to a fresh world: what it heard, and the texts that are in the queue afterwards. */
-async function send(body: string | Uint8Array, post?: Post): Promise<Answered & { readonly queued: string[] }> {
+async function send(body: string | Uint8Array, post?: Post): Promise<ParsedResponse & { readonly queued: string[] }> {
   const world = new IngestWorld();
   const answer = await world.post(body, post);
   return { ...answer, queued: (await world.queued()).map(({ data }) => data) };
 }
 
 /** A defined answer: a 4xx with a reason and nothing queued, or a success whose counts agree with the queue. */
-function expectDefined({ status, headers, body, queued }: Answered & { readonly queued: string[] }): void {
+function expectDefined({ status, headers, body, queued }: ParsedResponse & { readonly queued: string[] }): void {
   if (status !== 200) {
     expect([400, 413]).toContain(status);
     expect(body).toEqual({ error: expect.any(String) });

@@ -1,5 +1,5 @@
 export { type RequestHead, readTenant } from './admit.ts';
-export { type IngestResponse, refuse } from './answer.ts';
+export { type IngestResponse, refuse } from './response.ts';
 export { type IngestParts, IngestService } from './ingest-service.ts';
 export type { IngestMetrics } from './observe.ts';
 export type { Sender } from './permission.ts';

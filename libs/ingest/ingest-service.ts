@@ -10,7 +10,7 @@ import {
 } from '@tidemark/kernel';
 import { decodeEvent } from '@tidemark/wire';
 import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admit, listTables } from './admit.ts';
-import { type EndedRecord, type IngestResponse, Tally, refuse } from './answer.ts';
+import { type EndedRecord, type IngestResponse, Tally, refuse } from './response.ts';
 import { type Decoded, type RawRecord, type Records, decode } from './decode.ts';
 import { Erasures } from './erasures.ts';
 import { misreading } from './misread.ts';
@@ -28,7 +28,7 @@ import { readRecords } from './senders/formats.ts';
 import { RefusedSignatures } from './senders/refused-signatures.ts';
 import { Rejects, rejectsOf } from './senders/rejects.ts';
 import { checkBodyTime, verify } from './senders/signatures.ts';
-import { answerChallenge } from './senders/slack.ts';
+import { respondToChallenge } from './senders/slack.ts';
 import type { Failure } from './settle.ts';
 import type { Tables } from './tables.ts';
 import { type OpenedWindow, RequestWindows, mayStore } from './window.ts';
@@ -176,7 +176,7 @@ export class IngestService {
     });
     if (signature !== null && decoded.kind === 'refused') this.signatures.refused(request, decoded.error);
     else if (signature !== null) this.signatures.accepted(request);
-    const challenge = sender.format === 'slack' ? answerChallenge(body) : null;
+    const challenge = sender.format === 'slack' ? respondToChallenge(body) : null;
     if (challenge !== null) return challenge;
     if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
     const windows = this.#windowsOf(admission, request);

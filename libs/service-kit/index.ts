@@ -1,4 +1,4 @@
-export { type HttpResponse, faultResponse, json, send, sendJson, serialize, publicText } from './http/answer.ts';
+export { type HttpResponse, faultResponse, json, send, sendJson, serialize, publicText } from './http/response.ts';
 export { archivePlace, archiveRule } from './settings/archive-settings.ts';
 export { type Access, type Action, type Caller, mayDo, type Need, SOME_STREAM, SOME_TENANT } from './auth/access.ts';
 export { claimAt } from './auth/rules.ts';

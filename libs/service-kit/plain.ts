@@ -1,5 +1,5 @@
 // The entry point for code that runs without Nest: the console, and the apps' settings, which `npm run docs` imports.
-export { type HttpResponse, faultResponse, json } from './http/answer.ts';
+export { type HttpResponse, faultResponse, json } from './http/response.ts';
 export { openDoorRule } from './auth/settings.ts';
 export { boot, Lifecycle, listening } from './process/lifecycle.ts';
 export { createLog, type Logger } from './telemetry/log.ts';

@@ -1,7 +1,7 @@
 import type { Broker } from '@tidemark/broker';
 import type { Feed } from '@tidemark/feed';
 import type { DynamodbStreamsOptions } from '@tidemark/feed/dynamodb-streams';
-import type { Bell } from '@tidemark/feed/op-store';
+import type { WatchAppends } from '@tidemark/feed/op-store';
 import { Fault } from '@tidemark/kernel';
 import { dynamodbConfig } from '@tidemark/service-kit/settings';
 import { APPENDED_TOPIC } from '@tidemark/wire';
@@ -32,7 +32,7 @@ export async function openFeed(settings: FoldStoreSettings, use: FeedUse, parts:
       if (changes === null)
         throw new Fault('misconfigured', `FOLD_FEED: a log in ${settings.FOLD_OP_STORE} cannot list its changes`);
       const { connectOpStoreFeed } = await import('@tidemark/feed/op-store');
-      const bells: Bell[] = [async (ring) => changes.watch(ring)];
+      const bells: WatchAppends[] = [async (ring) => changes.watch(ring)];
       if (!notifies) {
         const broker = await use.openBroker();
         bells.push((ring) => broker.onNotify(APPENDED_TOPIC, ring));

@@ -6,7 +6,7 @@ import { Findings } from './findings.tsx';
 import { isAfterRestore } from './log.ts';
 import { QUEUES } from './queues.tsx';
 import { RejectsNotice } from './rejects.tsx';
-import { type Replica, rateOf, totalOf, withAnswer } from './replicas.ts';
+import { type Replica, rateOf, totalOf, withStats } from './replicas.ts';
 import { type Loading, paced, useLoad } from './state.ts';
 import { STREAM_COLUMNS, StripLegend } from './streams.tsx';
 import { PARKED_COUNT_MAX, type Summary, summaryOfAll } from './summary.ts';
@@ -34,7 +34,7 @@ function record(history: Point[], values: (number | bigint | null | undefined)[]
 function useService(name: Service) {
   const { value: replicas, error } = useLoad(async () => {
     const stats = await get<Stats>(name, '/v1/stats');
-    return (known[name] = withAnswer(known[name], stats));
+    return (known[name] = withStats(known[name], stats));
   });
   // This is loaded rarely, but at once when the service stops or starts responding.
   const isAway = `${error !== undefined}`;

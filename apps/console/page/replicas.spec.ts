@@ -1,4 +1,4 @@
-import { type Replica, type Stats, rateOf, totalOf, withAnswer } from './replicas.ts';
+import { type Replica, type Stats, rateOf, totalOf, withStats } from './replicas.ts';
 
 const stats = (instance: string, seconds: bigint, n: bigint, host = instance): Stats => ({
   instance,
@@ -16,6 +16,6 @@ test.each([
   ['two processes on one host are both kept', [a1, b1, a1, a2, b2].map((one) => ({ ...one, host: 'h' })), 131n, 11],
   ['a replica that stays away is forgotten', [a1, a2, ...Array<Stats>(20).fill(b1), b2], 11n, 1],
 ])('%s', (_title, answers, total, rate) => {
-  const replicas = answers.reduce<Replica[]>(withAnswer, []);
+  const replicas = answers.reduce<Replica[]>(withStats, []);
   expect([totalOf(replicas, 'n'), rateOf(replicas, 'n')]).toEqual([total, rate]);
 });

@@ -18,7 +18,7 @@ const MISSES_PER_REPLICA = 7;
  * The known replicas after one more answer. Forgets one that no longer answers, or that a newer process on its host has
  * replaced.
  */
-export function withAnswer(replicas: readonly Replica[], stats: Read<Stats>): Replica[] {
+export function withStats(replicas: readonly Replica[], stats: Read<Stats>): Replica[] {
   const before = replicas.find(({ last }) => last.instance === stats.instance)?.last;
   const isReplaced = (last: Read<Stats>) =>
     before === undefined && last.host === stats.host && stats.uptime_ms < last.uptime_ms;

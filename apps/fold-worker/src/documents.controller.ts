@@ -58,7 +58,10 @@ export class DocumentsController {
     const [after, limit, where] = [once(query, 'after') ?? null, limitOf(query), whereOf(query)];
     const late = await this.#wait(stream, request, reply);
     if (late !== undefined) return send(reply, late);
-    return send(reply, answerOf(await findDocuments(this.#views, stream, kind, after, limit, where, this.#totals)));
+    return send(
+      reply,
+      toHttpResponse(await findDocuments(this.#views, stream, kind, after, limit, where, this.#totals)),
+    );
   }
 
   @Get('documents/:kind/:id')
@@ -72,7 +75,7 @@ export class DocumentsController {
     const late = await this.#wait(stream, request, reply);
     if (late !== undefined) return send(reply, late);
     const document = await findDocument(this.#views, stream, kind, id, this.#totals);
-    return send(reply, document === null ? await this.#missing(stream, kind, id) : answerOf(document));
+    return send(reply, document === null ? await this.#missing(stream, kind, id) : toHttpResponse(document));
   }
 
   @Get('parts/:kind/:id')
@@ -107,13 +110,13 @@ export class DocumentsController {
     const lamports = await Promise.all(table.marks.map((one) => deletedLamportOf(this.#views, one.stream, kind, id)));
     const deleted = deletedMember(lamports.reduce((most, lamport) => highest(most, lamport), 0n));
     const text = `{"error":${JSON.stringify(fault.message)}${deleted}}`;
-    const warned = answerOf({ text, warning: await this.#totals.warningOf(table, kind, [], false) });
+    const warned = toHttpResponse({ text, warning: await this.#totals.warningOf(table, kind, [], false) });
     const { status, headers } = faultResponse(fault);
     return { ...warned, status, headers: { ...headers, ...warned.headers } };
   }
 }
 
-export function answerOf({ text, warning }: Found): HttpResponse {
+export function toHttpResponse({ text, warning }: Found): HttpResponse {
   return json(text, warning === null ? {} : { 'tidemark-warning': inAscii(warning) });
 }
 

@@ -15,7 +15,7 @@ import {
 } from '@tidemark/service-kit';
 import { QUERY_PARAMETERS, parseStreamName } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
-import { READ_WAIT, TOTALS, answerOf } from './documents.controller.ts';
+import { READ_WAIT, TOTALS, toHttpResponse } from './documents.controller.ts';
 import { type ReadWait, limitOf } from './query.ts';
 
 export const QUERIES = Symbol('Queries');
@@ -74,7 +74,7 @@ export class TotalsController {
     const found = await this.#admission.run(asker, asked.signal, (turn) => this.#queries.run(asked, turn));
     // The token may have expired while the query waited for its turn.
     await assertStillAllowed(request);
-    return send(reply, answerOf(found));
+    return send(reply, toHttpResponse(found));
   }
 
   @Get('fold/totals')

@@ -1,4 +1,4 @@
-import { answersAsModel } from '../testing/embedded/model.ts';
+import { compareWithModel } from '../testing/embedded/model.ts';
 import { SpecQueue } from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
@@ -6,4 +6,6 @@ beforeEach(async () => (queue = await SpecQueue.make()));
 afterEach(() => queue.end());
 
 const seeds = Array.from({ length: 12 }, (_, at) => at);
-test.each(seeds)('BRK-1: the file gives the same answers as the model, seed %i', (seed) => answersAsModel(queue, seed));
+test.each(seeds)('BRK-1: the file gives the same answers as the model, seed %i', (seed) =>
+  compareWithModel(queue, seed),
+);

@@ -1,4 +1,4 @@
-import { answersAsModel } from '../testing/embedded/model.ts';
+import { compareWithModel } from '../testing/embedded/model.ts';
 import { SpecQueue } from '../testing/embedded/queue.ts';
 
 let queue: SpecQueue;
@@ -8,6 +8,6 @@ afterEach(() => queue.end());
 const seeds = Array.from({ length: 300 }, (_, at) => 1000 + at);
 test.each(seeds)(
   'BRK-1: the file gives the same answers as the model, seed %i',
-  (seed) => answersAsModel(queue, seed),
+  (seed) => compareWithModel(queue, seed),
   60_000,
 );

@@ -24,7 +24,7 @@ import {
   nkeyAuthenticator,
   usernamePasswordAuthenticator,
 } from 'nats';
-import { ConnectionLost, NoAnswer, isTransient, throwFault } from './errors.ts';
+import { ConnectionLost, NoResponse, isTransient, throwFault } from './errors.ts';
 import type { Names, StreamSettings } from './topology.ts';
 
 export interface ConnectionSettings {
@@ -138,7 +138,7 @@ export class Link {
   }
 
   /**
-   * Sends until there is an answer, for `patienceMs`; throws the refusal, or NoAnswer. `send` is called once for each
+   * Sends until there is a response, for `patienceMs`; throws the refusal, or NoResponse. `send` runs once for each
    * attempt, the first time before this returns if there is a connection, so that calls keep their order; it must be
    * safe to repeat. A repeat also waits for `earlier`, and is given up if that is false.
    */
@@ -185,7 +185,7 @@ export class Link {
 
   async #attempt<T>(send: () => Promise<T>, endsAtMs: number): Promise<T | Unanswered> {
     if (!this.isConnected && !(await this.connected(endsAtMs - this.clock.monotonic())))
-      return new Unanswered(new NoAnswer(this.#closed ? 'the broker is closed' : 'no connection'));
+      return new Unanswered(new NoResponse(this.#closed ? 'the broker is closed' : 'no connection'));
     const sentAtMs = this.clock.monotonic();
     try {
       const answer = await this.unlessLost(send());

@@ -1,7 +1,7 @@
 import { serverTests, snapshotOf, startedHere } from '@tidemark/tools-services/testing';
 import type { Broker, QueueContinuity } from '../port.ts';
 import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish, textsOf } from '../testing/jetstream/broker.ts';
-import { NoAnswer } from './errors.ts';
+import { NoResponse } from './errors.ts';
 import { Trimmer } from './trim.ts';
 
 const natsTest = serverTests('nats');
@@ -45,7 +45,7 @@ natsTest('BRK-10: a consumer without a leader leaves out only its own queue', as
   spec = new SpecBroker(nats.endpoint);
   const broker = await spec.open();
   for (const tenant of ['a', 'b']) await broker.openQueue(tenant, 10_000n);
-  jest.spyOn(Trimmer.prototype, 'durables').mockRejectedValueOnce(new NoAnswer('the consumer has no leader'));
+  jest.spyOn(Trimmer.prototype, 'durables').mockRejectedValueOnce(new NoResponse('the consumer has no leader'));
   expect([...(await broker.continuityOf(['a', 'b'])).keys()]).toEqual(['b']);
 });
 

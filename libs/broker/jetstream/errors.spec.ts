@@ -1,7 +1,7 @@
 import { Fault } from '@tidemark/kernel';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { type ApiError, NatsError } from 'nats';
-import { ConnectionLost, NoAnswer, faultOf, isTransient, outcomeOf } from './errors.ts';
+import { ConnectionLost, NoResponse, faultOf, isTransient, outcomeOf } from './errors.ts';
 import { SpecBroker, TENANT, operatorOf, publish } from '../testing/jetstream/broker.ts';
 
 const natsTest = serverTests('nats');
@@ -71,7 +71,7 @@ test('BRK-3: full is no certain refusal if an earlier copy got no answer', () =>
 });
 
 test.each([
-  ['no answer', new NoAnswer('no connection'), 'unavailable'],
+  ['no answer', new NoResponse('no connection'), 'unavailable'],
   ['a broken connection', new ConnectionLost('broke'), 'unavailable'],
   ['a timeout', new NatsError('TIMEOUT', 'TIMEOUT'), 'unavailable'],
   ['no responders', new NatsError('503', '503'), 'unavailable'],
@@ -85,7 +85,7 @@ test.each([
 });
 
 test.each([
-  ['no answer', new NoAnswer('no connection'), 'unavailable', 'unknown'],
+  ['no answer', new NoResponse('no connection'), 'unavailable', 'unknown'],
   ['no leader', refusal(10008, 'temporarily unavailable'), 'unavailable', 'unknown'],
   ['no peers', refusal(10005, 'no suitable peers for placement'), 'unavailable', 'not-done'],
   ['a stream that is gone', refusal(10059, 'stream not found'), 'not_found', 'not-done'],

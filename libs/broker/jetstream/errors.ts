@@ -3,7 +3,7 @@ import { type ApiError, ErrorCode, NatsError } from 'nats';
 import type { PublishOutcome } from '../port.ts';
 
 /** No answer within the given patience, over all attempts. */
-export class NoAnswer extends Error {}
+export class NoResponse extends Error {}
 
 /** The connection was lost while a request was in flight. */
 export class ConnectionLost extends Error {}
@@ -124,7 +124,7 @@ export function outcomeOf(thrown: unknown, sends: number): PublishOutcome {
 
 /** No answer, or one that decides nothing: the request may have been done. To be sent again, under the same id. */
 export function isTransient(thrown: unknown): boolean {
-  if ([NoAnswer, ConnectionLost, IdNotSettled].some((one) => thrown instanceof one)) return true;
+  if ([NoResponse, ConnectionLost, IdNotSettled].some((one) => thrown instanceof one)) return true;
   if (!(thrown instanceof NatsError)) return false;
   return thrown.api_error ? isTransientRefusal(thrown.api_error) : UNANSWERED.has(thrown.code);
 }

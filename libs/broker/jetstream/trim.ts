@@ -1,7 +1,7 @@
 import type { ConsumerInfo, Lister, StreamState } from 'nats';
 import type { Topic } from '../port.ts';
 import type { Session } from './connect.ts';
-import { NoAnswer, REFUSED, refusalNumber, throwFault } from './errors.ts';
+import { NoResponse, REFUSED, refusalNumber, throwFault } from './errors.ts';
 import type { Queue, Queues } from './queues.ts';
 
 /** A queue that was found full is not checked again before that, unless this process acked something. */
@@ -238,7 +238,7 @@ export class Trimmer {
       for (;;) {
         const page = await pages.next();
         const [absent] = pages.pageInfo.missing ?? [];
-        if (absent !== undefined) throw new NoAnswer(`the consumer ${absent} has no leader`);
+        if (absent !== undefined) throw new NoResponse(`the consumer ${absent} has no leader`);
         if (page.length === 0) return found.filter(({ config }) => config.durable_name !== undefined);
         found.push(...page);
       }

@@ -1,4 +1,4 @@
-import { type Script, ScriptedService, answer } from '../testing/service.ts';
+import { type Script, ScriptedService, httpResponse } from '../testing/service.ts';
 import { connectFold, connectIngest, connectRelay, type NewOp } from './index.ts';
 
 const serviceOf = (script: Script) => new ScriptedService(script);
@@ -9,7 +9,7 @@ const op: NewOp = { opId: 'a', lamport: 5, site: 1, targetKind: 'item', targetId
 
 test('ops are plain values; an integer that no number holds comes as its digits, and goes back unchanged', async () => {
   const service = serviceOf(({ method }) =>
-    method === 'GET' ? answer(200, `{"ops":[${stored}],"next":1}`) : answer(200, '{"appended":1}'),
+    method === 'GET' ? httpResponse(200, `{"ops":[${stored}],"next":1}`) : httpResponse(200, '{"appended":1}'),
   );
   const relay = connectRelay(service.options);
   const { ops, next } = await relay.pull('s');
@@ -20,7 +20,7 @@ test('ops are plain values; an integer that no number holds comes as its digits,
 });
 
 test('a cursor that no number holds is refused, not rounded', async () => {
-  const relay = connectRelay(serviceOf(() => answer(200, '{"ops":[],"next":9007199254740993}')).options);
+  const relay = connectRelay(serviceOf(() => httpResponse(200, '{"ops":[],"next":9007199254740993}')).options);
   await expect(relay.pull('s')).rejects.toThrow('the seq 9007199254740993 is above 2^53: use @tidemark/client/exact');
 });
 
@@ -40,7 +40,7 @@ test('an op with a snake_case, unknown, missing or wrong member is refused by it
 
 test('a push tells how many ops were stored, and which one was refused', async () => {
   const service = serviceOf(({ body }) =>
-    body.includes('"b"') ? answer(422, 'no') : answer(200, '{"appended":1}', { 'tidemark-seq': '9' }),
+    body.includes('"b"') ? httpResponse(422, 'no') : httpResponse(200, '{"appended":1}', { 'tidemark-seq': '9' }),
   );
   const relay = connectRelay(service.options);
   expect(await relay.push('s', [op, { ...op, opId: 'b' }])).toMatchObject({
@@ -57,7 +57,9 @@ test('pages, tails and events yield plain pages', async () => {
     const since = new URL(url).searchParams.get('since');
     const page = since === '0' ? `{"ops":[${stored}],"next":1}` : `{"ops":[],"next":${since}}`;
     const asEvents = headers['accept'] === 'text/event-stream';
-    return asEvents ? answer(200, `data: ${page}\n\n`, { 'content-type': 'text/event-stream' }) : answer(200, page);
+    return asEvents
+      ? httpResponse(200, `data: ${page}\n\n`, { 'content-type': 'text/event-stream' })
+      : httpResponse(200, page);
   });
   const relay = connectRelay(service.options);
   for (const way of ['pages', 'tail', 'events'] as const) {
@@ -72,19 +74,22 @@ const fields = '{"n":1.50,"big":9007199254740993,"list":[{"__proto__":1}],"none"
 const document = `{"stream":"s","kind":"k","id":"a","fields":${fields},"versions":{"n":{"lamport":7,"site":1,"seq":2}},"folded_through":9}`;
 
 test('a document is what JSON.parse makes of it', async () => {
-  const fold = connectFold(serviceOf(() => answer(200, document)).options);
+  const fold = connectFold(serviceOf(() => httpResponse(200, document)).options);
   const found = await fold.document<{ n: number }>('s', 'k', 'a');
   expect(found).toEqual({ id: 'a', fields: JSON.parse(fields) as object, lamport: 7, foldedThrough: 9 });
   expect(JSON.stringify(found?.fields)).toBe(JSON.stringify(JSON.parse(fields)));
 });
 
 test('a read with minSeq or minOp resolves once it is folded', async () => {
-  const late = answer.bind(null, 504, '{"error":"not yet","folded_through":7}');
+  const late = httpResponse.bind(null, 504, '{"error":"not yet","folded_through":7}');
   const list = `{"documents":[${document}],"next":null,"folded_through":9}`;
   const service = serviceOf(({ url }, nth) => {
     if (url.includes('watermark'))
-      return answer(200, '{"stream":"s","epoch":1,"folded_through":8,"ahead":[],"holes":[],"skipped":[],"floor":0}');
-    return nth === 1 ? late() : answer(200, list);
+      return httpResponse(
+        200,
+        '{"stream":"s","epoch":1,"folded_through":8,"ahead":[],"holes":[],"skipped":[],"floor":0}',
+      );
+    return nth === 1 ? late() : httpResponse(200, list);
   });
   const fold = connectFold(service.options);
   expect(await fold.documents('s', 'k', { minSeq: 9, limit: 5 })).toMatchObject({ next: null, foldedThrough: 9 });
@@ -99,7 +104,7 @@ test('a read with minSeq or minOp resolves once it is folded', async () => {
 
 test('records are objects, or their JSON text', async () => {
   const bodies = ['{"results":[{"index":1,"ok":true},{"index":2,"ok":true}]}', '{"ok":true}'];
-  const service = serviceOf(() => answer(200, bodies.shift()));
+  const service = serviceOf(() => httpResponse(200, bodies.shift()));
   const ingest = connectIngest(service.options);
   await ingest.post([{ event_id: 'a' }, '{"event_id":"b", "n":1.0}']);
   await ingest.postOne({ event_id: 'c' });
@@ -132,7 +137,7 @@ test('an unknown option is refused by its name, and nothing is sent', async () =
 test('a null cursor is the start, and an undefined condition is not dropped', async () => {
   const page =
     '{"reset":true,"documents":[],"removed":[],"complete":true,"next":"n","folded_through":9,"deleted_lamport":4}';
-  const service = serviceOf((_, nth) => answer(200, nth === 1 ? page.replace('"n"', 'null') : page));
+  const service = serviceOf((_, nth) => httpResponse(200, nth === 1 ? page.replace('"n"', 'null') : page));
   const fold = connectFold(service.options);
   const list = await fold.documents('s', 'k', { after: null, minOp: null, where: { owner: undefined } });
   const { value: changes } = await fold.changes('s', 'k', { since: null }).next();

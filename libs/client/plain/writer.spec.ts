@@ -1,5 +1,5 @@
 import { ManualTime, SeededRandom, until } from '@tidemark/kernel/testing';
-import { PushLog, ScriptedService, answer, broken, idsIn } from '../testing/service.ts';
+import { PushLog, ScriptedService, httpResponse, broken, idsIn } from '../testing/service.ts';
 import { isLater, type Op, valueOf } from './op.ts';
 import { connectRelay } from './relay.ts';
 import { writer, type WriterOptions } from './writer.ts';
@@ -76,7 +76,7 @@ test('writes are pending until the documents have them', async () => {
 
 test('a push whose answer was lost is told how many ops were repeats', async () => {
   const service = new ScriptedService(({ body }) =>
-    answer(200, `{"appended":${idsIn(body).length}}`, { 'tidemark-repeated': '1' }),
+    httpResponse(200, `{"appended":${idsIn(body).length}}`, { 'tidemark-repeated': '1' }),
   );
   const me = writerWith();
   me.set('item', 'a', 'title', 'x');
@@ -86,7 +86,7 @@ test('a push whose answer was lost is told how many ops were repeats', async () 
 test('an op that the relay refuses is reported, does not hold up the others, and stays until it is dropped', async () => {
   const log = new PushLog();
   const service = new ScriptedService(({ body }) =>
-    body.includes('too large') ? answer(413, 'too large') : log.store(body),
+    body.includes('too large') ? httpResponse(413, 'too large') : log.store(body),
   );
   const relay = connectRelay(service.options);
   const me = writerWith();
@@ -106,7 +106,7 @@ test('an op that the relay refuses is reported, does not hold up the others, and
 test('what a failed push did not store is pushed again later', async () => {
   const log = new PushLog();
   let works = false;
-  const service = new ScriptedService(({ body }) => (works ? log.store(body) : answer(403, 'no')));
+  const service = new ScriptedService(({ body }) => (works ? log.store(body) : httpResponse(403, 'no')));
   const relay = connectRelay(service.options);
   const me = writerWith();
   const op = me.set('item', 'a', 'title', 'x');
@@ -191,7 +191,7 @@ test('a state that is full does not stop a push', async () => {
 function beginningWith(domain: string, site: number): Response {
   const op = { envelope_version: 1, op_id: 'first', lamport: 1, site, domain, author: '', wall_clock: '' };
   const write = { target_kind: 'my stock', target_id: 'a', field: 'body', op_type: 'set', value: '{}' };
-  return answer(200, JSON.stringify({ ops: [{ ...op, ...write }], next: 1 }));
+  return httpResponse(200, JSON.stringify({ ops: [{ ...op, ...write }], next: 1 }));
 }
 
 test('RLY-20: a deletion or correction of a record of a table is pushed with microseconds, and later ops stay later', async () => {
@@ -214,13 +214,13 @@ test('RLY-20: a deletion or correction of a record of a table is pushed with mic
     expect(await pushedLamports(stream)).toEqual([ms + 1, ms + 2, ms + 3, ms + 4, ms + 5]);
   expect(await pushedLamports('ann.my%20stock', beginningWith('task', 7))).toEqual([1, 2, 3, 4, 5].map((n) => ms + n));
   for (const status of [403, 410])
-    expect(await pushedLamports('0.my%20stock', answer(status))).toEqual([ms + 1, us, us + 1, us + 2, us + 3]);
+    expect(await pushedLamports('0.my%20stock', httpResponse(status))).toEqual([ms + 1, us, us + 1, us + 2, us + 3]);
 });
 
 test('RLY-20: a deletion waits unchanged while the relay does not tell whether its stream has events', async () => {
   const me = writerWith();
   const op = me.delete('stock', 'a');
-  const service = new ScriptedService(() => answer(503), { retry: { attemptsMax: 1 } });
+  const service = new ScriptedService(() => httpResponse(503), { retry: { attemptsMax: 1 } });
   expect(await me.push(connectRelay(service.options), '0.stock')).toMatchObject({ stored: 0, error: { status: 503 } });
   expect([me.unpushed, service.seen.map(({ method }) => method)]).toEqual([[op], ['GET']]);
 });
@@ -242,7 +242,7 @@ function streamsAt(date: () => number | null = () => time.now()) {
         'tidemark-seq': `${all.length}`,
         ...(nowMs !== null && { date: new Date(nowMs).toUTCString() }),
       };
-      return answer(200, `{"appended":${ops.length}}`, headers);
+      return httpResponse(200, `{"appended":${ops.length}}`, headers);
     },
     { retry: { attemptsMax: 1 } },
   );
@@ -462,7 +462,7 @@ test.each([
   const log = new PushLog();
   let isOffline = false;
   const { options } = new ScriptedService(({ body }) => {
-    if (idsIn(body).length > opsMax) return answer(413);
+    if (idsIn(body).length > opsMax) return httpResponse(413);
     isOffline = log.ids.length === 2 * opsMax;
     return isOffline ? null : log.store(body);
   });
@@ -478,7 +478,7 @@ test.each([
 
 test('the date of a cached page does not renumber an op into the past', async () => {
   const date = new Date(time.now() - 3 * 86_400_000).toUTCString();
-  const { options } = new ScriptedService(() => answer(200, '<html>', { date }));
+  const { options } = new ScriptedService(() => httpResponse(200, '<html>', { date }));
   const me = writerWith({ stream: 's' });
   const op = me.set('item', 'a', 'title', 'later');
   expect(await me.push(connectRelay(options))).toMatchObject({ stored: 0, error: { status: 200 } });
@@ -488,7 +488,7 @@ test('the date of a cached page does not renumber an op into the past', async ()
 test("an op stays until an application's own target has stored it, whatever that passes its options to", async () => {
   const log = new PushLog();
   const mirror = connectRelay(new ScriptedService(({ body }) => log.store(body)).options);
-  const relay = connectRelay(new ScriptedService(() => answer(403)).options);
+  const relay = connectRelay(new ScriptedService(() => httpResponse(403)).options);
   const push: typeof relay.push = (...args) => mirror.push(...args).then(() => relay.push(...args));
   const me = writerWith({ stream: 's' });
   const op = me.set('item', 'a', 'title', 'x');

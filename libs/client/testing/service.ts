@@ -69,7 +69,7 @@ export class ScriptedService {
   }
 }
 
-export const answer = (status: number, body = '', headers: Record<string, string> = {}) =>
+export const httpResponse = (status: number, body = '', headers: Record<string, string> = {}) =>
   new Response(status === 204 ? null : body, { status, headers });
 
 /** What fetch rejects with when a connection breaks. */
@@ -104,6 +104,6 @@ export class PushLog {
     const ids = idsIn(body) as string[];
     for (const id of ids) if (!this.ids.includes(id)) this.ids.push(id);
     const seq = Math.max(0, ...ids.map((id) => this.ids.indexOf(id) + 1));
-    return answer(200, `{"appended":${ids.length}}`, { 'tidemark-seq': String(seq) });
+    return httpResponse(200, `{"appended":${ids.length}}`, { 'tidemark-seq': String(seq) });
   }
 }

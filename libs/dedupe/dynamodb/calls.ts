@@ -1,6 +1,6 @@
 import type { ServiceInputTypes, ServiceOutputTypes } from '@aws-sdk/client-dynamodb';
 import {
-  answerOf,
+  responseKindOf,
   CLOCK_SKEW,
   type DynamoClient,
   type DynamoCommand,
@@ -8,7 +8,7 @@ import {
   type Meaning,
   meaningOf,
   nameOf,
-  NO_ANSWER,
+  NO_RESPONSE,
   withRetries,
 } from '@tidemark/driver/dynamodb';
 import { asFault, Fault, type Outcome, type Runtime, type Sleeper } from '@tidemark/kernel';
@@ -23,7 +23,7 @@ export interface TableCallsOptions extends Runtime {
   readonly attemptsMax: number;
 }
 
-export type TableAnswer<Output> =
+export type TableResult<Output> =
   | { readonly kind: 'done'; readonly output: Output }
   /** The condition did not hold, because of this item. */
   | { readonly kind: 'condition_failed'; readonly held: Item | undefined };
@@ -75,7 +75,7 @@ export class TableCalls {
     operation: TableOperation,
     command: DynamoCommand<Input, Output>,
     outcome: Outcome,
-  ): Promise<TableAnswer<Output>> {
+  ): Promise<TableResult<Output>> {
     const { clock, metrics } = this.#options;
     const startMs = clock.monotonic();
     const ended = (how: RequestOutcome) => metrics.request(operation, how, clock.monotonic() - startMs);
@@ -92,12 +92,12 @@ export class TableCalls {
 
   async #attempts<Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
     command: DynamoCommand<Input, Output>,
-  ): Promise<TableAnswer<Output>> {
+  ): Promise<TableResult<Output>> {
     const { client, sleeper, random, timeoutMs, attemptsMax } = this.#options;
     const backoff = { baseMs: BACKOFF_BASE_MS, ceilingMs: timeoutMs / (2 * (attemptsMax - 1)) };
     const rules = { sleeper, random, attemptsMax, backoff, isPassing };
     let lastError: unknown;
-    const attempt = async (late: AbortSignal): Promise<TableAnswer<Output>> => {
+    const attempt = async (late: AbortSignal): Promise<TableResult<Output>> => {
       try {
         return { kind: 'done', output: await client.send(command, { abortSignal: late }) };
       } catch (thrown) {
@@ -157,12 +157,12 @@ export function isPassing(thrown: unknown): boolean {
 
 /** Whether `TableCalls.send` failed because the table is throttled. */
 export function isThrottled(thrown: unknown): boolean {
-  return answerOf(asFault(thrown).cause) === 'throttled';
+  return responseKindOf(asFault(thrown).cause) === 'throttled';
 }
 
 /** Every correct table accepts these calls, so a rejected one means that the table is another one than expected. */
 function meaningHere(thrown: unknown): Meaning | null {
-  if (nameOf(thrown) === 'DeadlinePassed') return NO_ANSWER;
+  if (nameOf(thrown) === 'DeadlinePassed') return NO_RESPONSE;
   const meaning = meaningOf(thrown);
   return meaning?.code === 'internal' ? INVALID : meaning;
 }

@@ -7,7 +7,7 @@ import {
   first,
   hold,
   leaveUnprocessed,
-  loseAnswer,
+  loseResponse,
   serverTests,
   startFaultProxy,
   throttle,
@@ -99,7 +99,7 @@ describe('a reserve', () => {
   proxiedTest(
     'DDP-2: a claim whose answer was lost is known again by its own token',
     async ({ proxy, store, table }) => {
-      proxy.add(loseAnswer(first(1, puts)));
+      proxy.add(loseResponse(first(1, puts)));
       const claims = await store.reserve([keyOf('a')], LEASE_MS);
       expect(statuses(claims)).toEqual(['claimed']);
       expect(proxy.traffic().requests).toEqual({ PutItem: 2 });
@@ -110,7 +110,7 @@ describe('a reserve', () => {
   );
 
   proxiedTest('DDP-1: claims whose answers were all lost are given up', async ({ proxy, store, table }) => {
-    proxy.add(loseAnswer(puts));
+    proxy.add(loseResponse(puts));
     await expect(store.reserve(keysOf(3), LEASE_MS)).rejects.toMatchObject({ ...UNAVAILABLE, outcome: 'not-done' });
     expect(await table.items()).toEqual([]);
   });
@@ -165,7 +165,7 @@ describe('commit and release', () => {
   proxiedTest('DDP-3: a commit is repeated while it is throttled or its answer is lost', async ({ proxy, store }) => {
     const claims = await store.reserve(keysOf(30), LEASE_MS);
     proxy.add(throttle(first(7, batches)));
-    proxy.add(loseAnswer(first(2, batches)));
+    proxy.add(loseResponse(first(2, batches)));
     await store.commit(claims, 0);
     expect(new Set(statuses(await store.reserve(keysOf(30), LEASE_MS)))).toEqual(new Set(['duplicate']));
   });
@@ -190,7 +190,7 @@ describe('commit and release', () => {
 
   proxiedTest('DDP-4: a release whose answer was lost is a release', async ({ proxy, store, metrics }) => {
     const claims = await store.reserve([keyOf('a')], LEASE_MS);
-    proxy.add(loseAnswer(first(1, deletes)));
+    proxy.add(loseResponse(first(1, deletes)));
     await store.release(claims);
     expect(metrics.requests.at(-1)).toBe('delete_item condition_failed');
     expect(statuses(await store.reserve([keyOf('a')], LEASE_MS))).toEqual(['claimed']);

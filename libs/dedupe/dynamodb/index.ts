@@ -9,7 +9,7 @@ import {
 } from '@tidemark/driver/dynamodb';
 import { type Clock, type Logger, type Random, Semaphore, type Sleeper } from '@tidemark/kernel';
 import {
-  answerRepeats,
+  resolveRepeats,
   type Claim,
   claimedOf,
   type DedupeKey,
@@ -107,7 +107,7 @@ class DynamodbDeduplicator implements MovableDeduplicator {
 
   reserve(keys: readonly DedupeKey[], leaseMs: number, retentionMs = 0): Promise<readonly Claim[]> {
     return this.#run(() =>
-      answerRepeats(keys, (ids) => {
+      resolveRepeats(keys, (ids) => {
         this.#countHashed(ids);
         return reserveDistinct(this.#parts, ids, { leaseMs: leaseOrDefault(leaseMs), retentionMs });
       }),

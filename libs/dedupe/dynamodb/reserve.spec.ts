@@ -1,4 +1,4 @@
-import { type BreakerState, CLOSED, afterAnswer, afterFailure, openForMs } from './reserve.ts';
+import { type BreakerState, CLOSED, afterResponse, afterFailure, openForMs } from './reserve.ts';
 import {
   LEASE_MS,
   RecordedMetrics,
@@ -233,8 +233,8 @@ describe('the breaker', () => {
   });
 
   test('DDP-6: an answer ends the row, and does not close what is open', () => {
-    expect(openForMs([0, 0, 0, 0].reduce(afterFailure, afterAnswer(failuresAt(0, 0, 0, 0))), 0)).toBe(0);
-    const open = afterAnswer(failuresAt(0, 0, 0, 0, 0));
+    expect(openForMs([0, 0, 0, 0].reduce(afterFailure, afterResponse(failuresAt(0, 0, 0, 0))), 0)).toBe(0);
+    const open = afterResponse(failuresAt(0, 0, 0, 0, 0));
     expect(openForMs(open, 10)).toBe(990);
   });
 

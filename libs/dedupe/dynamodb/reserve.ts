@@ -151,11 +151,11 @@ export class ReserveBreaker {
   failed(fault: Fault): void {
     this.#last = fault;
     this.#state =
-      fault.code === 'unavailable' ? afterFailure(this.#state, this.#clock.monotonic()) : afterAnswer(this.#state);
+      fault.code === 'unavailable' ? afterFailure(this.#state, this.#clock.monotonic()) : afterResponse(this.#state);
   }
 
   answered(): void {
-    this.#state = afterAnswer(this.#state);
+    this.#state = afterResponse(this.#state);
   }
 }
 
@@ -182,7 +182,7 @@ export function afterFailure(state: BreakerState, nowMs: number): BreakerState {
   return { failedAtMs: [], openUntilMs: nowMs + OPEN_MS };
 }
 
-export function afterAnswer(state: BreakerState): BreakerState {
+export function afterResponse(state: BreakerState): BreakerState {
   return { ...state, failedAtMs: [] };
 }
 

@@ -5,7 +5,7 @@ import {
   type IdTransfer,
   type MovableDeduplicator,
   RunningCalls,
-  answerRepeats,
+  resolveRepeats,
   claimedOf,
   leaseOrDefault,
   storedKeyOf,
@@ -65,7 +65,7 @@ class EmbeddedDeduplicator implements MovableDeduplicator {
 
   reserve(keys: readonly DedupeKey[], leaseMs: number, retentionMs = 0): Promise<readonly Claim[]> {
     const terms = { leaseMs: leaseOrDefault(leaseMs), retentionMs };
-    return this.#calls.run(() => answerRepeats(keys, (ids) => reserveDistinct(this.#parts, ids, terms)));
+    return this.#calls.run(() => resolveRepeats(keys, (ids) => reserveDistinct(this.#parts, ids, terms)));
   }
 
   /**

@@ -6,7 +6,7 @@ import {
   openPostgres,
 } from '@tidemark/driver/postgres';
 import type { Runtime, Sleeper } from '@tidemark/kernel';
-import { type Claim, type DedupeKey, RunningCalls, answerRepeats, claimedOf, leaseOrDefault } from '../port.ts';
+import { type Claim, type DedupeKey, RunningCalls, resolveRepeats, claimedOf, leaseOrDefault } from '../port.ts';
 import type { IdTransfer, MovableDeduplicator } from '../transfer.ts';
 import { committedIds } from './committed-ids.ts';
 import { addFingerprintColumns } from './fingerprint-columns.ts';
@@ -82,7 +82,7 @@ class PostgresDeduplicator implements PostgresIds {
 
   reserve(keys: readonly DedupeKey[], leaseMs: number, retentionMs = 0): Promise<readonly Claim[]> {
     const terms = { leaseMs: leaseOrDefault(leaseMs), retentionMs };
-    return this.#running.run(() => answerRepeats(keys, (ids) => this.#reserves.reserve(ids, terms)));
+    return this.#running.run(() => resolveRepeats(keys, (ids) => this.#reserves.reserve(ids, terms)));
   }
 
   commit(claims: readonly Claim[], retentionMs: number): Promise<void> {

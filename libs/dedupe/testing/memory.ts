@@ -5,7 +5,7 @@ import {
   type DedupeKey,
   type Deduplicator,
   type StoredId,
-  answerRepeats,
+  resolveRepeats,
   claimedOf,
   duplicateOf,
   leaseOrDefault,
@@ -27,7 +27,7 @@ export class MemoryDeduplicator implements Deduplicator {
 
   async reserve(keys: readonly DedupeKey[], leaseMs: number, retentionMs = 0): Promise<readonly Claim[]> {
     this.#assertOpen();
-    return answerRepeats(keys, (ids) => this.reserveDistinct(ids, leaseOrDefault(leaseMs), retentionMs));
+    return resolveRepeats(keys, (ids) => this.reserveDistinct(ids, leaseOrDefault(leaseMs), retentionMs));
   }
 
   async commit(claims: readonly Claim[], retentionMs: number): Promise<void> {

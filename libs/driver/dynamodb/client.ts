@@ -5,7 +5,7 @@ import type {
   ServiceOutputTypes,
 } from '@aws-sdk/client-dynamodb';
 import { backoffMs, type BackoffShape, type Random, type Sleeper } from '@tidemark/kernel';
-import { afterUnanswered, answerOf, isPassing } from './errors.ts';
+import { withEarlierAttempts, responseKindOf, isPassing } from './errors.ts';
 
 /**
  * What adapters use of the SDK's DynamoDBClient. Errors are judged by `name`, `code`, `$fault`, `$metadata` and
@@ -82,8 +82,8 @@ export function boundedClient<Client>(client: Client, sleeper: Sleeper, random: 
       try {
         return await (client as Sender).send(command, { abortSignal, sending });
       } catch (thrown) {
-        const error = afterUnanswered(thrown, unanswered);
-        if (answerOf(thrown) === 'none') unanswered++;
+        const error = withEarlierAttempts(thrown, unanswered);
+        if (responseKindOf(thrown) === 'none') unanswered++;
         else sending(false);
         throw error;
       }

@@ -1,5 +1,5 @@
 import { Fault } from '@tidemark/kernel';
-import { answerOf, faultOf, isCertain, mapError, mapWriteError } from './errors.ts';
+import { responseKindOf, faultOf, isCertain, mapError, mapWriteError } from './errors.ts';
 
 function thrown(name: string, fields: object = { $metadata: { httpStatusCode: 400, attempts: 1 } }): Error {
   return Object.assign(new Error('as it was said\nin two lines'), { name, ...fields });
@@ -61,7 +61,7 @@ describe('what DynamoDB, the SDK or the network said', () => {
   it.each(THROTTLED)('DDP-6: %s is unavailable, with a time to come back, and nothing is done', (name) => {
     for (const map of [mapError, mapWriteError])
       expect(map(thrown(name), 'ops')).toMatchObject({ code: 'unavailable', outcome: 'not-done', retryAfterMs: 1000 });
-    expect(answerOf(thrown(name))).toBe('throttled');
+    expect(responseKindOf(thrown(name))).toBe('throttled');
   });
 
   it.each(SILENT.map((error) => [error.name, error] as const))(

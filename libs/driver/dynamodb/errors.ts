@@ -70,7 +70,7 @@ const NO_CREDENTIALS: Meaning = {
 const BAD_REQUEST: Meaning = { code: 'internal', what: 'rejected the request', answer: 'refused' };
 const SERVER_ERROR: Meaning = { code: 'unavailable', what: 'responded with a server error', answer: 'none' };
 
-export const NO_ANSWER: Meaning = { code: 'unavailable', what: 'does not respond', answer: 'none' };
+export const NO_RESPONSE: Meaning = { code: 'unavailable', what: 'does not respond', answer: 'none' };
 export const INVALID: Meaning = {
   code: 'misconfigured',
   what: 'rejected the request as invalid',
@@ -95,11 +95,11 @@ const MEANINGS: Readonly<Record<string, Meaning>> = {
   // A global table refuses the write because another region is writing the item.
   ReplicatedWriteConflictException: { ...THROTTLED, what: 'is busy with a write in another region' },
   // The first attempt of the same transaction is still running.
-  TransactionInProgressException: { ...NO_ANSWER, what: 'is still executing an earlier attempt' },
+  TransactionInProgressException: { ...NO_RESPONSE, what: 'is still executing an earlier attempt' },
   InternalServerError: SERVER_ERROR,
   ServiceUnavailable: SERVER_ERROR,
-  RequestTimeout: NO_ANSWER,
-  RequestTimeoutException: NO_ANSWER,
+  RequestTimeout: NO_RESPONSE,
+  RequestTimeoutException: NO_RESPONSE,
   ResourceNotFoundException: NOT_FOUND,
   AccessDeniedException: DENIED,
   UnrecognizedClientException: BAD_CREDENTIALS,
@@ -125,11 +125,11 @@ export function meaningOf(thrown: unknown): Meaning | null {
   if (status !== undefined && status >= 400) return BAD_REQUEST;
   // Socket errors have a code; an answer that cannot be parsed has metadata only.
   const isNoAnswer = $metadata !== undefined || typeof code === 'string' || /Abort|Timeout/.test(nameOf(thrown));
-  return isNoAnswer ? NO_ANSWER : null;
+  return isNoAnswer ? NO_RESPONSE : null;
 }
 
 /** The answer to the last attempt of a write. */
-export function answerOf(thrown: unknown): ResponseKind {
+export function responseKindOf(thrown: unknown): ResponseKind {
   return meaningOf(thrown)?.answer ?? 'none';
 }
 
@@ -151,7 +151,7 @@ export function isPassing(thrown: unknown): boolean {
  * still arrive, whatever the answer to the last one was.
  */
 export function isCertain(thrown: unknown): boolean {
-  return answerOf(thrown) !== 'none' && attemptsOf(thrown) <= 1;
+  return responseKindOf(thrown) !== 'none' && attemptsOf(thrown) <= 1;
 }
 
 /** Why a transaction was cancelled, a reason for each of its actions; empty for any other error. */
@@ -176,7 +176,7 @@ interface SdkError {
 }
 
 /** The error, with a note of how many attempts before it got no answer. */
-export function afterUnanswered(thrown: unknown, unanswered: number): unknown {
+export function withEarlierAttempts(thrown: unknown, unanswered: number): unknown {
   if (unanswered > 0 && thrown instanceof Error)
     Object.assign(thrown, { $metadata: { ...(thrown as SdkError).$metadata, attempts: unanswered + 1 } });
   return thrown;

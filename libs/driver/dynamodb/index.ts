@@ -2,7 +2,7 @@
 export { type DynamoClient, type DynamoCommand, type SendOptions, withRetries } from './client.ts';
 export { connect, type DynamodbConfig, ONE_ATTEMPT, openWith, placeSettings } from './connect.ts';
 export {
-  answerOf,
+  responseKindOf,
   cancellationReasons,
   CLOCK_SKEW,
   faultOf,
@@ -13,7 +13,7 @@ export {
   type Meaning,
   meaningOf,
   nameOf,
-  NO_ANSWER,
+  NO_RESPONSE,
   PASSING_REASONS,
   THROTTLED_REASONS,
 } from './errors.ts';

@@ -1,8 +1,8 @@
 import { backoffMs, type BackoffShape, type Random, type Sleeper } from '@tidemark/kernel';
 import type { DynamoClient } from './client.ts';
 import {
-  afterUnanswered,
-  answerOf,
+  withEarlierAttempts,
+  responseKindOf,
   cancellationReasons,
   isCertain,
   PASSING_REASONS,
@@ -41,12 +41,12 @@ export function patientClient(client: DynamoClient, waits: Waits, attemptsMax = 
           return output;
         } catch (thrown) {
           const busy = asBusy(thrown);
-          if (busy === null && answerOf(thrown) === 'refused') served++;
-          if (busy === null) throw afterUnanswered(thrown, unanswered);
+          if (busy === null && responseKindOf(thrown) === 'refused') served++;
+          if (busy === null) throw withEarlierAttempts(thrown, unanswered);
           if (!isCertain(thrown)) unanswered++;
           fruitless = served === seen ? fruitless + 1 : 0;
           seen = served;
-          if (fruitless >= attemptsMax || options?.abortSignal?.aborted) throw afterUnanswered(busy, unanswered);
+          if (fruitless >= attemptsMax || options?.abortSignal?.aborted) throw withEarlierAttempts(busy, unanswered);
         }
         await waits.sleeper.sleep(backoffMs(attempt, BACKOFF, waits.random), options?.abortSignal);
       }
@@ -58,7 +58,7 @@ export function patientClient(client: DynamoClient, waits: Waits, attemptsMax = 
 
 /** Null unless waiting can help. A cancelled transaction becomes the error that a single write would have got. */
 function asBusy(thrown: unknown): unknown {
-  if (answerOf(thrown) === 'throttled') return thrown;
+  if (responseKindOf(thrown) === 'throttled') return thrown;
   const codes = cancellationReasons(thrown).flatMap(({ Code = 'None' }) => (Code === 'None' ? [] : Code));
   if (codes.length === 0 || !codes.every((code) => PASSING_REASONS.has(code))) return null;
   const isThrottled = codes.some((code) => THROTTLED_REASONS.has(code));

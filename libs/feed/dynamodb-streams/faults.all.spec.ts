@@ -6,7 +6,7 @@ import {
   every,
   fail,
   first,
-  loseAnswer,
+  loseResponse,
   serverTests,
   startFaultProxy,
   throttle,
@@ -54,7 +54,7 @@ dynamodbTest(
       proxy.add(fail(every(2, callsOf('GetShardIterator', 'DescribeStream')), 'LimitExceededException'));
       proxy.add(fail(every(11, callsOf('GetRecords', 'Scan', 'Query')), 'InternalServerError', 500));
       proxy.add(throttle(every(5, callsOf('Scan', 'PutItem', 'GetItem'))));
-      proxy.add(loseAnswer(first(3, callsOf('PutItem'))));
+      proxy.add(loseResponse(first(3, callsOf('PutItem'))));
       const heads = new Map<string, bigint>();
       for (let n = 1; n <= 6; n++) {
         for (let s = 0; s < 3; s++) await tables.append(`s${s}`, BigInt(n));

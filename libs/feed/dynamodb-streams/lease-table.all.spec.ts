@@ -1,5 +1,5 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb';
-import { callsOf, first, loseAnswer, serverTests, startFaultProxy, throttle } from '@tidemark/tools-services/testing';
+import { callsOf, first, loseResponse, serverTests, startFaultProxy, throttle } from '@tidemark/tools-services/testing';
 import { freshRow, type LeaseRow, LeaseTable } from './lease-table.ts';
 import { specClients, specTables } from '../testing/dynamodb-streams/tables.ts';
 
@@ -91,7 +91,7 @@ describe('the leases table', () => {
     try {
       const shaky = new LeaseTable(specClients(proxy.endpoint).client, leasesTable, 'fold');
       const seen = freshRow('a', '5');
-      const lost = () => proxy.add(loseAnswer(first(1, callsOf('PutItem'))));
+      const lost = () => proxy.add(loseResponse(first(1, callsOf('PutItem'))));
       lost();
       await shaky.create(seen);
       lost();

@@ -1,5 +1,5 @@
 import { GetShardIteratorCommand } from '@aws-sdk/client-dynamodb-streams';
-import { answerOf } from '@tidemark/driver/dynamodb';
+import { responseKindOf } from '@tidemark/driver/dynamodb';
 import { type Clock, Fault, StoreWatch } from '@tidemark/kernel';
 import type { Followed } from './discovery.ts';
 import type { StreamsClient } from './shard.ts';
@@ -61,7 +61,7 @@ export class Reachability {
       this.#streams.noteResponse();
       return output;
     } catch (thrown) {
-      if (answerOf(thrown) !== 'none') this.#streams.noteResponse();
+      if (responseKindOf(thrown) !== 'none') this.#streams.noteResponse();
       throw thrown;
     }
   }

@@ -7,7 +7,7 @@ import type {
   $Command as StreamsSdkCommand,
 } from '@aws-sdk/client-dynamodb-streams';
 import { GetRecordsCommand, GetShardIteratorCommand } from '@aws-sdk/client-dynamodb-streams';
-import { answerOf, faultOf, nameOf, type SendOptions } from '@tidemark/driver/dynamodb';
+import { responseKindOf, faultOf, nameOf, type SendOptions } from '@tidemark/driver/dynamodb';
 import { backoffMs, type Clock, type Logger, type Random } from '@tidemark/kernel';
 import { parseInt64 } from '@tidemark/wire';
 import type { FeedChange } from '../port.ts';
@@ -183,7 +183,7 @@ export class ShardReader {
         // A checkpoint that is not a sequence number of this shard will never be accepted.
         if (isOpening && this.#at !== TRIM_HORIZON) return this.#trimmed();
     }
-    const isThrottled = answerOf(thrown) === 'throttled';
+    const isThrottled = responseKindOf(thrown) === 'throttled';
     metrics.shard(isThrottled ? 'throttled' : 'fault');
     // The likely cause is a third reader: another fold, a trigger or a replica.
     const readers = isThrottled ? ', which AWS allows two readers for,' : '';

@@ -4,7 +4,7 @@ import type { IndexedOpStore } from '@tidemark/op-store';
 import { MemoryOpLog, MemoryOpStore, anOp } from '@tidemark/op-store/testing';
 import type { Feed, FeedChange } from '../port.ts';
 import { type FeedHarness, feedConformance } from '../testing/index.ts';
-import { connectOpStoreFeed, type Bell } from './index.ts';
+import { connectOpStoreFeed, type WatchAppends } from './index.ts';
 
 function harness(): FeedHarness {
   const time = new ManualTime();
@@ -140,7 +140,7 @@ describe('a notification of an append', () => {
   test('FLD-3: that is not available leaves the polls as they are', async () => {
     const store = new MemoryOpStore();
     const time = new ManualTime();
-    const bells: Bell[] = [
+    const bells: WatchAppends[] = [
       async () => null,
       async () => {
         throw new Fault('unavailable', 'no server');
@@ -167,7 +167,7 @@ async function belled() {
   const store = new MemoryOpStore();
   const time = new ManualTime();
   let rung = () => {};
-  const bell: Bell = async (onRing) => {
+  const bell: WatchAppends = async (onRing) => {
     rung = onRing;
     return { close: async () => {} };
   };

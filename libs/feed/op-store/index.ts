@@ -6,14 +6,14 @@ import type { Feed, FeedBatch } from '../port.ts';
  * Calls `ring` soon after an append of any process, until it is closed. null, or the fault `unavailable`: there are no
  * such notifications. Best effort: a call may be late, unnecessary or missing.
  */
-export type Bell = (ring: () => void) => Promise<{ close(): Promise<void> } | null>;
+export type WatchAppends = (ring: () => void) => Promise<{ close(): Promise<void> } | null>;
 
 export interface OpStoreFeedOptions {
   readonly opStore: IndexedOpStore;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
   /** Notifications of appends: the store's own, or those of a broker. The log is polled as well. */
-  readonly bells?: readonly Bell[];
+  readonly bells?: readonly WatchAppends[];
   /** First wait after a change; doubles up to pollMsMax. Default: 2, or 250 with notifications. */
   readonly pollMsMin?: number;
   /** Default: 100, or 1000 with notifications. */
@@ -40,7 +40,7 @@ interface Watch {
 }
 
 /** Returns the watches of the notifications that are available. */
-async function watchesOf(bells: readonly Bell[], ring: () => void): Promise<readonly Watch[]> {
+async function watchesOf(bells: readonly WatchAppends[], ring: () => void): Promise<readonly Watch[]> {
   const watches: Watch[] = [];
   for (const bell of bells) {
     try {

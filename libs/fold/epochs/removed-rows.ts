@@ -22,7 +22,7 @@ export class RemovedRows {
     // The mark is read for every step, because a failover may have undone the removal.
     const mark = await this.#views.mark(this.#stream);
     if (mark === null) return false;
-    for (const kind of unwantedKinds(mark)) {
+    for (const kind of obsoleteKinds(mark)) {
       const key = `${mark.epoch} ${kind}`;
       const from = this.#positions.get(key);
       if (from === null) continue;
@@ -34,7 +34,7 @@ export class RemovedRows {
 }
 
 /** The kinds that may have rows in the epoch although they are not part of it. */
-export function unwantedKinds({ revisions }: StoredMark): string[] {
+export function obsoleteKinds({ revisions }: StoredMark): string[] {
   const entry = entryIn(revisions);
   if (entry === null) return [];
   const { table, totals, documents } = definitionOf(entry.definition);

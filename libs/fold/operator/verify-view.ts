@@ -16,7 +16,7 @@ import { digestsOf, type Reducer, Reducers, revisionsOf } from '../reducers/redu
 import { NO_METRICS, SILENT_LOG } from '../worker/report.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import { StreamProjector } from '../project/stream-projector.ts';
-import { unwantedKinds } from '../epochs/removed-rows.ts';
+import { obsoleteKinds } from '../epochs/removed-rows.ts';
 import { isSameView } from '../read/table-marks.ts';
 import { isGapOf } from '../totals/gaps.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
@@ -78,7 +78,7 @@ export async function wrongDocuments(options: VerifyViewOptions, stream: string)
   const wrong = new Map<string, ViewDifference>();
   // These show something of an op below the watermark that the log does not give. No later op explains that.
   const certain = new Set<string>();
-  const unwanted = unwantedKinds(mark);
+  const unwanted = obsoleteKinds(mark);
   for (const kind of unwanted) kinds.delete(kind);
   for (const kind of kinds) {
     const isTotal = totals?.kinds.has(kind) === true;

@@ -5,7 +5,7 @@ import type { QueryParameters, QueryWarning } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
 import type { Found } from '../read/documents.ts';
 import { TableMarks } from '../read/table-marks.ts';
-import { messagesOf } from '../totals/doubts.ts';
+import { messagesOf } from '../totals/warnings.ts';
 import { readGaps } from '../totals/gaps.ts';
 import { type TotalsNotices, totalOf } from '../totals/notices.ts';
 import { Total } from '../totals/total.ts';

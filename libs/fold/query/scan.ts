@@ -4,13 +4,13 @@ import type { QueryWarning } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import {
   absentFieldText,
-  doubtsAbout,
+  findWarnings,
   equalNumbersIn,
   equalNumbersText,
   figureWarnings,
   shortenedText,
   tieWarnings,
-} from '../totals/doubts.ts';
+} from '../totals/warnings.ts';
 import { isTooLong } from '../totals/group-id.ts';
 import { BODY } from '../totals/total.ts';
 import { FiguresParser } from './figures-parser.ts';
@@ -146,7 +146,7 @@ export class Scan {
       await pause();
     } while (after !== null && unseen.length > 0 && sampled < SAMPLE_GROUPS);
     return sampled === 0
-      ? doubtsAbout(total, [], true)
+      ? findWarnings(total, [], true)
       : unseen.map((at) => absentFieldText(total.by[at]!.field!.text));
   }
 

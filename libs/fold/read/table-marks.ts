@@ -1,7 +1,7 @@
 import { Fault } from '@tidemark/kernel';
 import type { StoredMark, StreamMark, Views } from '@tidemark/views';
 import type { FoldedThrough } from '@tidemark/wire/responses';
-import { unwantedKinds } from '../epochs/removed-rows.ts';
+import { obsoleteKinds } from '../epochs/removed-rows.ts';
 import { removedIn } from '../totals/revisions.ts';
 
 const ATTEMPTS_MAX = 3;
@@ -39,7 +39,7 @@ export class TableMarks {
 
   async kinds(views: Pick<Views, 'kinds'>): Promise<Set<string>> {
     const kinds = await Promise.all(this.marks.map(({ stream, mark }) => views.kinds(stream, mark.epoch)));
-    const unwanted = this.marks.flatMap(({ mark }) => unwantedKinds(mark));
+    const unwanted = this.marks.flatMap(({ mark }) => obsoleteKinds(mark));
     return new Set(kinds.flat().filter((kind) => !unwanted.includes(kind)));
   }
 

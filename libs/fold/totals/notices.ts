@@ -9,7 +9,7 @@ import { type ErasureParts, missedErasure } from '../epochs/missed-erasure.ts';
 import { canRebuild } from '../epochs/rebuilds.ts';
 import { TableMarks } from '../read/table-marks.ts';
 import { LOG_WAIT_MS, type Partitions, type Rules } from '../worker/partitions.ts';
-import { doubtsAbout, messagesOf, omissionWarnings } from './doubts.ts';
+import { findWarnings, messagesOf, omissionWarnings } from './warnings.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { GAPS, readGaps } from './gaps.ts';
 import {
@@ -182,7 +182,7 @@ export class TotalsNotices {
       ]);
       return (documents.length === 0 ? await this.#unknownKind(table, kind) : null) ?? lack?.message ?? null;
     }
-    const doubts = doubtsAbout(total, documents, isAll);
+    const doubts = findWarnings(total, documents, isAll);
     const warnings = [
       ...(await this.problemsOf(table, kind)),
       ...(doubts.length > 0 && (documents.length > 0 || (await this.hasOps(table, kind))) ? doubts : []),

@@ -16,14 +16,14 @@ import { parsePartitionName } from '@tidemark/wire';
 import { backfillSeqBounds } from './backfill.ts';
 import { Backlog, type Task, type Trouble } from './backlog.ts';
 import { BackgroundTasks } from './background-tasks.ts';
-import { Division } from './division.ts';
+import { WorkSharing } from './work-sharing.ts';
 import { MarkWatch, type OnMark, type Waited } from '../read/mark-watch.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
 import { type FoldMetrics, type FoldStatus, MarkFindings, NO_METRICS, SILENT_LOG, type StuckStream } from './report.ts';
 import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
 import { countOf } from '../project/seq-ranges.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
-import { RemovedRows, unwantedKinds } from '../epochs/removed-rows.ts';
+import { RemovedRows, obsoleteKinds } from '../epochs/removed-rows.ts';
 import { type Due, StreamProjector } from '../project/stream-projector.ts';
 import { Partitions } from './partitions.ts';
 import { Sweep } from './sweep.ts';
@@ -137,7 +137,7 @@ export class FoldWorker {
   readonly #watch: MarkWatch;
   readonly #tasks: BackgroundTasks;
   readonly #sweep: Sweep;
-  readonly #division: Division | undefined;
+  readonly #division: WorkSharing | undefined;
   readonly #wanted: StreamRevisions;
   readonly #findings: MarkFindings;
   readonly #tablesWatch: { close(): void } | undefined;
@@ -193,7 +193,7 @@ export class FoldWorker {
     this.#sweep = new Sweep({ ...parts, sweepMs, onRead, onRetired, onFound });
     this.#division =
       options.membership &&
-      new Division({
+      new WorkSharing({
         ...parts,
         ...options.membership,
         busy: () => this.status().busy,
@@ -405,7 +405,7 @@ export class FoldWorker {
 
   #read(stream: string, mark: StoredMark): void {
     this.#saw(stream, mark);
-    if (unwantedKinds(mark).length > 0) this.#dropRemoved(stream);
+    if (obsoleteKinds(mark).length > 0) this.#dropRemoved(stream);
   }
 
   #dropRemoved(stream: string): void {

@@ -168,7 +168,7 @@ export class Sweep {
   async #pageOfLog(after: string | null, limit: number): Promise<readonly Compared[]> {
     const { opStore, views, timelines } = this.#options;
     const heads = await opStore.streams(after, limit, 'store');
-    const standings = await standingsOf(views, heads);
+    const standings = await readViewStates(views, heads);
     // After a restore every mark goes on to the base of the timeline.
     const base = timelines?.base ?? 0n;
     return heads.map(({ stream, head }) => ({ stream, head: highest(head, base), standing: standings.get(stream) }));
@@ -195,10 +195,10 @@ export class Sweep {
 }
 
 /**
- * Returns the standings by stream. If one mark is damaged, all count as missing: the turns of the streams then tell
+ * Returns the states by stream. If one mark is damaged, all count as missing: the turns of the streams then tell
  * them apart.
  */
-export async function standingsOf(
+export async function readViewStates(
   views: Pick<Views, 'marksOf'>,
   streams: readonly StreamHead[],
 ): Promise<ReadonlyMap<string, ViewState>> {

@@ -1,5 +1,5 @@
 import { type SenderSettings, isSigned } from '@tidemark/tables';
-import { type IngestResponse, refuse } from '../answer.ts';
+import { type IngestResponse, refuse } from '../response.ts';
 import { EVERYTHING, type Permit, type Sender, permitOf } from '../permission.ts';
 import { type TableSettings, type Tables, lookupRefusal } from '../tables.ts';
 import type { Headers } from './headers.ts';

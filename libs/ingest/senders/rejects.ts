@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { overridesId, rejectsTable } from '@tidemark/tables';
 import { quoteJson } from '@tidemark/wire';
-import { type EndedRecord, errorOf } from '../answer.ts';
+import { type EndedRecord, errorOf } from '../response.ts';
 import type { RawRecord } from '../decode.ts';
 import type { RejectReason } from '../prepare.ts';
 import type { Failure } from '../settle.ts';

@@ -1,9 +1,9 @@
 import { jsonSpan } from '@tidemark/wire';
-import type { IngestResponse } from '../answer.ts';
+import type { IngestResponse } from '../response.ts';
 import { jsonProblem, objectOrNull } from './record-text.ts';
 
 /** The response to the request with which Slack checks a new URL; null for any other body. */
-export function answerChallenge(body: Uint8Array): IngestResponse | null {
+export function respondToChallenge(body: Uint8Array): IngestResponse | null {
   const text = Buffer.from(body).toString();
   const members = text.includes('url_verification') ? objectOrNull(text)?.members : undefined;
   const challenge = members?.get('challenge');

@@ -12,7 +12,7 @@ import { defaultTables } from '../tables.ts';
 export const LEASE_MS = 30_000;
 
 /** What a test looks at in an answer. */
-export interface Answered {
+export interface ParsedResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   // The answers are JSON of many shapes; tests name the members they mean.
@@ -78,7 +78,7 @@ export class IngestWorld {
     this.#queues.interruptions.set(this.#queues.publishes + nth, work);
   }
 
-  async post(body: string | Uint8Array, post: Post = {}): Promise<Answered> {
+  async post(body: string | Uint8Array, post: Post = {}): Promise<ParsedResponse> {
     await this.#opened;
     const { table = 'events', tenant, type = 'application/json', hasDetails = false } = post;
     const bytes = typeof body === 'string' ? Buffer.from(body, 'utf8') : body;
@@ -88,7 +88,11 @@ export class IngestWorld {
   }
 
   /** A request to `/v1/in` of tenant 0. */
-  async receive(table: string, body: string | Uint8Array, headers: Record<string, string> = {}): Promise<Answered> {
+  async receive(
+    table: string,
+    body: string | Uint8Array,
+    headers: Record<string, string> = {},
+  ): Promise<ParsedResponse> {
     await this.#opened;
     const request = {
       tenant: '0',

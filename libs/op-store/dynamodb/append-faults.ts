@@ -1,7 +1,7 @@
 /** The faults that end an append, each with what became of its ops. */
 import { asFault, Fault, type Outcome } from '@tidemark/kernel';
 import { planRound, type WaitingOp } from './append-round.ts';
-import { Unwanted } from './unwanted.ts';
+import { Aborted } from './aborted.ts';
 
 const RETRY_AFTER_MS = 1000;
 
@@ -39,7 +39,7 @@ export function contended(stream: string, what: string): Fault {
  * `isPartly`: some ops are answered.
  */
 export function endOfAppend(thrown: unknown, mayBeStored: boolean, isPartly: boolean): Fault {
-  const fault = thrown instanceof Unwanted ? new Fault('deadline', 'the append timed out') : asFault(thrown);
+  const fault = thrown instanceof Aborted ? new Fault('deadline', 'the append timed out') : asFault(thrown);
   const { code, message, retryAfterMs } = fault;
   const certain: Outcome = isPartly ? 'partly' : 'not-done';
   const outcome = mayBeStored || fault.outcome === 'unknown' ? 'unknown' : certain;

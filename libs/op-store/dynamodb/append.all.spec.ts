@@ -5,7 +5,7 @@ import { claimSeq, I64_MAX, type Op } from '@tidemark/wire';
 import type { AppendOutcome } from '../index.ts';
 import { anOp, readAll, someOps } from '../testing/index.ts';
 import { claimItem, itemKey, opItem } from './op-row.ts';
-import { Unwanted, whileWanted } from './unwanted.ts';
+import { Aborted, untilAborted } from './aborted.ts';
 import { type Between, type OpenedStore, type Sent, SpecStore, specClient } from '../testing/dynamodb/store.ts';
 
 const dynamodbTest = serverTests('dynamodb');
@@ -1052,27 +1052,27 @@ async function putOnce(spec: SpecStore, seq: bigint): Promise<void> {
 describe('calls while they are wanted', () => {
   it('RLY-10: answer, or fail, as they do', async () => {
     const { signal } = new AbortController();
-    expect(await whileWanted(undefined, async (options) => options)).toEqual({});
-    expect(await whileWanted(signal, async (options) => options)).toEqual({ abortSignal: signal });
-    await expect(whileWanted(signal, () => Promise.reject(new Error('failed')))).rejects.toThrow('failed');
+    expect(await untilAborted(undefined, async (options) => options)).toEqual({});
+    expect(await untilAborted(signal, async (options) => options)).toEqual({ abortSignal: signal });
+    await expect(untilAborted(signal, () => Promise.reject(new Error('failed')))).rejects.toThrow('failed');
   });
 
   it('RLY-10: do not begin when nobody waits', async () => {
     const calls = jest.fn();
-    await expect(whileWanted(AbortSignal.abort(), calls)).rejects.toBeInstanceOf(Unwanted);
+    await expect(untilAborted(AbortSignal.abort(), calls)).rejects.toBeInstanceOf(Aborted);
     expect(calls).not.toHaveBeenCalled();
   });
 
   it('RLY-10: are left alone when nobody waits any more, also if they say so themselves', async () => {
     const [silent, speaking] = [new AbortController(), new AbortController()];
-    const left = whileWanted(silent.signal, () => new Promise(() => {}));
+    const left = untilAborted(silent.signal, () => new Promise(() => {}));
     silent.abort();
-    await expect(left).rejects.toBeInstanceOf(Unwanted);
-    const told = whileWanted(speaking.signal, ({ abortSignal }) => {
+    await expect(left).rejects.toBeInstanceOf(Aborted);
+    const told = untilAborted(speaking.signal, ({ abortSignal }) => {
       return new Promise((_, reject) => abortSignal?.addEventListener('abort', () => reject(new Error('aborted'))));
     });
     speaking.abort();
-    await expect(told).rejects.toBeInstanceOf(Unwanted);
+    await expect(told).rejects.toBeInstanceOf(Aborted);
   });
 });
 

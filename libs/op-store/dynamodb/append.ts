@@ -4,15 +4,15 @@ import { claimSeq, type Op } from '@tidemark/wire';
 import type { AppendOutcome, ConditionalOutcome, ConditionFailed, OpStore } from '../port.ts';
 import { assertOneRound, contended, endOfAppend, mayBeRepeat, noSeqLeft, refusedRound } from './append-faults.ts';
 import { planRound, type Position, type Round, ROUND_UNITS, type WaitingOp, writeUnits } from './append-round.ts';
-import { type ConditionParts, standingOf } from './condition.ts';
+import { type ConditionParts, readHeadState } from './condition.ts';
 import { ClaimReader, findClaims, type Finding, type FindParts, type Sought, untilShown } from './find-stored.ts';
 import type { DynamoLifetime } from './lifetime.ts';
 import { assertStreamId, claimItemBytes, fittingOf, opItemBytes } from './op-row.ts';
 import { type DynamoMetrics, RareWarning } from './report.ts';
-import { type RoundAnswer, transact } from './send-round.ts';
+import { type RoundResponse, transact } from './send-round.ts';
 import type { FailedClaim } from './settle-round.ts';
 import { type StreamEnd, StreamEnds } from './stream-end.ts';
-import { Unwanted, whileWanted } from './unwanted.ts';
+import { Aborted, untilAborted } from './aborted.ts';
 
 export interface AppendParts extends ConditionParts, Runtime {
   readonly lifetime?: DynamoLifetime | undefined;
@@ -190,8 +190,8 @@ class Append {
         continue;
       }
       const waiting = this.#waiting;
-      const standing = await this.#whileWanted((options) =>
-        standingOf(this.#parts, this.#stream, waiting, expected, options),
+      const standing = await this.#untilAborted((options) =>
+        readHeadState(this.#parts, this.#stream, waiting, expected, options),
       );
       if (standing === null) {
         await this.#lose();
@@ -251,7 +251,7 @@ class Append {
     return this.#sleep(this.#end.pauses.pauseMs(this.#parts.clock.monotonic()));
   }
 
-  async #play(round: Round<Pending>): Promise<RoundAnswer> {
+  async #play(round: Round<Pending>): Promise<RoundResponse> {
     const { clock, metrics } = this.#parts;
     const sentAtMs = clock.monotonic();
     const answer = await this.#send(round);
@@ -270,35 +270,35 @@ class Append {
     const topOf = (options: SendOptions): Promise<bigint> => this.#parts.table.top(this.#stream, options);
     const counterOf = async (options: SendOptions): Promise<bigint> =>
       end.counter ?? (await this.#parts.table.counter(this.#stream, options)).next;
-    const [counter, first] = await this.#whileWanted((options) =>
+    const [counter, first] = await this.#untilAborted((options) =>
       Promise.all([counterOf(options), end.isFloored ? null : topOf(options)]),
     );
     const { lifetime } = this.#parts;
     // After a cut seq 1 is free, so no round would notice that the counter was lost.
     const needsTop = end.needsTop(counter) || (lifetime !== undefined && counter === 0n);
-    const planned = end.plan(counter, needsTop ? (first ?? (await this.#whileWanted(topOf))) : null);
+    const planned = end.plan(counter, needsTop ? (first ?? (await this.#untilAborted(topOf))) : null);
     const position = { ...planned, head: planned.base };
     if (lifetime === undefined) return position;
-    const known = await this.#whileWanted(() => lifetime.state.base());
+    const known = await this.#untilAborted(() => lifetime.state.base());
     if (known <= position.base) return position;
-    await this.#whileWanted(() => lifetime.torn.claim(this.#stream, known));
+    await this.#untilAborted(() => lifetime.torn.claim(this.#stream, known));
     // That took time, and the base must be fresh.
-    const base = await this.#whileWanted(() => lifetime.state.base());
+    const base = await this.#untilAborted(() => lifetime.state.base());
     return { ...position, base, flip: base };
   }
 
-  async #send(round: Round<Pending>): Promise<RoundAnswer> {
+  async #send(round: Round<Pending>): Promise<RoundResponse> {
     const { table, random, metrics } = this.#parts;
-    if (this.#unwanted?.aborted === true) throw new Unwanted();
+    if (this.#unwanted?.aborted === true) throw new Aborted();
     let mayBeStored = true;
     const mayArrive = (may: boolean): void => void (mayBeStored = may);
     try {
-      return await this.#whileWanted((options) =>
+      return await this.#untilAborted((options) =>
         transact(table, this.#stream, round, random, { ...options, mayArrive }),
       );
     } catch (thrown) {
       // The transaction may go on without this append.
-      if (thrown instanceof Unwanted) {
+      if (thrown instanceof Aborted) {
         metrics.round(mayBeStored ? 'unanswered' : 'throttled', round.ops.length);
         for (const op of round.ops) op.mayBeStored ||= mayBeStored;
         this.#end.forget();
@@ -307,7 +307,7 @@ class Append {
     }
   }
 
-  async #settle(round: Round<Pending>, answer: RoundAnswer): Promise<void> {
+  async #settle(round: Round<Pending>, answer: RoundResponse): Promise<void> {
     const end = this.#end;
     switch (answer.kind) {
       case 'stored':
@@ -382,9 +382,9 @@ class Append {
   async #find(
     sought: readonly (Sought & { readonly waiting: Pending })[],
   ): Promise<{ readonly stored: number; readonly found: number }> {
-    const findings = await this.#whileWanted((options) => findClaims(this.#parts, this.#stream, sought, options));
+    const findings = await this.#untilAborted((options) => findClaims(this.#parts, this.#stream, sought, options));
     this.#isHalfSeen = findings.some(({ kind }) => kind === 'stored');
-    await this.#whileWanted((options) => untilShown(this.#parts, this.#stream, sought, findings, options));
+    await this.#untilAborted((options) => untilShown(this.#parts, this.#stream, sought, findings, options));
     this.#isHalfSeen = false;
     let stored = 0;
     let found = 0;
@@ -447,11 +447,11 @@ class Append {
   }
 
   async #sleep(ms: number): Promise<void> {
-    if (ms > 0) await this.#whileWanted(() => this.#parts.sleeper.sleep(ms, this.#unwanted));
+    if (ms > 0) await this.#untilAborted(() => this.#parts.sleeper.sleep(ms, this.#unwanted));
   }
 
-  #whileWanted<T>(calls: (options: SendOptions) => Promise<T>): Promise<T> {
-    return whileWanted(this.#unwanted, calls);
+  #untilAborted<T>(calls: (options: SendOptions) => Promise<T>): Promise<T> {
+    return untilAborted(this.#unwanted, calls);
   }
 }
 

@@ -35,7 +35,7 @@ export interface HeadState {
  * one snapshot with a witness of the head. That is the newest op if it is above the expected head, because every append
  * to a busy stream locks the counter.
  */
-export async function standingOf(
+export async function readHeadState(
   { table, reader }: ConditionParts,
   stream: string,
   ops: readonly WaitingOp[],

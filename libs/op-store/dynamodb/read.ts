@@ -1,5 +1,5 @@
 import { TransactGetItemsCommand } from '@aws-sdk/client-dynamodb';
-import { answerOf, cancellationReasons, mapError, PASSING_REASONS } from '@tidemark/driver/dynamodb';
+import { responseKindOf, cancellationReasons, mapError, PASSING_REASONS } from '@tidemark/driver/dynamodb';
 import { backoffMs, Fault, type Logger, type Runtime } from '@tidemark/kernel';
 import { opTextBytes } from '@tidemark/wire';
 import { type ReadPage, seen, type SeenOp, type SequencedOp } from '../port.ts';
@@ -285,7 +285,7 @@ export async function snapshot(
 /** Any other error must fail the read: a missing right must not look like a hole that cannot be judged yet. */
 function isBusy(thrown: unknown): boolean {
   const reasons = cancellationReasons(thrown);
-  if (reasons.length === 0) return answerOf(thrown) === 'throttled';
+  if (reasons.length === 0) return responseKindOf(thrown) === 'throttled';
   return reasons.every(({ Code = 'None' }) => Code === 'None' || PASSING_REASONS.has(Code));
 }
 

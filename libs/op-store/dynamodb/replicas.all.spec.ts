@@ -6,7 +6,7 @@ import {
   deny,
   fail,
   first,
-  loseAnswer,
+  loseResponse,
   serverTests,
   startFaultProxy,
 } from '@tidemark/tools-services/testing';
@@ -104,7 +104,7 @@ registryTest('RLY-15: a replica that races itself gets the prefix it won, never 
 registryTest(
   'RLY-15: a claim whose answer is lost is answered as it was stored',
   async ({ registry, proxy, tables }) => {
-    proxy.add(loseAnswer(first(1, claims)));
+    proxy.add(loseResponse(first(1, claims)));
     expect(await registry.register('s', 'aaaa', 'uuid-A')).toEqual(REGISTERED);
     expect(await tables.items(tables.registryTable)).toHaveLength(2);
   },
@@ -112,7 +112,7 @@ registryTest(
 
 registryTest('RLY-15: a claim that nobody answers may be stored, and the next call finds it', async (scene) => {
   const { registry, proxy } = scene;
-  const heal = proxy.add(loseAnswer(claims));
+  const heal = proxy.add(loseResponse(claims));
   await expect(registry.register('s', 'aaaa', 'uuid-A')).rejects.toMatchObject({
     code: 'unavailable',
     outcome: 'unknown',
@@ -362,7 +362,7 @@ boardTest('RLY-15: a row that lacks an attribute, or has one of another type, is
 });
 
 boardTest('RLY-15: an announcement that nobody answers may be stored', async ({ board, proxy }) => {
-  const heal = proxy.add(loseAnswer(callsOf('PutItem')));
+  const heal = proxy.add(loseResponse(callsOf('PutItem')));
   await expect(board.announce('s', hello, 100n, 0n)).rejects.toMatchObject({
     code: 'unavailable',
     outcome: 'unknown',

@@ -1,6 +1,6 @@
 import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb';
 import {
-  answerOf,
+  responseKindOf,
   cancellationReasons,
   isCertain,
   mapWriteError,
@@ -16,7 +16,7 @@ import { type Settled, settleRound } from './settle-round.ts';
  * `isCertain` is false when an earlier attempt got no answer: it may still commit the round, whatever the answer to the
  * last one was.
  */
-export type RoundAnswer = (Settled | { readonly kind: 'stored' } | { readonly kind: 'unanswered' }) & {
+export type RoundResponse = (Settled | { readonly kind: 'stored' } | { readonly kind: 'unanswered' }) & {
   readonly isCertain: boolean;
 };
 
@@ -33,7 +33,7 @@ export async function transact(
   round: Round,
   random: Random,
   options: SendOptions,
-): Promise<RoundAnswer> {
+): Promise<RoundResponse> {
   const command = new TransactWriteItemsCommand({
     TransactItems: transactItems(table.name, stream, round),
     ClientRequestToken: Buffer.from(random.bytes(TOKEN_BYTES)).toString('hex'),
@@ -45,7 +45,7 @@ export async function transact(
     if (nameOf(thrown) === 'TransactionCanceledException') {
       return { ...settleRound(round, cancellationReasons(thrown)), isCertain: isCertain(thrown) };
     }
-    const answer = answerOf(thrown);
+    const answer = responseKindOf(thrown);
     if (answer === 'throttled') return { kind: 'throttled', isCertain: isCertain(thrown) };
     if (answer === 'none') return { kind: 'unanswered', isCertain: false };
     throw mapWriteError(thrown, table.name);

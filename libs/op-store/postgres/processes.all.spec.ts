@@ -1,7 +1,7 @@
 import { until } from '@tidemark/kernel/testing';
 import { anOp } from '../testing/index.ts';
 import { pooledTests } from '@tidemark/tools-services/testing';
-import { Answered, killWriters, linesOf, startNode } from '../testing/processes.ts';
+import { AcknowledgedOps, killWriters, linesOf, startNode } from '../testing/processes.ts';
 import { Scratch } from '../testing/postgres/scratch.ts';
 
 /** A server with a pooler before it: what holds through both ways in is asked of both. */
@@ -9,7 +9,7 @@ const serverTest = pooledTests();
 
 /** A process is killed so often while it writes; what comes after meets no lock of it. */
 async function killsAndGoesOn(scratch: Scratch, url: string): Promise<void> {
-  const [answered, store] = [new Answered(), scratch.shared(url)];
+  const [answered, store] = [new AcknowledgedOps(), scratch.shared(url)];
   await killWriters(store, 2, answered);
   expect(answered.count).toBeGreaterThan(2);
   const { opStore } = await store.open();
@@ -28,7 +28,7 @@ async function shareOneStream(scratch: Scratch, urls: readonly [string, string])
       }
     }));
     await stores.close();`;
-  const answered = new Answered();
+  const answered = new AcknowledgedOps();
   const said = await Promise.all(urls.map((url, i) => linesOf(startNode(scratch.shared(url), script, `p${i}`))));
   for (const line of said.flat()) answered.add(line);
   expect(answered.count).toBe(400);

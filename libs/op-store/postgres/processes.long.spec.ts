@@ -1,12 +1,12 @@
 import { pooledTests, serverTests, startedHere } from '@tidemark/tools-services/testing';
-import { Answered, killWriters, writeBeside } from '../testing/processes.ts';
+import { AcknowledgedOps, killWriters, writeBeside } from '../testing/processes.ts';
 import { Scratch } from '../testing/postgres/scratch.ts';
 
 const serverTest = pooledTests();
 const ownServerTest = serverTests('postgres', () => ({ env: { ...process.env, DATABASE_URL: '' } }));
 
 async function killsBeside(scratch: Scratch, url: string, kills: number): Promise<void> {
-  const [answered, beside, store] = [new Answered(), new Answered(), scratch.shared(url)];
+  const [answered, beside, store] = [new AcknowledgedOps(), new AcknowledgedOps(), scratch.shared(url)];
   await (await store.open()).opStore.close();
   const other = writeBeside(scratch.shared(), beside);
   await killWriters(store, kills, answered);
@@ -44,7 +44,7 @@ ownServerTest(
     const scratch = await new Scratch(postgres.endpoint).make();
     const store = scratch.shared();
     await (await store.open()).opStore.close();
-    const answered = new Answered();
+    const answered = new AcknowledgedOps();
     const writers = ['a', 'b'].map((name) => writeBeside(store, answered, name));
     for (let kill = 1; kill <= 20; kill++) {
       await Promise.all(writers.map((writer) => writer.answers(60 * kill)));

@@ -1,6 +1,6 @@
 import Database from 'better-sqlite3';
 import { readAll } from '../testing/index.ts';
-import { Answered, killWriters, linesOf, startNode } from '../testing/processes.ts';
+import { AcknowledgedOps, killWriters, linesOf, startNode } from '../testing/processes.ts';
 import { packedOpsIn, useTinyPacks } from '../testing/sqlite/formats.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
@@ -12,7 +12,7 @@ afterEach(() => scratch.remove());
 
 describe('processes on one file', () => {
   it('RLY-6: a process that is killed again and again while it appends loses no acknowledged op, seqs stay dense, and a repeat of the push is answered the old ones', async () => {
-    const answered = new Answered();
+    const answered = new AcknowledgedOps();
     await useTinyPacks(scratch.file);
     await killWriters(scratch.shared(), 4, answered);
     expect(answered.count).toBeGreaterThan(50);

@@ -82,7 +82,7 @@ export async function linesOf(child: Child, onLine: (count: number) => void = ()
 }
 
 /** Acknowledged op ids with their seqs, by stream. */
-export class Answered {
+export class AcknowledgedOps {
   readonly #streams = new Map<string, AnsweredOps>();
   #count = 0;
 
@@ -150,7 +150,7 @@ class AnsweredOps {
 }
 
 /** Starts and kills a writing process this many times, each after a random number of answers. */
-export async function killWriters(store: SharedStore, kills: number, answered: Answered): Promise<void> {
+export async function killWriters(store: SharedStore, kills: number, answered: AcknowledgedOps): Promise<void> {
   const random = new SeededRandom(6);
   for (let kill = 0; kill < kills; kill++) {
     const writer = startNode(store, writeForEver(0), `life-${kill}`);
@@ -169,7 +169,7 @@ export interface Beside {
 }
 
 /** Writes to the same streams in the background, with pauses and retries, until it is stopped. */
-export function writeBeside(store: SharedStore, answered: Answered, name = 'beside'): Beside {
+export function writeBeside(store: SharedStore, answered: AcknowledgedOps, name = 'beside'): Beside {
   const child = startNode(store, writeForEver(100, true), name);
   let [count, heard] = [0, () => {}];
   child.once('exit', () => heard());

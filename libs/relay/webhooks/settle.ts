@@ -4,7 +4,7 @@ import type { ConsumerKey, ParkedBatch, WebhookState } from '@tidemark/op-store'
 import { quoted } from '@tidemark/wire/checks';
 import type { Batch, BatchLimits } from './batch.ts';
 
-export interface Answered {
+export interface ReceiverResponse {
   readonly kind: 'answered';
   readonly status: number;
   /** The header Retry-After. */
@@ -19,7 +19,7 @@ interface NoResponse {
   readonly cause?: 'unsent' | 'timeout' | undefined;
 }
 
-export type Reply = Answered | NoResponse;
+export type Reply = ReceiverResponse | NoResponse;
 
 export type Verdict =
   | { readonly kind: 'accepted' }

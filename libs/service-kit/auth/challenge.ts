@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { Fault } from '@tidemark/kernel';
-import type { HttpResponse } from '../http/answer.ts';
+import type { HttpResponse } from '../http/response.ts';
 
 /** Credentials that were valid when their request arrived, and are no longer. It is answered with a challenge. */
 export class LapsedCredentials extends Fault {}

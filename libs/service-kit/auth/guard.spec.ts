@@ -6,7 +6,7 @@ import { ManualTime } from '@tidemark/kernel/testing';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ProbesModule } from '../http/probes.ts';
 import 'reflect-metadata';
-import { faultResponse, json, send } from '../http/answer.ts';
+import { faultResponse, json, send } from '../http/response.ts';
 import { type Access, type Authenticator, type Grant, refused } from './access.ts';
 import { assertStillAllowed, callerOf, guardOf, readCredentials, stillAllowed } from './guard.ts';
 import { createHttp } from '../http/http.ts';

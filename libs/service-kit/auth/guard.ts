@@ -2,7 +2,7 @@ import { type Clock, ENDED_IN_WAIT, Fault } from '@tidemark/kernel';
 import type { FastifyRequest } from 'fastify';
 import { parseStreamName } from '@tidemark/wire';
 import { hasEmptySegment } from '../http/requests.ts';
-import type { HttpResponse } from '../http/answer.ts';
+import type { HttpResponse } from '../http/response.ts';
 import {
   type Access,
   type Authenticator,

@@ -77,7 +77,7 @@ export function askForBody({ raw }: FastifyRequest, reply: FastifyReply): void {
  * rest of the body is read and dropped for a while: closing with unread bytes resets the connection, and the client may
  * lose the answer.
  */
-export function answerBeforeBody(
+export function respondBeforeBody(
   { raw, method }: FastifyRequest,
   reply: FastifyReply,
   payload: unknown,

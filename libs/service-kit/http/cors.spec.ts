@@ -3,7 +3,7 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { Fault } from '@tidemark/kernel';
 import type { FastifyReply } from 'fastify';
 import 'reflect-metadata';
-import { faultResponse } from './answer.ts';
+import { faultResponse } from './response.ts';
 import { corsOrigins, type CorsOrigins } from './cors.ts';
 import { createHttp } from './http.ts';
 import { createLog } from '../telemetry/log.ts';

@@ -1,6 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import type { HttpResponse } from './answer.ts';
+import type { HttpResponse } from './response.ts';
 import type { Routes } from './requests.ts';
 
 /** The origins whose pages may use the service from a browser. */

@@ -2,7 +2,7 @@ import type { ServerResponse } from 'node:http';
 import type { EventSink, Events } from '@tidemark/kernel/tail';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { stillAllowed } from '../auth/guard.ts';
-import type { HttpResponse } from './answer.ts';
+import type { HttpResponse } from './response.ts';
 
 /** Whether `Accept` names server-sent events without excluding them. */
 export function wantsEvents({ headers }: FastifyRequest): boolean {

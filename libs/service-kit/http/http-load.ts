@@ -5,7 +5,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { BodyPace } from './body-pace.ts';
 import { type HttpBounds, httpServer, IDLE_MS_MIN, RETRY_AFTER_MS, Traffic } from './http-server.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
-import { UnreadAnswers } from './unread-answers.ts';
+import { UnreadResponses } from './unread-responses.ts';
 
 type Bound = 'connections' | 'requests' | 'pipelined' | 'bodies' | 'answers';
 
@@ -49,7 +49,7 @@ export class HttpLoad {
   /** The part of the bodies that is unproven. */
   readonly #unproven: ByteBudget;
   readonly #pace: BodyPace;
-  readonly #answers: UnreadAnswers;
+  readonly #answers: UnreadResponses;
   readonly #surplus = new WeakSet<Socket>();
   readonly #refused;
 
@@ -59,7 +59,7 @@ export class HttpLoad {
     this.#pace = new BodyPace(bounds, clock, sleeper);
     this.#bodies = new ByteBudget(bounds.bodiesBytesMax);
     this.#unproven = new ByteBudget(bounds.bodiesBytesMax / 2);
-    this.#answers = new UnreadAnswers(bounds);
+    this.#answers = new UnreadResponses(bounds);
     const held = () => ({ bodies: this.#bodies.held, answers: this.#answers.bytes });
     metrics.gaugesOf(
       'tidemark_http_held_bytes',

@@ -5,7 +5,7 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { Fault } from '@tidemark/kernel';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import 'reflect-metadata';
-import { json, send } from './answer.ts';
+import { json, send } from './response.ts';
 import { bodyOf } from './bodies.ts';
 import { createHttp } from './http.ts';
 import { createLog } from '../telemetry/log.ts';

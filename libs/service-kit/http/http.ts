@@ -5,10 +5,10 @@ import { NestFactory } from '@nestjs/core';
 import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { type HttpResponse, faultResponse, isWithheld, send, serialize } from './answer.ts';
+import { type HttpResponse, faultResponse, isWithheld, send, serialize } from './response.ts';
 import { challenged, LapsedCredentials } from '../auth/challenge.ts';
 import type { Guard } from '../auth/guard.ts';
-import { answerBeforeBody, askForBody, countBodies, readBodiesAsBytes, refuseEncoded } from './bodies.ts';
+import { respondBeforeBody, askForBody, countBodies, readBodiesAsBytes, refuseEncoded } from './bodies.ts';
 import { SlowBody } from './body-pace.ts';
 import { allowOrigin, type CorsOrigins, preflightResponse } from './cors.ts';
 import { retryLater, wantsEvents } from './events.ts';
@@ -295,7 +295,7 @@ function finalPayload(layer: HttpLayer, request: FastifyRequest, reply: FastifyR
     sent = replaced(reply, retryLater(reply));
   }
   if (!request.raw.complete) load.dropBody(request);
-  return answerBeforeBody(request, reply, sent, load.bounds.lingerMsMax);
+  return respondBeforeBody(request, reply, sent, load.bounds.lingerMsMax);
 }
 
 function asksForEvents({ eventRoutes = [] }: HttpOptions, request: FastifyRequest): boolean {

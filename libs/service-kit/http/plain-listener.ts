@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { HttpResponse } from './answer.ts';
+import type { HttpResponse } from './response.ts';
 import { clientErrorHandler, HTTP_BOUNDS, httpServer, Traffic } from './http-server.ts';
 import type { Address } from '../settings/settings.ts';
 

@@ -3,7 +3,7 @@ import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { type HealthCheck, ProbesModule, Readiness, reportWarnings } from './probes.ts';
 import 'reflect-metadata';
-import { json } from './answer.ts';
+import { json } from './response.ts';
 import { createHttp } from './http.ts';
 import { createLog } from '../telemetry/log.ts';
 import { Metrics } from '../telemetry/metrics.ts';

@@ -2,7 +2,7 @@ import { Controller, type DynamicModule, Get, Inject, Module, Res, type Type } f
 import { asFault, type Clock, type Logger, type Sleeper } from '@tidemark/kernel';
 import type { FastifyReply } from 'fastify';
 import type { Ready } from '@tidemark/wire/responses';
-import { type HttpResponse, json, send, publicText } from './answer.ts';
+import { type HttpResponse, json, send, publicText } from './response.ts';
 
 export interface Probes {
   live(): HttpResponse;

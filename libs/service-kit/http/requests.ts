@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { Fault, type FaultCode } from '@tidemark/kernel';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { HttpResponse } from './answer.ts';
+import type { HttpResponse } from './response.ts';
 
 /**
  * Normalises the target of a request, so that routes, access rules and metrics see one form of it: without scheme and

@@ -1,7 +1,7 @@
 import type { DynamicModule } from '@nestjs/common';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Runtime, type Tracer } from '@tidemark/kernel';
-import { type HttpResponse, faultResponse, json } from '../http/answer.ts';
+import { type HttpResponse, faultResponse, json } from '../http/response.ts';
 import type { Access } from '../auth/access.ts';
 import { guardOf, type Partitions } from '../auth/guard.ts';
 import { authRule, openAuthenticator, openDoorRule } from '../auth/settings.ts';

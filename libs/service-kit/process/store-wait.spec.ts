@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { faultResponse } from '../http/answer.ts';
+import { faultResponse } from '../http/response.ts';
 import { StoreWait } from './store-wait.ts';
 
 const AWAY = new Fault('unavailable', 'Postgres db:5432/t cannot be reached: unknown host name');

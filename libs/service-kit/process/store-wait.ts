@@ -9,7 +9,7 @@ import {
   type Runtime,
   STORE_UNREACHABLE,
 } from '@tidemark/kernel';
-import { type HttpResponse, json } from '../http/answer.ts';
+import { type HttpResponse, json } from '../http/response.ts';
 
 /**
  * Connects to a server or a shared file. While it is unavailable the attempt is repeated, so that the service outlives

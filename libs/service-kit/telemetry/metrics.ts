@@ -1,5 +1,5 @@
 import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
-import type { HttpResponse } from '../http/answer.ts';
+import type { HttpResponse } from '../http/response.ts';
 import { listenPlainly, type PlainListener } from '../http/plain-listener.ts';
 import type { Address } from '../settings/settings.ts';
 

@@ -3,7 +3,7 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { ManualTime } from '@tidemark/kernel/testing';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import 'reflect-metadata';
-import { json, send } from '../http/answer.ts';
+import { json, send } from '../http/response.ts';
 import { createHttp } from '../http/http.ts';
 import { createLog } from './log.ts';
 import { Metrics } from './metrics.ts';

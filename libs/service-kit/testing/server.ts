@@ -4,7 +4,7 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import type { Clock, Sleeper } from '@tidemark/kernel';
 import { until } from '@tidemark/kernel/testing';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { json, send, sendJson } from '../http/answer.ts';
+import { json, send, sendJson } from '../http/response.ts';
 import { bodyOf } from '../http/bodies.ts';
 import { createHttp, type HttpOptions, loadOf } from '../http/http.ts';
 import { createLog } from '../telemetry/log.ts';

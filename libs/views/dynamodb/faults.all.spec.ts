@@ -6,7 +6,7 @@ import {
   fail,
   first,
   leaveUnprocessed,
-  loseAnswer,
+  loseResponse,
   serverTests,
   startFaultProxy,
   throttle,
@@ -70,30 +70,30 @@ faultTest('OPS-6: what DynamoDB throttles is unavailable and not done', async ({
 
 faultTest('FLD-9: a write that nobody answered is unknown, and a repeat finds it done', async ({ views, proxy }) => {
   const unknown = { code: 'unavailable', outcome: 'unknown', retryAfterMs: 1000 };
-  proxy.add(loseAnswer(first(1, updates)));
+  proxy.add(loseResponse(first(1, updates)));
   await expect(views.apply(STREAM, 1, [change('a', 1)])).rejects.toMatchObject(unknown);
   await views.apply(STREAM, 1, [change('a', 1)]);
   expect(await bodyOf(views, 'a')).toBe('1');
-  proxy.add(loseAnswer(first(1, updates)));
+  proxy.add(loseResponse(first(1, updates)));
   await expect(views.saveMark(STREAM, 1, through(1n), 1, NONE)).rejects.toMatchObject(unknown);
   expect(await views.saveMark(STREAM, 1, through(1n), 1, NONE)).toBe('saved');
   expect((await views.mark(STREAM))?.version).toBe(2);
 });
 
 faultTest('FLD-5: a save whose answer is lost on its way is saved, once', async ({ repeating, proxy }) => {
-  proxy.add(loseAnswer(first(1, updates)));
+  proxy.add(loseResponse(first(1, updates)));
   expect(await repeating.saveMark(STREAM, 1, through(1n), 1, NONE)).toBe('saved');
   expect((await repeating.mark(STREAM))?.version).toBe(2);
 });
 
 faultTest('FLD-5: a first save whose answer is lost on its way is saved', async ({ repeating, proxy }) => {
-  proxy.add(loseAnswer(first(1, marks)));
+  proxy.add(loseResponse(first(1, marks)));
   expect(await repeating.saveMark('new', 1, through(1n), 0, NONE)).toBe('saved');
 });
 
 faultTest('FLD-7: a switch whose answer is lost on its way is switched', async ({ repeating, proxy }) => {
   await repeating.startBuild(STREAM, NONE);
-  proxy.add(loseAnswer(first(1, updates)));
+  proxy.add(loseResponse(first(1, updates)));
   expect(await repeating.switchTo(STREAM, 2)).toBe('switched');
   expect((await repeating.mark(STREAM))?.epoch).toBe(2);
 });
@@ -101,7 +101,7 @@ faultTest('FLD-7: a switch whose answer is lost on its way is switched', async (
 faultTest(
   'FLD-7: a build whose answer is lost on its way is there to be gone on with',
   async ({ repeating, proxy }) => {
-    proxy.add(loseAnswer(first(1, marks)));
+    proxy.add(loseResponse(first(1, marks)));
     expect(await repeating.startBuild(STREAM, NONE)).toBe('conflict');
     expect(await repeating.build(STREAM)).toMatchObject({ epoch: 2, version: 1 });
   },

@@ -1,7 +1,7 @@
 import type { PostgresConnection, Statement } from '@tidemark/driver/postgres';
 import { FIRST_EPOCH, type StoredMark, type Views, startOfEpoch } from '../port.ts';
 import { type MarkTuple, markCells, toMark, toMarkRow } from '../rows.ts';
-import { type StandingRow, standingsQuery, toStanding } from '../sql-standings.ts';
+import { type ViewStateRow, viewStatesQuery, toViewState } from '../sql-view-states.ts';
 import { RetiredRows } from './retired-rows.ts';
 import { assertStorableStream, cutAtNul, isStorable } from './schema.ts';
 
@@ -18,9 +18,9 @@ const REPLACE = `
   WHERE stream = $7 AND epoch = $8 AND version = $9 AND role <> 'left' RETURNING epoch`;
 
 const TABLES = { marks: 'view_marks', cells: 'view_cells', parked: 'view_parked' };
-const FIRST_PAGE = standingsQuery(TABLES, 'ORDER BY stream LIMIT $1');
-const NEXT_PAGE = standingsQuery(TABLES, 'AND stream > $2 ORDER BY stream LIMIT $1');
-const NAMED = standingsQuery(TABLES, 'AND stream = ANY ($1::text[])');
+const FIRST_PAGE = viewStatesQuery(TABLES, 'ORDER BY stream LIMIT $1');
+const NEXT_PAGE = viewStatesQuery(TABLES, 'AND stream > $2 ORDER BY stream LIMIT $1');
+const NAMED = viewStatesQuery(TABLES, 'AND stream = ANY ($1::text[])');
 
 export function postgresMarks(
   connection: PostgresConnection,
@@ -46,11 +46,11 @@ export function postgresMarks(
     async marks(after, limit) {
       const page =
         after === null ? { text: FIRST_PAGE, values: [limit] } : { text: NEXT_PAGE, values: [limit, cutAtNul(after)] };
-      return (await connection.read<StandingRow>(page)).map(toStanding);
+      return (await connection.read<ViewStateRow>(page)).map(toViewState);
     },
     async marksOf(streams) {
       const values = [streams.filter((stream) => isStorable(stream))];
-      return (await connection.read<StandingRow>({ text: NAMED, values })).map(toStanding);
+      return (await connection.read<ViewStateRow>({ text: NAMED, values })).map(toViewState);
     },
   };
 }

@@ -2,7 +2,7 @@ import type { Handle } from '@tidemark/driver/sqlite';
 import { assertStream } from '../changes.ts';
 import { FIRST_EPOCH, startOfEpoch } from '../port.ts';
 import { type EpochRow, type MarkRow, markCells, retiredEpochs, toMark } from '../rows.ts';
-import { type StandingRow, standingsQuery, toStanding } from '../sql-standings.ts';
+import { type ViewStateRow, viewStatesQuery, toViewState } from '../sql-view-states.ts';
 import type { Sync } from './sync.ts';
 
 const COLUMNS = 'stream, epoch, version, folded_through, floor, ahead, holes, skipped, revisions';
@@ -25,7 +25,7 @@ export function prepareMarks(handle: Handle): Sync<'mark' | 'build' | 'saveMark'
   const shown = select(`stream = ? AND role = 'shown'`);
   const build = select(`stream = ? AND role = 'build'`);
   const standings = (which: string) =>
-    handle.prepare<unknown[], StandingRow>(standingsQuery(TABLES, which)).raw().safeIntegers();
+    handle.prepare<unknown[], ViewStateRow>(viewStatesQuery(TABLES, which)).raw().safeIntegers();
   const first = standings('ORDER BY stream LIMIT ?');
   const above = standings('AND stream > ? ORDER BY stream LIMIT ?');
   const named = standings('AND stream = ?');
@@ -45,8 +45,9 @@ export function prepareMarks(handle: Handle): Sync<'mark' | 'build' | 'saveMark'
       const { changes } = expectedVersion === 0 ? insert.run(...cells) : replace.run(...cells, expectedVersion);
       return changes === 1 ? 'saved' : 'conflict';
     },
-    marks: (after, limit) => Array.from(after === null ? first.all(limit) : above.all(after, limit), toStanding),
-    marksOf: (streams) => streams.flatMap((stream) => (stream.isWellFormed() ? named.all(stream) : [])).map(toStanding),
+    marks: (after, limit) => Array.from(after === null ? first.all(limit) : above.all(after, limit), toViewState),
+    marksOf: (streams) =>
+      streams.flatMap((stream) => (stream.isWellFormed() ? named.all(stream) : [])).map(toViewState),
   };
 }
 

@@ -27,7 +27,7 @@ export function* lagging({ worker }: Facts): Iterable<Trouble> {
 const BACKLOG_OPS = 10_000n;
 
 /** Finds through any worker what only the stream's own worker reports as stuck, or as a failing feed. */
-export function* standingStill({ stalls, streams }: Facts): Iterable<Trouble> {
+export function* stalledStreams({ stalls, streams }: Facts): Iterable<Trouble> {
   const backlog = (streams ?? []).reduce((sum, { lag }) => sum + (lag ?? 0n), 0n);
   const inLog = 'the log or /readyz of its fold-worker has the reason; this ends when its watermark moves';
   for (const { stream, waiting } of stalls ?? []) {

@@ -42,7 +42,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'queues', alert: 'TidemarkDeadLetters', find: queues.deadLetters },
   { area: 'fold', alert: 'TidemarkFoldIdle', find: fold.cutOffFromLog },
   { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.lagging },
-  { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.standingStill },
+  { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.stalledStreams },
   { area: 'fold', alert: 'TidemarkOpsNotFolded', find: fold.notFolded },
   { area: 'fold', alert: 'TidemarkOpsParked', find: fold.parkedOps },
   { area: 'fold', alert: 'TidemarkServiceWarning', find: fold.wrongTotals },

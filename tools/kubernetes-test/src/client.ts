@@ -16,7 +16,7 @@ import {
 import { Recorder, type Traffic } from './recorder.ts';
 
 /** What the client inside the cluster does when a line on its standard input says so, and what it answers. */
-export interface Answers {
+export interface CommandResults {
   /** Plays the demo of `npm start -- --demo`. */
   demo: { readonly code: number };
   /** Posts many events as fast as they are taken, and waits until they are folded. */
@@ -34,7 +34,7 @@ export interface Answers {
 export type Demo = (urls: Readonly<Record<'relay' | 'ingest' | 'fold', string>>) => Promise<number>;
 
 /** Begins the line of an answer; what the demo says stands between. */
-export const ANSWER = '@answer ';
+export const RESULT_PREFIX = '@answer ';
 /** Required with the preset postgres, and ignored with the others. */
 export const AUTHORIZATION = 'Bearer token-of-the-cluster-test';
 const DEMO_RECORDS = 1000;
@@ -84,13 +84,13 @@ class Client {
     return { ...world, url: FRONT, fetch: frontFetch(() => [url], this.#recorder.around(world.fetch)), retry };
   }
 
-  async demo(): Promise<Answers['demo']> {
+  async demo(): Promise<CommandResults['demo']> {
     const code = await this.#demo(this.#urls);
     await addDemo(this.#outside, this.#ledger);
     return { code: this.#ledger.size === DEMO_RECORDS ? code : 1 };
   }
 
-  async measure(): Promise<Answers['measure']> {
+  async measure(): Promise<CommandResults['measure']> {
     const startedMs = performance.now();
     const { ingest } = this.#outside.clients;
     const posters = Array.from({ length: MEASURED.posters }, async (_, poster) => {
@@ -107,7 +107,7 @@ class Client {
     return { events: MEASURED.posters * MEASURED.posts * MEASURED.records, seconds };
   }
 
-  start(): Promise<Answers['start']> {
+  start(): Promise<CommandResults['start']> {
     for (const stream of ['0.events', 'load.0'])
       for (const way of ['tail', 'events'] as const) this.#readers.push({ stream, way, opIds: [] });
     this.#recorder.report();
@@ -122,7 +122,7 @@ class Client {
       for (const { opId } of ops) opIds.push(opId);
   }
 
-  async moves(): Promise<Answers['moves']> {
+  async moves(): Promise<CommandResults['moves']> {
     const counts = () => [
       ...this.#load.rounds.map((rounds, at) => [`writer ${at}`, rounds] as const),
       ...this.#readers.map(({ stream, way, opIds }) => [`${way} of ${stream}`, opIds.length] as const),
@@ -134,11 +134,11 @@ class Client {
     return { stuck: stuck() };
   }
 
-  report(): Promise<Answers['report']> {
+  report(): Promise<CommandResults['report']> {
     return Promise.resolve({ ...this.#recorder.report(), accepted: this.#load.accepted });
   }
 
-  async finish(): Promise<Answers['finish']> {
+  async finish(): Promise<CommandResults['finish']> {
     this.#load.enough();
     await Promise.race([this.#running, this.#load.reached(Infinity)]);
     await intakeDone(this.#outside);
@@ -181,5 +181,5 @@ export async function serveClient(demo: Demo): Promise<void> {
     send(input, { ...init, headers: [...new Headers(init?.headers), ['authorization', AUTHORIZATION]] });
   const client = new Client({ relay, ingest, fold }, demo, PACE === 'light' ? PACE : 'usual');
   for await (const line of createInterface({ input: process.stdin }))
-    process.stdout.write(`\n${ANSWER}${JSON.stringify(await client[line as keyof Answers]())}\n`);
+    process.stdout.write(`\n${RESULT_PREFIX}${JSON.stringify(await client[line as keyof CommandResults]())}\n`);
 }

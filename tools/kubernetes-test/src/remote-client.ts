@@ -1,6 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { ANSWER, type Answers } from './client.ts';
+import { RESULT_PREFIX, type CommandResults } from './client.ts';
 import type { Cluster } from './cluster.ts';
 
 /** The client inside the cluster, spoken to through `kubectl exec`. */
@@ -20,12 +20,12 @@ export class RemoteClient {
     this.#say = say;
   }
 
-  async ask<K extends keyof Answers>(what: K): Promise<Answers[K]> {
+  async ask<K extends keyof CommandResults>(what: K): Promise<CommandResults[K]> {
     this.#child.stdin?.write(`${what}\n`);
     for (;;) {
       const { value, done } = await this.#lines.next();
       if (done === true) throw new Error(`the client in the cluster ended before it answered ${what}`);
-      if (value.startsWith(ANSWER)) return JSON.parse(value.slice(ANSWER.length)) as Answers[K];
+      if (value.startsWith(RESULT_PREFIX)) return JSON.parse(value.slice(RESULT_PREFIX.length)) as CommandResults[K];
       if (value !== '') this.#say(`  ${value}`);
     }
   }

@@ -23,7 +23,7 @@ import {
   hold,
   leaveUnprocessed,
   limitWriteUnits,
-  loseAnswer,
+  loseResponse,
   throttle,
 } from './fault-rules.ts';
 import { serverTests } from './testing.ts';
@@ -135,7 +135,7 @@ proxied('any error of DynamoDB can be answered', async ({ proxy, put, transact }
 });
 
 proxied('a lost answer says nothing of what was stored', async ({ proxy, put, transact, has }) => {
-  proxy.add(loseAnswer(callsOf('TransactWriteItems')));
+  proxy.add(loseResponse(callsOf('TransactWriteItems')));
   await expect(transact(put('a'))).rejects.toThrow();
   expect(await has('a')).toBe(true);
 });

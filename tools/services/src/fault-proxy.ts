@@ -6,7 +6,7 @@ import { accessDenied, deniedAction, rightFor } from './policies.ts';
 import { WriteUnits } from './write-units.ts';
 
 /** What a caller gets: an answer, or a connection that ends without one. */
-export type Answer =
+export type ProxyResponse =
   | {
       readonly kind: 'answer';
       readonly status: number;
@@ -15,10 +15,10 @@ export type Answer =
   | { readonly kind: 'lost' };
 
 /** Goes on with the next rule, and in the end to the stand-in. */
-export type Forward = (call: Call) => Promise<Answer>;
+export type Forward = (call: Call) => Promise<ProxyResponse>;
 
 /** Sees every call on its way, and may answer it, change it, keep it, or forward it and change the answer. */
-export type Rule = (call: Call, forward: Forward) => Promise<Answer>;
+export type Rule = (call: Call, forward: Forward) => Promise<ProxyResponse>;
 
 /** What went through since the last look. */
 export interface Traffic {
@@ -126,13 +126,13 @@ function add(counts: Record<string, number>, name: string, by: number): void {
   counts[name] = (counts[name] ?? 0) + by;
 }
 
-function reply(response: ServerResponse, answer: Answer): void {
+function reply(response: ServerResponse, answer: ProxyResponse): void {
   if (answer.kind === 'lost') return void response.destroy();
   response.writeHead(answer.status, { 'content-type': 'application/x-amz-json-1.0' });
   response.end(answer.body);
 }
 
-async function sendOn(target: string, agent: Agent, from: IncomingMessage, body: Uint8Array): Promise<Answer> {
+async function sendOn(target: string, agent: Agent, from: IncomingMessage, body: Uint8Array): Promise<ProxyResponse> {
   const { connection: _, ...headers } = from.headers;
   const asked = request(new URL(from.url ?? '/', target), {
     agent,

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Call, callOf } from './dynamodb-call.ts';
-import type { Answer, Rule } from './fault-proxy.ts';
+import type { ProxyResponse, Rule } from './fault-proxy.ts';
 import { accessDenied } from './policies.ts';
 
 export type Match = (call: Call) => boolean;
@@ -72,7 +72,7 @@ export function limitWriteUnits(perSecond: number, partitionKey: string): Rule {
 }
 
 /** DynamoDB did what was asked, and nobody hears of it. */
-export function loseAnswer(match: Match): Rule {
+export function loseResponse(match: Match): Rule {
   return async (call, forward) => {
     if (!match(call)) return forward(call);
     await forward(call);
@@ -158,12 +158,12 @@ type BatchOfTable = readonly unknown[] | { readonly Keys: readonly unknown[] };
 
 const API = 'com.amazonaws.dynamodb.v20120810#';
 
-function throttled(call: Call): Answer {
+function throttled(call: Call): ProxyResponse {
   if (call.isTransaction) return cancelled(call.actions.map((_, i) => (i === 0 ? 'ThrottlingError' : 'None')));
   return failure(`${API}ProvisionedThroughputExceededException`, { message: 'The level of throughput was exceeded.' });
 }
 
-function cancelled(codes: readonly string[]): Answer {
+function cancelled(codes: readonly string[]): ProxyResponse {
   const list = codes.join(', ');
   return failure(`${API}TransactionCanceledException`, {
     Message: `Transaction cancelled, please refer cancellation reasons for specific reasons [${list}]`,
@@ -171,10 +171,10 @@ function cancelled(codes: readonly string[]): Answer {
   });
 }
 
-function failure(type: string, body: Readonly<Record<string, unknown>>, status = 400): Answer {
+function failure(type: string, body: Readonly<Record<string, unknown>>, status = 400): ProxyResponse {
   return { kind: 'answer', status, body: Buffer.from(JSON.stringify({ __type: type, ...body })) };
 }
 
-function ok(body: Readonly<Record<string, unknown>>): Answer {
+function ok(body: Readonly<Record<string, unknown>>): ProxyResponse {
   return { kind: 'answer', status: 200, body: Buffer.from(JSON.stringify(body)) };
 }

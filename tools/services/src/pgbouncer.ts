@@ -2,7 +2,7 @@ import { chown, copyFile, readdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { systemPackage } from './debian.ts';
 import { OwnFolder } from './own-folder.ts';
-import { type Owner, answers, unprivileged } from './postgres.ts';
+import { type Owner, pingPostgres, unprivileged } from './postgres.ts';
 import { onPath } from './programs.ts';
 import { type Server, startOnFreePort } from './server.ts';
 
@@ -36,7 +36,7 @@ function start(folder: OwnFolder, owner: Owner | undefined, program: string, ups
       owner,
       stopSignal: 'SIGINT',
       dropSignal: 'SIGKILL',
-      answers: () => answers(endpoint),
+      answers: () => pingPostgres(endpoint),
     };
   });
 }

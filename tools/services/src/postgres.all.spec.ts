@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import pg from 'pg';
-import { answers } from './postgres.ts';
+import { pingPostgres } from './postgres.ts';
 import { descendantsOf, isAlive, type ProcessEntry } from './process-tree.ts';
 import { serverTests, startedHere } from './testing.ts';
 
@@ -64,5 +64,5 @@ postgresTest('Postgres starts again after kill -9 although a backend could not e
     if (isAlive(backend)) process.kill(pid, 'SIGKILL');
     await client.end().catch(() => {});
   }
-  await answers(postgres.endpoint);
+  await pingPostgres(postgres.endpoint);
 });

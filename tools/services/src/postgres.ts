@@ -85,7 +85,7 @@ async function start(
     owner,
     stopSignal: 'SIGINT', // "fast": does not wait for clients to leave
     dropSignal: 'SIGQUIT', // "immediate", yet removes its shared memory, which SIGKILL leaves
-    answers: () => answers(url(port)),
+    answers: () => pingPostgres(url(port)),
   }));
 }
 
@@ -138,7 +138,7 @@ export async function unprivileged(): Promise<Owner | undefined> {
   return { uid: Number(await run('id', ['-u', 'nobody'])), gid: Number(await run('id', ['-g', 'nobody'])) };
 }
 
-export async function answers(connectionString: string): Promise<void> {
+export async function pingPostgres(connectionString: string): Promise<void> {
   const { default: pg } = await import('pg');
   const client = new pg.Client({ connectionString, connectionTimeoutMillis: 1000 });
   client.on('error', () => {});

@@ -24,7 +24,7 @@ import {
 } from '../health/findings.ts';
 import { growthNotes } from '../health/growth.ts';
 import { otherLog } from '../start/start-rules.ts';
-import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
+import { DAMAGE_FIXES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { serviceEnv } from '../start/supervisor.ts';
 import { NEW_CONNECTION, readReplicas } from '../health/replicas.ts';
 import { survey } from '../health/survey.ts';
@@ -212,7 +212,7 @@ function checkFolder(given: string): Finding {
 async function checkFile({ store, file }: StoreFile): Promise<Finding> {
   try {
     const damage = await damageOf(file, 'schema');
-    if (damage !== null) return error('stores', damage.problem, DAMAGE_CURES[store]);
+    if (damage !== null) return error('stores', damage.problem, DAMAGE_FIXES[store]);
     return ok('stores', `${file} opens; tidemark log verify reads all of it`);
   } catch (thrown) {
     return skipped('stores', `${file} was not checked: ${messageOf(thrown)}`, 'run this as the user of the services');

@@ -3,7 +3,7 @@ import { type Api, segment } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { sayCsv } from '../reading/csv.ts';
-import { Doubts, kindsOf, sayWhatExists, someOf } from '../reading/notes.ts';
+import { DocumentWarnings, kindsOf, sayWhatExists, someOf } from '../reading/notes.ts';
 import { listRoute, type Page, pageOf, pageOfOne, seqOf, type Source, topicOf } from '../reading/pages.ts';
 import { printerOf } from '../reading/printer.ts';
 import { type Row, shownRowOf } from '../reading/rows.ts';
@@ -84,7 +84,7 @@ function waitOf(call: Call): URLSearchParams {
 async function show(call: Call, source: Source, id: string): Promise<void> {
   const { api, stream } = source;
   const answer = await api.send('GET', `${listRoute(source)}/${segment(id)}?${waitOf(call)}`);
-  const doubts = new Doubts(source, { hasWaited: call.flags.has('wait') });
+  const doubts = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
   doubts.warn(answer.headers.get('tidemark-warning'));
   if (answer.status === 404) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
   const page = pageOfOne(api, answer);
@@ -140,7 +140,7 @@ class Listing {
   count = 0;
   readonly #call: Call;
   readonly #source: Source;
-  readonly #doubts: Doubts;
+  readonly #doubts: DocumentWarnings;
   #after: string | null;
   /** The watermark of the first page, which is the lowest. */
   #foldedThrough: bigint | undefined;
@@ -153,7 +153,7 @@ class Listing {
   constructor(call: Call, source: Source) {
     this.#call = call;
     this.#source = source;
-    this.#doubts = new Doubts(source, { hasWaited: call.flags.has('wait') });
+    this.#doubts = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
     this.#after = call.values.after ?? null;
   }
 

@@ -14,7 +14,7 @@ export interface FileDamage {
   readonly canBeOpened: boolean;
 }
 
-export const DAMAGE_CURES: Readonly<Record<StoreFile['store'], string>> = {
+export const DAMAGE_FIXES: Readonly<Record<StoreFile['store'], string>> = {
   log: 'stop the services and restore a backup',
   queue:
     'stop the services and restore a backup, or remove the file, run tidemark restore --in-place so that ingest forgets its ids, and send its events again',

@@ -20,7 +20,7 @@ import { refuseForeignWal } from '@tidemark/stores/foreign-wal';
 import { awaitsTimeline, type SeqRange, type StoredMark, type Views } from '@tidemark/views';
 import { opTextBytes, parsePartitionName } from '@tidemark/wire';
 import { type Call, wholeOption } from '../kit/command.ts';
-import { DAMAGE_CURES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
+import { DAMAGE_FIXES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { complain, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 import { reducersOf } from './reducers.ts';
 import { NOT_CHECKED, Summary } from './verify-summary.ts';
@@ -80,7 +80,7 @@ async function checkFiles({ args }: Call, sum: Summary, report: Progress): Promi
     try {
       const damage = await damageOf(file, args.length === 0 ? 'pages' : 'schema');
       if (damage === null) continue;
-      sum.found(`${damage.problem}: ${DAMAGE_CURES[store]}`);
+      sum.found(`${damage.problem}: ${DAMAGE_FIXES[store]}`);
       failed.set(store, damage.canBeOpened ? 'doubted' : 'unusable');
     } catch (error) {
       sum.notChecked(file, error);

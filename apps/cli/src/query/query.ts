@@ -9,7 +9,7 @@ import { retrying } from '../kit/retrying-api.ts';
 import { complain, EXIT, flush, sayAll, sayRaw, usage, withProgress } from '../kit/terminal.ts';
 import { csvCell } from '../reading/csv.ts';
 import { Grid } from '../reading/grid.ts';
-import { Doubts } from '../reading/notes.ts';
+import { DocumentWarnings } from '../reading/notes.ts';
 import { bodyOf, type Source, topicOf } from '../reading/pages.ts';
 import { cellsOf, Columns } from '../reading/rows.ts';
 import { Stall } from '../kit/queue.ts';
@@ -81,7 +81,10 @@ async function run(call: Call): Promise<number> {
   const { body } = result;
   const warnings = [...(unstored?.warnings ?? []), ...warningsIn(result)];
   // The rows are printed, so optional notes are not worth a retry.
-  const doubts = new Doubts({ ...source, api: target.api('fold') }, { isTotal: true, hasWaited: apis !== null });
+  const doubts = new DocumentWarnings(
+    { ...source, api: target.api('fold') },
+    { isTotal: true, hasWaited: apis !== null },
+  );
   if (!isStrict) for (const { message } of warnings) doubts.warn(message);
   // A customer's token gets no seqs.
   if (body.folded_through !== undefined) {

@@ -5,7 +5,7 @@ import { JsonObject, parseField, readJson, readTime, writeJson } from '@tidemark
 import { segment, streamRoute } from '../kit/api.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
 import { complain, EXIT, flush, messageOf, Problem, say, sayJson, usage } from '../kit/terminal.ts';
-import { Doubts, kindsOf, sayWhatExists } from './notes.ts';
+import { DocumentWarnings, kindsOf, sayWhatExists } from './notes.ts';
 import { type Document, listRoute, type Page, pageOf, pageOfOne, recordOf, type Source, totalOf } from './pages.ts';
 import { printerOf } from './printer.ts';
 import { pointerTo } from './rows.ts';
@@ -22,7 +22,7 @@ export async function follow(call: Call, source: Source, id: string | undefined,
   const { api, stream, kind } = source;
   const meets = filterOf(source, call.values.where);
   const shown = new Shown((document) => (id === undefined || document.id === id) && meets(document));
-  const [print, doubts] = [printerOf(call, source), new Doubts(source)];
+  const [print, doubts] = [printerOf(call, source), new DocumentWarnings(source)];
   // Waits for --min-seq, reports a wrong address at once, and tells why a filter finds nothing.
   const query = new URLSearchParams([...wait, ['limit', '1']]);
   if (call.values.where !== undefined) query.set('where', call.values.where);

@@ -51,8 +51,8 @@ export async function sayWhatExists(
   else complain(`${stream} has no documents${streams ? `; ${await otherStreams(api, stream)}` : ''}`);
 }
 
-/** Collects the doubts about the documents that pass it. */
-export class Doubts {
+/** Collects the warnings about the documents that pass it. */
+export class DocumentWarnings {
   readonly #source: Source;
   /** The number of amounts that the totals could not read, by member. */
   readonly #unreadable = new Map<string, bigint>();

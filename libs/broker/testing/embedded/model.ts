@@ -9,7 +9,7 @@ const STEPS = 120;
 const NAMES = ['worker', 'audit', 'late'];
 const OPTIONS = { duplicateWindowMs: 20_000 };
 
-export async function answersAsModel(queue: SpecQueue, seed: number): Promise<void> {
+export async function compareWithModel(queue: SpecQueue, seed: number): Promise<void> {
   const { time } = queue;
   const shared = new MemoryQueues(time);
   const model = new Side(async () => new MemoryBroker({ clock: time, sleeper: time, ...OPTIONS }, shared));

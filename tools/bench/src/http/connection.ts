@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 
-export interface Answer {
+export interface RawResponse {
   readonly status: number;
   readonly head: string;
   readonly body: Buffer;
@@ -17,7 +17,7 @@ export class Connection {
   #head = '';
   #body: Buffer | undefined;
   #bodyBytes = 0;
-  #waiting: { resolve: (answer: Answer) => void; reject: (error: Error) => void } | undefined;
+  #waiting: { resolve: (answer: RawResponse) => void; reject: (error: Error) => void } | undefined;
 
   private constructor(socket: Socket, host: string) {
     this.#socket = socket;
@@ -35,14 +35,14 @@ export class Connection {
     return new Connection(socket, host);
   }
 
-  post(place: string, body: string, type = 'application/json', headerLines = ''): Promise<Answer> {
+  post(place: string, body: string, type = 'application/json', headerLines = ''): Promise<RawResponse> {
     const length = Buffer.byteLength(body);
     return this.#ask(
       `POST ${place} HTTP/1.1\r\nhost: ${this.#host}\r\ncontent-type: ${type}\r\ncontent-length: ${length}\r\n${headerLines}\r\n${body}`,
     );
   }
 
-  get(place: string): Promise<Answer> {
+  get(place: string): Promise<RawResponse> {
     return this.#ask(`GET ${place} HTTP/1.1\r\nhost: ${this.#host}\r\n\r\n`);
   }
 
@@ -50,7 +50,7 @@ export class Connection {
     this.#socket.destroy();
   }
 
-  #ask(text: string): Promise<Answer> {
+  #ask(text: string): Promise<RawResponse> {
     return new Promise((resolve, reject) => {
       // A server closes a connection on which nothing was asked for a while; then nothing would ever come.
       if (this.#socket.destroyed || this.#socket.readableEnded) return reject(new Error('the connection was closed'));

@@ -14,7 +14,7 @@ import {
   fail,
   first,
   hold,
-  loseAnswer,
+  loseResponse,
   serverTests,
   startFaultProxy,
 } from '@tidemark/tools-services/testing';
@@ -238,7 +238,7 @@ relayTest(
 
 relayTest('D1, RLY-5: a transaction whose answer is lost is answered as it was stored', async ({ relay, proxy }) => {
   await pushIds(relay, 'lost', 'a');
-  proxy.add(loseAnswer(first(1, transactions)));
+  proxy.add(loseResponse(first(1, transactions)));
   expect(told(await pushIds(relay, 'lost', 'b', 'c'))).toEqual([200, null, '3']);
   expect(told(await pushIds(relay, 'lost', 'c'))).toEqual([200, null, '3']);
   expect(await pull(relay, 'lost')).toEqual(['a', 'b', 'c']);

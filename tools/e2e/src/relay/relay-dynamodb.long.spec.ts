@@ -11,7 +11,7 @@ import {
   first,
   forgetTokens,
   hold,
-  loseAnswer,
+  loseResponse,
   serverTests,
   startFaultProxy,
   throttle,
@@ -73,11 +73,11 @@ for (const opsMax of ['49', '1'])
         try {
           if (tokens === 'ignored') proxy.add(forgetTokens());
           // Rates that no call meets three times in a row, after which the SDK gives up.
-          proxy.add(loseAnswer(every(23, writes)));
+          proxy.add(loseResponse(every(23, writes)));
           proxy.add(cancel(every(11, writes), ['TransactionConflict']));
           proxy.add(throttle(every(29, writes)));
           proxy.add(throttle(every(31, reads)));
-          proxy.add(loseAnswer(every(37, reads)));
+          proxy.add(loseResponse(every(37, reads)));
           proxy.add(delay(5, every(3, writes)));
           await runSharingSuite({
             ...(await dynamodbEnv(endpoint, proxy.endpoint)),

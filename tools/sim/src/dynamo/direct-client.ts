@@ -1,5 +1,5 @@
 import type { DynamoClient } from '@tidemark/op-store/dynamodb';
-import type { Answer } from './request.ts';
+import type { SimResponse } from './request.ts';
 import type { SimDynamo } from './sim-dynamo.ts';
 import { calm } from './weather.ts';
 
@@ -11,7 +11,7 @@ export function directClient(dynamo: SimDynamo): DynamoClient {
   const send = (command: { readonly input: object }): Promise<unknown> => {
     const operation = command.constructor.name.replace(/Command$/, '');
     const { weather } = dynamo;
-    let answer: Answer | undefined;
+    let answer: SimResponse | undefined;
     dynamo.weather = calm;
     const input = { ...command.input };
     dynamo.receive({

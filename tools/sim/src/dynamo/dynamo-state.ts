@@ -2,7 +2,7 @@ import type { Scheduler } from '../scheduler/scheduler.ts';
 import type { Anomalies } from './anomalies.ts';
 import type { Capacity } from './capacity.ts';
 import type { Database } from './database.ts';
-import type { Answer, Request } from './request.ts';
+import type { SimResponse, Request } from './request.ts';
 import type { Tokens } from './tokens.ts';
 import type { Weather } from './weather.ts';
 
@@ -39,5 +39,5 @@ export interface DynamoState {
   readonly weather: Weather;
   readonly pageBytesMax: number;
   misfortune(probability: number): boolean;
-  answerWrite(request: Request, answer: Answer): void;
+  answerWrite(request: Request, answer: SimResponse): void;
 }

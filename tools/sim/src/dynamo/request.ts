@@ -11,18 +11,18 @@ export interface Request {
   readonly from: string;
   /** Nobody waits for the answer any more: the caller gave up, or is gone. */
   readonly abandoned: () => boolean;
-  readonly reply: (answer: Answer) => void;
+  readonly reply: (answer: SimResponse) => void;
 }
 
-export type Answer =
+export type SimResponse =
   | { readonly kind: 'output'; readonly output: Record<string, unknown> }
   | { readonly kind: 'error'; readonly error: Error };
 
-export const output = (value: Record<string, unknown>): Answer => ({
+export const output = (value: Record<string, unknown>): SimResponse => ({
   kind: 'output',
   output: { ...value, $metadata: {} },
 });
-export const failure = (error: unknown): Answer => ({ kind: 'error', error: error as Error });
+export const failure = (error: unknown): SimResponse => ({ kind: 'error', error: error as Error });
 
 /** The simulator is strict: an input that it does not know might mean something to DynamoDB. */
 export function onlyKnown(input: Record<string, unknown>, known: ReadonlySet<string>): void {
@@ -32,7 +32,7 @@ export function onlyKnown(input: Record<string, unknown>, known: ReadonlySet<str
 }
 
 /** What an actor hears of an answer, as a text that is equal for equal answers; see itemText. */
-export function answerText(answer: Answer): string {
+export function responseText(answer: SimResponse): string {
   if (answer.kind === 'error') {
     const { name, CancellationReasons = [] } = answer.error as Error & {
       CancellationReasons?: readonly CancellationReason[];

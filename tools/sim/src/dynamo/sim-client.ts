@@ -1,7 +1,7 @@
 import type { DynamoClient } from '@tidemark/op-store/dynamodb';
 import type { SimProcess } from '../scheduler/sim-process.ts';
 import type { SimEvent } from '../scheduler/event-queue.ts';
-import { type Answer, type Request, answerText } from './request.ts';
+import { type SimResponse, type Request, responseText } from './request.ts';
 import type { SimDynamo } from './sim-dynamo.ts';
 
 /** As connectDynamodb sets the SDK: the bound of one attempt, and how many there are. */
@@ -141,13 +141,13 @@ class Call {
     });
   }
 
-  #request(reply: (answer: Answer) => void): Request {
+  #request(reply: (answer: SimResponse) => void): Request {
     const abandoned = () => this.#settled || !this.#process.alive;
     const from = this.#process.name;
     return { operation: this.#operation, input: this.#input, name: this.#name, from, abandoned, reply };
   }
 
-  #take(answer: Answer): void {
+  #take(answer: SimResponse): void {
     if (this.#settled) return;
     if (this.#bound !== undefined) this.#bound.cancelled = true;
     if (answer.kind === 'output') {
@@ -169,10 +169,10 @@ class Call {
     this.#end({ kind: 'error', error }, () => this.#settle.reject(error));
   }
 
-  #end(answer: Answer, settle: () => void): void {
+  #end(answer: SimResponse, settle: () => void): void {
     this.#settled = true;
     if (!this.#process.alive) return;
-    this.#process.hear(() => `${this.#name} ${answerText(answer)}`);
+    this.#process.hear(() => `${this.#name} ${responseText(answer)}`);
     settle();
   }
 }

@@ -5,7 +5,7 @@ import { Database } from './database.ts';
 import { type DynamoState, type Liberties, noLiberties } from './dynamo-state.ts';
 import { DynamoError } from './errors.ts';
 import { batchGetItem, getItem, transactGetItems } from './reads.ts';
-import { type Answer, type Request, failure } from './request.ts';
+import { type SimResponse, type Request, failure } from './request.ts';
 import { plainBatch, plainGet, plainGets, plainQuery, plainScan } from './plain-reads.ts';
 import { type PlainKey, PlainTable } from './plain-table.ts';
 import { plainTransaction, plainWrite } from './plain-writes.ts';
@@ -70,7 +70,7 @@ export class SimDynamo implements DynamoState {
   }
 
   /** The reply of a write, which may be lost or turned into an error that says nothing. */
-  answerWrite(request: Request, answer: Answer): void {
+  answerWrite(request: Request, answer: SimResponse): void {
     if (this.misfortune(this.weather.lostAnswer)) this.anomalies.lostAnswer++;
     else if (this.misfortune(this.weather.serverError)) request.reply(failure(serverError()));
     else request.reply(answer);

@@ -16,7 +16,7 @@ const RESPELL = 'correct it in the table file, and raise "revision"';
  * Signs in the documents of a total that it does not measure what its author meant, each with the member and the cure.
  * `isAll`: the total has no other documents.
  */
-export function doubtsAbout(total: Total, documents: readonly MergedDocument[], isAll: boolean): string[] {
+export function findWarnings(total: Total, documents: readonly MergedDocument[], isAll: boolean): string[] {
   const { where } = total.rule;
   if (documents.length === 0) {
     const fields =

@@ -1,6 +1,6 @@
 /**
  * Fold-workers in processes of their own divide the streams of one Postgres.
- * libs/fold/worker/division.spec.ts has the rules.
+ * libs/fold/worker/work-sharing.spec.ts has the rules.
  */
 import { until } from '@tidemark/kernel/testing';
 import { someOps } from '@tidemark/op-store/testing';

@@ -1,7 +1,7 @@
 import type { FastifyReply } from 'fastify';
 import { DISK_FULL, type Fault, type FaultCode, INTERNAL_ERROR, SERVICE_DENIED } from '@tidemark/kernel';
 
-/** An HTTP answer as a value. An empty body is sent as no body. */
+/** An HTTP response as a value. An empty body is sent as no body. */
 export interface HttpResponse {
   readonly status: number;
   readonly body: string;

@@ -9,12 +9,12 @@ interface Tables {
 }
 
 /** The cells of the shown mark, those of the build or nulls, and 1 or 0 for rows of retired epochs. */
-export type StandingRow = unknown[];
+export type ViewStateRow = unknown[];
 
 const COLUMNS = ['stream', 'epoch', 'version', 'folded_through', 'floor', 'ahead', 'holes', 'skipped', 'revisions'];
 
 /** `which` goes on after the condition for shown marks. Each look for rows is one step in a primary key. */
-export function standingsQuery({ marks, cells, parked }: Tables, which: string): string {
+export function viewStatesQuery({ marks, cells, parked }: Tables, which: string): string {
   const columnsOf = (role: string) => COLUMNS.map((column) => `${role}.${column}`).join(', ');
   const firstEpoch = (table: string, above: string) =>
     `(SELECT epoch FROM ${table} WHERE stream = shown.stream AND epoch > ${above} ORDER BY epoch LIMIT 1)`;
@@ -29,7 +29,7 @@ export function standingsQuery({ marks, cells, parked }: Tables, which: string):
     ORDER BY shown.stream`;
 }
 
-export function toStanding(row: StandingRow): ViewState {
+export function toViewState(row: ViewStateRow): ViewState {
   const markAt = (first: number) => toMark(toMarkRow(row.slice(first, first + COLUMNS.length) as MarkTuple));
   return {
     stream: row[0] as string,

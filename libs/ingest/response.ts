@@ -3,7 +3,7 @@ import type { RawRecord } from './decode.ts';
 import type { RejectReason } from './prepare.ts';
 import { ENDS, type RecordEnd, type RecordError } from './settle.ts';
 
-/** An HTTP answer as a value. The app adds the headers that every answer has. */
+/** An HTTP response as a value. The app adds the headers that every response has. */
 export interface IngestResponse {
   readonly status: number;
   /** JSON text. */

@@ -14,11 +14,11 @@ import { type Clock, type Sleeper, asFault, highest } from '@tidemark/kernel';
 import type { RosterEntry, ViewState, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
-import { needsTurn, standingsOf } from './sweep.ts';
+import { needsTurn, readViewStates } from './sweep.ts';
 import { Team, type TeamOptions } from './team.ts';
 import type { StreamRevisions } from '../totals/revisions.ts';
 
-export interface DivisionOptions extends TeamOptions {
+export interface WorkSharingOptions extends TeamOptions {
   readonly views: Pick<Views, 'marksOf'>;
   readonly backlog: Pick<Backlog, 'room'>;
   readonly wanted: StreamRevisions;
@@ -49,12 +49,12 @@ const PAGE_STREAMS = 500;
 const STEP_MS_MAX = 1000;
 
 /** Decides which streams this worker leaves to their owners, and takes over those that make no progress. */
-export class Division {
+export class WorkSharing {
   readonly team: Team;
-  readonly #options: DivisionOptions;
+  readonly #options: WorkSharingOptions;
   readonly #left = new Map<string, Left>();
 
-  constructor(options: DivisionOptions) {
+  constructor(options: WorkSharingOptions) {
     this.#options = options;
     this.team = new Team(options);
   }
@@ -109,7 +109,7 @@ export class Division {
 
   async #check(page: readonly Left[]): Promise<void> {
     const { views, wanted } = this.#options;
-    const standings = await standingsOf(views, page);
+    const standings = await readViewStates(views, page);
     for (const left of page) {
       const standing = standings.get(left.stream);
       const progress = standing === undefined ? '' : progressOf(standing, wanted);

@@ -1,5 +1,5 @@
 import { RESULTS_MAX } from '@tidemark/kernel';
-import { type EndedRecord, Tally, refuse } from './answer.ts';
+import { type EndedRecord, Tally, refuse } from './response.ts';
 
 const stored = (op: string | null): EndedRecord => ({ end: 'stored', op });
 const duplicate = (op: string | null): EndedRecord => ({ end: 'duplicate', op });

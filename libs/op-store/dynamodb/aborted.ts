@@ -1,32 +1,32 @@
 import type { SendOptions } from '@tidemark/driver/dynamodb';
 
 /** The caller no longer waits. */
-export class Unwanted extends Error {
+export class Aborted extends Error {
   constructor() {
     super('unwanted');
   }
 }
 
 /**
- * The result of the calls, or Unwanted as soon as the signal aborts, before or while they run. The calls get the signal
+ * The result of the calls, or Aborted as soon as the signal aborts, before or while they run. The calls get the signal
  * too, but are not waited for.
  */
-export async function whileWanted<T>(
+export async function untilAborted<T>(
   unwanted: AbortSignal | undefined,
   calls: (options: SendOptions) => Promise<T>,
 ): Promise<T> {
   if (unwanted === undefined) return calls({});
-  if (unwanted.aborted) throw new Unwanted();
+  if (unwanted.aborted) throw new Aborted();
   let stop = (): void => {};
   const stopped = new Promise<never>((_, reject) => {
-    stop = () => reject(new Unwanted());
+    stop = () => reject(new Aborted());
     unwanted.addEventListener('abort', stop, { once: true });
   });
   try {
     return await Promise.race([calls({ abortSignal: unwanted }), stopped]);
   } catch (thrown) {
     // An aborted call may reject first, with an error of its own.
-    throw unwanted.aborted ? new Unwanted() : thrown;
+    throw unwanted.aborted ? new Aborted() : thrown;
   } finally {
     unwanted.removeEventListener('abort', stop);
   }

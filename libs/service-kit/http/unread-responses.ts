@@ -17,7 +17,7 @@ const CROWDED = { from: 3 / 4, until: 1 / 2 };
  * less time to take more bytes, so that those who have stalled make room. Node's timer of a socket ends it only if
  * none of its pending bytes have left meanwhile.
  */
-export class UnreadAnswers {
+export class UnreadResponses {
   readonly #bounds: HttpBounds;
   readonly #bytes = { small: 0, large: 0 };
   /** Answers that requests may share, with the number of those requests. */
