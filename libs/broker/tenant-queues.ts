@@ -1,6 +1,6 @@
 /**
- * A tenant has a queue of its own, and one for each partition of its tables. Brokers take the name of a partition in
- * place of a tenant, and do not tell the two apart.
+ * A tenant has a queue of its own, and one for each partition of its tables. Brokers know only the names of
+ * queues, so this file groups them by tenant.
  */
 import { tenantOfQueue } from '@tidemark/wire';
 import type { Broker, QueueStats } from './port.ts';

@@ -1,5 +1,6 @@
-import { type Broker, type Restore, type Topic, erasuresOf, restoresOf } from '@tidemark/broker';
+import { type Broker, type Restore, erasuresOf, restoresOf } from '@tidemark/broker';
 import type { Clock } from '@tidemark/kernel';
+import type { TenantTable } from '@tidemark/wire';
 
 /** How long a known number of erasures is used before the broker is asked again. */
 const FRESH_MS = 1000;
@@ -31,13 +32,13 @@ export class Erasures {
   }
 
   /** The known number, if it is fresh; otherwise it asks the broker. */
-  async known(topic: Topic): Promise<bigint> {
+  async known(topic: TenantTable): Promise<bigint> {
     const known = this.#known.get(nameOf(topic));
     return known && this.#clock.monotonic() < known.freshUntilMs ? known.erasures : this.look(topic);
   }
 
   /** Asks the broker. Returns the known number if the broker does not answer. */
-  async look(topic: Topic): Promise<bigint> {
+  async look(topic: TenantTable): Promise<bigint> {
     const name = nameOf(topic);
     const known = this.#known.get(name);
     const freshUntilMs = this.#clock.monotonic() + FRESH_MS;
@@ -54,7 +55,7 @@ export class Erasures {
   /**
    * The numbers that were in use before the last restores, the newest first, for as long as ids from then are retained.
    */
-  beforeRestores(topic: Topic, retentionMs: number): bigint[] {
+  beforeRestores(topic: TenantTable, retentionMs: number): bigint[] {
     const known = this.#known.get(nameOf(topic));
     if (known === undefined || retentionMs <= 0) return [];
     const { erasures, restores } = known;
@@ -64,4 +65,4 @@ export class Erasures {
   }
 }
 
-const nameOf = ({ tenant, table }: Topic): string => `${tenant}/${table}`;
+const nameOf = ({ tenant, table }: TenantTable): string => `${tenant}/${table}`;

@@ -1,4 +1,4 @@
-import { announceErasure, announceRestore, type Broker, erasuresOf, restoresOf, type Topic } from '@tidemark/broker';
+import { announceErasure, announceRestore, type Broker, erasuresOf, restoresOf } from '@tidemark/broker';
 import { type HashedIds, type IdTransfer, type KnownId, MARKER_TABLE } from '@tidemark/dedupe';
 import {
   idempotencyKey,
@@ -9,6 +9,7 @@ import {
   type Op,
   readJson,
   streamName,
+  type TenantTable,
 } from '@tidemark/wire';
 
 /** The broker counts the erasures and restores that are part of each key. */
@@ -22,7 +23,7 @@ export interface MoveIdsOptions {
   /** Its broker is the same object if the queue stays where it is. */
   readonly target: IdsEnd;
   /** The ops of all tables, page by page. Only called if the source has nothing but hashes. */
-  events(): AsyncIterable<{ readonly topic: Topic; readonly ops: readonly Op[] }>;
+  events(): AsyncIterable<{ readonly topic: TenantTable; readonly ops: readonly Op[] }>;
   onProgress?(ids: number): void;
 }
 
@@ -74,7 +75,7 @@ class Terms {
   }
 
   /** The numbers under which ingest still looks for ids of the table. */
-  async inSource(topic: Topic): Promise<bigint[]> {
+  async inSource(topic: TenantTable): Promise<bigint[]> {
     const { source } = await this.#of(topic);
     return this.#bases.map((base) => source + base);
   }
@@ -86,7 +87,7 @@ class Terms {
     return this.#bases.includes(base) ? target + base : null;
   }
 
-  async #of({ tenant, table }: Topic) {
+  async #of({ tenant, table }: TenantTable) {
     const name = streamName(tenant, table);
     const known = this.#known.get(name);
     if (known !== undefined) return known;

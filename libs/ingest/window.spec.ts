@@ -335,7 +335,7 @@ function failReserve(world: IngestWorld, nth: number, fault: Fault): void {
   world.beforePublish((nth - 1) * 256, async () => world.dedupe.failNext('reserve', fault));
 }
 
-const TOPIC = { tenant: '0', table: 'events' };
+const TOPIC = { queueName: '0', table: 'events' };
 const STORED: PublishOutcome = { kind: 'stored', seq: 1n };
 const failed = (kind: 'full' | 'too_large' | 'unavailable' | 'unknown'): PublishOutcome => ({
   kind,

@@ -7,7 +7,7 @@ import { DeadLetters } from './dead-letters.ts';
 import { routerOf } from './testing/router.ts';
 
 const TENANT = '0';
-const topic = { tenant: TENANT, table: 'events' };
+const topic = { queueName: TENANT, table: 'events' };
 const KEY = idempotencyKey(TENANT, 'events', 'e1');
 
 let opStore: MemoryOpStore;

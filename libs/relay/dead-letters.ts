@@ -90,7 +90,7 @@ export function letterId(queue: string, id: bigint): bigint | string {
 
 function explained(letter: DeadLetter): DeadLetter {
   if (decodeMarker(letter.body) !== null) return { ...letter, reason: MARKER };
-  const isOfOlder = letter.reason === OLDER_REASON && tenantOfQueue(letter.topic.tenant) !== letter.topic.tenant;
+  const isOfOlder = letter.reason === OLDER_REASON && tenantOfQueue(letter.topic.queueName) !== letter.topic.queueName;
   return isOfOlder ? { ...letter, reason: `${OLDER_RELAY}, then replay this letter` } : letter;
 }
 

@@ -1,7 +1,6 @@
-import type { Topic } from '@tidemark/broker';
 import { Fault, type Logger, asFault } from '@tidemark/kernel';
 import type { Layouts, OpStore } from '@tidemark/op-store';
-import { parseStreamName } from '@tidemark/wire';
+import { parseStreamName, type TenantTable } from '@tidemark/wire';
 import type { ErasedStream } from '@tidemark/wire/responses';
 import type { Consumers } from './consumers/consumers.ts';
 
@@ -9,7 +8,7 @@ import type { Consumers } from './consumers/consumers.ts';
  * Tells ingest that the log of a table was erased, so that it accepts the same records again. Null if this relay has no
  * broker to do so.
  */
-export type AnnounceErasure = ((topic: Topic) => Promise<void>) | null;
+export type AnnounceErasure = ((topic: TenantTable) => Promise<void>) | null;
 
 export interface EraseOptions {
   readonly opStore: OpStore;

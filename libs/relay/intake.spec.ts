@@ -58,7 +58,7 @@ class World {
     const data = JSON.stringify({ event_id: id, ...more });
     const body = encodeEvent({ table, receivedTimestamp: '2026-11-30T00:00:00.000Z', id, entity: null, data });
     const key = id === null ? {} : { idempotencyKey: idempotencyKey(TENANT, table, id) };
-    await broker.publish({ tenant: TENANT, table }, body, key);
+    await broker.publish({ queueName: TENANT, table }, body, key);
   }
 
   pass(ms: number): Promise<void> {
@@ -158,7 +158,7 @@ test('DDP-8: events of one id are ops of one document, however long the id; and 
   const opOf = (id: string, entity: string | null, occurrence: number) => {
     const body = encodeEvent({ table: 't', receivedTimestamp: 'then', id, entity, data: '{}' });
     const key = occurrenceKey(idempotencyKey(TENANT, 't', id), occurrence);
-    return eventOp({ topic: { tenant: TENANT, table: 't' }, queue: 'q', seq: 1n, body, idempotencyKey: key }).op;
+    return eventOp({ topic: { queueName: TENANT, table: 't' }, queue: 'q', seq: 1n, body, idempotencyKey: key }).op;
   };
   for (const events of [
     [opOf('a', null, 0), opOf('a', null, 5)],
@@ -574,7 +574,7 @@ test('BRK-5: a relay that dies between append and ack leads to a redelivery, whi
 test('OPS-1: an op continues the trace of its event, the same in every redelivery', async () => {
   const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
   const event = { table: 'events', receivedTimestamp: 't', id: 'e1', entity: null, data: '{}', traceparent };
-  await world.broker.publish({ tenant: TENANT, table: 'events' }, encodeEvent(event));
+  await world.broker.publish({ queueName: TENANT, table: 'events' }, encodeEvent(event));
   const consumer = await world.openBroker().consume(TENANT, { name: 'other', ackWaitMs: 1000 });
   const [first] = await consumer.fetch(1, 0);
   await world.pass(2000);
@@ -635,7 +635,7 @@ test('BRK-5: what a relay held when it died comes before what was published late
 });
 
 test('a message that is no event is parked with its reason and does not hold the others', async () => {
-  await world.broker.publish({ tenant: TENANT, table: 'events' }, Buffer.from('{"data":'), {});
+  await world.broker.publish({ queueName: TENANT, table: 'events' }, Buffer.from('{"data":'), {});
   await world.publish('e1');
   const intake = world.start();
   await world.pass(1000);
@@ -845,7 +845,7 @@ test('BRK-5: what cannot be parked for want of room stays in the queue, and hold
   const park = jest.spyOn(MemoryQueue.prototype, 'park').mockImplementation(() => {
     throw new Fault('disk_full', 'no room');
   });
-  await world.broker.publish({ tenant: TENANT, table: 'events' }, Buffer.from('no event'));
+  await world.broker.publish({ queueName: TENANT, table: 'events' }, Buffer.from('no event'));
   await world.publish('e1');
   const intake = world.start();
   await world.pass(40_000);
@@ -871,7 +871,7 @@ test('OPS-4: however many wait until idle, the queue is asked once per look', as
 
 test('OPS-4: waiting until idle asks one queue per look, however many tenants there are', async () => {
   for (let n = 1; n <= 300; n++) await world.broker.openQueue(`${n}`, 1n << 20n);
-  await world.broker.publish({ tenant: '99', table: 'events' }, Buffer.from('the last in their order'));
+  await world.broker.publish({ queueName: '99', table: 'events' }, Buffer.from('the last in their order'));
   const asked = jest.spyOn(MemoryBroker.prototype, 'consume');
   const intake = world.relay();
   const waiting = [1, 2, 3].map(() => intake.waitUntilIdle(10_000, new AbortController().signal));
@@ -937,7 +937,7 @@ describe('many tenants and relays', () => {
       sent.set(tenant, nth + 1);
       const body = encodeEvent({ table: 'e', receivedTimestamp: 't', id: `${nth}`, entity: null, data: '{}' });
       await world.broker.openQueue(tenant, 1n << 30n);
-      await world.broker.publish({ tenant, table: 'e' }, body);
+      await world.broker.publish({ queueName: tenant, table: 'e' }, body);
     }
   }
 

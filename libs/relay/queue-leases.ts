@@ -8,8 +8,8 @@ const RENEW_MS = QUEUE_LEASE_MS / 3;
 const QUEUE = 'intake/';
 const SEAT = 'intake-seat/';
 
-/** The name of the lease whose holder drains the tenant's queue. All releases use it. */
-export const queueLease = (tenant: string): string => `${QUEUE}${tenant}`;
+/** The name of the lease whose holder drains the queue. All releases use it. */
+export const queueLease = (queueName: string): string => `${QUEUE}${queueName}`;
 
 /** Renews a lease after a third of its time, and asks the broker nothing in between. A lost lease stays lost. */
 export class HeldLease {

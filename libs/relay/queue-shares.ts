@@ -4,7 +4,7 @@ import { fnv1a32 } from '@tidemark/wire';
 export interface Shares {
   /** The relays that divide the queues among themselves, sorted. */
   readonly relays: readonly string[];
-  /** Who drains the queue of a tenant. A holder that is not among `relays` keeps what it has. */
+  /** Who drains each queue. A holder that is not among `relays` keeps what it has. */
   readonly holders: ReadonlyMap<string, string>;
 }
 
@@ -19,8 +19,8 @@ export interface Part {
 const TOLERANCE = 0.2;
 
 /** Who takes a queue that was idle. All relays name the same one without asking each other. */
-export function firstChoice(tenant: string, relays: readonly string[]): string {
-  const hash = fnv1a32(tenant);
+export function firstChoice(queueName: string, relays: readonly string[]): string {
+  const hash = fnv1a32(queueName);
   // The low bits of this hash depend on few bits of the name.
   return relays[((hash >>> 16) ^ (hash & 0xffff)) % relays.length]!;
 }
@@ -31,10 +31,10 @@ export function partOf(relay: string, { relays, holders }: Shares, free: readonl
   const countOf = (one: string): number => counts.get(one)!;
   for (const holder of holders.values()) if (counts.has(holder)) counts.set(holder, countOf(holder) + 1);
   const take: string[] = [];
-  for (const tenant of free.toSorted()) {
+  for (const queueName of free.toSorted()) {
     const taker = relays.reduce((least, one) => (countOf(one) < countOf(least) ? one : least));
     counts.set(taker, countOf(taker) + 1);
-    if (taker === relay) take.push(tenant);
+    if (taker === relay) take.push(queueName);
   }
   const total = [...counts.values()].reduce((sum, count) => sum + count, 0);
   const mean = total / relays.length;

@@ -55,7 +55,7 @@ class World {
         entity: null,
         data: '{}',
       });
-      for (const tenant of this.#tenants) await this.#broker.publish({ tenant, table: 'a' }, body);
+      for (const tenant of this.#tenants) await this.#broker.publish({ queueName: tenant, table: 'a' }, body);
       await this.pass(1000);
     }
   }

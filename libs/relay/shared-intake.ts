@@ -81,7 +81,7 @@ export class SharedIntake {
   /** Runs until the signal aborts, and finishes the batches that it has begun. */
   async run(): Promise<void> {
     const { broker, log, sleeper } = this.#options;
-    const backlog = broker.watchBacklog(CONSUMER, (tenant) => this.#hear(tenant));
+    const backlog = broker.watchBacklog(CONSUMER, (queueName) => this.#hear(queueName));
     this.#signal.addEventListener('abort', () => this.#terms.forEach(({ ending }) => ending.abort()), { once: true });
     while (!this.#signal.aborted) {
       try {
@@ -95,15 +95,16 @@ export class SharedIntake {
     await Promise.all([this.#seat.leave(), ...[...this.#terms.values()].map(({ done }) => done)]);
   }
 
-  /** The queue of the tenant has got an event. */
-  #hear(tenant: string): void {
+  /** The queue has got an event. */
+  #hear(queueName: string): void {
     const { owner, clock } = this.#options;
-    const term = this.#terms.get(tenant);
+    const term = this.#terms.get(queueName);
     if (term !== undefined) term.busyAtMs = clock.monotonic();
-    if (term !== undefined || this.#shares === null || this.#postponed.has(tenant)) return;
+    if (term !== undefined || this.#shares === null || this.#postponed.has(queueName)) return;
     const { relays, holders } = this.#shares;
-    const isOurs = this.#idleAtMs.has(tenant) || (!holders.has(tenant) && firstChoice(tenant, relays) === owner);
-    if (isOurs) this.#begin(tenant);
+    const isOurs =
+      this.#idleAtMs.has(queueName) || (!holders.has(queueName) && firstChoice(queueName, relays) === owner);
+    if (isOurs) this.#begin(queueName);
   }
 
   async #round(backlog: BacklogWatch): Promise<void> {
@@ -113,19 +114,19 @@ export class SharedIntake {
     if (this.#logWatch.isUnreachable && seen.relays.length > 1) return this.#standAside();
     this.#cutOffSinceMs = null;
     const holders = new Map([...seen.holders].filter(([, holder]) => holder !== owner));
-    for (const [tenant, { intake }] of this.#terms)
-      if (intake !== null || !holders.has(tenant)) holders.set(tenant, owner);
-    const free = waiting.filter((tenant) => !holders.has(tenant));
+    for (const [queueName, { intake }] of this.#terms)
+      if (intake !== null || !holders.has(queueName)) holders.set(queueName, owner);
+    const free = waiting.filter((queueName) => !holders.has(queueName));
     this.#postponed.clear();
     // A queue that another relay has just left goes to the one with the fewest, and not to its first choice.
-    for (const tenant of free) if (this.#shares?.holders.has(tenant)) this.#postponed.add(tenant);
+    for (const queueName of free) if (this.#shares?.holders.has(queueName)) this.#postponed.add(queueName);
     this.#shares = { relays: seen.relays, holders };
     const { take, surplus } = partOf(owner, this.#shares, free);
-    this.#unclaimed = new Map(free.map((tenant) => [tenant, (this.#unclaimed.get(tenant) ?? 0) + 1]));
-    const overdue = free.filter((tenant) => this.#unclaimed.get(tenant)! >= UNCLAIMED_ROUNDS_MAX);
+    this.#unclaimed = new Map(free.map((queueName) => [queueName, (this.#unclaimed.get(queueName) ?? 0) + 1]));
+    const overdue = free.filter((queueName) => this.#unclaimed.get(queueName)! >= UNCLAIMED_ROUNDS_MAX);
     this.#endIdle(waiting);
     this.#handOver(surplus);
-    for (const tenant of new Set([...take, ...overdue])) this.#begin(tenant);
+    for (const queueName of new Set([...take, ...overdue])) this.#begin(queueName);
   }
 
   #standAside(): void {
@@ -143,12 +144,12 @@ export class SharedIntake {
 
   #endIdle(waiting: readonly string[]): void {
     const nowMs = this.#options.clock.monotonic();
-    for (const [tenant, atMs] of this.#idleAtMs) if (nowMs >= atMs + STILL_OURS_MS) this.#idleAtMs.delete(tenant);
+    for (const [queueName, atMs] of this.#idleAtMs) if (nowMs >= atMs + STILL_OURS_MS) this.#idleAtMs.delete(queueName);
     const hasEvents = new Set(waiting);
-    for (const [tenant, term] of this.#terms) {
-      if (hasEvents.has(tenant)) term.busyAtMs = nowMs;
+    for (const [queueName, term] of this.#terms) {
+      if (hasEvents.has(queueName)) term.busyAtMs = nowMs;
       term.busyAtMs = Math.max(term.busyAtMs, term.intake?.fetchedAtMs ?? -Infinity);
-      if (!term.ending.signal.aborted && nowMs >= term.busyAtMs + LINGER_MS) this.#end(tenant, term);
+      if (!term.ending.signal.aborted && nowMs >= term.busyAtMs + LINGER_MS) this.#end(queueName, term);
     }
   }
 
@@ -160,19 +161,19 @@ export class SharedIntake {
     const count = surplus - (this.#terms.size - kept.length);
     if (count > 0 && this.#hadSurplus) {
       kept.sort(([, a], [, b]) => a.busyAtMs - b.busyAtMs);
-      for (const [tenant, term] of kept.slice(0, count)) this.#end(tenant, term);
+      for (const [queueName, term] of kept.slice(0, count)) this.#end(queueName, term);
     }
     this.#hadSurplus = count > 0;
   }
 
   /** A queue that has had no event for a round is not handed over: its next event must not wait for another round. */
-  #end(tenant: string, { busyAtMs, ending }: Term): void {
+  #end(queueName: string, { busyAtMs, ending }: Term): void {
     const nowMs = this.#options.clock.monotonic();
-    if (nowMs >= busyAtMs + ROUND_MS) this.#idleAtMs.set(tenant, nowMs);
+    if (nowMs >= busyAtMs + ROUND_MS) this.#idleAtMs.set(queueName, nowMs);
     ending.abort();
   }
 
-  #begin(tenant: string): void {
+  #begin(queueName: string): void {
     if (this.#signal.aborted || this.#cutOffSinceMs !== null) return;
     const busyAtMs = this.#options.clock.monotonic();
     const term: Term = {
@@ -182,15 +183,15 @@ export class SharedIntake {
       busyAtMs,
       isAbandoned: false,
     };
-    this.#idleAtMs.delete(tenant);
-    this.#terms.set(tenant, term);
-    term.done = this.#drainWhileLeased(tenant, term).then(() => {
-      this.#terms.delete(tenant);
-      const idleAtMs = this.#idleAtMs.get(tenant);
+    this.#idleAtMs.delete(queueName);
+    this.#terms.set(queueName, term);
+    term.done = this.#drainWhileLeased(queueName, term).then(() => {
+      this.#terms.delete(queueName);
+      const idleAtMs = this.#idleAtMs.get(queueName);
       // It was handed over, refused or lost, or it has failed: each further event would repeat that.
-      if (idleAtMs === undefined) this.#postponed.add(tenant);
+      if (idleAtMs === undefined) this.#postponed.add(queueName);
       // An event has come while the queue was given up.
-      else if (term.busyAtMs >= idleAtMs) this.#begin(tenant);
+      else if (term.busyAtMs >= idleAtMs) this.#begin(queueName);
     });
   }
 
@@ -198,13 +199,13 @@ export class SharedIntake {
    * Runs one term of the lease, which ends when the lease is lost, the broker fails, or the term is ended. Never
    * rejects.
    */
-  async #drainWhileLeased(tenant: string, term: Term): Promise<void> {
+  async #drainWhileLeased(queueName: string, term: Term): Promise<void> {
     const { broker, clock, log, owner, sleeper } = this.#options;
     try {
-      const acquired = await broker.acquireLease(queueLease(tenant), owner, QUEUE_LEASE_MS);
+      const acquired = await broker.acquireLease(queueLease(queueName), owner, QUEUE_LEASE_MS);
       if (acquired === null) return;
       const lease = new HeldLease(acquired, clock);
-      const consumer = await broker.consume(tenant, CONSUMER);
+      const consumer = await broker.consume(queueName, CONSUMER);
       const unresolved = new Set<string>();
       const intake = new TenantIntake(consumer, { ...this.#options, opStore: this.#watchAppends(unresolved) });
       term.intake = intake;
@@ -219,7 +220,10 @@ export class SharedIntake {
         else if (term.ending.signal.aborted) await sleeper.sleep(QUEUE_LEASE_MS, this.#signal);
       }
     } catch (error) {
-      log.warn({ tenant, error: asFault(error).message }, "intake of a tenant's events interrupted: retrying");
+      log.warn(
+        { tenant: queueName, error: asFault(error).message },
+        "intake of a tenant's events interrupted: retrying",
+      );
     }
   }
 

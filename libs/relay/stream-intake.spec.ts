@@ -17,7 +17,7 @@ test('LIF-16: events that arrive after a restore win over all from before it, wh
   const receivedAt = (ms: number) => ({
     queue: 'q',
     seq: BigInt(ms),
-    topic: { tenant: '0', table: 't' },
+    topic: { queueName: '0', table: 't' },
     idempotencyKey: null,
     attempt: 1,
     body: encodeEvent({
@@ -48,7 +48,7 @@ describe('RLY-20: an event after the pushes of a client', () => {
       nextTerm: () => open(opStore, streamEnds),
       /** Stores the event with this number of the queue, and returns its lamport. */
       async event(seq: bigint): Promise<bigint | undefined> {
-        const topic = { tenant: '0', table: 't' };
+        const topic = { queueName: '0', table: 't' };
         const delivery = { queue: 'q', seq, topic, idempotencyKey: null, attempt: 1, body };
         await intake.store([delivery], async () => true, new AbortController().signal);
         return (await opStore.read('0.t', (await opStore.head('0.t')) - 1n, 1)).ops[0]?.op.lamport;

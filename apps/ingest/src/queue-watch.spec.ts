@@ -7,7 +7,7 @@ import { Metrics } from '@tidemark/service-kit';
 import { QueueWatch } from './queue-watch.ts';
 
 const DETAIL = 'S: duplicate_window is 5, must be 120';
-const odd = (repaired: boolean): QueueFinding => ({ tenant: 'acme', detail: DETAIL, repaired });
+const odd = (repaired: boolean): QueueFinding => ({ queueName: 'acme', detail: DETAIL, repaired });
 
 /** A watch of one tenant's queue, on a model whose findings a test sets. */
 class Rig {
@@ -60,7 +60,7 @@ beforeEach(async () => {
 });
 
 test('OPS-4: metrics show how full each queue is, and the age of its oldest event', async () => {
-  await rig.broker.publish({ tenant: 'acme', table: 't' }, Buffer.from('12345'));
+  await rig.broker.publish({ queueName: 'acme', table: 't' }, Buffer.from('12345'));
   rig.time.advance(2500);
   await rig.watch.look();
   const { bytes } = await rig.broker.stats('acme');
@@ -92,7 +92,7 @@ test('OPS-4: a queue that cannot be checked has no metrics until it can be check
 test('ING-6: a misconfigured stream that all tenants share makes the service not ready until it is fixed', async () => {
   await rig.watch.look();
   await expect(rig.watch.check()).resolves.toBeUndefined();
-  rig.findings = [{ ...odd(false), tenant: null }];
+  rig.findings = [{ ...odd(false), queueName: null }];
   await rig.watch.look();
   await rig.watch.look();
   await expect(rig.watch.check()).rejects.toMatchObject({ code: 'misconfigured', message: DETAIL });
@@ -122,7 +122,7 @@ test('ING-6: the queues are checked at the start and then periodically', async (
   const running = rig.watch.run(rig.time, stopping.signal);
   await passManualTime(rig.time, 1);
   expect(await rig.gauges()).toMatchObject({ messages: 0 });
-  await rig.broker.publish({ tenant: 'acme', table: 't' }, Buffer.from('1'));
+  await rig.broker.publish({ queueName: 'acme', table: 't' }, Buffer.from('1'));
   await passManualTime(rig.time, 15_000);
   expect(await rig.gauges()).toMatchObject({ messages: 1 });
   stopping.abort();
@@ -140,7 +140,7 @@ test.each([
     const lookup = tables.tenant(tenant);
     return lookup.kind === 'served' ? [...lookup.tables.values()].map(({ partitions }) => partitions) : lookup.kind;
   };
-  rig.findings = [{ ...odd(false), tenant: queue }];
+  rig.findings = [{ ...odd(false), queueName: queue }];
   await rig.watch.look();
   await expect(rig.watch.check()).resolves.toBeUndefined();
   expect(partitionsOf('acme')).toEqual(expected);

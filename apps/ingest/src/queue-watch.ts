@@ -102,14 +102,14 @@ export class QueueWatch {
 
   #take(findings: readonly QueueFinding[]): void {
     const { log } = this.#parts;
-    for (const { tenant, detail, repaired } of findings) {
+    for (const { queueName: tenant, detail, repaired } of findings) {
       if (repaired) log.warn({ tenant, detail }, 'queue configuration was changed and has been repaired');
       else if (!this.#unusable.get(tenant)?.some((before) => before.detail === detail))
         log.error({ tenant, detail }, 'queue misconfigured: it takes no events until it is fixed');
     }
     const left = findings.filter(({ repaired }) => !repaired);
     if (left.length === 0 && this.#unusable.size > 0) log.info('queue configuration is correct again');
-    this.#unusable = Map.groupBy(left, ({ tenant }) => tenant);
+    this.#unusable = Map.groupBy(left, ({ queueName }) => queueName);
     this.#gauges.findings(left.length);
   }
 

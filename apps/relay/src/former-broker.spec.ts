@@ -42,7 +42,7 @@ function start(env: Record<string, string>, openNats = async () => openBroker())
 async function queue(): Promise<void> {
   const broker = openBroker();
   await broker.openQueue(TENANT, 1000n);
-  await broker.publish({ tenant: TENANT, table: 'events' }, Buffer.from('event'));
+  await broker.publish({ queueName: TENANT, table: 'events' }, Buffer.from('event'));
 }
 
 async function settle(how: 'ack' | 'park'): Promise<void> {

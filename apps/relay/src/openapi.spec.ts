@@ -126,7 +126,7 @@ describe('what the relay answers', () => {
   test('BRK-5: dead letters', async () => {
     const { broker } = relay;
     await broker.openQueue('0', 1n << 20n);
-    const topic = { tenant: '0', table: 'events' };
+    const topic = { queueName: '0', table: 'events' };
     const event = { table: 'events', receivedTimestamp: 't', id: 'e', entity: null, data: '{}' };
     const bodies = [encodeEvent(event), Buffer.from('no event'), Buffer.from([0xff])];
     for (const body of bodies) await broker.publish(topic, body);

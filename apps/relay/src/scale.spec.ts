@@ -7,7 +7,7 @@ test('OPS-7: a relay for each part of the backlog, and no more than there are te
   const broker = new MemoryBroker({ clock: time, sleeper: time });
   for (const tenant of ['a', 'b', 'idle']) await broker.openQueue(tenant, 1n << 20n);
   const publish = async (tenant: string, count: number) => {
-    for (let i = 0; i < count; i++) await broker.publish({ tenant, table: 't' }, Buffer.from('{}'));
+    for (let i = 0; i < count; i++) await broker.publish({ queueName: tenant, table: 't' }, Buffer.from('{}'));
   };
   const scale = relayScale(broker, { RELAY_STORE: 'postgres' });
   expect(await scale(10)).toEqual({ replicas: 1, reason: '0 queued events, one replica for each 10' });

@@ -34,7 +34,7 @@ test('QRY-8: the list of dead letters has the arrival of those that are events',
   await broker.openQueue('0', 1n << 20n);
   const event = { table: 'calls', receivedTimestamp: '2026-03-05T10:00:00.000Z', id: 'e', entity: null, data: '{}' };
   for (const body of [encodeEvent(event), Buffer.from('x')])
-    await broker.publish({ tenant: '0', table: 'calls' }, body);
+    await broker.publish({ queueName: '0', table: 'calls' }, body);
   const consumer = await broker.consume('0', { name: 'spec', ackWaitMs: 60_000 });
   for (const delivery of await consumer.fetch(2, 0)) await consumer.deadLetter(delivery, 'refused');
   const { dead_letters } = (await get('dead-letters/0')) as { dead_letters: { arrived_at?: string }[] };

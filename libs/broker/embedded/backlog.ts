@@ -7,7 +7,7 @@ const WAIT_MS_MAX = 60_000;
 /** Asks all queues with one statement after each change of the file. */
 export function watchBacklog(
   consumer: string,
-  onMessage: (tenant: string) => void,
+  onMessage: (queueName: string) => void,
   { file, deliveries, changes }: Pick<ConsumerParts, 'file' | 'deliveries' | 'changes'>,
 ): BacklogWatch {
   const closed = new AbortController();
@@ -20,7 +20,7 @@ export function watchBacklog(
     try {
       while (!closed.signal.aborted) {
         const seen = changes.state();
-        for (const tenant of waiting()) onMessage(tenant);
+        for (const queueName of waiting()) onMessage(queueName);
         await changes.next(seen, WAIT_MS_MAX, closed.signal);
       }
     } catch {
@@ -32,9 +32,9 @@ export function watchBacklog(
   queueMicrotask(follow);
   return {
     async waiting() {
-      const tenants = waiting();
+      const queueNames = waiting();
       queueMicrotask(follow);
-      return tenants;
+      return queueNames;
     },
     close: () => closed.abort(),
   };

@@ -88,7 +88,7 @@ test('BRK-5: messages for a durable name that stopped stay, count as pending, an
 test('BRK-5: a delivery of another queue cannot be acked', async () => {
   const { broker, worker } = await queue.start();
   await broker.openQueue('other', 1_000_000n);
-  await broker.publish({ tenant: 'other', table: 'clicks' }, Buffer.from('a'));
+  await broker.publish({ queueName: 'other', table: 'clicks' }, Buffer.from('a'));
   const other = await broker.consume('other', { name: 'worker', ackWaitMs: ACK_WAIT_MS });
   const deliveries = await other.fetch(1, 0);
   await expect(worker.ack(deliveries)).rejects.toThrow('a delivery of this queue');

@@ -44,10 +44,10 @@ export class DeadLetters {
     this.#insert.run(queue.id, id, seq, bytes, topic.table, idempotencyKey, body, reason, BigInt(parkedAtMs));
   }
 
-  list(queue: QueueRow, tenant: string, after: bigint, limit: number): readonly DeadLetter[] {
+  list(queue: QueueRow, queueName: string, after: bigint, limit: number): readonly DeadLetter[] {
     return this.#list.all(queue.id, after, limit).map((row) => ({
       id: row.id,
-      topic: { tenant, table: row.table_name },
+      topic: { queueName, table: row.table_name },
       queue: queue.name,
       seq: row.seq,
       body: row.body,

@@ -37,7 +37,7 @@ describe('KeyLog', () => {
     await broker.openQueue('other', 1_000_000n);
     const publish = (n: number) =>
       broker.publish(
-        { tenant: n % 5 === 0 ? 'other' : TENANT, table: 'clicks' },
+        { queueName: n % 5 === 0 ? 'other' : TENANT, table: 'clicks' },
         Buffer.from(`${n}`),
         n % 3 === 0 ? {} : { idempotencyKey: `key ${n}` },
       );

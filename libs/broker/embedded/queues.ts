@@ -77,7 +77,7 @@ export class Queues implements Participant {
   readonly #save;
   readonly #create;
   readonly #resize;
-  readonly #tenants;
+  readonly #queueNames;
   readonly #oldest;
 
   constructor(db: Handle) {
@@ -91,7 +91,7 @@ export class Queues implements Participant {
     );
     this.#resize = db.prepare('UPDATE queues SET bytes_max = ? WHERE tenant = ?');
     // The BINARY collation compares the bytes of UTF-8.
-    this.#tenants = db.prepare<[], string>('SELECT tenant FROM queues ORDER BY tenant').pluck();
+    this.#queueNames = db.prepare<[], string>('SELECT tenant FROM queues ORDER BY tenant').pluck();
     this.#oldest = db
       .prepare<[bigint], number>('SELECT stored_at_ms FROM messages WHERE queue_id = ? ORDER BY seq LIMIT 1')
       .pluck();
@@ -109,17 +109,17 @@ export class Queues implements Participant {
   }
 
   /** Inside a transaction, the row includes that transaction's changes. */
-  get(tenant: string): QueueRow | undefined {
-    const known = this.#rows.get(tenant);
+  get(queueName: string): QueueRow | undefined {
+    const known = this.#rows.get(queueName);
     if (known) return known;
-    const row = this.look(tenant);
-    if (row) this.#rows.set(tenant, row);
+    const row = this.look(queueName);
+    if (row) this.#rows.set(queueName, row);
     return row;
   }
 
   /** Outside of a transaction: as it is stored. */
-  look(tenant: string): QueueRow | undefined {
-    const columns = this.#find.get(tenant);
+  look(queueName: string): QueueRow | undefined {
+    const columns = this.#find.get(queueName);
     return columns && new QueueRow(columns);
   }
 
@@ -129,12 +129,12 @@ export class Queues implements Participant {
   }
 
   /** Creates or resizes the queue. Call it inside a transaction. The seqs of a new queue start above `seqFrom`. */
-  open(tenant: string, bytesMax: bigint, name: string, seqFrom: bigint): void {
-    if (this.#resize.run(bytesMax, tenant).changes === 0) this.#create.run(tenant, name, bytesMax, seqFrom);
-    this.#rows.delete(tenant);
+  open(queueName: string, bytesMax: bigint, name: string, seqFrom: bigint): void {
+    if (this.#resize.run(bytesMax, queueName).changes === 0) this.#create.run(queueName, name, bytesMax, seqFrom);
+    this.#rows.delete(queueName);
   }
 
-  tenants(): readonly string[] {
-    return this.#tenants.all();
+  queueNames(): readonly string[] {
+    return this.#queueNames.all();
   }
 }

@@ -8,7 +8,7 @@ const APPLICATION_ID = 0x746d5131;
 const FORMAT = 2;
 
 /**
- * queues      one row per tenant: budget, exact counts, the last seq. Its name is never given to another queue
+ * queues      one row per queue: budget, exact counts, the last seq. Its name is never given to another queue
  * messages    removed when every consumer of the queue has acked them
  * keys        idempotency keys of the window, a row for each transaction and queue that stored some: JSON, by
  *             position after first_seq

@@ -49,7 +49,7 @@ test('ING-2: each publish of a transaction has its own outcome', async () => {
     publish(broker, 'a', 'key'),
     publish(broker, 'a again', 'key'),
     publish(broker, ''.padEnd(1001)),
-    broker.publish({ ...TOPIC, tenant: 'nobody' }, Buffer.from('b')),
+    broker.publish({ ...TOPIC, queueName: 'nobody' }, Buffer.from('b')),
     publish(broker, ''.padEnd(1000)),
     publish(broker, ''.padEnd(1000)),
     publish(broker, 'c'),

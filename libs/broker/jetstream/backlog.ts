@@ -24,7 +24,7 @@ export class QueueNews {
   readonly #session: Session;
   readonly #notifications: Notifications;
   readonly #toldAtMs = new Map<string, number>();
-  readonly #listeners = new Set<(tenant: string) => void>();
+  readonly #listeners = new Set<(queueName: string) => void>();
   #isSubscribed = false;
 
   constructor(session: Session, notifications: Notifications) {
@@ -32,25 +32,25 @@ export class QueueNews {
     this.#notifications = notifications;
   }
 
-  tell(tenant: string): void {
+  tell(queueName: string): void {
     const nowMs = this.#session.clock.monotonic();
-    if (nowMs < (this.#toldAtMs.get(tenant) ?? -Infinity) + TELL_EVERY_MS) return;
-    this.#toldAtMs.set(tenant, nowMs);
-    this.#notifications.notify(TOPIC, tenant);
-    this.#hear(tenant);
+    if (nowMs < (this.#toldAtMs.get(queueName) ?? -Infinity) + TELL_EVERY_MS) return;
+    this.#toldAtMs.set(queueName, nowMs);
+    this.#notifications.notify(TOPIC, queueName);
+    this.#hear(queueName);
   }
 
   /** Returns what ends it. */
-  listen(listener: (tenant: string) => void): () => void {
+  listen(listener: (queueName: string) => void): () => void {
     // Without a connection this fails, but the client subscribes when it has one again.
-    if (!this.#isSubscribed) this.#notifications.onNotify(TOPIC, (tenant) => this.#hear(tenant)).catch(() => {});
+    if (!this.#isSubscribed) this.#notifications.onNotify(TOPIC, (queueName) => this.#hear(queueName)).catch(() => {});
     this.#isSubscribed = true;
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  #hear(tenant: string): void {
-    for (const listener of this.#listeners) listener(tenant);
+  #hear(queueName: string): void {
+    for (const listener of this.#listeners) listener(queueName);
   }
 }
 
@@ -58,12 +58,12 @@ export interface BacklogParts {
   readonly session: Session;
   readonly queues: Queues;
   readonly news: QueueNews;
-  durableOf(tenant: string): Durable;
+  durableOf(queueName: string): Durable;
 }
 
 /** What is known of one queue. */
 interface Watched {
-  readonly tenant: string;
+  readonly queueName: string;
   readonly durable: Durable;
   /** The seq of its newest message at the last check. */
   last: bigint | null;
@@ -86,12 +86,12 @@ export class JetStreamBacklog implements BacklogWatch {
   readonly #watched = new Map<string, Watched>();
   readonly #checks = new Semaphore(CHECKS_AT_ONCE);
 
-  constructor(onMessage: (tenant: string) => void, parts: BacklogParts) {
+  constructor(onMessage: (queueName: string) => void, parts: BacklogParts) {
     this.#parts = parts;
-    this.close = parts.news.listen((tenant) => {
-      const queue = this.#watched.get(tenant);
+    this.close = parts.news.listen((queueName) => {
+      const queue = this.#watched.get(queueName);
       if (queue !== undefined) this.#noteNews(queue);
-      onMessage(tenant);
+      onMessage(queueName);
     });
   }
 
@@ -102,23 +102,23 @@ export class JetStreamBacklog implements BacklogWatch {
     const idle = quiet.filter(({ isBehind }) => isBehind === false).sort((a, b) => a.checkedAtMs - b.checkedAtMs);
     const due = [
       ...quiet.filter(({ isBehind }) => isBehind !== false),
-      ...idle.filter(({ tenant }) => parsePartitionName(tenant) === null).slice(0, IDLE_CHECKS),
-      ...idle.filter(({ tenant }) => parsePartitionName(tenant) !== null).slice(0, IDLE_PARTITION_CHECKS),
+      ...idle.filter(({ queueName }) => parsePartitionName(queueName) === null).slice(0, IDLE_CHECKS),
+      ...idle.filter(({ queueName }) => parsePartitionName(queueName) !== null).slice(0, IDLE_PARTITION_CHECKS),
     ];
     const checked = new AbortController();
     void Promise.all(due.map((queue) => this.#check(queue))).then(() => checked.abort());
     await sleeper.sleep(CHECKS_WAIT_MS, checked.signal);
-    return all.filter(({ isBehind }) => isBehind).map(({ tenant }) => tenant);
+    return all.filter(({ isBehind }) => isBehind).map(({ queueName }) => queueName);
   }
 
   /** Adds the queues that are new, and forgets those that are gone. */
-  #watch(tenants: readonly string[]): Watched[] {
-    const listed = new Set(tenants);
-    for (const tenant of this.#watched.keys()) if (!listed.has(tenant)) this.#watched.delete(tenant);
-    for (const tenant of tenants) {
-      if (this.#watched.has(tenant)) continue;
+  #watch(queueNames: readonly string[]): Watched[] {
+    const listed = new Set(queueNames);
+    for (const queueName of this.#watched.keys()) if (!listed.has(queueName)) this.#watched.delete(queueName);
+    for (const queueName of queueNames) {
+      if (this.#watched.has(queueName)) continue;
       const unchecked = { last: null, isBehind: null, newsAtMs: -Infinity, checkedAtMs: 0, isChecking: false };
-      this.#watched.set(tenant, { tenant, durable: this.#parts.durableOf(tenant), ...unchecked });
+      this.#watched.set(queueName, { queueName, durable: this.#parts.durableOf(queueName), ...unchecked });
     }
     return [...this.#watched.values()];
   }

@@ -70,7 +70,7 @@ natsTest('BRK-5: a message that an operator published by hand is delivered, what
   await using operator = await operatorOf(nats.endpoint);
   await operator.connection.jetstream().publish(`${spec.prefix}.ingest.${TENANT}.a%zz`, 'by hand');
   const [delivery] = await worker.fetch(1, 0);
-  expect(delivery).toMatchObject({ topic: { tenant: TENANT, table: 'a%zz' }, idempotencyKey: null, attempt: 1 });
+  expect(delivery).toMatchObject({ topic: { queueName: TENANT, table: 'a%zz' }, idempotencyKey: null, attempt: 1 });
 });
 
 natsTest('BRK-5: the latest consumer of a durable name decides its ack wait', async (nats) => {

@@ -142,7 +142,7 @@ export class JetStreamConsumer implements Consumer {
     const { messages, end, refusal } = await this.#pulls.pull({ batch, expiresMs, bytesMax }, abandon);
     if (refusal !== undefined && refusal !== this.#loggedRefusal) {
       this.#loggedRefusal = refusal;
-      this.#session.log.warn({ tenant: this.#durable.tenant, refusal }, 'NATS refused a request for events');
+      this.#session.log.warn({ tenant: this.#durable.queueName, refusal }, 'NATS refused a request for events');
     }
     return { deliveries: messages.map((message) => deliveryOf(message, this.#durable, names, disconnects)), end };
   }
@@ -369,10 +369,10 @@ interface AckableDelivery extends Delivery {
 const FROM_END = { attempt: 5, seq: 4, time: 2 };
 const NEW_FORM_LENGTH = 11;
 
-function deliveryOf(message: Msg, { tenant, queue }: Durable, names: Names, disconnects: number): AckableDelivery {
+function deliveryOf(message: Msg, { queueName, queue }: Durable, names: Names, disconnects: number): AckableDelivery {
   const subject = message.reply ?? '';
   return {
-    topic: { tenant, table: names.tableOf(message.subject) },
+    topic: { queueName, table: names.tableOf(message.subject) },
     queue: queue.name,
     seq: queue.base + seqIn(subject),
     body: message.data,

@@ -145,6 +145,6 @@ natsTest("BRK-10: an idle partition's queue is checked in turn, and at once afte
   };
   expect(await Array.fromAsync({ length: 9 }, look)).toEqual(['checked 0', ...Array(7).fill('skipped 0'), 'checked 0']);
   expect((await broker.continuityOf([queue])).size).toBe(1);
-  await broker.publish({ tenant: queue, table: 'calls' }, Buffer.from('event'));
+  await broker.publish({ queueName: queue, table: 'calls' }, Buffer.from('event'));
   expect(await Array.fromAsync({ length: 2 }, look)).toEqual(['checked 1', 'checked 1']);
 });

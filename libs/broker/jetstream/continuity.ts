@@ -25,29 +25,29 @@ export class Continuity {
   }
 
   /** Leaves out queues whose stream or consumer has no leader at the moment. */
-  async of(tenants: readonly string[], maySkipIdle: boolean): Promise<Map<string, QueueContinuity>> {
+  async of(queueNames: readonly string[], maySkipIdle: boolean): Promise<Map<string, QueueContinuity>> {
     const found = new Map<string, QueueContinuity>();
-    for (const tenant of tenants) {
-      const now = maySkipIdle && this.#queues.restingStats(tenant) ? null : await this.#snapshot(tenant);
+    for (const queueName of queueNames) {
+      const now = maySkipIdle && this.#queues.restingStats(queueName) ? null : await this.#snapshot(queueName);
       if (now === null) continue;
-      const before = this.#previous.get(tenant);
+      const before = this.#previous.get(queueName);
       const losses = (before?.losses ?? 0) + (before?.queue.name === now.queue.name && hasLost(before, now) ? 1 : 0);
-      this.#previous.set(tenant, { ...now, losses });
+      this.#previous.set(queueName, { ...now, losses });
       // An older server may change the creation time of a stream, which is then younger than its consumer.
       const isRedated = now.durables.some(({ created }) => baseOf(created) < now.queue.base);
       const { state } = now.queue.info;
       const consumer = now.durables.find(({ name }) => name === INTAKE_CONSUMER) ?? now.durables[0];
       const checkpoints = [endCheckpoint(BigInt(state.last_seq)), undelivered(now, consumer)];
-      found.set(tenant, { identity: isRedated ? null : String(now.queue.base), losses, checkpoints });
+      found.set(queueName, { identity: isRedated ? null : String(now.queue.base), losses, checkpoints });
     }
     return found;
   }
 
-  async #snapshot(tenant: string): Promise<Snapshot | null> {
+  async #snapshot(queueName: string): Promise<Snapshot | null> {
     try {
-      const durables = await this.#trimmer.durables(tenant);
-      const queue = await this.#queues.get(tenant);
-      const { setbacks } = this.#queues.progressOf(tenant)!;
+      const durables = await this.#trimmer.durables(queueName);
+      const queue = await this.#queues.get(queueName);
+      const { setbacks } = this.#queues.progressOf(queueName)!;
       return [queue.info, ...durables].every(isOfLeader) ? { durables, queue, setbacks } : null;
     } catch (thrown) {
       const { code } = faultOf(thrown);

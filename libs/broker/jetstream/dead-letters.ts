@@ -38,29 +38,29 @@ export class DeadLetters {
       msgID: Buffer.from(random.bytes(16)).toString('hex'),
       headers: headersOf(delivery, reason, Math.floor(clock.now())),
       timeout: timeoutMs,
-      expect: { streamName: names.deadLetterStream(delivery.topic.tenant) },
+      expect: { streamName: names.deadLetterStream(delivery.topic.queueName) },
     };
     const subject = names.deadLetterSubject(delivery.topic);
     await link.retry(() => sendOnce(client, subject, delivery.body, options), patienceMs).catch(throwFault);
   }
 
-  async list(tenant: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
-    await this.#queues.get(tenant);
+  async list(queueName: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
+    await this.#queues.get(queueName);
     const found: DeadLetter[] = [];
     for (let from = after + 1n; found.length < limit;) {
-      const stored = await this.#next(tenant, from);
+      const stored = await this.#next(queueName, from);
       if (!stored) break;
-      found.push(deadLetterOf(stored, tenant, this.#session.names));
+      found.push(deadLetterOf(stored, queueName, this.#session.names));
       from = BigInt(stored.seq) + 1n;
     }
     return found;
   }
 
-  async remove(tenant: string, id: bigint): Promise<boolean> {
+  async remove(queueName: string, id: bigint): Promise<boolean> {
     const { link, manager, names } = this.#session;
-    await this.#queues.get(tenant);
+    await this.#queues.get(queueName);
     if (!isSeq(id)) return false;
-    const stream = names.deadLetterStream(tenant);
+    const stream = names.deadLetterStream(queueName);
     let sends = 0;
     try {
       return await link.request(() => {
@@ -74,37 +74,37 @@ export class DeadLetters {
     }
   }
 
-  async count(tenant: string): Promise<bigint> {
-    return BigInt((await this.#info(tenant)).state.messages);
+  async count(queueName: string): Promise<bigint> {
+    return BigInt((await this.#info(queueName)).state.messages);
   }
 
   /**
    * The stream may have been created by an operator or an older build, and then discards its oldest message when it is
    * full.
    */
-  async #checkRoom({ topic: { tenant }, body }: Delivery): Promise<void> {
-    const { config, state } = await this.#info(tenant);
+  async #checkRoom({ topic: { queueName }, body }: Delivery): Promise<void> {
+    const { config, state } = await this.#info(queueName);
     const bytes = state.bytes + body.byteLength + HEADER_BYTES_MAX;
     const fits = config.max_bytes <= 0 || bytes <= config.max_bytes;
     if (fits && (config.max_msgs <= 0 || state.messages < config.max_msgs)) return;
     const held = `${state.messages} with ${state.bytes} bytes`;
     throw new Fault(
       'disk_full',
-      `no room for another dead letter of tenant ${tenant}, there are ${held}: replay or remove some`,
+      `no room for another dead letter of tenant ${queueName}, there are ${held}: replay or remove some`,
     );
   }
 
-  async #info(tenant: string) {
+  async #info(queueName: string) {
     const { link, manager, names } = this.#session;
-    return link.request(() => manager.streams.info(names.deadLetterStream(tenant))).catch(throwFault);
+    return link.request(() => manager.streams.info(names.deadLetterStream(queueName))).catch(throwFault);
   }
 
-  async #next(tenant: string, from: bigint): Promise<StoredMsg | undefined> {
+  async #next(queueName: string, from: bigint): Promise<StoredMsg | undefined> {
     const { link, manager, names } = this.#session;
     if (!isSeq(from)) return undefined;
-    const query = { seq: Number(from), next_by_subj: names.deadLetterSubjects(tenant) };
+    const query = { seq: Number(from), next_by_subj: names.deadLetterSubjects(queueName) };
     try {
-      return await link.request(() => manager.streams.getMessage(names.deadLetterStream(tenant), query));
+      return await link.request(() => manager.streams.getMessage(names.deadLetterStream(queueName), query));
     } catch (thrown) {
       if (refusalNumber(thrown) === REFUSED.noMessage) return undefined;
       return throwFault(thrown);
@@ -128,11 +128,11 @@ function escapeReason(reason: string): string {
   return escapeKey(kept.toWellFormed());
 }
 
-function deadLetterOf({ seq, subject, header, data, time }: StoredMsg, tenant: string, names: Names): DeadLetter {
+function deadLetterOf({ seq, subject, header, data, time }: StoredMsg, queueName: string, names: Names): DeadLetter {
   const valueOf = (name: string) => (header?.has(name) ? unescapeKey(header.get(name)) : undefined);
   return {
     id: BigInt(seq),
-    topic: { tenant, table: names.tableOf(subject) },
+    topic: { queueName, table: names.tableOf(subject) },
     queue: valueOf(QUEUE) ?? '',
     seq: numberOf(valueOf(SEQ)),
     body: data,

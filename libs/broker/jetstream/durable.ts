@@ -19,7 +19,7 @@ export interface Position {
  * One durable consumer on the server. Call `restore` first: it creates what is missing, also after somebody deleted it.
  */
 export class Durable {
-  readonly tenant: string;
+  readonly queueName: string;
   readonly #options: ConsumerOptions;
   readonly #session: Session;
   readonly #queues: Queues;
@@ -30,13 +30,13 @@ export class Durable {
   /** Everything up to here was acked at the last look: where to continue if the consumer is deleted. */
   #floor = 0n;
 
-  constructor(tenant: string, options: ConsumerOptions, session: Session, queues: Queues, trimmer: Trimmer) {
-    this.tenant = tenant;
+  constructor(queueName: string, options: ConsumerOptions, session: Session, queues: Queues, trimmer: Trimmer) {
+    this.queueName = queueName;
     this.#options = options;
     this.#session = session;
     this.#queues = queues;
     this.#trimmer = trimmer;
-    this.#stream = session.names.queueStream(tenant);
+    this.#stream = session.names.queueStream(queueName);
     this.#name = session.names.durable(options.name);
   }
 
@@ -49,12 +49,12 @@ export class Durable {
   }
 
   get acked(): AckedQueue {
-    return { tenant: this.tenant, name: this.#queue.name, durable: this.#name };
+    return { queueName: this.queueName, name: this.#queue.name, durable: this.#name };
   }
 
   /** The server's number of the newest stored message. */
   async lastStored(): Promise<number> {
-    return (await this.#queues.get(this.tenant)).info.state.last_seq;
+    return (await this.#queues.get(this.queueName)).info.state.last_seq;
   }
 
   /**
@@ -76,7 +76,7 @@ export class Durable {
   }
 
   async pending(): Promise<bigint> {
-    const { state } = (await this.#queues.get(this.tenant)).info;
+    const { state } = (await this.#queues.get(this.queueName)).info;
     const [info] = await this.#trimmer.inStep(state, async () => [await this.#existing()]);
     return BigInt(info!.num_pending + info!.num_ack_pending);
   }
@@ -86,14 +86,14 @@ export class Durable {
    * was deleted.
    */
   async restore(): Promise<Position> {
-    const queue = await this.#queues.get(this.tenant);
+    const queue = await this.#queues.get(this.queueName);
     const isNew = this.#queue.name !== queue.name;
     if (isNew || this.#floor > queue.info.state.last_seq) this.#floor = 0n;
     const info = (await this.#find()) ?? (await this.#create(queue));
     this.#queue = queue;
     this.#floor = floorOf(info);
     await this.#align(info);
-    this.#trimmer.trimIfIdle(this.tenant, queue);
+    this.#trimmer.trimIfIdle(this.queueName, queue);
     return {
       last: queue.base + BigInt(queue.info.state.last_seq),
       isBehind: info.num_pending + info.num_ack_pending > 0,
@@ -106,10 +106,10 @@ export class Durable {
       throw new Fault('misconfigured', `${this.#stream}: durable consumer ${this.#name} does not exist, create it`);
     if (this.#queue.name === queue.name)
       log.warn(
-        { tenant: this.tenant, consumer: this.#options.name },
+        { tenant: this.queueName, consumer: this.#options.name },
         'durable consumer was deleted, creating it again',
       );
-    const start = this.#floor > 0n ? this.#floor + 1n : await this.#trimmer.startOf(this.tenant);
+    const start = this.#floor > 0n ? this.#floor + 1n : await this.#trimmer.startOf(this.queueName);
     const begins =
       start > 0n
         ? { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: Number(start) }

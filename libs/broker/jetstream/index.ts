@@ -16,7 +16,7 @@ import {
   type QueueStats,
   type Topic,
   checkPublish,
-  checkTenant,
+  checkQueueName,
   checkWellFormed,
   statsOneByOne,
 } from '../port.ts';
@@ -146,11 +146,11 @@ class JetStreamBroker implements Broker {
     this.#news = new QueueNews(session, this.#notifications);
   }
 
-  async openQueue(tenant: string, bytesMax: bigint): Promise<void> {
+  async openQueue(queueName: string, bytesMax: bigint): Promise<void> {
     this.#checkOpen();
-    checkTenant(tenant);
+    checkQueueName(queueName);
     if (bytesMax < 0n) throw new Fault('invalid', `queue budget of ${bytesMax} bytes: must not be negative`);
-    await this.#write(this.#queues.open(tenant, bytesMax));
+    await this.#write(this.#queues.open(queueName, bytesMax));
   }
 
   async checkRoom(queues: readonly string[], bytesMax: bigint): Promise<void> {
@@ -167,9 +167,12 @@ class JetStreamBroker implements Broker {
     return [...versionWarnings(this.#session.link.connection.info?.version), ...this.#queues.warnings()];
   }
 
-  async continuityOf(tenants: readonly string[], maySkipIdle = false): Promise<ReadonlyMap<string, QueueContinuity>> {
+  async continuityOf(
+    queueNames: readonly string[],
+    maySkipIdle = false,
+  ): Promise<ReadonlyMap<string, QueueContinuity>> {
     this.#checkOpen();
-    return this.#continuity.of(tenants, maySkipIdle);
+    return this.#continuity.of(queueNames, maySkipIdle);
   }
 
   async queues(): Promise<readonly string[]> {
@@ -181,15 +184,15 @@ class JetStreamBroker implements Broker {
     checkPublish(topic, options);
     if (this.#closed) return { kind: 'unavailable', detail: 'the broker is closed' };
     const outcome = await this.#write(this.#publisher.publish(topic, body, options));
-    if (outcome.kind !== 'full' && outcome.kind !== 'too_large') this.#news.tell(topic.tenant);
+    if (outcome.kind !== 'full' && outcome.kind !== 'too_large') this.#news.tell(topic.queueName);
     return outcome;
   }
 
-  async consume(tenant: string, options: ConsumerOptions): Promise<Consumer> {
+  async consume(queueName: string, options: ConsumerOptions): Promise<Consumer> {
     this.#checkOpen();
-    checkTenant(tenant);
+    checkQueueName(queueName);
     checkWellFormed(options.name, 'consumer name');
-    const durable = new Durable(tenant, options, this.#session, this.#queues, this.#trimmer);
+    const durable = new Durable(queueName, options, this.#session, this.#queues, this.#trimmer);
     await durable.restore();
     const consumer: Consumer = new JetStreamConsumer(durable, this.#session, {
       trimmer: this.#trimmer,
@@ -200,8 +203,9 @@ class JetStreamBroker implements Broker {
     return consumer;
   }
 
-  watchBacklog(consumer: ConsumerOptions, onMessage: (tenant: string) => void): BacklogWatch {
-    const durableOf = (tenant: string) => new Durable(tenant, consumer, this.#session, this.#queues, this.#trimmer);
+  watchBacklog(consumer: ConsumerOptions, onMessage: (queueName: string) => void): BacklogWatch {
+    const durableOf = (queueName: string) =>
+      new Durable(queueName, consumer, this.#session, this.#queues, this.#trimmer);
     return new JetStreamBacklog(onMessage, {
       session: this.#session,
       queues: this.#queues,
@@ -210,18 +214,18 @@ class JetStreamBroker implements Broker {
     });
   }
 
-  async stats(tenant: string): Promise<QueueStats> {
+  async stats(queueName: string): Promise<QueueStats> {
     this.#checkOpen();
-    const queue = await this.#queues.get(tenant);
+    const queue = await this.#queues.get(queueName);
     const [unsettled, deadLetters] = await Promise.all([
-      this.#trimmer.unsettled(tenant, queue.info.state),
-      this.#deadLetters.count(tenant),
+      this.#trimmer.unsettled(queueName, queue.info.state),
+      this.#deadLetters.count(queueName),
     ]);
     const oldestAtMs = unsettled.messages === 0 ? undefined : await this.#queues.storedAtMs(queue, unsettled.from);
     // Both times are the server's, because this host's clock may differ from it.
     const { state, ts = state.last_ts } = queue.info;
     const newest = queue.base + BigInt(state.last_seq);
-    const oldestAgeMs = this.#ages.observe(tenant, {
+    const oldestAgeMs = this.#ages.observe(queueName, {
       oldest: oldestAtMs === undefined ? newest + 1n : queue.base + highest(unsettled.from, BigInt(state.first_seq)),
       newest,
       ageMs: oldestAtMs === undefined ? 0 : Date.parse(ts) - oldestAtMs,
@@ -229,20 +233,20 @@ class JetStreamBroker implements Broker {
     return { ...sizeOf(queue, unsettled), deadLetters, oldestAgeMs };
   }
 
-  statsOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
-    const stats = async (tenant: string): Promise<QueueStats> =>
-      this.#queues.restingStats(tenant) ?? this.#queues.noteStats(tenant, await this.stats(tenant));
-    return statsOneByOne({ stats }, tenants);
+  statsOf(queueNames: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
+    const stats = async (queueName: string): Promise<QueueStats> =>
+      this.#queues.restingStats(queueName) ?? this.#queues.noteStats(queueName, await this.stats(queueName));
+    return statsOneByOne({ stats }, queueNames);
   }
 
-  async deadLetters(tenant: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
+  async deadLetters(queueName: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
     this.#checkOpen();
-    return this.#deadLetters.list(tenant, after, limit);
+    return this.#deadLetters.list(queueName, after, limit);
   }
 
-  async removeDeadLetter(tenant: string, id: bigint): Promise<boolean> {
+  async removeDeadLetter(queueName: string, id: bigint): Promise<boolean> {
     this.#checkOpen();
-    return this.#write(this.#deadLetters.remove(tenant, id));
+    return this.#write(this.#deadLetters.remove(queueName, id));
   }
 
   async acquireLease(name: string, owner: string, ttlMs: number): Promise<Lease | null> {
@@ -286,7 +290,7 @@ class JetStreamBroker implements Broker {
     const obstacles: (string | null)[] = [];
     for (const queue of await this.#queues.list())
       if (queue === topic.tenant || parsePartitionName(queue)?.table === stream)
-        obstacles.push(await this.#trimmer.removeErased({ ...topic, tenant: queue }));
+        obstacles.push(await this.#trimmer.removeErased({ queueName: queue, table: topic.table }));
     return obstacles.find((obstacle) => obstacle !== null) ?? null;
   }
 

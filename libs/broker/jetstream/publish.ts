@@ -11,7 +11,7 @@ export const HEADER_BYTES_MAX = 8192;
 const KEY_LENGTH_MAX = 2048;
 
 interface Message {
-  readonly tenant: string;
+  readonly queueName: string;
   readonly subject: string;
   readonly body: Uint8Array;
   readonly id: MessageId;
@@ -42,18 +42,18 @@ export class Publisher {
   }
 
   async publish(topic: Topic, body: Uint8Array, options: PublishOptions): Promise<PublishOutcome> {
-    const { tenant } = topic;
+    const { queueName } = topic;
     const subject = this.#session.names.queueSubject(topic);
-    const message = { tenant, subject, body, id: this.#idOf(options), earlier: options.earlier };
+    const message = { queueName, subject, body, id: this.#idOf(options), earlier: options.earlier };
     const refused = tooLarge(body, this.#currentBodyBytesMax());
     if (refused) return refused;
     const outcome = await this.#send(message);
     if (outcome.kind !== 'full') return outcome;
-    return (await this.#trimmer.makeRoom(tenant)) ? this.#send(message) : outcome;
+    return (await this.#trimmer.makeRoom(queueName)) ? this.#send(message) : outcome;
   }
 
   async #send(message: Message): Promise<PublishOutcome> {
-    const before = this.#queues.progressOf(message.tenant);
+    const before = this.#queues.progressOf(message.queueName);
     let sends = 0;
     const attempt = () => {
       sends++;
@@ -63,29 +63,30 @@ export class Publisher {
       const ack = await this.#session.link.retry(attempt, this.#session.patienceMs, message.earlier);
       // A duplicate of a random id is a copy that we sent before.
       const kind = ack.duplicate && !message.id.random ? 'duplicate' : 'stored';
-      return { kind, seq: await this.#queues.seqOf(message.tenant, before, ack) };
+      return { kind, seq: await this.#queues.seqOf(message.queueName, before, ack) };
     } catch (thrown) {
       if (thrown instanceof NoQueue) return { kind: 'full', detail: thrown.message };
       return outcomeOf(thrown, sends);
     }
   }
 
-  async #attempt({ tenant, subject, body, id }: Message): Promise<PubAck> {
+  async #attempt({ queueName, subject, body, id }: Message): Promise<PubAck> {
     const { client, names, timeoutMs } = this.#session;
-    const expect = { streamName: names.queueStream(tenant) };
+    const expect = { streamName: names.queueStream(queueName) };
     const options = { expect, msgID: id.text, headers: headersOf(id), timeout: timeoutMs };
     try {
       return await sendOnce(client, subject, body, options);
     } catch (thrown) {
-      if (isNoResponders(thrown) && (await this.#isGone(tenant))) throw new NoQueue(`tenant ${tenant} has no queue`);
+      if (isNoResponders(thrown) && (await this.#isGone(queueName)))
+        throw new NoQueue(`tenant ${queueName} has no queue`);
       throw thrown;
     }
   }
 
   /** Without responders the queue is either gone or has no leader at the moment. A deleted one is created again. */
-  async #isGone(tenant: string): Promise<boolean> {
+  async #isGone(queueName: string): Promise<boolean> {
     try {
-      return !(await this.#queues.find(tenant)) && !(await this.#queues.reopen(tenant));
+      return !(await this.#queues.find(queueName)) && !(await this.#queues.reopen(queueName));
     } catch {
       return false;
     }

@@ -100,7 +100,7 @@ natsTest('ING-6: changes of a queue under a running service are found, reported 
       `${queue}: discard is "old", must be "new"`,
       `${queue}: duplicate_window is 5000000000, must be 120000000000`,
       `${deadLetters}: stream does not exist`,
-    ].map((detail) => ({ tenant: TENANT, detail, repaired: true })),
+    ].map((detail) => ({ queueName: TENANT, detail, repaired: true })),
   );
   expect(await broker.verifyQueues()).toEqual([]);
   expect((await operator.streams.info(queue)).config).toMatchObject({ duplicate_window: WINDOW_NS, discard: 'new' });
@@ -114,7 +114,7 @@ natsTest('ING-6: a queue that is deleted under a running service is created agai
   await using operator = await operatorOf(nats.endpoint);
   await operator.streams.delete(queue);
   expect(await broker.verifyQueues()).toEqual([
-    { tenant: TENANT, detail: `${queue}: stream does not exist`, repaired: true },
+    { queueName: TENANT, detail: `${queue}: stream does not exist`, repaired: true },
   ]);
   expect(await broker.stats(TENANT)).toMatchObject({ messages: 0n, bytesMax: 1_000_000n });
 });
@@ -129,7 +129,7 @@ natsTest(
     await operator.streams.delete(leases);
     await expect(broker.acquireLease('intake', 'me', 1000)).rejects.toMatchObject({ outcome: 'not-done' });
     expect(await broker.verifyQueues()).toEqual([
-      { tenant: null, detail: `${leases}: stream does not exist`, repaired: true },
+      { queueName: null, detail: `${leases}: stream does not exist`, repaired: true },
     ]);
     expect((await operator.streams.info(leases)).config).toMatchObject({ max_msgs_per_subject: 1, num_replicas: 1 });
     const lease = await broker.acquireLease('intake', 'me', LONG_MS);
@@ -160,7 +160,7 @@ natsTest('ING-6: findings of an operator’s queue are reported by every check, 
   await broker.openQueue(TENANT, 5n);
   await using operator = await operatorOf(nats.endpoint);
   await operator.streams.update(queue, { duplicate_window: 5e9 });
-  const finding = { tenant: TENANT, detail: `${queue}: duplicate_window is 5000000000, must be ${WINDOW_NS}` };
+  const finding = { queueName: TENANT, detail: `${queue}: duplicate_window is 5000000000, must be ${WINDOW_NS}` };
   expect(await broker.verifyQueues()).toEqual([{ ...finding, repaired: false }]);
   expect(await broker.verifyQueues()).toEqual([{ ...finding, repaired: false }]);
   await operator.streams.update(queue, { duplicate_window: WINDOW_NS });
@@ -205,7 +205,7 @@ for (const [config, finding] of [
     await using operator = await operatorOf(nats.endpoint);
     await operator.consumers.add(queue, { durable_name: INTAKE_CONSUMER, ack_policy: 'explicit' as never, ...config });
     const detail = `${queue}, consumer relay-intake: ${finding}`;
-    expect(await running.verifyQueues()).toEqual([{ tenant: TENANT, detail, repaired: false }]);
+    expect(await running.verifyQueues()).toEqual([{ queueName: TENANT, detail, repaired: false }]);
     const starting = await spec.open(OPERATED);
     await expect(starting.openQueue(TENANT, 5n)).rejects.toThrow(detail);
     await expect(starting.consume(TENANT, { name: INTAKE_CONSUMER, ackWaitMs: 1000 })).rejects.toThrow(detail);

@@ -1,7 +1,7 @@
 import { Fault, compareUtf8 } from '@tidemark/kernel';
 import { parsePartitionName } from '@tidemark/wire';
 import type { ConsumerInfo, PubAck, StoredMsg, StreamInfo } from 'nats';
-import { INTAKE_CONSUMER, type QueueFinding, type QueueStats, checkTenant } from '../port.ts';
+import { INTAKE_CONSUMER, type QueueFinding, type QueueStats, checkQueueName } from '../port.ts';
 import type { Session } from './connect.ts';
 import { REFUSED, refusalNumber, throwFault } from './errors.ts';
 import {
@@ -12,11 +12,11 @@ import {
   leaseStream,
   queueStream,
   risksOf,
-  tenantStreams,
+  queueStreams,
   withoutReplicas,
 } from './topology.ts';
 
-/** One incarnation of a tenant's queue: a stream that is deleted and created again is another queue. */
+/** One incarnation of a queue: a stream that is deleted and created again is another queue. */
 export interface Queue {
   readonly stream: string;
   /** Name of the queue in deliveries. */
@@ -44,7 +44,7 @@ const RESTING_TURNS = 8;
  */
 const BYTES_DEFAULT = 4 * 1024 * 1024;
 
-/** The streams of the tenants, and the one of the leases. */
+/** The streams of the queues, and the one of the leases. */
 export class Queues {
   readonly #session: Session;
   /** Budgets that this process asked for. */
@@ -63,32 +63,32 @@ export class Queues {
     this.#session = session;
   }
 
-  async open(tenant: string, bytesMax: bigint): Promise<void> {
+  async open(queueName: string, bytesMax: bigint): Promise<void> {
     const { names, settings, managed } = this.#session;
     if (managed) {
       // Dead letters first, so that every message that can be stored can be parked.
-      const held = (await this.info(names.deadLetterStream(tenant)))?.state.bytes ?? 0;
-      await this.ensure(deadLetterStream(names, tenant, bytesMax, held, settings));
-      await this.ensure(queueStream(names, tenant, bytesMax, settings));
+      const held = (await this.info(names.deadLetterStream(queueName)))?.state.bytes ?? 0;
+      await this.ensure(deadLetterStream(names, queueName, bytesMax, held, settings));
+      await this.ensure(queueStream(names, queueName, bytesMax, settings));
     } else {
-      const ofStreams = await this.#findings(tenantStreams(names, tenant, settings));
-      refuse([...ofStreams, ...(await this.#durableFindings(tenant, INTAKE_CONSUMER, 'optional'))]);
+      const ofStreams = await this.#findings(queueStreams(names, queueName, settings));
+      refuse([...ofStreams, ...(await this.#durableFindings(queueName, INTAKE_CONSUMER, 'optional'))]);
     }
-    this.#budgets.set(tenant, bytesMax);
+    this.#budgets.set(queueName, bytesMax);
   }
 
   /** Creates a deleted queue again; false for one that this process never opened. */
-  async reopen(tenant: string): Promise<boolean> {
-    const bytesMax = this.#budgets.get(tenant);
+  async reopen(queueName: string): Promise<boolean> {
+    const bytesMax = this.#budgets.get(queueName);
     if (bytesMax === undefined || !this.#session.managed) return false;
-    await this.open(tenant, bytesMax);
+    await this.open(queueName, bytesMax);
     return true;
   }
 
   /** Verifies the streams of an operator. It changes nothing, and reports everything that is wrong in one fault. */
   async verifyExpected(tenants: readonly string[], consumers: readonly string[]): Promise<void> {
     const { names, settings } = this.#session;
-    const ofTenants = tenants.flatMap((tenant) => tenantStreams(names, tenant, settings));
+    const ofTenants = tenants.flatMap((tenant) => queueStreams(names, tenant, settings));
     const findings = await this.#findings([leaseStream(names, settings), ...ofTenants]);
     for (const tenant of tenants)
       for (const consumer of consumers) findings.push(...(await this.#durableFindings(tenant, consumer, 'required')));
@@ -104,31 +104,31 @@ export class Queues {
     const leases = leaseStream(names, settings);
     const found = await this.#verify(null, [withoutReplicas(leases)], () => this.ensure(leases));
     let turn = this.#turn++;
-    for (const tenant of this.#budgets.keys()) {
-      if (turn++ % RESTING_TURNS !== 0 && this.restingStats(tenant)) continue;
-      this.#verified.delete(tenant);
-      found.push(...(await this.#verifyQueue(tenant)));
+    for (const queueName of this.#budgets.keys()) {
+      if (turn++ % RESTING_TURNS !== 0 && this.restingStats(queueName)) continue;
+      this.#verified.delete(queueName);
+      found.push(...(await this.#verifyQueue(queueName)));
     }
     this.#unrepaired = found.filter(({ repaired }) => !repaired);
     return found;
   }
 
   /** A queue that cannot be read keeps its last findings, and does not hide those of the others. */
-  async #verifyQueue(tenant: string): Promise<QueueFinding[]> {
+  async #verifyQueue(queueName: string): Promise<QueueFinding[]> {
     const { names, settings, log } = this.#session;
     try {
-      const wanted = tenantStreams(names, tenant, settings).map(withoutReplicas);
-      const found = await this.#verify(tenant, wanted, () => this.reopen(tenant));
-      for (const detail of await this.#durableFindings(tenant, INTAKE_CONSUMER, 'optional'))
-        found.push({ tenant, detail, repaired: false });
-      if (parsePartitionName(tenant) !== null && found.length === 0)
-        this.#verified.set(tenant, { progress: this.progressOf(tenant) });
+      const wanted = queueStreams(names, queueName, settings).map(withoutReplicas);
+      const found = await this.#verify(queueName, wanted, () => this.reopen(queueName));
+      for (const detail of await this.#durableFindings(queueName, INTAKE_CONSUMER, 'optional'))
+        found.push({ queueName, detail, repaired: false });
+      if (parsePartitionName(queueName) !== null && found.length === 0)
+        this.#verified.set(queueName, { progress: this.progressOf(queueName) });
       return found;
     } catch (thrown) {
       // This throws if the whole server is down, so that the other queues do not each wait for it.
       await this.info(names.leaseStream);
-      log.warn({ tenant, err: thrown }, 'cannot check the configuration of the queue; will retry');
-      return this.#unrepaired.filter((finding) => finding.tenant === tenant);
+      log.warn({ tenant: queueName, err: thrown }, 'cannot check the configuration of the queue; will retry');
+      return this.#unrepaired.filter((finding) => finding.queueName === queueName);
     }
   }
 
@@ -136,13 +136,13 @@ export class Queues {
    * A partition's queue rests if it was verified and empty, and this process has not published to it since. It has no
    * event of ours to lose, so periodic checks skip it.
    */
-  restingStats(tenant: string): QueueStats | undefined {
-    const verified = this.#verified.get(tenant);
-    return verified?.progress === this.progressOf(tenant) ? verified?.stats : undefined;
+  restingStats(queueName: string): QueueStats | undefined {
+    const verified = this.#verified.get(queueName);
+    return verified?.progress === this.progressOf(queueName) ? verified?.stats : undefined;
   }
 
-  noteStats(tenant: string, stats: QueueStats): QueueStats {
-    const verified = this.#verified.get(tenant);
+  noteStats(queueName: string, stats: QueueStats): QueueStats {
+    const verified = this.#verified.get(queueName);
     if (verified && stats.messages === 0n) verified.stats = stats;
     return stats;
   }
@@ -162,52 +162,52 @@ export class Queues {
       .request(() => Array.fromAsync(manager.streams.names(names.everyQueueSubject)))
       .catch(throwFault);
     return streams
-      .map((stream) => names.tenantOf(stream))
-      .filter((tenant) => tenant !== null)
+      .map((stream) => names.queueNameOf(stream))
+      .filter((queueName) => queueName !== null)
       .sort(compareUtf8);
   }
 
-  async find(tenant: string): Promise<Queue | undefined> {
-    checkTenant(tenant);
-    const stream = this.#session.names.queueStream(tenant);
-    const before = this.progressOf(tenant);
+  async find(queueName: string): Promise<Queue | undefined> {
+    checkQueueName(queueName);
+    const stream = this.#session.names.queueStream(queueName);
+    const before = this.progressOf(queueName);
     const info = await this.info(stream);
     if (!info) return undefined;
     const base = baseOf(info.created);
-    if (this.progressOf(tenant)?.base !== base)
-      this.#progress.set(tenant, { base, last: info.state.last_seq, setbacks: 0 });
-    else if (isOfLeader(info)) this.#noteEnd(tenant, before, info.state.last_seq);
+    if (this.progressOf(queueName)?.base !== base)
+      this.#progress.set(queueName, { base, last: info.state.last_seq, setbacks: 0 });
+    else if (isOfLeader(info)) this.#noteEnd(queueName, before, info.state.last_seq);
     return { stream, name: `${stream} ${info.created}`, base, info };
   }
 
-  async get(tenant: string): Promise<Queue> {
-    const queue = await this.find(tenant);
-    if (!queue) throw new Fault('not_found', `tenant ${tenant} has no queue`);
+  async get(queueName: string): Promise<Queue> {
+    const queue = await this.find(queueName);
+    if (!queue) throw new Fault('not_found', `tenant ${queueName} has no queue`);
     return queue;
   }
 
-  progressOf(tenant: string): Progress | undefined {
-    return this.#progress.get(tenant);
+  progressOf(queueName: string): Progress | undefined {
+    return this.#progress.get(queueName);
   }
 
   /** Records where a response says that the queue ends. `before` is the progress from before its request was sent. */
-  #noteEnd(tenant: string, before: Progress | undefined, last: number): void {
-    const now = this.progressOf(tenant);
+  #noteEnd(queueName: string, before: Progress | undefined, last: number): void {
+    const now = this.progressOf(queueName);
     if (!now || now.base !== before?.base || now.setbacks !== before.setbacks) return;
-    if (last < before.last) this.#progress.set(tenant, { ...now, last, setbacks: now.setbacks + 1 });
-    else if (last > now.last) this.#progress.set(tenant, { ...now, last });
+    if (last < before.last) this.#progress.set(queueName, { ...now, last, setbacks: now.setbacks + 1 });
+    else if (last > now.last) this.#progress.set(queueName, { ...now, last });
   }
 
   /**
    * The seq of a published message. If the server's number is not above the last one before the publish, the queue was
    * created again or has gone back.
    */
-  async seqOf(tenant: string, before: Progress | undefined, { seq, duplicate }: PubAck): Promise<bigint> {
+  async seqOf(queueName: string, before: Progress | undefined, { seq, duplicate }: PubAck): Promise<bigint> {
     if (!before || (!duplicate && seq <= before.last)) {
-      await this.find(tenant);
-      this.#noteEnd(tenant, before, seq - 1);
-    } else if (!duplicate) this.#noteEnd(tenant, before, seq);
-    return (this.progressOf(tenant)?.base ?? 0n) + BigInt(seq);
+      await this.find(queueName);
+      this.#noteEnd(queueName, before, seq - 1);
+    } else if (!duplicate) this.#noteEnd(queueName, before, seq);
+    return (this.progressOf(queueName)?.base ?? 0n) + BigInt(seq);
   }
 
   /** When the first message from that number on was stored, by the server's clock; undefined if there is none. */
@@ -257,23 +257,27 @@ export class Queues {
     await link.request(() => manager.streams.add({ max_bytes: BYTES_DEFAULT, ...wanted, num_replicas }));
   }
 
-  async #verify(tenant: string | null, wanted: readonly WantedStream[], create: () => Promise<unknown>) {
+  async #verify(queueName: string | null, wanted: readonly WantedStream[], create: () => Promise<unknown>) {
     const found = await this.#findings(wanted);
     const repairs = this.#session.managed && found.length > 0;
-    if (repairs) await this.#repair(tenant, wanted, create);
+    if (repairs) await this.#repair(queueName, wanted, create);
     const left = repairs ? await this.#findings(wanted) : found;
     const repaired = found.filter((detail) => !left.includes(detail));
     return [
-      ...repaired.map((detail) => ({ tenant, detail, repaired: true })),
-      ...left.map((detail) => ({ tenant, detail, repaired: false })),
+      ...repaired.map((detail) => ({ queueName, detail, repaired: true })),
+      ...left.map((detail) => ({ queueName, detail, repaired: false })),
     ];
   }
 
-  async #repair(tenant: string | null, wanted: readonly WantedStream[], create: () => Promise<unknown>): Promise<void> {
+  async #repair(
+    queueName: string | null,
+    wanted: readonly WantedStream[],
+    create: () => Promise<unknown>,
+  ): Promise<void> {
     try {
       for (const stream of wanted) await ((await this.info(stream.name)) ? this.ensure(stream) : create());
     } catch (thrown) {
-      this.#session.log.warn({ tenant, err: thrown }, 'cannot repair the configuration of the queue');
+      this.#session.log.warn({ tenant: queueName, err: thrown }, 'cannot repair the configuration of the queue');
     }
   }
 
@@ -286,9 +290,9 @@ export class Queues {
     return found;
   }
 
-  async #durableFindings(tenant: string, consumer: string, need: 'required' | 'optional'): Promise<string[]> {
+  async #durableFindings(queueName: string, consumer: string, need: 'required' | 'optional'): Promise<string[]> {
     const { link, manager, names } = this.#session;
-    const [stream, durable] = [names.queueStream(tenant), names.durable(consumer)];
+    const [stream, durable] = [names.queueStream(queueName), names.durable(consumer)];
     const info = await link
       .request((): Promise<ConsumerInfo | undefined> => manager.consumers.info(stream, durable))
       .catch((thrown: unknown) => {

@@ -41,36 +41,36 @@ export class Names {
     this.leaseStream = `${prefix}_LEASES`;
   }
 
-  queueStream(tenant: string): string {
-    return checkLength(`${this.prefix}_INGEST_${streamToken(tenant)}`, NAME_LENGTH_MAX);
+  queueStream(queueName: string): string {
+    return checkLength(`${this.prefix}_INGEST_${streamToken(queueName)}`, NAME_LENGTH_MAX);
   }
 
-  deadLetterStream(tenant: string): string {
-    return checkLength(`${this.prefix}_DLQ_${streamToken(tenant)}`, NAME_LENGTH_MAX);
+  deadLetterStream(queueName: string): string {
+    return checkLength(`${this.prefix}_DLQ_${streamToken(queueName)}`, NAME_LENGTH_MAX);
   }
 
   /** Null for a stream that is not a queue of this installation. */
-  tenantOf(stream: string): string | null {
+  queueNameOf(stream: string): string | null {
     const start = `${this.prefix}_INGEST_`;
     if (!stream.startsWith(start)) return null;
-    const tenant = unescapeToken(stream.slice(start.length).replaceAll('=', '%'));
-    return tenant !== null && tenant !== '' && this.queueStream(tenant) === stream ? tenant : null;
+    const queueName = unescapeToken(stream.slice(start.length).replaceAll('=', '%'));
+    return queueName !== null && queueName !== '' && this.queueStream(queueName) === stream ? queueName : null;
   }
 
-  queueSubjects(tenant: string): string {
-    return `${this.prefix}.ingest.${escapeToken(tenant)}.*`;
+  queueSubjects(queueName: string): string {
+    return `${this.prefix}.ingest.${escapeToken(queueName)}.*`;
   }
 
-  deadLetterSubjects(tenant: string): string {
-    return `${this.prefix}.dlq.${escapeToken(tenant)}.*`;
+  deadLetterSubjects(queueName: string): string {
+    return `${this.prefix}.dlq.${escapeToken(queueName)}.*`;
   }
 
-  queueSubject({ tenant, table }: Topic): string {
-    return `${this.prefix}.ingest.${escapeToken(tenant)}.${tableToken(table)}`;
+  queueSubject({ queueName, table }: Topic): string {
+    return `${this.prefix}.ingest.${escapeToken(queueName)}.${tableToken(table)}`;
   }
 
-  deadLetterSubject({ tenant, table }: Topic): string {
-    return `${this.prefix}.dlq.${escapeToken(tenant)}.${tableToken(table)}`;
+  deadLetterSubject({ queueName, table }: Topic): string {
+    return `${this.prefix}.dlq.${escapeToken(queueName)}.${tableToken(table)}`;
   }
 
   get everyQueueSubject(): string {
@@ -138,11 +138,11 @@ const DEAD_LETTER_BYTES_MIN = 4 * 1024 * 1024;
  * Limits retention, not interest: only our own trimming removes messages, also without consumers or after one was
  * deleted.
  */
-export function queueStream(names: Names, tenant: string, bytesMax: bigint, settings: StreamSettings): WantedStream {
+export function queueStream(names: Names, queueName: string, bytesMax: bigint, settings: StreamSettings): WantedStream {
   return {
     ...common(settings),
-    name: names.queueStream(tenant),
-    subjects: [names.queueSubjects(tenant)],
+    name: names.queueStream(queueName),
+    subjects: [names.queueSubjects(queueName)],
     discard: DiscardPolicy.New,
     // 0 would mean no limit.
     max_bytes: Math.max(1, toNumber(bytesMax)),
@@ -159,15 +159,15 @@ export function queueStream(names: Names, tenant: string, bytesMax: bigint, sett
  */
 export function deadLetterStream(
   names: Names,
-  tenant: string,
+  queueName: string,
   bytesMax: bigint,
   bytesHeld: number,
   settings: StreamSettings,
 ): WantedStream {
   return {
     ...common(settings),
-    name: names.deadLetterStream(tenant),
-    subjects: [names.deadLetterSubjects(tenant)],
+    name: names.deadLetterStream(queueName),
+    subjects: [names.deadLetterSubjects(queueName)],
     discard: DiscardPolicy.New,
     max_bytes: Math.max(toNumber(bytesMax / 10n), DEAD_LETTER_BYTES_MIN, bytesHeld),
   };
@@ -185,12 +185,12 @@ export function leaseStream(names: Names, settings: StreamSettings): WantedStrea
 }
 
 /**
- * The streams of a tenant without their sizes, which an operator may choose. Nor must dead letters have our discard
+ * The streams of a queue without their sizes, which an operator may choose. Nor must dead letters have our discard
  * policy: nothing is sent to a full stream of them, so that one that would discard its oldest loses none.
  */
-export function tenantStreams(names: Names, tenant: string, settings: StreamSettings): readonly WantedStream[] {
-  const { max_bytes: _queueBytes, ...queue } = queueStream(names, tenant, 0n, settings);
-  const { max_bytes: _bytes, discard: _discard, ...deadLetters } = deadLetterStream(names, tenant, 0n, 0, settings);
+export function queueStreams(names: Names, queueName: string, settings: StreamSettings): readonly WantedStream[] {
+  const { max_bytes: _queueBytes, ...queue } = queueStream(names, queueName, 0n, settings);
+  const { max_bytes: _bytes, discard: _discard, ...deadLetters } = deadLetterStream(names, queueName, 0n, 0, settings);
   return [queue, deadLetters] as readonly WantedStream[];
 }
 

@@ -26,7 +26,7 @@ export interface Unsettled {
 }
 
 export interface AckedQueue {
-  readonly tenant: string;
+  readonly queueName: string;
   /** Name of the incarnation: its numbers mean nothing in another one. */
   readonly name: string;
   readonly durable: string;
@@ -51,7 +51,7 @@ interface ConsumerPages extends Lister<ConsumerInfo> {
 export class Trimmer {
   readonly #session: Session;
   readonly #queues: Queues;
-  readonly #tenants = new Map<string, Acked>();
+  readonly #acked = new Map<string, Acked>();
 
   constructor(session: Session, queues: Queues) {
     this.#session = session;
@@ -60,8 +60,8 @@ export class Trimmer {
 
   /** Records acks of this process. The newest of their times serves as the server's clock. */
   acked(queue: AckedQueue, acks: readonly { readonly seq: bigint; readonly storedAtMs: number }[]): void {
-    const { tenant, name, durable } = queue;
-    const acked = this.#of(tenant);
+    const { queueName, name, durable } = queue;
+    const acked = this.#of(queueName);
     acked.useQueue(name);
     acked.foundFullAtMs = -Infinity;
     const runs = acked.runsOf(durable);
@@ -69,28 +69,28 @@ export class Trimmer {
       runs.add(seq, storedAtMs);
       acked.serverNowMs = Math.max(acked.serverNowMs, storedAtMs);
     }
-    if (runs.lastStoredBefore(this.#agedMs(acked)) > 0n) this.#trimAged(tenant);
+    if (runs.lastStoredBefore(this.#agedMs(acked)) > 0n) this.#trimAged(queueName);
   }
 
   /** Trims a queue whose newest message is older than the window, because no further ack will. */
-  trimIfIdle(tenant: string, { name, info: { state, ts = '' } }: Queue): void {
+  trimIfIdle(queueName: string, { name, info: { state, ts = '' } }: Queue): void {
     const idleMs = Date.parse(ts) - Date.parse(state.last_ts);
     if (state.messages === 0 || !(idleMs > this.#session.settings.duplicateWindowMs)) return;
-    const acked = this.#of(tenant);
+    const acked = this.#of(queueName);
     acked.useQueue(name);
     acked.serverNowMs = Date.parse(ts);
-    this.#trimAged(tenant);
+    this.#trimAged(queueName);
   }
 
   /**
-   * Removes the acked messages of the tenant, which a consumer that is created again would get. Returns null, or why
+   * Removes the acked messages of the queue, which a consumer that is created again would get. Returns null, or why
    * some of the table are left.
    */
   async removeErased(topic: Topic): Promise<string | null> {
     const { names } = this.#session;
-    const stream = names.queueStream(topic.tenant);
-    const durables = await this.durables(topic.tenant);
-    await this.#remove(topic.tenant, 'all');
+    const stream = names.queueStream(topic.queueName);
+    const durables = await this.durables(topic.queueName);
+    await this.#remove(topic.queueName, 'all');
     const left = await this.#queues.firstMessage(stream, 1n, names.queueSubject(topic));
     if (left === undefined || durables.every(({ delivered }) => delivered.stream_seq < left.seq)) return null;
     const behind = durables.filter((one) => floorOf(one) < left.seq).map(({ name }) => name);
@@ -98,26 +98,26 @@ export class Trimmer {
   }
 
   /** Removes everything that may be removed from a full queue. Returns false if that was nothing. */
-  async makeRoom(tenant: string): Promise<boolean> {
-    const acked = this.#of(tenant);
+  async makeRoom(queueName: string): Promise<boolean> {
+    const acked = this.#of(queueName);
     if (this.#session.clock.monotonic() < acked.foundFullAtMs + FULL_RECHECK_MS) return false;
-    if (await this.#trim(tenant, 'all')) return true;
+    if (await this.#trim(queueName, 'all')) return true;
     acked.foundFullAtMs = this.#session.clock.monotonic();
     return false;
   }
 
   /** Where a new durable name starts: after what all others have acked. */
-  async startOf(tenant: string): Promise<bigint> {
-    const durables = await this.durables(tenant);
+  async startOf(queueName: string): Promise<bigint> {
+    const durables = await this.durables(queueName);
     if (durables.length === 0) return 0n;
     const start = lowestFloor(durables) + 1n;
-    await this.#removeMixed(tenant, durables, start, 'all');
+    await this.#removeMixed(queueName, durables, start, 'all');
     return start;
   }
 
   /** Without a durable consumer every message is unsettled. */
-  async unsettled(tenant: string, state: StreamState): Promise<Unsettled> {
-    const durables = await this.inStep(state, () => this.durables(tenant));
+  async unsettled(queueName: string, state: StreamState): Promise<Unsettled> {
+    const durables = await this.inStep(state, () => this.durables(queueName));
     const left = durables.map(({ num_pending, num_ack_pending }) => num_pending + num_ack_pending);
     const messages = durables.length === 0 ? state.messages : Math.min(state.messages, Math.max(...left));
     return { messages, from: lowestFloor(durables, 0n) + 1n };
@@ -136,25 +136,25 @@ export class Trimmer {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.#tenants.values()].map(({ running }) => running));
+    await Promise.all([...this.#acked.values()].map(({ running }) => running));
   }
 
-  #trimAged(tenant: string): void {
-    const [acked, nowMs] = [this.#of(tenant), this.#session.clock.monotonic()];
+  #trimAged(queueName: string): void {
+    const [acked, nowMs] = [this.#of(queueName), this.#session.clock.monotonic()];
     if (nowMs < acked.agedTrimAtMs + AGED_TRIM_EVERY_MS) return;
     acked.agedTrimAtMs = nowMs;
-    void this.#trim(tenant, 'aged');
+    void this.#trim(queueName, 'aged');
   }
 
-  /** Only one trim runs at a time for each tenant, and concurrent callers share its result. */
-  #trim(tenant: string, which: Which): Promise<boolean> {
-    const acked = this.#of(tenant);
+  /** Only one trim runs at a time for each queue, and concurrent callers share its result. */
+  #trim(queueName: string, which: Which): Promise<boolean> {
+    const acked = this.#of(queueName);
     if (acked.running && (which === 'aged' || acked.which === 'all')) return acked.running;
     const before = acked.running ?? Promise.resolve(false);
     const running: Promise<boolean> = before
-      .then(() => this.#remove(tenant, which))
+      .then(() => this.#remove(queueName, which))
       .catch((thrown: unknown) => {
-        this.#session.log.warn({ tenant, err: thrown }, 'cannot remove acked messages from the queue');
+        this.#session.log.warn({ tenant: queueName, err: thrown }, 'cannot remove acked messages from the queue');
         return false;
       })
       .finally(() => {
@@ -164,10 +164,10 @@ export class Trimmer {
     return (acked.running = running);
   }
 
-  async #remove(tenant: string, which: Which): Promise<boolean> {
-    const acked = this.#of(tenant);
-    const queue = await this.#queues.find(tenant);
-    const durables = queue ? await this.durables(tenant) : [];
+  async #remove(queueName: string, which: Which): Promise<boolean> {
+    const acked = this.#of(queueName);
+    const queue = await this.#queues.find(queueName);
+    const durables = queue ? await this.durables(queueName) : [];
     if (!queue || durables.length === 0) return false;
     acked.useQueue(queue.name);
     const floor = lowestFloor(durables);
@@ -175,23 +175,28 @@ export class Trimmer {
     const agedMs = this.#agedMs(acked);
     const aged = Date.parse(last_ts) < agedMs ? BigInt(last_seq) : acked.lastStoredBefore(agedMs);
     const bound = which === 'all' ? floor : least(floor, aged);
-    const purged = bound >= BigInt(first_seq) ? await this.#purge(tenant, bound) : 0;
-    const mixed = await this.#removeMixed(tenant, durables, floor + 1n, which);
+    const purged = bound >= BigInt(first_seq) ? await this.#purge(queueName, bound) : 0;
+    const mixed = await this.#removeMixed(queueName, durables, floor + 1n, which);
     acked.dropUpTo(bound);
     return purged + mixed > 0;
   }
 
-  async #purge(tenant: string, last: bigint): Promise<number> {
+  async #purge(queueName: string, last: bigint): Promise<number> {
     const { link, manager, names } = this.#session;
     const purge = { seq: Number(last + 1n) };
-    return (await link.request(() => manager.streams.purge(names.queueStream(tenant), purge))).purged;
+    return (await link.request(() => manager.streams.purge(names.queueStream(queueName), purge))).purged;
   }
 
   /**
    * Removes acked messages behind an unacked one: a message that cannot be processed must not keep everything after it.
    */
-  async #removeMixed(tenant: string, durables: readonly ConsumerInfo[], from: bigint, which: Which): Promise<number> {
-    const acked = this.#of(tenant);
+  async #removeMixed(
+    queueName: string,
+    durables: readonly ConsumerInfo[],
+    from: bigint,
+    which: Which,
+  ): Promise<number> {
+    const acked = this.#of(queueName);
     const agedMs = which === 'all' ? Infinity : this.#agedMs(acked);
     let removed = 0;
     for (const durable of durables) {
@@ -199,16 +204,16 @@ export class Trimmer {
       const to = lowestFloor(durables.filter((other) => other !== durable));
       for (const run of runs.runs.filter((one) => one.from >= from && one.to <= to && one.storedAtMs < agedMs)) {
         if (removed >= DELETES_MAX) return removed;
-        removed += await this.#removeRun(tenant, run);
+        removed += await this.#removeRun(queueName, run);
         runs.drop(run);
       }
     }
     return removed;
   }
 
-  async #removeRun(tenant: string, { from, to, lastStoredAtMs }: Run): Promise<number> {
+  async #removeRun(queueName: string, { from, to, lastStoredAtMs }: Run): Promise<number> {
     const { link, manager, names } = this.#session;
-    const stream = names.queueStream(tenant);
+    const stream = names.queueStream(queueName);
     // A server that has returned with an older disk gives these numbers to new messages.
     const last = await this.#queues.firstMessage(stream, to);
     if (last?.time.getTime() !== lastStoredAtMs) return 0;
@@ -230,10 +235,10 @@ export class Trimmer {
    * Returns all durable consumers, or throws. What one of them has not acked must stay, even while it has no leader to
    * report its position.
    */
-  async durables(tenant: string): Promise<readonly ConsumerInfo[]> {
+  async durables(queueName: string): Promise<readonly ConsumerInfo[]> {
     const { link, manager, names } = this.#session;
     const listAll = async () => {
-      const pages = manager.consumers.list(names.queueStream(tenant)) as ConsumerPages;
+      const pages = manager.consumers.list(names.queueStream(queueName)) as ConsumerPages;
       const found: ConsumerInfo[] = [];
       for (;;) {
         const page = await pages.next();
@@ -250,14 +255,14 @@ export class Trimmer {
     return serverNowMs - this.#session.settings.duplicateWindowMs;
   }
 
-  #of(tenant: string): Acked {
-    const known = this.#tenants.get(tenant) ?? new Acked();
-    this.#tenants.set(tenant, known);
+  #of(queueName: string): Acked {
+    const known = this.#acked.get(queueName) ?? new Acked();
+    this.#acked.set(queueName, known);
     return known;
   }
 }
 
-/** What this process knows about the acks of one tenant's queue, and about its trimming. */
+/** What this process knows about the acks of one queue, and about its trimming. */
 class Acked {
   readonly #byDurable = new Map<string, AckedRuns>();
   running: Promise<boolean> | undefined;

@@ -24,20 +24,20 @@ const LOOK_PAUSE_MS_MAX = 1000;
  */
 export class PostgresBacklog implements BacklogWatch {
   readonly #consumer: Buffer;
-  readonly #onMessage: (tenant: string) => void;
+  readonly #onMessage: (queueName: string) => void;
   readonly #parts: BacklogParts;
   readonly #closed = new AbortController();
   readonly #ended: AbortSignal;
-  /** The tenant of each queue, by the queue's id. */
-  readonly #tenants = new Map<number, string>();
+  /** The name of each queue, by the queue's id. */
+  readonly #queueNames = new Map<number, string>();
   readonly #asked = new Set<number>();
 
-  constructor(consumer: string, onMessage: (tenant: string) => void, parts: BacklogParts) {
+  constructor(consumer: string, onMessage: (queueName: string) => void, parts: BacklogParts) {
     this.#consumer = Buffer.from(consumer);
     this.#parts = parts;
     this.#ended = AbortSignal.any([this.#closed.signal, parts.stopping]);
-    this.#onMessage = (tenant) => {
-      if (!this.#ended.aborted) onMessage(tenant);
+    this.#onMessage = (queueName) => {
+      if (!this.#ended.aborted) onMessage(queueName);
     };
     parts.notifications.watchers.add(this.#hear);
     void this.#lookWhileUnheard();
@@ -47,7 +47,7 @@ export class PostgresBacklog implements BacklogWatch {
     // This has an effect only the first time, and after a failed attempt.
     void this.#parts.notifications.listen().catch(() => {});
     const rows = await this.#parts.connection.read<[Buffer]>({ text: WAITING, values: [this.#consumer] });
-    return rows.map(([tenant]) => tenant.toString());
+    return rows.map(([queueName]) => queueName.toString());
   }
 
   close(): void {
@@ -56,8 +56,8 @@ export class PostgresBacklog implements BacklogWatch {
   }
 
   readonly #hear = (queueId: number): void => {
-    const tenant = this.#tenants.get(queueId);
-    if (tenant !== undefined) this.#onMessage(tenant);
+    const queueName = this.#queueNames.get(queueId);
+    if (queueName !== undefined) this.#onMessage(queueName);
     else if (!this.#asked.has(queueId)) void this.#hearOfNew(queueId);
   };
 
@@ -67,7 +67,7 @@ export class PostgresBacklog implements BacklogWatch {
     const [row] = await this.#parts.connection.read<[Buffer]>(statement).catch(() => []);
     this.#asked.delete(queueId);
     if (row === undefined) return;
-    this.#tenants.set(queueId, row[0].toString());
+    this.#queueNames.set(queueId, row[0].toString());
     this.#hear(queueId);
   }
 
@@ -78,7 +78,7 @@ export class PostgresBacklog implements BacklogWatch {
       // The last look comes after listening has begun, so that no publish falls between the two.
       const isLast = notifications.isHearing;
       const beganAtMs = clock.monotonic();
-      for (const tenant of await this.waiting().catch(() => [])) this.#onMessage(tenant);
+      for (const queueName of await this.waiting().catch(() => [])) this.#onMessage(queueName);
       if (isLast) return;
       const pauseMs = Math.min(LOOK_PAUSE_FACTOR * (clock.monotonic() - beganAtMs), LOOK_PAUSE_MS_MAX);
       await sleeper.sleep(Math.max(UNHEARD_LOOK_MS, pauseMs), this.#ended);

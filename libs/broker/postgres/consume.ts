@@ -180,7 +180,7 @@ export class PostgresConsumer implements Consumer {
     runs: readonly Pick<Run, 'first' | 'last' | 'attempt'>[],
     rows: readonly (readonly unknown[])[],
   ): Placed[] {
-    const { name, tenant } = this.#queue;
+    const { name, queueName } = this.#queue;
     const deliveries: Placed[] = [];
     for (const [nth, seq, bytes] of rows as readonly Row[]) {
       decodeMessages(bytes).forEach(({ table, key, body }: Message, i) => {
@@ -188,7 +188,7 @@ export class PostgresConsumer implements Consumer {
         const run = runAt(runs, place);
         if (run === undefined) return;
         const own = { queue: name, seq: seq + BigInt(i), body, idempotencyKey: key, attempt: run.attempt };
-        deliveries.push({ topic: { tenant, table }, ...own, [AT]: { place, nth, history: this.#history.id } });
+        deliveries.push({ topic: { queueName, table }, ...own, [AT]: { place, nth, history: this.#history.id } });
       });
     }
     return deliveries;

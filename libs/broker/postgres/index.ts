@@ -27,7 +27,7 @@ import {
   type Topic,
   checkBudget,
   checkPublish,
-  checkTenant,
+  checkQueueName,
   checkWellFormed,
   endCheckpoint,
   isInt64,
@@ -51,7 +51,7 @@ import {
   joinQueue,
   openQueue,
   queueStats,
-  tenants,
+  queueNames,
 } from './queues.ts';
 import { Removal } from './removal.ts';
 import { SCHEMA } from './schema.ts';
@@ -133,21 +133,21 @@ class PostgresBroker implements PostgresQueues {
     return this.#connection.pool;
   }
 
-  async openQueue(tenant: string, bytesMax: bigint): Promise<void> {
-    checkTenant(tenant);
+  async openQueue(queueName: string, bytesMax: bigint): Promise<void> {
+    checkQueueName(queueName);
     checkBudget(bytesMax);
-    await openQueue(this.#connection, this.#options.random, tenant, bytesMax);
+    await openQueue(this.#connection, this.#options.random, queueName, bytesMax);
   }
 
-  async continuityOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueContinuity>> {
+  async continuityOf(queueNames: readonly string[]): Promise<ReadonlyMap<string, QueueContinuity>> {
     const text = `
       SELECT tenant, name, (SELECT nth + count FROM queue_batches WHERE queue_id = q.id ORDER BY nth DESC LIMIT 1)
       FROM queue_queues q WHERE tenant = ANY($1::bytea[])`;
-    const values = [tenants.map((tenant) => Buffer.from(tenant))];
+    const values = [queueNames.map((queueName) => Buffer.from(queueName))];
     const rows = await this.#connection.read<[Buffer, string, bigint | null]>({ text, values });
     return new Map(
-      rows.map(([tenant, identity, end]) => [
-        tenant.toString(),
+      rows.map(([queueName, identity, end]) => [
+        queueName.toString(),
         { identity, losses: 0, checkpoints: [endCheckpoint(end ?? 0n)] },
       ]),
     );
@@ -159,7 +159,7 @@ class PostgresBroker implements PostgresQueues {
   }
 
   queues(): Promise<readonly string[]> {
-    return tenants(this.#connection);
+    return queueNames(this.#connection);
   }
 
   async publish(topic: Topic, body: Uint8Array, options: PublishOptions = {}): Promise<PublishOutcome> {
@@ -169,7 +169,7 @@ class PostgresBroker implements PostgresQueues {
     if (this.#closing !== undefined) return { kind: 'unavailable', detail: 'the broker is closed' };
     const message = { table: topic.table, key: options.idempotencyKey ?? null, body };
     // Everybody waits for the same promise, so that calls keep their order.
-    const publisher = await this.#publisherOf(topic.tenant);
+    const publisher = await this.#publisherOf(topic.queueName);
     return publisher?.publish(message) ?? { kind: 'full', detail: 'the tenant has no queue' };
   }
 
@@ -178,7 +178,7 @@ class PostgresBroker implements PostgresQueues {
     return async (topic, messages) => {
       for (const { idempotencyKey } of messages) checkPublish(topic, idempotencyKey === null ? {} : { idempotencyKey });
       if (messages.some(({ body }) => tooLarge(body, this.bodyBytesMax))) return DECLINED;
-      const tail = (await this.#publisherOf(topic.tenant).catch(() => undefined))?.tail;
+      const tail = (await this.#publisherOf(topic.queueName).catch(() => undefined))?.tail;
       if (tail === undefined || this.#closing !== undefined) return DECLINED;
       let publisher = publishers.get(tail);
       if (publisher === undefined) {
@@ -190,8 +190,8 @@ class PostgresBroker implements PostgresQueues {
     };
   }
 
-  async consume(tenant: string, { name, ackWaitMs }: ConsumerOptions): Promise<Consumer> {
-    const queue = await this.#queueOf(tenant);
+  async consume(queueName: string, { name, ackWaitMs }: ConsumerOptions): Promise<Consumer> {
+    const queue = await this.#queueOf(queueName);
     checkWellFormed(name, 'consumer');
     const id = await joinQueue(this.#connection, queue, name);
     // Until it is known whether anything is heard, waiting fetches look for themselves.
@@ -204,32 +204,32 @@ class PostgresBroker implements PostgresQueues {
     return new PostgresConsumer(id, queue, ackWaitMs, parts);
   }
 
-  watchBacklog({ name }: ConsumerOptions, onMessage: (tenant: string) => void): BacklogWatch {
+  watchBacklog({ name }: ConsumerOptions, onMessage: (queueName: string) => void): BacklogWatch {
     this.#tendsQueues = true;
     const { clock, sleeper } = this.#options;
     const parts = { connection: this.#connection, notifications: this.#notifications, clock, sleeper };
     return new PostgresBacklog(name, onMessage, { ...parts, stopping: this.#stopping.signal });
   }
 
-  async stats(tenant: string): Promise<QueueStats> {
-    const stats = (await this.statsOf([tenant])).get(tenant);
-    if (stats === undefined) throw noQueue(tenant);
+  async stats(queueName: string): Promise<QueueStats> {
+    const stats = (await this.statsOf([queueName])).get(queueName);
+    if (stats === undefined) throw noQueue(queueName);
     return stats;
   }
 
-  async statsOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
-    for (const tenant of tenants) checkTenant(tenant);
+  async statsOf(queueNames: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
+    for (const queueName of queueNames) checkQueueName(queueName);
     this.#tendsQueues = true;
-    return queueStats(this.#connection, this.#ages, tenants);
+    return queueStats(this.#connection, this.#ages, queueNames);
   }
 
-  async deadLetters(tenant: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
-    const queue = await this.#queueOf(tenant);
+  async deadLetters(queueName: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
+    const queue = await this.#queueOf(queueName);
     return isInt64(after) ? deadLettersOf(this.#connection, queue, after, limit) : [];
   }
 
-  async removeDeadLetter(tenant: string, id: bigint): Promise<boolean> {
-    const queue = await this.#queueOf(tenant);
+  async removeDeadLetter(queueName: string, id: bigint): Promise<boolean> {
+    const queue = await this.#queueOf(queueName);
     return isInt64(id) && dropDeadLetter(this.#connection, queue, id);
   }
 
@@ -279,29 +279,29 @@ class PostgresBroker implements PostgresQueues {
     await this.#connection.close();
   }
 
-  async #queueOf(tenant: string): Promise<Queue> {
-    checkTenant(tenant);
-    const queue = this.#queues.get(tenant) ?? (await findQueue(this.#connection, tenant));
-    if (queue === undefined) throw noQueue(tenant);
-    this.#queues.set(tenant, queue);
+  async #queueOf(queueName: string): Promise<Queue> {
+    checkQueueName(queueName);
+    const queue = this.#queues.get(queueName) ?? (await findQueue(this.#connection, queueName));
+    if (queue === undefined) throw noQueue(queueName);
+    this.#queues.set(queueName, queue);
     return queue;
   }
 
-  /** Undefined if the tenant has no queue, and may get one. */
-  #publisherOf(tenant: string): Promise<Publisher | undefined> {
-    const known = this.#publishers.get(tenant);
+  /** Undefined if the queue does not exist yet. */
+  #publisherOf(queueName: string): Promise<Publisher | undefined> {
+    const known = this.#publishers.get(queueName);
     if (known !== undefined) return known;
-    const opening = this.#openPublisher(tenant);
-    const forget = (): void => void this.#publishers.delete(tenant);
+    const opening = this.#openPublisher(queueName);
+    const forget = (): void => void this.#publishers.delete(queueName);
     opening.then((publisher) => publisher ?? forget(), forget);
-    this.#publishers.set(tenant, opening);
+    this.#publishers.set(queueName, opening);
     return opening;
   }
 
-  async #openPublisher(tenant: string): Promise<Publisher | undefined> {
-    const queue = this.#queues.get(tenant) ?? (await findQueue(this.#connection, tenant));
+  async #openPublisher(queueName: string): Promise<Publisher | undefined> {
+    const queue = this.#queues.get(queueName) ?? (await findQueue(this.#connection, queueName));
     if (queue === undefined) return undefined;
-    this.#queues.set(tenant, queue);
+    this.#queues.set(queueName, queue);
     const { clock, sleeper, random } = this.#options;
     const parts = { connection: this.#connection, clock, duplicateWindowMs: this.duplicateWindowMs };
     const notify = (): void => this.#notifications.changed(queue.id);
@@ -325,4 +325,4 @@ class PostgresBroker implements PostgresQueues {
   }
 }
 
-const noQueue = (tenant: string): Fault => new Fault('not_found', `tenant "${tenant}" has no queue`);
+const noQueue = (queueName: string): Fault => new Fault('not_found', `tenant "${queueName}" has no queue`);

@@ -14,7 +14,7 @@ import { PostgresHarness } from '../testing/postgres/broker.ts';
 import { CREATE_IDS, jointMessage, specIds } from '../testing/postgres/joint.ts';
 import type { PostgresBrokerOptions } from './index.ts';
 
-const TOPIC = { tenant: 'acme', table: 'clicks' };
+const TOPIC = { queueName: 'acme', table: 'clicks' };
 
 interface Process {
   readonly broker: Broker;

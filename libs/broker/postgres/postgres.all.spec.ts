@@ -8,7 +8,7 @@ import { realTime } from '../testing/real-time.ts';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 import { PUBLISH } from './statements.ts';
 
-const TOPIC = { tenant: 'acme', table: 'clicks' };
+const TOPIC = { queueName: 'acme', table: 'clicks' };
 const ROOM = 1n << 40n;
 
 const postgresTest = serverTests('postgres');
@@ -351,7 +351,7 @@ brokerTest(
       if (tenant === 't0') continue;
       const consumer = await other.consume(tenant, { name: 'relay', ackWaitMs: LONG_MS });
       if (tenant === 't1') continue;
-      await other.publish({ tenant, table: 't' }, Buffer.from('secret'));
+      await other.publish({ queueName: tenant, table: 't' }, Buffer.from('secret'));
       await consumer.ack(await consumer.fetch(1, 0));
     }
     const passes: number[] = [];
@@ -404,12 +404,12 @@ brokerTest(
 
 brokerTest('OPS-4: a message ages although a server with a faster clock has stored it', async (harness, schema) => {
   const broker = await harness.open();
-  await broker.openQueue(TOPIC.tenant, ROOM);
+  await broker.openQueue(TOPIC.queueName, ROOM);
   await publishAll(broker, ['waiting']);
   await schema.query('UPDATE queue_batches SET seq = seq + 3600000000');
-  await broker.stats(TOPIC.tenant);
+  await broker.stats(TOPIC.queueName);
   const seenAtMs = performance.now();
   await broker.ping();
   const waitedMs = performance.now() - seenAtMs;
-  expect((await broker.stats(TOPIC.tenant)).oldestAgeMs).toBeGreaterThanOrEqual(waitedMs);
+  expect((await broker.stats(TOPIC.queueName)).oldestAgeMs).toBeGreaterThanOrEqual(waitedMs);
 });

@@ -8,30 +8,30 @@ import { AGAIN, DEAD_LETTERS, DROP_DEAD_LETTER, JOIN, OPEN_QUEUE, PLACES, STATS 
 
 export interface Queue {
   readonly id: number;
-  readonly tenant: string;
+  readonly queueName: string;
   readonly name: string;
 }
 
 export async function openQueue(
   connection: PostgresConnection,
   random: Random,
-  tenant: string,
+  queueName: string,
   bytesMax: bigint,
 ): Promise<void> {
   const name = `postgres-${Buffer.from(random.bytes(8)).toString('hex')}`;
-  await connection.write([{ text: OPEN_QUEUE, values: [Buffer.from(tenant), name, bytesMax] }]);
+  await connection.write([{ text: OPEN_QUEUE, values: [Buffer.from(queueName), name, bytesMax] }]);
 }
 
-/** Undefined if the tenant has none. */
-export async function findQueue(connection: PostgresConnection, tenant: string): Promise<Queue | undefined> {
+/** Undefined if there is no such queue. */
+export async function findQueue(connection: PostgresConnection, queueName: string): Promise<Queue | undefined> {
   const text = 'SELECT id, name FROM queue_queues WHERE tenant = $1';
-  const [row] = await connection.read<[number, string]>({ text, values: [Buffer.from(tenant)] });
-  return row && { id: row[0], tenant, name: row[1] };
+  const [row] = await connection.read<[number, string]>({ text, values: [Buffer.from(queueName)] });
+  return row && { id: row[0], queueName, name: row[1] };
 }
 
-export async function tenants(connection: PostgresConnection): Promise<string[]> {
+export async function queueNames(connection: PostgresConnection): Promise<string[]> {
   const rows = await connection.read<[Buffer]>({ text: 'SELECT tenant FROM queue_queues ORDER BY tenant', values: [] });
-  return rows.map(([tenant]) => tenant.toString());
+  return rows.map(([queueName]) => queueName.toString());
 }
 
 /**
@@ -106,7 +106,7 @@ function sizeOf(messages: Buffer, counts: (i: number) => boolean): bigint {
 }
 
 type StatsRow = [
-  tenant: Buffer,
+  queueName: Buffer,
   bytesMax: bigint,
   last: bigint,
   bytes: bigint,
@@ -117,20 +117,23 @@ type StatsRow = [
   oldestUs: bigint | null,
 ];
 
-/** Reads the statistics with one statement. Tenants without a queue are left out. */
+/** Reads the statistics with one statement. Missing queues are left out. */
 export async function queueStats(
   connection: PostgresConnection,
   ages: QueueAges,
-  tenants: readonly string[],
+  queueNames: readonly string[],
 ): Promise<Map<string, QueueStats>> {
-  const rows = await connection.read<StatsRow>({ text: STATS, values: [tenants.map((tenant) => Buffer.from(tenant))] });
-  const byTenant = Map.groupBy(rows, ([tenant]) => tenant.toString());
-  return new Map([...byTenant].map(([tenant, consumers]) => [tenant, statsIn(consumers, ages)]));
+  const rows = await connection.read<StatsRow>({
+    text: STATS,
+    values: [queueNames.map((queueName) => Buffer.from(queueName))],
+  });
+  const byQueue = Map.groupBy(rows, ([queueName]) => queueName.toString());
+  return new Map([...byQueue].map(([queueName, consumers]) => [queueName, statsIn(consumers, ages)]));
 }
 
 /** The consumer that is furthest behind counts. */
 function statsIn(consumers: readonly StatsRow[], ages: QueueAges): QueueStats {
-  const [tenant, bytesMax, last, , deadLetters] = consumers[0]!;
+  const [queueName, bytesMax, last, , deadLetters] = consumers[0]!;
   const places: Place[] = [];
   let [bytes, oldestUs] = [0n, 0n];
   for (const [, , , published, , through, open, settled, ageUs] of consumers) {
@@ -141,12 +144,12 @@ function statsIn(consumers: readonly StatsRow[], ages: QueueAges): QueueStats {
   const { through, open } = unsettled(places);
   const messages = last - through + countOf(open);
   const span = { oldest: open[0]?.first ?? through + 1n, newest: last, ageMs: Number(oldestUs) / 1000 };
-  return { messages, bytes, bytesMax, deadLetters, oldestAgeMs: ages.observe(tenant.toString(), span) };
+  return { messages, bytes, bytesMax, deadLetters, oldestAgeMs: ages.observe(queueName.toString(), span) };
 }
 
 export async function deadLettersOf(
   connection: PostgresConnection,
-  { id, tenant, name }: Queue,
+  { id, queueName, name }: Queue,
   after: bigint,
   limit: number,
 ): Promise<DeadLetter[]> {
@@ -155,7 +158,7 @@ export async function deadLettersOf(
   return rows.map(([letter, seq, message, reason, parkedAtMs]) => {
     const { table, key, body } = decodeMessages(message)[0]!;
     const kept = { queue: name, seq, body, idempotencyKey: key, reason: reason.toString() };
-    return { id: letter, topic: { tenant, table }, ...kept, parkedAtMs: Number(parkedAtMs) };
+    return { id: letter, topic: { queueName, table }, ...kept, parkedAtMs: Number(parkedAtMs) };
   });
 }
 

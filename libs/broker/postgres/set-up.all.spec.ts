@@ -2,7 +2,7 @@ import { ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 
-const TOPIC = { tenant: 'Ωmega', table: 'clicks\0' };
+const TOPIC = { queueName: 'Ωmega', table: 'clicks\0' };
 const BODY = Buffer.from('a');
 
 const postgresTest = serverTests('postgres');
@@ -21,9 +21,9 @@ postgresTest(
     const url = new URL(schema.url);
     url.username = role;
     const broker = await harness.open({ url: url.href });
-    await broker.openQueue(TOPIC.tenant, 1000n);
+    await broker.openQueue(TOPIC.queueName, 1000n);
     expect(await broker.publish(TOPIC, BODY)).toMatchObject({ kind: 'stored' });
-    const consumer = await broker.consume(TOPIC.tenant, { name: 'relay', ackWaitMs: 60_000 });
+    const consumer = await broker.consume(TOPIC.queueName, { name: 'relay', ackWaitMs: 60_000 });
     await consumer.ack(await consumer.fetch(1, 0));
     await (await broker.acquireLease('a', 'b', 1000))!.release();
     await harness.close();
@@ -37,9 +37,9 @@ postgresTest('RLY-14, BRK-2: names, keys and notifications may be any text', asy
   const schema = await ScratchSchema.make(endpoint);
   const harness = new PostgresHarness({ url: schema.url });
   const [broker, other] = [await harness.open(), await harness.open()];
-  await broker.openQueue(TOPIC.tenant, 1000n);
+  await broker.openQueue(TOPIC.queueName, 1000n);
   await broker.publish(TOPIC, BODY, { idempotencyKey: 'ключ' });
-  const consumer = await other.consume(TOPIC.tenant, { name: '消费者', ackWaitMs: 60_000 });
+  const consumer = await other.consume(TOPIC.queueName, { name: '消费者', ackWaitMs: 60_000 });
   expect(await consumer.fetch(1, 0)).toMatchObject([{ topic: TOPIC, idempotencyKey: 'ключ' }]);
   const detail = '€😀\0'.repeat(1000);
   const told = new Promise((resolve) => void other.onNotify('тема', resolve).then(() => broker.notify('тема', detail)));

@@ -4,7 +4,7 @@ import { standbyTests } from '@tidemark/tools-services/testing';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 import { realTime } from '../testing/real-time.ts';
 
-const TOPIC = { tenant: 'acme', table: 'clicks' };
+const TOPIC = { queueName: 'acme', table: 'clicks' };
 const RELAY = { name: 'relay', ackWaitMs: 600_000 };
 
 const standbyTest = standbyTests();

@@ -228,7 +228,7 @@ export const FIRST_ROWS = `
 /** The last place of the queue `q`, and the bytes up to it. */
 const LAST_OF_Q = `SELECT nth + count - 1 AS nth, bytes FROM queue_batches WHERE queue_id = q.id ORDER BY queue_batches.nth DESC LIMIT 1`;
 
-/** Parameter: name of a consumer. Returns the tenants for which it has something pending. */
+/** Parameter: name of a consumer. Returns the queues in which it has something pending. */
 export const WAITING = `
   SELECT q.tenant FROM queue_queues q LEFT JOIN queue_consumers c ON c.queue_id = q.id AND c.name = $1
   CROSS JOIN LATERAL (${LAST_OF_Q}) last

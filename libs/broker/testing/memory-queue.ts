@@ -34,8 +34,8 @@ export class MemoryQueue {
   lastSeq = 0n;
   #lastDeadLetter = 0n;
 
-  constructor(tenant: string, duplicateWindowMs: number) {
-    this.name = `queue of ${tenant}`;
+  constructor(queueName: string, duplicateWindowMs: number) {
+    this.name = `queue of ${queueName}`;
     this.duplicateWindowMs = duplicateWindowMs;
   }
 

@@ -17,7 +17,7 @@ import {
   type Topic,
   canNotify,
   checkPublish,
-  checkTenant,
+  checkQueueName,
   statsOneByOne,
   tooLarge,
 } from '../port.ts';
@@ -46,20 +46,20 @@ export class MemoryBroker implements Broker {
     this.#options = options;
   }
 
-  async openQueue(tenant: string, bytesMax: bigint): Promise<void> {
+  async openQueue(queueName: string, bytesMax: bigint): Promise<void> {
     this.#checkOpen();
-    checkTenant(tenant);
-    const { byTenant, parts } = this.shared;
-    const queue = byTenant.get(tenant) ?? new parts.Queue(tenant, this.duplicateWindowMs);
+    checkQueueName(queueName);
+    const { byQueue, parts } = this.shared;
+    const queue = byQueue.get(queueName) ?? new parts.Queue(queueName, this.duplicateWindowMs);
     queue.resize(bytesMax);
-    byTenant.set(tenant, queue);
+    byQueue.set(queueName, queue);
   }
 
   /** Only its brokers can change these queues. */
   /** A queue in memory is never replaced. */
-  async continuityOf(tenants: readonly string[]): ReturnType<Broker['continuityOf']> {
-    const found = (await this.queues()).filter((tenant) => tenants.includes(tenant));
-    return new Map(found.map((tenant) => [tenant, { identity: tenant, losses: 0, checkpoints: [] }]));
+  async continuityOf(queueNames: readonly string[]): ReturnType<Broker['continuityOf']> {
+    const found = (await this.queues()).filter((queueName) => queueNames.includes(queueName));
+    return new Map(found.map((queueName) => [queueName, { identity: queueName, losses: 0, checkpoints: [] }]));
   }
 
   async verifyQueues(): Promise<readonly QueueFinding[]> {
@@ -69,7 +69,7 @@ export class MemoryBroker implements Broker {
 
   async queues(): Promise<readonly string[]> {
     this.#checkOpen();
-    return [...this.shared.byTenant.keys()].sort(compareUtf8);
+    return [...this.shared.byQueue.keys()].sort(compareUtf8);
   }
 
   async publish(topic: Topic, body: Uint8Array, options: PublishOptions = {}): Promise<PublishOutcome> {
@@ -77,50 +77,50 @@ export class MemoryBroker implements Broker {
     if (this.#closed) return { kind: 'unavailable', detail: 'the broker is closed' };
     const refused = tooLarge(body, this.bodyBytesMax);
     if (refused) return refused;
-    const queue = this.shared.byTenant.get(topic.tenant);
-    if (!queue) return { kind: 'full', detail: `${topic.tenant} has no queue` };
+    const queue = this.shared.byQueue.get(topic.queueName);
+    if (!queue) return { kind: 'full', detail: `${topic.queueName} has no queue` };
     const nowMs = this.#options.clock.monotonic();
     const outcome = queue.store(topic, body, options.idempotencyKey ?? null, nowMs);
     this.shared.changes.wakeAll();
-    for (const onMessage of this.shared.watchers) onMessage(topic.tenant);
+    for (const onMessage of this.shared.watchers) onMessage(topic.queueName);
     return outcome;
   }
 
-  async consume(tenant: string, options: ConsumerOptions): Promise<Consumer> {
+  async consume(queueName: string, options: ConsumerOptions): Promise<Consumer> {
     const { Consumer } = this.shared.parts;
-    const consumer = new Consumer(this.queueOf(tenant), options, this.#options, this.shared);
+    const consumer = new Consumer(this.queueOf(queueName), options, this.#options, this.shared);
     this.#consumers.add(consumer);
     return consumer;
   }
 
-  watchBacklog(consumer: ConsumerOptions, onMessage: (tenant: string) => void): BacklogWatch {
-    const { byTenant, watchers } = this.shared;
-    const watcher = (tenant: string): void => onMessage(tenant);
+  watchBacklog(consumer: ConsumerOptions, onMessage: (queueName: string) => void): BacklogWatch {
+    const { byQueue, watchers } = this.shared;
+    const watcher = (queueName: string): void => onMessage(queueName);
     watchers.add(watcher);
     const isWaiting = (queue: MemoryQueue): boolean => (queue.consumers.get(consumer.name) ?? queue.messages).size > 0;
     return {
       waiting: async () => {
         this.#checkOpen();
-        return [...byTenant].filter(([, queue]) => isWaiting(queue)).map(([tenant]) => tenant);
+        return [...byQueue].filter(([, queue]) => isWaiting(queue)).map(([queueName]) => queueName);
       },
       close: () => void watchers.delete(watcher),
     };
   }
 
-  async stats(tenant: string): Promise<QueueStats> {
-    return this.queueOf(tenant).stats(this.#options.clock.monotonic());
+  async stats(queueName: string): Promise<QueueStats> {
+    return this.queueOf(queueName).stats(this.#options.clock.monotonic());
   }
 
-  statsOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
-    return statsOneByOne(this, tenants);
+  statsOf(queueNames: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
+    return statsOneByOne(this, queueNames);
   }
 
-  async deadLetters(tenant: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
-    return this.queueOf(tenant).deadLettersAfter(after, limit);
+  async deadLetters(queueName: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
+    return this.queueOf(queueName).deadLettersAfter(after, limit);
   }
 
-  async removeDeadLetter(tenant: string, id: bigint): Promise<boolean> {
-    return this.queueOf(tenant).removeDeadLetter(id);
+  async removeDeadLetter(queueName: string, id: bigint): Promise<boolean> {
+    return this.queueOf(queueName).removeDeadLetter(id);
   }
 
   async acquireLease(name: string, owner: string, ttlMs: number): Promise<Lease | null> {
@@ -166,11 +166,11 @@ export class MemoryBroker implements Broker {
     for (const consumer of this.#consumers) await consumer.close();
   }
 
-  protected queueOf(tenant: string): MemoryQueue {
+  protected queueOf(queueName: string): MemoryQueue {
     this.#checkOpen();
-    checkTenant(tenant);
-    const queue = this.shared.byTenant.get(tenant);
-    if (!queue) throw new Fault('not_found', `${tenant} has no queue`);
+    checkQueueName(queueName);
+    const queue = this.shared.byQueue.get(queueName);
+    if (!queue) throw new Fault('not_found', `${queueName} has no queue`);
     return queue;
   }
 
@@ -181,14 +181,14 @@ export class MemoryBroker implements Broker {
 
 /** What brokers of several processes share: in an adapter this is on disk. */
 export class MemoryQueues {
-  readonly byTenant = new Map<string, MemoryQueue>();
+  readonly byQueue = new Map<string, MemoryQueue>();
   readonly leases: MemoryLeases;
   readonly notifications: MemoryNotifications;
   readonly parts: typeof soundParts;
   /** Woken by every change. */
   readonly changes = new WaitQueue();
   /** Told of every publish. */
-  readonly watchers = new Set<(tenant: string) => void>();
+  readonly watchers = new Set<(queueName: string) => void>();
 
   constructor(clock: Clock, parts = soundParts) {
     this.leases = new parts.Leases(() => clock.monotonic());

@@ -1,7 +1,7 @@
 import { ManualTime } from '@tidemark/kernel/testing';
 import { MemoryBroker, ScriptedBroker } from './index.ts';
 
-const TOPIC = { tenant: 'acme', table: 'clicks' };
+const TOPIC = { queueName: 'acme', table: 'clicks' };
 
 async function scripted(): Promise<ScriptedBroker> {
   const time = new ManualTime();

@@ -67,12 +67,12 @@ export class ScriptedBroker implements Broker {
     return end ? scripted(end) : outcome;
   }
 
-  openQueue(tenant: string, bytesMax: bigint): Promise<void> {
-    return this.#inner.openQueue(tenant, bytesMax);
+  openQueue(queueName: string, bytesMax: bigint): Promise<void> {
+    return this.#inner.openQueue(queueName, bytesMax);
   }
 
-  continuityOf(tenants: readonly string[]): ReturnType<Broker['continuityOf']> {
-    return this.#inner.continuityOf(tenants);
+  continuityOf(queueNames: readonly string[]): ReturnType<Broker['continuityOf']> {
+    return this.#inner.continuityOf(queueNames);
   }
 
   verifyQueues(): Promise<readonly QueueFinding[]> {
@@ -83,28 +83,28 @@ export class ScriptedBroker implements Broker {
     return this.#inner.queues();
   }
 
-  consume(tenant: string, options: ConsumerOptions): Promise<Consumer> {
-    return this.#inner.consume(tenant, options);
+  consume(queueName: string, options: ConsumerOptions): Promise<Consumer> {
+    return this.#inner.consume(queueName, options);
   }
 
-  stats(tenant: string): Promise<QueueStats> {
-    return this.#inner.stats(tenant);
+  stats(queueName: string): Promise<QueueStats> {
+    return this.#inner.stats(queueName);
   }
 
-  statsOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
-    return this.#inner.statsOf(tenants);
+  statsOf(queueNames: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
+    return this.#inner.statsOf(queueNames);
   }
 
-  watchBacklog(consumer: ConsumerOptions, onMessage: (tenant: string) => void): BacklogWatch {
+  watchBacklog(consumer: ConsumerOptions, onMessage: (queueName: string) => void): BacklogWatch {
     return this.#inner.watchBacklog(consumer, onMessage);
   }
 
-  deadLetters(tenant: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
-    return this.#inner.deadLetters(tenant, after, limit);
+  deadLetters(queueName: string, after: bigint, limit: number): Promise<readonly DeadLetter[]> {
+    return this.#inner.deadLetters(queueName, after, limit);
   }
 
-  removeDeadLetter(tenant: string, id: bigint): Promise<boolean> {
-    return this.#inner.removeDeadLetter(tenant, id);
+  removeDeadLetter(queueName: string, id: bigint): Promise<boolean> {
+    return this.#inner.removeDeadLetter(queueName, id);
   }
 
   acquireLease(name: string, owner: string, ttlMs: number): Promise<Lease | null> {

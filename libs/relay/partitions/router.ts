@@ -70,8 +70,8 @@ export class Router {
 
   /** The same for every delivery of an event, and for all events with one id (PAR-1). */
   partitionOf({ topic, body, seq }: Omit<Delivery, 'attempt'>, { partitions }: Layout): string {
-    const queue = parsePartitionName(topic.tenant);
-    if (queue?.partitions === partitions) return topic.tenant;
+    const queue = parsePartitionName(topic.queueName);
+    if (queue?.partitions === partitions) return topic.queueName;
     const [table, event] = [tableStreamOf(topic), eventIn(body)];
     if (event?.entity != null)
       this.#warn(table, table, `a table has ${partitions} partitions, and its file has "entity": ${SPLIT_FOR_GOOD}`);
@@ -82,7 +82,7 @@ export class Router {
       this.#warn(table, table, `${what}: write "partitions": ${partitions} into its file${unless}`);
     }
     if (event?.id == null) return partitionName(table, 1 + Number(seq % BigInt(partitions)), partitions);
-    return partitionOfKey(table, idempotencyKey(tenantOfQueue(topic.tenant), topic.table, event.id), partitions);
+    return partitionOfKey(table, idempotencyKey(tenantOfQueue(topic.queueName), topic.table, event.id), partitions);
   }
 
   /** Returns the seq of each event in the table's old stream, or null if it is not there. */

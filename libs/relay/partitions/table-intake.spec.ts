@@ -37,7 +37,7 @@ class World {
     const event = { table, receivedTimestamp, id, entity, data: '{}' };
     const body = encodeEvent(event, partitions === 0 ? 'table_name' : 'table');
     const tenant = partitions === 0 ? '0' : homeOf(id, partitions);
-    await this.broker.publish({ tenant, table }, body, { idempotencyKey: keyOf(id) });
+    await this.broker.publish({ queueName: tenant, table }, body, { idempotencyKey: keyOf(id) });
   }
 
   pass(ms = 3000): Promise<void> {
@@ -68,7 +68,7 @@ test('the partition of a key never changes', () => {
 
 test('PAR-1: the events before the marker stay in the old stream, and their repeats are dropped until it is erased', async () => {
   await world.post('old', 0);
-  await world.broker.publish({ tenant: '0', table: 'calls' }, encodeMarker(2));
+  await world.broker.publish({ queueName: '0', table: 'calls' }, encodeMarker(2));
   await world.post('behind', 0);
   for (const id of ['old', 'behind']) await world.post(id, 2);
   world.start();
@@ -126,7 +126,7 @@ test('an event with an entity in a split table is warned of at once', async () =
 
 test.each(['0.calls~2of2', '0.calls~layout'])("a split waits while a user's stream is named %s", async (stream) => {
   await world.log.append(stream, someOps(1));
-  await world.broker.publish({ tenant: '0', table: 'calls' }, encodeMarker(2));
+  await world.broker.publish({ queueName: '0', table: 'calls' }, encodeMarker(2));
   await world.post('a', 2);
   world.start();
   await world.pass();
@@ -167,9 +167,9 @@ test("PAR-1: a tenant's dead letters are those of all its queues, and are replay
   refusal.mockRestore();
   expect(statsByTenant(await world.broker.statsOf(await world.broker.queues())).get('0')?.deadLetters).toBe(3n);
   const page = await world.letters.list('0', 0n, 2);
-  const rest = await world.letters.list(page[1]!.topic.tenant, page[1]!.id, 2);
+  const rest = await world.letters.list(page[1]!.topic.queueName, page[1]!.id, 2);
   expect(rest).toHaveLength(1);
-  for (const { topic, id } of [...page, ...rest]) await world.letters.replay(topic.tenant, id);
+  for (const { topic, id } of [...page, ...rest]) await world.letters.replay(topic.queueName, id);
   const places = await Promise.all(['a', 'old', 'b'].map((id) => world.streamsWith(id)));
   expect(places).toEqual([[homeOf('a')], [TABLE], [homeOf('b')]]);
 });

@@ -72,7 +72,7 @@ export class TableIntake {
   /** Returns null while the events must wait for the split. */
   async #readLayout(): Promise<Layout | 'none' | null> {
     const layout = await this.#options.router.layoutOf(this.#table);
-    const queue = parsePartitionName(this.#topic.tenant);
+    const queue = parsePartitionName(this.#topic.queueName);
     if (layout !== null || queue === null) return layout ?? 'none';
     if (this.#options.clock.monotonic() >= this.#askAtMs) await this.#askForSplit(queue.partitions);
     return null;
@@ -84,7 +84,7 @@ export class TableIntake {
     this.#askAtMs = clock.monotonic() + MARKER_EVERY_MS;
     if ((await router.layoutOf(this.#table)) !== null) return;
     if (obstacle !== null) return router.noteRefusal(this.#table, obstacle);
-    const topic = { ...this.#topic, tenant: tenantOfQueue(this.#topic.tenant) };
+    const topic = { ...this.#topic, queueName: tenantOfQueue(this.#topic.queueName) };
     // The queue keeps one of the markers that all partitions publish.
     const idempotencyKey = `split/${this.#table}/${partitions}/${Math.floor(clock.now() / MARKER_EVERY_MS)}`;
     const outcome = await broker.publish(topic, encodeMarker(partitions), { idempotencyKey });
@@ -115,7 +115,7 @@ export class TableIntake {
       ...this.#options,
       opStore: layout === null ? opStore : withAppend(opStore, (_, ops) => this.#appendNew(stream, ops, layout)),
       // They describe the numbers of the stream's own queue.
-      streamEnds: layout === null || stream === this.#topic.tenant ? streamEnds : undefined,
+      streamEnds: layout === null || stream === this.#topic.queueName ? streamEnds : undefined,
     });
     this.#streams.set(stream, intake);
     return intake;

@@ -18,7 +18,7 @@ import { printJson, printTable } from './measure/report.ts';
 const FASTER = 50;
 const DUPLICATE_WINDOW_MS = 120_000 / FASTER;
 const BATCH = 1000;
-const TOPIC = { tenant: 'acme', table: 'clicks' };
+const TOPIC = { queueName: 'acme', table: 'clicks' };
 const BODY = Buffer.alloc(100, 'v');
 
 const quick = process.argv.includes('--quick');
@@ -61,8 +61,8 @@ class PassingQueue {
     };
     const broker = await connectPostgresBroker(options);
     const ids = await connectPostgresDeduplicator({ ...options, pool: broker.pool });
-    await broker.openQueue(TOPIC.tenant, 1n << 40n);
-    const consumer = await broker.consume(TOPIC.tenant, { name: 'relay', ackWaitMs: 600_000 });
+    await broker.openQueue(TOPIC.queueName, 1n << 40n);
+    const consumer = await broker.consume(TOPIC.queueName, { name: 'relay', ackWaitMs: 600_000 });
     return new PassingQueue(admin, broker, ids, consumer);
   }
 
@@ -97,7 +97,7 @@ class PassingQueue {
 
   async #publish(count: number, way: Way): Promise<void> {
     const messages = Array.from({ length: count }, (_, nth) => {
-      const id = { ...TOPIC, id: String(this.passed + nth).padStart(12, '0') };
+      const id = { tenant: TOPIC.queueName, table: TOPIC.table, id: String(this.passed + nth).padStart(12, '0') };
       return { body: BODY, idempotencyKey: randomBytes(16).toString('hex'), id };
     });
     const outcomes =

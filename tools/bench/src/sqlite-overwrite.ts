@@ -104,7 +104,7 @@ async function queue(place: string, bytes: number): Promise<Work> {
   let delivered = 0;
   return {
     async step() {
-      await Promise.all(Array.from({ length: 1000 }, () => broker.publish({ tenant: 'acme', table: 't' }, body)));
+      await Promise.all(Array.from({ length: 1000 }, () => broker.publish({ queueName: 'acme', table: 't' }, body)));
       for (let got = await consumer.fetch(1000, 0); got.length > 0; got = await consumer.fetch(1000, 0)) {
         delivered += got.length;
         await consumer.ack(got);

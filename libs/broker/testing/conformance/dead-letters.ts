@@ -9,7 +9,7 @@ export const deadLetterCases: readonly BrokerCase[] = [
     alsoFails: ['deliversNoKey'],
     async run(harness) {
       const { broker, worker } = await start(harness);
-      const topic = { tenant: TENANT, table: 'odd.table' };
+      const topic = { queueName: TENANT, table: 'odd.table' };
       const seq = await store(broker, 'poison', 'key', topic);
       const delivery = await takeOne(worker);
       await worker.deadLetter(delivery, 'not an event: ünreadable');

@@ -12,7 +12,7 @@ export interface BrokerHarness extends HarnessTime {
 export type BrokerCase = ConformanceCase<BrokerHarness>;
 
 export const TENANT = 'acme';
-export const TOPIC = { tenant: TENANT, table: 'clicks' };
+export const TOPIC = { queueName: TENANT, table: 'clicks' };
 export const QUEUE_BYTES = 1_000_000n;
 
 export interface Started {

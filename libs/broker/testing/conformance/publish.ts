@@ -29,10 +29,10 @@ export const publishCases: readonly BrokerCase[] = [
       for (const tenant of ODD_TENANTS) {
         await broker.openQueue(tenant, QUEUE_BYTES);
         const worker = await join(broker, 'worker', tenant);
-        for (const table of ODD_TABLES) await store(broker, table, undefined, { tenant, table });
+        for (const table of ODD_TABLES) await store(broker, table, undefined, { queueName: tenant, table });
         const deliveries = await take(worker);
         deepEqual(
-          new Set(deliveries.map(({ topic }) => `${topic.tenant}/${topic.table}`)),
+          new Set(deliveries.map(({ topic }) => `${topic.queueName}/${topic.table}`)),
           new Set(ODD_TABLES.map((table) => `${tenant}/${table}`)),
         );
         for (const delivery of deliveries) equal(textOf(delivery), delivery.topic.table);
@@ -58,7 +58,7 @@ export const publishCases: readonly BrokerCase[] = [
     kills: 'emptyTenantIsDefault',
     async run(harness) {
       const { broker } = await start(harness);
-      await rejects(publish(broker, 'lost', undefined, { tenant: '', table: 'clicks' }), { code: 'invalid' });
+      await rejects(publish(broker, 'lost', undefined, { queueName: '', table: 'clicks' }), { code: 'invalid' });
       await rejects(broker.openQueue('', QUEUE_BYTES), { code: 'invalid' });
       await rejects(join(broker, 'worker', ''), { code: 'invalid' });
     },
@@ -68,7 +68,7 @@ export const publishCases: readonly BrokerCase[] = [
     kills: 'replacesLoneSurrogates',
     async run(harness) {
       const { broker } = await start(harness);
-      await rejects(publish(broker, 'a', undefined, { tenant: '\ud800', table: 'clicks' }), { code: 'invalid' });
+      await rejects(publish(broker, 'a', undefined, { queueName: '\ud800', table: 'clicks' }), { code: 'invalid' });
       await rejects(publish(broker, 'b', undefined, { ...TOPIC, table: '\ud800' }), { code: 'invalid' });
       await rejects(publish(broker, 'c', '\ud800'), { code: 'invalid' });
     },
@@ -99,8 +99,8 @@ export const publishCases: readonly BrokerCase[] = [
     kills: 'opensQueueOnPublish',
     async run(harness) {
       const { broker } = await start(harness);
-      await expectKind('full', publish(broker, 'a', undefined, { tenant: 'unknown', table: 'clicks' }));
-      deepEqual([...(await broker.queues())], [TOPIC.tenant]);
+      await expectKind('full', publish(broker, 'a', undefined, { queueName: 'unknown', table: 'clicks' }));
+      deepEqual([...(await broker.queues())], [TOPIC.queueName]);
     },
   },
   {
@@ -170,8 +170,8 @@ export const publishCases: readonly BrokerCase[] = [
       const { broker, worker } = await start(harness, QUEUE_BYTES, 'a');
       await broker.openQueue('ab', QUEUE_BYTES);
       const other = await join(broker, 'worker', 'ab');
-      await store(broker, 'for a', undefined, { tenant: 'a', table: 'bc' });
-      await store(broker, 'for ab', undefined, { tenant: 'ab', table: 'c' });
+      await store(broker, 'for a', undefined, { queueName: 'a', table: 'bc' });
+      await store(broker, 'for ab', undefined, { queueName: 'ab', table: 'c' });
       expectTexts(await take(worker), 'for a');
       expectTexts(await take(other), 'for ab');
     },
@@ -323,7 +323,7 @@ export const repeatCases: readonly BrokerCase[] = [
       const { broker } = await start(harness);
       await broker.openQueue('other', QUEUE_BYTES);
       await store(broker, 'a', 'key');
-      await store(broker, 'a', 'key', { tenant: 'other', table: 'clicks' });
+      await store(broker, 'a', 'key', { queueName: 'other', table: 'clicks' });
     },
   },
   {

@@ -6,10 +6,10 @@ import type { MemoryParts } from '../memory-harness.ts';
 export const backlogMutants: Readonly<Record<string, MemoryParts>> = {
   deliveredIsNotWaiting: {
     Broker: class extends MemoryBroker {
-      override watchBacklog(consumer: ConsumerOptions, onMessage: (tenant: string) => void): BacklogWatch {
+      override watchBacklog(consumer: ConsumerOptions, onMessage: (queueName: string) => void): BacklogWatch {
         const watch = super.watchBacklog(consumer, onMessage);
-        const hasNew = (tenant: string): boolean =>
-          [...this.queueOf(tenant).unsettledOf(consumer.name).values()].some(({ attempt }) => attempt === 0);
+        const hasNew = (queueName: string): boolean =>
+          [...this.queueOf(queueName).unsettledOf(consumer.name).values()].some(({ attempt }) => attempt === 0);
         return { ...watch, waiting: async () => (await watch.waiting()).filter(hasNew) };
       }
     },
@@ -23,8 +23,8 @@ export const backlogMutants: Readonly<Record<string, MemoryParts>> = {
   },
   statsOfTheFirst: {
     Broker: class extends MemoryBroker {
-      override statsOf(tenants: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
-        return super.statsOf(tenants.slice(0, 1));
+      override statsOf(queueNames: readonly string[]): Promise<ReadonlyMap<string, QueueStats>> {
+        return super.statsOf(queueNames.slice(0, 1));
       }
     },
   },

@@ -15,27 +15,27 @@ let processes = 0;
 
 /** Broken publishes. */
 export const publishMutants: Readonly<Record<string, MemoryParts>> = {
-  emptyTenantIsDefault: publishing((topic) => ({ topic: { ...topic, tenant: topic.tenant || 'acme' } })),
-  replacesLoneSurrogates: publishing(({ tenant, table }, options) => ({
-    topic: { tenant: tenant.toWellFormed(), table: table.toWellFormed() },
+  emptyTenantIsDefault: publishing((topic) => ({ topic: { ...topic, queueName: topic.queueName || 'acme' } })),
+  replacesLoneSurrogates: publishing(({ queueName, table }, options) => ({
+    topic: { queueName: queueName.toWellFormed(), table: table.toWellFormed() },
     options: options.idempotencyKey === undefined ? {} : { idempotencyKey: options.idempotencyKey.toWellFormed() },
   })),
   takesEmptyKey: publishing((topic, options) => ({ topic, options: options.idempotencyKey === '' ? {} : options })),
   sharesQueueByPrefix: publishing((topic) => ({
-    topic: topic.tenant === 'ab' ? { ...topic, tenant: 'a' } : topic,
+    topic: topic.queueName === 'ab' ? { ...topic, queueName: 'a' } : topic,
   })),
   storesTooLarge: withBroker(
     class extends MemoryBroker {
       override async publish(topic: Topic, body: Uint8Array, options?: PublishOptions): Promise<PublishOutcome> {
         if (body.byteLength <= this.bodyBytesMax) return super.publish(topic, body, options);
-        return this.queueOf(topic.tenant).store(topic, body, null, 0);
+        return this.queueOf(topic.queueName).store(topic, body, null, 0);
       }
     },
   ),
   opensQueueOnPublish: withBroker(
     class extends MemoryBroker {
       override async publish(topic: Topic, body: Uint8Array, options?: PublishOptions): Promise<PublishOutcome> {
-        if (topic.tenant === 'unknown') await this.openQueue(topic.tenant, 1_000_000n);
+        if (topic.queueName === 'unknown') await this.openQueue(topic.queueName, 1_000_000n);
         return super.publish(topic, body, options);
       }
     },
@@ -66,9 +66,9 @@ export const publishMutants: Readonly<Record<string, MemoryParts>> = {
   keysAcrossTenants: withBroker(
     class extends MemoryBroker {
       override async publish(topic: Topic, body: Uint8Array, options: PublishOptions = {}): Promise<PublishOutcome> {
-        for (const queue of this.shared.byTenant.values()) {
+        for (const queue of this.shared.byQueue.values()) {
           const first = queue.keys.get(options.idempotencyKey ?? '');
-          if (first && !queue.name.endsWith(` ${topic.tenant}`)) return { kind: 'duplicate', seq: first.seq };
+          if (first && !queue.name.endsWith(` ${topic.queueName}`)) return { kind: 'duplicate', seq: first.seq };
         }
         return super.publish(topic, body, options);
       }
@@ -80,7 +80,7 @@ export const publishMutants: Readonly<Record<string, MemoryParts>> = {
       override async publish(topic: Topic, body: Uint8Array, options: PublishOptions = {}): Promise<PublishOutcome> {
         const key = options.idempotencyKey;
         if (key === undefined) return super.publish(topic, body, options);
-        if (!this.#own.has(key)) this.shared.byTenant.get(topic.tenant)?.keys.delete(key);
+        if (!this.#own.has(key)) this.shared.byQueue.get(topic.queueName)?.keys.delete(key);
         this.#own.add(key);
         return super.publish(topic, body, options);
       }
@@ -93,15 +93,15 @@ export const lifeMutants: Readonly<Record<string, MemoryParts>> = {
   findsFaultWithAll: withBroker(
     class extends MemoryBroker {
       override async verifyQueues(): Promise<readonly QueueFinding[]> {
-        const tenants = await this.queues();
-        return tenants.map((tenant) => ({ tenant, detail: 'is odd', repaired: true }));
+        const queueNames = await this.queues();
+        return queueNames.map((queueName) => ({ queueName, detail: 'is odd', repaired: true }));
       }
     },
   ),
   restartForgetsKeys: withBroker(
     class extends MemoryBroker {
       override async close(): Promise<void> {
-        for (const queue of this.shared.byTenant.values()) queue.keys.clear();
+        for (const queue of this.shared.byQueue.values()) queue.keys.clear();
         await super.close();
       }
     },
@@ -109,7 +109,7 @@ export const lifeMutants: Readonly<Record<string, MemoryParts>> = {
   closeLosesDeliveries: withBroker(
     class extends MemoryBroker {
       override async close(): Promise<void> {
-        for (const queue of this.shared.byTenant.values()) settleAllInFlight(queue);
+        for (const queue of this.shared.byQueue.values()) settleAllInFlight(queue);
         await super.close();
       }
     },
@@ -124,7 +124,7 @@ export const lifeMutants: Readonly<Record<string, MemoryParts>> = {
     },
     Broker: class extends MemoryBroker {
       override async close(): Promise<void> {
-        for (const queue of this.shared.byTenant.values())
+        for (const queue of this.shared.byQueue.values())
           if ('acked' in queue) for (const message of queue.acked as MemoryMessage[]) queue.keep(message);
         await super.close();
       }
@@ -144,17 +144,17 @@ export const lifeMutants: Readonly<Record<string, MemoryParts>> = {
   ),
   unknownQueueIsEmpty: withBroker(
     class extends MemoryBroker {
-      protected override queueOf(tenant: string): MemoryQueue {
-        if (tenant !== 'unknown') return super.queueOf(tenant);
-        return new MemoryQueue(tenant, this.duplicateWindowMs);
+      protected override queueOf(queueName: string): MemoryQueue {
+        if (queueName !== 'unknown') return super.queueOf(queueName);
+        return new MemoryQueue(queueName, this.duplicateWindowMs);
       }
     },
   ),
   processesDoNotShare: withBroker(
     class extends MemoryBroker {
       readonly #number = processes++;
-      override consume(tenant: string, options: ConsumerOptions): Promise<Consumer> {
-        return super.consume(tenant, { ...options, name: `${options.name} of process ${this.#number}` });
+      override consume(queueName: string, options: ConsumerOptions): Promise<Consumer> {
+        return super.consume(queueName, { ...options, name: `${options.name} of process ${this.#number}` });
       }
     },
   ),

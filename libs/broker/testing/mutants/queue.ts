@@ -313,8 +313,8 @@ function keeping(instead: (message: MemoryMessage) => MemoryMessage): MemoryPart
 function windowOf(insteadMs: (windowMs: number) => number): MemoryParts {
   return withQueue(
     class extends MemoryQueue {
-      constructor(tenant: string, duplicateWindowMs: number) {
-        super(tenant, insteadMs(duplicateWindowMs));
+      constructor(queueName: string, duplicateWindowMs: number) {
+        super(queueName, insteadMs(duplicateWindowMs));
       }
     },
   );

@@ -25,7 +25,7 @@ export function publishingJointly(broker: PostgresQueues): Broker {
   const [plainly, jointly] = [broker.publish.bind(broker), broker.jointlyWith(specIds)];
   broker.publish = async (topic, body, options = {}) => {
     const { idempotencyKey = null } = options;
-    const id = idempotencyKey === null ? null : JSON.stringify([topic.tenant, idempotencyKey]);
+    const id = idempotencyKey === null ? null : JSON.stringify([topic.queueName, idempotencyKey]);
     const outcome = await jointly(topic, [{ body, idempotencyKey, id }]);
     return outcome.kind === 'declined' ? plainly(topic, body, options) : outcome;
   };

@@ -31,7 +31,7 @@ async function publish(...bodies: Uint8Array[]): Promise<void> {
   const random = { bytes: (n: number) => randomBytes(n), fraction: () => Math.random() };
   const broker = await connectEmbeddedBroker({ folder: path.join(folder, 'queue'), clock, sleeper, random });
   await broker.openQueue('0', 1n << 30n);
-  for (const body of bodies) await broker.publish({ tenant: '0', table: 'events' }, body);
+  for (const body of bodies) await broker.publish({ queueName: '0', table: 'events' }, body);
   await broker.close();
   await fetch(`${relay.url}/v1/intake?wait=20`);
 }

@@ -45,7 +45,7 @@ async function queueGarbage(...tables: string[]): Promise<void> {
   const random = { bytes: (n: number) => randomBytes(n), fraction: () => Math.random() };
   const broker = await connectEmbeddedBroker({ folder: dataFile('queue'), clock, sleeper, random });
   await broker.openQueue('0', 1n << 30n);
-  for (const table of tables) await broker.publish({ tenant: '0', table }, Buffer.from('no event'));
+  for (const table of tables) await broker.publish({ queueName: '0', table }, Buffer.from('no event'));
   await broker.close();
 }
 

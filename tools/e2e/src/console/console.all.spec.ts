@@ -113,7 +113,7 @@ async function fill(): Promise<void> {
     random: systemRandom,
   });
   await broker.openQueue('0', 1n << 30n);
-  for (const table of [HOSTILE, 'events']) await broker.publish({ tenant: '0', table }, Buffer.from(HOSTILE));
+  for (const table of [HOSTILE, 'events']) await broker.publish({ queueName: '0', table }, Buffer.from(HOSTILE));
   await broker.close();
   await askAsAdmin(`${relay}/v1/intake?wait=55`);
   await askAsAdmin(`${fold}/v1/streams/0.events/watermark?min_seq=1000&wait=55`);

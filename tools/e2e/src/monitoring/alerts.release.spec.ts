@@ -135,7 +135,7 @@ fault('something is queued that is no event', ['TidemarkDeadLetters'], {
     await post(`${services.embedded.site.urls.relay}/v1/intake?wait=50`, {});
     const folder = path.join(services.embedded.site.folder, 'data', 'queue');
     const broker = await connectEmbeddedBroker({ folder, ...worldOf(globalThis) });
-    await broker.publish({ tenant: '0', table: 'events' }, Buffer.from('no event'));
+    await broker.publish({ queueName: '0', table: 'events' }, Buffer.from('no event'));
     await broker.close();
   },
   end: () =>

@@ -168,7 +168,7 @@ export class MovingSite {
   /** Leaves a message in the embedded queue that can never become an op. */
   async queueNoEvent(): Promise<void> {
     const broker = await connectEmbeddedBroker({ folder: path.join(this.env.TIDEMARK_DATA!, 'queue'), ...WORLD });
-    await broker.publish({ tenant: '0', table: 'rides' }, Buffer.from('no event')).finally(() => broker.close());
+    await broker.publish({ queueName: '0', table: 'rides' }, Buffer.from('no event')).finally(() => broker.close());
   }
 
   /** Of its field `created` the first write wins, and of `title` the last. */

@@ -13,5 +13,5 @@ export const metrics = { appended() {}, repeated() {}, parked() {} };
 
 export async function publish(broker: Broker, id: string, tenant = '0'): Promise<void> {
   const body = encodeEvent({ table: 't', receivedTimestamp: 't', id, entity: null, data: '{}' });
-  await broker.publish({ tenant, table: 't' }, body, { idempotencyKey: id });
+  await broker.publish({ queueName: tenant, table: 't' }, body, { idempotencyKey: id });
 }

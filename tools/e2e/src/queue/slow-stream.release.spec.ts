@@ -29,7 +29,7 @@ class SlowStore extends MemoryOpStore {
 
 async function publish(broker: Broker, table: string, id: string): Promise<void> {
   const body = encodeEvent({ table, receivedTimestamp: 't', id, entity: null, data: '{}' });
-  const { kind } = await broker.publish({ tenant: '0', table }, body, { idempotencyKey: id });
+  const { kind } = await broker.publish({ queueName: '0', table }, body, { idempotencyKey: id });
   // A publish whose answer was late is sent again, and is a duplicate then.
   expect(['stored', 'duplicate']).toContain(kind);
 }

@@ -217,7 +217,7 @@ class WholeWay {
     const folder = path.join(this.#site.folder, 'data', 'queue');
     const broker = await connectEmbeddedBroker({ folder, ...worldOf(globalThis) });
     try {
-      await broker.publish({ tenant: '0', table: 'plain' }, Buffer.from(`no event ${this.#deadLetters}`));
+      await broker.publish({ queueName: '0', table: 'plain' }, Buffer.from(`no event ${this.#deadLetters}`));
       this.#deadLetters += 1;
     } finally {
       await broker.close();

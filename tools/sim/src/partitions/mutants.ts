@@ -36,7 +36,7 @@ export const PARTITION_MUTANTS: Readonly<Record<string, PartitionMutant & ReadMu
     by: TWICE,
     router: changed((router) => ({
       partitionOf: (event, layout) =>
-        event.topic.tenant === '0' ? router.partitionOf(event, layout) : event.topic.tenant,
+        event.topic.queueName === '0' ? router.partitionOf(event, layout) : event.topic.queueName,
     })),
   },
   'does not look for ids in the old stream': {

@@ -39,7 +39,7 @@ export async function runPartitions(one: PartitionCase, seed: number, options: R
   for (let relays = 0; relays < 3; relays++) world.startRelay();
   const sending = send(one, world, scheduler);
   scheduler.wake(STORM_MS, 'calm', () => (world.network.isStormy = false));
-  const isDrained = (): boolean => [...world.broker.shared.byTenant.values()].every(({ messages }) => !messages.size);
+  const isDrained = (): boolean => [...world.broker.shared.byQueue.values()].every(({ messages }) => !messages.size);
   await scheduler.run(() => scheduler.nowMs > END_MS || (scheduler.nowMs > STORM_MS + CALM_MS && isDrained()));
   const violations = await Array.fromAsync(violationsOf(world, await sending));
   if (!isDrained()) violations.push('PAR-3: events are still queued');

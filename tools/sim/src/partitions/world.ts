@@ -73,7 +73,7 @@ export class PartitionWorld {
     const { broker, time } = this;
     const publish: Broker['publish'] = (topic, ...rest) => {
       const queue = partitions === 0 ? undefined : this.#mutant.queueOf?.(call, partitions, this);
-      return broker.publish({ ...topic, tenant: queue ?? topic.tenant }, ...rest);
+      return broker.publish({ ...topic, queueName: queue ?? topic.queueName }, ...rest);
     };
     const ingest = new IngestService({
       deduplicator: new MemoryDeduplicator((this.#ids ??= new MemoryDedupeStore({ clock: time, random: time.random }))),

@@ -9,7 +9,7 @@ import { encodeEvent } from '@tidemark/wire';
 import { deadLettersIn, moveIdsOf, QueueDrain, unsealQueue } from './events.ts';
 import { Site } from './site.ts';
 
-const topic = { tenant: '0', table: 'stock' };
+const topic = { queueName: '0', table: 'stock' };
 
 let folder: string;
 let source: Site;
@@ -45,7 +45,7 @@ test('MOV-3: the first events of a split leave a sealed queue, after the earlier
   const event = { table: 'stock', receivedTimestamp: '2026-01-01T00:00:00Z', id: null, entity: null, data: '{}' };
   for (const queue of ['0', partition]) await broker.openQueue(queue, 100_000n);
   await broker.publish(topic, encodeEvent(event));
-  await broker.publish({ ...topic, tenant: partition }, encodeEvent(event, 'table'));
+  await broker.publish({ ...topic, queueName: partition }, encodeEvent(event, 'table'));
   await broker.seal!.set();
   expect(await (await QueueDrain.open(source)).run(() => {})).toBe(2);
   const { opStore } = await source.log();
@@ -54,7 +54,7 @@ test('MOV-3: the first events of a split leave a sealed queue, after the earlier
 }, 60_000);
 
 test('MOV-3: an id keeps its fingerprint, its event and the end of its retention, and an expired one stays behind', async () => {
-  const keyOf = (id: string) => ({ ...topic, id, erasures: 0n, fingerprint: 5n });
+  const keyOf = (id: string) => ({ tenant: '0', table: 'stock', id, erasures: 0n, fingerprint: 5n });
   const live: KnownId[] = [
     { key: keyOf('a/ü@'), occurrence: 0, endsMs: null },
     { key: keyOf('b'), occurrence: 7, endsMs: Date.now() + 3_600_000 },
