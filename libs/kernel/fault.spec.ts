@@ -19,7 +19,7 @@ test('anything thrown becomes a fault that keeps its cause', () => {
 });
 
 test('assert and unreachable throw with their message', () => {
-  expect(() => assert(1 > 0, 'order')).not.toThrow();
+  expect(() => assert(true, 'order')).not.toThrow();
   expect(() => assert(false, 'order')).toThrow('assertion failed: order');
   expect(() => unreachable('x' as never)).toThrow('unreachable: x');
 });

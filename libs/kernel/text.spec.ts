@@ -4,7 +4,7 @@ import { compareUtf8, fileText, utf8End } from './text.ts';
 const sign = (n: number) => Math.sign(n);
 
 test('strings compare as their UTF-8 bytes do, also above U+FFFF where UTF-16 order differs', () => {
-  expect('\u{1F600}' < '\uFFFD').toBe(true);
+  expect(['\uFFFD', '\u{1F600}'].sort()).toEqual(['\u{1F600}', '\uFFFD']);
   expect(compareUtf8('\u{1F600}', '\uFFFD')).toBeGreaterThan(0);
   fc.assert(
     fc.property(fc.string({ unit: 'binary' }), fc.string({ unit: 'binary' }), (a, b) => {

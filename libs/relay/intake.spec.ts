@@ -110,7 +110,7 @@ beforeEach(async () => {
 afterEach(() => world.stop());
 
 test('an event becomes an op of the stream of its tenant and table', async () => {
-  await world.publish('ev-1', 'a b', { total: 9007199254740993 });
+  await world.publish('ev-1', 'a b', { total: 9007199254740992 });
   world.start();
   await world.pass(1000);
   expect(await world.log('0.a%20b')).toEqual([

@@ -3,5 +3,5 @@ import { launch } from './command.mjs';
 
 // Only a checkout generates the files of docker/aws.
 if (process.argv[2] === 'tables' && process.argv.some((arg) => arg.startsWith('--templates')))
-  import('./write-templates.mjs');
-else launch(true);
+  void import('./write-templates.mjs');
+else void launch(true);

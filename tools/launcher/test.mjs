@@ -1,6 +1,6 @@
 // npm test, npm run test:all and npm run test:long. CONTRIBUTING.md says which test belongs where.
 import { fileURLToPath } from 'node:url';
-import { runChecks } from './checks.mjs';
+import { checkPromises, runChecks } from './checks.mjs';
 import { compareCoverage } from './coverage.mjs';
 import { onDemandFolder } from './install.mjs';
 import { runJest } from './jest.mjs';
@@ -33,6 +33,7 @@ async function runGate(suite, coverage) {
   }
   const [failedChecks, failedDownloads] = await Promise.all([suite === 'rest' ? [] : runChecks(), download(suite)]);
   if (failedDownloads.length > 0) return close(NO_TESTS, [...failedChecks, ...failedDownloads]);
+  if (suite !== 'quick') failedChecks.push(...(await checkPromises()));
   const tests = await runJest({ suite, args: [], coverage });
   sayWhatIsLeft(suite);
   const isCompared = coverage && suite !== 'quick' && tests.failed === 0;

@@ -1,4 +1,4 @@
 #!/usr/bin/env node
 import { launch } from './command.mjs';
 
-launch(false);
+void launch(false);

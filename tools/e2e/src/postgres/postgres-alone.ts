@@ -142,7 +142,7 @@ export class Site {
       await after(50 + this.#below(400));
       const service = SERVICES[this.#below(SERVICES.length)] as ServiceName;
       const n = this.#below(REPLICAS);
-      const { process } = this.#replicas.get(service)?.[n] as Replica;
+      const { process } = this.#replicas.get(service)![n] as Replica;
       process.kill('SIGKILL');
       await process.exited;
       await this.#launch(service, n);

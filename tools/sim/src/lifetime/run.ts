@@ -235,7 +235,11 @@ class Story {
   /** Again and again, while the storm lasts. */
   #during(pauseMsMax: number, act: () => Promise<unknown>): void {
     const repeat = async () => {
-      for (await this.#sleep(pauseMsMax); this.#isStormy; await this.#sleep(pauseMsMax)) await act();
+      await this.#sleep(pauseMsMax);
+      while (this.#isStormy) {
+        await act();
+        await this.#sleep(pauseMsMax);
+      }
     };
     this.#actors.push(repeat());
   }

@@ -142,7 +142,7 @@ test('records of one transaction come apart and among others; whoever reads a li
   const ops = keys(records).filter((seq) => seq > 0);
   expect(ops.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 48 }, (_, i) => i + 1));
   const counters = records.filter(({ dynamodb }) => dynamodb.Keys.seq.N === '0');
-  const heads = counters.map(({ dynamodb }) => Number((dynamodb.NewImage?.['next_seq'] as { N: string }).N));
+  const heads = counters.map(({ dynamodb }) => Number((dynamodb.NewImage!['next_seq'] as { N: string }).N));
   expect(heads).toEqual(heads.toSorted((a, b) => a - b));
   const { reordered, split, rolled, delayed, emptyPage } = subject.streams.anomalies;
   expect([reordered, split, rolled, delayed, emptyPage].map((n) => n > 0)).toEqual([true, true, true, true, true]);
