@@ -9,7 +9,7 @@ import { root } from './paths.mjs';
 import { Problem, say } from './terminal.mjs';
 
 const folder = path.join(root, 'tools', 'bench', 'src');
-const ON_AWS = ['dynamodb-append', 'dynamodb-units'];
+const ON_AWS = 'dynamodb-append';
 
 await underNode24(fileURLToPath(import.meta.url), async ([name, ...rest]) => {
   const names = readdirSync(folder)
@@ -17,12 +17,12 @@ await underNode24(fileURLToPath(import.meta.url), async ([name, ...rest]) => {
     .map((file) => path.basename(file, '.ts'));
   if (name === undefined || name === '--help') {
     say(`npm run bench -- NAME [--quick]\n\n${names.map((one) => `  ${one}`).join('\n')}`);
-    say(`\nWith --aws, ${ON_AWS.join(' and ')} run in your AWS account, after you accept the cost.`);
+    say(`\nWith --aws, ${ON_AWS} runs in your AWS account, after you accept the cost.`);
     return 0;
   }
   if (!names.includes(name)) throw new Problem(`unknown benchmark ${name}; choose one of ${names.join(', ')}`);
   const keepsAws = rest.includes('--aws');
-  if (keepsAws && !ON_AWS.includes(name)) throw new Problem(`--aws: only ${ON_AWS.join(' and ')} can run on AWS`);
+  if (keepsAws && name !== ON_AWS) throw new Problem(`--aws: only ${ON_AWS} can run on AWS`);
   const env = isolated(process.env, { keepsAws });
   const child = spawn(process.execPath, [path.join(folder, `${name}.ts`), ...rest], {
     cwd: root,

@@ -10,10 +10,6 @@ export interface Place {
   readonly name: string;
   /** Before the stand-in; null on AWS, which is slow and bounded by itself. */
   readonly proxy: FaultProxy | null;
-  /** Without the proxy. */
-  readonly direct: DynamoDBClient;
-  /** As a relay would go. */
-  openClient(): DynamoDBClient;
   /** Returns the settings of a relay on these tables. */
   settings(tables: TableNames): Record<string, string>;
   newTables(): Promise<TableNames>;
@@ -75,8 +71,6 @@ function onAws(region: string): Place {
   return {
     name: `AWS, ${region}`,
     proxy: null,
-    direct,
-    openClient: () => new DynamoDBClient({ region }),
     settings: (tables) => ({ ...settingsOf(tables), AWS_REGION: region }),
     newTables: async () => {
       const tables = newNames();
@@ -99,8 +93,6 @@ async function onStandIn(): Promise<Place> {
   return {
     name: 'the stand-in behind the fault proxy',
     proxy,
-    direct,
-    openClient: () => new DynamoDBClient({ ...STAND_IN, endpoint: proxy.endpoint }),
     settings: (tables) => ({ ...settingsOf(tables), ...STAND_IN_SETTINGS, DYNAMODB_ENDPOINT: proxy.endpoint }),
     newTables: () => makeTables(direct, newNames()),
     close: async () => {

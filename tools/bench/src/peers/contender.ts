@@ -195,7 +195,7 @@ class Stream {
   constructor(system: System, id: number) {
     this.id = id;
     this.#system = system;
-    this.#endpoint = system.endpointOf?.(id) ?? (system.servers.at(-1) as SystemServer).endpoint;
+    this.#endpoint = (system.servers.at(-1) as SystemServer).endpoint;
   }
 
   async connect(endpoint = this.#endpoint): Promise<void> {

@@ -6,9 +6,8 @@ export type SystemServer = Pick<Server, 'endpoint' | 'pid' | 'pids' | 'crash' | 
 export interface System {
   /** With its version, for the report. */
   readonly about?: string;
-  /** In the order in which they start. Writers talk to the last one, unless `endpointOf` names another. */
+  /** In the order in which they start. Writers talk to the last one. */
   readonly servers: readonly SystemServer[];
-  endpointOf?(stream: number): string;
   /** A text in the last message of an append. Default: one that each event has. */
   readonly lastMessage?: string;
   /** One connection, which never retries by itself. Creates the stream if that is needed. */

@@ -11,15 +11,12 @@ type Store = 'embedded' | 'postgres';
 const root = path.resolve(import.meta.dirname, '../../../..');
 const built = new Set<string>();
 
-/** Relays on one store, or `apart` with a file each. A stream always goes to the same one. */
-export async function relay(store: Store, { processes = 1, apart = false } = {}): Promise<System> {
+export async function relay(store: Store): Promise<System> {
   const database = store === 'postgres' ? [await ownServer('postgres')] : [];
-  const relays: Server[] = [];
-  while (relays.length < processes) relays.push(await service('relay', database[0], apart ? undefined : relays[0]));
-  const endpointOf = (stream: number) => (relays[stream % processes] as Server).endpoint;
-  const read = (stream: number) => pullAll(endpointOf(stream), `s${stream}`);
-  const share = async () => sharing(client.connectRelay({ url: endpointOf(0), retry: { attemptsMax: 1 } }));
-  return { servers: [...database, ...relays], endpointOf, connect: pusher, share, read };
+  const server = await service('relay', database[0]);
+  const read = (stream: number) => pullAll(server.endpoint, `s${stream}`);
+  const share = async () => sharing(client.connectRelay({ url: server.endpoint, retry: { attemptsMax: 1 } }));
+  return { servers: [...database, server], connect: pusher, share, read };
 }
 
 /** Ingest answers when an event is in the queue. A relay moves the queue into the log only for the full read. */
@@ -97,7 +94,7 @@ const opOf = (event: Event): string =>
   `{"envelope_version":1,"op_id":"${event.event_id}","lamport":${event.n},"site":1,"target_kind":"note","target_id":"${event.stream}",` +
   `"field":"body","op_type":"set","value":${JSON.stringify(JSON.stringify(event))},"author":"","wall_clock":""}`;
 
-export async function poster(endpoint: string): Promise<Writer> {
+async function poster(endpoint: string): Promise<Writer> {
   const connection = await Connection.open(endpoint);
   return {
     async append({ events }) {
