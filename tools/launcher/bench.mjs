@@ -10,6 +10,7 @@ import { Problem, say } from './terminal.mjs';
 
 const folder = path.join(root, 'tools', 'bench', 'src');
 const ON_AWS = 'dynamodb-append';
+const PUBLISHED = ['whole-path', 'peers', 'queries', 'dynamodb-costs', 'scale partitions'];
 
 await underNode24(fileURLToPath(import.meta.url), async ([name, ...rest]) => {
   const names = readdirSync(folder)
@@ -18,9 +19,14 @@ await underNode24(fileURLToPath(import.meta.url), async ([name, ...rest]) => {
   if (name === undefined || name === '--help') {
     say(`npm run bench -- NAME [--quick]\n\n${names.map((one) => `  ${one}`).join('\n')}`);
     say(`\nWith --aws, ${ON_AWS} runs in your AWS account, after you accept the cost.`);
+    say(`With --publish, these update the figures of the manual: ${PUBLISHED.join(', ')}.`);
+    say('--dry-run only prints those figures, and may be combined with --quick.');
     return 0;
   }
   if (!names.includes(name)) throw new Problem(`unknown benchmark ${name}; choose one of ${names.join(', ')}`);
+  const publishes = rest.includes('--publish') || rest.includes('--dry-run');
+  if (publishes && !PUBLISHED.some((command) => command.split(' ')[0] === name))
+    throw new Problem(`${name} has no published figures; choose one of ${PUBLISHED.join(', ')}`);
   const keepsAws = rest.includes('--aws');
   if (keepsAws && name !== ON_AWS) throw new Problem(`--aws: only ${ON_AWS} can run on AWS`);
   const env = isolated(process.env, { keepsAws });

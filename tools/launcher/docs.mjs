@@ -7,7 +7,7 @@ import { underNode24 } from './node24.mjs';
 import { root } from './paths.mjs';
 import { complain, say } from './terminal.mjs';
 
-const USAGE = `npm run docs               generate the reference pages and the chart's list of settings
+const USAGE = `npm run docs               generate the reference pages, the tables of figures and the chart's list of settings
 npm run docs -- --check    change nothing, and fail if one of them is stale`;
 
 await underNode24(fileURLToPath(import.meta.url), async (args) => {

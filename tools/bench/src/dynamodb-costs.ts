@@ -1,6 +1,6 @@
 // What events and idle time cost on DynamoDB: the three services at their defaults, on the stand-in behind a proxy that
 // counts units. It prints the table of docs/operating/dynamodb.md.
-//   node tools/bench/src/dynamodb-costs.ts [--quick]
+//   node tools/bench/src/dynamodb-costs.ts [--quick | --publish]
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DynamoDBClient, GetItemCommand } from '@aws-sdk/client-dynamodb';
 import { countReadUnits, type Server, startFaultProxy, startServices } from '@tidemark/tools-services';
 import { makeTables } from './fold/make-tables.ts';
+import { publish, readPublishMode, type Rows } from './measure/publish.ts';
 import { getJson, nodeServer } from './peers/processes.ts';
 import { thisBuild } from './whole-path/systems.ts';
 
@@ -28,6 +29,8 @@ const STEADY = { rate: 100, leadEvents: 400, events: process.argv.includes('--qu
 const LATE_MS_MAX = 1500;
 const HOUR_MS = 3_600_000;
 
+const publishMode = readPublishMode('dynamodb-costs');
+const rows: Rows = {};
 const build = await thisBuild();
 const { dynamodb, stop } = await startServices({ dynamodb: true });
 if (dynamodb.kind === 'absent') throw new Error(dynamodb.reason);
@@ -57,16 +60,21 @@ try {
     ['an event of 300 bytes, sent singly', 30, 1, 300],
     ['an event of 2 KB, 500 at a time', 1, 500, 2000],
   ] as const)
-    printRow(name, await measure(batches * events, () => post(ingest, batches, events, bytes), idle), 1e6, 'a million');
+    reportRow(
+      name,
+      await measure(batches * events, () => post(ingest, batches, events, bytes), idle),
+      1e6,
+      'a million',
+    );
   const repeat = async () => assert.equal((await send(ingest, sent - 500, 500, 2000)).duplicates, 500);
-  printRow('a duplicate', await measure(500, repeat, idle), 1e6, 'a million');
-  printRow(
+  reportRow('a duplicate', await measure(500, repeat, idle), 1e6, 'a million');
+  reportRow(
     `an event of 300 bytes, singly at ${STEADY.rate} a second`,
     await measureSteady(ingest, idle),
     1e6,
     'a million',
   );
-  printRow('an idle hour', idle, 730, 'a month');
+  reportRow('an idle hour', idle, 730, 'a month');
   await verify(fold);
 } finally {
   await Promise.all(servers.map((server) => server.stop()));
@@ -75,6 +83,7 @@ try {
   await stop();
   rmSync(folder, { recursive: true });
 }
+if (publishMode !== null) publish(publishMode, { 'dynamodb-costs': { rows } });
 
 async function start(app: string, address: string): Promise<string> {
   const server = await nodeServer(path.join(build.folder, 'dist/apps', app, 'main.js'), (port) => ({
@@ -124,7 +133,10 @@ async function measureSteady(ingest: string, idleHour: Cost): Promise<Cost> {
   for (const succeeded of await Promise.all(requests)) assert.equal(succeeded, 1);
   await untilFolded();
   const lateMs = Math.round(performance.now() - endedAtMs);
-  if (lateMs > LATE_MS_MAX) console.error(`The services were ${lateMs} ms behind, so the next row is too low.`);
+  if (lateMs > LATE_MS_MAX) {
+    console.error(`The services were ${lateMs} ms behind, so the next row is too low.`);
+    if (publishMode === 'publish') throw new Error('Nothing was published. Run it again on an idle machine.');
+  }
   return cost;
 }
 
@@ -163,8 +175,9 @@ async function send(ingest: string, first: number, length: number, bytes: number
   return (await response.json()) as { succeeded: number; duplicates: number };
 }
 
-function printRow(name: string, cost: Cost, times: number, per: string): void {
+function reportRow(name: string, cost: Cost, times: number, per: string): void {
   const usd = KINDS.reduce((sum, kind) => sum + (times * cost[kind] * PRICES[kind]) / 1e6, 0);
+  rows[name] = { ...cost, usd, per };
   const cells = KINDS.map((kind) => cost[kind].toLocaleString('en', { maximumFractionDigits: 1 }));
   console.log(`| ${name} | ${cells.join(' | ')} | ${usd.toFixed(2)} ${per} |`);
 }

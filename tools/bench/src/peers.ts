@@ -1,7 +1,17 @@
 // Tidemark and its peers at one job: take a JSON event of 300 bytes over the network, answer when it is durable, keep
 // the order of each stream, survive a retry. The method is in docs/operating/performance.md. Tables go to stdout,
 // progress to stderr. Linux only.
-import { compare, DURABLE_STREAMS, EMMETT, FASTIFY, POSTGRES, REDIS, SQLITE } from './peers/compare.ts';
+import { publish, PUBLISH_HELP, readPublishMode } from './measure/publish.ts';
+import {
+  compare,
+  DURABLE_STREAMS,
+  EMMETT,
+  FASTIFY,
+  POSTGRES,
+  publishedTables,
+  REDIS,
+  SQLITE,
+} from './peers/compare.ts';
 import { Contest } from './peers/contest.ts';
 import { bareInsert, durableStreams, emmett, jetStream, redis } from './peers/others.ts';
 import type { System } from './peers/system.ts';
@@ -20,13 +30,15 @@ const SYSTEMS = {
   [FASTIFY]: bareFastify,
 } satisfies Record<string, () => Promise<System>>;
 
-const words = process.argv.slice(2).filter((word) => word !== '--quick');
+const publishMode = readPublishMode('peers');
+const words = publishMode === null ? process.argv.slice(2).filter((word) => word !== '--quick') : [];
 const isIn = (name: string, word: string) => name.toLowerCase().includes(word.toLowerCase());
 if (!words.every((word) => Object.keys(SYSTEMS).some((name) => isIn(name, word)))) {
   const names = Object.keys(SYSTEMS).join('\n  ');
   console.error(
     `npm run bench -- peers [--quick] [WORD...]\n\nWords select systems by a part of their name:\n  ${names}`,
   );
+  console.error(`\n${PUBLISH_HELP}`);
   process.exit(words.includes('--help') ? 0 : 2);
 }
 const pace = process.argv.includes('--quick')
@@ -36,4 +48,8 @@ const chosen = Object.entries(SYSTEMS).filter(([name]) => words.length === 0 || 
 
 const contest = new Contest().catchStrayErrors();
 await compare(contest, chosen, pace);
+if (publishMode !== null) {
+  if (contest.exitCode === 0) publish(publishMode, publishedTables(contest));
+  else console.error('Nothing was published, because of the failures above.');
+}
 process.exit(contest.exitCode);

@@ -1,5 +1,6 @@
 // Queries over a total, beside the last release and beside GROUP BY on an indexed table of the events.
 //   node tools/bench/src/queries.ts [--quick] [sqlite] [postgres]
+//   node tools/bench/src/queries.ts --publish
 import { strict as assert } from 'node:assert';
 import { realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,6 +10,7 @@ import { LAST_RELEASE, OwnFolder, checkOutRelease, startServices } from '@tidema
 import type { QueryParameters } from '@tidemark/wire';
 import { sleeper } from './fold/world.ts';
 import { median } from './measure/median.ts';
+import { describeLastRelease, publish, PUBLISH_OPTIONS, readPublishMode, type Row } from './measure/publish.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { type Shape, type Site, createSite, customerOf } from './queries/site.ts';
 import { type Store, createPostgresStore, createSqliteStore, loadBuild } from './queries/stores.ts';
@@ -28,7 +30,11 @@ interface Result {
 }
 
 const STORES = ['sqlite', 'postgres'];
-const { values: flags, positionals } = parseArgs({ options: { quick: { type: 'boolean' } }, allowPositionals: true });
+const publishMode = readPublishMode('queries');
+const { values: flags, positionals } = parseArgs({
+  options: { quick: { type: 'boolean' }, ...PUBLISH_OPTIONS },
+  allowPositionals: true,
+});
 const ROUNDS = flags.quick ? 1 : 3;
 /** A turn repeats its query for this long, because the kernel reports a server's CPU time in steps of 10 ms. */
 const TURN_MS = 250;
@@ -131,12 +137,26 @@ async function createStore(kind: string, name: string): Promise<Store> {
   return createPostgresStore(postgres.server, name);
 }
 
+function publishedRow(question: Question, kind: string, shape: Shape, { ms, releasedMs, sqlMs }: Result): Row {
+  return {
+    query: question.name,
+    store: kind === 'sqlite' ? 'SQLite' : 'Postgres',
+    customers: shape.customers,
+    days: shape.days.length,
+    events: shape.eventsPerGroup,
+    cpuMs: ms,
+    ofRelease: ms / releasedMs,
+    ofSql: ms / sqlMs,
+  };
+}
+
 const kinds = positionals.length > 0 ? positionals : STORES;
 for (const kind of kinds) assert(STORES.includes(kind), `unknown store ${kind}; choose ${STORES.join(' or ')}`);
 console.log(machineLine());
 const scratch = await OwnFolder.make(realpathSync(tmpdir()), 'queries');
 const services = await startServices({ postgres: kinds.includes('postgres') });
 const results: Result[] = [];
+const published: [name: string, row: Row][] = [];
 try {
   const build = await loadBuild(path.join(import.meta.dirname, '../../..'));
   const release = await loadBuild(await checkOutRelease(LAST_RELEASE, scratch.path));
@@ -148,11 +168,16 @@ try {
       // The first site warms up the compiler.
       if (name === 'small')
         for (const question of [TOP_TEN, oneMonth(customerOf(0))]) await compare(site, title, question);
-      results.push(await compare(site, title, TOP_TEN));
-      results.push(await compare(site, title, oneMonth(customerOf(shape.customers / 2))));
+      const measure = async (question: Question, rounds?: number): Promise<void> => {
+        const result = await compare(site, title, question, rounds);
+        results.push(result);
+        published.push([`${question.name}, ${kind}, ${name}`, publishedRow(question, kind, shape, result)]);
+      };
+      await measure(TOP_TEN);
+      await measure(oneMonth(customerOf(shape.customers / 2)));
       if (name === 'large') {
         await reportWaits(site);
-        results.push(await compare(site, title, LARGEST, 1));
+        await measure(LARGEST, 1);
       }
       await Promise.all([site.current.close(), site.released.close(), site.store.close()]);
     }
@@ -169,3 +194,8 @@ printMarkdown(
   ]),
 );
 printJson('queries', new Map(results.map(({ name, ms }) => [name, ms])), results[0]!.ms / results[0]!.releasedMs);
+if (publishMode !== null) {
+  const byQuery = Map.groupBy(published, ([, row]) => row['query']);
+  const rows = Object.fromEntries([...byQuery.values()].flat());
+  publish(publishMode, { queries: { note: describeLastRelease(), rows } });
+}

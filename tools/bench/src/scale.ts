@@ -1,6 +1,7 @@
 // What idle tenants and streams cost on Postgres, what replicas add, and what an open snapshot costs an append.
 //   node tools/bench/src/scale.ts [--quick] [PART...]
 import { parseArgs } from 'node:util';
+import { publish, PUBLISH_HELP, PUBLISH_OPTIONS, readPublishMode } from './measure/publish.ts';
 import { machineLine, printJson } from './measure/report.ts';
 import { startCountingPostgres } from './scale/database.ts';
 import { Deployment } from './scale/deployment.ts';
@@ -34,10 +35,13 @@ const HELP = `npm run bench -- scale [--quick] [PART...]
   idle-partitions
              requests a second of the same deployment at rest, with and without 64 partitions
 
+With partitions as the only part:
+${PUBLISH_HELP}
+
 Without a part it runs all. Linux only. For example: npm run bench -- scale --quick snapshot workers`;
 
 const { values, positionals } = parseArgs({
-  options: { quick: { type: 'boolean', default: false }, help: { type: 'boolean' } },
+  options: { quick: { type: 'boolean', default: false }, help: { type: 'boolean' }, ...PUBLISH_OPTIONS },
   allowPositionals: true,
 });
 if (values.help || !positionals.every((name) => Object.hasOwn(PARTS, name))) {
@@ -45,6 +49,7 @@ if (values.help || !positionals.every((name) => Object.hasOwn(PARTS, name))) {
   process.exit(values.help ? 0 : 2);
 }
 
+const publishMode = readPublishMode('scale', 'partitions');
 console.log(machineLine());
 await thisBuild();
 const figures = new Figures();
@@ -61,4 +66,8 @@ for (const [part, run] of Object.entries(PARTS)) {
 await postgres.stop();
 figures.print();
 printJson('scale', figures.values, NaN, failures);
+if (publishMode !== null) {
+  if (failures.length === 0) publish(publishMode, figures.published);
+  else console.error('Nothing was published, because of the failures above.');
+}
 process.exit(failures.length > 0 ? 1 : 0);

@@ -5,9 +5,11 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { median } from './measure/median.ts';
+import { publish, PUBLISH_HELP, PUBLISH_OPTIONS, readPublishMode } from './measure/publish.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { fillQueue, pushBeside, timeAppend } from './whole-path/backlog.ts';
 import type { Ids } from './whole-path/events.ts';
+import { measurePublished, type Result, type Selection, STEADY_RATE, SYSTEMS } from './whole-path/published.ts';
 import { type Figures, Singles } from './whole-path/singles.ts';
 import {
   Baseline,
@@ -43,6 +45,7 @@ Ids and systems apply to batches and singly. Steady, waiting and lone run withou
   --rate NUMBER     events a second in steady, from 10 to 9999
   --quick           very few events, to see that it works
   --profile FOLDER  the services write processor profiles there
+${PUBLISH_HELP}
 
 Examples:
   npm run bench -- whole-path embedded batches random totals equal
@@ -51,7 +54,6 @@ Examples:
 
 const STORES = ['embedded', 'postgres'] as const;
 const IDS = ['random', 'ascending'] as const;
-const SYSTEMS = ['totals', 'documents', 'equal', 'bare'] as const;
 const JOBS = { batches, singly, steady, waiting, lone, push, backlog, memory };
 const BATCHES: Load = { writers: 4, batch: 1000 };
 const SINGLY: Load = { writers: 64, batch: 1 };
@@ -86,7 +88,6 @@ const QUICK = {
   lone: 1,
 };
 const TURNS = 5;
-const STEADY_RATE = 200;
 /** After this time without events, a relay has given up the tenant's queue. */
 const IDLE_MS = 3000;
 const PUSH_PAUSE_MS_MAX = 40;
@@ -97,6 +98,12 @@ const LARGE_BODY_BYTES = 4e6;
 const CHART_MIB = 1536;
 
 const { values: flags, positionals: words } = readArguments();
+const publishMode = readPublishMode('whole-path');
+const selected: Selection = {
+  ids: chosen(IDS),
+  systems: chosen(SYSTEMS),
+  events: flags.events === undefined ? undefined : Number(flags.events),
+};
 const sizes = flags.quick ? QUICK : FULL;
 const figures = new Map<string, number>();
 const ratios = new Map<string, number>();
@@ -106,17 +113,27 @@ const checkouts = [await thisBuild(flags.profile)];
 if (flags.against !== undefined) checkouts.push({ name: 'other checkout', folder: path.resolve(flags.against) });
 const release = flags.release ? [await lastRelease()] : [];
 const builds = [...checkouts, ...release];
-for (const store of chosen(STORES))
-  for (const job of chosen(Object.keys(JOBS) as (keyof typeof JOBS)[])) await JOBS[job](store);
-const ratioRows = [...ratios].map(([name, ratio]) => [name, `${ratio.toFixed(2)} x`]);
-if (ratioRows.length > 0) printMarkdown(['Ratio', 'Measured'], ratioRows);
-printJson('whole-path', new Map([...figures, ...ratios]), [...ratios.values()][0] ?? 1);
+if (publishMode === null) {
+  await runChosenJobs();
+} else {
+  // Only the steady rate is published beside the last release, so `release` stays empty.
+  builds.push(await lastRelease());
+  publish(publishMode, await measurePublished(JOBS, flags.quick === true));
+}
+
+async function runChosenJobs(): Promise<void> {
+  for (const store of chosen(STORES))
+    for (const job of chosen(Object.keys(JOBS) as (keyof typeof JOBS)[])) await JOBS[job](store);
+  const ratioRows = [...ratios].map(([name, ratio]) => [name, `${ratio.toFixed(2)} x`]);
+  if (ratioRows.length > 0) printMarkdown(['Ratio', 'Measured'], ratioRows);
+  printJson('whole-path', new Map([...figures, ...ratios]), [...ratios.values()][0] ?? 1);
+}
 
 function readArguments() {
   const [flag, text] = [{ type: 'boolean' }, { type: 'string' }] as const;
   const options = { release: flag, quick: flag, help: flag, events: text, rate: text, profile: text, against: text };
   try {
-    const parsed = parseArgs({ options, allowPositionals: true });
+    const parsed = parseArgs({ options: { ...options, ...PUBLISH_OPTIONS }, allowPositionals: true });
     const unknown = parsed.positionals.find(
       (word) => ![...STORES, ...IDS, ...SYSTEMS, ...Object.keys(JOBS)].includes(word),
     );
@@ -137,15 +154,16 @@ function chosen<Name extends string>(names: readonly Name[]): readonly Name[] {
   return named.length > 0 ? named : names;
 }
 
-async function batches(store: Store): Promise<void> {
-  const all = Number(flags.events ?? sizes.all);
+/** Returns the results of the last events. */
+async function batches(store: Store, selection: Selection = selected): Promise<Result[]> {
+  const all = selection.events ?? sizes.all;
   const first = all < 2 * sizes.first ? all : sizes.first;
   const turn = Math.ceil(first / TURNS);
-  await withSystems(store, async (systems, ids) => {
+  return withSystems(store, selection, async (systems, ids) => {
     const title = (events: number) => `${store}, batches, ${ids} ids, to ${figure(events)} events`;
     const early = await inTurns(systems, BATCHES, first, turn);
-    await report(title(first), early);
-    if (all === first) return;
+    const earlyResults = await report(title(first), early);
+    if (all === first) return earlyResults;
     const growing = early.filter(({ system }) => system.name !== release[0]?.name);
     const grow = (events: number, each: number) =>
       inTurns(
@@ -156,24 +174,27 @@ async function batches(store: Store): Promise<void> {
       );
     await grow(all - 2 * first, first);
     const late = await grow(first, turn);
-    await report(title(all), late);
+    const lateResults = await report(title(all), late);
     for (const [nth, { system, processorUs }] of late.entries())
       ratios.set(`${title(all)}: ${system.name}, processor / at first`, processorUs / growing[nth]!.processorUs);
+    return lateResults;
   });
 }
 
-async function singly(store: Store): Promise<void> {
-  const events = Math.min(sizes.singly, Number(flags.events ?? Infinity));
+async function singly(store: Store, selection: Selection = selected): Promise<Result[]> {
+  const events = Math.min(sizes.singly, selection.events ?? Infinity);
   const turn = events / TURNS;
-  await withSystems(store, async (systems, ids) => {
+  return withSystems(store, selection, async (systems, ids) => {
     await inTurns(systems, SINGLY, turn, turn);
-    await report(`${store}, singly, ${ids} ids`, await inTurns(systems, SINGLY, events, turn));
+    return report(`${store}, singly, ${ids} ids`, await inTurns(systems, SINGLY, events, turn));
   });
 }
 
-async function steady(store: Store): Promise<void> {
-  const load = { ...sizes.steady, rate: Number(flags.rate ?? STEADY_RATE) };
-  const systems = [...withoutDocuments(store), new Baseline(store, 'random', true)];
+async function steady(store: Store, rate = Number(flags.rate ?? STEADY_RATE), hasBaselines = true): Promise<Figures[]> {
+  const load = { ...sizes.steady, rate };
+  const ofBuilds = withoutDocuments(store);
+  const systems = hasBaselines ? [...ofBuilds, new Baseline(store, 'random', true)] : ofBuilds.slice(0, 1);
+  const columns: Figures[] = [];
   await withSingles(systems, async (all) => {
     await inTurns(systems, SINGLY, sizes.warmUp, sizes.warmUp);
     const turns = all.map((): Figures[] => []);
@@ -181,13 +202,13 @@ async function steady(store: Store): Promise<void> {
       console.error(`Turn ${turn} of ${sizes.singlesTurns} at ${load.rate} events a second`);
       for (const [nth, singles] of all.entries()) turns[nth]!.push(await singles.steadyTurn(load));
     }
-    const columns: Figures[] = [];
     for (const [nth, { system, times }] of all.entries()) {
       const syncs = store === 'embedded' ? await new Singles(system).tracedTurn(load) : [];
       columns.push(new Map([...mediansOf(turns[nth]!), ...syncs, ...times]));
     }
     reportSingles(`${store}, one of ${load.rate} events a second`, systems, columns);
   });
+  return columns;
 }
 
 /** Each number of senders gets new services, as an integration test does. */
@@ -251,20 +272,23 @@ function reportSingles(title: string, systems: readonly System[], columns: reado
 /** Measures the chosen systems, on new stores for each kind of ids. */
 async function withSystems(
   store: Store,
-  measure: (systems: readonly System[], ids: Ids) => Promise<void>,
-): Promise<void> {
-  for (const ids of chosen(IDS)) {
-    const systems: System[] = chosen(SYSTEMS).flatMap((name): System[] =>
+  selection: Selection,
+  measure: (systems: readonly System[], ids: Ids) => Promise<Result[]>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const ids of selection.ids) {
+    const systems: System[] = selection.systems.flatMap((name): System[] =>
       name === 'equal' || name === 'bare'
         ? [new Baseline(store, ids, name === 'equal')]
         : checkouts.map((build) => new Tidemark(build, store, ids, name === 'documents')),
     );
     systems.push(...release.map((build) => new Tidemark(build, store, ids)));
     await whileRunning(systems, async () => {
-      await measure(systems, ids);
+      results.push(...(await measure(systems, ids)));
       await Promise.all(systems.map((system) => system.verify()));
     });
   }
+  return results;
 }
 
 async function whileRunning(systems: readonly System[], work: () => Promise<void>): Promise<void> {
@@ -276,7 +300,7 @@ async function whileRunning(systems: readonly System[], work: () => Promise<void
   }
 }
 
-async function report(title: string, costs: readonly Cost[]): Promise<void> {
+async function report(title: string, costs: readonly Cost[]): Promise<Result[]> {
   const kept = await Promise.all(costs.map(({ system }) => keptBytes(system)));
   printCosts(title, costs, kept);
   const others = costs.filter(({ system }) => !system.name.startsWith(builds[0]!.name));
@@ -287,6 +311,7 @@ async function report(title: string, costs: readonly Cost[]): Promise<void> {
     for (const other of others) ratios.set(`${name}, rate / ${other.system.name}`, cost.rateOver(other));
     ratios.set(`${name}, bytes kept / sent`, kept[nth]! / cost.system.events.bytes);
   }
+  return costs.map((cost, nth) => ({ cost, keptBytes: kept[nth]! / cost.system.events.count }));
 }
 
 /** The builds take turns with each push. The first half is a warm-up. */
@@ -307,7 +332,7 @@ async function push(store: Store): Promise<void> {
 
 /** One build after the other, because a backlog keeps the machine busy. */
 async function backlog(store: Store): Promise<void> {
-  const events = Math.min(sizes.backlog, Number(flags.events ?? Infinity));
+  const events = Math.min(sizes.backlog, selected.events ?? Infinity);
   const title = `${store}, pushes beside ${figure(events)} events`;
   const rows: string[][] = [];
   for (const build of builds) {

@@ -35,8 +35,12 @@ export function figure(n: number | undefined): string {
   return n === undefined || Number.isNaN(n) ? '' : n.toLocaleString('en', { maximumSignificantDigits: 3 });
 }
 
+export function describeMachine(): string {
+  return `${availableParallelism()} cores (${cpus()[0]?.model}), Node ${process.versions.node}`;
+}
+
 /** Call it before the benchmark loads the machine itself. */
 export function machineLine(): string {
-  const machine = `${availableParallelism()} cores (${cpus()[0]?.model}), Node ${process.versions.node}`;
+  const machine = describeMachine();
   return `Measured on ${new Date().toISOString().slice(0, 10)} on ${machine}; load average at the start: ${loadavg()[0]}.`;
 }

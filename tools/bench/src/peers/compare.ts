@@ -1,3 +1,4 @@
+import type { Rows, Tables } from '../measure/publish.ts';
 import { figure, machineLine, printJson, printMarkdown } from '../measure/report.ts';
 import { ALONE, BATCHES, type Contender, type Job, READ, SHARED, SINGLES } from './contender.ts';
 import type { Contest, Start, Turns } from './contest.ts';
@@ -35,8 +36,7 @@ export async function compare(contest: Contest, starts: readonly Start[], pace: 
   await contest.finish(pace.cuts);
   judgeOurs(contest, syncs);
 
-  const versions = contest.contenders.flatMap(({ system }) => system.about ?? []).join(', ');
-  console.log(`\n${machine}\nMedians of ${pace.rounds} rounds. ${versions}`);
+  console.log(`\n${machine}\nMedians of ${pace.rounds} rounds. ${listVersions(contest)}`);
   printRates(contest);
   printCosts(contest, syncs);
   printRatios(contest);
@@ -46,6 +46,27 @@ export async function compare(contest: Contest, starts: readonly Start[], pace: 
   );
   const { value, isVerified } = ratioOf(contest, SQLITE, REDIS, SINGLES);
   printJson('peers', new Map(medians), isVerified ? value : NaN, contest.failures);
+}
+
+/** For a contest that has ended without a failure. */
+export function publishedTables(contest: Contest): Tables {
+  const rows: Rows = {};
+  for (const one of contest.contenders.filter(({ stores }) => stores)) {
+    const { lost, doubled, reordered } = contest.damageOf(one)!;
+    rows[one.name] = {
+      singles: one.median(SINGLES),
+      shared: one.median(SHARED),
+      alone: one.median(ALONE),
+      batches: one.median(BATCHES),
+      read: one.median(READ),
+      damage: `${lost}, ${doubled}, ${reordered}`,
+    };
+  }
+  return { peers: { note: `The other systems are ${listVersions(contest)}.`, rows } };
+}
+
+function listVersions(contest: Contest): string {
+  return contest.contenders.flatMap(({ system }) => system.about ?? []).join(', ');
 }
 
 async function countSyncs(contest: Contest, ms: number): Promise<Syncs> {

@@ -43,7 +43,7 @@ export async function bareFastify(): Promise<System> {
 }
 
 /** `beside`: the service whose data folder it shares. */
-export async function service(app: string, database?: Server, beside?: Server, settings = {}): Promise<Server> {
+async function service(app: string, database?: Server, beside?: Server): Promise<Server> {
   if (!built.has(app)) {
     const { bundle } = await import(path.join(root, 'tools/launcher/bundle.mjs'));
     await bundle(`apps/${app}`);
@@ -55,7 +55,6 @@ export async function service(app: string, database?: Server, beside?: Server, s
     ...(app === 'ingest' && { INGEST_DEDUPE_LEASE_SECS: '10' }),
     ...(database && { TIDEMARK_STORE: 'postgres', DATABASE_URL: database.endpoint }),
     ...(beside && { TIDEMARK_DATA: path.join(beside.folder, 'data') }),
-    ...settings,
   }));
 }
 

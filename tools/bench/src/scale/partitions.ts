@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Row } from '../measure/publish.ts';
 import { figure, printMarkdown } from '../measure/report.ts';
 import { Database } from './database.ts';
 import type { Run } from './figures.ts';
@@ -46,6 +47,19 @@ export async function partitions({ postgres, figures, isQuick }: Run): Promise<v
   figures.add('Four relays: work of the busiest / an equal share', largestShare(four.appended));
   figures.add('Four workers: work of the busiest / an equal share', largestShare(four.folded));
   figures.add('The same with log and views in Postgres', largestShare(onPostgres.folded));
+  figures.published['partitions'] = {
+    rows: {
+      'One stream': publishedRow(whole),
+      '16 partitions': publishedRow(one),
+      'With two relays': publishedRow(two),
+      'With four relays and four workers': { ...publishedRow(four), relayShare: largestShare(four.appended) },
+      'The same with log and views in Postgres': { workerShare: largestShare(onPostgres.folded) },
+    },
+  };
+}
+
+function publishedRow({ rate, logUnits }: Turn): Row {
+  return { rate, logUnits };
 }
 
 export async function idlePartitions({ figures, isQuick }: Run): Promise<void> {

@@ -2,6 +2,7 @@ import type { SettingFacts } from '@tidemark/service-kit/plain';
 import type { SourceFile } from '../source.ts';
 import { commandBlocks, type CommandHelp, COMMANDS_PAGE } from './commands.ts';
 import { errorBlocks, ERRORS_PAGE, FAULT_SOURCE } from './errors.ts';
+import { figureBlocks, FIGURES_SOURCE } from './figures.ts';
 import { HTTP_PAGES, httpBlocks } from './http.ts';
 import { withBlocks } from './markdown.ts';
 import { metricBlocks, METRICS_PAGE } from './metrics.ts';
@@ -26,6 +27,7 @@ export function referenceFiles(files: readonly SourceFile[], { settings, command
     withBlocks(file(COMMANDS_PAGE), commandBlocks(commands)),
     withBlocks(file(ERRORS_PAGE), errorBlocks(file(FAULT_SOURCE))),
     ...HTTP_PAGES.map(({ page, source }) => withBlocks(file(page), httpBlocks(file(source)))),
+    ...Object.entries(figureBlocks(file(FIGURES_SOURCE))).map(([page, blocks]) => withBlocks(file(page), blocks)),
     { path: CHART_SETTINGS, text: chartSettings(settings) },
   ];
 }

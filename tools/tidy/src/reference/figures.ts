@@ -1,0 +1,179 @@
+// The tables of measured figures. `npm run bench -- NAME --publish` writes their source.
+import type { SourceFile } from '../source.ts';
+import { type Blocks, table, wrap } from './markdown.ts';
+
+export const FIGURES_SOURCE = 'docs/operating/figures.json';
+
+type Row = Readonly<Record<string, number | string>>;
+
+interface Measurement {
+  readonly version: string;
+  readonly machine: string;
+  readonly note?: string;
+  readonly rows: Readonly<Record<string, Row>>;
+}
+
+type TableName = keyof typeof COLUMNS;
+type Figures = Readonly<Record<TableName, Measurement>>;
+
+/** The title and the cell of each column. `{name}` is the name of the row, and other braces are its fields. */
+const COLUMNS = {
+  'whole-path': {
+    Case: '{name}',
+    Events: '{events}',
+    'Events a second': '{rate}',
+    'Of the table with a total': '{ofTable} x',
+    'Of the bare table': '{ofBare} x',
+    'CPU, µs': '{cpuUs}',
+    'Written, KB': '{writtenKb}',
+    'Kept, bytes': '{keptBytes}',
+  },
+  steady: {
+    System: '{name}',
+    'CPU, µs': '{cpuUs}',
+    Transactions: '{transactions}',
+    Syncs: '{syncs}',
+    'Log, bytes': '{logBytes}',
+    'To the response, ms': '{responseMs}',
+    'To the total, ms: median, p95': '{totalMs}, {totalP95Ms}',
+  },
+  cores: {
+    'Store, and events a second': '{name}',
+    ingest: '{ingest}',
+    relay: '{relay}',
+    'fold-worker': '{foldWorker}',
+    Postgres: '{postgres}',
+    All: '{all}',
+  },
+  peers: {
+    'Events a second': '{name}',
+    '64 writers': '{singles}',
+    '64 writers, one client': '{shared}',
+    '1 writer': '{alone}',
+    'Batches of 256': '{batches}',
+    '1 reader': '{read}',
+    'Lost, doubled, reordered': '{damage}',
+  },
+  queries: {
+    Query: '{query}',
+    Store: '{store}',
+    Customers: '{customers}',
+    'Days of each': '{days}',
+    'Events a day': '{events}',
+    'CPU, ms': '{cpuMs}',
+    'Of the previous release': '{ofRelease} x',
+    'Of `GROUP BY`': '{ofSql} x',
+  },
+  'dynamodb-costs': {
+    Work: '{name}',
+    'Write units': '{write}',
+    'Read units': '{read}',
+    'Stream reads': '{polls}',
+    USD: '{usd} {per}',
+  },
+  partitions: {
+    Table: '{name}',
+    'Events a second': '{rate}',
+    'Log units for an event': '{logUnits}',
+    'Busiest relay': '{relayShare} x',
+    'Busiest worker': '{workerShare} x',
+  },
+};
+
+const FIELD = /\{(\w+)\}/g;
+/** Two significant digits, but none beyond the hundredths, where a count has only noise. */
+const ROUNDED = new Intl.NumberFormat('en', {
+  maximumSignificantDigits: 2,
+  maximumFractionDigits: 2,
+  roundingPriority: 'lessPrecision',
+});
+
+/** The blocks of each page, by its path. */
+export function figureBlocks(source: SourceFile): Record<string, Blocks> {
+  const figures = JSON.parse(source.text) as Figures;
+  const tables = (...names: TableName[]): Blocks =>
+    Object.fromEntries(names.map((name) => [`figures-${name}`, fullTable(figures[name], COLUMNS[name])]));
+  return {
+    'README.md': { 'figures-summary': summary(figures) },
+    'docs/operating/performance.md': tables('whole-path', 'steady', 'peers', 'queries'),
+    'docs/operating/sizing.md': { ...tables('cores', 'partitions'), 'figures-units': steadyUnits(figures) },
+    'docs/operating/dynamodb.md': tables('dynamodb-costs'),
+  };
+}
+
+function fullTable(measurement: Measurement, columns: Readonly<Record<string, string>>): string {
+  const rows = Object.entries(measurement.rows).map(([name, row]) =>
+    Object.values(columns).map((cell) => fillCell(cell, { name, ...row })),
+  );
+  return `${table(Object.keys(columns), rows)}\n\n${caption([measurement], measurement.note)}`;
+}
+
+/** A cell is empty if the row lacks one of its fields. */
+function fillCell(cell: string, row: Row): string {
+  const isMeasured = [...cell.matchAll(FIELD)].every(([, field]) => field! in row);
+  return isMeasured ? cell.replace(FIELD, (_, field: string) => format(row[field]!)) : '';
+}
+
+function summary(figures: Figures): string {
+  const batches = (row: string): string[] => [
+    `${format(read(figures['whole-path'], row, 'rate'))} events a second`,
+    `${compareRate(read(figures['whole-path'], row, 'ofTable'))} than a plain table`,
+  ];
+  const steady = (store: string): string[] => {
+    const cores = read(figures.cores, `${store}, 200`, 'all');
+    const ms = read(figures.steady, `Tidemark on ${store}`, 'totalP95Ms');
+    const cpuUs = (row: string): number => read(figures.steady, row, 'cpuUs');
+    const ratio = cpuUs(`Tidemark on ${store}`) / cpuUs(`The ${store} table`);
+    return [`${format(cores)} cores; p95 of ${format(ms)} ms`, `${format(ratio)} x the CPU of a plain table`];
+  };
+  const relay = read(figures.peers, 'Tidemark relay, SQLite', 'singles');
+  const against = (peer: string): string => `${compareRate(relay / read(figures.peers, peer, 'singles'))} than ${peer}`;
+  const topTen = (field: string): string => format(read(figures.queries, "a month's top ten, sqlite, large", field));
+  const rows = [
+    ['Batches, SQLite', ...batches('SQLite')],
+    ['Batches, Postgres', ...batches('Postgres')],
+    ['200 single events a second, SQLite', ...steady('SQLite')],
+    ['200 single events a second, Postgres', ...steady('Postgres')],
+    [
+      'The relay alone, 64 writers, SQLite',
+      `${format(relay)} events a second`,
+      `${against('Redis streams')}; ${against('Durable Streams')}' development server`,
+    ],
+    [
+      `A month's top ten of ${topTen('customers')} customers, SQLite`,
+      `${topTen('cpuMs')} ms of CPU`,
+      `${topTen('ofSql')} x the CPU of \`GROUP BY\`, at one event per customer and day`,
+    ],
+  ];
+  const sources = [figures['whole-path'], figures.steady, figures.peers, figures.queries];
+  return `${table(['Load', 'Tidemark', 'In comparison'], rows)}\n\n${caption(sources)}`;
+}
+
+function steadyUnits({ 'dynamodb-costs': costs }: Figures): string {
+  const units = (row: string): string[] => ['write', 'read'].map((field) => format(100 * read(costs, row, field)));
+  const header = ['100 single events a second', 'Write units a second', 'Read units a second'];
+  const rows = [
+    ['In one table', ...units('an event of 300 bytes, singly at 100 a second')],
+    ['Spread over quiet tables, at most', ...units('an event of 300 bytes, sent singly')],
+  ];
+  return `${table(header, rows)}\n\n${caption([costs], costs.note)}`;
+}
+
+function caption(sources: readonly Measurement[], note = ''): string {
+  const list = (field: 'version' | 'machine'): string => [...new Set(sources.map((one) => one[field]))].join(' and ');
+  return wrap(`Measured with Tidemark ${list('version')} on ${list('machine')}. ${note}`);
+}
+
+function compareRate(ratio: number): string {
+  return ratio < 1 ? `${format(1 / ratio)} x slower` : `${format(ratio)} x faster`;
+}
+
+function read({ rows }: Measurement, row: string, field: string): number {
+  const value = rows[row]?.[field];
+  if (typeof value !== 'number') throw new Error(`${FIGURES_SOURCE}: the row "${row}" needs the number ${field}`);
+  return value;
+}
+
+function format(value: number | string): string {
+  return typeof value === 'string' ? value : ROUNDED.format(value);
+}
