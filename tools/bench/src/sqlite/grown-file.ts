@@ -4,13 +4,12 @@ import { connectSqlite } from '@tidemark/op-store/sqlite';
 import { freshOps } from '../postgres/writers.ts';
 import { RawFile } from './raw-file.ts';
 
-/** As `freshOps` makes them, as the writer does, and as UUIDs of version 4 and the ids of events are. */
+/** As `freshOps` makes them, and as UUIDs of version 4 and the ids of events are. */
 const IDS = {
   counted: `printf('01JB2Q6T5U%016d', n)`,
-  timed: `printf('%012x', 1700000000000 + n / 10) || lower(hex(randomblob(10)))`,
   random: 'lower(hex(randomblob(16)))',
 };
-export type IdKind = keyof typeof IDS;
+type IdKind = keyof typeof IDS;
 
 /** A file with many ops in 's', burned seqs in 'gap' between two, and none in 'dense'. */
 export class GrownFile {
