@@ -120,13 +120,14 @@ export class Queries {
     for (const text of scan.rows.texts()) if (rows.push(text) % 1000 === 0) await pause();
     const columns = rows.length === 0 ? `,"columns":${JSON.stringify(scan.rows.columns())}` : '';
     const common = `"rows":[${rows.join()}]${columns},"more":${scan.rows.hasMore},"undated":${scan.undated}`;
-    const problems = await totals.findProblems(table, name);
+    const [problems, newer] = await Promise.all([totals.findProblems(table, name), totals.findNewerBuild(table, name)]);
+    if (newer !== null) problems.push({ message: newer.message });
     if (claimOf !== undefined) {
       const messages = [...(problems.length > 0 ? [INCOMPLETE] : []), ...messagesOf(scan.warnings())];
       return { text: `{${common}}`, warning: messages.join('; ') || null };
     }
     const warnings = [...problems, ...(await findOmissions(this.#options, table, scan, pause)), ...scan.warnings()];
-    const isRebuilding = problems.length > 0 && (await totals.isReplaced(table));
+    const isRebuilding = newer?.isRunning || (problems.length > 0 && (await totals.isReplaced(table)));
     const seqs = (table.partitions.length === 0 ? `"last_seq":${scan.lastSeq},` : '') + table.progressText;
     const rest = JSON.stringify({
       groups_read: scan.groupsRead,

@@ -259,6 +259,22 @@ export class TotalsNotices {
     return false;
   }
 
+  /** Finds a rebuild that changes the total by a file which only other workers have so far. */
+  async findNewerBuild(table: TableMarks, name: string): Promise<{ message: string; isRunning: boolean } | null> {
+    const builds = await Promise.all(table.marks.map(({ stream }) => this.#options.views.build(stream)));
+    for (const [at, { stream, mark }] of table.marks.entries()) {
+      const shown = entryIn(mark.revisions);
+      const next = builds[at] && entryIn(builds[at].revisions);
+      if (!shown || !next) continue;
+      const rules = await this.#rulesOf(stream);
+      if (next.revision <= Math.max(shown.revision, rules?.revision ?? 0)) continue;
+      if (totalText(definitionOf(next.definition), name) === totalText(definitionOf(shown.definition), name)) continue;
+      const heldBack = heldBackText(table.stream, builds);
+      return { message: heldBack ?? rebuildingText(shown.revision, next.revision), isRunning: heldBack === null };
+    }
+    return null;
+  }
+
   /** Totals stay readable while the log is down, so this waits only briefly, and keeps what it found last. */
   async #lookForErasure(stream: string, mark: StoredMark): Promise<void> {
     const ended = new AbortController();
@@ -318,12 +334,9 @@ export class TotalsNotices {
     if (rules === null) return null;
     if (rules === 'invalid' || this.partitions.isStale(stream))
       return 'the table file is invalid, so this is its earlier total: run tidemark doctor';
-    const alone = ({ table, totals, void: voids }: Definition) =>
-      definitionText({ table, totals: totals.filter(({ name }) => name === kind), void: voids });
     const entry = entryIn(mark.revisions)!;
-    if (alone(rules) === alone(definitionOf(entry.definition))) return null;
-    const rebuilding = `this is still the total of revision ${entry.revision}, until revision ${rules.revision} is computed`;
-    return (await this.#findDisagreement(stream, mark)) ?? rebuilding;
+    if (totalText(rules, kind) === totalText(definitionOf(entry.definition), kind)) return null;
+    return (await this.#findDisagreement(stream, mark)) ?? rebuildingText(entry.revision, rules.revision);
   }
 
   async #findDisagreement(stream: string, mark: StoredMark): Promise<string | null> {
@@ -381,6 +394,13 @@ const NO_FILE =
   'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
 const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
+
+/** The part of a definition that decides the figures of one total. */
+const totalText = ({ table, totals, void: voids }: Definition, kind: string): string =>
+  definitionText({ table, totals: totals.filter(({ name }) => name === kind), void: voids });
+
+const rebuildingText = (shown: number, next: number): string =>
+  `this is still the total of revision ${shown}, until revision ${next} is computed`;
 
 function describeChange(file: Definition, shown: Definition | null): string {
   const hasOtherVoids = !isDeepStrictEqual(new Set(file.void), new Set(shown?.void));

@@ -141,6 +141,19 @@ describe.each([0, 2])('a table with %d partitions', (partitions) => {
     },
   );
 
+  test.each(['an earlier', 'no'])('TOT-5: a worker with %s file reports the recount of another', async (file) => {
+    const rig = await TableRig.create(partitions, PER_CUSTOMER);
+    rig.change(2, [PER_CUSTOMER], { void: [ALL] });
+    await rig.operator(rig.worker()).rebuild(TABLE);
+    if (file === 'no') rig.tables.put(TABLE, null);
+    else rig.change(1, [PER_CUSTOMER]);
+    const warnings = [{ message: like('until revision 2 is computed') }];
+    expect(await rig.query(NAME)).toMatchObject({ rows: [rig.exact], warnings, rebuilding: true });
+    await rig.finish();
+    const { rows, rebuilding } = await rig.query(NAME);
+    expect([rows[0].count, rebuilding]).toEqual([0, undefined]);
+  });
+
   test('TOT-5: a removal keeps the list, and a removal with another list is a recount', async () => {
     const rig = await TableRig.create(partitions, PER_CUSTOMER, OTHER, aTotal('third'));
     const apply = async (...change: Parameters<TableRig['change']>) => {
@@ -178,5 +191,8 @@ describe.each([0, 2])('a table with %d partitions', (partitions) => {
     for (let tick = 0; tick < 60; tick++) await worker.tick();
     const { rows, warnings, rebuilding } = await rig.query(NAME);
     expect([rows, warnings, rebuilding]).toEqual([[rig.exact], [{ message: like('held back') }], undefined]);
+    rig.change(1, [PER_CUSTOMER]);
+    const withEarlierFile = await rig.query(NAME);
+    expect([withEarlierFile.warnings, withEarlierFile.rebuilding]).toEqual([warnings, undefined]);
   });
 });
