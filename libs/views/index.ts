@@ -3,6 +3,6 @@ export { awaitsTimeline, noteLogEnd, noteLostCommits } from './lost-commits.ts';
 export * from './port.ts';
 export { readInParts } from './reading.ts';
 export { oldestFirst, seen, sumOf } from './selection.ts';
-export { textTimeWarning, textTimeWarningOf } from './text-times.ts';
+export { textTimeWarning, textTimeWarningFor, textTimeWarningOf } from './text-times.ts';
 export { parseWhere, spellingOf } from './where.ts';
 export { whyNothing } from './why-nothing.ts';

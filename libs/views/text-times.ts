@@ -1,5 +1,5 @@
 import { type JsonValue, readTime } from '@tidemark/wire';
-import { type Demand, demandsOf } from './conditions.ts';
+import { type Demand, demandsOf, valuesInRecord } from './conditions.ts';
 import { type Document, DocumentTooLarge, type Views, type Where } from './port.ts';
 import { valuesOf } from './selection.ts';
 
@@ -28,6 +28,11 @@ export async function textTimeWarning(
 /** The same for a filter whose records are not at hand. They are assumed to have times in UTC. */
 export function textTimeWarningOf(where: Where): string | null {
   return warningOf(demandsOf(where).find((demand) => !isSafe(demand, ['2026-03-01T10:15:00.250Z'])));
+}
+
+/** The same for one record. */
+export function textTimeWarningFor(record: JsonValue, where: Where): string | null {
+  return warningOf(demandsOf(where).find((demand) => !isSafe(demand, valuesInRecord(record, demand.place).flat(1))));
 }
 
 function textTimes({ tests }: Demand): { readonly test: string; readonly bound: string }[] {

@@ -8,7 +8,16 @@ import { parseField, streamName } from '@tidemark/wire';
 import type { Call } from '../kit/command.ts';
 import { prepareFolder } from '../init/init.ts';
 import { proposeFromFile } from './from-file.ts';
-import { fileOf, type Members, parseExactly, readTable, refuseInvalid, type TablePlace, writeTable } from './files.ts';
+import {
+  fileOf,
+  type Members,
+  parseExactly,
+  readTable,
+  refuseInvalid,
+  replaceTable,
+  type TablePlace,
+  writeTable,
+} from './files.ts';
 import { planRemoval, revisionOf, wasTotal } from './removal.ts';
 import { ensureSecret, type NewSender, newSender, nextSteps, refuseNameOfRejects, senderMembers } from './sender.ts';
 import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
@@ -105,7 +114,8 @@ async function removeTotal(call: Call, place: TablePlace, name: string): Promise
   }
   const revision = revisionOf(members) + (isKnown ? 1 : 0);
   const { discard, outcome } = await planRemoval(call, place, members, { kind: name, revision });
-  const file = writeTable(place, { ...members, revision, discard, totals: { ...before, [name]: undefined } });
+  const totals = { ...before, [name]: undefined };
+  const file = replaceTable(place, members, { ...members, revision, discard, totals });
   if (call.json)
     return sayJson({ stream: streamName(place.tenant, place.table), total: name, revision, written: [file] });
   const what = isKnown ? 'removed' : 'confirmed the removal of';
@@ -230,7 +240,7 @@ export async function documents(call: Call): Promise<void> {
   const changed = { ...members, revision, documents: isOn ? undefined : false };
   if (isWritten) refuseInvalid(place, changed);
   const removal = isWritten && !isOn ? await planRemoval(call, place, members, { kind: table, revision }) : null;
-  const written = isWritten ? [writeTable(place, { ...changed, discard: removal?.discard })] : [];
+  const written = isWritten ? [replaceTable(place, members, { ...changed, discard: removal?.discard })] : [];
   if (call.json) return sayJson({ stream: streamName(place.tenant, table), documents: isOn, revision, written });
   say(`${isWritten ? 'wrote' : 'did not change'} ${fileOf(place)}: documents are ${state}, revision ${revision}`);
   if (isWritten) say(removal?.outcome ?? `${REBUILD_COST}; it has no effect if ops were deleted`);

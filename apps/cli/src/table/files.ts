@@ -76,6 +76,13 @@ export function writeTable(place: TablePlace, members: Members): string {
   return writeMembers(fileOf(place), members);
 }
 
+/** For a command that has waited since it read `before`, so that it does not overwrite the change of another. */
+export function replaceTable(place: TablePlace, before: Members, after: Members): string {
+  if (JSON.stringify(readTable(place)) !== JSON.stringify(before))
+    throw new Problem([`${fileOf(place)} has changed meanwhile: run the command again`, UNWRITTEN]);
+  return writeTable(place, after);
+}
+
 /** Replaces the file in one step, so that no service reads half of it. Links and its mode stay. Returns its path. */
 export function writeMembers(file: string, members: Members): string {
   const target = existsSync(file) ? realpathSync(file) : file;

@@ -5,7 +5,7 @@ import { type Api, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { complain, confirmByTyping, Problem, say, sayJson, usage } from '../kit/terminal.ts';
 import { folderOfTables, tenantOf, warnOfLatest } from './commands.ts';
-import { type Members, readTable, refuseInvalid, writeTable } from './files.ts';
+import { type Members, readTable, refuseInvalid, replaceTable } from './files.ts';
 
 /** What the relay knows of a table. */
 interface Stored {
@@ -35,7 +35,7 @@ export async function partition(call: Call): Promise<void> {
   if (stored.partitions === undefined) await confirm(call, stream, partitions, stored);
   else if (stored.partitions !== partitions)
     throw unchanged(`${stream} has ${stored.partitions} partitions, which is final: import it into a new table`);
-  const file = writeTable(place, { ...before, partitions });
+  const file = replaceTable(place, before, { ...before, partitions });
   if (call.json) return sayJson({ stream, partitions, written: [file] });
   say(`wrote ${file}: the next events of ${stream} go to ${partitions} partitions`);
 }

@@ -2,7 +2,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Voids, isEventOf, parseRecord, readArrivalMs } from '@tidemark/fold/voids';
 import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
 import type { VoidRule } from '@tidemark/tables';
-import { mistypedInRecord, parseWhere, placeOf, recordMeets, valuesInRecord } from '@tidemark/views';
+import {
+  mistypedInRecord,
+  parseWhere,
+  placeOf,
+  recordMeets,
+  textTimeWarningFor,
+  type Where,
+  valuesInRecord,
+} from '@tidemark/views';
 import { type Op, streamName } from '@tidemark/wire';
 import type { StreamEnds } from '@tidemark/wire/responses';
 import { type Api, streamRoute } from '../kit/api.ts';
@@ -18,6 +26,8 @@ const POLL_MS = 200;
 export class Matches {
   /** The matching events that no earlier entry has voided. */
   count = 0;
+  readonly #rule: VoidRule;
+  readonly #where: Where;
   readonly #entry: Voids;
   readonly #earlier: Voids;
   readonly #samples: string[] = [];
@@ -27,13 +37,18 @@ export class Matches {
   readonly #mistyped = new Map<string, number>();
   #inRange = 0;
   #voided = 0;
+  /** The events that meet the filter, but arrived after the range. */
+  #later = 0;
+  #textTimeWarning: string | null = null;
   #firstMs = Infinity;
   #lastMs = -Infinity;
 
   constructor(entry: VoidRule, earlier: readonly VoidRule[]) {
+    this.#rule = entry;
+    this.#where = parseWhere(entry.where);
     this.#entry = new Voids([entry]);
     this.#earlier = new Voids(earlier);
-    this.#absent = new Set(parseWhere(entry.where).map(({ field }) => field));
+    this.#absent = new Set(this.#where.map(({ field }) => field));
   }
 
   /** Reads the table's whole log, which is not sorted by arrival. */
@@ -55,12 +70,17 @@ export class Matches {
   }
 
   describe(): string[] {
-    const lines = [`${this.count + this.#voided} of the ${this.#inRange} events in this range of arrival match`];
+    const { arrivedFrom, arrivedTo } = this.#rule;
+    const range = arrivedFrom === null ? `before ${arrivedTo}` : `from ${arrivedFrom} to ${arrivedTo}`;
+    const lines = [`${this.count + this.#voided} of the ${this.#inRange} events that arrived ${range} match`];
     if (this.#voided > 0) lines.push(`${this.#voided} of them are voided already`);
     if (this.count > 0) {
       const [first, last] = [this.#firstMs, this.#lastMs].map((ms) => new Date(ms).toISOString());
       lines.push(`the first to be voided arrived at ${first}, and the last at ${last}; examples:`, ...this.#samples);
     }
+    if (this.#later > 0)
+      lines.push(`${this.#later} matching events arrived later, and stay counted: void them too if they are wrong`);
+    if (this.#textTimeWarning !== null) lines.push(`warning: ${this.#textTimeWarning}`);
     for (const field of this.#inRange > 0 ? this.#absent : [])
       lines.push(`no event in the range has the field ${JSON.stringify(field)}; write a nested one as /data/model`);
     for (const [field, count] of this.#mistyped)
@@ -73,9 +93,10 @@ export class Matches {
 
   #add(event: Op): void {
     const [where] = this.#entry.filtersFor(event);
-    if (where === undefined) return;
+    if (where === undefined) return this.#addOutside(event);
     this.#inRange++;
     const record = parseRecord(event.value);
+    this.#textTimeWarning ??= textTimeWarningFor(record, where);
     for (const field of this.#absent) if (valuesInRecord(record, placeOf(field)).length > 0) this.#absent.delete(field);
     if (!recordMeets(record, where)) {
       const field = mistypedInRecord(record, where);
@@ -83,6 +104,12 @@ export class Matches {
         this.#mistyped.set(field, (this.#mistyped.get(field) ?? 0) + 1);
     } else if (this.#earlier.includes(event)) this.#voided++;
     else this.#addMatch(event);
+  }
+
+  /** Later matches reveal a sender that is still wrong, or an ingest whose clock is ahead. */
+  #addOutside(event: Op): void {
+    const isLater = readArrivalMs(event) >= Date.parse(this.#rule.arrivedTo);
+    if (isLater && recordMeets(parseRecord(event.value), this.#where) && !this.#earlier.includes(event)) this.#later++;
   }
 
   #addMatch(event: Op): void {

@@ -30,6 +30,9 @@ const OPS = [
   value: `{"n":${n}}`,
   wall_clock: `2020-03-${day}T00:00:00Z`,
 }));
+const SHOWN = { where: '{"n":7}', arrived_from: null, arrived_to: ENTRY.arrived_to };
+const IN_EFFECT = { watermark: () => ({ revisions: { '(totals)': 1 }, void: [SHOWN] }) };
+const IN_BERLIN = { totals: { usage: { by: [{ field: '/n', every: 'day', zone: 'Europe/Berlin' }] } } };
 const DELETED = { head: () => ({ head: 5, floor: 1 }) };
 
 let place: TablePlace;
@@ -49,7 +52,10 @@ afterEach(() => {
 /** Bodies by the last segment of the path. Null is a 403. */
 type Routes = Record<string, () => object | null>;
 
-async function run(options: string, changed: Routes = {}, date = () => new Date()): Promise<Printed> {
+const run = (options: string, changed?: Routes, date?: () => Date): Promise<Printed> =>
+  runTable(`void calls --fold URL ${options}`, changed, date);
+
+async function runTable(command: string, changed: Routes = {}, date = () => new Date()): Promise<Printed> {
   const routes: Routes = {
     0: () => ({ pending: 0 }),
     head: () => ({ head: 5, floor: 0 }),
@@ -62,7 +68,7 @@ async function run(options: string, changed: Routes = {}, date = () => new Date(
     const body = routes[path.posix.basename(url.split('?')[0]!)]?.();
     return body ? json(JSON.stringify(body), { date: date().toUTCString() }) : { status: 403, body: 'no grant' };
   });
-  const line = `table void calls --relay ${server.url} --fold ${server.url} ${options}`;
+  const line = `table ${command} --relay URL`.replaceAll('URL', server.url);
   return printedBy(line.split(' ')).finally(() => server.close());
 }
 
@@ -71,7 +77,7 @@ test('shows what matches, and adds an entry that can be listed and undone', asyn
     code: 0,
     stdout: like(/entry 1 voids 2 events, revision 2\nthe fold-workers have revision 2/),
     stderr: like(
-      /^2 of the 4 .*\n.*03-02T.*03-03T.*\n( {2}{"n":7}\n){2}warning: 1 events [^]*--undo 1, until retention/,
+      /^2 of the 4 .* before 2020-03-05T.*\n.*03-02T.*03-03T.*\n( {2}{"n":7}\n){2}1 matching events arrived later[^]*warning: 1 events [^]*--undo 1, until retention/,
     ),
   });
   expect(JSON.parse(fileText())).toEqual({ ...TABLE, revision: 2, void: [ENTRY] });
@@ -98,6 +104,47 @@ test("TOT-5: the range ends by the relay's clock if that is earlier, and its eve
   expect(JSON.parse(stdout)).toMatchObject({ arrived_to: '2020-03-04T00:00:02.000Z', events: 2 });
 });
 
+test("the range does not end early because this machine's clock is behind", async () => {
+  let relayMs = Date.parse('2020-03-04T23:56:00Z');
+  jest.spyOn(Date, 'now').mockImplementation(() => relayMs - 180_000);
+  const queue = () => {
+    relayMs += 300_000;
+    return { pending: 0 };
+  };
+  const { stdout } = await run('--where {"n":7} --reason r --yes --json', { 0: queue }, () => new Date(relayMs));
+  expect(JSON.parse(stdout)).toMatchObject({ arrived_to: '2020-03-05T00:01:00.000Z', events: 3 });
+});
+
+test.each([
+  ['{"lt":"2020-03-04T00:00:00Z"}', true],
+  ['{"to":"2020-03-05T00:00+01:00"}', false],
+  ['{"lt":"2020-03-05"}', false],
+])('warns that %s compares times as text: %s', async (condition, warns) => {
+  writeTable(place, { ...TABLE, ...IN_BERLIN });
+  const ops = [{ ...OPS[0], value: '{"n":"2020-03-04 10:00:00"}' }];
+  const { code, stderr } = await run(ADD.replace('7', condition), { ops: () => ({ ops, next: 5 }) });
+  expect([code, stderr.includes('compared as text')]).toEqual([0, warns]);
+});
+
+test('warns if a newer file would bring voided events back', async () => {
+  writeTable(place, { ...TABLE, revision: 2 });
+  const printed = await run(ADD.replace('7', '"7"'), IN_EFFECT);
+  expect(printed).toMatchObject({ code: 0, stderr: like(/warning: .* lacks an entry .*{"n":7}.* count again/) });
+});
+
+test.each(['partition calls 2 --yes', 'total calls usage --remove', 'documents calls off'])(
+  'table %s does not overwrite an entry that was added while it ran',
+  async (command) => {
+    const head = () => {
+      withList(ENTRY);
+      return { head: 0, floor: 0 };
+    };
+    expect(await runTable(command, { head })).toMatchObject({ code: 1, stderr: like(/has changed meanwhile/) });
+    expect(await runTable(command)).toMatchObject({ code: 0 });
+    expect(JSON.parse(fileText()).void).toEqual([ENTRY]);
+  },
+);
+
 test.each<[string, RegExp, Routes?, object?]>([
   [ADD.replace('7', '8'), /0 of the 4 events[^]*nothing to void/],
   [ADD.replace('"n"', '"m"'), /no event in the range has the field "m"/],
@@ -110,6 +157,8 @@ test.each<[string, RegExp, Routes?, object?]>([
   ['--undo 1 --yes', /has no entry 1/],
   [ADD, /ops of 0.calls were deleted/, DELETED],
   [ADD, /get the current file/, { watermark: () => ({ revisions: { '(totals)': 2 } }) }],
+  [ADD.replace('7', '"7"'), /lacks an entry .*{"n":7}.* get the current file/, IN_EFFECT],
+  [ADD.replace('7', '{"from":"2020-03-04"}'), /Europe.Berlin.* offset/, {}, IN_BERLIN],
   [ADD, /has no total/, {}, { totals: {} }],
   [ADD, /at most 100 entries/, {}, { void: Array(100).fill(ENTRY) }],
   [ADD, /at most 16384 bytes/, {}, { void: [{ ...ENTRY, reason: 'x'.repeat(16_300) }] }],
@@ -135,10 +184,9 @@ test('notices a deletion, or another change of the file, during its read of the 
 test('after a deletion, only an entry that has not taken effect can be undone', async () => {
   withList(ENTRY);
   const undo = (mark: object) => run('--undo 1 --yes', { ...DELETED, watermark: () => ({ revisions: {}, ...mark }) });
-  const shown = { where: '{"n":7}', arrived_from: null, arrived_to: ENTRY.arrived_to };
-  expect(await undo({ void: [shown] })).toMatchObject({ code: 1, stderr: like(/is final/) });
+  expect(await undo({ void: [SHOWN] })).toMatchObject({ code: 1, stderr: like(/is final/) });
   expect(await undo({ build: {} })).toMatchObject({ code: 1, stderr: like(/running recount/) });
-  expect(await undo({ void: [{ ...shown, where: '{"n":8}' }] })).toMatchObject({ code: 0 });
+  expect(await undo({ void: [{ ...SHOWN, where: '{"n":8}' }] })).toMatchObject({ code: 0 });
 });
 
 test('says if a worker has another list under the same revision, or cannot be asked', async () => {

@@ -1,6 +1,8 @@
-import type { VoidRule } from '@tidemark/tables';
+import { isDeepStrictEqual } from 'node:util';
+import type { TotalRule, VoidRule } from '@tidemark/tables';
 import { parseArrival } from '@tidemark/tables/files';
-import { streamName } from '@tidemark/wire';
+import { parseWhere, placeOf } from '@tidemark/views';
+import { readJson, readTimeBound, streamName } from '@tidemark/wire';
 import type { Watermark } from '@tidemark/wire/responses';
 import { targetOf } from '../context/contexts.ts';
 import { type Read, streamRoute } from '../kit/api.ts';
@@ -25,9 +27,9 @@ import {
   parseRules,
   readTable,
   refuseInvalid,
+  replaceTable,
   type TablePlace,
   UNWRITTEN,
-  writeTable,
 } from './files.ts';
 import { hasDeletedOps, revisionOf } from './removal.ts';
 import { Matches } from './void-matches.ts';
@@ -101,6 +103,7 @@ async function planEntry(job: Job): Promise<Change> {
   const after = withEntries(before, [...entriesOf(before), entry]);
   const { totals, void: rules = [] } = parseRules(place, after);
   if (totals.length === 0) throw new Problem(`${place.table} has no total, and voiding changes only totals`);
+  assertOffsets(rules.at(-1)!, totals);
   await assertRecountable(job);
 
   const matches = new Matches(rules.at(-1)!, rules.slice(0, -1));
@@ -110,6 +113,7 @@ async function planEntry(job: Job): Promise<Change> {
   });
   matches.describe().forEach(complain);
   if (matches.count === 0) throw new Problem('there is nothing to void: check --where and the range of arrival');
+  await checkEntriesInEffect(job);
   complain(RECOUNT);
   complain('The log, documents, webhooks and exports keep these events, so a replacement needs a new id.');
   complain(`You can undo this with --undo ${rules.length}, until retention deletes ops of the table.`);
@@ -127,8 +131,9 @@ async function buildEntry({ call, place, relay }: Job): Promise<Entry> {
   const conditions = conditionsOf(where);
   const from = parseTimeOption(call, 'arrived-from');
   const to = parseTimeOption(call, 'arrived-to');
-  // With a clock that is ahead, the entry would also take out the corrected events.
-  const nowMs = Math.min(Date.now(), (await fetchRelayTime(relay, place.tenant)) + CLOCK_SLACK_MS);
+  // A clock that is ahead would also take out corrected events, and one that is behind would leave wrong ones in.
+  const relayMs = await fetchRelayTime(relay, place.tenant);
+  const nowMs = Math.max(relayMs, Math.min(Date.now(), relayMs + CLOCK_SLACK_MS));
   const now = new Date(nowMs).toISOString();
   if (to !== undefined && Date.parse(to) > nowMs)
     throw usage(`--arrived-to: ${to} is in the future; leave it out to end the range now, at ${now}`);
@@ -140,6 +145,19 @@ function parseTimeOption({ values }: Call, name: string): string | undefined {
   const time = text === undefined ? undefined : parseArrival(text);
   if (time === null) throw usage(`--${name}: must be a date or a time, such as 2026-03-04 or 2026-03-04T09:30:00Z`);
   return time;
+}
+
+/** A query reads a bound without an offset in its total's zone. An entry is for all totals, so it uses UTC. */
+function assertOffsets({ where }: VoidRule, totals: readonly TotalRule[]): void {
+  const periods = totals.flatMap(({ by }) => by.filter((one) => one.kind === 'period'));
+  for (const { field, test, value } of parseWhere(where)) {
+    if (test !== 'from' && test !== 'to') continue;
+    if (readTimeBound(readJson(value))?.offsetMs !== null) continue;
+    const zoned = periods.find((one) => one.zone !== 'UTC' && isDeepStrictEqual(one.field?.path, placeOf(field).path));
+    if (zoned === undefined) continue;
+    const what = `a total reads ${JSON.stringify(field)} in ${zoned.zone}, but ${value} would be in UTC here`;
+    throw usage(`--where: ${what}: give it an offset, as in 2026-03-04T00:00+01:00`);
+  }
 }
 
 /** An empty list is left out, because 0.3.0 refuses the field. `discard` applies only to the earlier revision. */
@@ -169,6 +187,22 @@ async function fetchShown({ fold, stream, place, before }: Job): Promise<Read<Wa
   throw new Problem(`${what}: get the current file first`);
 }
 
+const listInEffect = ({ void: shown = [] }: Read<Watermark>): VoidRule[] =>
+  shown.map((one) => ({ where: one.where, arrivedFrom: one.arrived_from, arrivedTo: one.arrived_to }));
+
+/** Another copy of the file may have added an entry. If this copy is newer, its undo may just not be counted yet. */
+async function checkEntriesInEffect(job: Job): Promise<void> {
+  const mark = await fetchShown(job);
+  const { revision, void: inFile = [] } = parseRules(job.place, job.before);
+  for (const rule of listInEffect(mark)) {
+    if (inFile.some((one) => isDeepStrictEqual(one, rule))) continue;
+    const what = `${fileOf(job.place)} lacks an entry that is in effect, ${rule.where} until ${rule.arrivedTo}`;
+    if (revision === mark.revisions['(totals)'])
+      throw new Problem(`${what}: get the current file first, or raise its "revision" to undo that entry`);
+    complain(`warning: ${what}, so those events will count again: unless you undid it, get the current file`);
+  }
+}
+
 async function planUndo(job: Job, number: number): Promise<Change> {
   const { call, place, before } = job;
   const entries = entriesOf(before);
@@ -177,6 +211,7 @@ async function planUndo(job: Job, number: number): Promise<Change> {
   if (rule === undefined)
     throw new Problem(`--undo: ${place.table} has no entry ${number}; --list shows them`, EXIT.notFound);
   await assertUndoable(job, rule);
+  await checkEntriesInEffect(job);
   complain(`The events of this entry will count again, unless another one matches them: ${JSON.stringify(entry)}`);
   complain(RECOUNT);
   if (!call.flags.has('yes')) await confirmByTyping(place.table);
@@ -190,21 +225,19 @@ async function planUndo(job: Job, number: number): Promise<Change> {
 }
 
 /** If a deletion came before an entry's recount, the entry never took effect, and removing it ends the warning. */
-async function assertUndoable(job: Job, { where, arrivedFrom, arrivedTo }: VoidRule): Promise<void> {
+async function assertUndoable(job: Job, rule: VoidRule): Promise<void> {
   const isDeleted = await hasDeletedOps(job.relay, job.stream);
-  const { build, void: shown = [] } = await fetchShown(job);
+  const mark = await fetchShown(job);
   if (!isDeleted) return;
   const what = `ops of ${job.stream} were deleted`;
-  if (shown.some((one) => one.where === where && one.arrived_from === arrivedFrom && one.arrived_to === arrivedTo))
+  if (listInEffect(mark).some((one) => isDeepStrictEqual(one, rule)))
     throw new Problem(`${what}, so this entry is final: send its events again with new ids`);
-  if (build && !build.lacking_ops)
+  if (mark.build && !mark.build.lacking_ops)
     throw new Problem(`${what}, and a running recount may still make this entry final: retry when it has ended`);
 }
 
 async function apply({ call, place, stream, before }: Job, { after, summary, result }: Change): Promise<void> {
-  if (JSON.stringify(readTable(place)) !== JSON.stringify(before))
-    throw new Problem([`${fileOf(place)} has changed meanwhile: run the command again`, UNWRITTEN]);
-  const file = writeTable(place, after);
+  const file = replaceTable(place, before, after);
   const rules = parseRules(place, after);
   const { revision } = rules;
   if (!call.json) say(`wrote ${file}: ${summary}, revision ${revision}`);
