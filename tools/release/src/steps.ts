@@ -64,7 +64,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
     about: 'hundreds of seeds of each simulation',
     steps: (specs) => matching(specs, LONG_SPECS.simulator).flatMap(simulatorSteps),
   },
-  model: specPart('random actions on real services, compared with a model', LONG_SPECS.model),
+  model: {
+    about: 'random actions on real services, compared with a model',
+    steps: (specs) => matching(specs, LONG_SPECS.model).map((file) => specStep(stemOf(file), [file])),
+  },
   mutants: {
     about: 'small changes to the deciding code, which its specs must notice',
     steps: (specs) => [{ name: '', command: npm('test:mutants'), inputs: { specs: ofGate(specs, /^libs\//) } }],

@@ -39,6 +39,7 @@ export async function sendStray(model: Model, site: Deployment, pick: <T>(option
   // A move refuses to leave dead letters behind.
   await site.tidemark('dlq', 'drop', String(JSON.parse(await site.tidemark('dlq', 'list', '--json')).id));
   model.strays.pop();
+  model.hasDroppedLetter = true;
 }
 
 /** For the end of a sequence. It then erases the strays, of which `doctor` would warn. */

@@ -106,6 +106,7 @@ export interface Model extends Stored {
   /** The table's file has partitions. */
   isSplit: boolean;
   wasRestored: boolean;
+  hasDroppedLetter: boolean;
   files: ExportedFile[];
   backup: Stored | null;
   serial: number;
@@ -126,6 +127,7 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
     arrivals: new Map(),
     isSplit: false,
     wasRestored: false,
+    hasDroppedLetter: false,
     files: [],
     backup: null,
     serial: 0,

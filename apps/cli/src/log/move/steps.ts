@@ -243,7 +243,8 @@ class Move {
     Object.assign(this.#along, { ids, forgotten_ids: unnamed });
     if (unnamed === 0 || this.#call.flags.has('forget-ids')) return;
     const what = `${unnamed} ids cannot be moved, because ${this.#source.place('ids')} has only their hashes`;
-    const why = 'their ops were erased or deleted, or do not show the id, or it is very long';
+    const why =
+      'their events were erased, deleted or dropped as dead letters, or the op lacks the id, or it is very long';
     const cure = 'add --forget-ids, and a repeat of such an event may be stored again; or add --keep ids';
     throw new Fault('conflict', `${what} (${why}): ${cure}`);
   }
