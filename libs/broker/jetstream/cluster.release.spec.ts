@@ -1,4 +1,5 @@
-import { ManualTime, until } from '@tidemark/kernel/testing';
+import { ManualTime, SeededRandom, until } from '@tidemark/kernel/testing';
+import { TcpProxy } from '@tidemark/tools-services';
 import { clusterTests } from '@tidemark/tools-services/testing';
 import {
   LONG_MS,
@@ -11,6 +12,8 @@ import {
   publish,
   storedIn,
 } from '../testing/jetstream/broker.ts';
+import { Link, connectionOptions } from './connect.ts';
+import { NoResponse } from './errors.ts';
 
 const clusterTest = clusterTests();
 
@@ -159,6 +162,78 @@ clusterTest(
       await until(async () => (now = (await broker.continuityOf([TENANT])).get(TENANT)?.checkpoints) !== undefined);
       expect(now!.map((one, nth) => one.hasLostSince(before[nth]!.value))).toEqual([false, false]);
     }
+  },
+  120_000,
+);
+
+/** Opens a link that tries the servers in order, and learns no others. */
+async function openLink(servers: readonly string[]) {
+  let nowMs = 0;
+  const clock = { now: () => nowMs, monotonic: () => nowMs };
+  const log = { info: jest.fn(), warn: jest.fn() };
+  const options = connectionOptions({ servers, connectTimeoutMs: 2000 }, 'test', new SeededRandom(1));
+  const link = await Link.open(
+    { ...options, noRandomize: true, ignoreClusterUpdates: true, reconnectDelayHandler: () => 0 },
+    { clock, sleeper: new ManualTime(), log, requestPatienceMs: 0 },
+  );
+  return {
+    link,
+    log,
+    async waitInVain(ms: number) {
+      const request = link.request(() => {
+        nowMs += ms;
+        return Promise.reject(new NoResponse('isolated'));
+      });
+      await expect(request).rejects.toThrow('isolated');
+    },
+    async nextServer() {
+      await until(() => log.info.mock.calls.length > 0);
+      await link.flush();
+      return link.connection.info!.server_name;
+    },
+    [Symbol.asyncDispose]: () => link.close(),
+  };
+}
+
+clusterTest(
+  'OPS-9: a link that leaves its first server does not return to it',
+  async ({ endpoints }) => {
+    await using client = await openLink(endpoints);
+    await client.waitInVain(15_000);
+    expect(await client.nextServer()).toBe('n2');
+  },
+  120_000,
+);
+
+clusterTest(
+  'OPS-9: a link can move to a server that was unreachable at its start',
+  async ({ endpoints }) => {
+    const proxy = await TcpProxy.before(endpoints[0]!);
+    try {
+      proxy.cut();
+      await using client = await openLink([proxy.url, endpoints[1]!]);
+      expect(client.link.connection.info!.server_name).toBe('n2');
+      proxy.heal();
+      await client.waitInVain(15_000);
+      expect(await client.nextServer()).toBe('n1');
+    } finally {
+      await proxy.close();
+    }
+  },
+  120_000,
+);
+
+clusterTest(
+  'OPS-9: only a response of a leader keeps a link on its server',
+  async ({ endpoints }) => {
+    await using client = await openLink(endpoints);
+    await client.waitInVain(10_000);
+    await client.link.request(async () => ({ cluster: { name: 'test', leader: 'n2' } }));
+    await client.waitInVain(10_000);
+    expect(client.log.warn).not.toHaveBeenCalled();
+    await client.link.request(async () => ({ cluster: { name: 'test' } }));
+    await client.waitInVain(10_000);
+    expect(client.log.warn).toHaveBeenCalledWith({ server: 'n1' }, expect.stringContaining('serves no requests'));
   },
   120_000,
 );

@@ -18,6 +18,7 @@ import {
   type JetStreamManager,
   type NatsConnection,
   type Status,
+  type StreamInfo,
   type TlsOptions,
   connect,
   credsAuthenticator,
@@ -104,6 +105,8 @@ export class Link {
   #answeredAtMs = -Infinity;
   /** Since when attempts have been waiting in vain, or null if none has failed since the last answer. */
   #unansweredSinceMs: number | null = null;
+  /** The id of the server that was left as isolated, until the next connection. */
+  #leftServerId: string | null = null;
 
   private constructor(connection: NatsConnection, { clock, sleeper, log, requestPatienceMs }: LinkParts) {
     this.connection = connection;
@@ -116,7 +119,9 @@ export class Link {
   }
 
   static async open(options: ConnectionOptions, parts: LinkParts): Promise<Link> {
-    return new Link(await connect(options).catch(throwFault), parts);
+    const connection = await connect(options).catch(throwFault);
+    restoreServers(connection, [options.servers ?? []].flat());
+    return new Link(connection, parts);
   }
 
   get isConnected(): boolean {
@@ -189,7 +194,7 @@ export class Link {
     const sentAtMs = this.clock.monotonic();
     try {
       const answer = await this.unlessLost(send());
-      this.#noteAnswer();
+      if (!isLeaderless(answer)) this.#noteAnswer();
       return answer;
     } catch (thrown) {
       if (isTransient(thrown)) {
@@ -214,6 +219,7 @@ export class Link {
     if (this.clock.monotonic() - this.#unansweredSinceMs < UNANSWERED_MS_MAX) return;
     this.#log.warn({ server: info.server_name }, 'this server of the broker serves no requests, trying the next one');
     this.#noteAnswer();
+    this.#leftServerId = info.server_id;
     this.connection.reconnect().catch(() => {});
   }
 
@@ -235,6 +241,13 @@ export class Link {
   }
 
   #reconnected(): void {
+    const hasReturned = this.connection.info?.server_id === this.#leftServerId;
+    this.#leftServerId = null;
+    // The client's first reconnect begins with the server that it had. The second goes on to the next one.
+    if (hasReturned) {
+      this.connection.reconnect().catch(() => {});
+      return;
+    }
     this.#log.info({}, 'reconnected to the broker');
     this.#connected = true;
     this.#noteAnswer();
@@ -247,6 +260,30 @@ export class Link {
   #ended(error: Error | void): void {
     this.#disconnected();
     if (!this.#closed) this.#log.warn({ err: error }, 'cannot reconnect to the broker: restart the service');
+  }
+}
+
+/** An isolated server still describes a stream from its own copy, so such a response does not show that it works. */
+function isLeaderless(response: unknown): boolean {
+  const cluster = (response as Partial<StreamInfo> | null | undefined)?.cluster;
+  return cluster !== undefined && !cluster.leader;
+}
+
+/** The client's private list of servers. It has no public way to add one. */
+interface ServerList {
+  getServers(): readonly { readonly src: string }[];
+  addServer(address: string): void;
+}
+
+/**
+ * The client drops each server that fails before its first connection. The cluster may advertise that server again, but
+ * an isolated server withdraws its peers, and the client would then have nowhere to go.
+ */
+function restoreServers(connection: NatsConnection, addresses: readonly string[]): void {
+  const { servers } = (connection as unknown as { protocol: { servers: ServerList } }).protocol;
+  const kept = new Set(servers.getServers().map(({ src }) => src));
+  for (const address of addresses) {
+    if (!kept.has(address)) servers.addServer(address);
   }
 }
 
