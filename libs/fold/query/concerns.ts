@@ -1,8 +1,9 @@
 import { type Where, parseWhere, placeOf, recordMeets } from '@tidemark/views';
-import { JsonNumber, type JsonValue, type QueryScope, findIn, readJson } from '@tidemark/wire';
+import { JsonNumber, type JsonValue, type QueryScope, findIn } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import { keyOf } from '../totals/group-id.ts';
 import { Periods } from '../totals/periods.ts';
+import { parseRecord } from '../totals/voids.ts';
 import { type Key, conditionsOf } from './plan.ts';
 
 /**
@@ -73,14 +74,6 @@ export class Concerns {
 }
 
 const parseBound = (time: string | undefined, open: number): number => (time === undefined ? open : Date.parse(time));
-
-function parseRecord(text: string | null): JsonValue {
-  try {
-    return readJson(text ?? 'null');
-  } catch {
-    return null;
-  }
-}
 
 /** Returns null unless the field is there once, as a number, a boolean or a string that is not empty. */
 function plainValueAt(record: JsonValue, field: string): JsonValue {
