@@ -1,53 +1,26 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
-import path from 'node:path';
 import { eventually } from '../testing/eventually.ts';
+import { Fixture } from '../testing/fixture.ts';
 import { ask } from '../testing/http.ts';
-import { newSite, type ServiceName, type Site } from '../testing/launcher.ts';
-import { start } from '../testing/lifetime-drill.ts';
 import { closedAfterTest } from '../testing/lifetime-places.ts';
 import { operatorCommand, type Said } from '../testing/operator-command.ts';
-import type { ServiceProcess } from '../testing/service-process.ts';
 
 export const USAGE = '0.usage';
 const TABLE = { revision: 1, totals: { all: { by: ['customer'], sum: ['amount'] } } };
 
 /** The three services and the command, with a table `usage` that has one total. */
-export class AwsSite {
-  readonly env: NodeJS.ProcessEnv;
-  readonly urls: Site['urls'];
-  readonly folder: string;
-  readonly #running: ServiceProcess[] = [];
-
-  private constructor({ env, urls, folder }: Site, settings: NodeJS.ProcessEnv) {
-    const tables = path.join(folder, 'tables');
-    this.env = { ...env, TIDEMARK_TABLES_DIR: tables, INGEST_DEDUPE_TIMEOUT_MS: '20000', ...settings };
-    this.urls = urls;
-    this.folder = folder;
-    this.write('tables/0/tables/usage.json', JSON.stringify(TABLE));
-  }
-
+export class AwsSite extends Fixture {
   static async create(settings: NodeJS.ProcessEnv): Promise<AwsSite> {
-    const site = await newSite();
-    closedAfterTest({ close: site.remove });
-    return new AwsSite(site, settings);
-  }
-
-  /** Returns the path of the file. */
-  write(name: string, text: string): string {
-    const file = path.join(this.folder, name);
-    mkdirSync(path.dirname(file), { recursive: true });
-    writeFileSync(file, text);
-    return file;
+    const site = new AwsSite();
+    closedAfterTest({ close: () => site.remove() });
+    const defaults = { TIDEMARK_TABLES_DIR: site.path('tables'), INGEST_DEDUPE_TIMEOUT_MS: '20000' };
+    await site.useFixedPorts({ ...defaults, ...settings });
+    site.saveTable('usage', TABLE);
+    return site;
   }
 
   async start(ofRelay: NodeJS.ProcessEnv = {}): Promise<void> {
-    const run = async (name: ServiceName, env = this.env) => this.#running.push((await start(name, env)).service);
-    await run('relay', { ...this.env, ...ofRelay });
-    await Promise.all([run('ingest'), run('fold-worker')]);
-  }
-
-  async stop(): Promise<void> {
-    await Promise.all(this.#running.splice(0).map((service) => service.stop()));
+    await this.launch('relay', ofRelay);
+    await Promise.all([this.launch('ingest'), this.launch('fold-worker')]);
   }
 
   tidemark(words: string, ...more: string[]): Promise<Said> {

@@ -1,7 +1,6 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
-import path from 'node:path';
+import { Fixture } from '../testing/fixture.ts';
 import { ask, post } from '../testing/http.ts';
-import { type Ended, Launcher, newSite, type Site, TIDEMARK } from '../testing/launcher.ts';
+import { type Ended, Launcher, TIDEMARK } from '../testing/launcher.ts';
 import { readViews } from '../testing/whole-path.ts';
 
 const RIDES = { id_field: 'ride_no', require_id: true, sender: { format: 'json' } };
@@ -10,41 +9,29 @@ const WRONG = 'ride_no,customer,minutes\nr1,Ana,10\nr2,Bo,2000\nr3,Bo,15\nr4,Cy,
 const RIGHT = 'ride_no,customer,minutes\nr1,Ana,10\nr2,Bo,20\nr3,Bo,15\n';
 
 /** Running services with the tables `rides` and `stock`, and the command. */
-export class EraseSite {
-  readonly site: Site;
-  readonly #services: Launcher;
+export class EraseSite extends Fixture {
+  #launcher: Launcher | null = null;
 
   static async start(settings: Record<string, string> = {}): Promise<EraseSite> {
-    const site = await newSite();
-    Object.assign(site.env, settings, { TIDEMARK_TABLES_DIR: path.join(site.folder, 'tables') });
-    const started = new EraseSite(site);
-    await started.#services.says(/.*\n/);
-    return started;
+    const site = new EraseSite();
+    await site.useFixedPorts({ ...settings, TIDEMARK_TABLES_DIR: site.path('tables') });
+    site.saveTable('rides', { ...RIDES, totals: PER_CUSTOMER });
+    site.saveTable('stock', { entity: 'ware' });
+    site.#launcher = site.begin('start --json');
+    await site.#launcher.says(/.*\n/);
+    return site;
   }
 
-  private constructor(site: Site) {
-    this.site = site;
-    this.saveTable('rides', { ...RIDES, totals: PER_CUSTOMER });
-    this.saveTable('stock', { entity: 'ware' });
-    this.#services = this.begin('start --json');
-  }
-
-  async stop(): Promise<void> {
-    await this.#services.destroy(this.site);
-    this.site.remove();
-  }
-
-  saveTable(table: string, content: object): void {
-    const folder = path.join(this.site.folder, 'tables/0/tables');
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(path.join(folder, `${table}.json`), JSON.stringify(content));
+  override async remove(): Promise<void> {
+    await this.#launcher?.destroy(this);
+    await super.remove();
   }
 
   /** `line` is split at spaces. */
   begin(line: string, stdin = '', nodeFlags: readonly string[] = []): Launcher {
     const [node, ...script] = TIDEMARK.command;
-    const program = { command: [node, ...nodeFlags, ...script] as const, cwd: this.site.folder, stdin };
-    return new Launcher(this.site, line.split(' '), program);
+    const program = { command: [node, ...nodeFlags, ...script] as const, cwd: this.folder, stdin };
+    return new Launcher(this, line.split(' '), program);
   }
 
   tidemark(line: string, stdin = '', nodeFlags: readonly string[] = []): Promise<Ended> {
@@ -62,12 +49,12 @@ export class EraseSite {
   }
 
   async ids(stream: string, kind: string): Promise<string[]> {
-    return [...(await readViews(this.site, stream, kind)).keys()];
+    return [...(await readViews(this, stream, kind)).keys()];
   }
 
   /** Returns the minutes of the total `per_customer`. */
   async minutes(): Promise<Record<string, number>> {
-    const totals = [...(await readViews(this.site, '0.rides', 'per_customer')).values()];
+    const totals = [...(await readViews(this, '0.rides', 'per_customer')).values()];
     const sumOf = (body: unknown) => (body as { sum: { minutes: number } }).sum.minutes;
     return Object.fromEntries(totals.map(({ id, fields }) => [id, sumOf(fields.body)]));
   }
@@ -75,7 +62,7 @@ export class EraseSite {
 
 /** A wrong file is imported, erased and imported again. `stored`: all that the store of the views holds, as text. */
 export async function correctsAnImport(at: EraseSite, stored: () => Promise<string>): Promise<void> {
-  const { relay, fold } = at.site.urls;
+  const { relay, fold } = at.urls;
   await at.load(WRONG);
   await at.post(`${relay}/streams/0.rides/machines`, { machine_id: 'm', name: 'Till', interval_secs: 60 });
   expect(await at.minutes()).toEqual({ Ana: 10, Bo: 2015, Cy: 7 });

@@ -18,10 +18,10 @@ let at: EraseSite;
 beforeAll(async () => {
   at = await EraseSite.start();
 });
-afterAll(() => at.stop());
+afterAll(() => at.remove());
 
 const ON_A_TERMINAL = ['--import', 'data:text/javascript,process.stdin.isTTY=true'];
-const dataFile = (name: string) => path.join(at.site.env.TIDEMARK_DATA ?? '', name);
+const dataFile = (name: string) => path.join(at.env.TIDEMARK_DATA ?? '', name);
 
 async function storedViews(): Promise<string> {
   const database = new Database(dataFile('views.sqlite'), { readonly: true });
@@ -34,8 +34,8 @@ async function storedViews(): Promise<string> {
 async function writeNote(stream: string): Promise<void> {
   const me = writer();
   me.set('note', 'a', 'text', 'private');
-  const { highestSeq } = await me.push(connectRelay({ url: at.site.urls.relay }), stream);
-  await ask(`${at.site.urls.fold}/v1/streams/${stream}/watermark?min_seq=${highestSeq}&wait=55`);
+  const { highestSeq } = await me.push(connectRelay({ url: at.urls.relay }), stream);
+  await ask(`${at.urls.fold}/v1/streams/${stream}/watermark?min_seq=${highestSeq}&wait=55`);
 }
 
 /** Queues for each table a body that is not an event, so that it becomes a dead letter. */
@@ -54,9 +54,9 @@ test('ERA-1, ERA-3: a wrong import is erased, and the corrected one has the righ
 });
 
 test('ERA-1: queued events, dead letters and rejects of the table go too, and those of other tables stay', async () => {
-  await at.post(`${at.site.urls.ingest}/v1/in/0/rides`, { without: 'an id' });
+  await at.post(`${at.urls.ingest}/v1/in/0/rides`, { without: 'an id' });
   const rides = Array.from({ length: 2000 }, (_, n) => ({ ride_no: `q${n}`, customer: 'Di', minutes: 1 }));
-  await at.post(`${at.site.urls.ingest}/v1/ingest?table=rides`, rides);
+  await at.post(`${at.urls.ingest}/v1/ingest?table=rides`, rides);
   await queueGarbage('rides', 'stock');
   const { code, stdout } = await at.tidemark('erase --table rides --yes --json');
   expect([code, ...stdout.split('\n').slice(0, 2)]).toEqual([
@@ -66,8 +66,8 @@ test('ERA-1: queued events, dead letters and rejects of the table go too, and th
   ]);
   expect(stdout).toContain('{"stream":"0.rides_rejected","erased":"ops and ids","count":1}');
   expect(await storedViews()).toBe('[]');
-  expect(await ask(`${at.site.urls.relay}/streams/0.rides_rejected/ops`)).toMatchObject({ ops: [] });
-  expect(await ask(`${at.site.urls.relay}/v1/dead-letters/0`)).toMatchObject({
+  expect(await ask(`${at.urls.relay}/streams/0.rides_rejected/ops`)).toMatchObject({ ops: [] });
+  expect(await ask(`${at.urls.relay}/v1/dead-letters/0`)).toMatchObject({
     dead_letters: [{ table: 'stock' }],
   });
 });
@@ -84,10 +84,10 @@ test('ERA-4: no file has an erased value, and the command fails while a reader k
   const postRides = async (round: number) => {
     // Values in a page, and values that have pages of their own.
     const rides = [1, 2000].map((n) => ({ ride_no: `${round}/${n}`, customer: 'Ed', note: 'a secret'.repeat(n) }));
-    await at.post(`${at.site.urls.ingest}/v1/ingest?table=rides`, rides);
-    await ask(`${at.site.urls.relay}/v1/intake?wait=55`);
-    const { head } = await ask<{ head: number }>(`${at.site.urls.relay}/v1/streams/0.rides/head`);
-    await ask(`${at.site.urls.fold}/v1/streams/0.rides/watermark?min_seq=${head}&wait=55`);
+    await at.post(`${at.urls.ingest}/v1/ingest?table=rides`, rides);
+    await ask(`${at.urls.relay}/v1/intake?wait=55`);
+    const { head } = await ask<{ head: number }>(`${at.urls.relay}/v1/streams/0.rides/head`);
+    await ask(`${at.urls.fold}/v1/streams/0.rides/watermark?min_seq=${head}&wait=55`);
   };
   const FILES = ['queue/queue.sqlite', 'relay.sqlite', 'views.sqlite'];
   await postRides(1);
@@ -161,7 +161,7 @@ test('ERA-2: an erasure that fails or is killed names only what it did, and a se
 });
 
 test('RLY-20: a new writer deletes records of a table, and later events bring them back', async () => {
-  const { urls } = at.site;
+  const { urls } = at;
   const [fold, relay] = [connectFold({ url: urls.fold }), connectRelay({ url: urls.relay })];
   const wares = Array.from({ length: 20 }, (_, n) => `ware-${n}`);
   for (const left of [10, 9, 8]) {

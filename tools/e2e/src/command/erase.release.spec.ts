@@ -13,12 +13,12 @@ jest.setTimeout(MS_MAX);
 
 async function withTwoWorkers(settings: Record<string, string>, stored: () => Promise<string>): Promise<void> {
   const at = await EraseSite.start(settings);
-  const second = new ServiceProcess('fold-worker', { ...at.site.env, FOLD_ADDR: '127.0.0.1:0' });
+  const second = new ServiceProcess('fold-worker', { ...at.env, FOLD_ADDR: '127.0.0.1:0' });
   try {
     await second.listening();
     await correctsAnImport(at, stored);
   } finally {
-    await Promise.all([second.destroy(), at.stop()]);
+    await Promise.all([second.destroy(), at.remove()]);
   }
 }
 
@@ -56,17 +56,17 @@ test('SEC-1: the administrator of a tenant can erase its table, and a writer can
   writeFileSync(file, JSON.stringify({ tokens: [admin.entry, writer.entry] }));
   const at = await EraseSite.start({ TIDEMARK_AUTH: 'tokens', TIDEMARK_TOKENS_FILE: file });
   try {
-    at.site.env.TIDEMARK_TOKEN = writer.token;
+    at.env.TIDEMARK_TOKEN = writer.token;
     await at.load('ride_no,customer,minutes\nr1,Ana,10\n');
     const refused = await at.tidemark('erase rides --yes');
     expect(refused).toMatchObject({ code: 4, stdout: '', stderr: expect.stringContaining('nothing was erased') });
-    at.site.env.TIDEMARK_TOKEN = admin.token;
+    at.env.TIDEMARK_TOKEN = admin.token;
     expect(await at.tidemark('erase rides --yes')).toMatchObject({
       code: 0,
       stdout: expect.stringContaining('ids (1)'),
     });
   } finally {
-    await at.stop();
+    await at.remove();
     site.remove();
   }
 });

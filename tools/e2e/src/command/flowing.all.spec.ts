@@ -8,7 +8,7 @@ import { eventually } from '../testing/eventually.ts';
 test('status and doctor name webhooks that get neither in nor out, and are clean once that is fixed', async () => {
   await buildServices();
   const site = await SenderSite.create();
-  const { urls, env, folder } = site.site;
+  const { urls, env, folder } = site;
   const tidemark = operatorCommand('tidemark', { ...env, TIDEMARK_TOKEN: TOKEN });
   const deliver = (secret: string) =>
     fetch(`${urls.ingest}/v1/in/0/hooks`, { method: 'POST', headers: githubHeaders('d', '{}', secret), body: '{}' });
@@ -34,6 +34,6 @@ test('status and doctor name webhooks that get neither in nor out, and are clean
     });
   } finally {
     await relay.destroy();
-    await Promise.all([receiver.close(), site.end()]);
+    await Promise.all([receiver.close(), site.remove()]);
   }
 }, 120_000);

@@ -5,7 +5,7 @@ import { buildServices } from '../testing/service-process.ts';
 test('TOT-1: status and the metrics show events that no bill has, and nothing while there are none', async () => {
   await buildServices();
   const site = await SenderSite.create();
-  const { urls, env } = site.site;
+  const { urls, env } = site;
   const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' };
   const statusAfter = async (route: string, head: number, ...records: object[]) => {
     await fetch(urls.ingest + route, { method: 'POST', headers, body: JSON.stringify(records) });
@@ -24,6 +24,6 @@ test('TOT-1: status and the metrics show events that no bill has, and nothing wh
     expect(shown).toContain('duplicates with other content: 2 dropped');
     expect(await (await fetch(`${urls.fold}/metrics`)).text()).toMatch(/total_gaps_total\{reason="undated".* 1$/m);
   } finally {
-    await site.end();
+    await site.remove();
   }
 }, 120_000);

@@ -9,7 +9,7 @@ const NAMES_THE_OPTION = expect.stringContaining('"documents": false');
 /** Turns the documents of a table off and on, and uses everything that reads them in between. */
 export async function livesWithoutDocuments(settings: Record<string, string> = {}): Promise<void> {
   const at = await EraseSite.start(settings);
-  const stream = `${at.site.urls.fold}/v1/streams/0.rides`;
+  const stream = `${at.urls.fold}/v1/streams/0.rides`;
   const run = async (line: string) => expect(await at.tidemark(line)).toMatchObject({ code: 0 });
   let since = '';
   const follow = async () => {
@@ -47,6 +47,6 @@ export async function livesWithoutDocuments(settings: Record<string, string> = {
     await turn('on', 2);
     expect([await at.ids('0.rides', 'rides'), await at.minutes()]).toEqual([['r1'], { Ana: 5 }]);
   } finally {
-    await at.stop();
+    await at.remove();
   }
 }

@@ -15,13 +15,13 @@ let at: ExportSite;
 beforeEach(async () => {
   at = await ExportSite.start({ calls: {}, unheld: {} });
   const { accessKeyId, secretAccessKey } = S3_CREDENTIALS;
-  Object.assign(at.site.env, {
+  Object.assign(at.env, {
     AWS_ACCESS_KEY_ID: accessKeyId,
     AWS_SECRET_ACCESS_KEY: secretAccessKey,
     AWS_EC2_METADATA_DISABLED: 'true',
   });
 });
-afterEach(() => at.stop());
+afterEach(() => at.remove());
 
 for (const [title, name] of [
   ['EXP-1, EXP-5: three exporters share a bucket, through kills and an erasure', 'killsAndErasure'],

@@ -17,13 +17,13 @@ beforeAll(async () => {
   at = await ExportSite.start({ calls: { schema: { properties: { price: { type: 'number' } } } } });
   modules = await onDemand('chdb');
 });
-afterAll(() => at.stop());
+afterAll(() => at.remove());
 
 /** Each call starts ClickHouse anew, on the same data. */
 function clickhouse(...statements: string[]): string {
   const env = { ...process.env, NODE_PATH: modules };
   return execFileSync(process.execPath, ['--eval', SCRIPT, ...statements], {
-    cwd: at.site.folder,
+    cwd: at.folder,
     env,
     encoding: 'utf8',
   });

@@ -54,7 +54,7 @@ export class ExactlyOnce {
     await at.ok('backup backup');
     await at.post('calls', range(8, 12));
     await at.ok(this.#line);
-    await at.stopServices();
+    await at.killAll();
     rmSync(at.path('data'), { recursive: true });
     await at.ok('restore backup');
     await Promise.all([at.restart('relay'), at.restart('ingest')]);
@@ -88,7 +88,7 @@ export class ExactlyOnce {
     await this.#threeAtOnce('--hold', 'lake');
     expect(await this.#ids()).toEqual(range(1, 20));
 
-    await fetch(`${at.site.urls.relay}/v1/streams/0.calls/readers/lake`, { method: 'DELETE' });
+    await fetch(`${at.urls.relay}/v1/streams/0.calls/readers/lake`, { method: 'DELETE' });
     await at.post('calls', range(21, 30));
     await until(async () => (await this.#ends()).floor === 29);
     await at.fails(/seqs 21 to 29 of 0\.calls were deleted.*--skip-missing/, this.#line);
@@ -102,7 +102,7 @@ export class ExactlyOnce {
   }
 
   async #ends(table = 'calls') {
-    const response = await fetch(`${this.#at.site.urls.relay}/v1/streams/0.${table}/head`);
+    const response = await fetch(`${this.#at.urls.relay}/v1/streams/0.${table}/head`);
     return (await response.json()) as { head: number; floor: number };
   }
 

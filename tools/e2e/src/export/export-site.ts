@@ -1,9 +1,10 @@
-import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { onDemand } from '../testing/application.ts';
-import { type Ended, Launcher, newSite, type ServiceName, type Site, TIDEMARK } from '../testing/launcher.ts';
-import { buildServices, ServiceProcess } from '../testing/service-process.ts';
+import { Fixture } from '../testing/fixture.ts';
+import { type Ended, Launcher, type ServiceName, TIDEMARK } from '../testing/launcher.ts';
+import { buildServices } from '../testing/service-process.ts';
 
 /** Returns the environment in which `tidemark sql` finds DuckDB where its own advice would install it. */
 export async function duckDbEnv(folder: string): Promise<{ XDG_CACHE_HOME: string }> {
@@ -16,15 +17,13 @@ export const range = (from: number, to: number): number[] =>
   Array.from({ length: to - from + 1 }, (_, at) => from + at);
 
 /** A relay and ingest, the command, and DuckDB without any code of ours. */
-export class ExportSite {
-  readonly site: Site;
-  readonly #running = new Map<ServiceName, ServiceProcess>();
-
+export class ExportSite extends Fixture {
   /** `tables` has the content of each table's file. */
   static async start(tables: Record<string, object>): Promise<ExportSite> {
     await buildServices();
-    const at = new ExportSite(await newSite());
-    Object.assign(at.site.env, await duckDbEnv(at.site.folder), {
+    const at = new ExportSite();
+    await at.useFixedPorts({
+      ...(await duckDbEnv(at.folder)),
       TIDEMARK_TABLES_DIR: at.path('tables'),
       TZ: 'Asia/Tokyo',
     });
@@ -33,41 +32,18 @@ export class ExportSite {
     return at;
   }
 
-  private constructor(site: Site) {
-    this.site = site;
-  }
-
-  async stop(): Promise<void> {
-    await this.stopServices();
-    this.site.remove();
-  }
-
-  async stopServices(): Promise<void> {
-    for (const service of this.#running.values()) await service.destroy();
-  }
-
   async restart(name: ServiceName, env: NodeJS.ProcessEnv = {}): Promise<void> {
-    await this.#running.get(name)?.stop();
-    this.#running.set(name, new ServiceProcess(name, { ...this.site.env, ...env }));
-    await this.#running.get(name)!.listening();
-  }
-
-  path(name: string): string {
-    return path.resolve(this.site.folder, name);
+    await this.stop([name]);
+    await this.launch(name, env);
   }
 
   files(folder: string): string[] {
     return readdirSync(this.path(folder)).sort();
   }
 
-  saveTable(table: string, content: object): void {
-    mkdirSync(this.path('tables/0/tables'), { recursive: true });
-    writeFileSync(this.path(`tables/0/tables/${table}.json`), JSON.stringify(content));
-  }
-
   /** `line` is split at spaces, and `more` is not. */
   begin(line: string, ...more: string[]): Launcher {
-    return new Launcher(this.site, [...line.split(' '), ...more], { ...TIDEMARK, cwd: this.site.folder });
+    return new Launcher(this, [...line.split(' '), ...more], { ...TIDEMARK, cwd: this.folder });
   }
 
   async ok(line: string, ...more: string[]): Promise<Ended> {
@@ -87,7 +63,7 @@ export class ExportSite {
 
   /** Resolves when the records are in the log. A number stands for a record with that id. */
   async post(table: string, records: readonly (string | number)[]): Promise<void> {
-    const { ingest, relay } = this.site.urls;
+    const { ingest, relay } = this.urls;
     const body = records.map((one) => (typeof one === 'number' ? `{"event_id":${one}}` : one)).join('\n');
     const request = { method: 'POST', headers: { 'content-type': 'application/x-ndjson' }, body };
     const response = await fetch(`${ingest}/v1/ingest?table=${encodeURIComponent(table)}`, request);

@@ -20,7 +20,7 @@ beforeAll(async () => {
   await at.post('plain', range(1, 5));
   await at.ok('export plain plain --rows 2');
 }, 600_000);
-afterAll(() => at.stop());
+afterAll(() => at.remove());
 
 test('EXP-2: values keep every digit, and one that does not fit is a null that both commands name', async () => {
   const records = [
@@ -174,11 +174,11 @@ test('EXP-4: another log with the same ids is refused, and its erasure removes n
   try {
     await other.post('plain', range(1, 6));
     await other.fails(/restored, or is another one/, 'export plain', at.path('plain'));
-    await fetch(`${other.site.urls.relay}/v1/streams/0.plain`, { method: 'DELETE' });
+    await fetch(`${other.urls.relay}/v1/streams/0.plain`, { method: 'DELETE' });
     await other.fails(/written from another address/, 'export plain', at.path('plain'));
     expect(await at.ids('plain/0.plain')).toEqual(range(1, 5));
   } finally {
-    await other.stop();
+    await other.remove();
   }
 });
 

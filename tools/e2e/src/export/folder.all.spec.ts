@@ -11,7 +11,7 @@ beforeEach(async () => {
   at = await ExportSite.start({ calls: {}, unheld: {} });
   cases = new ExactlyOnce(at, connectFolderArchive({ folder: at.path('lake'), random: new SeededRandom(1) }), 'lake');
 });
-afterEach(() => at.stop());
+afterEach(() => at.remove());
 
 test('EXP-1, EXP-5: three exporters write each event once, through kills and an erasure', () =>
   cases.killsAndErasure());

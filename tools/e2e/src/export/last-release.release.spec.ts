@@ -9,13 +9,13 @@ jest.setTimeout(300_000);
 
 let at: ExportSite;
 beforeAll(async () => void (at = await ExportSite.start({ calls: {} })));
-afterAll(() => at.stop());
+afterAll(() => at.remove());
 
 async function runReleased(...args: string[]): Promise<string> {
   const app = JSON.stringify(path.join(await buildRelease(LAST_RELEASE), 'dist/apps/cli/app.js'));
   writeFileSync(at.path('released.mjs'), `process.exit(await (await import(${app})).main(process.argv.slice(2)))`);
   const command = [process.execPath, 'released.mjs'] as const;
-  const ended = await new Launcher(at.site, args, { command, cwd: at.site.folder }).ended;
+  const ended = await new Launcher(at, args, { command, cwd: at.folder }).ended;
   expect(ended).toMatchObject({ code: 0 });
   return ended.stdout;
 }

@@ -5,7 +5,7 @@ jest.setTimeout(300_000);
 
 let at: ExportSite;
 beforeAll(async () => void (at = await ExportSite.start({ calls: {} })));
-afterAll(() => at.stop());
+afterAll(() => at.remove());
 
 async function ids(): Promise<number[]> {
   return JSON.parse((await at.ok('sql lake --json', 'SELECT list(event_id ORDER BY event_id) ids FROM calls')).stdout)
@@ -35,7 +35,7 @@ test('a split table is one view with the first columns, also when a restore undo
   rmSync(at.path('lake/0.calls~2of2'), { recursive: true });
   expect((await at.ok('sql lake --json', 'FROM calls')).stderr).toContain('0.calls has files of 1 of 2 partitions');
 
-  await at.stopServices();
+  await at.killAll();
   rmSync(at.path('data'), { recursive: true });
   await at.ok('restore backup');
   await Promise.all([at.restart('relay'), at.restart('ingest')]);
@@ -45,7 +45,7 @@ test('a split table is one view with the first columns, also when a restore undo
 
   await at.post('calls', range(11, 40));
   await at.ok('export calls lake');
-  await fetch(`${at.site.urls.relay}/v1/streams/0.calls`, { method: 'DELETE' });
+  await fetch(`${at.urls.relay}/v1/streams/0.calls`, { method: 'DELETE' });
   await at.post('calls', [41]);
   await at.ok('export calls lake --columns event_id:integer');
   expect(await ids()).toEqual([41]);

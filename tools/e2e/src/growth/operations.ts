@@ -1,5 +1,6 @@
 import { strict as assert } from 'node:assert';
-import { SERVICES, untilPasses } from '../testing/deployment.ts';
+import { untilPasses } from '../testing/deployment.ts';
+import { SERVICES } from '../testing/fixture.ts';
 import type { CountedSite } from './counted-site.ts';
 import { OTHER_QUEUE, callOf } from './history.ts';
 

@@ -6,7 +6,8 @@ import { Webhook } from 'standardwebhooks';
 import { duckDbEnv } from '../export/export-site.ts';
 import { root } from '../testing/root.ts';
 import { TOTAL, byId, check, endsOf, existing, pull, routeOf, same } from './check.ts';
-import { type Deployment, SERVICES, untilPasses } from '../testing/deployment.ts';
+import { type Deployment, untilPasses } from '../testing/deployment.ts';
+import { SERVICES } from '../testing/fixture.ts';
 import { CALLS, sendStray } from './invoices.ts';
 import * as rules from './model.ts';
 import {

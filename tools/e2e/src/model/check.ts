@@ -1,6 +1,7 @@
 // The rule: once the services report that they have caught up, every read equals the model at the first attempt.
 import { strict as assert } from 'node:assert';
-import { type Deployment, SERVICES, untilPasses } from '../testing/deployment.ts';
+import { type Deployment, untilPasses } from '../testing/deployment.ts';
+import { SERVICES } from '../testing/fixture.ts';
 import {
   type Entry,
   type Model,

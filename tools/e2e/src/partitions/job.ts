@@ -70,10 +70,6 @@ export class CallsSite extends Deployment {
     expect(lines).toEqual([expect.stringContaining('16')]);
     expect(await this.get('relay', '/readyz')).not.toHaveProperty('warnings.0');
   }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.remove();
-  }
 }
 
 export async function runOnNewTable(site: CallsSite): Promise<void> {

@@ -29,11 +29,11 @@ test(
   async () => {
     await using site = new QueueSite();
     const backup = path.join(site.folder, 'backup');
-    await site.start('ingest', 'relay', 'fold');
+    await site.start('ingest', 'relay', 'fold-worker');
     await site.post(withIds('a', 1));
     expect(await site.tidemark('backup', backup)).toMatchObject({ code: 0 });
     await site.post(withIds('a', 3));
-    await site.stop('ingest', 'relay', 'fold');
+    await site.stop();
     expect(await site.tidemark('restore', backup, '--replace')).toMatchObject({ code: 0 });
     await site.start('ingest');
     expect(await site.post(withIds('a', 3))).toMatchObject({ status: 200, duplicates: 0 });

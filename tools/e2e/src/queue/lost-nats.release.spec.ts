@@ -18,7 +18,7 @@ natsTest(
     const loseVolume = await snapshotOf(nats.server, 'jetstream');
     await using site = new QueueSite({ NATS_URL: nats.endpoint });
     await expectRepeatsAfter(site, () => loseVolume().then(() => untilWarned(site)));
-    await site.start('fold');
+    await site.start('fold-worker');
     expect(await site.counted()).toBe(7);
     const { stdout } = await site.tidemark('doctor', '--json');
     expect(stdout).toMatch(LOSS);
@@ -45,7 +45,7 @@ for (const action of ['DELETE', 'PURGE'])
     async ({ endpoint }) => {
       await using site = new QueueSite({ NATS_URL: endpoint });
       await expectRepeatsAfter(site, async () => {
-        await site.stop('ingest');
+        await site.stop(['ingest']);
         await site.natsApi(`STREAM.${action}.QUEUE`);
         await site.start('ingest');
       });

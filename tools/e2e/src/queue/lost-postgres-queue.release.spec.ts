@@ -27,7 +27,7 @@ postgresTest(
     const url = await newDatabase(endpoint, 'emptied');
     await using site = new QueueSite({ TIDEMARK_STORE: 'postgres', DATABASE_URL: url });
     await expectRepeatsAfter(site, async () => {
-      await site.stop('ingest');
+      await site.stop(['ingest']);
       await query(url, 'TRUNCATE queue_queues, queue_batches, queue_consumers, queue_places, queue_leases');
       await site.start('ingest');
     });
@@ -43,9 +43,9 @@ postgresTest(
       DATABASE_URL: await newDatabase(endpoint, 'used'),
     });
     const replace = async (from: string, to: string): Promise<void> => {
-      await site.stop('ingest', 'relay', 'fold');
+      await site.stop();
       await query(endpoint, `DROP DATABASE IF EXISTS ${to}`, `CREATE DATABASE ${to} TEMPLATE ${from}`);
-      await site.start('ingest', 'relay', 'fold');
+      await site.start('ingest', 'relay', 'fold-worker');
     };
     await expectNewEventsAfter(site, () => replace('used', 'older').then(() => () => replace('older', 'used')));
   },
@@ -72,7 +72,7 @@ postgresTest(
   async ({ endpoint }) => {
     await using site = new QueueSite({ INGEST_DEDUPE: 'postgres', DATABASE_URL: await newDatabase(endpoint, 'ids') });
     await expectRepeatsAfter(site, async () => {
-      await site.stop('ingest');
+      await site.stop(['ingest']);
       rmSync(path.join(site.folder, 'queue'), { recursive: true });
       await site.start('ingest');
     });

@@ -15,7 +15,7 @@ test(
   async () => {
     await using site = new QueueSite();
     await expectRepeatsAfter(site, async () => {
-      await site.stop('ingest');
+      await site.stop(['ingest']);
       rmSync(path.join(site.folder, 'queue'), { recursive: true });
       await site.start('ingest');
     });
@@ -28,10 +28,10 @@ test(
   async () => {
     await using site = new QueueSite();
     const replace = async (from: string, to: string): Promise<void> => {
-      await site.stop('ingest', 'relay', 'fold');
+      await site.stop();
       rmSync(path.join(site.folder, to), { recursive: true, force: true });
       cpSync(path.join(site.folder, from), path.join(site.folder, to), { recursive: true });
-      await site.start('ingest', 'relay', 'fold');
+      await site.start('ingest', 'relay', 'fold-worker');
     };
     await expectNewEventsAfter(site, () => replace('queue', 'copy').then(() => () => replace('copy', 'queue')));
   },
@@ -55,7 +55,7 @@ natsTest(
   async ({ endpoint }) => {
     await using site = new QueueSite({ NATS_URL: endpoint, INGEST_QUEUE_BYTES: String(40 * 2 ** 30) });
     await site.start('ingest');
-    await site.stop('ingest');
+    await site.stop(['ingest']);
     site.addTenant('second');
     await site.start('ingest');
     expect(await site.post(withIds('a', 1))).toMatchObject({ status: 200, succeeded: 1 });
@@ -74,10 +74,10 @@ natsTest(
     await using site = new QueueSite({ NATS_URL: endpoint });
     site.addTenant('second');
     await site.start('ingest');
-    await site.stop('ingest');
+    await site.stop(['ingest']);
     const config = { durable_name: 'relay-intake', ack_policy: 'explicit', max_bytes: 1000 };
     await site.natsApi('CONSUMER.CREATE.QUEUE.relay-intake', { stream_name: `${site.prefix}_INGEST_0`, config });
-    await site.start('ingest', 'relay', 'fold');
+    await site.start('ingest', 'relay', 'fold-worker');
     await until(async () => (await site.warnings()).length > 0);
     expect(await site.post(withIds('a', 1))).toMatchObject({ status: 503 });
     expect(await site.post(withIds('a', 1), 'second')).toMatchObject({ status: 200, succeeded: 1 });

@@ -1,13 +1,9 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { connect } from 'nats';
+import { Fixture } from '../testing/fixture.ts';
 import { ask } from '../testing/http.ts';
+import type { ServiceName } from '../testing/launcher.ts';
 import { type Said, operatorCommand } from '../testing/operator-command.ts';
-import { ServiceProcess } from '../testing/service-process.ts';
-
-const APPS = { relay: 'relay', ingest: 'ingest', fold: 'fold-worker' } as const;
-type Name = keyof typeof APPS;
 
 export const withIds = (name: string, count: number): object[] =>
   Array.from({ length: count }, (_, n) => ({ event_id: `${name}-${n}`, meter: 'm' }));
@@ -15,89 +11,68 @@ export const withoutIds = (name: string, count: number): object[] =>
   Array.from({ length: count }, (_, n) => ({ text: `${name}-${n}`, meter: 'm' }));
 
 /** The three services with the table `usage` and its total, for tests that damage the queue. */
-export class QueueSite {
-  readonly folder = mkdtempSync(path.join(tmpdir(), 'tidemark-queue-'));
-  readonly prefix = path.basename(this.folder).toLowerCase();
-  readonly #env: NodeJS.ProcessEnv;
-  readonly #running = new Map<Name, ServiceProcess>();
-  readonly #urls = { relay: '', ingest: '', fold: '' };
+export class QueueSite extends Fixture {
+  readonly prefix: string = path.basename(this.folder).toLowerCase();
 
   constructor(env: NodeJS.ProcessEnv = {}) {
-    const folders = { TIDEMARK_DATA: this.folder, TIDEMARK_TABLES_DIR: path.join(this.folder, 'tables') };
+    super();
+    const folders = { TIDEMARK_DATA: this.folder, TIDEMARK_TABLES_DIR: this.path('tables') };
     const nats = env['NATS_URL'] && { TIDEMARK_BROKER: 'nats', TIDEMARK_NATS_PREFIX: this.prefix };
-    this.#env = { ...folders, ...nats, ...env };
+    Object.assign(this.env, folders, nats, env);
     this.addTenant('0');
   }
 
   addTenant(tenant: string): void {
-    const folder = path.join(this.folder, 'tables', tenant, 'tables');
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(path.join(folder, 'usage.json'), JSON.stringify({ revision: 1, totals: { all: { by: ['meter'] } } }));
+    this.saveTable('usage', { revision: 1, totals: { all: { by: ['meter'] } } }, tenant);
   }
 
-  async start(...names: Name[]): Promise<void> {
-    for (const name of names) {
-      const service = new ServiceProcess(APPS[name], { ...this.#env, [`${name.toUpperCase()}_ADDR`]: '127.0.0.1:0' });
-      this.#running.set(name, service);
-      this.#urls[name] = (await service.listening()).url;
-    }
-  }
-
-  async stop(...names: Name[]): Promise<void> {
-    await Promise.all(names.map((name) => this.#running.get(name)!.stop()));
+  /** Starts the services in this order. */
+  async start(...names: ServiceName[]): Promise<void> {
+    for (const name of names) await this.launchOnNewPort(name);
   }
 
   async post(records: readonly object[], tenant = '0'): Promise<object> {
     const headers = { 'content-type': 'application/json', 'x-tenant-id': tenant };
     const request = { method: 'POST', headers, body: JSON.stringify(records) };
-    const response = await fetch(`${this.#urls.ingest}/v1/ingest?table=usage`, request);
+    const response = await fetch(`${this.urls.ingest}/v1/ingest?table=usage`, request);
     return { status: response.status, ...((await response.json()) as object) };
   }
 
   /** The records in the log, once the queue is drained. */
   async stored(): Promise<object[]> {
-    expect(await ask(`${this.#urls.relay}/v1/intake?wait=50`)).toEqual({ pending: 0 });
-    const { ops } = await ask<{ ops: { value: string }[] }>(`${this.#urls.relay}/streams/0.usage/ops`);
+    expect(await ask(`${this.urls.relay}/v1/intake?wait=50`)).toEqual({ pending: 0 });
+    const { ops } = await ask<{ ops: { value: string }[] }>(`${this.urls.relay}/streams/0.usage/ops`);
     return ops.map(({ value }) => JSON.parse(value) as object);
   }
 
   /** The count of the total, once the log is folded. */
   async counted(): Promise<number> {
-    const { next } = await ask<{ next: number }>(`${this.#urls.relay}/streams/0.usage/ops`);
-    const url = `${this.#urls.fold}/v1/streams/0.usage/documents/all?min_seq=${next}&wait=50`;
+    const { next } = await ask<{ next: number }>(`${this.urls.relay}/streams/0.usage/ops`);
+    const url = `${this.urls.fold}/v1/streams/0.usage/documents/all?min_seq=${next}&wait=50`;
     const { documents } = await ask<{ documents: { fields: { body: { count: number } } }[] }>(url);
     return documents[0]?.fields.body.count ?? 0;
   }
 
   /** The warnings of ingest, without the one about the version of the test's server. */
   async warnings(): Promise<string[]> {
-    const { warnings = [] } = (await (await fetch(`${this.#urls.ingest}/readyz`)).json()) as { warnings?: string[] };
+    const { warnings = [] } = (await (await fetch(`${this.urls.ingest}/readyz`)).json()) as { warnings?: string[] };
     return warnings.filter((warning) => !warning.startsWith('nats-server '));
   }
 
   /** Runs a command. All three services must be running. */
   tidemark(...args: string[]): Promise<Said> {
-    const addresses = Object.entries(this.#urls).map(([name, url]) => [
-      `${name.toUpperCase()}_ADDR`,
-      new URL(url).host,
-    ]);
-    return operatorCommand('tidemark', { ...process.env, ...this.#env, ...Object.fromEntries(addresses) })(...args);
+    return operatorCommand('tidemark', { ...process.env, ...this.env })(...args);
   }
 
   /** Calls the JetStream API as an operator. QUEUE stands for the stream of tenant 0. */
   async natsApi(subject: string, body?: object): Promise<object> {
-    const connection = await connect({ servers: this.#env['NATS_URL']! });
+    const connection = await connect({ servers: this.env['NATS_URL']! });
     const full = `$JS.API.${subject.replace('QUEUE', `${this.prefix}_INGEST_0`)}`;
     return (
       await connection
         .request(full, body ? JSON.stringify(body) : '', { timeout: 30_000 })
         .finally(() => connection.close())
     ).json();
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    for (const service of this.#running.values()) await service.destroy();
-    rmSync(this.folder, { recursive: true });
   }
 }
 
@@ -109,12 +84,12 @@ export async function expectRepeatsAfter(site: QueueSite, lose: () => Promise<un
   await site.start('ingest', 'relay');
   await site.post(all.slice(0, 3));
   expect(await site.stored()).toHaveLength(3);
-  await site.stop('relay');
+  await site.stop(['relay']);
   expect(await site.post(all)).toMatchObject({ status: 200, duplicates: 3 });
   expect(await site.warnings()).toEqual([]);
   await lose();
   expect(await site.post(all)).toMatchObject({ status: 200, duplicates: 0 });
-  await site.stop('ingest');
+  await site.stop(['ingest']);
   await site.start('ingest', 'relay');
   expect(await site.post(all)).toMatchObject({ status: 200, duplicates: 7 });
   expect(await site.stored()).toEqual(all);
@@ -127,7 +102,7 @@ export async function expectNewEventsAfter(
   snapshot: () => Promise<() => Promise<void>>,
 ): Promise<void> {
   const [before, after] = [withoutIds('before', 4), withoutIds('after', 6)];
-  await site.start('ingest', 'relay', 'fold');
+  await site.start('ingest', 'relay', 'fold-worker');
   const goBack = await snapshot();
   await site.post(before);
   expect(await site.stored()).toHaveLength(4);
@@ -143,10 +118,10 @@ export async function expectRepeatsAfterCopy(
   snapshot: () => Promise<() => Promise<unknown>>,
 ): Promise<void> {
   await site.start('ingest');
-  await site.stop('ingest');
+  await site.stop(['ingest']);
   const goBack = await snapshot();
   await expectRepeatsAfter(site, async () => {
-    await site.stop('ingest');
+    await site.stop(['ingest']);
     await goBack();
     await site.start('ingest');
   });
@@ -154,10 +129,10 @@ export async function expectRepeatsAfterCopy(
 
 /** `deleteConsumer` runs after an erasure, while the relay is stopped. */
 export async function expectErasedAfter(site: QueueSite, deleteConsumer: () => Promise<unknown>): Promise<void> {
-  await site.start('ingest', 'relay', 'fold');
+  await site.start('ingest', 'relay', 'fold-worker');
   await site.post(withIds('erased', 5));
   expect(await site.tidemark('erase', 'usage', '--yes')).toMatchObject({ code: 0 });
-  await site.stop('relay');
+  await site.stop(['relay']);
   await deleteConsumer();
   await site.start('relay');
   await site.post(withIds('later', 1));

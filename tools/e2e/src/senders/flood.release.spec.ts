@@ -20,9 +20,9 @@ beforeAll(async () => {
   site.write('secrets/hook', 'the secret');
   await site.start('ingest', 'relay');
 }, 120_000);
-afterAll(() => site.end());
+afterAll(() => site.remove());
 
-const addressOf = (table: string): string => `${site.site.urls.ingest}/v1/in/0/${table}`;
+const addressOf = (table: string): string => `${site.urls.ingest}/v1/in/0/${table}`;
 const headersOf = (id: string, signature: string) => ({
   'x-github-delivery': id,
   'x-github-event': 'push',
@@ -64,7 +64,7 @@ test.each([
     for (const one of forged) one.finish();
     const ends = Map.groupBy(await Promise.all(forged.map(({ status }) => status)), (status) => status);
 
-    const status = readFileSync(`/proc/${servicePids(site.site).get('ingest')}/status`, 'utf8');
+    const status = readFileSync(`/proc/${servicePids(site).get('ingest')}/status`, 'utf8');
     const peakMib = Math.round(Number(/^VmHWM:\s+(\d+) kB$/m.exec(status)?.[1]) / 1024);
     const counts = [...ends].map(([end, all]) => `${all.length} x ${end}`).join(', ');
     process.stderr.write(`${name}: peak ${peakMib} MiB; forged: ${counts}; ${real.length} real requests\n`);

@@ -18,7 +18,7 @@ async function started(settings: NodeJS.ProcessEnv): Promise<SenderSite> {
 describe('on the embedded stores', () => {
   let site: SenderSite;
   beforeAll(async () => void (site = await started({})), 60_000);
-  afterAll(() => site.end());
+  afterAll(() => site.remove());
 
   for (const [title, run] of LIBRARY_CASES) test(title, () => run(site));
 });
@@ -33,7 +33,7 @@ const WAITING = `FROM pg_locks WHERE locktype = 'advisory' AND objid = 30 AND NO
 
 describe('on Postgres', () => {
   let starting: Promise<SenderSite> | undefined;
-  afterAll(async () => (await starting)?.end());
+  afterAll(async () => (await starting)?.remove());
   const postgresTest = serverTests('postgres');
   const siteOn = (url: string) => (starting ??= started({ TIDEMARK_STORE: 'postgres', DATABASE_URL: url }));
 

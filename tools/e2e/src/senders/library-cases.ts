@@ -108,7 +108,7 @@ const CLOUDEVENTS: readonly SenderCase[] = [
       const batch = [event, event.cloneWith({ id: '2' })];
       const type = { 'content-type': 'application/cloudevents-batch+json' };
       await twice(site, () => postWithToken(site.address('ce'), batch, type));
-      expect(await postWithToken(`${site.site.urls.ingest}/v1/ingest?table=ce`, batch)).toBe(200);
+      expect(await postWithToken(`${site.urls.ingest}/v1/ingest?table=ce`, batch)).toBe(200);
       expect((await site.ops('0.ce')).map(({ targetId }) => targetId)).toEqual(['["a","1"]', '["b","1"]', '["a","2"]']);
       expect((await site.records('0.ce'))[0]).toMatchObject(JSON.parse(event.toString()) as object);
     },
@@ -236,7 +236,7 @@ const OTHERS: readonly SenderCase[] = [
         expect(await statusOfPost(site.address(format), signed[at]!, '{}')).toBe(401);
         expect(await site.ops(`0.${format}_rejected`)).toHaveLength(1);
       }
-      const { streams } = await ask<{ streams: { stream: string }[] }>(`${site.site.urls.relay}/v1/streams`);
+      const { streams } = await ask<{ streams: { stream: string }[] }>(`${site.urls.relay}/v1/streams`);
       const ops = await Promise.all(streams.map(({ stream }) => site.ops(stream)));
       const stored = JSON.stringify(ops, (_, value: unknown) => (typeof value === 'bigint' ? 0 : value));
       const { stdout, stderr } = await site.service('ingest').stop();

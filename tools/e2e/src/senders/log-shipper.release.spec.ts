@@ -36,7 +36,7 @@ test(
     try {
       await ship(site, packages);
     } finally {
-      await site.end();
+      await site.remove();
     }
   },
   180_000,
@@ -54,7 +54,7 @@ async function ship(site: SenderSite, packages: readonly string[]): Promise<void
   site.write('syslog-ng.conf', codeOf('A log shipper', 'conf')[0]!);
   site.proxy.loseNext();
 
-  const own = (name: string): string => path.join(site.site.folder, name);
+  const own = (name: string): string => path.join(site.folder, name);
   const folders = foldersWithLibraries(packages);
   const files = ['-f', own('syslog-ng.conf'), '-R', own('persist'), '-p', own('pid'), '-c', own('control')];
   const shipper = spawn(
@@ -67,7 +67,7 @@ async function ship(site: SenderSite, packages: readonly string[]): Promise<void
   );
   const ended = once(shipper, 'exit');
   try {
-    const last = `${site.site.urls.relay}/streams/0.logs/ops?since=${lines.length - 1}&wait=55`;
+    const last = `${site.urls.relay}/streams/0.logs/ops?since=${lines.length - 1}&wait=55`;
     await Promise.race([ask(last), ended]);
   } finally {
     shipper.kill();

@@ -16,7 +16,7 @@ beforeAll(async () => {
   site.write('tables/0/tables/clicks.json', {});
   await site.start('ingest', 'relay');
 }, 300_000);
-afterAll(() => site.end());
+afterAll(() => site.remove());
 
 const run = async (program: string) =>
   (await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program], { cwd })).stdout;
@@ -24,7 +24,7 @@ const run = async (program: string) =>
 test("SND-1: OpenMeter's SDK sends to a CloudEvents table with only its base URL changed", async () => {
   const send = (apiKey: string) =>
     run(`import { OpenMeter } from '@openmeter/sdk';
-    const { events } = new OpenMeter({ baseUrl: '${site.site.urls.ingest}/v1/in/0/usage', apiKey: '${apiKey}' });
+    const { events } = new OpenMeter({ baseUrl: '${site.urls.ingest}/v1/in/0/usage', apiKey: '${apiKey}' });
     const event = (id) => ({ id, type: 'prompt', subject: 'acme', data: { tokens: 5 } });
     await events.ingest(event('a'));
     await events.ingest([event('a'), event('b')]);`);
@@ -37,7 +37,7 @@ test("SND-1: OpenMeter's SDK sends to a CloudEvents table with only its base URL
 
 test("ING-1: WaveHouse's SDK checks health without a token, and inserts", async () => {
   const printed = await run(`import { createClient } from '@wavehouse/sdk';
-    const baseURL = '${site.site.urls.ingest}';
+    const baseURL = '${site.urls.ingest}';
     const clicks = createClient({ baseURL, auth: () => '${TOKEN}' }).from('clicks');
     console.log(JSON.stringify([
       await createClient({ baseURL }).sys.health(),

@@ -14,7 +14,7 @@ beforeAll(async () => {
   printed = await shell(site, codeOf('Stripe', 'sh')[0]!);
   await site.start('ingest', 'relay', 'fold-worker');
 }, 120_000);
-afterAll(() => site.end());
+afterAll(() => site.remove());
 
 test('the other recipes are those of recipes.release.spec.ts and log-shipper.release.spec.ts', () => {
   const others = [
@@ -30,7 +30,7 @@ test('the other recipes are those of recipes.release.spec.ts and log-shipper.rel
 });
 
 test('table add prints the address for the sender, and where its secret goes', () => {
-  expect(printed).toContain(`${site.site.urls.ingest}/v1/in/0/payments`);
+  expect(printed).toContain(`${site.urls.ingest}/v1/in/0/payments`);
   expect(printed).toMatch(/replace .*secrets\/0\.payments with the signing secret/);
   expect(printed).not.toMatch(/whsec_\w/);
 });
@@ -40,7 +40,7 @@ test('SND-2, TOT-1: usage events that are sent twice become an exact total for e
   await runProgram(site, 'CloudEvents');
   expect(site.proxy.statuses).toEqual(Array(9).fill(200));
   expect(await site.ops('0.usage')).toHaveLength(4);
-  await ask(`${site.site.urls.fold}/v1/streams/0.usage/watermark?min_seq=4&wait=20`);
+  await ask(`${site.urls.fold}/v1/streams/0.usage/watermark?min_seq=4&wait=20`);
   const table = await shell(site, codeOf('CloudEvents', 'sh')[1]!);
   expect(table.replaceAll('\r', '')).toBe(codeOf('CloudEvents', 'csv')[0]?.trim());
 });

@@ -23,7 +23,7 @@ beforeAll(async () => {
   for (const [recipe] of [...SDKS, ...DELIVERIES]) await shell(site, codeOf(recipe!, 'sh')[0]!);
   await site.start('ingest', 'relay');
 }, 120_000);
-afterAll(() => site.end());
+afterAll(() => site.remove());
 
 test.each(SDKS)('SND-2: the recipe for %s stores its event once', async (recipe, table) => {
   site.proxy.loseNext();

@@ -32,21 +32,21 @@ export const RECIPES: ReadonlyMap<string, readonly Block[]> = new Map(
 export const codeOf = (recipe: string, language: string): string[] =>
   (RECIPES.get(recipe) ?? []).filter((block) => block.language === language).map(({ code }) => code);
 
-export const environmentOf = ({ site, proxy }: SenderSite): NodeJS.ProcessEnv => ({
+export const environmentOf = (site: SenderSite): NodeJS.ProcessEnv => ({
   ...site.env,
-  INGEST: proxy.url,
+  INGEST: site.proxy.url,
   TOKEN,
 });
 
 /** Runs commands in the folder of the site, as their reader would, and returns their output. */
 export function shell(site: SenderSite, commands: string): Promise<string> {
   const tidemark = `tidemark() { "${process.execPath}" "${root}/tools/launcher/tidemark.mjs" "$@"; }`;
-  return run('bash', ['-ec', `${tidemark}\n${commands}`], { cwd: site.site.folder, env: environmentOf(site) });
+  return run('bash', ['-ec', `${tidemark}\n${commands}`], { cwd: site.folder, env: environmentOf(site) });
 }
 
 /** Runs the program of a recipe in the folder of the site, where it finds the libraries of the senders. */
 export function runProgram(site: SenderSite, recipe: string): Promise<string> {
-  const { folder } = site.site;
+  const { folder } = site;
   const libraries = path.join(folder, 'node_modules');
   if (!existsSync(libraries)) symlinkSync(path.join(root, 'node_modules'), libraries);
   const args = ['--input-type=module', '--eval', codeOf(recipe, 'js')[0]!];

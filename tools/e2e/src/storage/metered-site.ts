@@ -1,5 +1,6 @@
 import path from 'node:path';
-import { Deployment, SERVICES, untilPasses } from '../testing/deployment.ts';
+import { Deployment, untilPasses } from '../testing/deployment.ts';
+import { SERVICES } from '../testing/fixture.ts';
 import { root } from '../testing/root.ts';
 
 export interface Usage {
@@ -65,9 +66,5 @@ export class MeteredSite extends Deployment {
 
   async crash(): Promise<void> {
     await Promise.all(SERVICES.map((name) => this.kill(name)));
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.remove();
   }
 }

@@ -1,6 +1,7 @@
 import { tmpdir } from 'node:os';
 import { type Match, NatsCluster, TcpProxy, callsOf, hold, startFaultProxy } from '@tidemark/tools-services';
-import { Deployment, type Replica, SERVICES } from '../testing/deployment.ts';
+import { Deployment } from '../testing/deployment.ts';
+import { type Replica, SERVICES } from '../testing/fixture.ts';
 import type { ServiceName } from '../testing/launcher.ts';
 import { SECRET } from '../testing/receiver.ts';
 import { root } from '../testing/root.ts';
@@ -81,7 +82,7 @@ export class ReplicatedSite extends Deployment {
     return host;
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  override async [Symbol.asyncDispose](): Promise<void> {
     await this.remove();
     await this.cluster?.stop();
     await Promise.all(this.#proxies.map((proxy) => proxy.close())).finally(() => this.servers.stop());

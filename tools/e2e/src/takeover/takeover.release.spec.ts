@@ -1,5 +1,5 @@
 import { Semaphore } from '@tidemark/kernel';
-import { SERVICES } from '../testing/deployment.ts';
+import { SERVICES } from '../testing/fixture.ts';
 import { buildServices } from '../testing/service-process.ts';
 import type { Stores } from './replicated-site.ts';
 import { type Failure, HOST_DEATH, NATS_ISOLATION, checkTakeover, linkCut } from './takeover.ts';

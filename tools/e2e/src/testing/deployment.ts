@@ -1,19 +1,16 @@
 import { strict as assert } from 'node:assert';
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { eventually } from './eventually.ts';
+import { ADDRESSES, Fixture, type Replica, SERVICES } from './fixture.ts';
 import { ask } from './http.ts';
 import type { ServiceName } from './launcher.ts';
 import { withRole } from './roles.ts';
-import { ServiceProcess } from './service-process.ts';
 import { Receiver } from './receiver.ts';
 import type { Servers } from './servers.ts';
 
-export const SERVICES = ['relay', 'ingest', 'fold-worker'] as const;
-const ADDRESSES = { relay: 'RELAY_ADDR', ingest: 'INGEST_ADDR', 'fold-worker': 'FOLD_ADDR' };
 /** Longer than any lease that a killed service holds. It only ends hangs. */
 const PATIENCE_MS = 150_000;
 
@@ -30,28 +27,17 @@ interface Request {
   readonly headers?: Record<string, string>;
 }
 
-/** One process of a service. */
-export interface Replica {
-  readonly name: ServiceName;
-  readonly url: string;
-  readonly process: ServiceProcess;
-}
-
-/** Real services, reached only as a user can: by settings, files, HTTP and the command. */
-export class Deployment {
-  readonly folder: string = mkdtempSync(path.join(os.tmpdir(), 'tidemark-model-'));
-  readonly env: NodeJS.ProcessEnv = {};
+/** A fixture that waits for readiness, retries like a sender, and records its steps so that a person can repeat them. */
+export class Deployment extends Fixture {
   readonly receiver: Receiver = new Receiver();
   /** What was done, as lines for a shell. */
   readonly steps: string[] = [];
-  /** The folder of the build that runs. */
-  build: string;
   putBack: PutBack | null = null;
   readonly #servers: Servers | null;
-  readonly #running = new Map<ServiceName, ServiceProcess[]>();
 
   /** A deployment on the embedded stores needs no servers. */
   constructor(servers: Servers | null, build: string) {
+    super();
     this.#servers = servers;
     this.build = build;
   }
@@ -67,46 +53,35 @@ export class Deployment {
     this.steps.push(`export ${pairs.join(' ')}`);
   }
 
-  write(name: string, content: string | object): void {
-    const [file, text] = [
-      path.join(this.folder, name),
-      typeof content === 'string' ? content : JSON.stringify(content),
-    ];
+  override write(name: string, content: string | object): string {
+    const text = typeof content === 'string' ? content : JSON.stringify(content);
     this.steps.push(`mkdir -p ${path.dirname(name)} && echo '${text}' > ${name}`);
-    mkdirSync(path.dirname(file), { recursive: true });
-    writeFileSync(`${file}~`, text);
-    renameSync(`${file}~`, file);
+    return super.write(name, text);
   }
 
   /** Starts the replica of each service that requests and commands go to. */
   async start(names: readonly ServiceName[] = SERVICES): Promise<void> {
     this.steps.push(`# start ${names.join(', ')}`);
-    const starts = names.map(async (name) => {
-      const replica = await this.#launch(name, {});
-      this.env[ADDRESSES[name]] = new URL(replica.url).host;
-      await untilReady(replica);
-    });
-    await Promise.all(starts);
+    await Promise.all(names.map((name) => this.launchOnNewPort(name).then(untilReady)));
   }
 
   /** Starts a further replica, whose `settings` override those of the deployment. Resolves when it is ready. */
   async addReplica(name: ServiceName, settings: NodeJS.ProcessEnv = {}): Promise<Replica> {
     this.steps.push(`# start another ${name} with ${JSON.stringify(settings)}`);
-    const replica = await this.#launch(name, settings);
+    const replica = await this.launch(name, { [ADDRESSES[name]]: '127.0.0.1:0', ...settings });
     await untilReady(replica);
     return replica;
   }
 
-  /** Stops all replicas of these services. */
-  async stop(names: readonly ServiceName[] = SERVICES): Promise<void> {
+  override async stop(names: readonly ServiceName[] = SERVICES): Promise<void> {
     this.steps.push(`# stop ${names.join(', ')}`);
-    await Promise.all(names.flatMap((name) => this.#running.get(name) ?? []).map((service) => service.stop()));
+    await super.stop(names);
   }
 
   /** Kills all replicas of the service. */
   async kill(name: ServiceName): Promise<void> {
     this.steps.push(`# kill -9 ${name}`);
-    await Promise.all(this.#running.get(name)!.map((service) => service.destroy()));
+    await this.killAll([name]);
   }
 
   /** Runs the built command, and returns its exit code and output. */
@@ -166,20 +141,11 @@ export class Deployment {
 
   /** The last warnings in the logs of the services. */
   warnings(): string[] {
-    return [...this.#running.values()].flat().flatMap((service) => service.warnings().slice(-4));
+    return this.processes().flatMap((service) => service.warnings().slice(-4));
   }
 
-  async remove(): Promise<void> {
-    await Promise.all([...this.#running.values()].flat().map((service) => service.destroy()));
+  override async remove(): Promise<void> {
+    await super.remove();
     this.receiver.close();
-    rmSync(this.folder, { recursive: true });
-  }
-
-  async #launch(name: ServiceName, settings: NodeJS.ProcessEnv): Promise<Replica> {
-    const env = { ...this.env, [ADDRESSES[name]]: '127.0.0.1:0', ...settings };
-    const service = new ServiceProcess(name, env, [], this.build);
-    const others = (this.#running.get(name) ?? []).filter((one) => one.isRunning);
-    this.#running.set(name, [...others, service]);
-    return { name, url: (await service.listening()).url, process: service };
   }
 }

@@ -19,24 +19,24 @@ export interface Site {
 
 export async function newSite(): Promise<Site> {
   const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-e2e-'));
+  const env = await siteEnv(folder);
+  return { folder, env, urls: urlsOf(env), remove: () => rmSync(folder, { recursive: true, force: true }) };
+}
+
+export async function siteEnv(folder: string): Promise<NodeJS.ProcessEnv> {
   const [relay, ingest, fold] = await freePorts(3);
   const inherited = Object.entries(process.env).filter(([name]) => !OURS.test(name));
   return {
-    folder,
-    urls: {
-      relay: `http://127.0.0.1:${relay}`,
-      ingest: `http://127.0.0.1:${ingest}`,
-      fold: `http://127.0.0.1:${fold}`,
-    },
-    env: {
-      ...Object.fromEntries(inherited),
-      TIDEMARK_DATA: path.join(folder, 'data'),
-      RELAY_ADDR: `127.0.0.1:${relay}`,
-      INGEST_ADDR: `127.0.0.1:${ingest}`,
-      FOLD_ADDR: `127.0.0.1:${fold}`,
-    },
-    remove: () => rmSync(folder, { recursive: true, force: true }),
+    ...Object.fromEntries(inherited),
+    TIDEMARK_DATA: path.join(folder, 'data'),
+    RELAY_ADDR: `127.0.0.1:${relay}`,
+    INGEST_ADDR: `127.0.0.1:${ingest}`,
+    FOLD_ADDR: `127.0.0.1:${fold}`,
   };
+}
+
+export function urlsOf(env: NodeJS.ProcessEnv): Site['urls'] {
+  return { relay: `http://${env.RELAY_ADDR}`, ingest: `http://${env.INGEST_ADDR}`, fold: `http://${env.FOLD_ADDR}` };
 }
 
 export async function freePorts(count: number): Promise<number[]> {

@@ -2,7 +2,7 @@
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { STORES } from '../model/model.ts';
 import { CallsSite } from '../partitions/job.ts';
-import { SERVICES } from '../testing/deployment.ts';
+import { SERVICES } from '../testing/fixture.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
 import { buildServices } from '../testing/service-process.ts';

@@ -1,18 +1,16 @@
 import { once } from 'node:events';
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import https from 'node:https';
 import type { AddressInfo } from 'node:net';
-import os from 'node:os';
-import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { until } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import type { Certificates } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
 import { Webhook } from 'standardwebhooks';
+import { Fixture } from '../testing/fixture.ts';
 import { ask, post } from '../testing/http.ts';
-import { ServiceProcess } from '../testing/service-process.ts';
+import type { ServiceProcess } from '../testing/service-process.ts';
 
 export const STREAM = 'acme.orders';
 
@@ -79,38 +77,24 @@ export interface Relay {
 }
 
 /** Built relays with the webhook `crm` to a receiver of their own. */
-export class WebhookSite {
-  readonly folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-webhooks-'));
+export class WebhookSite extends Fixture {
   readonly receiver = new Receiver();
-  readonly env: NodeJS.ProcessEnv;
   /** The ids of all ops that were pushed, in their order. */
   readonly pushed: string[] = [];
-  readonly #services: ServiceProcess[] = [];
-
-  constructor(store: NodeJS.ProcessEnv) {
-    const [TIDEMARK_DATA, RELAY_WEBHOOKS_FILE] = [path.join(this.folder, 'data'), path.join(this.folder, 'hooks.json')];
-    this.env = { TIDEMARK_DATA, RELAY_WEBHOOKS_FILE, RELAY_ADDR: '127.0.0.1:0', ...store };
-  }
 
   static async with(store: NodeJS.ProcessEnv, work: (site: WebhookSite) => Promise<void>): Promise<void> {
-    const site = new WebhookSite(store);
+    await using site = new WebhookSite();
+    const files = { TIDEMARK_DATA: site.path('data'), RELAY_WEBHOOKS_FILE: site.path('hooks.json') };
+    Object.assign(site.env, files, { RELAY_ADDR: '127.0.0.1:0' }, store);
     await site.receiver.listen();
     site.write('secret', secretOf('old'));
     site.configure();
-    try {
-      await work(site);
-    } finally {
-      await Promise.all(site.#services.map((service) => service.destroy()));
-      site.receiver.close();
-      rmSync(site.folder, { recursive: true, force: true });
-    }
+    await work(site);
   }
 
-  /** Replaces a file in one step. */
-  write(name: string, content: string): void {
-    const file = path.join(this.folder, name);
-    writeFileSync(`${file}~`, content);
-    renameSync(`${file}~`, file);
+  override async remove(): Promise<void> {
+    await super.remove();
+    this.receiver.close();
   }
 
   configure(...others: object[]): void {
@@ -119,9 +103,8 @@ export class WebhookSite {
   }
 
   async start(env: NodeJS.ProcessEnv = {}): Promise<Relay> {
-    const service = new ServiceProcess('relay', { ...this.env, ...env });
-    this.#services.push(service);
-    return { service, url: (await service.listening()).url };
+    const { process: service, url } = await this.launch('relay', env);
+    return { service, url };
   }
 
   async push({ url }: Relay, count: number): Promise<void> {

@@ -29,7 +29,7 @@ test('CON-3, CON-5: a receiver gets each op once and in order through a kill, lo
     const metrics = await (await fetch(`${relay.url}/metrics`)).text();
     expect(metrics).toMatch(/^tidemark_webhook_ops_total\S* 81$/m);
     expect((await relay.service.stop()).code).toBe(0);
-  }).finally(() => other.end());
+  }).finally(() => other.remove());
 }, 90_000);
 
 test('over TLS only a receiver with a trusted certificate gets ops, and the failures of others name their cure', async () => {
