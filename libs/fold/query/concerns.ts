@@ -1,5 +1,5 @@
 import { type Where, parseWhere, placeOf, recordMeets } from '@tidemark/views';
-import { JsonNumber, type JsonValue, type QueryScope, findIn } from '@tidemark/wire';
+import { JsonNumber, type JsonValue, type QueryScope, findIn, readJson } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import { keyOf } from '../totals/group-id.ts';
 import { Periods } from '../totals/periods.ts';
