@@ -27,7 +27,7 @@ interface Request {
   readonly headers?: Record<string, string>;
 }
 
-/** A fixture that waits for readiness, retries like a sender, and records its steps so that a person can repeat them. */
+/** A fixture that waits for readiness, retries like a sender, and records its steps for a person to repeat. */
 export class Deployment extends Fixture {
   readonly receiver: Receiver = new Receiver();
   /** What was done, as lines for a shell. */
