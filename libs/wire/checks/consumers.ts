@@ -1,3 +1,4 @@
+import { counted } from '@tidemark/kernel/counted';
 import { withoutPartition } from '../partitions.ts';
 import type { ConsumerStatus } from '../responses/index.ts';
 import { type Facts, note, quoted, type Seen, type Trouble, warning } from './check.ts';
@@ -16,7 +17,7 @@ export function* stalled({ consumers, nowMs }: Facts): Iterable<Trouble> {
     const one = { ...rows[0]!, stream: tableOf(rows[0]!) };
     const { kind, holder, failure, moved_at } = one;
     const lag = rows.reduce((sum, row) => sum + BigInt(row.lag), 0n);
-    const waits = `${titleOf(one)} has ${lag} ops waiting`;
+    const waits = `${titleOf(one)} has ${counted(lag, 'op')} waiting`;
     const orRemove = `or remove it: ${command('remove', one)}`;
     if (kind === 'webhook' && holder === null)
       yield warning(`${waits}, and no relay sends them`, `list it in the relay's RELAY_WEBHOOKS_FILE, ${orRemove}`);

@@ -1,4 +1,5 @@
 import { LOST_COMMITS_FIX } from '@tidemark/kernel';
+import { counted } from '@tidemark/kernel/counted';
 import { error, type Facts, note, quoted, seconds, STALL_MS, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
 
 const SAME_LOG = 'check that RELAY_STORE and FOLD_OP_STORE name the same log';
@@ -59,7 +60,7 @@ export function* notFolded({ worker, streams }: Facts): Iterable<Trouble> {
 export function* parkedOps({ streams }: Facts): Iterable<Trouble> {
   const cure = 'read the reasons, then retry or drop them: tidemark fold parked';
   for (const { stream, parked } of streams ?? [])
-    if (parked) yield warning(`${stream} has ${parked} parked ops`, `${cure} ${quoted(stream)}`);
+    if (parked) yield warning(`${stream} has ${counted(parked, 'parked op')}`, `${cure} ${quoted(stream)}`);
 }
 
 /** `/readyz` has the same texts, but only for the streams that its worker has seen since it started. */
@@ -74,7 +75,10 @@ export function* totalGaps({ total_gaps }: Facts): Iterable<Trouble> {
   const cure = 'if they should count, fix the total or the producer (docs/totals.md)';
   for (const { stream, gaps } of total_gaps ?? [])
     for (const { total, events, reason, field } of gaps ?? [])
-      yield note(`the total ${total} of ${stream} may overlook ${events} events (${field}: ${reason})`, cure);
+      yield note(
+        `the total ${total} of ${stream} may overlook ${counted(events, 'event')} (${field}: ${reason})`,
+        cure,
+      );
 }
 
 /** This is expected if a stream is erased while the worker is behind, so it is only a note. Reads of the view warn. */

@@ -1,3 +1,4 @@
+import { counted } from '@tidemark/kernel/counted';
 import { error, type Facts, seconds, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
 
 const FULL_SHARE = 0.8;
@@ -29,6 +30,6 @@ export function* waiting({ queues }: Facts): Iterable<Trouble> {
 export function* deadLetters({ queues }: Facts): Iterable<Trouble> {
   for (const { tenant, dead_letters } of queues ?? []) {
     const cure = `read the reasons, then replay or drop them: tidemark dlq list --tenant ${tenant}`;
-    if (BigInt(dead_letters) > 0n) yield warning(`tenant ${tenant} has ${dead_letters} dead letters`, cure);
+    if (BigInt(dead_letters) > 0n) yield warning(`tenant ${tenant} has ${counted(dead_letters, 'dead letter')}`, cure);
   }
 }

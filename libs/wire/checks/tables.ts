@@ -1,4 +1,5 @@
 import { FOLDER_PROBLEM } from '@tidemark/kernel/texts';
+import { counted } from '@tidemark/kernel/counted';
 import { error, type Facts, note, quoted, type Trouble, warning } from './check.ts';
 
 export const FIX_FILE = 'fix the file; it is reloaded automatically, and until then its changes are ignored';
@@ -43,7 +44,7 @@ export function* differentRules(facts: Facts): Iterable<Trouble> {
 export function* refusedSignatures({ table_files: { ingest } }: Facts): Iterable<Trouble> {
   for (const { stream, secret } of ingest?.placeholders ?? [])
     yield warning(
-      `${stream} refuses every delivery, because its secret is still a placeholder`,
+      `${stream} refuses every delivery from its vendor, because its secret is still a placeholder`,
       `replace the line in the file ${secret} in INGEST_SECRETS_DIR (default: secrets) with the signing secret of the endpoint`,
     );
   for (const { stream, requests, error: reason } of ingest?.refused_signatures ?? [])
@@ -59,7 +60,7 @@ export function* keptRejects({ rejects }: Facts): Iterable<Trouble> {
   for (const { stream, count, error: reason } of rejects ?? []) {
     const last = reason === null ? '' : `; the last: ${reason.slice(0, REASON_CHARS_MAX)}`;
     const cure = `read them with tidemark documents ${quoted(stream)}, and erase that stream when they are dealt with`;
-    yield warning(`${stream} has ${count ?? 'some'} rejected records of a sender${last}`, cure);
+    yield warning(`${stream} has ${counted(count ?? 'some', 'rejected record')} of a sender${last}`, cure);
   }
 }
 
@@ -76,7 +77,7 @@ export function* differentDuplicates({ different_duplicates: count }: Facts): It
 export function* rejectedRecords({ rejected_records: count }: Facts): Iterable<Trouble> {
   if (Number(count) > 0)
     yield note(
-      `ingest has rejected ${count} records since it started`,
+      `ingest has rejected ${counted(count ?? 0, 'record')} since it started`,
       'its responses give the reasons, and tidemark_ingest_records_total the tables',
     );
 }

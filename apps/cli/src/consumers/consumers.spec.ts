@@ -32,7 +32,7 @@ test('the list goes on after an empty page, keeps every digit, and escapes a rea
   );
   expect(stdout).toBe(
     `a/b  crm  webhook  cursor ${LARGE} since T  lag 0  no holder  1 parked  attempt 2 failed at F: status 500\\u001b[2J\n` +
-      '1 consumers and webhooks\n',
+      '1 consumer or webhook\n',
   );
   expect((await consumers('show a/b crm', json(CRM))).stdout).toContain(
     `parked   ${LARGE}: the ops after 1 got status 422 at P, as msg_1; a retry is waiting\n`,

@@ -76,7 +76,7 @@ const withJson = (body: string) => ({ body, headers: { 'content-type': 'applicat
 
 async function list(call: Call): Promise<void> {
   const all = targetOf(call).api('relay').list<ConsumerStatus>('/v1/consumers', 'consumers');
-  await sayEach(all, { json: call.json, plural: 'consumers and webhooks' }, lineOf);
+  await sayEach(all, { json: call.json, noun: 'consumer or webhook', plural: 'consumers and webhooks' }, lineOf);
 }
 
 function lineOf(consumer: Consumer): string {

@@ -25,7 +25,7 @@ function lettersOf(call: Call) {
 function list(call: Call): Promise<void> {
   return sayEach(
     lettersOf(call).all(),
-    { json: call.json, plural: 'dead letters' },
+    { json: call.json, noun: 'dead letter' },
     ({ id, parked_at, table, bytes, reason }) => `${id}  ${parked_at}  ${table}  ${bytes} bytes  ${reason}`,
   );
 }

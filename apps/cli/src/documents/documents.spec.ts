@@ -37,7 +37,7 @@ const RIDE = document('R-1', '{"fare":1.10}');
 describe('documents', () => {
   test('shows columns in a terminal or on request, and keeps the lines of pipes and of --json', async () => {
     const routes = { '/documents/rides': page([RIDE]) };
-    const table = { code: 0, stdout: 'id   fare\nR-1  1.10\n', stderr: '1 documents\n' };
+    const table = { code: 0, stdout: 'id   fare\nR-1  1.10\n', stderr: '1 document\n' };
     expect(await tidemark('documents 0.rides', routes, { terminal: true })).toEqual(table);
     expect(await tidemark('documents 0.rides --columns', routes)).toEqual(table);
     expect((await tidemark('documents 0.rides', routes)).stdout).toBe('R-1  {"body":{"fare":1.10}}\n');
@@ -130,7 +130,7 @@ describe('documents', () => {
   test('names the watermark of an export, and says if its pages are from different seqs', async () => {
     const stderrOf = async (last: HttpResponse) =>
       (await tidemark('documents 0.rides --csv', { '/rides': [page([RIDE], 'R-1'), last] })).stderr;
-    expect(await stderrOf(page([]))).toMatch(/^1 documents\nfolded through seq 7; .* only included with --wait\n$/);
+    expect(await stderrOf(page([]))).toMatch(/^1 document\nfolded through seq 7; .* only included with --wait\n$/);
     expect(await stderrOf(body({ documents: [], next: null, folded_through: 9 }))).toContain('from seq 7 to 9');
     const ahead = '{"id":"z","fields":{"body":{}},"versions":{"body":{"seq":8}}}';
     expect(await stderrOf(page([ahead]))).toContain('from seq 7 to 8');

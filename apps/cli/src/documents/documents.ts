@@ -1,4 +1,5 @@
 import { highest, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
+import { counted } from '@tidemark/kernel/counted';
 import { type Api, segment } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
@@ -185,7 +186,7 @@ class Listing {
     const isEmpty = this.count === 0;
     const ofKind = isEmpty && args.length === 2 ? ` of the kind ${this.#source.kind}` : '';
     const rest = this.#after === null ? '' : `; continue with --after ${this.#after}`;
-    if (!json) complain(`${this.count} documents${ofKind}${rest}`);
+    if (!json) complain(`${counted(this.count, 'document')}${ofKind}${rest}`);
     if (isExport(this.#call)) this.#doubts.sayWatermark(this.#foldedThrough ?? 0n, this.#isSplit);
     if (!this.#isSplit && (isExport(this.#call) || this.#pageCount > 1))
       this.#doubts.sayMoved(this.#foldedThrough ?? 0n, this.#lastSeq);

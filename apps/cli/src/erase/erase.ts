@@ -1,3 +1,4 @@
+import { counted } from '@tidemark/kernel/counted';
 import { rejectsTable } from '@tidemark/tables';
 import { parseStreamName, streamName } from '@tidemark/wire';
 import type { Call, Command } from '../kit/command.ts';
@@ -135,8 +136,6 @@ function describe(holders: Holders, { stream, ops, deadLetters, machines, kinds,
   if (holders.fold !== null) parts.push(`documents and totals (${kinds.join(', ') || 'none'})`, 'parked ops');
   return [...parts, `the presence of ${counted(machines, 'machine')}`].join(', ');
 }
-
-const counted = (count: number | bigint, noun: string): string => `${count} ${noun}${Number(count) === 1 ? '' : 's'}`;
 
 /** Names each part when it is gone. A failure names all that are left. */
 async function eraseAll({ json }: Call, holders: Holders, found: Found, report: Progress): Promise<void> {

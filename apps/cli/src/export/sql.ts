@@ -1,4 +1,5 @@
 import type { Archive } from '@tidemark/archive';
+import { counted } from '@tidemark/kernel/counted';
 import { type JsonValue, parsePartitionName, parseStreamName, quoteJson, writeJson } from '@tidemark/wire';
 import type { Call, Command } from '../kit/command.ts';
 import { complain, EXIT, flush, Problem, sayAll, sayRaw, usage, withProgress } from '../kit/terminal.ts';
@@ -91,5 +92,5 @@ async function print({ json, flags }: Call, result: Result): Promise<void> {
     if (!(await flush())) return;
     count += rows.length;
   }
-  if (!json) complain(`${count} rows`);
+  if (!json) complain(counted(count, 'row'));
 }

@@ -84,7 +84,7 @@ function streams(call: Call): Promise<void> {
 function holes(call: Call): Promise<void> {
   return sayEach(
     workerOf(call).list<StreamHoles>('/v1/fold/holes', 'streams'),
-    { json: call.json, plural: 'streams with holes', none: 'no holes' },
+    { json: call.json, noun: 'stream with holes', plural: 'streams with holes', none: 'no holes' },
     (one) => `${one.stream}  folded through ${one.folded_through}  ${one.holes.map(holeText).join(', ')}`,
   );
 }
@@ -102,7 +102,7 @@ function parked(call: Call): Promise<void> {
   if (stream === undefined) throw usage('parked: give a stream');
   return sayEach(
     parkedOf(workerOf(call), stream),
-    { json: call.json, plural: 'parked ops' },
+    { json: call.json, noun: 'parked op' },
     (op) => `${placeOf(op)}  ${op.parked_at}  ${op.op_id ?? '-'}  tried ${op.attempts}  ${op.reason}`,
   );
 }

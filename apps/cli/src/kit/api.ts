@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
+import { counted } from '@tidemark/kernel/counted';
 import type { ConnectOptions, ServiceError } from '@tidemark/libs-client';
 import { partitionNames } from '@tidemark/wire/partitions';
 import type { Parsed, StreamEnds } from '@tidemark/wire/responses';
@@ -189,10 +190,17 @@ export function segment(name: string): string {
 
 export const streamRoute = (stream: string): string => `/v1/streams/${segment(stream)}`;
 
-/** Prints each item as JSON or as its line. Without JSON it also prints their count, if `plural` is given. */
+interface ListOptions {
+  readonly json: boolean;
+  readonly noun?: string;
+  readonly plural?: string;
+  readonly none?: string;
+}
+
+/** Prints each item as JSON or as its line. Without JSON it also prints their count, if `noun` is given. */
 export async function sayEach<Item extends object>(
   items: AsyncIterable<Item>,
-  { json, plural, none = `no ${plural}` }: { json: boolean; plural?: string; none?: string },
+  { json, noun, plural = `${noun}s`, none = `no ${plural}` }: ListOptions,
   lineOf: (item: Item) => string,
 ): Promise<void> {
   let count = 0;
@@ -201,7 +209,7 @@ export async function sayEach<Item extends object>(
     else say(lineOf(item));
     if (++count % PAGE === 0 && !(await flush())) return;
   }
-  if (!json && plural !== undefined) say(count === 0 ? none : `${count} ${plural}`);
+  if (!json && noun !== undefined) say(count === 0 ? none : counted(count, noun, plural));
 }
 
 /**

@@ -77,7 +77,7 @@ async function readers(call: Call): Promise<void> {
   const { folds } = await api.request<HeldStreams>('GET', `${READERS}&limit=1`);
   if (json) sayJson({ folds });
   else say(`registered folds: ${folds.join(', ') || 'none'}`);
-  await sayEach(api.list<HeldStream>(READERS, 'streams'), { json, plural: 'streams' }, (held) => {
+  await sayEach(api.list<HeldStream>(READERS, 'streams'), { json, noun: 'stream' }, (held) => {
     const holds = held.readers.map(
       ({ kind, name, through, until }) => `${kind} ${name} above ${through}${until ? ` until ${until}` : ''}`,
     );

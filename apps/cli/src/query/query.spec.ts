@@ -138,7 +138,7 @@ describe('QRY-5: --wait', () => {
   test("names the table's dead letters", async () => {
     const letters = json('{"dead_letters":[{"id":7,"table":"calls"},{"id":8,"table":"other"}],"next":null}');
     const { stderr } = await query('--wait --json', { ...healthy(), '/dead-letters/0': [letters] });
-    expect(stderr).toContain('warning: 1 dead letters of calls are not included (7)');
+    expect(stderr).toContain('warning: 1 dead letter of calls is not included (7)');
   });
 
   test.each<[what: string, routes: Routes, code: number, reason: RegExp]>([

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Concerns } from '@tidemark/fold/concerns';
+import { counted } from '@tidemark/kernel/counted';
 import { JsonNumber, JsonObject, QUERY_PARAMETERS, parsePartitionName, streamName, writeJson } from '@tidemark/wire';
 import type { QueryResponse, QueryWarning, Watermark } from '@tidemark/wire/responses';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
@@ -193,7 +194,7 @@ async function printResult(call: Call, { rows, body: { columns, more } }: Result
   if (rows.length > 0) print(call, rows);
   else if (columns && call.flags.has('csv')) sayRaw([columns.map(csvCell).join()], '\r\n');
   await flush();
-  if (more || !call.json) complain(`${rows.length} rows${more ? '; --limit left out more' : ''}`);
+  if (more || !call.json) complain(`${counted(rows.length, 'row')}${more ? '; --limit left out more' : ''}`);
   if (rows.every(hasNoEvents) && call.values['arrived-to'] && !call.values['arrived-from'])
     complain('--arrived-to excludes events that were sent or imported after it, whatever their event time');
 }

@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { counted } from '@tidemark/kernel/counted';
 import { type Condition, parseWhere, recordMeets, spellingOf } from '@tidemark/views';
 import { JsonObject, parseField, readJson, readTime, writeJson } from '@tidemark/wire';
 import { segment, streamRoute } from '../kit/api.ts';
@@ -45,7 +46,7 @@ export async function follow(call: Call, source: Source, id: string | undefined,
     if (shown.count === 0) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
     if (id === undefined && call.values.where === undefined) doubts.sayAbsent();
     await doubts.sayIncomplete(page.foldedThrough, shown.count === 0);
-    if (!call.json) complain(`${shown.count} documents; waiting for changes, Ctrl-C ends`);
+    if (!call.json) complain(`${counted(shown.count, 'document')}; waiting for changes, Ctrl-C ends`);
   }
 }
 

@@ -1,4 +1,5 @@
 import type { Concerns } from '@tidemark/fold/concerns';
+import { counted } from '@tidemark/kernel/counted';
 import { rejectsTable } from '@tidemark/tables';
 import { type QueryWarning, decodeEvent, streamName } from '@tidemark/wire';
 import type { DeadLetter, PulledOps, StreamEnds, TableIntake } from '@tidemark/wire/responses';
@@ -62,7 +63,8 @@ async function findDeadLetters({ relay, tenant, table, concerns, report }: Searc
     if (concerns.includes(arrivedMs, record)) ids.push(String(letter.id));
   }
   if (ids.length === 0) return [];
-  const what = `${ids.length} dead letters of ${table} are not included (${someOf(ids)})`;
+  const verb = ids.length === 1 ? 'is' : 'are';
+  const what = `${counted(ids.length, 'dead letter')} of ${table} ${verb} not included (${someOf(ids)})`;
   const unknown = isDenied ? ', and only a token with admin on the tenant can read whose they are' : '';
   const fix = `a replay can change this result; see tidemark dlq list --tenant ${tenant}, and replay or drop them`;
   return [{ cause: 'dead-letters', count: BigInt(ids.length), message: `${what}${unknown}: ${fix}` }];
@@ -104,7 +106,8 @@ async function findRejects(search: Search): Promise<QueryWarning[]> {
   const when = others > 0n ? `, but only when its ${others} other rejects are dealt with too` : '';
   const fix = `clear them with tidemark erase ${stream}${when}`;
   if (count > 0n) {
-    const what = `${count} rejected records of ${table} are not included (the last: ${shortened(lastError)})`;
+    const subject = counted(count, `rejected record of ${table} is`, `rejected records of ${table} are`);
+    const what = `${subject} not included (the last: ${shortened(lastError)})`;
     const message = `${what}: see tidemark documents ${stream}, send them again, and ${fix}`;
     warnings.push({ cause: 'rejects', count, message });
   }

@@ -31,6 +31,9 @@ import { forgottenIdsWarning } from './forgotten-ids.ts';
 /** No service runs yet, so `verify` need not spare the stores. */
 const VERIFY_MIB_PER_SEC = '100000';
 const SAMPLED_MARKS = 100;
+const NEXT_FOR_PRODUCTION = 'start the services, then post again what was sent after the backup';
+/** `--leave-archive` also serves a real restore whose archive is out of reach. */
+const NEXT_FOR_COPY = 'a drill needs no resending; otherwise start the services, and resend the newer events';
 
 export async function restoreAll(call: Call): Promise<number> {
   const { args, flags, json } = call;
@@ -60,8 +63,9 @@ export async function restoreAll(call: Call): Promise<number> {
   const verifying = { ...call, args: [], flags: new Set([...flags, 'restored']), values: { rate: VERIFY_MIB_PER_SEC } };
   const code = (await verify(verifying)) || (isClean ? EXIT.ok : EXIT.failed);
   if (!flags.has('leave-archive')) remindOfIds(settings);
+  const next = flags.has('leave-archive') ? NEXT_FOR_COPY : NEXT_FOR_PRODUCTION;
   if (code !== EXIT.ok) complain('restored, but review the lines above before you start the services');
-  else if (!json) say('restored and verified: start the services, then post again what was sent after the backup');
+  else if (!json) say(`restored and verified: ${next}`);
   return code;
 }
 

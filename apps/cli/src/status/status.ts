@@ -1,3 +1,4 @@
+import { counted } from '@tidemark/kernel/counted';
 import { parsePartitionName } from '@tidemark/wire';
 import { ALL_SERVICES, SERVICES } from '../kit/addresses.ts';
 import { type Command, wholeOption } from '../kit/command.ts';
@@ -100,5 +101,5 @@ function show(found: Survey, rowsMax: number): void {
   if (lines.length > 0) ['', ...lines].forEach(say);
   if (findings.length > rowsMax) say(`... and ${findings.length - rowsMax} more (--rows)`);
   const warnings = findings.filter(({ level }) => level !== 'note').length;
-  if (warnings > 0) say(`${warnings} warnings: run tidemark doctor`);
+  if (warnings > 0) say(`${counted(warnings, 'warning')}: run tidemark doctor`);
 }

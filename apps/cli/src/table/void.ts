@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { counted } from '@tidemark/kernel/counted';
 import type { TotalRule, VoidRule } from '@tidemark/tables';
 import { parseArrival } from '@tidemark/tables/files';
 import { parseWhere, placeOf } from '@tidemark/views';
@@ -120,7 +121,7 @@ async function planEntry(job: Job): Promise<Change> {
   if (rules.length === 1) complain('Upgrade all services first: version 0.3.0 refuses a tenant with voided events.');
   if (!call.flags.has('yes')) await confirmByTyping(place.table);
   await assertRecountable(job);
-  const summary = `entry ${rules.length} voids ${matches.count} events`;
+  const summary = `entry ${rules.length} voids ${counted(matches.count, 'event')}`;
   return { after, summary, result: { entry: rules.length, ...entry, events: matches.count } };
 }
 

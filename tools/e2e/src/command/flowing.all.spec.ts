@@ -20,7 +20,7 @@ test('status and doctor name webhooks that get neither in nor out, and are clean
     site.write('tables/0/tables/hooks.json', { sender: { format: 'github', secret: 'hooks' } });
     await Promise.all([relay.listening(), site.start('ingest', 'fold-worker')]);
     for (const secret of [SECRET, 'wrong', 'wrong', 'wrong']) await deliver(secret);
-    const named = /0\.hooks has refused its last 3.*crm of 0\.hooks has 1 ops waiting.* 500/s;
+    const named = /0\.hooks has refused its last 3.*crm of 0\.hooks has 1 op waiting.* 500/s;
     await eventually(async () => expect((await tidemark('status')).stdout).toMatch(named));
     expect(await tidemark('doctor', '--strict')).toMatchObject({ code: 1, stdout: expect.stringMatching(named) });
 

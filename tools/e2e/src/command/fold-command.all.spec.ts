@@ -108,7 +108,7 @@ test('FLD-7: a worker with a higher revision folds anew, and shows the new view 
   await startFold(2, 1);
   await until(async () => (await folded(3)).epoch === 4);
   expect(await things()).toEqual({ a: { price: 12 }, b: { price: 5 } });
-  expect((await run('parked', STREAM, '--fold', url)).stdout).toMatch(/^3 {2}.*\n1 parked ops\n$/);
+  expect((await run('parked', STREAM, '--fold', url)).stdout).toMatch(/^3 {2}.*\n1 parked op\n$/);
 }, 120_000);
 
 test('npm run fold says in one line what is wrong with its arguments, or the worker', async () => {

@@ -108,7 +108,7 @@ test('QRY-8: the monthly job bills each event once, and a reject fails only its 
   await post(`${site.urls.ingest}/v1/in/0/calls`, { id: 'r', time: '2026-04-05', customer: 'acme', price: '1,5' });
   expect(await bash('bash bill.sh 2026-04')).toMatchObject({
     code: 1,
-    stderr: expect.stringMatching(/warning: 1 rejected records of calls[^]*--accept rejects=1\n$/),
+    stderr: expect.stringMatching(/warning: 1 rejected record of calls[^]*--accept rejects=1\n$/),
   });
   expect(existsSync(fileOf('2026-04'))).toBe(false);
 

@@ -126,7 +126,7 @@ test('EXP-6: sql prints every digit, also within lists, and keeps columns of the
   );
   expect(await at.ok('sql plain', 'SELECT count(*) n FROM plain')).toMatchObject({
     stdout: 'n\n5\n',
-    stderr: '1 rows\n',
+    stderr: '1 row\n',
   });
 });
 
