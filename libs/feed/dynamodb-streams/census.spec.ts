@@ -237,6 +237,27 @@ test('FLD-4: a shard is not given up after two listings, however far apart they 
   expect([worker.heads.get('s'), worker.shards]).toEqual([1n, []]);
 });
 
+test('FLD-4: a child waits for a parent that is listed late and then omitted twice', async () => {
+  const rig = new SpecRig();
+  rig.streams.shard('other');
+  const worker = rig.start();
+  await rig.pass(2000);
+  const parent = Object.assign(rig.streams.shard('a'), { isListed: false });
+  rig.streams.append(rig.streams.shard('b', 'a'), 's', 1n);
+  const listedAtMs: number[] = [];
+  rig.dynamo.between = async ({ name }, pass) => {
+    if (name === 'DescribeTable') listedAtMs.push(rig.time.monotonic());
+    parent.isListed = listedAtMs.filter((ms) => ms - listedAtMs[0]! >= 10_000).length > 2;
+    return pass();
+  };
+  await rig.pass(60_000);
+  expect(parent.isListed).toBe(true);
+  expect(worker.heads.get('s')).toBeUndefined();
+  parent.isClosed = true;
+  await rig.pass(30_000);
+  expect(worker.heads.get('s')).toBe(1n);
+});
+
 test('FLD-4: a parent that was trimmed before anybody saw it is asked of a census, unless the fold is new', async () => {
   const rig = new SpecRig();
   rig.streams.append(rig.streams.shard('b', 'trimmed'), 's', 1n);

@@ -44,13 +44,23 @@ export interface Followed {
 
 type Rows = Map<string, LeaseRow>;
 
+/** A shard that the listings should show, and do not. */
+interface Absence {
+  readonly sinceMs: number;
+  /** The complete listings that began at least `lineageMs` later. */
+  listings: number;
+}
+
 /** Wait after a change, when more changes may follow. */
 const HURRY_MS = 1000;
 
 /** Rows of finished shards cost nothing, but a shard whose row is deleted too early is read again from the start. */
 const LONG_MS = 3_600_000;
 
-/** A listing may omit a shard, and time alone proves nothing: the worker may have been paused between two listings. */
+/**
+ * A new shard may be listed `lineageMs` late, and any listing may omit one. So a shard is gone only if this many
+ * listings lack it that began after that time.
+ */
 const AWAY_LISTINGS_MIN = 5;
 
 const NOTE_EVERY_MS = 600_000;
@@ -70,9 +80,7 @@ export class Discovery {
   readonly #parts: DiscoveryParts;
   #dueAtMs = -Infinity;
   #restMs = HURRY_MS;
-  /** The number of complete listings so far. */
-  #listings = 0;
-  #awaySince = new Map<string, { readonly ms: number; readonly listing: number }>();
+  #absences = new Map<string, Absence>();
   #isOffLogged = false;
   /** Shards that ended since the last listing. */
   readonly #ended = new Set<string>();
@@ -108,7 +116,7 @@ export class Discovery {
 
   /** Whether the shard has been missing from the listings for so long that it must be gone. */
   isGone(shardId: string): boolean {
-    return this.#isAway(shardId, this.#parts.lineageMs, AWAY_LISTINGS_MIN);
+    return (this.#absences.get(shardId)?.listings ?? 0) >= AWAY_LISTINGS_MIN;
   }
 
   /** Lists the shards when it is time, and updates the rows. Returns whether it did. */
@@ -130,8 +138,9 @@ export class Discovery {
     // Another worker may know a newer stream than this answer shows.
     const label = isNew ? newest.label : control.label;
     const arn = newest.arn.slice(0, newest.arn.length - newest.label.length) + label;
+    const beganAtMs = clock.monotonic();
     const listing = await this.#list(arn, newest);
-    this.#listings++;
+    this.#countListing(beganAtMs);
     const isReady = await this.#update(rows, label, listing, isNew);
     if (isNew && !(isReady && (await this.#parts.censuses.begin(rows, opsTable, label)))) return false;
     // A census covers shards that still wait for a parent when they are found.
@@ -185,7 +194,7 @@ export class Discovery {
       listing,
       shards,
       (id) => this.isGone(id),
-      (id) => this.#isAway(id, LONG_MS),
+      (id) => this.#isLongAway(id),
     );
     if (orphans.length > 0 && !isNew) await censuses.request(`the parent of shard ${orphans[0]} was trimmed unread`);
     // They may have lost records that were trimmed already; their parents' ends do not show that.
@@ -218,8 +227,13 @@ export class Discovery {
 
   /** Notes since when these have been missing from the listings. */
   #watch(missing: readonly string[], nowMs: number): void {
-    const now = { ms: nowMs, listing: this.#listings };
-    this.#awaySince = new Map(missing.map((id) => [id, this.#awaySince.get(id) ?? now]));
+    this.#absences = new Map(missing.map((id) => [id, this.#absences.get(id) ?? { sinceMs: nowMs, listings: 0 }]));
+  }
+
+  #countListing(beganAtMs: number): void {
+    for (const absence of this.#absences.values()) {
+      if (beganAtMs - absence.sinceMs >= this.#parts.lineageMs) absence.listings++;
+    }
   }
 
   async #forgetOlder(rows: Rows, label: string): Promise<void> {
@@ -235,10 +249,9 @@ export class Discovery {
     });
   }
 
-  #isAway(id: string, ms: number, listings: number = 1): boolean {
-    const since = this.#awaySince.get(id);
-    if (since === undefined) return false;
-    return this.#parts.clock.monotonic() - since.ms >= ms && this.#listings - since.listing + 1 >= listings;
+  #isLongAway(id: string): boolean {
+    const absence = this.#absences.get(id);
+    return absence !== undefined && this.#parts.clock.monotonic() - absence.sinceMs >= LONG_MS;
   }
 }
 

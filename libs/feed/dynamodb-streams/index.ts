@@ -79,7 +79,7 @@ export interface DynamodbStreamsFeedOptions extends Runtime {
   readonly pollMsMax?: number;
   /** How often the shards are listed. They are also listed when one has ended. Default 30,000. */
   readonly discoveryMs?: number;
-  /** An unknown parent that is missing from the listings for this long counts as trimmed. Default 10,000. */
+  /** How late a new shard may appear in the listings. Default 10,000. */
   readonly lineageMs?: number;
   /** Shortest time between two checkpoints of a shard. A newer one is stored with the next renewal. Default 1000. */
   readonly checkpointMs?: number;

@@ -8,7 +8,7 @@ const HANG_MS = 600_000;
 /** Seeds that once failed belong here. */
 const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-totals': [1, 2, 3, 413, 976],
-  'fold-totals-late': [1, 15, 26],
+  'fold-totals-late': [1, 15, 26, 567],
 };
 const MUTANT_SEEDS_MAX = 40;
 
