@@ -4,6 +4,7 @@ import path from 'node:path';
 import { anOp } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import {
+  type Match,
   callsOf,
   cancel,
   delay,
@@ -32,6 +33,21 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const writes = callsOf('TransactWriteItems');
 const reads = callsOf('Query', 'GetItem', 'TransactGetItems');
+
+/** Longer than all attempts of a read take. */
+const RETRIES_MS = 5000;
+
+/** Other readers advance the count of `every`, so without this it can match each attempt of one read. */
+function exceptRetries(match: Match): Match {
+  const matchedAtMs = new Map<string, number>();
+  return (call) => {
+    const body = JSON.stringify(call.body);
+    const mayBeRetry = performance.now() - (matchedAtMs.get(body) ?? -Infinity) < RETRIES_MS;
+    if (mayBeRetry || !match(call)) return false;
+    matchedAtMs.set(body, performance.now());
+    return true;
+  };
+}
 
 onDynamodb(
   'a transaction that nobody answers for five seconds is sent again while the first still runs, and is stored once',
@@ -72,12 +88,12 @@ for (const opsMax of ['49', '1'])
         const proxy = await startFaultProxy(endpoint);
         try {
           if (tokens === 'ignored') proxy.add(forgetTokens());
-          // Rates that no call meets three times in a row, after which the SDK gives up.
           proxy.add(loseResponse(every(23, writes)));
           proxy.add(cancel(every(11, writes), ['TransactionConflict']));
           proxy.add(throttle(every(29, writes)));
-          proxy.add(throttle(every(31, reads)));
-          proxy.add(loseResponse(every(37, reads)));
+          // A read has three attempts, and each of these rules fails at most one of them.
+          proxy.add(throttle(exceptRetries(every(31, reads))));
+          proxy.add(loseResponse(exceptRetries(every(37, reads))));
           proxy.add(delay(5, every(3, writes)));
           await runSharingSuite({
             ...(await dynamodbEnv(endpoint, proxy.endpoint)),

@@ -70,6 +70,7 @@ async function pullIds(relay: RelayProcess, stream: string, limit = 500, from = 
 
 async function pullPage(relay: RelayProcess, stream: string, limit: number, since: bigint) {
   const answer = await fetch(`${relay.url}/streams/${stream}/ops?since=${since}&limit=${limit}`);
+  if (answer.status !== 200) throw new Error(`${answer.status} ${await answer.text()}`);
   const { ops, next } = decodePage(new Uint8Array(await answer.arrayBuffer()));
   return { ids: ops.map(({ opId }) => opId), next };
 }
