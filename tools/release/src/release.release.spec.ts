@@ -129,6 +129,7 @@ test('a process that a step leaves behind does not hold up the run', async () =>
 
 test('only test:release sets CI, and its command to repeat a step keeps the cluster', async () => {
   sh('mkdir -p libs tools/sim; touch libs/a.long.spec.ts libs/a.release.spec.ts tools/sim/a.long.spec.ts');
+  sh('mkdir -p tools/e2e/src/model; touch tools/e2e/src/model/a.long.spec.ts');
   writeFileSync(`${folder}/npm`, '#!/bin/sh\ntest -z "$CI"', { mode: 0o755 });
   const stop = new AbortController().signal;
   const terminal = { root, env: { PATH: folder }, stop, say: (line: string) => lines.push(line) };
