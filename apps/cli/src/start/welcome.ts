@@ -4,21 +4,30 @@ import { CONSOLE, type Listener, localUrl, SERVICES } from '../kit/addresses.ts'
 import type { Call } from '../kit/command.ts';
 import { ENV_FILE } from '../config.ts';
 import { quoted } from '@tidemark/wire/checks';
-import { sayAll, sayJson, sayTable } from '../kit/terminal.ts';
+import { complain, messageOf, say, sayAll, sayJson, sayTable } from '../kit/terminal.ts';
 
 interface Table {
   readonly tenant: string;
   readonly name: string;
-  /** What to read if the table has no documents. */
-  readonly total?: string | undefined;
+  readonly hasDocuments: boolean;
+  readonly firstTotal?: string | undefined;
   /** True if the table is like the default table of services without a folder, so that the example event fits it. */
   readonly takesHello: boolean;
 }
 
+const DEFAULT_TABLE: Table = { tenant: '0', name: 'events', hasDocuments: true, takesHello: true };
 const TABLES_SHOWN = 10;
 
-/** What `start` prints when the services are ready. */
-export async function welcome(
+/** What `start` prints when the services are ready. It never rejects, because that would stop the services. */
+export async function welcome(call: Call, env: NodeJS.ProcessEnv, services: readonly Listener[]): Promise<void> {
+  try {
+    await printWelcome(call, env, services);
+  } catch (error) {
+    complain(`the services are running, but their summary is incomplete: ${messageOf(error)}; run tidemark doctor`);
+  }
+}
+
+async function printWelcome(
   { json, host }: Call,
   env: NodeJS.ProcessEnv,
   services: readonly Listener[],
@@ -31,7 +40,9 @@ export async function welcome(
     const files = { reducers, tables: folder, env_file: host.envFile ? ENV_FILE : null };
     return sayJson({ pid: process.pid, urls: Object.fromEntries(urls), data, logs: `${data}/logs`, ...files });
   }
-  const tables = folder === null ? [{ tenant: '0', name: 'events', takesHello: true }] : await tablesIn(folder);
+  sayTable(urls);
+  say(`data in ${data}, logs in ${data}/logs; Ctrl-C stops`);
+  const tables = folder === null ? [DEFAULT_TABLE] : await tablesIn(folder);
   const streams = tables.slice(0, TABLES_SHOWN).map(({ tenant, name }) => streamName(tenant, name));
   const listed = `${streams.join(', ') || 'none'}${tables.length > TABLES_SHOWN ? ', ...' : ''}`;
   const command = host.isScript ? 'npx tidemark' : 'tidemark';
@@ -39,9 +50,7 @@ export async function welcome(
   const examples = tables.some(({ takesHello }) => takesHello)
     ? helloLines(env, tokenCommand)
     : tableLines(command, tables);
-  sayTable(urls);
   sayAll([
-    `data in ${data}, logs in ${data}/logs; Ctrl-C stops`,
     folder === null
       ? `one table, events; for more: ${command} table add NAME`
       : `tables in ${folder}, where changes need no restart: ${listed}`,
@@ -60,19 +69,27 @@ async function tablesIn(folder: string): Promise<Table[]> {
     return [...(parsed.kind === 'good' ? parsed.settings.tables.values() : [])].map((table) => {
       const { name, idField, entity, retentionMs, written, fold } = table;
       const isPlain = idField.text === 'event_id' && entity === null && retentionMs === 0 && written.schema === 'null';
-      const total = fold.documents === false ? fold.totals[0]!.name : undefined;
-      return { tenant, name, total, takesHello: tenant === '0' && name === 'events' && isPlain && !total };
+      const hasDocuments = fold.documents !== false;
+      const takesHello = tenant === '0' && name === 'events' && isPlain && hasDocuments;
+      return { tenant, name, hasDocuments, firstTotal: fold.totals[0]?.name, takesHello };
     });
   });
 }
 
 function tableLines(command: string, [first]: readonly Table[]): string[] {
   if (first === undefined) return [`${command} table add NAME --from FILE`, `${command} doctor`];
-  const { tenant, name, total } = first;
+  const { tenant, name } = first;
   return [
     `${command} ingest FILE --table ${quoted(name)}${tenant === '0' ? '' : ` --tenant ${tenant}`} --wait`,
-    `${command} documents ${quoted(streamName(tenant, name))}${total ? ` ${total}` : ''}`,
+    `${command} ${readArguments(first)}`,
   ];
+}
+
+/** Returns the arguments that show a table's events: its documents, else a total, else its ops. */
+function readArguments({ tenant, name, hasDocuments, firstTotal }: Table): string {
+  const stream = quoted(streamName(tenant, name));
+  if (hasDocuments) return `documents ${stream}`;
+  return firstTotal === undefined ? `pull ${stream} --limit 10` : `documents ${stream} ${firstTotal}`;
 }
 
 /**
