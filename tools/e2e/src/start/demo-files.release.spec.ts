@@ -73,3 +73,12 @@ test('ING-11: a truncated line fails alone and is named; the others are taken, a
     '{"event_id":"c","n":9007199254740993}',
   ]);
 });
+
+test('the sample counts as duplicates in stores that have an older sample with the same ids', async () => {
+  const file = path.join(site.folder, 'older.json');
+  writeFileSync(file, JSON.stringify(Array.from({ length: 1000 }, (_, at) => ({ event_id: `order-${at + 1}` }))));
+  await start('--demo', file).ended;
+  const { code, stdout } = await start('--demo', '--json').ended;
+  expect(code).toBe(0);
+  expect(JSON.parse(stdout)).toMatchObject({ accepted: 0, duplicates: 2000, failed: 0, failures: [] });
+});
