@@ -2,6 +2,7 @@ import { checkFlow, type Facts, mayNameTable, type StreamFacts } from '@tidemark
 import type { FoldedStream, StreamGaps, TablesReport } from '@tidemark/wire/responses';
 import { get, list, type List, type Page, whole } from './api.ts';
 import { CONSUMERS } from './consumers.tsx';
+import { FlawedEvents } from './flawed-events.tsx';
 import { type Loading, paced, useLoad } from './state.ts';
 import type { StreamRow } from './summary.ts';
 import { Text } from './widgets.tsx';
@@ -18,7 +19,7 @@ const EVERY_MS = 10_000;
 const TOTALS = list<StreamGaps>('fold-worker', '/v1/fold/totals', 'streams', 'stream');
 const STREAMS = list<FoldedStream>('fold-worker', '/v1/fold/streams', 'streams', 'stream');
 
-/** The findings of `tidemark status` and `doctor`. Rejects have their own notice. */
+/** The findings of `tidemark status` and `doctor`. Rejects and flawed events have their own notices. */
 export function Findings({ foremost, ...known }: Known) {
   const ingest = useLoad(() => get<TablesReport>('ingest', '/v1/table-files'), '', EVERY_MS);
   const fold = useLoad(() => get<TablesReport>('fold-worker', '/v1/table-files'), '', EVERY_MS);
@@ -32,7 +33,7 @@ export function Findings({ foremost, ...known }: Known) {
     table_files: { ingest: ingest.value ?? null, fold: fold.value ?? null },
     rejects: null,
     streams: Array.from(rows.values(), factsOf),
-    total_gaps: totals.value?.items ?? null,
+    total_gaps: totals.value?.items.map((table) => ({ ...table, gaps: null })) ?? null,
     consumers: consumers.value?.items ?? null,
   });
   const lines = (areNotes: boolean) =>
@@ -44,6 +45,7 @@ export function Findings({ foremost, ...known }: Known) {
   return (
     <>
       <Lines label="Problems" tone="warn" lines={lines(false)} />
+      <FlawedEvents tables={totals.value?.items ?? []} />
       <Lines label="Notes" tone="" lines={[...lines(true), ...unchecked]} />
     </>
   );

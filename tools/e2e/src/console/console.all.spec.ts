@@ -270,6 +270,12 @@ browserTest('every view shows hostile strings as text, and fits into 400 px', as
     ['', '.pair ~ .card td', HOSTILE],
     ['', '[aria-label=Problems]', 'parked batches, which its receiver refused'],
     ['', '[aria-label=Problems]', '3 parked ops'],
+    [
+      '',
+      '[aria-label="Flawed events"] li:only-child:has([href="#/tables/0/rides"])',
+      '0.rides: at least 2 events (tip)',
+    ],
+    ['', 'main:not(:has([aria-label=Notes]:has-text("overlook")))', 'Totals may overlook'],
     ['queues', 'td', 'GiB'],
     ['streams?q=script', 'td', HOSTILE],
     [`streams/${ODD}/ops`, 'code', `${HOSTILE}\\u202e`],
