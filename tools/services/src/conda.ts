@@ -10,6 +10,7 @@ const PACKAGES = {
   helm: 'kubernetes-helm=4.2.0',
   'kube-apiserver': 'kubernetes-server=1.34.3',
   kubectl: 'kubernetes-client=1.34.3',
+  python3: 'python=3.12.15',
   'redis-server': 'redis-server=8.8',
   terraform: 'terraform=1.15',
   weed: 'seaweedfs=4.18',

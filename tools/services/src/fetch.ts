@@ -33,7 +33,7 @@ const NEEDED: Readonly<Record<GateStep, Fetches>> = {
     promtool: (env) => prometheusProgram('promtool', env),
     etcd: etcdProgram,
     chromium: chromiumProgram,
-    ...ofConda('helm', 'kubectl', 'kube-apiserver', 'weed', 'actionlint'),
+    ...ofConda('helm', 'kubectl', 'kube-apiserver', 'weed', 'actionlint', 'python3'),
   },
 };
 
