@@ -27,7 +27,8 @@ export interface Archive {
   /** Null if there is no such file. Throws {@link ColdFile}. */
   get(name: string): Promise<Buffer | null>;
   /**
-   * The names within the folder, sorted. What an interrupted `put` left is listed as the name of its file and a suffix.
+   * The names within the folder, or at the top for `.`, sorted. What an interrupted `put` left is listed as the name of
+   * its file and a suffix.
    */
   files(folder: string): Promise<string[]>;
   /** Returns the names of the folders, sorted. */

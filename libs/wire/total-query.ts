@@ -65,6 +65,8 @@ export interface QueryWarning<Exact = bigint> {
   readonly message: string;
   readonly cause?: WarningCause;
   readonly count?: Exact;
+  /** The field of the events that it is about, as the table file spells it. */
+  readonly field?: string;
 }
 
 /** What decides whether a record outside the log, such as a reject, concerns a query. Times are UTC. */

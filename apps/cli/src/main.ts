@@ -17,6 +17,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command | Group>>> = {
   tail: async () => (await import('./ops/ops.ts')).tail,
   documents: async () => (await import('./documents/documents.ts')).documents,
   query: async () => (await import('./query/query.ts')).query,
+  invoice: async () => (await import('./invoice/invoice.ts')).invoice,
   export: async () => (await import('./export/export.ts')).exportTable,
   sql: async () => (await import('./export/sql.ts')).sql,
   erase: async () => (await import('./erase/erase.ts')).erase,

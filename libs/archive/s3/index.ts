@@ -97,7 +97,8 @@ class S3Archive implements Archive {
   }
 
   async files(folder: string): Promise<string[]> {
-    return (await this.#list(`${folder}/`)).filter((name) => /[^/]$/.test(name)).sort();
+    const names = await this.#list(folder === '.' ? '' : `${folder}/`);
+    return names.filter((name) => /[^/]$/.test(name)).sort();
   }
 
   async folders(): Promise<string[]> {

@@ -29,6 +29,7 @@ export const archiveConformance: readonly ConformanceCase<Archive>[] = [
       for (const name of ['ab/3', 'a/2', 'a/1', 'top']) await archive.put(name, BYTES);
       equal((await archive.folders()).join(), 'a,ab');
       equal((await archive.files('a')).join(), '1,2');
+      equal((await archive.files('.')).join(), 'top');
       equal((await archive.files('none')).length, 0);
     },
   },

@@ -31,6 +31,7 @@ export class MemoryArchive implements Archive {
   }
 
   async files(folder: string): Promise<string[]> {
+    if (folder === '.') return [...this.stored.keys()].filter((name) => !name.includes('/')).sort();
     const inside = [...this.stored.keys()].filter((name) => name.startsWith(`${folder}/`));
     return inside.map((name) => name.slice(folder.length + 1)).sort();
   }

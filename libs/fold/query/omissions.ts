@@ -32,10 +32,11 @@ export async function findOmissions(
   const inFile = await totals.ruleInFile(table.stream, total.rule.name);
   for (const at of customerFields(total, inFile?.own)) {
     const count = await countUngrouped(views, table, scan, at, pause);
-    const what = `${named(total.by[at]!.field!.text)} is missing or empty in ${eventsText(count)} of this range`;
+    const field = total.by[at]!.field!.text;
+    const what = `${named(field)} is missing or empty in ${eventsText(count)} of this range`;
     const fix = 'send such events again with that field and a new id';
     const message = `${what}, which may belong to any of its groups: ${fix}`;
-    if (count > 0n) warnings.push({ cause: 'ungrouped', count, message });
+    if (count > 0n) warnings.push({ cause: 'ungrouped', count, field, message });
   }
   return scan.nearMiss === null ? warnings : [...warnings, scan.nearMiss];
 }

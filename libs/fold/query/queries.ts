@@ -142,9 +142,9 @@ export class Queries {
   }
 }
 
-function warningText({ cause, count, message }: QueryWarning): string {
+function warningText({ cause, count, field, message }: QueryWarning): string {
   const extent = cause === undefined ? '' : `"cause":"${cause}","count":${count},`;
-  return `{${extent}"message":${JSON.stringify(message)}}`;
+  return `{${extent}${JSON.stringify({ field, message }).slice(1)}`;
 }
 
 /** It is the same for a total that does not exist, so that a customer cannot find out names. */

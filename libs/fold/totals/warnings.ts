@@ -80,10 +80,10 @@ export function messagesOf(warnings: readonly QueryWarning[]): string[] {
 export function figureWarnings(total: Total, { unreadable, missing }: Figures): QueryWarning[] {
   const warnings: QueryWarning[] = [];
   for (const [field, count] of unreadable ?? [])
-    warnings.push({ cause: 'unreadable', count, message: unreadableText(total, field, count) });
+    warnings.push({ cause: 'unreadable', count, field, message: unreadableText(total, field, count) });
   for (const [field, count] of missing ?? []) {
     const message = `in ${eventsText(count)} ${named(field)} is missing, and adds nothing`;
-    if (total.rule.sum.some(({ text }) => text === field)) warnings.push({ cause: 'missing', count, message });
+    if (total.rule.sum.some(({ text }) => text === field)) warnings.push({ cause: 'missing', count, field, message });
   }
   return warnings;
 }
@@ -93,6 +93,7 @@ export function tieWarnings(fields: readonly string[]): QueryWarning[] {
   return [...Map.groupBy(fields, (field) => field)].map(([field, { length }]) => ({
     cause: 'ties',
     count: BigInt(length),
+    field,
     message:
       `the latest ${named(field)} is arbitrary in ${length} of the results, because events with the same time have ` +
       'different amounts in different partitions: send the right amount again, and give such events different times',
@@ -116,7 +117,7 @@ function gapWarnings(gaps: readonly TotalGap[]): QueryWarning[] {
         ? `the total has ${eventsText(count)} without a time in ${named(field)}, which no range includes`
         : `the total's "where" left out ${eventsText(count)} only because ${named(field)} has another type, and ` +
           'their groups and arrival are not stored';
-    return { cause, count, message };
+    return { cause, count, field, message };
   });
 }
 

@@ -6,9 +6,10 @@ import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import { findTable } from '../ingest/table.ts';
 import { streamRoute } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
+import { ENDPOINT_OPTION, hasConditionalWrites } from '../kit/place.ts';
 import { complain, Problem, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 import { type Column, columnsOf, lackedBy, parseColumns, TYPES } from './columns.ts';
-import { formatCounts, warnOf, withPlace } from './files.ts';
+import { formatCounts, warnOf, withExport } from './files.ts';
 import { previewColumns } from './preview.ts';
 import type { StreamExport } from './stream-export.ts';
 
@@ -23,7 +24,7 @@ export const exportTable: Command = {
     strict: 'exit with 1 if a value became null in this run; the files are still written',
     'skip-missing': 'continue past ops that retention deleted',
     rewind: 'first remove files that disagree with the log, as after a restore; stop other exporters before',
-    'endpoint URL': 'an S3-compatible server; default TIDEMARK_ARCHIVE_ENDPOINT, or AWS',
+    ...ENDPOINT_OPTION,
     ...TENANT_OPTION,
     ...targetOptions('relay', 'ingest'),
   },
@@ -46,7 +47,7 @@ async function run(call: Call): Promise<void> {
   const { partitions = 0 } = await api.request<StreamEnds>('GET', `${streamRoute(table)}/head`);
   const streams = [table, ...partitionNames(table, partitions)];
   const { StreamExport } = await import('./stream-export.ts');
-  await withPlace(where, values.endpoint ?? process.env.TIDEMARK_ARCHIVE_ENDPOINT, (place) =>
+  await withExport(where, values.endpoint ?? process.env.TIDEMARK_ARCHIVE_ENDPOINT, (place) =>
     withProgress(async (report) => {
       const job = {
         api,
@@ -85,10 +86,8 @@ async function run(call: Call): Promise<void> {
   );
 }
 
-/** The file stays, because removing it would fail the test of another exporter. */
 async function assertConditional(place: Archive): Promise<void> {
-  const create = () => place.create('_tidemark', Buffer.from('tidemark export tests conditional writes here\n'));
-  if (!(await create()) || !(await create())) return;
+  if (await hasConditionalWrites(place)) return;
   const what = `${place.where} ignores conditional writes (If-None-Match), so events could be exported twice`;
   throw new Problem(`${what}; nothing was exported: use another server, or export to a folder and copy that`);
 }

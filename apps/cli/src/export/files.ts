@@ -1,10 +1,8 @@
 // An export has a folder for each stream. A file is named after the seq that follows the previous file, and is created
 // only if absent, so the last file is the cursor (EXP-1).
-import { pathToFileURL } from 'node:url';
 import type { Archive } from '@tidemark/archive';
-import { Fault } from '@tidemark/kernel';
-import { systemRandom as random, systemSleeper as sleeper } from '@tidemark/service-kit/system';
-import { complain, EXIT, messageOf, Problem, usage } from '../kit/terminal.ts';
+import { withPlace } from '../kit/place.ts';
+import { complain, messageOf, Problem } from '../kit/terminal.ts';
 import type { Column } from './columns.ts';
 
 export const FOOTER_KEY = 'tidemark.export.1';
@@ -34,25 +32,10 @@ export interface Footer {
 export const fileAfter = (seq: bigint): string => `${String(seq + 1n).padStart(19, '0')}.parquet`;
 export const isFinished = (name: string): boolean => /^\d{19}\.parquet$/.test(name);
 
-/** A single letter before the colon is a drive of Windows. */
-export const isUrl = (place: string): boolean => /^\w{2,}:\//.test(place);
-
-/** Opens a folder or `s3://bucket/prefix` for the work, and turns its faults into problems. */
-export async function withPlace(text: string, endpoint: string | undefined, work: (place: Archive) => Promise<void>) {
-  const { openArchive } = await import('../wiring.ts');
-  const TIDEMARK_ARCHIVE = isUrl(text) ? text : pathToFileURL(text).href;
-  const settings = { TIDEMARK_ARCHIVE, TIDEMARK_ARCHIVE_ENDPOINT: endpoint, AWS_REGION: process.env.AWS_REGION };
-  const place = await openArchive(settings, { random, sleeper }, 'export');
-  if (place === null) throw usage(`${text} must be a folder, or s3://bucket/prefix with letters, digits and _.=-`);
-  try {
-    await work(place);
-  } catch (error) {
-    if (!(error instanceof Fault)) throw error;
-    const code = error.permission ? EXIT.denied : error.code === 'unavailable' ? EXIT.unavailable : EXIT.failed;
-    throw new Problem([error.message, 'finished files stay valid: fix this, and run the command again'], code);
-  } finally {
-    await place.close();
-  }
+/** Opens the place of an export for the work. */
+export function withExport(text: string, endpoint: string | undefined, work: (place: Archive) => Promise<void>) {
+  const outcome = 'finished files stay valid: fix this, and run the command again';
+  return withPlace(text, { endpoint, noun: 'export', outcome }, work);
 }
 
 /** Reads nothing else of the file. Throws if it is damaged, or belongs to another stream. */

@@ -2,12 +2,13 @@ import type { Archive } from '@tidemark/archive';
 import { counted } from '@tidemark/kernel/counted';
 import { type JsonValue, parsePartitionName, parseStreamName, quoteJson, writeJson } from '@tidemark/wire';
 import type { Call, Command } from '../kit/command.ts';
+import { isUrl } from '../kit/place.ts';
 import { complain, EXIT, flush, Problem, sayAll, sayRaw, usage, withProgress } from '../kit/terminal.ts';
 import { csvCell } from '../reading/csv.ts';
 import { Grid } from '../reading/grid.ts';
 import { pointerTo } from '../reading/rows.ts';
 import { jsonOf, loadDuckDb, type Result, withViews } from './duckdb.ts';
-import { type Footer, isFinished, isUrl, miscount, readFooter, warnOf, withPlace } from './files.ts';
+import { type Footer, isFinished, miscount, readFooter, warnOf, withExport } from './files.ts';
 
 export const sql: Command = {
   summary: 'query an exported folder with DuckDB',
@@ -27,7 +28,7 @@ async function run(call: Call): Promise<void> {
   if (call.json && call.flags.has('csv')) throw usage('give --csv or --json, not both');
   if (isUrl(folder)) throw usage('sql needs the path of a folder: copy the files there, as with aws s3 sync');
   const duckdb = loadDuckDb();
-  await withPlace(folder, undefined, async (place) => {
+  await withExport(folder, undefined, async (place) => {
     await withViews(duckdb, folder, await viewsOf(place), async (connection) => {
       const result = await withProgress((report) => {
         report('running the query');

@@ -69,8 +69,6 @@ test('does not retry the notes that follow the rows, and warns of skipped seqs o
     });
   const warnings = [{ cause: 'skipped-ops', count: 1, message: '1 skipped seqs' }];
   expect(await run({ warnings })).toMatchObject({ code: 0, stderr: 'warning: 1 skipped seqs\n' });
-  // A fold-worker of 0.3.0 does not warn itself.
-  expect((await run({})).stderr).toMatch(/^warning: .* skipped seqs.*\n$/);
 });
 
 describe('QRY-5: --wait', () => {
@@ -248,6 +246,26 @@ describe('QRY-8: --strict', () => {
     expect(stderr).not.toContain('--accept');
   });
 
+  test.each([
+    ['missing.cached', 1, "--accept 'missing.cached,missing.net price%2C EUR=30'\n"],
+    ['missing.cached,missing=30', 0, 'accepted'],
+    ['missing.cached=39,missing=70', 1, "--accept 'missing.cached=40,"],
+    ['missing=70', 0, 'accepted'],
+  ])('with two missing amounts, --accept %s exits with %d', async (list, code, text) => {
+    const routes = warned(
+      { ...missing, field: 'cached', count: 40 },
+      { ...missing, field: 'net price, EUR', count: 30 },
+    );
+    expect(await strict(routes, `--accept ${list}`)).toMatchObject({ code, stderr: expect.stringContaining(text) });
+  });
+
+  test('an optional amount covers no warning without a field, as 0.4.0 sends it', async () => {
+    expect(await strict(warned(missing), '--accept missing.cached')).toMatchObject({
+      code: 1,
+      stderr: like(/upgrade/),
+    });
+  });
+
   test('does not advise to erase the rejects of other invoices', async () => {
     const ops = ['acme', 'globex'].map((one) => ({ value: JSON.stringify(rejectOf(one)), wall_clock: '2020-03-05' }));
     const { stderr } = await strict({ ...rejects('03-05'), '_rejected/ops': [bodyOf({ ops, next: 9 })] });
@@ -261,7 +279,16 @@ describe('QRY-8: --strict', () => {
   });
 
   test('refuses a wrong --accept before any request', async () => {
-    for (const list of ['rejects', 'reject=1', 'rejects=-1', 'rejects=1,rejects=2', 'rejects=1,'])
+    for (const list of [
+      'rejects',
+      'missing',
+      'missing.',
+      'changed=1',
+      'reject=1',
+      'rejects=-1',
+      'rejects=1,rejects=2',
+      'rejects=1,',
+    ])
       expect(await strict({}, `--accept ${list}`)).toMatchObject({ code: 2, seen: [] });
     expect(await query('--wait --accept rejects=1', {})).toMatchObject({ code: 2, seen: [] });
   });

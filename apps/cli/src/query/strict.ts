@@ -1,35 +1,91 @@
 import { type QueryWarning, WARNING_CAUSES } from '@tidemark/wire';
-import { complain, EXIT, usage } from '../kit/terminal.ts';
+import type { Watermark } from '@tidemark/wire/responses';
+import type { Read } from '../kit/api.ts';
+import { shellOption } from '../kit/shell.ts';
+import { complain, usage } from '../kit/terminal.ts';
+import type { Unstored } from '../reading/unstored.ts';
+import type { Result } from './request.ts';
 
-/** The highest count that the user has reviewed, by cause. */
-export type Accepted = ReadonlyMap<string, bigint>;
+/** A warning of the fold-worker, or one with a cause that only a command knows. */
+export interface Warning extends Omit<QueryWarning, 'cause'> {
+  readonly cause?: string;
+}
 
-/** Parses the value of `--accept`, such as `rejects=2,undated=1`. */
-export function parseAccepted(list: string | undefined): Accepted {
-  const accepted = new Map<string, bigint>();
+/** The highest count that the user has reviewed, by cause or by `missing.FIELD`. */
+export type Accepted = ReadonlyMap<string, bigint | 'any'>;
+
+const isFieldEntry = (name: string): boolean => /^missing\../.test(name);
+
+/** Parses the value of `--accept`, such as `rejects=2,missing.discount`. */
+export function parseAccepted(list: string | undefined, causes: readonly string[] = WARNING_CAUSES): Accepted {
+  const accepted = new Map<string, bigint | 'any'>();
   for (const entry of list?.split(',') ?? []) {
-    const [, cause, count] = /^\s*([\w-]+)=(\d+)\s*$/.exec(entry) ?? [];
-    if (cause === undefined || count === undefined)
-      throw usage(`--accept: expected CAUSE=COUNT, such as rejects=2, not ${JSON.stringify(entry)}`);
-    if (!WARNING_CAUSES.some((known) => known === cause))
-      throw usage(`--accept: no cause ${JSON.stringify(cause)}; the causes are ${WARNING_CAUSES.join(', ')}`);
-    if (accepted.has(cause)) throw usage(`--accept: ${cause} is given twice`);
-    accepted.set(cause, BigInt(count));
+    const [, name, count] = /^([^=]+)(?:=(\d+))?$/.exec(entry.trim()) ?? [];
+    if (name === undefined || (count === undefined && !isFieldEntry(name)))
+      throw usage(`--accept: expected CAUSE=COUNT, such as rejects=2, or missing.FIELD, not ${JSON.stringify(entry)}`);
+    if (!isFieldEntry(name) && !causes.includes(name))
+      throw usage(`--accept: no cause ${JSON.stringify(name)}; the causes are ${causes.join(', ')}`);
+    if (accepted.has(name)) throw usage(`--accept: ${name} is given twice`);
+    accepted.set(name, count === undefined ? 'any' : BigInt(count));
   }
   return accepted;
 }
 
-/** Prints the warnings, and returns the exit code of `--strict`. The counts of one cause add up. */
-export function judge(warnings: readonly QueryWarning[], accepted: Accepted): number {
-  const counts = new Map<string, bigint>();
-  for (const { cause, count = 0n } of warnings) if (cause) counts.set(cause, (counts.get(cause) ?? 0n) + count);
-  const isAccepted = ({ cause }: QueryWarning): boolean =>
-    cause !== undefined && counts.get(cause)! <= (accepted.get(cause) ?? -1n);
+/**
+ * Prints the warnings. Returns null if all are accepted, and otherwise what the user can do. The counts of one cause
+ * add up, except those of a field that has its own entry.
+ */
+export function judge(warnings: readonly Warning[], accepted: Accepted): string | null {
+  const entryOf = (warning: Warning): string =>
+    accepted.has(narrowestEntry(warning)) ? narrowestEntry(warning) : (warning.cause ?? '');
+  const counts = addUp(warnings, entryOf);
+  const isAccepted = (warning: Warning): boolean => {
+    const limit = accepted.get(entryOf(warning)) ?? -1n;
+    return limit === 'any' || (counts.get(entryOf(warning)) ?? 0n) <= limit;
+  };
   for (const warning of warnings) complain(`${isAccepted(warning) ? 'accepted' : 'warning'}: ${warning.message}`);
-  if (warnings.every(isAccepted)) return EXIT.ok;
+  const failed = warnings.filter((warning) => !isAccepted(warning)).map(narrowestEntry);
+  if (failed.length === 0) return null;
+  if (warnings.some(({ cause }) => cause === undefined)) return 'fix the causes above';
 
-  const list = Array.from(counts, ([cause, count]) => `${cause}=${count}`).join();
-  const option = warnings.every(({ cause }) => cause) ? `, or review them and give --accept ${list}` : '';
-  complain(`--strict: do not bill this result, which may be incomplete: fix the causes above${option}`);
-  return EXIT.failed;
+  const optional = failed.find(isFieldEntry);
+  if (optional) complain(`note: if an amount is optional, always accept it without a count, as in ${optional}`);
+  if (failed.includes('missing') && [...accepted.keys()].some(isFieldEntry))
+    complain('note: this fold-worker does not report fields, so missing.FIELD has no effect until you upgrade it');
+  const entries = Array.from(addUp(warnings, narrowestEntry), ([name, count]) =>
+    accepted.get(name) === 'any' ? name : `${name}=${count}`,
+  );
+  return `fix the causes above, or review them and give ${shellOption('accept', entries.join())}`;
+}
+
+/** Reasons why the absence of warnings proves nothing. */
+export function findUnchecked(stream: string, { body }: Result, unstored: Unstored | null): QueryWarning[] {
+  const { scope, warnings, more } = body;
+  if (warnings === undefined || unstored?.isRelayOld)
+    return [{ message: 'services before 0.4.0 cannot tell whether a result is complete: upgrade all services' }];
+  if (more) return [{ message: '--limit left out rows: raise it, or leave it out' }];
+  if (!scope?.old_format) return [];
+  const what = 'version 0.2.0 began this total, so it cannot tell whether events lack an amount';
+  return [{ cause: 'old-format', count: 1n, message: `${what}: run tidemark fold rebuild ${stream}` }];
+}
+
+/** The rebuild may have been meant to repair the total. */
+export function findHeldRebuild({ build }: Read<Watermark>): QueryWarning[] {
+  if (!build?.lacking_ops) return [];
+  const what = `a rebuild is held back, because ${build.lacking_ops} of this result's ops are unreadable or deleted`;
+  return [{ cause: 'held-rebuild', count: BigInt(build.lacking_ops), message: `${what}: tidemark status has the fix` }];
+}
+
+/** The name in `--accept` that covers as little else as possible. The list's own syntax is percent-encoded. */
+function narrowestEntry({ cause = '', field }: Warning): string {
+  return cause === 'missing' && field ? `missing.${field.replace(/[,=\p{Cc}]|\s$/gu, encodeURIComponent)}` : cause;
+}
+
+function addUp(warnings: readonly Warning[], nameOf: (warning: Warning) => string): Map<string, bigint> {
+  const counts = new Map<string, bigint>();
+  for (const warning of warnings) {
+    const name = nameOf(warning);
+    counts.set(name, (counts.get(name) ?? 0n) + (warning.count ?? 0n));
+  }
+  return counts;
 }

@@ -1,4 +1,6 @@
+import { hash } from 'node:crypto';
 import type { Concerns } from '@tidemark/fold/concerns';
+import { highest } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
 import { rejectsTable } from '@tidemark/tables';
 import { type QueryWarning, decodeEvent, streamName } from '@tidemark/wire';
@@ -13,15 +15,26 @@ export interface Search {
   readonly relay: Api;
   readonly tenant: string;
   readonly table: string;
-  readonly concerns: Concerns;
+  readonly concerns: Pick<Concerns, 'sinceMs' | 'needsRecord' | 'includes'>;
+  /** What earlier searches have found, which is not reported again. */
+  readonly reviewed?: { readonly ids: ReadonlySet<string>; readonly rejectsThrough: bigint };
   readonly report: Progress;
 }
 
+export interface UnstoredWarning extends QueryWarning {
+  /** Identifies each of the things that it counts, so that a later search can skip them. */
+  readonly ids?: readonly string[];
+}
+
 export interface Unstored {
-  readonly warnings: readonly QueryWarning[];
+  readonly warnings: readonly UnstoredWarning[];
+  /** The seq through which the table's rejects were searched. */
+  readonly rejectsThrough: bigint;
   /** A relay of 0.3.0 reports no losses of its queue, and its own clock can falsify the age of queued events. */
   readonly isRelayOld: boolean;
 }
+
+export const NONE_UNSTORED: Unstored = { warnings: [], rejectsThrough: 0n, isRelayOld: false };
 
 /** Ingest stamps an event before it queues it, and its clock may be behind. */
 export const ARRIVAL_LAG_MS = 60_000;
@@ -38,19 +51,22 @@ export async function findUnstored(search: Search): Promise<Unstored> {
     EXIT.notFound,
     relay.request<TableIntake>('GET', `/v1/intake/${segment(tenant)}/${segment(table)}`),
   );
-  const rejects = intake?.has_rejects === false ? [] : await findRejects(search);
+  const rejects = intake?.has_rejects === false ? NONE_UNSTORED : await findRejects(search);
   const ofBroker = intake === null ? [] : brokerWarnings(search, intake);
-  return { warnings: [...letters, ...rejects, ...ofBroker], isRelayOld: intake === null };
+  const warnings = [...letters, ...rejects.warnings, ...ofBroker];
+  return { warnings, rejectsThrough: rejects.rejectsThrough, isRelayOld: intake === null };
 }
 
 /** A reject passes the queue like an event, so it can become a dead letter too. */
-async function findDeadLetters({ relay, tenant, table, concerns, report }: Search): Promise<QueryWarning[]> {
+async function findDeadLetters(search: Search): Promise<UnstoredWarning[]> {
+  const { relay, tenant, table, concerns, reviewed, report } = search;
   const route = `/v1/dead-letters/${segment(tenant)}`;
   const letters = await unless(EXIT.notFound, Array.fromAsync(relay.list<DeadLetter>(route, 'dead_letters')));
-  const ids: string[] = [];
+  const found: Read<DeadLetter>[] = [];
   let isDenied = false;
   for (const letter of letters ?? []) {
     if (letter.table !== table && letter.table !== rejectsTable(table)) continue;
+    if (reviewed?.ids.has(identifyLetter(letter))) continue;
     report(`checking the dead letter ${letter.id}`);
     const arrivedMs = arrivalOf(letter, concerns);
     let record: string | null = null;
@@ -60,18 +76,26 @@ async function findDeadLetters({ relay, tenant, table, concerns, report }: Searc
       isDenied = response.status === 403;
       if (response.status === 200) record = parseLetter(relay.jsonOf<DeadLetter>(response), table);
     }
-    if (concerns.includes(arrivedMs, record)) ids.push(String(letter.id));
+    if (concerns.includes(arrivedMs, record)) found.push(letter);
   }
-  if (ids.length === 0) return [];
+  if (found.length === 0) return [];
+  const ids = found.map(({ id }) => String(id));
   const verb = ids.length === 1 ? 'is' : 'are';
   const what = `${counted(ids.length, 'dead letter')} of ${table} ${verb} not included (${someOf(ids)})`;
   const unknown = isDenied ? ', and only a token with admin on the tenant can read whose they are' : '';
   const fix = `a replay can change this result; see tidemark dlq list --tenant ${tenant}, and replay or drop them`;
-  return [{ cause: 'dead-letters', count: BigInt(ids.length), message: `${what}${unknown}: ${fix}` }];
+  const message = `${what}${unknown}: ${fix}`;
+  return [{ cause: 'dead-letters', count: BigInt(ids.length), message, ids: found.map(identifyLetter) }];
 }
 
+/** Includes the time, because a restored queue uses its ids again. */
+const identifyLetter = ({ id, parked_at }: Read<DeadLetter>): string => `dead letter ${id} ${parked_at}`;
+const identifyLoss = (time: string): string => `queue loss ${time}`;
+const identifyReject = (value: string, arrivedAt: string): string =>
+  `reject ${hash('sha256', arrivedAt + value).slice(0, 20)}`;
+
 /** Returns NaN if it is unknown. An event arrives before it is parked, which is enough to rule out an old one. */
-function arrivalOf({ arrived_at, parked_at }: Read<DeadLetter>, { sinceMs }: Concerns): number {
+function arrivalOf({ arrived_at, parked_at }: Read<DeadLetter>, { sinceMs }: Search['concerns']): number {
   if (arrived_at !== undefined) return Date.parse(arrived_at);
   return Date.parse(parked_at) < sinceMs - ARRIVAL_LAG_MS ? Date.parse(parked_at) : Number.NaN;
 }
@@ -93,15 +117,18 @@ function parseRejectedText(reject: string): string | null {
   }
 }
 
-async function findRejects(search: Search): Promise<QueryWarning[]> {
-  const { relay, tenant, table, concerns } = search;
+async function findRejects(search: Search): Promise<Pick<Unstored, 'warnings' | 'rejectsThrough'>> {
+  const { relay, tenant, table, concerns, reviewed } = search;
   const stream = streamName(tenant, rejectsTable(table));
   const ends = await unless(EXIT.denied, relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`));
-  if (ends === null)
-    return [{ message: `the rejects of ${table} were not checked: this token needs the permission read on ${stream}` }];
+  if (ends === null) {
+    const message = `the rejects of ${table} were not checked: this token needs the permission read on ${stream}`;
+    return { warnings: [{ message }], rejectsThrough: 0n };
+  }
 
-  const { count, others, lastError, firstMs } = await scanRejects(search, stream, ends);
-  const warnings: QueryWarning[] = [];
+  const { ids, others, lastError, firstMs } = await scanRejects(search, stream, ends);
+  const count = BigInt(ids.length);
+  const warnings: UnstoredWarning[] = [];
   // An erasure would also hide the rejects of other invoices.
   const when = others > 0n ? `, but only when its ${others} other rejects are dealt with too` : '';
   const fix = `clear them with tidemark erase ${stream}${when}`;
@@ -109,25 +136,26 @@ async function findRejects(search: Search): Promise<QueryWarning[]> {
     const subject = counted(count, `rejected record of ${table} is`, `rejected records of ${table} are`);
     const what = `${subject} not included (the last: ${shortened(lastError)})`;
     const message = `${what}: see tidemark documents ${stream}, send them again, and ${fix}`;
-    warnings.push({ cause: 'rejects', count, message });
+    warnings.push({ cause: 'rejects', count, message, ids });
   }
   // Retention deletes the oldest ops, so the first that remains tells how recent the deleted ones can be.
-  const deleted = BigInt(ends.floor) - BigInt(ends.erased_through ?? ends.floor);
+  const settledThrough = highest(BigInt(ends.erased_through ?? ends.floor), reviewed?.rejectsThrough ?? 0n);
+  const deleted = BigInt(ends.floor) - settledThrough;
   if (deleted > 0n && !(firstMs < concerns.sinceMs - ARRIVAL_LAG_MS)) {
     const what = `retention has deleted rejects of ${table} through seq ${ends.floor}, so their arrival is unknown`;
     const message = `${what}: review them with tidemark documents ${stream}, and ${fix}`;
     warnings.push({ cause: 'deleted-rejects', count: deleted, message });
   }
-  return warnings;
+  return { warnings, rejectsThrough: BigInt(ends.head) };
 }
 
 /** Reads every reject, since a log is not sorted by arrival. */
 async function scanRejects(
-  { relay, concerns, report }: Search,
+  { relay, concerns, reviewed, report }: Search,
   stream: string,
   { floor, head }: Read<StreamEnds>,
-): Promise<{ count: bigint; others: bigint; lastError: string; firstMs: number }> {
-  let count = 0n;
+): Promise<{ ids: string[]; others: bigint; lastError: string; firstMs: number }> {
+  const ids: string[] = [];
   let all = 0n;
   let lastError = '';
   let firstMs: number | undefined;
@@ -147,19 +175,24 @@ async function scanRejects(
       if (error === null) continue;
       all++;
       if (!concerns.includes(arrivedMs, parseRejectedText(value ?? ''))) continue;
-      count++;
+      const id = identifyReject(value ?? '', wall_clock);
+      if (reviewed?.ids.has(id)) continue;
+      ids.push(id);
       lastError = error;
     }
   }
-  return { count, others: all - count, lastError, firstMs: firstMs ?? Infinity };
+  return { ids, others: all - BigInt(ids.length), lastError, firstMs: firstMs ?? Infinity };
 }
 
-function brokerWarnings({ tenant, concerns }: Search, intake: Read<TableIntake>): QueryWarning[] {
-  const losses = intake.queue_losses.filter((time) => Date.parse(time) >= concerns.sinceMs);
-  const warnings = losses.map((time): QueryWarning => {
+function brokerWarnings({ tenant, concerns, reviewed }: Search, intake: Read<TableIntake>): UnstoredWarning[] {
+  const losses = intake.queue_losses.filter(
+    (time) => Date.parse(time) >= concerns.sinceMs && !reviewed?.ids.has(identifyLoss(time)),
+  );
+  const warnings = losses.map((time): UnstoredWarning => {
     const what = `the queue of tenant ${tenant} was replaced, purged or rolled back before ${time}`;
     const fix = 'send the events of that time again; ranges that begin later get no warning';
-    return { cause: 'queue-losses', count: 1n, message: `${what}, and may have lost events: ${fix}` };
+    const message = `${what}, and may have lost events: ${fix}`;
+    return { cause: 'queue-losses', count: 1n, message, ids: [identifyLoss(time)] };
   });
   const count = BigInt(intake.former_dead_letters);
   if (count > 0n) {

@@ -9,7 +9,7 @@ import { Stall, waitForQueue } from '../kit/queue.ts';
 import { retrying } from '../kit/retrying-api.ts';
 import { Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 import { topicOf } from './pages.ts';
-import { ARRIVAL_LAG_MS, type Unstored, findUnstored } from './unstored.ts';
+import { ARRIVAL_LAG_MS, NONE_UNSTORED, type Search, type Unstored, findUnstored } from './unstored.ts';
 
 const CUTOFF_WAIT_MS_MAX = 3_600_000;
 const REBUILD_POLL_MS = 200;
@@ -18,6 +18,10 @@ const REBUILD_POLL_MS = 200;
 export interface WaitApis {
   readonly relay: Api;
   readonly fold: Api;
+}
+
+export interface WaitPlan extends Pick<Search, 'concerns' | 'reviewed'> {
+  readonly cutoff?: string | undefined;
 }
 
 export interface Waited extends Unstored {
@@ -38,19 +42,18 @@ export function waitApisOf({ api, named }: Target, what = '--wait'): WaitApis {
 export async function waitForEvents(
   { relay, fold }: WaitApis,
   stream: string,
-  concerns: Concerns = new Concerns(),
-  cutoff?: string,
+  { cutoff, ...search }: WaitPlan = { concerns: new Concerns() },
 ): Promise<Waited> {
   const topic = topicOf(stream);
   return withProgress(async (report) => {
     if (topic !== null) await waitForArrivals(relay, topic.tenant, cutoff, report);
-    const unstored = topic && (await findUnstored({ ...topic, relay, concerns, report }));
+    const unstored = topic && (await findUnstored({ ...topic, ...search, relay, report }));
     const { head, partitions } = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
     await waitForFold(fold, stream, partitions ? 'head' : BigInt(head), report);
-    return { head: partitions ? null : BigInt(head), warnings: [], isRelayOld: false, ...unstored };
+    return { head: partitions ? null : BigInt(head), ...(unstored ?? NONE_UNSTORED) };
   }).catch((error: unknown) => {
     if (!(error instanceof Problem)) throw error;
-    throw new Problem([...error.lines, '--wait: events may be missing, so nothing was printed'], error.exitCode);
+    throw new Problem([...error.lines, 'events may be missing, so nothing was printed'], error.exitCode);
   });
 }
 

@@ -1,0 +1,88 @@
+// The bounds of a period stay as the user wrote them, so that a date follows a corrected zone of the total.
+import { type RecordTime, readTimeBound } from '@tidemark/wire';
+import type { Call } from '../kit/command.ts';
+import { usage } from '../kit/terminal.ts';
+
+/** `to` is exclusive. */
+export interface Period {
+  readonly from: string;
+  readonly to: string;
+}
+
+/** A month ends first at UTC+14. */
+const EARLIEST_OFFSET_MS = 14 * 3_600_000;
+
+/** What rows call the period. */
+export const labelOf = ({ from, to }: Period): string => `${from}/${to}`;
+
+export const formatDate = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
+
+/** Reads `--month`, or `--from` and `--to`. */
+export function parsePeriod({ month, from, to }: Call['values'], nowMs: number): Period {
+  if (month !== undefined && from === undefined && to === undefined) return parseMonth(month, nowMs);
+  if (month !== undefined || from === undefined || to === undefined)
+    throw usage('give either --month, such as 2026-04 or last, or both --from and --to');
+  parseBound(from, '--from');
+  parseBound(to, '--to');
+  return { from, to };
+}
+
+export function parseBound(text: string, name = 'a bound'): RecordTime {
+  const time = readTimeBound(text);
+  if (time === null) throw usage(`${name}: expected a date such as 2026-04-17, not ${JSON.stringify(text)}`);
+  return time;
+}
+
+/** Negative if `a` is earlier. Unless both have an offset, their wall clock times are compared. */
+export function compareBounds(a: string, b: string): number {
+  const first = parseBound(a);
+  const second = parseBound(b);
+  const shiftMs = first.offsetMs === null || second.offsetMs === null ? 0 : first.offsetMs - second.offsetMs;
+  return first.wallMs - second.wallMs - shiftMs;
+}
+
+/** Whether they are the same instant, whatever zone the total has. */
+export function isSameBound(a: string, b: string): boolean {
+  const hasOffset = (text: string): boolean => parseBound(text).offsetMs !== null;
+  return hasOffset(a) === hasOffset(b) && compareBounds(a, b) === 0;
+}
+
+export const isSamePeriod = (a: Period, b: Period): boolean => isSameBound(a.from, b.from) && isSameBound(a.to, b.to);
+
+export const isClosed = ({ to }: Period, closeBefore: string | undefined): boolean =>
+  closeBefore !== undefined && compareBounds(to, closeBefore) <= 0;
+
+/** The period that most likely follows: one of as many months, or else of the same length. */
+export function guessNextPeriod({ from, to }: Period): Period {
+  const start = new Date(parseBound(from).wallMs);
+  const { wallMs, offsetMs } = parseBound(to);
+  const end = new Date(wallMs);
+  const months = 12 * (end.getUTCFullYear() - start.getUTCFullYear()) + end.getUTCMonth() - start.getUTCMonth();
+  const isMonthly = months > 0 && start.getUTCDate() === end.getUTCDate();
+  const nextMs = isMonthly ? end.setUTCMonth(end.getUTCMonth() + months) : 2 * wallMs - start.getTime();
+  const text = new Date(nextMs - (offsetMs ?? 0)).toISOString();
+  return { from: to, to: offsetMs === null ? text.replace(/(T00:00:00)?\.000Z$/, '') : text };
+}
+
+/** The options that select the period. */
+export function periodOptions({ from, to }: Period): Record<string, string> {
+  const month = from.slice(0, 7);
+  return from === `${month}-01` && to === startOfMonth(Date.parse(from), 1) ? { month } : { from, to };
+}
+
+/** The first day of the month that lies `months` after that of the time, in UTC. */
+export function startOfMonth(ms: number, months: number): string {
+  const date = new Date(ms);
+  return formatDate(date.setUTCMonth(date.getUTCMonth() + months, 1));
+}
+
+/**
+ * `last` is the latest month that has ended anywhere. A job that starts a few hours too early is therefore refused, and
+ * does not print the invoice of the month before.
+ */
+function parseMonth(month: string, nowMs: number): Period {
+  if (month !== 'last' && !/^[12]\d{3}-(0[1-9]|1[0-2])$/.test(month))
+    throw usage(`--month: expected a month such as 2026-04, or last, not ${JSON.stringify(month)}`);
+  const from = month === 'last' ? startOfMonth(nowMs + EARLIEST_OFFSET_MS, -1) : `${month}-01`;
+  return { from, to: startOfMonth(Date.parse(from), 1) };
+}

@@ -1,0 +1,51 @@
+import { type Header, type InvoiceQuery, fileNameOf } from './file.ts';
+import { isSameFilter } from './filter.ts';
+import { compareBounds, guessNextPeriod, isSameBound, isSamePeriod, labelOf } from './period.ts';
+
+export type Position =
+  | { readonly kind: 'next' }
+  | { readonly kind: 'saved'; readonly number: number }
+  /** `why` ends by announcing the command for `due`. */
+  | { readonly kind: 'refused'; readonly why: string; readonly due: InvoiceQuery };
+
+/** Rows can be subtracted from each other only if these stay the same. */
+const FIXED = { tenant: 'tenant', table: 'table', by: '--by', distinct: '--distinct' } as const;
+const NO_INVOICE =
+  'it has no invoice. If you have billed before, check the path and its volume. Otherwise begin the folder with';
+
+/** Decides where the query stands among the saved invoices. `isFirst` is the flag `--first`. */
+export function findPosition(
+  headers: readonly Pick<Header, 'number' | 'query'>[],
+  query: InvoiceQuery,
+  isFirst: boolean,
+): Position {
+  const last = headers.at(-1)?.query;
+  if (last === undefined) return isFirst ? { kind: 'next' } : { kind: 'refused', why: NO_INVOICE, due: query };
+
+  const saved = headers.find((header) => isSamePeriod(header.query, query));
+  const isNext = isSameBound(query.from, last.to);
+  const next = { ...last, ...(isNext ? { from: last.to, to: query.to } : guessNextPeriod(last)) };
+  const refuse = (why: string): Position =>
+    saved === undefined
+      ? { kind: 'refused', why: `${why}. The next invoice is`, due: next }
+      : { kind: 'refused', why: `${why}. To print the saved invoice, run`, due: saved.query };
+
+  for (const [key, name] of Object.entries(FIXED) as [keyof typeof FIXED, string][]) {
+    const has = last[key] === undefined ? `no ${name}` : `${name} ${last[key]}`;
+    if (query[key] !== last[key]) return refuse(`its invoices have ${has}, and others need a folder of their own`);
+  }
+  if (isFirst && saved?.number !== 1) return refuse('it has its first invoice, so leave out --first');
+  if (saved !== undefined) {
+    const isSame = saved.query.total === query.total && isSameFilter(saved.query.where, query.where);
+    if (isSame) return { kind: 'saved', number: saved.number };
+    return refuse(`${fileNameOf(saved.number)} has billed ${labelOf(query)} with another total or --where`);
+  }
+  if (isNext) return { kind: 'next' };
+  return refuse(`it is billed until ${last.to}, so a period from ${query.from} ${describeMisfit(query.from, last.to)}`);
+}
+
+function describeMisfit(from: string, billedUntil: string): string {
+  const order = compareBounds(from, billedUntil);
+  if (order === 0) return 'would fit in only one zone';
+  return order > 0 ? 'would leave a gap' : 'begins too early';
+}

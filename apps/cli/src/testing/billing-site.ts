@@ -1,0 +1,98 @@
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { readWatermark } from '@tidemark/fold';
+import { anEvent, aTotal, field, TABLE, TableRig } from '@tidemark/fold/testing';
+import { asFault } from '@tidemark/kernel';
+import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
+import type { FoldRules, Grouping, Period, TotalRule } from '@tidemark/tables';
+import { type Printed, printedBy } from './printed.ts';
+
+export function period(zone = 'UTC', every: Period = 'day'): Grouping {
+  return { kind: 'period', field: field('time'), every, zone };
+}
+
+export function usageTotal(changes: Parameters<typeof aTotal>[1] = {}): TotalRule {
+  return aTotal('usage', { by: ['customer', period()], sum: ['price'], ...changes });
+}
+
+/** Runs commands against the real fold and queries on memory stores. The relay's responses are the test's. */
+export class BillingSite {
+  readonly rig: TableRig = new TableRig();
+  readonly folder: string = path.join(mkdtempSync(path.join(os.tmpdir(), 'tidemark-invoices-')), 'invoices');
+  /** The relay's responses, by the end of their path. */
+  readonly relay: Record<string, object> = {
+    '/intake/0': { pending: 0 },
+    '/intake/0/events': { has_rejects: false, former_dead_letters: 0, queue_losses: [] },
+    'events/head': { head: 0 },
+  };
+  /** Runs before each query, and may replace its response. */
+  onQuery: (parameters: Record<string, string>) => Promise<HttpResponse | void> = async () => {};
+  #revision = 0;
+  #events = 0;
+
+  get files(): string[] {
+    return existsSync(this.folder) ? readdirSync(this.folder) : [];
+  }
+
+  async define(totals: TotalRule[], more: Partial<FoldRules> = {}): Promise<void> {
+    this.#revision++;
+    this.rig.change(this.#revision, totals, more);
+    await this.rig.finish();
+  }
+
+  /** By default an event is acme's, and has the price 1. */
+  async send(...records: object[]): Promise<void> {
+    for (const record of records) {
+      this.#events++;
+      const value = JSON.stringify({ customer: 'acme', price: 1, ...record });
+      const op = anEvent(`e${this.#events}`, this.#events, { value, wallClock: '2025-12-15T00:00:00Z' });
+      await this.rig.append(TABLE, op);
+    }
+    await this.rig.announce(TABLE);
+    await this.rig.finish();
+  }
+
+  /** Bills a month of 2025 by customer. January is the first. */
+  bill(month: number, options = ''): Promise<Printed> {
+    const which = `--month 2025-${String(month).padStart(2, '0')}${month === 1 ? ' --first' : ''}`;
+    return this.run(`invoice events usage PLACE --by customer ${which} --csv ${options}`);
+  }
+
+  async run(line: string): Promise<Printed> {
+    const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, ({ url = '' }) => this.#respond(url));
+    const args = line
+      .trim()
+      .split(' ')
+      .map((word) => (word === 'PLACE' ? this.folder : word));
+    const services = ['--fold', server.url, '--relay', server.url];
+    const printed = await printedBy([...args, ...services]).finally(() => server.close());
+    const stderr = printed.stderr.replaceAll(this.folder, 'PLACE').replace(/ --(fold|relay) http\S+/g, '');
+    return { ...printed, stderr };
+  }
+
+  remove(): void {
+    rmSync(path.dirname(this.folder), { recursive: true });
+  }
+
+  async #respond(url: string): Promise<HttpResponse> {
+    const { pathname, searchParams } = new URL(url, 'http://127.0.0.1');
+    if (pathname.includes('/totals/')) return this.#query(path.basename(pathname), Object.fromEntries(searchParams));
+    const body = pathname.endsWith('/watermark')
+      ? await readWatermark(this.rig.views, TABLE)
+      : Object.entries(this.relay).find(([end]) => pathname.endsWith(end))?.[1];
+    if (body === undefined) return { status: 404, body: 'no such route' };
+    return json(JSON.stringify(body, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value)));
+  }
+
+  async #query(name: string, parameters: Record<string, string>): Promise<HttpResponse> {
+    const replaced = await this.onQuery(parameters);
+    if (replaced) return replaced;
+    try {
+      return json((await this.rig.queries().run({ stream: TABLE, name, parameters })).text);
+    } catch (error) {
+      const { code, message } = asFault(error);
+      return { status: code === 'malformed' ? 400 : 404, body: message };
+    }
+  }
+}
