@@ -1,5 +1,5 @@
-// Computes the next invoice of a folder. It needs no snapshot: an event that arrives meanwhile is on this invoice or the
-// next. Only the total's definition must stay the same from the first query to the last.
+// Computes the next invoice of a folder. It needs no snapshot: an event that arrives meanwhile is on this invoice or
+// the next. Only the total's definition must stay the same from the first query to the last.
 import { isDeepStrictEqual } from 'node:util';
 import { type JsonObject, type QueryParameters, type QueryWarning, streamName } from '@tidemark/wire';
 import type { Watermark } from '@tidemark/wire/responses';

@@ -1,5 +1,5 @@
-// Each run queries all open periods, so it finds the same flaws again. An invoice therefore saves their counts, and only
-// an increase fails the next one (INV-3).
+// Each run queries all open periods, so it finds the same flaws again. An invoice therefore saves their counts, and
+// only an increase fails the next one (INV-3).
 import type { QueryWarning, WarningCause } from '@tidemark/wire';
 import type { Warning } from '../query/strict.ts';
 

@@ -33,7 +33,8 @@ export class BillingYear {
     this.#place = place;
   }
 
-  async run(): Promise<void> {
+  /** Deleting ops takes half a minute, because retention waits for the fold's report. */
+  async run({ deletesOps }: { deletesOps: boolean }): Promise<void> {
     const site = this.#site;
     site.set({
       TIDEMARK_DATA: site.path('data'),
@@ -52,7 +53,7 @@ export class BillingYear {
     for (let month = 1; month <= 12; month++) {
       if (month === 4) await this.#split();
       await this.#sendCalls(month);
-      if (month === 10) await this.#deleteOps();
+      if (month === 10 && deletesOps) await this.#deleteOps();
       await changes.get(month)?.();
       await this.#bill(month, changes.has(month));
       expect(this.#billed).toEqual(this.#expectedSums(month));

@@ -37,8 +37,9 @@ async function startWithOneEvent(): Promise<void> {
 }
 
 s3Test(
-  "INV-1: a year's invoices in a bucket add up",
-  ({ endpoint }) => new BillingYear(site, 2, [`s3://${S3_BUCKET}/billing`, '--endpoint', endpoint]).run(),
+  "INV-1: a year's invoices in a bucket add up, also after ops were deleted",
+  ({ endpoint }) =>
+    new BillingYear(site, 2, [`s3://${S3_BUCKET}/billing`, '--endpoint', endpoint]).run({ deletesOps: true }),
   MS_MAX,
 );
 

@@ -1,16 +1,24 @@
-// Runs the tables, the queries and the script of the billing guide, as the page has them, on months of history.
+// Runs the queries and jobs of the billing guide, and the script that the guide of 0.4.0 had, on months of history.
 import { execFile } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
+import YAML from 'yaml';
 import { newSite, type Site } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
 import { buildServices, ServiceProcess } from '../testing/service-process.ts';
 
 const GUIDE = readFileSync(path.join(root, 'docs/billing.md'), 'utf8').replaceAll('\\\n', '');
-const SCRIPT = /```bash\n([^]*?)```/.exec(GUIDE)![1]!;
+const SCRIPT = readFileSync(path.join(root, 'tools/e2e/src/command/released-bill.sh'), 'utf8');
+const BY_DAY = '--first-by customer --every day --time time --zone Europe/Berlin --sum price --latest seats';
+const SCRIPT_TABLES = [
+  `tidemark table add calls --from "${root}/docs/examples/calls.csv"`,
+  `tidemark table total calls usage ${BY_DAY} --by user --arrival day`,
+  `tidemark table total calls late --first-arrival day ${BY_DAY}`,
+];
 const COMMAND = `"${process.execPath}" "${root}/tools/launcher/tidemark.mjs" "$@"`;
 const DAY_MS = 86_400_000;
+const REJECT = { id: 'r', time: '2026-04-05', customer: 'acme', price: '1,5' };
 const CUSTOMERS = ['acme', ...'bcdefghij'];
 
 let site: Site;
@@ -59,9 +67,9 @@ async function addHistory(fromDaysAgo: number, toDaysAgo: number): Promise<void>
   while (ops.length > 0) await post(`${site.urls.relay}/streams/0.calls/ops`, { ops: ops.splice(0, 1000) });
 }
 
-/** For each query of the page and of its script. */
+/** For each query of the page and of the script. */
 async function countGroupsRead(): Promise<number[]> {
-  const lines = ['cutoff=2026-04-18', ...GUIDE.match(/^tidemark query [^|>\n]*/gm)!, 'bash old-bill.sh 2026-05'];
+  const lines = [...GUIDE.match(/^tidemark query [^|>\n]*/gm)!, 'bash old-bill.sh 2026-05'];
   const { stderr } = await bash(lines.join('\n'), 'echo "$*" >&2');
   const names = ['from', 'to', 'arrived-from', 'arrived-to', 'window', 'by', 'distinct', 'where', 'order', 'limit'];
   const options = Object.fromEntries(names.map((name) => [name, { type: 'string' as const }]));
@@ -85,8 +93,8 @@ beforeAll(async () => {
     path.join(site.folder, 'old-bill.sh'),
     SCRIPT.replace('first=2026', 'first=2024').replace(/^mv .*/m, ''),
   );
-  const tables = GUIDE.match(/^tidemark table (?!void).*/gm)!.join('\n');
-  expect(await bash(tables.replaceAll('minute', 'day').replace('docs/', `"${root}"/docs/`))).toMatchObject({ code: 0 });
+  const tables = [...SCRIPT_TABLES, ...GUIDE.match(/^tidemark table total calls activity.*/gm)!];
+  expect(await bash(tables.join('\n'))).toMatchObject({ code: 0 });
   const file = path.join(site.folder, 'tables/0/tables/calls.json');
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), sender: { format: 'json' } }));
   const clock = 'const now = Date.now, shift = Date.parse("2026-04-05") - now(); Date.now = () => now() + shift;';
@@ -103,9 +111,9 @@ afterAll(async () => {
   site.remove();
 });
 
-test('QRY-8: the monthly job bills each event once, and a reject fails only its month, until it is accepted', async () => {
+test('QRY-8: the script of 0.4.0 bills each event once, and a reject fails only its month, until it is accepted', async () => {
   const fileOf = (month: string) => path.join(site.folder, `invoice-${month}.ndjson`);
-  await post(`${site.urls.ingest}/v1/in/0/calls`, { id: 'r', time: '2026-04-05', customer: 'acme', price: '1,5' });
+  await post(`${site.urls.ingest}/v1/in/0/calls`, REJECT);
   expect(await bash('bash bill.sh 2026-04')).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(/warning: 1 rejected record of calls[^]*--accept rejects=1\n$/),
@@ -129,11 +137,25 @@ test('QRY-8: the monthly job bills each event once, and a reject fails only its 
   ]);
 }, 120_000);
 
+test("INV-3: the guide's job and its CronJob bill from the script's total, and a reject is accepted once", async () => {
+  const [container] = YAML.parse(/```yaml\n([^]*?)```/.exec(GUIDE)![1]!).spec.jobTemplate.spec.template.spec.containers;
+  const cronJob = [...container.command, ...container.args]
+    .join(' ')
+    .replace('http://tidemark-relay:8787', site.urls.relay)
+    .replace('http://tidemark-fold-worker:8789', site.urls.fold);
+  const job = /^tidemark invoice .* last .*/m.exec(GUIDE)![0];
+  const bill = (line: string, month: string) => bash(line.replace('s3://billing/', '').replace('last', month));
+  await post(`${site.urls.ingest}/v1/in/0/calls`, REJECT);
+  expect((await bill(job, '2026-04 --first')).stderr).toContain('--accept rejects=1\n');
+  expect((await bill(job, '2026-04 --first --accept rejects=1')).stdout).toContain('"acme","count":60,');
+  expect((await bill(cronJob, '2026-05')).stdout).toContain('"acme","count":34,');
+}, 120_000);
+
 test("QRY-3: the guide's queries read at most twice as many groups with ten times the history", async () => {
   const young = await countGroupsRead();
   await addHistory(73, 730);
   const old = await countGroupsRead();
-  expect(young).toHaveLength(10);
+  expect(young).toHaveLength(6);
   for (const [nth, groups] of young.entries()) {
     expect(groups).toBeGreaterThan(0);
     expect(old[nth]).toBeLessThanOrEqual(2 * groups);
