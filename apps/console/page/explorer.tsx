@@ -24,7 +24,7 @@ export function Explorer({ total }: { total: NamedTotal }) {
     to,
     by,
     window: window === WHOLE ? undefined : window,
-    where: q && JSON.stringify({ [field!]: q }),
+    where: q && field ? JSON.stringify({ [field]: q }) : undefined,
   };
   const choice = (label: string, name: string, of: readonly string[], chosen: string | undefined) =>
     of.length > 1 && (
@@ -60,7 +60,7 @@ export function Explorer({ total }: { total: NamedTotal }) {
       </div>
       <div class="pair totals">
         {(asked.window || (period && by)) && <Timeline total={total} asked={asked} measure={measure} />}
-        <TopTen total={total} asked={asked} measure={measure} field={field} q={q} />
+        <TopTen total={total} asked={asked} measure={measure} field={field} q={field && q} />
       </div>
     </>
   );

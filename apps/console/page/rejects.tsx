@@ -50,10 +50,10 @@ export function RejectsNotice({ streams }: { streams: readonly (Ends & { stream:
 }
 
 function RejectsLine({ stream, ...ends }: Ends & { stream: string }) {
-  const topic = topicOf(stream)!;
+  const topic = topicOf(stream);
   // Without the right to read the stream, the line has no reason.
   const last = useLoad(() => newestOf(stream, 1), `${ends.head}`, null).value?.items[0];
-  if (last !== undefined && !isReject(last)) return null;
+  if (topic === null || (last !== undefined && !isReject(last))) return null;
   return (
     <li>
       <b>{howMany(ends)}</b> in <Link to={tablePlace(topic)} text={streamOf(topic.tenant, baseOf(topic.table))} />

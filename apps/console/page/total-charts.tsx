@@ -65,9 +65,11 @@ export function OverTime({
 }) {
   const [pointedMs, point] = useState<number | null>(null);
   const periods = rows.slice(-PERIODS_MAX).flatMap((row) => {
-    const [start, amount] = [keysOf(row)[0]!, amountOf(row, measure)];
+    const [start] = keysOf(row);
+    const amount = amountOf(row, measure);
+    if (!start || !amount) return [];
     const name = start.slice(0, PERIODS[every].chars).replace('T', ' ');
-    return amount ? [{ startMs: Date.parse(start), name, amount }] : [];
+    return [{ startMs: Date.parse(start), name, amount }];
   });
   const [first, last] = [periods[0], periods.at(-1)];
   if (!first || !last) return <p class="empty">No period has this amount.</p>;

@@ -173,13 +173,13 @@ describe('documents', () => {
   });
 
   test('follows a total by the names that its list accepts, and does not guess its zone', async () => {
-    const group = (n: number) => document(`g${n}`, `{"/data/org":${n},"count":1,"sum":{"/data/n":${n}}}`);
+    const group = (n: number) => document(`g${n}`, `{"/data/org":${n},"/a~b":${n},"count":1,"sum":{"/data/n":${n}}}`);
     const follow = (where: string) =>
       tidemark(`documents 0.rides usage --follow --where ${where} --limit 1 --json`, {
         '/documents/usage': page([]),
         '/changes/usage': page([group(1), group(2)], '1', ',"reset":true,"complete":true'),
       });
-    for (const name of ['/data/org', '/~1data~1org', 'sum./data/n'])
+    for (const name of ['/data/org', '/~1data~1org', '/a~b', 'sum./data/n'])
       expect(await follow(`{"${name}":2}`)).toMatchObject({ code: 0, stdout: like(/"g2"/) });
     expect(await follow('{"time":{"from":"2026-03-17"}}')).toMatchObject({ code: 2, stderr: like(/an offset/) });
   });

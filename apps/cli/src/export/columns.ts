@@ -51,7 +51,7 @@ export function columnsOf(table: Pick<Table, 'schema' | 'totals'>, requested: re
       if (field && typeof one !== 'string') set({ field, type: 'time', zone: known(field)?.zone ?? one.zone });
       else if (field && !known(field)) set({ field, type: 'text' });
     }
-    for (const field of [...sum, ...min, ...max, ...latest].map((text) => parseField(text)!))
+    for (const field of [...sum, ...min, ...max, ...latest].flatMap((text) => parseField(text) ?? []))
       if ((known(field)?.type ?? 'text') === 'text') set({ field, type: 'decimal' });
   }
   requested.forEach(set);

@@ -73,6 +73,14 @@ test('EXP-7: only the ranges that are gone are skipped, not all ops below the fl
   expect(JSON.parse(stdout)).toMatchObject({ events: 3, gaps: 2, through: 5 });
 });
 
+test('EXP-7: a 410 whose floor a gateway has removed fails with the name of the header', async () => {
+  const gone = () => ({ status: 410, body: '{"error":"gone"}' });
+  expect(await exported({ head: 5, erased_through: 0 }, gone, '--skip-missing')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('without a valid Tidemark-Floor'),
+  });
+});
+
 test('EXP-5: events that are erased while they are read reach no file', async () => {
   const ends = { head: 1, erased_through: 0 };
   expect(await exported(ends, () => page([++ends.erased_through], 1))).toMatchObject({ code: 0 });

@@ -54,7 +54,7 @@ async function viewsOf(place: Archive): Promise<Map<string, string[]>> {
     streams.push({ ...footer, paths: files.map((name) => `${stream}/${name}`) });
   }
   if (streams.length === 0) throw new Problem(`${place.where} has no events: run tidemark export`, EXIT.notFound);
-  const nameOf = (table: string) => parseStreamName(table)!.table;
+  const nameOf = (table: string) => parseStreamName(table)?.table ?? table;
   const views = new Map<string, string[]>();
   for (const [table, parts] of Map.groupBy(streams, (one) => one.table)) {
     if (new Set(parts.map(({ columns }) => JSON.stringify(columns))).size > 1)

@@ -206,7 +206,7 @@ export class StreamExport {
     const body = `{"through":${through},"lease_secs":${HOLD_SECS}}`;
     const route = `${streamRoute(this.stream)}/readers/${segment(hold)}`;
     const response = await api.send('PUT', route, { body, headers: { 'content-type': 'application/json' } });
-    if (response.status === 410) return this.#hold(BigInt(response.headers.get('tidemark-floor')!));
+    if (response.status === 410) return this.#hold(readFloor(api, response.headers));
     this.lacksRetention = response.status === 409 && response.text.includes(NO_RETENTION);
     if (response.status !== 200 && !this.lacksRetention) throw api.refusal(response);
   }
@@ -281,10 +281,20 @@ export class StreamExport {
     const { api, skipsMissing } = this.#job;
     const response = await api.send('GET', `/streams/${segment(this.stream)}/ops?since=${cursor}&limit=1`);
     if (response.status !== 410) throw new Problem(`${this.stream} changed during the export: run it again`);
-    const floor = BigInt(response.headers.get('tidemark-floor')!);
+    const floor = readFloor(api, response.headers);
     const what = `seqs ${cursor + 1n} to ${floor} of ${this.stream} were deleted before their export`;
     if (!skipsMissing) throw new Problem(`${what}: --skip-missing continues without them, --hold prevents this`);
     complain(what);
     return floor;
   }
+}
+
+/** Returns the last deleted seq that a 410 names. */
+function readFloor(api: Api, headers: Headers): bigint {
+  const floor = headers.get('tidemark-floor') ?? '';
+  if (/^\d+$/.test(floor)) return BigInt(floor);
+  throw new Problem([
+    `${api.url} responded with 410, but without a valid Tidemark-Floor: let your gateway forward this header`,
+    'finished files stay valid: run the export again to continue',
+  ]);
 }

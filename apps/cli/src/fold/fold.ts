@@ -116,7 +116,7 @@ async function retry(call: Call): Promise<number> {
     const [seq, holder = stream] = place.split(' ').reverse();
     const route = `${streamRoute(holder)}/parked/${seq}/retry`;
     const { folded, reason } = await api.request<Retried>('POST', route);
-    if (!folded) throw new Problem(reason!);
+    if (!folded) throw new Problem(reason ?? 'the op is still parked');
     return { line: 'folded' };
   });
 }

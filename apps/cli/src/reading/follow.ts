@@ -1,8 +1,8 @@
 import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { counted } from '@tidemark/kernel/counted';
-import { type Condition, parseWhere, recordMeets, spellingOf } from '@tidemark/views';
-import { JsonObject, parseField, readJson, readTime, writeJson } from '@tidemark/wire';
+import { type Condition, parseWhere, placeOf, recordMeets, spellingOf } from '@tidemark/views';
+import { JsonObject, readJson, readTime, writeJson } from '@tidemark/wire';
 import { segment, streamRoute } from '../kit/api.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
 import { complain, EXIT, flush, messageOf, Problem, say, sayJson, usage } from '../kit/terminal.ts';
@@ -72,7 +72,8 @@ function inGroup(condition: Condition, group: JsonObject['members']): Condition 
   const { field, test, value } = condition;
   if ((test === 'from' || test === 'to') && readTime(readJson(value))?.offsetMs === null)
     throw usage(`--follow does not know the zone of a total: give "${test}" an offset, as in 2026-03-17T00:00+01:00`);
-  if (group.has(parseField(field)!.path[0]!)) return condition;
+  const [member = field] = placeOf(field).path;
+  if (group.has(member)) return condition;
   if (group.has(field)) return { ...condition, field: spellingOf([field]) };
   const [result, ...rest] = field.split('.');
   return group.get(result!) instanceof JsonObject
