@@ -22,9 +22,6 @@ interface Target {
 const TARGETS: Readonly<Record<string, Target>> = {
   'node:24.22.3-bookworm': { target: 'node' },
   'node:24.22.3-bookworm-slim': { target: 'node' },
-  // The Dockerfiles of releases up to 0.3.0 ask for these two.
-  'node:24-bookworm': { target: 'node' },
-  'node:24-bookworm-slim': { target: 'node' },
   'nats:2.15.1-alpine': { target: 'nats' },
   'amazon/dynamodb-local:3.3.1': { target: 'dynamodb', script: 'dynamodb.sh' },
   'postgres:16.16': { target: 'postgres', script: 'postgres.sh' },

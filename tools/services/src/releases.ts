@@ -9,10 +9,12 @@ export const FIRST_RELEASE = '994bad1';
 export const SECOND_RELEASE = '6b108e1';
 /** Version 0.2.0. It has totals, consumers and webhooks, but no packs, partitions, queries or exports. */
 export const THIRD_RELEASE = 'db912913';
-/** Version 0.3.0: the only release that may run beside this build, and that a deployment may roll back to. */
-export const LAST_RELEASE = '90d8b1ae';
+/** Version 0.3.0. It has no voids, removals without a rebuild, held rebuilds or strict queries. */
+export const FOURTH_RELEASE = '90d8b1ae';
+/** Version 0.4.0: the only release that may run beside this build, and that a deployment may roll back to. */
+export const LAST_RELEASE = 'd4874e7c';
 /** The commits whose data and clients this build must work with, oldest first. */
-export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, LAST_RELEASE] as const;
+export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, LAST_RELEASE] as const;
 export type Release = (typeof RELEASES)[number];
 
 const REPOSITORY = path.join(import.meta.dirname, '../../..');

@@ -1,6 +1,5 @@
 import { strict as assert } from 'node:assert';
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
-import { QueryAdmission } from '@tidemark/fold';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import type { ReadPage } from '@tidemark/op-store';
 import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
@@ -66,7 +65,7 @@ async function openWorker(build: Build, store: Store, opStore: Calls): Promise<W
   const parts = { opStore, views, tables, clock, sleeper, random: new SeededRandom(1), sweepMs: 0 };
   const worker = new build.FoldWorker({ ...parts, feed: new MemoryFeed(changes, sleeper), reducers: [] });
   const queries = new build.Queries({ ...parts, totals: worker.totals });
-  const admission = new QueryAdmission(parts);
+  const admission = new build.QueryAdmission(parts);
   return {
     async fold(stream, head) {
       opStore.lengths.set(stream, head);
@@ -76,7 +75,6 @@ async function openWorker(build: Build, store: Store, opStore: Calls): Promise<W
     async query(parameters) {
       const caller = { name: null, isCustomer: false };
       const query = { stream: STREAM, name: TOTAL.name, parameters };
-      // 0.3.0 ignores the turn, and yields by itself.
       const found = await admission.run(caller, new AbortController().signal, (turn) => queries.run(query, turn));
       return found.text;
     },

@@ -1,6 +1,6 @@
 // The cases run side by side, because each waits a minute for the end of its ranges.
 import { until } from '@tidemark/kernel/testing';
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { FOURTH_RELEASE } from '@tidemark/tools-services';
 import fc from 'fast-check';
 import { STORES, type Store } from '../model/model.ts';
 import { Deployment, untilPasses } from '../testing/deployment.ts';
@@ -146,9 +146,9 @@ test.concurrent.each(STORES)('TOT-5: on %s, a table equals one that never had it
   expect(await readAll(site, 'split')).toEqual(await readAll(site, 'whole'));
 });
 
-test.concurrent('TOT-5: the last release continues voided totals only after the last undo', async () => {
+test.concurrent('TOT-5: a fold-worker of 0.3.0 leaves voided totals alone, and this build continues them', async () => {
   const site = await deploy('sqlite', { calls: { totals: { usage: { by: [] } } }, other: {} });
-  const released = await buildRelease(LAST_RELEASE);
+  const released = await buildRelease(FOURTH_RELEASE);
   const send = (table: string, event_id: string) =>
     site.post('ingest', `/v1/ingest?table=${table}`, { body: { event_id, n: 1 } });
   const count = async () => JSON.parse(await site.tidemark('query', 'calls', 'usage', '--wait', '--json')).count;
@@ -170,18 +170,15 @@ test.concurrent('TOT-5: the last release continues voided totals only after the 
   await foldWith(released);
   await send('calls', 'e2');
   await send('other', 'e2');
-  await site.tidemark('query', 'other', 'usage', '--wait');
+  await site.get('fold-worker', '/v1/streams/0.other/watermark?min_seq=1&wait=55');
   await untilPasses(async () =>
     expect(JSON.stringify(await site.get('fold-worker', '/readyz'))).toContain('(totals 3)'),
   );
   expect(await site.get('fold-worker', '/v1/streams/0.calls/watermark')).toMatchObject({ folded_through: 1 });
-  expect(await site.run('query', 'calls', 'usage')).toMatchObject({ code: 5, stdout: '' });
+  expect((await site.fetch('fold-worker', '/v1/streams/0.calls/totals/usage')).status).toBe(404);
 
   await foldWith(current);
   expect(await count()).toBe(1);
   await site.tidemark('table', 'void', 'calls', '--undo=1', '--yes');
   expect(await count()).toBe(2);
-  await foldWith(released);
-  await send('calls', 'e3');
-  expect(await count()).toBe(3);
 });

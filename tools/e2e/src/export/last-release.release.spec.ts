@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { FOURTH_RELEASE, LAST_RELEASE, type Release } from '@tidemark/tools-services';
 import { Launcher } from '../testing/launcher.ts';
 import { buildRelease } from '../testing/release.ts';
 import { ExportSite } from './export-site.ts';
@@ -11,8 +11,8 @@ let at: ExportSite;
 beforeAll(async () => void (at = await ExportSite.start({ calls: {} })));
 afterAll(() => at.remove());
 
-async function runReleased(...args: string[]): Promise<string> {
-  const app = JSON.stringify(path.join(await buildRelease(LAST_RELEASE), 'dist/apps/cli/app.js'));
+async function runReleased(release: Release, ...args: string[]): Promise<string> {
+  const app = JSON.stringify(path.join(await buildRelease(release), 'dist/apps/cli/app.js'));
   writeFileSync(at.path('released.mjs'), `process.exit(await (await import(${app})).main(process.argv.slice(2)))`);
   const command = [process.execPath, 'released.mjs'] as const;
   const ended = await new Launcher(at, args, { command, cwd: at.folder }).ended;
@@ -20,11 +20,11 @@ async function runReleased(...args: string[]): Promise<string> {
   return ended.stdout;
 }
 
-test('this build and the last release continue the folders of each other, also after a kill', async () => {
+test('this build continues the folder of a killed export of 0.3.0, and the last release continues after it', async () => {
   const file = (seq: number) => `000000000000000000${seq}.parquet`;
   const record = '{"cost":0.0016150000000000001}';
   await at.post('calls', [record]);
-  await runReleased('export', 'calls', 'lake', '--columns', 'cost:decimal');
+  await runReleased(FOURTH_RELEASE, 'export', 'calls', 'lake', '--columns', 'cost:decimal');
   const first = readFileSync(at.path(`lake/0.calls/${file(1)}`));
   for (const seq of [1, 2]) writeFileSync(at.path(`lake/0.calls/${file(seq)}.0123456789abcdef.unfinished`), first);
 
@@ -37,7 +37,7 @@ test('this build and the last release continue the folders of each other, also a
   expect(readFileSync(at.path(`lake/0.calls/${file(1)}`))).toEqual(first);
 
   await at.post('calls', ['{"cost":1}']);
-  expect(await runReleased('export', 'calls', 'lake')).toContain('added 1 events; total: 3');
+  expect(await runReleased(LAST_RELEASE, 'export', 'calls', 'lake')).toContain('added 1 events; total: 3');
   expect(await at.read('lake/0.calls', `COLUMNS('^[^_]')`)).toEqual([
     [null],
     ['0.001615000000000000'],

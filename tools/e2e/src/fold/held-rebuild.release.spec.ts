@@ -3,6 +3,7 @@ import { current } from '../testing/release.ts';
 import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
 import { buildServices } from '../testing/service-process.ts';
+import { flipBitOfPack } from './damaged-pack.ts';
 
 const like = expect.stringContaining;
 let servers: Servers;
@@ -16,16 +17,6 @@ beforeAll(async () => {
 });
 afterAll(() => site.remove().finally(servers.stop));
 
-/** A second call repairs the pack. Returns the number of its ops. */
-function flipBitOfPack(): number {
-  using log = new DatabaseSync(`${site.folder}/data/relay.sqlite`, { timeout: 30_000 });
-  const row = log.prepare('SELECT seq, pack, pack_ops FROM stream_rows WHERE pack_ops > 0 ORDER BY seq').get();
-  const { seq, pack, pack_ops } = row as { seq: number; pack: Uint8Array; pack_ops: number };
-  pack[pack.length >> 1]! ^= 1;
-  log.prepare('UPDATE stream_rows SET pack = ? WHERE seq = ?').run(pack, seq);
-  return pack_ops;
-}
-
 test('FLD-7: a rebuild over a damaged or vanished pack is held back, and each of the three fixes ends that', async () => {
   const invoice = (total: string) => site.run('query', 'calls', total, '--strict', '--json');
   const rebuild = (...flags: string[]) => site.tidemark('fold', 'rebuild', '0.calls', ...flags);
@@ -36,7 +27,7 @@ test('FLD-7: a rebuild over a damaged or vanished pack is held back, and each of
   await site.post('ingest', '/v1/ingest?table=calls', { body });
   expect(await invoice('usage')).toMatchObject(whole);
   await site.stop(['fold-worker']);
-  const lost = flipBitOfPack();
+  const lost = flipBitOfPack(site);
   await site.start(['fold-worker']);
 
   await rebuild();
@@ -53,7 +44,7 @@ test('FLD-7: a rebuild over a damaged or vanished pack is held back, and each of
   const lacking = { code: 1, stdout: `{"count":${600 - lost}}\n`, stderr: like(`--accept unreadable-ops=${lost}`) };
   expect(await invoice('usage')).toMatchObject(lacking);
 
-  flipBitOfPack();
+  flipBitOfPack(site);
   await rebuild();
   expect(await invoice('added')).toMatchObject(whole);
 

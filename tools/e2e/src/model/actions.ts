@@ -107,14 +107,14 @@ function cutting(then: 'archive' | 'delete', weight: number): Action {
   };
 }
 
-/** It often deletes sales first, after which the removal needs a confirmation. The previous release cannot give one. */
+/** It often deletes sales first, after which the removal needs a confirmation. */
 function removing(kind: rules.Removable, command: readonly string[]): Action {
   return {
     async run(model, site, pick) {
       const canDelete = model.isReceiverUp && !has(model, '0.sales', 'archived') && !has(model, '0.sales', 'deleted');
       // The first option of a deletion is the table of the sales.
       if (pick([false, canDelete])) await cutting('delete', 1).run(model, site, (options) => options[0]!);
-      const isConfirmed = pick([true, true, false]) && model.isUpgraded;
+      const isConfirmed = pick([true, true, false]);
       const { kinds, discard } = rules.fileOf(model);
       if (!kinds.includes(kind) && !(isConfirmed && rules.shownOf(model).kinds.includes(kind))) return;
       await site.tidemark('table', ...command, ...(isConfirmed ? ['--yes'] : []));
@@ -165,7 +165,6 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
   'turn documents off': removing('sales', ['documents', 'sales', 'off']),
   void: {
     weight: 2,
-    isPossible: ({ isUpgraded }) => isUpgraded,
     async run(model, site, pick) {
       const undoes = pick([false, rules.shownOf(model).voids.length > 0]);
       await (undoes ? undoVoid : voidSales)(model, site, pick);

@@ -25,7 +25,7 @@ const RANGES: Record<Invoice['arrivals'], string[][]> = {
 
 /** Sometimes sends a flawed event, and checks an invoice without waiting for it. */
 export async function sendStray(model: Model, site: Deployment, pick: <T>(options: readonly T[]) => T): Promise<void> {
-  const hasLetters = model.isUpgraded && model.stores.at(-1) !== 'sqlite';
+  const hasLetters = model.stores.at(-1) !== 'sqlite';
   const cause = pick([null, 'rejects', 'undated', hasLetters ? 'dead-letters' : null] as const);
   if (cause === null) return;
   const customer = pick(['c1', 'c2', cause === 'undated' ? 'c1' : null]);
@@ -33,7 +33,6 @@ export async function sendStray(model: Model, site: Deployment, pick: <T>(option
   await site.post('ingest', '/v1/in/0/calls', { body });
   site.steps.push(site.steps.pop()!.replace(/x{1000,}/, "'$(printf %420000s | tr ' ' x)'"));
   model.strays.push({ cause, customer });
-  if (!model.isUpgraded) return;
   await checkInvoice(model, site, { customer: pick(['c1', null]), arrivals: pick(['now', 'now', 'earlier', 'later']) });
   if (cause !== 'dead-letters') return;
   // A move refuses to leave dead letters behind.
@@ -44,15 +43,13 @@ export async function sendStray(model: Model, site: Deployment, pick: <T>(option
 
 /** For the end of a sequence. It then erases the strays, of which `doctor` would warn. */
 export async function checkInvoices(model: Model, site: Deployment): Promise<void> {
-  if (model.isUpgraded) {
-    for (const arrivals of ['earlier', 'now', 'later'] as const)
-      await checkInvoice(model, site, { customer: 'c1', arrivals });
-    const rows = totalOf(model);
-    const warns = isRevenueOutdated(model) || (rows.length === 0 && countedSales(model).length > 0);
-    const { code, stdout, stderr } = await site.run('query', 'sales', 'revenue', '--by=customer', '--strict', '--json');
-    const lines = rows.map((row) => `${JSON.stringify(row)}\n`);
-    same([code, stdout], [warns ? 1 : 0, lines.join('')], `the invoice of the sales: ${stderr}`);
-  }
+  for (const arrivals of ['earlier', 'now', 'later'] as const)
+    await checkInvoice(model, site, { customer: 'c1', arrivals });
+  const rows = totalOf(model);
+  const warns = isRevenueOutdated(model) || (rows.length === 0 && countedSales(model).length > 0);
+  const { code, stdout, stderr } = await site.run('query', 'sales', 'revenue', '--by=customer', '--strict', '--json');
+  const lines = rows.map((row) => `${JSON.stringify(row)}\n`);
+  same([code, stdout], [warns ? 1 : 0, lines.join('')], `the invoice of the sales: ${stderr}`);
   if (model.strays.splice(0).length > 0) await site.tidemark('erase', 'calls', '--yes');
 }
 

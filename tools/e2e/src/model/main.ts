@@ -46,8 +46,8 @@ function* seedsToRun(): Generator<number> {
   for (let nth = 1; nth < whole(values.seeds ?? '1') || Date.now() < endMs; nth++) yield given.at(-1)! + nth;
 }
 
-/** A second split, a second upgrade, and an upgrade after a void. */
-const IMPOSSIBLE_PAIRS = 3;
+/** A second split and a second upgrade. */
+const IMPOSSIBLE_PAIRS = 2;
 
 /** For each action, in how many passing sequences each other one came later. */
 function pairLines(passed: readonly Sequence[]): string[] {

@@ -1,4 +1,4 @@
-import { LAST_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
+import { FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
 import { connect } from 'nats';
 import { untilPasses } from '../testing/deployment.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
@@ -23,6 +23,7 @@ describe.each([
   [THIRD_RELEASE, 'sqlite'],
   [THIRD_RELEASE, 'postgres'],
   [THIRD_RELEASE, 'dynamodb'],
+  [FOURTH_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'postgres'],
   [LAST_RELEASE, 'dynamodb'],
 ] as const)('release %s on %s', (release, store) => {

@@ -78,6 +78,13 @@ export class Deployment extends Fixture {
     await super.stop(names);
   }
 
+  /** Restarts these services, or all, on another build. The command is then that build's too. */
+  async switchTo(build: string, names?: readonly ServiceName[]): Promise<void> {
+    await this.stop(names);
+    this.build = build;
+    await this.start(names);
+  }
+
   /** Kills all replicas of the service. */
   async kill(name: ServiceName): Promise<void> {
     this.steps.push(`# kill -9 ${name}`);

@@ -1,5 +1,5 @@
 /** Variations of the case in last-release.all.spec.ts: every store, mixed versions, a rollback and a backup. */
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { FOURTH_RELEASE, LAST_RELEASE } from '@tidemark/tools-services';
 import { STORES } from '../model/model.ts';
 import { CallsSite } from '../partitions/job.ts';
 import { SERVICES } from '../testing/fixture.ts';
@@ -26,6 +26,12 @@ describe.each(STORES)('a split table with totals and an export on %s', (store) =
     await table.handOverTo(released);
   });
 
+  test('OPS-5: continues after an upgrade from 0.3.0 with a stop', async () => {
+    await using site = await CallsSite.on(store, servers, await buildRelease(FOURTH_RELEASE));
+    const table = await BilledTable.fill(site);
+    await table.handOverTo(current);
+  });
+
   test('LIF-12: is restored from a backup of the last release, without documents', async () => {
     await using site = await CallsSite.on(store, servers, released);
     const table = await BilledTable.fill(site, { documents: false });
@@ -45,7 +51,7 @@ test('the invoice is right in each of the six mixes of the two builds', async ()
   const table = await BilledTable.fill(site);
   for (const build of [current, released])
     for (const name of SERVICES) {
-      await table.switchTo(build, [name]);
+      await site.switchTo(build, [name]);
       await table.sendBatch();
       await table.expectInvoice();
     }

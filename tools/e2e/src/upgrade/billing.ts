@@ -5,7 +5,6 @@ import path from 'node:path';
 import { packedOpsIn } from '@tidemark/op-store/sqlite/testing';
 import { duckDbEnv } from '../export/export-site.ts';
 import { type CallsSite, calls } from '../partitions/job.ts';
-import type { ServiceName } from '../testing/launcher.ts';
 
 /** Enough for a pack in each partition. */
 const BATCH_CALLS = 90;
@@ -56,18 +55,11 @@ export class BilledTable {
     return this.#sent - duplicates;
   }
 
-  /** Restarts these services, or all, on another build. The command is then that build's too. */
-  async switchTo(build: string, names?: readonly ServiceName[]): Promise<void> {
-    await this.#site.stop(names);
-    this.#site.build = build;
-    await this.#site.start(names);
-  }
-
   /** Another build takes over while calls wait in the partitions' queues, and continues everything. */
   async handOverTo(build: string): Promise<void> {
     await this.#site.stop(['relay']);
     await this.sendBatch();
-    await this.switchTo(build);
+    await this.#site.switchTo(build);
     expect(await this.sendBatch()).toBe(BATCH_CALLS);
     await this.expectInvoice();
     await this.expectExport();

@@ -6,6 +6,7 @@ import { copyFileSync, readFileSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { until } from '@tidemark/kernel/testing';
+import { LAST_RELEASE } from '@tidemark/tools-services';
 import { anOp } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { signRequest } from '@tidemark/wire/vendors';
@@ -186,20 +187,21 @@ test('a replay is accepted, except by Linear, whose old events park_on sets asid
   await expectIds('linear', []);
 });
 
-test('after a rollback to 0.3.0 the webhook continues, and sends what was stored with the configured API version', async () => {
-  const entries = readFileSync(fileOf('webhooks.json'), 'utf8');
+test('the webhook continues after a rollback and an upgrade, and adds its API version to an event without one', async () => {
   await site.stop();
-  site.build = await buildRelease('90d8b1ae');
-  await expect(site.start(['relay'])).rejects.toThrow('as: unknown field');
-  site.write('webhooks.json', { webhooks: [] });
-  for (const format of ['shopify', 'linear'])
-    site.write(`tables/0/tables/${format}.json`, { sender: { format, secret: `0.${format}` } });
+  site.build = await buildRelease(LAST_RELEASE);
   await site.start(['relay', 'ingest']);
   expect(await deliver(`http://${site.env.INGEST_ADDR}/v1/in/0`, 'shopify', 'd')).toBe(200);
+  await expectIds('shopify', ['a', 'b', 'c', 'c', 'd']);
+  expect((await handled()).shopify.at(-1)).toMatchObject({ id: 'd', apiVersion: '2026-07' });
+  await soon(async () => expect(await rowOf('shopify')).toMatchObject({ lag: 0 }));
+
   await site.stop();
   site.build = current;
-  site.write('webhooks.json', entries);
-  await site.start(['relay']);
-  await expectIds('shopify', ['a', 'b', 'c', 'c', 'd']);
-  expect((await handled()).shopify.at(-1)).toMatchObject({ id: 'd', apiVersion: '2025-10' });
+  // Without keep_headers, ingest does not store the API version.
+  site.saveTable('shopify', { sender: { format: 'shopify', secret: '0.shopify' } });
+  await site.start(['relay', 'ingest']);
+  expect(await deliver(`http://${site.env.INGEST_ADDR}/v1/in/0`, 'shopify', 'e')).toBe(200);
+  await expectIds('shopify', ['a', 'b', 'c', 'c', 'd', 'e']);
+  expect((await handled()).shopify.at(-1)).toMatchObject({ id: 'e', apiVersion: '2025-10' });
 });
