@@ -38,6 +38,6 @@ export function obsoleteKinds({ revisions }: StoredMark): string[] {
   const entry = entryIn(revisions);
   if (entry === null) return [];
   const { table, totals, documents } = definitionOf(entry.definition);
-  // In a table without totals, a worker of 0.3.0 writes documents although they are off.
+  // In a table without totals, a worker of 0.3.0 may have left documents although they were off.
   return [...removedIn(revisions), ...(documents === false && totals.length === 0 ? [table] : [])];
 }

@@ -106,9 +106,6 @@ export function nextSteps(sender: NewSender, { tenant, table }: TablePlace): str
     '  from outside, use your public host with the same path',
     PROOFS[sender.format](sender.secretFile === null ? '' : shown(sender.secretFile)),
     `records that the table refuses are kept in ${streamName(tenant, rejectsTable(table))}`,
-    ...Object.keys(OPTIONS[sender.format] ?? {}).map(
-      (option) => `upgrade all services before they read this file: 0.3.0 refuses a tenant with sender.${option}`,
-    ),
   ];
 }
 

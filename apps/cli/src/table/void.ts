@@ -118,7 +118,6 @@ async function planEntry(job: Job): Promise<Change> {
   complain(RECOUNT);
   complain('The log, documents, webhooks and exports keep these events, so a replacement needs a new id.');
   complain(`You can undo this with --undo ${rules.length}, until retention deletes ops of the table.`);
-  if (rules.length === 1) complain('Upgrade all services first: version 0.3.0 refuses a tenant with voided events.');
   if (!call.flags.has('yes')) await confirmByTyping(place.table);
   await assertRecountable(job);
   const summary = `entry ${rules.length} voids ${counted(matches.count, 'event')}`;
@@ -161,7 +160,7 @@ function assertOffsets({ where }: VoidRule, totals: readonly TotalRule[]): void 
   }
 }
 
-/** An empty list is left out, because 0.3.0 refuses the field. `discard` applies only to the earlier revision. */
+/** Returns the next revision of the file. It drops `discard`, which applies only to the earlier revision. */
 function withEntries(before: Members, entries: readonly Entry[]): Members {
   return {
     ...before,

@@ -70,7 +70,7 @@ describe('--as', () => {
   test('says who can get a request signed, and what the library refuses', async () => {
     setSender('linear');
     const { stdout } = await add('a', '--as', 'linear');
-    expect(stdout).toMatch(/also through \/v1\/ingest.*older than 60 seconds.*upgrade all relays/s);
+    expect(stdout).toMatch(/also through \/v1\/ingest.*older than 60 seconds/s);
   });
 
   test.each([

@@ -25,7 +25,6 @@ export function checkForwarding(webhook: Forwarding, folder: string): string[] {
     '  turn on TIDEMARK_AUTH before others can reach ingest or the relay',
     ...(format === 'shopify' && apiVersion === undefined ? [NO_API_VERSION] : []),
     ...(LIMITS[format] ?? []),
-    'upgrade all relays before they read this file: 0.3.0 refuses a file with "as"',
   ];
 }
 
