@@ -2,8 +2,8 @@
 // the next. Only the total's definition must stay the same from the first query to the last.
 import { isDeepStrictEqual } from 'node:util';
 import { type JsonObject, type QueryParameters, type QueryWarning, streamName } from '@tidemark/wire';
-import type { Watermark } from '@tidemark/wire/responses';
-import type { Read } from '../kit/api.ts';
+import type { StreamEnds, Watermark } from '@tidemark/wire/responses';
+import { type Api, type Read, streamRoute } from '../kit/api.ts';
 import { shellOption } from '../kit/shell.ts';
 import { complain, Problem, usage, withProgress } from '../kit/terminal.ts';
 import {
@@ -64,7 +64,15 @@ export async function draftInvoice(job: Job, ledger: Ledger): Promise<{ invoice:
   await recordFlaws(run, flaws, query, warningsIn(own));
   const columns = findColumns(own);
   const adjustments = await adjustPeriods(run, flaws, columns, open, ledger);
-  const outside = await checkUnbilled(run, query, headers, { nowMs, earlierUndated: countEarlierUndated(own) });
+  const erasedThrough = String(await fetchErasedThrough(apis.relay, source.stream));
+  // An erasure removes the accepted events, whose counts would hide new ones.
+  const baseline = last?.accepted.erased_through === erasedThrough ? last : undefined;
+  const outside = await checkUnbilled(
+    run,
+    query,
+    { first: headers[0], last: baseline },
+    { nowMs, earlierUndated: last ? 0n : countEarlierUndated(own) },
+  );
   const after = await fetchWatermark(source);
   if (
     !hasSameScope(settled, own) ||
@@ -90,13 +98,14 @@ export async function draftInvoice(job: Job, ledger: Ledger): Promise<{ invoice:
       counts: flaws.counts,
       ids: unstored.warnings.flatMap(({ ids = [] }) => ids),
       rejects_through: String(unstored.rejectsThrough),
+      erased_through: erasedThrough,
     },
     unbilled: outside.unbilled,
   };
   const invoice = { header, rows: [...buildOwnRows(labelOf(query), columns, own.rows), ...adjustments] };
   const review = reviewInvoice(invoice, own, last);
   for (const note of review.notes) complain(`note: ${note}`);
-  const newFlaws = [...unstored.warnings.filter(isOnlyNew), ...flaws.findNew(last?.accepted.counts ?? {})];
+  const newFlaws = [...unstored.warnings.filter(isOnlyNew), ...flaws.findNew(baseline?.accepted.counts ?? {})];
   return { invoice, warnings: [...newFlaws, ...outside.warnings, ...review.warnings] };
 }
 
@@ -165,6 +174,15 @@ function isAbout({ cause, field }: QueryWarning, columns: readonly string[]): bo
   if (cause === 'missing') return ids.includes(`sum.${field}`);
   if (cause === 'ties') return ids.includes(`latest.${field}`);
   return cause === 'unreadable' && ids.length > 0;
+}
+
+async function fetchErasedThrough(relay: Api, table: string): Promise<bigint> {
+  let sum = 0n;
+  for (const stream of await relay.streamsOf(table)) {
+    const ends = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+    sum += BigInt(ends.erased_through ?? 0);
+  }
+  return sum;
 }
 
 /** The warning counts only the undated events that may have arrived since the period began. */

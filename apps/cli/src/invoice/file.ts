@@ -40,6 +40,8 @@ export interface Header {
     /** The rejects, dead letters and queue losses that this invoice was the first to accept. */
     readonly ids: readonly string[];
     readonly rejects_through: string;
+    /** The sum of the seqs through which the table's streams were erased. */
+    readonly erased_through: string;
   };
   readonly unbilled: Unbilled;
 }

@@ -100,9 +100,7 @@ describe('INV-1: adjustments', () => {
     await site.send(...Array.from({ length: 744 }, (_, hour) => ({ customer: 'b', time: start + hour * 3_600_000 })));
     expect(await rowsOf(site.bill(1))).toContain(`${JAN},false,b,384,384`);
     await site.define([usageTotal({ by: ['customer', period(zone)] })]);
-    expect((await site.bill(2, '--dry-run --close-before 2025-02-01')).stderr).toContain(
-      moved > 0 ? 'not billed' : 'billed again',
-    );
+    await refused(site.bill(2, '--close-before 2025-02-01'), moved > 0 ? /not billed/ : /billed again/);
     const own = 360 - moved;
     expect(await reviewed(2, 'changed=1')).toEqual([`${FEB},false,b,${own},${own}`, `${JAN},true,b,${moved},${moved}`]);
   });
@@ -173,6 +171,15 @@ describe('INV-2: the folder', () => {
     expect(await rowsOf(site.bill(12, '--first'))).toEqual(['2025-12-01/2026-01-01,false,acme,1,1']);
   });
 
+  test('refuses slips that no later invoice could put right', async () => {
+    await site.send(inFeb());
+    await rowsOf(site.bill(1, ACME));
+    expect((await site.bill(1, `${ACME} --dry-run`)).stderr).toMatch(/nothing was compared.* --month 2025-02/);
+    await refused(site.bill(2, '--where {"customer":"acmee"}'), /empty=1/);
+    await site.define([usageTotal({ sum: [] })]);
+    await refused(site.bill(2, ACME), /no longer has sum.price[^]*changed=1/);
+  });
+
   test('names a file that is damaged, missing or replaced, and reads one with other line ends', async () => {
     await rowsOf(site.bill(1));
     const replaced = readFileSync(fileOf(1), 'utf8');
@@ -233,9 +240,16 @@ describe('INV-3: only a new flaw fails an invoice', () => {
     await site.send({ time: '2026-02-20' }, { time: '1970-01-01' }, { time: '1970-01-01', customer: 'c' });
     await reviewed(1, 'misdated=2', ACME);
     now.mockReturnValue(Date.parse('2025-05-02'));
-    await site.send({ time: '2062-01-01' });
+    await site.send({ time: '2062-01-01' }, inFeb(), { time: '2025-03-05', customer: 'b' });
     await reviewed(2, 'misdated=1', '--where {"customer":["acme","b"]}');
     await reviewed(3, 'misdated=1', '--where {"customer":["b","c"]}');
+  });
+
+  test('after an erasure, every flaw is new', async () => {
+    await site.send({}, inJan({ price: null }));
+    await reviewed(1, 'missing.price=1,undated=1');
+    site.relay['events/head'] = { head: 0, erased_through: 3 };
+    await reviewed(2, 'missing.price=1,undated=1');
   });
 
   test('an optional amount hides no missing price, also in a late event', async () => {

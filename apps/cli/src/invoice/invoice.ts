@@ -14,7 +14,7 @@ import { draftInvoice, type Job } from './draft.ts';
 import { fileNameOf, type Invoice, type InvoiceQuery } from './file.ts';
 import { parseFilter } from './filter.ts';
 import { readInvoice, readLedger, saveInvoice } from './folder.ts';
-import { compareBounds, labelOf, parseBound, parsePeriod, periodOptions } from './period.ts';
+import { compareBounds, guessNextPeriod, labelOf, parseBound, parsePeriod, periodOptions } from './period.ts';
 import { findAdjustments } from './review.ts';
 import { describeSums, periodOf } from './rows.ts';
 import { findPosition } from './sequence.ts';
@@ -129,7 +129,11 @@ async function bill(call: Call, request: Request, place: Archive): Promise<Outco
     const { close_before: closeBefore, created_at: createdAt } = result.header;
     if (request.closeBefore !== undefined && request.closeBefore !== closeBefore)
       complain('note: --close-before does not change a saved invoice: give it with the next one');
-    return { result, status: `already saved as ${fileNameOf(position.number)} at ${createdAt}` };
+    const status = `already saved as ${fileNameOf(position.number)} at ${createdAt}`;
+    if (!request.isDryRun) return { result, status };
+    const { query: last } = ledger.headers.at(-1) ?? result.header;
+    const command = formatCommand(call, request, { ...last, ...guessNextPeriod(last, request.query) }, false);
+    return { result, status: `${status}, so nothing was compared; for a draft of the next invoice, run ${command}` };
   }
 
   const { invoice: result, warnings } = await draftInvoice(request, ledger);

@@ -27,3 +27,8 @@ test.each([
 ])('after %s to %s it suggests a period until %s', (from, to, next) => {
   expect(guessNextPeriod({ from, to })).toEqual({ from: to, to: next });
 });
+
+test('after a part of a month, it suggests a whole one to a monthly job', () => {
+  const next = guessNextPeriod({ from: '2026-04-15', to: '2026-05-01' }, { from: '2026-06-01', to: '2026-07-01' });
+  expect(labelOf(next)).toBe('2026-05-01/2026-06-01');
+});

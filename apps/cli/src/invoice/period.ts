@@ -52,8 +52,10 @@ export const isSamePeriod = (a: Period, b: Period): boolean => isSameBound(a.fro
 export const isClosed = ({ to }: Period, closeBefore: string | undefined): boolean =>
   closeBefore !== undefined && compareBounds(to, closeBefore) <= 0;
 
-/** The period that most likely follows: one of as many months, or else of the same length. */
-export function guessNextPeriod({ from, to }: Period): Period {
+/** The period that most likely follows: a month if one is `requested`, or else one of the same length. */
+export function guessNextPeriod({ from, to }: Period, requested?: Period): Period {
+  if (requested && periodOptions(requested).month && /^\d{4}-\d\d-01$/.test(to))
+    return { from: to, to: startOfMonth(Date.parse(to), 1) };
   const start = new Date(parseBound(from).wallMs);
   const { wallMs, offsetMs } = parseBound(to);
   const end = new Date(wallMs);

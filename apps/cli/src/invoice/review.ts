@@ -9,7 +9,7 @@ import type { Warning } from '../query/strict.ts';
 import type { Header, Invoice } from './file.ts';
 import { isSameFilter } from './filter.ts';
 import { isClosed, labelOf } from './period.ts';
-import { periodOf } from './rows.ts';
+import { commonColumns, periodOf } from './rows.ts';
 import { countEvents } from './unbilled.ts';
 
 export interface Review {
@@ -25,28 +25,48 @@ export const findAdjustments = ({ header, rows }: Invoice): JsonObject[] =>
 
 /** `own` is the result for the invoice's own period, and `last` the previous invoice. */
 export function reviewInvoice(invoice: Invoice, own: Result, last: Header | undefined): Review {
-  const { query, bounds, close_before: closeBefore } = invoice.header;
-  const empty = countEvents(own) === 0n ? [describeEmpty(invoice.header, own)] : [];
-  if (last === undefined)
-    return { warnings: empty.map((message) => ({ cause: 'empty', count: 1n, message })), notes: [] };
-
-  const notes = [...empty];
-  const change = describeChange(invoice.header, last);
+  const { header } = invoice;
+  const change = last ? describeChange(header, last) : null;
+  const hasNewFilter = last !== undefined && !isSameFilter(header.query.where, last.query.where);
+  const warnings = [...(last ? findLosses(header, last) : []), ...reviewAdjustments(invoice, change)];
+  const notes: string[] = [];
+  if (countEvents(own) === 0n) {
+    const message = describeEmpty(header, own);
+    // A query that has billed before may simply have met a quiet period.
+    const isProven = last !== undefined && last.query.total === header.query.total && !hasNewFilter;
+    if (isProven) notes.push(message);
+    else warnings.push({ cause: 'empty', count: 1n, message });
+  }
   if (change !== null) notes.push(`since the last invoice, ${change}`);
-  if (!isSameFilter(query.where, last.query.where))
-    notes.push('--where differs from that of the last invoice; earlier periods keep their own filters');
+  if (hasNewFilter) notes.push('--where differs from that of the last invoice; earlier periods keep their own filters');
+  return { warnings, notes };
+}
+
+/** Finds the effects of a changed total that no later adjustment could put right. */
+function findLosses({ columns, bounds, close_before: closeBefore }: Header, last: Header): Warning[] {
+  const kept = commonColumns(last.columns, columns);
+  const lost = last.columns.filter((column) => !kept.includes(column));
+  const messages = lost.map(
+    (column) => `the total no longer has ${column}, so this period would never be billed for it`,
+  );
   if (isClosed(last.query, closeBefore) && bounds.from !== last.bounds.to) {
     const what = `the closed period was billed until ${last.bounds.to}, but this one begins at ${bounds.from}`;
-    notes.push(`${what}, so events in between are ${bounds.from > last.bounds.to ? 'not billed' : 'billed again'}`);
+    const effect = `events in between are ${bounds.from > last.bounds.to ? 'not billed' : 'billed again'}`;
+    messages.push(`${what}, so ${effect}: to bill them once, leave out --close-before`);
   }
+  return messages.map((message) => ({ cause: 'changed', count: 1n, message }));
+}
+
+function reviewAdjustments(invoice: Invoice, change: string | null): Warning[] {
+  const { query } = invoice.header;
   // Late events can only raise a count.
   const changed = findAdjustments(invoice).filter((row) => change !== null || countOf(row) <= 0n);
-  if (changed.length === 0) return { warnings: [], notes };
+  if (changed.length === 0) return [];
   const why = change === null ? 'that late events do not explain, as after an erasure or a restore' : `after ${change}`;
   const shown = changed.slice(0, ROWS_SHOWN).map((row) => shortened(writeJson(row)));
   const fix = `--dry-run shows all; to leave earlier periods as billed, give ${shellOption('close-before', query.from)}`;
   const message = `${counted(changed.length, 'adjustment')} ${why}: ${shown.join(' ')}; ${fix}`;
-  return { warnings: [{ cause: 'changed', count: BigInt(changed.length), message }], notes };
+  return [{ cause: 'changed', count: BigInt(changed.length), message }];
 }
 
 function describeEmpty({ query }: Header, { body }: Result): string {

@@ -40,3 +40,8 @@ test('INV-2: an empty folder needs --first', () => {
   expect(findPosition([], monthly(1), false)).toEqual(refused(/no invoice/, 1));
   expect(findPosition([], monthly(1), true)).toEqual({ kind: 'next' });
 });
+
+test('the command that is due keeps a new filter and total', () => {
+  const changes = { total: 't', where: '{}' };
+  expect(findPosition(headers, monthly(4, changes), false)).toMatchObject({ due: monthly(3, changes) });
+});

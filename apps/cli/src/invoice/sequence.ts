@@ -24,15 +24,20 @@ export function findPosition(
 
   const saved = headers.find((header) => isSamePeriod(header.query, query));
   const isNext = isSameBound(query.from, last.to);
-  const next = { ...last, ...(isNext ? { from: last.to, to: query.to } : guessNextPeriod(last)) };
-  const refuse = (why: string): Position =>
+  const next = isNext ? { from: last.to, to: query.to } : guessNextPeriod(last, query);
+  const refuse = (why: string, meant = query): Position =>
     saved === undefined
-      ? { kind: 'refused', why: `${why}. The next invoice is`, due: next }
+      ? {
+          kind: 'refused',
+          why: `${why}. Check the end of the next period, and bill it with`,
+          due: { ...meant, ...next },
+        }
       : { kind: 'refused', why: `${why}. To print the saved invoice, run`, due: saved.query };
 
   for (const [key, name] of Object.entries(FIXED) as [keyof typeof FIXED, string][]) {
     const has = last[key] === undefined ? `no ${name}` : `${name} ${last[key]}`;
-    if (query[key] !== last[key]) return refuse(`its invoices have ${has}, and others need a folder of their own`);
+    if (query[key] !== last[key])
+      return refuse(`its invoices have ${has}, and others need a folder of their own`, last);
   }
   if (isFirst && saved?.number !== 1) return refuse('it has its first invoice, so leave out --first');
   if (saved !== undefined) {

@@ -26,6 +26,7 @@ const HISTORY_FROM = '2002-01-01';
 const YEAR_MS = 366 * 86_400_000;
 const NONE: Counts = { undated: 0n, before_2002: 0n, future: 0n };
 const FIX = 'correct the sender, and send such events again with the right time and a new id';
+const HISTORY_FIX = 'they may be late, or moved by a new zone; resend them with new ids only if their time is wrong';
 
 /**
  * Returns the counts to save, and a warning for each that has grown since the last invoice. `earlierUndated` events
@@ -34,11 +35,10 @@ const FIX = 'correct the sender, and send such events again with the right time 
 export async function checkUnbilled(
   run: RunQuery,
   { where, from }: InvoiceQuery,
-  headers: readonly Header[],
+  { first, last }: Record<'first' | 'last', Header | undefined>,
   { nowMs, earlierUndated }: { nowMs: number; earlierUndated: bigint },
 ): Promise<{ unbilled: Unbilled; warnings: Warning[] }> {
-  const last = headers.at(-1);
-  const start = headers[0]?.query.from ?? from;
+  const start = first?.query.from ?? from;
   const hasHistory = compareBounds(start, HISTORY_FROM) > 0;
   const pastTo = hasHistory ? HISTORY_FROM : start;
   let selection: Selection = { where, pastTo, futureFrom: formatDate(nowMs + YEAR_MS) };
@@ -58,7 +58,9 @@ export async function checkUnbilled(
   const history = hasHistory ? await countHistory(run, where, start) : 0n;
   const knownHistory = last && isSameFilter(last.query.where, where) ? last.unbilled.history : null;
   if (history !== null && knownHistory !== null)
-    warnings.push(...warnOf('misdated', `dated before the first period on ${start}`, history, BigInt(knownHistory)));
+    warnings.push(
+      ...warnOf('misdated', `dated before the first period on ${start}`, history, BigInt(knownHistory), HISTORY_FIX),
+    );
   else if (history) complain(`note: billing begins on ${start}, and leaves out ${counted(history, 'earlier event')}`);
 
   const unbilled: Unbilled = {
@@ -105,8 +107,8 @@ async function countHistory(run: RunQuery, where: Filter, start: string): Promis
   return null;
 }
 
-function warnOf(cause: string, which: string, count: bigint, known: bigint): Warning[] {
-  const message = `the invoices leave out ${counted(count, 'event')} ${which}: ${FIX}`;
+function warnOf(cause: string, which: string, count: bigint, known: bigint, fix = FIX): Warning[] {
+  const message = `the invoices leave out ${counted(count, 'event')} ${which}: ${fix}`;
   return beyondKnown({ cause, count, message }, known);
 }
 
