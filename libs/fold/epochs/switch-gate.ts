@@ -11,6 +11,7 @@ import {
   kindsOf,
   withTotals,
   withoutTotals,
+  haveSameTotals,
 } from '../totals/revisions.ts';
 import { findUncounted, lackingOpsOf, unreadOpsOf } from '../totals/uncounted.ts';
 import { type EpochStep, erasedThrough, isRebuildable } from './epoch-step.ts';
@@ -94,7 +95,8 @@ export class SwitchGate {
     const revisions = this.#options.wanted.next(stream);
     const marks = (await this.#siblingsOf(stream)).map(({ mark }) => mark);
     const [newest] = marks.toSorted((a, b) => revisionOf(b) - revisionOf(a));
-    if (newest === undefined || marks.some((mark) => haveSameTotals(mark, { revisions }))) return revisions;
+    if (newest === undefined) return revisions;
+    if (marks.some((mark) => definitionTextIn(mark.revisions) === definitionTextIn(revisions))) return revisions;
     const entry = entryIn(newest.revisions);
     return withTotals(withoutTotals(revisions), entry && { ...entry, definition: inCurrentFormat(entry.definition) });
   }
@@ -195,5 +197,3 @@ function hasTotals({ revisions }: Folded): boolean {
 }
 
 const revisionOf = ({ revisions }: Folded): number => entryIn(revisions)?.revision ?? -1;
-const haveSameTotals = (a: Folded, b: Folded): boolean =>
-  definitionTextIn(a.revisions) === definitionTextIn(b.revisions);

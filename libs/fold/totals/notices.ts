@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import { Fault, LruMap, type Sleeper, TOTAL_REMOVED } from '@tidemark/kernel';
 import { type FoldRules, type TotalRule, changesFold } from '@tidemark/tables';
 import type { Document, StoredMark, Views } from '@tidemark/views';
@@ -10,18 +9,19 @@ import { canRebuild } from '../epochs/rebuilds.ts';
 import { TableMarks } from '../read/table-marks.ts';
 import { LOG_WAIT_MS, type Partitions, type Rules } from '../worker/partitions.ts';
 import { findWarnings, messagesOf, omissionWarnings } from './warnings.ts';
+import { findDroppedVoids } from './comparison.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { GAPS, readGaps } from './gaps.ts';
 import {
   type Definition,
   definitionIn,
   definitionOf,
-  definitionText,
   entryIn,
   findRemoval,
-  inCurrentFormat,
   removedIn,
   replaces,
+  hasDefinition,
+  isSameDefinition,
 } from './revisions.ts';
 import { BODY, type Total } from './total.ts';
 import { heldBackText, uncountedWarning } from './uncounted.ts';
@@ -151,11 +151,9 @@ export class TotalsNotices {
 
   /** Whether the streams define the total differently (PAR-4). Throws `conflict` if no rebuild will end that. */
   async #differs(table: TableMarks, kind: string): Promise<boolean> {
-    const [first, ...others] = table.marks.map(({ mark }) => {
-      const rule = totalIn(mark, kind)?.rule;
-      return rule && { ...rule, void: definitionIn(mark)?.void };
-    });
-    if (others.every((rule) => isDeepStrictEqual(rule, first))) return false;
+    const definitions = table.marks.map(({ mark }) => (namesIn(mark).includes(kind) ? definitionIn(mark) : null));
+    const first = definitions.find((definition) => definition !== null);
+    if (first === undefined || definitions.every((other) => other && isSameTotal(first, other, kind))) return false;
     const [problem] = await this.#ofEach(table, async (stream, mark) => [await this.#findDisagreement(stream, mark)]);
     if (problem === undefined) return true;
     const what = `the streams of ${table.stream} define the total ${JSON.stringify(kind)} differently`;
@@ -268,7 +266,7 @@ export class TotalsNotices {
       if (!shown || !next) continue;
       const rules = await this.#rulesOf(stream);
       if (next.revision <= Math.max(shown.revision, rules?.revision ?? 0)) continue;
-      if (totalText(definitionOf(next.definition), name) === totalText(definitionOf(shown.definition), name)) continue;
+      if (isSameTotal(definitionOf(next.definition), definitionOf(shown.definition), name)) continue;
       const heldBack = heldBackText(table.stream, builds);
       return { message: heldBack ?? rebuildingText(shown.revision, next.revision), isRunning: heldBack === null };
     }
@@ -335,7 +333,7 @@ export class TotalsNotices {
     if (rules === 'invalid' || this.partitions.isStale(stream))
       return 'the table file is invalid, so this is its earlier total: run tidemark doctor';
     const entry = entryIn(mark.revisions)!;
-    if (totalText(rules, kind) === totalText(definitionOf(entry.definition), kind)) return null;
+    if (isSameTotal(rules, definitionOf(entry.definition), kind)) return null;
     return (await this.#findDisagreement(stream, mark)) ?? rebuildingText(entry.revision, rules.revision);
   }
 
@@ -359,7 +357,7 @@ export class TotalsNotices {
     // The reader of the folder reports an invalid file.
     if (rules === 'invalid' || rules === 'unknown') return null;
     if (rules === null) return namesIn(mark).length === 0 ? null : NO_FILE;
-    if (definitionText(rules) === (entry && inCurrentFormat(entry.definition))) return null;
+    if (hasDefinition(mark, rules)) return null;
     const file = `the file of table ${JSON.stringify(rules.table)}`;
     const what = describeChange(rules, definitionIn(mark));
     if (replaces(rules, entry)) {
@@ -395,16 +393,22 @@ const NO_FILE =
 const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
 
-/** The part of a definition that decides the figures of one total. */
-const totalText = ({ table, totals, void: voids }: Definition, kind: string): string =>
-  definitionText({ table, totals: totals.filter(({ name }) => name === kind), void: voids });
+/** Compares the parts of two definitions that decide the figures of one total. */
+function isSameTotal(a: Definition, b: Definition, kind: string): boolean {
+  const partOf = ({ table, totals, void: voids }: Definition): Definition => ({
+    table,
+    totals: totals.filter(({ name }) => name === kind),
+    void: voids,
+  });
+  return a === b || isSameDefinition(partOf(a), partOf(b));
+}
 
 const rebuildingText = (shown: number, next: number): string =>
   `this is still the total of revision ${shown}, until revision ${next} is computed`;
 
 function describeChange(file: Definition, shown: Definition | null): string {
-  const hasOtherVoids = !isDeepStrictEqual(new Set(file.void), new Set(shown?.void));
-  const totals = hasOtherVoids ? 'totals with the "void" list' : 'totals';
+  const changedVoids = [...findDroppedVoids(shown?.void, file.void), ...findDroppedVoids(file.void, shown?.void)];
+  const totals = changedVoids.length > 0 ? 'totals with the "void" list' : 'totals';
   return file.documents === shown?.documents ? `the ${totals}` : `the "documents" and ${totals}`;
 }
 

@@ -18,15 +18,7 @@ import { canRebuild } from '../epochs/rebuilds.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { Reducer } from '../reducers/reducer.ts';
 import { TableMarks } from '../read/table-marks.ts';
-import {
-  definitionOf,
-  definitionText,
-  definitionTextIn,
-  entryIn,
-  findRemoval,
-  inCurrentFormat,
-  replaces,
-} from '../totals/revisions.ts';
+import { definitionOf, entryIn, findRemoval, replaces, hasDefinition } from '../totals/revisions.ts';
 import { unreadOpsOf } from '../totals/uncounted.ts';
 
 interface PartitionsOptions {
@@ -128,8 +120,7 @@ export class Partitions {
     let rules = given;
     const { marks } = await TableMarks.read(this.#options.views, streams);
     for (const { stream, mark } of marks) {
-      const entry = entryIn(mark.revisions);
-      if (given && entry && definitionText(given) === inCurrentFormat(entry.definition)) continue;
+      if (given && hasDefinition(mark, given)) continue;
       const stored = rulesIn(mark);
       if (!(await this.#canFollow(stream, file)))
         return { file, rules: begunRemoval(marks, mark) ?? stored, keptBy: stream };
@@ -145,7 +136,7 @@ export class Partitions {
     const build = await views.build(stream);
     const mark = await views.mark(stream);
     if (mark === null || !replaces(file, entryIn(mark.revisions))) return true;
-    if ([build, mark].some((one) => one && definitionTextIn(one.revisions) === definitionText(file))) return true;
+    if ([build, mark].some((one) => one && hasDefinition(one, file))) return true;
     if (build !== null && (await this.#removesUnreadable(stream, file))) return false;
     return findRemoval(file, mark.revisions)?.isConfirmed || canRebuild(opStore, stream, mark);
   }
