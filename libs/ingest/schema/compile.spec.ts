@@ -162,3 +162,18 @@ test('SEC-2: no record can make a pattern block the process; patterns that canno
   for (const pattern of ['(?=a)', '(a)\\1', '(', 'a{9000}'])
     expect(compileSchema({ properties: { a: { pattern } } })).toMatchObject({ kind: 'refused' });
 });
+
+test('ING-9: every price in cents is a multiple of 0.01', () => {
+  const schema = compiled({ properties: { a: { multipleOf: 0.01 } } });
+  const prices = Array.from({ length: 10_001 }, (_, cents) => String(cents).padStart(3, '0').replace(/..$/, '.$&'));
+  expect(prices.filter((price) => schema.judge(readJson(`{"a":${price}}`) as JsonObject, []) !== null)).toEqual([]);
+});
+
+test.each([
+  [0.01, ['-19.99', '1999e-2', '9999999999999.99', '1e308', '"text"'], ['0.075', '19.990000000001', '5e-324']],
+  [2.5e-8, ['7.5e-8', '1'], ['3e-8']],
+  [1024, ['0', '1152921504606846976'], ['512', '1024.5']],
+])('ING-9: multipleOf %d accepts %j and refuses %j', (multipleOf, good, bad) => {
+  for (const value of good) expect(member({ multipleOf }, value)).toBeNull();
+  for (const value of bad) expect(member({ multipleOf }, value)).toBe(`/a: must be multiple of ${multipleOf}`);
+});

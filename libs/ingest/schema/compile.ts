@@ -71,7 +71,8 @@ function engine(): Ajv2020 {
       process: (code) => code.replace(/\b(let|var|const) (props\d+) = \{\}/g, '$1 $2 = Object.create(null)'),
     },
   });
-  for (const definition of COMPARING) ajv.removeKeyword(definition.keyword as string).addKeyword(definition);
+  for (const definition of [...COMPARING, MULTIPLE_OF])
+    ajv.removeKeyword(definition.keyword as string).addKeyword(definition);
   return ajv;
 }
 
@@ -161,6 +162,33 @@ const COMPARING: readonly FuncKeywordDefinition[] = [
       !wanted || new Set(items.map(canonicalText)).size === items.length,
   },
 ];
+
+/** Replaces the keyword of the engine, which divides doubles and so refuses 19.99 as a multiple of 0.01. */
+const MULTIPLE_OF: FuncKeywordDefinition = {
+  keyword: 'multipleOf',
+  type: 'number',
+  schemaType: 'number',
+  error: { message: ({ schema }) => `must be multiple of ${schema}` },
+  compile: (step: number) => (value: number) => isMultiple(value, step),
+};
+
+function isMultiple(value: number, step: number): boolean {
+  if (!Number.isFinite(value) || !Number.isFinite(step)) return false;
+  // Such a number has lost its last digits, so its decimal text cannot show that it is no multiple.
+  if (Math.abs(value) > Number.MAX_SAFE_INTEGER && Number.isInteger(value / step)) return true;
+  const dividend = toDecimal(value);
+  const divisor = toDecimal(step);
+  const shift = dividend.exponent - divisor.exponent;
+  const scale = 10n ** BigInt(Math.abs(shift));
+  return (shift >= 0 ? (dividend.digits * scale) % divisor.digits : dividend.digits % (divisor.digits * scale)) === 0n;
+}
+
+/** Returns the shortest decimal form of a double, as `digits` times 10 to the power of `exponent`. */
+function toDecimal(value: number): { readonly digits: bigint; readonly exponent: number } {
+  const [mantissa = '', exponent] = value.toExponential().split('e');
+  const [whole = '', fraction = ''] = mantissa.split('.');
+  return { digits: BigInt(whole + fraction), exponent: Number(exponent) - fraction.length };
+}
 
 /** A JSON document in the form that the schema engine reads. */
 type Plain = null | boolean | string | number | Plain[] | PlainObject;
