@@ -412,6 +412,21 @@ test('OPS-4: other requests run during a long dry run, and its counts are exact'
   expect([body.total, body.succeeded, body.results.length, pauses]).toEqual([11_000, 11_000, RESULTS_MAX, 42]);
 });
 
+test('OPS-4: other requests run between the large records of one window', async () => {
+  const steps: string[] = [];
+  const judge = () => {
+    steps.push('record');
+    return null;
+  };
+  const tables = fixedTables({ '0': [{ ...openTable('events'), schema: { hash: '', judge } }] });
+  const world = new IngestWorld({ tables, pause: async () => void steps.push('pause') });
+  const body = JSON.stringify(['a', 'b', 'c'].map((id) => ({ event_id: id, text: 'x'.repeat(300_000) })));
+  for (const send of [() => dryRun(world, body), () => world.post(body)]) {
+    expect((await send()).body).toMatchObject({ succeeded: 3 });
+    expect(steps.splice(0).join(' ')).toContain('record pause record pause record');
+  }
+});
+
 test('ING-14: a request ends with the window in which too many records have failed, and says what is stored', async () => {
   const world = new IngestWorld({ failedRecordsMax: 2, windowRecordsMax: 2 });
   const [a, b] = ['{"event_id":"a"}', '{"event_id":"b"}'];

@@ -16,7 +16,7 @@ import { Erasures } from './erasures.ts';
 import { misreading } from './misread.ts';
 import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
 import { EVERYTHING } from './permission.ts';
-import { type PrepareContext, prepare } from './prepare.ts';
+import { type PrepareContext, type Prepared, prepareAll } from './prepare.ts';
 import {
   type AdmittedSender,
   type SenderHead,
@@ -125,8 +125,9 @@ export class IngestService {
     for (const raw of windowsOf(decoded, WINDOW_RECORDS_MAX)) {
       const tooMany = tally.tooManyFailures(this.#parts.failedRecordsMax);
       if (tooMany !== null) return refuse(400, tooMany);
+      const prepared = await prepareAll(raw, context, this.#parts.pause);
       tally.add(
-        raw.map((record) => check(record, context, request)),
+        prepared.map((record) => endDryRun(record, request)),
         raw,
       );
       if (raw.length === WINDOW_RECORDS_MAX) await this.#parts.pause();
@@ -290,8 +291,7 @@ function* windowsOf(decoded: Records, recordsMax: number): Generator<readonly Ra
   if (window.length > 0) yield window;
 }
 
-function check(raw: RawRecord, context: PrepareContext, { hasDetails }: IngestRequest): EndedRecord {
-  const prepared = prepare(raw, context);
+function endDryRun(prepared: Prepared, { hasDetails }: IngestRequest): EndedRecord {
   if (prepared.kind !== 'ready') return { end: 'rejected', op: null, rejected: prepared };
   return { end: 'valid', op: null, ...(hasDetails && { record: decodeEvent(prepared.body).data }) };
 }

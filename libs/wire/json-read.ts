@@ -117,6 +117,8 @@ class OpenObject {
 }
 
 const NONE: readonly string[] = [];
+/** All empty objects share this one, because a Map takes a hundred times the memory of the text `{}`. */
+const EMPTY_OBJECT = /* @__PURE__ */ new JsonObject(/* @__PURE__ */ new Map());
 
 /** Uses its own stack, so that no nesting can overflow the engine's. */
 function readValue(scan: JsonScanner): JsonValue {
@@ -161,7 +163,7 @@ function addAndPass(scan: JsonScanner, open: Open, value: JsonValue): boolean {
 /** A scalar, or a container that `enter` found empty. */
 function readUnnested(scan: JsonScanner, unit: number): JsonValue {
   if (unit === QUOTE) return scan.string();
-  if (unit === OPEN_BRACE) return new JsonObject(new Map());
+  if (unit === OPEN_BRACE) return EMPTY_OBJECT;
   if (unit === OPEN_BRACKET) return [];
   if (beginsNumber(unit)) return new JsonNumber(scan.number());
   return scan.literal();
