@@ -63,3 +63,16 @@ test('tables keep their rules while the folder or that of their tenant cannot be
   await show({ 'tables/a.json': text({ revision: 1 }) });
   expect([tables.problems(), tables.rulesOf('0.b'), changes]).toEqual([[], null, [['0.a']]]);
 });
+
+test('the log has the revision and the number of voids of each changed table', async () => {
+  const { log, show } = open();
+  const totals = { all: { by: ['user'] } };
+  const entry = { where: { user: 'u3' }, arrived_to: '2026-01-01T00:00:00Z', reason: 'a bug' };
+  await show({ 'tables/a.json': text({ totals, revision: 1, void: [entry] }), 'tables/b.json': text({}) });
+  await show({ 'tables/a.json': text({ totals, revision: 2 }) });
+  expect(log.info.mock.calls.filter(([fields]) => 'stream' in fields)).toEqual([
+    [{ stream: '0.a', revision: 1, voids: 1 }, 'table rules in use'],
+    [{ stream: '0.a', revision: 2, voids: 0 }, 'table rules in use'],
+    [{ stream: '0.b' }, 'table rules removed'],
+  ]);
+});
