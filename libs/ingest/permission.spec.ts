@@ -12,7 +12,7 @@ const grant = (role: string, more: Partial<InsertGrant> = {}): InsertGrant => ({
 const fromClaim = (kind: 'eq' | 'in', ...path: string[]): CheckClause => ({
   column: 'c',
   kind,
-  from: { kind: 'claim', path },
+  from: { kind: 'claim', name: path.length === 1 ? path.join() : `/${path.join('/')}` },
 });
 const literal = (value: string | number | boolean): CheckClause => ({
   column: 'c',
@@ -137,4 +137,10 @@ test('ING-9: several failed checks are reported together', () => {
     kind: 'check',
     error: 'check failed for columns "c", "d"',
   });
+});
+
+test.each(['o.id', '/o/id'])('ING-9: %s names a nested claim', (name) => {
+  const claims = { o: { id: 'acme' }, '/o/id': 'globex' };
+  expect(judge('{"c":"acme"}', fromClaim('eq', name), claims)).toEqual(FITS);
+  expect(judge('{"c":"globex"}', fromClaim('eq', name), claims)).toMatchObject(REFUSED);
 });

@@ -1,5 +1,5 @@
 import { type CheckClause, type InsertGrant, isScalar } from '@tidemark/tables';
-import { JsonNumber, type JsonObject, type JsonValue, memberField } from '@tidemark/wire';
+import { JsonNumber, type JsonObject, type JsonValue, claimAt, memberField } from '@tidemark/wire';
 import { type Edit, type Scalar } from './field.ts';
 
 /** The caller, as far as the grants of tables need it. */
@@ -44,15 +44,9 @@ export function permitOf(grants: readonly InsertGrant[] | null, sender: Sender |
 
 function valuesOf(clause: CheckClause, claims: Sender['claims']): readonly Scalar[] {
   if (clause.from.kind === 'literal') return [clause.from.value].flat() as Scalar[];
-  const claim = clause.from.path.reduce<unknown>(ownMember, claims);
+  const claim = claimAt(claims, clause.from.name, 'pointer');
   if (clause.kind === 'eq') return isScalar(claim) ? [claim] : [];
   return (Array.isArray(claim) ? (claim as unknown[]) : [claim]).filter(isScalar);
-}
-
-function ownMember(value: unknown, name: string): unknown {
-  return typeof value === 'object' && value !== null && Object.hasOwn(value, name)
-    ? (value as Record<string, unknown>)[name]
-    : undefined;
 }
 
 /** The values that the permit adds for columns that the record does not have. */

@@ -171,7 +171,7 @@ describe('ING-9: a table with rules', () => {
     ],
   };
   const permit = permitOf(
-    [{ role: 'w', columns: null, checks: [{ column: 'org', kind: 'eq', from: { kind: 'claim', path: ['org'] } }] }],
+    [{ role: 'w', columns: null, checks: [{ column: 'org', kind: 'eq', from: { kind: 'claim', name: 'org' } }] }],
     { roles: ['w'], claims: { org: 'acme' } },
   )!;
   const event = (text: string, table: TableSettings = rules) => decodeEvent(ready(text, { table, permit }).body);

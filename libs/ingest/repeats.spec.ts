@@ -58,7 +58,7 @@ test('ING-13: an id without a fingerprint is not compared, and only a request fo
 });
 
 test('ING-13: records are compared, and shown by a dry run, with their rewritten times and added members', async () => {
-  const checks = [{ column: 'of', kind: 'eq', from: { kind: 'claim', path: ['sub'] } }] as const;
+  const checks = [{ column: 'of', kind: 'eq', from: { kind: 'claim', name: 'sub' } }] as const;
   const world = withTable({
     timestamps: [{ ...memberField('at'), epoch: null }],
     grants: [{ role: 'user', columns: null, checks }],

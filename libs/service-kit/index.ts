@@ -1,7 +1,6 @@
 export { type HttpResponse, faultResponse, json, send, sendJson, serialize, publicText } from './http/response.ts';
 export { archivePlace, archiveRule } from './settings/archive-settings.ts';
 export { type Access, type Action, type Caller, mayDo, type Need, SOME_STREAM, SOME_TENANT } from './auth/access.ts';
-export { claimAt } from './auth/rules.ts';
 export {
   assertStillAllowed,
   callerOf,
@@ -12,7 +11,8 @@ export {
   requireRight,
   withheldRefusal,
 } from './auth/guard.ts';
-export { openJwt, readJwtKey } from './auth/jwt.ts';
+export { openJwt } from './auth/jwt.ts';
+export { readJwtKey } from './auth/jwt-keys.ts';
 export { bodyOf } from './http/bodies.ts';
 export { brokerNote, brokerRule, natsSettings, noteBroker, queuePlace } from './settings/broker-settings.ts';
 export { type CorsOrigins, isAllowedOrigin } from './http/cors.ts';

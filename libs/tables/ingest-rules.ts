@@ -18,10 +18,10 @@ export function isScalar(value: unknown): value is Scalar {
   return typeof value === 'boolean';
 }
 
-/** Where a check gets its value: from the settings, or from a claim of the sender (names from the outside in). */
+/** Where a check gets its value: from the settings, or from a claim of the sender. */
 export type Source<Literal> =
   | { readonly kind: 'literal'; readonly value: Literal }
-  | { readonly kind: 'claim'; readonly path: readonly string[] };
+  | { readonly kind: 'claim'; readonly name: string };
 
 /**
  * What a record must have in a column. `eq`: this value, which is added if the column is absent. `in`: one of these

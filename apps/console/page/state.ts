@@ -31,7 +31,9 @@ export function useRight(action: string, tenant: string | null = null, stream: s
       : stream !== null && [stream, withoutPartition(stream)].includes(pattern);
   return useContext(Session).caller.grants.some(
     ({ actions, tenants, streams }) =>
-      (actions.includes(action) || (action === 'observe' && actions.includes('admin'))) &&
+      (actions.includes(action) ||
+        (action === 'observe' && actions.includes('admin')) ||
+        (action === 'insert' && actions.includes('write'))) &&
       (tenants === '*' || tenants.some((one) => one === tenant)) &&
       (streams === '*' || streams.some(fits)),
   );

@@ -15,12 +15,12 @@ export function Stream({ stream }: { stream: string }) {
   // An address without a tab led to the ops in earlier releases, and may have their search or page.
   const [, , tab = query.size > 0 ? 'ops' : 'documents', first, id] = parts;
   const topic = topicOf(stream);
-  const mayWrite = useRight('write', topic?.tenant ?? null, stream);
+  const mayPost = useRight('insert', topic?.tenant ?? null, stream);
   return (
     <>
       <div class="spread">
         <Heading title={stream} />
-        {topic && mayWrite && (
+        {topic && mayPost && (
           <a class="button" href={tablePlace(topic)}>
             Table and totals
           </a>

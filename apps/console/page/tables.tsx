@@ -24,7 +24,8 @@ function useTables(tenant: string): Loading<readonly (TableFile & { readonly may
     .caller.grants.filter(({ tenants }) => tenants === '*' || tenants.includes(tenant))
     .flatMap(({ actions }) => actions);
   const load = async () => {
-    const writable = granted.includes('write') ? await fetchTables(tenant, 'write') : null;
+    const mayPost = granted.includes('insert') || granted.includes('write');
+    const writable = mayPost ? await fetchTables(tenant, 'write') : null;
     // With neither permission, the page shows the refusal of this request.
     const readable = granted.includes('read') || writable === null ? await fetchTables(tenant, 'read') : [];
     const tables = new Map(readable.map((table) => [table.name, { ...table, mayWrite: false }]));

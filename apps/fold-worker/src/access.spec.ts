@@ -82,7 +82,11 @@ test('SEC-1: a reader whose right ends while it waits gets nothing that arrives 
 test('QRY-6: a token with query gets its own groups, and no other route or wait', async () => {
   const grants = [{ actions: ['query'], tenants: '*', streams: [STREAM] }] as const;
   const caller = { name: 'customer', grants, roles: [], claims: { org: { id: '1.0' } } };
-  const authenticator = { authenticate: async () => ({ kind: 'caller', caller }) as const, async watch() {} };
+  const authenticator = {
+    authenticate: async () => ({ kind: 'caller', caller }) as const,
+    async watch() {},
+    problems: () => [],
+  };
   const parts = { clock: systemClock, log: createLog('fold-worker', 'silent'), metrics: new Metrics('fold-worker') };
   const by = [{ kind: 'member', field: { text: 'n', path: ['n'] } }] as const;
   const all = { name: 'all', where: null, by, sum: [], min: [], max: [] };
@@ -123,7 +127,11 @@ test('PAR-8: a reader of a table may query its partitions, and no stream that on
     roles: [],
     claims: {},
   } as const;
-  const authenticator = { authenticate: async () => ({ kind: 'caller', caller }) as const, async watch() {} };
+  const authenticator = {
+    authenticate: async () => ({ kind: 'caller', caller }) as const,
+    async watch() {},
+    problems: () => [],
+  };
   const parts = { clock: systemClock, log: createLog('fold-worker', 'silent'), metrics: new Metrics('fold-worker') };
   const totals = [{ name: 'all', where: null, by: [], sum: [], min: [], max: [] }];
   const rules = { table: 'events', revision: 1, indexed: [], totals };

@@ -3,7 +3,6 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Queries, QueryAdmission, TotalsNotices } from '@tidemark/fold';
 import {
   assertStillAllowed,
-  claimAt,
   identityOf,
   mayDo,
   once,
@@ -13,7 +12,7 @@ import {
   send,
   whenGone,
 } from '@tidemark/service-kit';
-import { QUERY_PARAMETERS, parseStreamName } from '@tidemark/wire';
+import { claimAt, QUERY_PARAMETERS, parseStreamName } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
 import { READ_WAIT, TOTALS, toHttpResponse } from './documents.controller.ts';
 import { type ReadWait, limitOf } from './query.ts';

@@ -52,22 +52,22 @@ test('SEC-1: every route of ingest requires a right', async () => {
   await app.close();
 });
 
-test('SEC-1: inserting requires the right to write the stream of the table', () => {
-  expect(needOf('acme', 'events')).toEqual({ action: 'write', tenant: 'acme', stream: 'acme.events' });
-  expect(needOf(undefined, 'events')).toEqual({ action: 'write', tenant: '0', stream: '0.events' });
-  expect(needOf('', 'my table')).toEqual({ action: 'write', tenant: '0', stream: '0.my%20table' });
-  expect(needOf('acme', undefined)).toEqual({ action: 'write', tenant: 'acme', stream: 'acme.' });
+test('SEC-1: inserting requires the right to insert into the stream of the table', () => {
+  expect(needOf('acme', 'events')).toEqual({ action: 'insert', tenant: 'acme', stream: 'acme.events' });
+  expect(needOf(undefined, 'events')).toEqual({ action: 'insert', tenant: '0', stream: '0.events' });
+  expect(needOf('', 'my table')).toEqual({ action: 'insert', tenant: '0', stream: '0.my%20table' });
+  expect(needOf('acme', undefined)).toEqual({ action: 'insert', tenant: 'acme', stream: 'acme.' });
 });
 
 test('SEC-1: an invalid tenant requires the right on all tenants', () => {
   for (const tenant of ['a.b', 'a, b', 'acme, ', '*'])
-    expect(needOf(tenant, 'events')).toEqual({ action: 'write', tenant: null, stream: null });
+    expect(needOf(tenant, 'events')).toEqual({ action: 'insert', tenant: null, stream: null });
 });
 
-test('SEC-1, ING-9: listing tables requires the right to write at least one of them', () => {
+test('SEC-1, ING-9: listing tables requires the right to insert into at least one of them', () => {
   const tables = (tenant?: string) => needOf(tenant, undefined, 'GET', '/v1/tables');
-  expect(tables('acme')).toEqual({ action: 'write', tenant: 'acme', stream: SOME_STREAM });
-  expect(tables()).toEqual({ action: 'write', tenant: '0', stream: SOME_STREAM });
-  expect(tables('a.b')).toEqual({ action: 'write', tenant: null, stream: null });
+  expect(tables('acme')).toEqual({ action: 'insert', tenant: 'acme', stream: SOME_STREAM });
+  expect(tables()).toEqual({ action: 'insert', tenant: '0', stream: SOME_STREAM });
+  expect(tables('a.b')).toEqual({ action: 'insert', tenant: null, stream: null });
   expect(needOf('acme', undefined, 'POST', '/v1/tables')).toBeUndefined();
 });

@@ -10,7 +10,7 @@ const ORDERS: TableSettings = {
     {
       role: 'shop',
       columns: new Set(['event_id', 'org', 'n']),
-      checks: [{ column: 'org', kind: 'eq', from: { kind: 'claim', path: ['org'] } }],
+      checks: [{ column: 'org', kind: 'eq', from: { kind: 'claim', name: 'org' } }],
     },
   ],
 };
@@ -37,6 +37,7 @@ beforeEach(async () => {
     authenticator: {
       authenticate: async (token) => ({ kind: 'caller', caller: { name: token, ...CALLERS[token]! } }),
       watch: async () => {},
+      problems: () => [],
     },
     access: ingestAccess,
     clock: new ManualTime(),

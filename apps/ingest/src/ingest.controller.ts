@@ -3,7 +3,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { IngestService, RequestHead, Sender } from '@tidemark/ingest';
 import { type Clock, Fault } from '@tidemark/kernel';
 import { type HttpResponse, bodyOf, identityOf, mayDo, once, send, traceparentFor } from '@tidemark/service-kit';
-import { listedAction, toWrite } from './access.ts';
+import { listedAction, toInsert } from './access.ts';
 
 export const INGEST = Symbol('IngestService');
 export const CLOCK = Symbol('Clock');
@@ -74,7 +74,7 @@ export class TablesController {
       tenant: everyValue(request, 'x-tenant-id'),
       // The roles of a table only limit inserts.
       sender: action === 'read' ? undefined : senderOf(request),
-      mayReach: (tenant, table) => grants === undefined || mayDo(grants, { ...toWrite(tenant, table), action }),
+      mayReach: (tenant, table) => grants === undefined || mayDo(grants, { ...toInsert(tenant, table), action }),
     });
     return send(reply, answer);
   }

@@ -34,6 +34,7 @@ const guard = () =>
         return { kind: 'caller', caller: { name, grants, roles: [], claims: {} } };
       },
       watch: async () => {},
+      problems: () => [],
     },
     clock: new ManualTime(),
     log: createLog('ingest', 'silent'),

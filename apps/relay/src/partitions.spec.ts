@@ -16,6 +16,7 @@ let relay: SpecRelay;
 const tokenOf = (grant: object): string => btoa(JSON.stringify({ tenants: '*', streams: '*', ...grant }));
 const authenticator = {
   watch: async () => {},
+  problems: () => [],
   authenticate: async (token: string) =>
     ({ kind: 'caller', caller: { name: 'mira', grants: [JSON.parse(atob(token))], roles: [], claims: {} } }) as const,
 };

@@ -9,12 +9,15 @@ const need = (action: Need['action'], tenant: string | null, stream: string | nu
 const reads = (grant: Partial<Grant>, tenant: string | null, stream: string | null) =>
   mayDo([{ ...all, actions: ['read'], ...grant }], need('read', tenant, stream));
 
-test('SEC-1: admin includes observe, read includes query, and no other action includes another one', () => {
+test('SEC-1: admin includes observe, read query, write insert, and no other action includes another one', () => {
+  const including: Record<string, string[]> = {
+    admin: ['observe', 'admin'],
+    read: ['read', 'query'],
+    write: ['write', 'insert'],
+  };
   for (const action of ACTIONS) {
     const granted = ACTIONS.filter((asked) => mayDo([{ ...all, actions: [action] }], need(asked, 'a', 'a.b')));
-    expect(granted).toEqual(
-      action === 'admin' ? ['observe', 'admin'] : action === 'read' ? ['read', 'query'] : [action],
-    );
+    expect(granted).toEqual(including[action] ?? [action]);
   }
 });
 

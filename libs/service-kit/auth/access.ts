@@ -1,11 +1,13 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Sleeper } from '@tidemark/kernel';
+import type { AuthWarning } from '@tidemark/wire/responses';
 import { z } from 'zod';
 
-export const ACTIONS = ['read', 'write', 'observe', 'admin', 'query'] as const;
+export const ACTIONS = ['read', 'write', 'observe', 'admin', 'query', 'insert'] as const;
 /**
- * `observe` shows names, counts and lag, but no content. `query` shows the caller's own groups of a total. `admin`
- * includes `observe`, `read` includes `query`, and no other action includes another.
+ * `observe` shows names, counts and lag, but no content. `query` shows the caller's own groups of a total. `insert`
+ * posts to ingest, where the rules of a table apply. `admin` includes `observe`, `read` includes `query`, `write`
+ * includes `insert`, and no other action includes another.
  */
 export type Action = (typeof ACTIONS)[number];
 
@@ -58,7 +60,8 @@ export function mayDo(grants: readonly Grant[], need: Need): boolean {
 const allows = (actions: readonly Action[], needed: Action): boolean =>
   actions.includes(needed) ||
   (needed === 'observe' && actions.includes('admin')) ||
-  (needed === 'query' && actions.includes('read'));
+  (needed === 'query' && actions.includes('read')) ||
+  (needed === 'insert' && actions.includes('write'));
 
 /** A need without a name (null) is covered only by `*`. */
 function covers<Wanted>(
@@ -99,6 +102,20 @@ export type Verdict =
   | { readonly kind: 'caller'; readonly caller: Caller }
   | { readonly kind: 'refused'; readonly reason: string };
 
+/** Only operators may see its texts, because they tell which tokens are wrongly accepted. */
+export interface AuthProblem extends AuthWarning {
+  /** `failing`: tokens or keys cannot be loaded. `unsafe`: the settings work, but probably not as intended. */
+  readonly kind: 'failing' | 'unsafe';
+}
+
+/** Returns the warnings for `/readyz`, which anyone can read. They do not tell what fails, or with what effect. */
+export function publicWarnings(authenticator: Authenticator | null): string[] {
+  const isFailing = authenticator?.problems().some(({ kind }) => kind === 'failing');
+  return isFailing
+    ? ['authentication needs attention: fix what tidemark doctor or the log of this service reports']
+    : [];
+}
+
 /** Finds the caller of a token. */
 export interface Authenticator {
   /** Throws a Fault `unavailable` when the token cannot be checked now. */
@@ -108,6 +125,8 @@ export interface Authenticator {
    * use.
    */
   watch(sleeper: Sleeper, signal: AbortSignal): Promise<void>;
+  /** What an operator should fix at present. */
+  problems(): readonly AuthProblem[];
 }
 
 export const refused = (reason: string): Verdict => ({ kind: 'refused', reason });

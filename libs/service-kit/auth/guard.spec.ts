@@ -67,6 +67,7 @@ describe('guard', () => {
         : { kind: 'caller', caller: { name: token, grants, roles: [], claims: {} } };
     },
     async watch() {},
+    problems: () => [],
   };
 
   let app: NestFastifyApplication;

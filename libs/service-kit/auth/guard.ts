@@ -1,6 +1,7 @@
 import { type Clock, ENDED_IN_WAIT, Fault } from '@tidemark/kernel';
 import type { FastifyRequest } from 'fastify';
 import { parseStreamName } from '@tidemark/wire';
+import type { AuthWarning } from '@tidemark/wire/responses';
 import { hasEmptySegment } from '../http/requests.ts';
 import type { HttpResponse } from '../http/response.ts';
 import {
@@ -44,7 +45,7 @@ interface GuardParts {
 
 /** Routes that need no credentials: probes, and the API description, which is public. */
 const OPEN = new Set(['/livez', '/readyz', '/v1/health', '/v1/openapi.json']);
-const METRICS: Need = { action: 'observe', tenant: null, stream: null };
+const OBSERVE_ALL: Need = { action: 'observe', tenant: null, stream: null };
 
 /** How long the check of a request stays valid while its answer continues. */
 const JUDGED_MS = 1000;
@@ -52,6 +53,7 @@ const JUDGED_MS = 1000;
 /** The caller of a request, and the result of its last check. */
 interface Judged {
   readonly caller: Caller;
+  readonly authenticator: Authenticator;
   readonly current: (request: FastifyRequest, judged: Judged) => Promise<Judgement['kind']>;
   /** Counts and logs a refusal. */
   readonly deny: (request: FastifyRequest, lack: string) => Fault;
@@ -70,6 +72,12 @@ declare module 'fastify' {
 /** The caller of the request; null without authentication. */
 export function identityOf({ judged }: FastifyRequest): Caller | null {
   return judged?.caller ?? null;
+}
+
+/** Returns the problems of authentication to a caller that may observe everything, and none to others. */
+export function authWarningsFor({ judged }: FastifyRequest): AuthWarning[] {
+  if (judged === undefined || !mayDo(judged.caller.grants, OBSERVE_ALL)) return [];
+  return judged.authenticator.problems().map(({ problem, fix }) => ({ problem, fix }));
 }
 
 /**
@@ -153,7 +161,7 @@ export function guardOf({ authenticator, access, layouts, signedRoutes = [], clo
     const { caller } = verdict;
     // Everybody may know their own rights.
     if (route === '/v1/caller') return { kind: 'passed', caller };
-    const asked = route === '/metrics' ? METRICS : access(routeRequest(request, route));
+    const asked = route === '/metrics' ? OBSERVE_ALL : access(routeRequest(request, route));
     const need = asked && (await onTable(asked, layouts));
     if (need !== undefined && mayDo(caller.grants, need)) return { kind: 'passed', caller };
     const lack = need === undefined ? 'nobody may use this route' : noGrantFor(need);
@@ -198,7 +206,14 @@ export function guardOf({ authenticator, access, layouts, signedRoutes = [], clo
     if (OPEN.has(request.routeOptions.url ?? '')) return undefined;
     const judgement = await judge(request);
     if (judgement.kind !== 'unauthenticated')
-      request.judged = { caller: judgement.caller, current, deny, atMs: clock.monotonic(), last: 'passed' };
+      request.judged = {
+        caller: judgement.caller,
+        authenticator,
+        current,
+        deny,
+        atMs: clock.monotonic(),
+        last: 'passed',
+      };
     // A path with an empty segment matches no route and is answered 404 later.
     if (judgement.kind === 'passed' || (judgement.kind === 'lacking' && hasEmptySegment(request))) return undefined;
     const refusal = (): HttpResponse =>

@@ -1,9 +1,14 @@
+import { execFileSync } from 'node:child_process';
 import { createHmac, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import os from 'node:os';
+import path from 'node:path';
 import { ManualTime } from '@tidemark/kernel/testing';
 import type { Authenticator } from './access.ts';
-import { openJwt, readJwtKey, readPublicKey, readSharedSecret } from './jwt.ts';
+import { openJwt } from './jwt.ts';
+import { readJwtKey, readPublicKey, readSharedSecret } from './jwt-keys.ts';
 import { createLog } from '../telemetry/log.ts';
 
 const log = createLog('test', 'silent');
@@ -101,7 +106,7 @@ test('SEC-1: the key decides the algorithm: a public key is never taken for a sh
 });
 
 test('SEC-1: keys that are weak, private or of an unknown kind are refused', () => {
-  expect(readJwtKey(pem(ec)).algorithms).toEqual(['ES256']);
+  expect(readJwtKey(pem(ec)).usable[0]?.algorithms).toEqual(['ES256']);
   expect(() => readJwtKey('short')).toThrow('at least 32 bytes');
   expect(() => readJwtKey(rsa.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString())).toThrow('a private key');
   expect(() => readJwtKey('-----BEGIN PUBLIC KEY-----\nx')).toThrow('not a valid public key');
@@ -145,7 +150,7 @@ test('SEC-1: the setting for public keys accepts every usual form', async () => 
     expect([text, await kindOf(authenticator, rs256())]).toEqual([text, 'caller']);
     expect([text, await kindOf(authenticator, hmac(text))]).toEqual([text, 'refused']);
   }
-  for (const text of [SECRET, `{"keys":[${jwk}]}`, '{}', '{'])
+  for (const text of [SECRET, '{"keys":[]}', '{"keys":[null]}', '{}', '{'])
     expect(() => readPublicKey(text)).toThrow('not a valid public key');
   const privateJwk = JSON.stringify(rsa.privateKey.export({ format: 'jwk' }));
   for (const text of [privateJwk, base64(privateJwk)]) expect(() => readPublicKey(text)).toThrow('a private key');
@@ -154,10 +159,64 @@ test('SEC-1: the setting for public keys accepts every usual form', async () => 
 test('SEC-1: an ambiguous value is accepted by the settings that say which it is', () => {
   const text = 'Issuer key 2026\nxA7SEU+e0yQH5rm9kbCDN9o3aPIo7HbP7tX6WOocLE';
   expect(() => readJwtKey(text)).toThrow('use TIDEMARK_JWT_PUBLIC_KEY or TIDEMARK_JWT_SECRET instead');
-  expect(readSharedSecret(text).key).toEqual(Buffer.from(text));
+  expect(readSharedSecret(text).usable[0]?.key).toEqual(Buffer.from(text));
   // As `openssl rand` prints them with -base64 64 and -hex 32.
   for (const secret of [`${'q9/+'.repeat(16)}\n${'Zk3='.repeat(6)}`, '9f86d081884c7d65'.repeat(4), SECRET])
-    expect(readJwtKey(secret).key).toEqual(Buffer.from(secret));
+    expect(readJwtKey(secret).usable[0]?.key).toEqual(Buffer.from(secret));
+});
+
+describe('several public keys in a setting', () => {
+  const next = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const pairs = [ec, rsa, next];
+  const jwks = pairs.map(({ publicKey }) => publicKey.export({ format: 'jwk' }));
+  const es256 = ({ privateKey: key }: typeof ec) =>
+    jwt({ alg: 'ES256' }, CLAIMS, (input) => sign('sha256', Buffer.from(input), { key, dsaEncoding: 'ieee-p1363' }));
+  const open = (text: string) => openJwt({ keys: readPublicKey(text), clock: time, log });
+
+  test.each([
+    ['PEM blocks', pairs.map(pem).join('the next key\n')],
+    ['base64 of PEM blocks', base64(pairs.map(pem).join(''))],
+    ['a JWK set', JSON.stringify({ keys: jwks }, null, 2)],
+    ['lines of JWKs', jwks.map((key) => JSON.stringify(key)).join('\n')],
+    ['lines of base64', pairs.map(pem).map(base64).join('\r\n')],
+  ])('SEC-1: are valid together as %s', async (_form, text) => {
+    const authenticator = await open(text);
+    for (const token of [es256(ec), rs256(), es256(next)]) expect(await kindOf(authenticator, token)).toBe('caller');
+    const foreign = es256(generateKeyPairSync('ec', { namedCurve: 'P-256' }));
+    for (const token of [foreign, hmac(text), rs256({ ...CLAIMS, exp: 1 })])
+      expect(await kindOf(authenticator, token)).toBe('refused');
+    expect(authenticator.problems()).toEqual([]);
+  });
+
+  test('SEC-1: a broken one is reported, and one for encryption verifies nothing', async () => {
+    const broken = await open(pem(rsa) + pem(ec).slice(0, 60));
+    expect(await kindOf(broken, rs256())).toBe('caller');
+    expect(broken.problems()).toMatchObject([{ problem: expect.stringContaining('ignored: key 2: is not a valid') }]);
+    const set = JSON.stringify({ keys: [jwks[0], { ...jwks[1], use: 'enc' }] });
+    expect(await kindOf(await open(set), rs256())).toBe('refused');
+  });
+
+  test('SEC-1: the authority in a certificate chain cannot sign tokens', async () => {
+    const cwd = mkdtempSync(path.join(os.tmpdir(), 'tidemark-chain-'));
+    const certify = (name: string, { privateKey }: typeof ec, ...more: string[]) => {
+      writeFileSync(path.join(cwd, `${name}.key`), privateKey.export({ type: 'pkcs8', format: 'pem' }));
+      const args = ['req', '-x509', '-key', `${name}.key`, '-subj', `/CN=${name}`, '-out', name];
+      execFileSync('openssl', [...args, ...more], { cwd });
+      return readFileSync(path.join(cwd, name), 'utf8');
+    };
+    const authority = certify('ca', rsa);
+    const chain = await open(certify('leaf', ec, '-CA', 'ca', '-CAkey', 'ca.key') + authority + certify('next', next));
+    rmSync(cwd, { recursive: true });
+    const kinds = await Promise.all([es256(ec), rs256(), es256(next)].map((token) => kindOf(chain, token)));
+    expect(kinds).toEqual(['caller', 'refused', 'caller']);
+  });
+});
+
+test('SEC-1: a secret of several lines is one secret, and is reported', async () => {
+  const text = `${SECRET}\n${SECRET}!`;
+  const authenticator = await withSecret({ keys: readSharedSecret(text) });
+  expect(await kindOf(authenticator, hmac(text))).toBe('caller');
+  expect(authenticator.problems()).toMatchObject([{ kind: 'unsafe', problem: expect.stringContaining('one secret') }]);
 });
 
 describe('keys that the issuer publishes', () => {
@@ -180,6 +239,41 @@ describe('keys that the issuer publishes', () => {
   const open = () =>
     openJwt({ keys: new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`), clock: time, log });
 
+  const failuresOf = (authenticator: Authenticator) =>
+    authenticator
+      .problems()
+      .filter(({ kind }) => kind === 'failing')
+      .map(({ problem }) => problem);
+
+  test.each([503, 200])(
+    'SEC-1: a %d without keys is a problem until a retry, which tokens do not hasten',
+    async (given) => {
+      const published = keys.splice(0);
+      status = given;
+      const authenticator = await open();
+      for (let n = 0; n < 20; n++)
+        expect(await kindOf(authenticator, rs256()).catch(({ code }) => code)).toBe(
+          given === 200 ? 'refused' : 'unavailable',
+        );
+      expect([asked, failuresOf(authenticator)]).toEqual([1, [expect.stringContaining('no JWT is accepted')]]);
+      status = 200;
+      keys = published;
+      time.advance(5000);
+      const stop = new AbortController();
+      await authenticator.watch({ sleep: async () => stop.abort() }, stop.signal);
+      expect([failuresOf(authenticator), await kindOf(authenticator, rs256()), asked]).toEqual([[], 'caller', 2]);
+    },
+  );
+
+  test('SEC-1: are fetched again for a token with a new key', async () => {
+    const authenticator = await open();
+    await kindOf(authenticator, rs256());
+    keys.push({ ...keys[0], kid: 'k2' });
+    time.advance(30_000);
+    const kinds = await Promise.all(['k2', 'k2', 'k1'].map((kid) => kindOf(authenticator, rs256(CLAIMS, kid))));
+    expect([kinds, asked]).toEqual([['caller', 'caller', 'caller'], 2]);
+  });
+
   test('SEC-1: are fetched once, and decide the algorithm', async () => {
     const authenticator = await open();
     expect(await kindOf(authenticator, rs256())).toBe('caller');
@@ -194,11 +288,14 @@ describe('keys that the issuer publishes', () => {
     status = 500;
     await expect(authenticator.authenticate(rs256())).rejects.toMatchObject({ code: 'unavailable' });
     status = 200;
+    time.advance(5000);
     expect(await kindOf(authenticator, rs256())).toBe('caller');
     status = 500;
+    time.advance(300_000);
     const stop = new AbortController();
     await authenticator.watch({ sleep: async () => stop.abort() }, stop.signal);
-    expect(await kindOf(authenticator, rs256())).toBe('caller');
+    expect(failuresOf(authenticator)).toEqual([expect.stringContaining('the last keys stay in use')]);
+    expect(await kindOf(authenticator, rs256({ ...CLAIMS, exp: NOW_SECS + 600 }))).toBe('caller');
   });
 
   test('SEC-1: without names verify the tokens of either while there are two of a kind, and no others', async () => {

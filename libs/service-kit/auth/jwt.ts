@@ -1,13 +1,21 @@
-import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { type Clock, Fault, type Sleeper, problemsOf } from '@tidemark/kernel';
-import type { CryptoKey, JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
-import { type Authenticator, callerName, grantList, refused, roleList, type Verdict } from './access.ts';
+import { asFault, type Clock, Fault, problemsOf } from '@tidemark/kernel';
+import type { CryptoKey, JWTPayload, KeyObject, JWTVerifyOptions } from 'jose';
+import {
+  type Authenticator,
+  type AuthProblem,
+  callerName,
+  grantList,
+  refused,
+  roleList,
+  type Verdict,
+} from './access.ts';
+import { type JwtKeys, PUBLIC_ALGORITHMS, secretOf } from './jwt-keys.ts';
+import { type Jose, PublishedKeys } from './published-keys.ts';
 import type { Logger } from '../telemetry/log.ts';
 
 interface JwtOptions {
-  /** The URL of the issuer's keys, or a single key. */
-  readonly keys: URL | JwtKey;
+  /** The URL of the issuer's keys, or the keys of a setting. */
+  readonly keys: URL | JwtKeys;
   readonly issuer?: string | undefined;
   readonly audience?: string | undefined;
   readonly clock: Clock;
@@ -16,48 +24,65 @@ interface JwtOptions {
 
 /** Allowed difference between the issuer's clock and ours. */
 const CLOCK_SKEW_SECS = 30;
-const FETCH_MS_MAX = 5000;
-const FETCH_AGAIN_MS = 5 * 60 * 1000;
 
 /**
  * Authenticates JWTs of an issuer. A token must be signed by a known key with an algorithm for that kind of key, have
  * `exp` and `sub`, and match the issuer and audience if they are set. The claim `tidemark` lists its grants,
- * `tidemark_roles` its roles. Published keys are fetched when first needed, every 5 minutes, and when a token has an
- * unknown key id (at most every 30 seconds). After a failure the last keys stay in use.
+ * `tidemark_roles` its roles.
  */
 export async function openJwt(options: JwtOptions): Promise<Authenticator> {
   const jose = await import('jose');
-  const { keys, log } = options;
-  const published =
-    keys instanceof URL
-      ? jose.createRemoteJWKSet(keys, { timeoutDuration: FETCH_MS_MAX, cacheMaxAge: Infinity })
-      : null;
+  const { clock, log } = options;
+  const keys = options.keys instanceof URL ? new PublishedKeys(jose, options.keys, clock, log) : options.keys;
+  const published = keys instanceof PublishedKeys ? keys : null;
+  const unsafe = findUnsafe(options);
   return {
     async authenticate(token) {
       try {
-        const payload = await (keys instanceof URL
-          ? payloadByPublished(jose, published!, token, rulesOf(options, PUBLIC_ALGORITHMS))
-          : payloadBy(jose, keys.key, token, rulesOf(options, keys.algorithms)));
+        const payload = await (keys instanceof PublishedKeys
+          ? payloadByPublished(jose, keys, token, options)
+          : payloadByAny(jose, keys.usable, token, options));
         return callerOf(payload);
       } catch (error) {
         if (isTokensFault(jose, error)) return refused(error.message);
-        log.warn({ err: error }, 'cannot fetch the keys to verify tokens');
-        throw new Fault('unavailable', 'the token cannot be verified now', { cause: error });
+        throw new Fault('unavailable', `the token cannot be verified now: ${asFault(error).message}`, { cause: error });
       }
     },
-    async watch(sleeper: Sleeper, signal: AbortSignal) {
-      while (published !== null && !signal.aborted) {
-        await published
-          .reload()
-          .catch((error: unknown) => log.warn({ err: error }, 'cannot fetch the keys to verify tokens'));
-        await sleeper.sleep(FETCH_AGAIN_MS, signal);
-      }
-    },
+    watch: async (sleeper, signal) => published?.watch(sleeper, signal),
+    problems: () => [...unsafe, ...(published?.problems() ?? [])],
   };
 }
 
-/** Loaded only for TIDEMARK_AUTH=jwt. */
-type Jose = typeof import('jose');
+const NO_ISSUER: AuthProblem = {
+  kind: 'unsafe',
+  problem:
+    'tokens of any issuer with the keys of TIDEMARK_JWKS_URL are accepted, such as other customers of the provider',
+  fix: 'set TIDEMARK_JWT_ISSUER, and restart the service',
+};
+
+export const NO_AUDIENCE: AuthProblem = {
+  kind: 'unsafe',
+  problem: 'tokens that the issuer made for other applications are accepted',
+  fix: 'set TIDEMARK_JWT_AUDIENCE and restart the service, or require aud, azp or client_id in each rule',
+};
+
+const SEVERAL_LINES: AuthProblem = {
+  kind: 'unsafe',
+  problem: 'the lines of the shared JWT secret count as one secret, so a token signed with one line is refused',
+  fix: 'give TIDEMARK_JWT_SECRET one line, and restart the service; to rotate without downtime, use public keys',
+};
+
+function findUnsafe({ keys, issuer, audience }: JwtOptions): AuthProblem[] {
+  if (keys instanceof URL)
+    return [...(issuer === undefined ? [NO_ISSUER] : []), ...(audience === undefined ? [NO_AUDIENCE] : [])];
+  const secret = secretOf(keys);
+  if (secret !== null) return Buffer.from(secret).toString().trim().includes('\n') ? [SEVERAL_LINES] : [];
+  return keys.ignored.map((reason) => ({
+    kind: 'unsafe',
+    problem: `a public key for JWTs is ignored: ${reason}`,
+    fix: 'correct or remove that key in TIDEMARK_JWT_PUBLIC_KEY, and restart the service',
+  }));
+}
 
 /** What a token must fulfil besides its signature. */
 function rulesOf({ issuer, audience, clock }: JwtOptions, algorithms: readonly string[]): JWTVerifyOptions {
@@ -71,37 +96,43 @@ function rulesOf({ issuer, audience, clock }: JwtOptions, algorithms: readonly s
   };
 }
 
-const payloadBy = async (jose: Jose, key: JwtKey['key'] | CryptoKey, token: string, rules: JWTVerifyOptions) =>
-  (await jose.jwtVerify(token, key, rules)).payload;
-
 async function payloadByPublished(
   jose: Jose,
-  published: JWTVerifyGetKey,
+  published: PublishedKeys,
   token: string,
-  rules: JWTVerifyOptions,
+  options: JwtOptions,
 ): Promise<JWTPayload> {
   try {
-    return (await jose.jwtVerify(token, published, rules)).payload;
+    return (await jose.jwtVerify(token, (header) => published.find(header), rulesOf(options, PUBLIC_ALGORITHMS)))
+      .payload;
   } catch (error) {
     if (!(error instanceof jose.errors.JWKSMultipleMatchingKeys)) throw error;
-    return payloadByAny(jose, error, token, rules);
+    const matching: Candidate[] = [];
+    for await (const key of error) matching.push({ key, algorithms: PUBLIC_ALGORITHMS });
+    return payloadByAny(jose, matching, token, options);
   }
 }
 
-/** A token without a key id may be signed with any matching key: during a key rotation there are two. */
+interface Candidate {
+  readonly key: CryptoKey | KeyObject | Uint8Array;
+  readonly algorithms: readonly string[];
+}
+
+/** Tries each key: during a rotation there are two, which may be of different kinds. */
 async function payloadByAny(
   jose: Jose,
-  matching: AsyncIterable<CryptoKey>,
+  keys: readonly Candidate[],
   token: string,
-  rules: JWTVerifyOptions,
+  options: JwtOptions,
 ): Promise<JWTPayload> {
   let refusal: unknown;
-  for await (const key of matching)
+  for (const { key, algorithms } of keys)
     try {
-      return await payloadBy(jose, key, token, rules);
+      return (await jose.jwtVerify(token, key, rulesOf(options, algorithms))).payload;
     } catch (error) {
-      refusal = error;
-      if (!(error instanceof jose.errors.JWSSignatureVerificationFailed)) break;
+      if (error instanceof jose.errors.JWSSignatureVerificationFailed) refusal = error;
+      else if (error instanceof jose.errors.JOSEAlgNotAllowed) refusal ??= error;
+      else throw error;
     }
   throw refusal;
 }
@@ -132,110 +163,5 @@ function parsedIfJson(value: unknown): unknown {
     return typeof value === 'string' ? JSON.parse(value) : value;
   } catch {
     return value;
-  }
-}
-
-/** A key to verify JWTs. The key determines the allowed algorithms, never the token. */
-export interface JwtKey {
-  readonly key: KeyObject | Uint8Array;
-  readonly algorithms: readonly string[];
-}
-
-const HMAC = ['HS256', 'HS384', 'HS512'];
-const SECRET_BYTES_MIN = 32;
-const RSA_BITS_MIN = 2048;
-const RSA = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'];
-const CURVES: Readonly<Record<string, string>> = { prime256v1: 'ES256', secp384r1: 'ES384', secp521r1: 'ES512' };
-
-/** Algorithms for published keys: all with a public key, none with a shared secret. */
-const PUBLIC_ALGORITHMS = [...RSA, ...Object.values(CURVES), 'EdDSA', 'Ed25519'];
-
-/**
- * The first bytes of keys and certificates in DER: a sequence that begins with a sequence or with a small or large
- * number.
- */
-const LENGTH = String.raw`(?:[\0-\x7f]|\x81.|\x82..)`;
-const DER = new RegExp(String.raw`^0${LENGTH}(?:0${LENGTH}[\x02\x060\xa0]|\x02(?:\x01[\0-\x03]|\x81|\x82))`, 's');
-
-const PUBLIC = "set TIDEMARK_JWT_PUBLIC_KEY to the issuer's public key";
-
-/** Values that are not secret, so that anybody could sign with them; each with the reason and the right setting. */
-const NO_SECRETS: readonly (readonly [(text: string) => boolean, string])[] = [
-  [(text) => /BEGIN|-----|"kty"|<\w*KeyValue>/.test(text), `looks like a key, not a shared secret: ${PUBLIC}`],
-  [(text) => /(?:^|\s)AAAA[B-I]/.test(text), `looks like an SSH key, not a shared secret: ${PUBLIC}`],
-  [
-    (text) => (text.match(/[\w+/-]{16,}/g) ?? []).some(isEncodedKey),
-    `looks like an encoded key, not a shared secret: ${PUBLIC}`,
-  ],
-  [(text) => /[\0-\x08\x0e-\x1f\ufffd]/.test(text), `is binary, not a shared secret: ${PUBLIC}`],
-  [
-    (text) => /https?:\/\//.test(text),
-    "looks like a URL, not a shared secret: set TIDEMARK_JWKS_URL to the URL of the issuer's keys",
-  ],
-  [existsSync, 'is the path of a file, not a shared secret: set TIDEMARK_JWT_SECRET_FILE to that path'],
-];
-
-const isKeyText = (text: string): boolean => /-----BEGIN|"kty"/.test(text);
-
-/** Kubernetes manifests and single-line variables often contain a whole PEM file in base64. */
-const isEncodedKey = (text: string): boolean =>
-  (['base64', 'hex'] as const)
-    .map((encoding) => Buffer.from(text, encoding).toString('latin1'))
-    .some((decoded) => DER.test(decoded) || isKeyText(decoded));
-
-/**
- * Reads a setting that may be a public key in PEM or a shared secret, and refuses ambiguous values. Like the two
- * functions below it throws an Error that says what is wrong, without the value.
- */
-export function readJwtKey(text: string): JwtKey {
-  if (text.includes('BEGIN')) return readPublicKey(text);
-  const key = readSharedSecret(text);
-  // A secret of several lines is accepted if it is base64, as openssl prints long ones.
-  const lines = text.split(/\r?\n/);
-  if (lines.length === 1 || lines.every((line) => /^[\w+/=-]*$/.test(line))) return key;
-  throw new Error('may be a key or a secret: use TIDEMARK_JWT_PUBLIC_KEY or TIDEMARK_JWT_SECRET instead');
-}
-
-/** Accepts PEM, a JWK, base64 of either, and base64 of DER. */
-export function readPublicKey(text: string): JwtKey {
-  const decoded = Buffer.from(text, 'base64').toString();
-  const key = isKeyText(decoded) ? decoded : text;
-  if (/PRIVATE KEY-----|"d"\s*:/.test(key)) throw new Error('is a private key: use the matching public key');
-  return jwtKey(parseKey(key.replace(/^\ufeff/, '')));
-}
-
-export function readSharedSecret(text: string): JwtKey {
-  const [, problem] = NO_SECRETS.find(([test]) => test(text)) ?? [];
-  if (problem !== undefined) throw new Error(problem);
-  const secret = Buffer.from(text);
-  if (secret.length < SECRET_BYTES_MIN) throw new Error(`a shared secret needs at least ${SECRET_BYTES_MIN} bytes`);
-  return { key: secret, algorithms: HMAC };
-}
-
-function jwtKey(key: KeyObject): JwtKey {
-  const { modulusLength = 0, namedCurve = '' } = key.asymmetricKeyDetails ?? {};
-  switch (key.asymmetricKeyType) {
-    case 'rsa':
-      if (modulusLength < RSA_BITS_MIN) throw new Error(`an RSA key needs at least ${RSA_BITS_MIN} bits`);
-      return { key, algorithms: RSA };
-    case 'ec': {
-      const algorithm = CURVES[namedCurve];
-      if (algorithm !== undefined) return { key, algorithms: [algorithm] };
-      break;
-    }
-    case 'ed25519':
-      return { key, algorithms: ['EdDSA', 'Ed25519'] };
-  }
-  throw new Error('an unsupported kind of key: use RSA, P-256, P-384, P-521 or Ed25519');
-}
-
-function parseKey(text: string): KeyObject {
-  try {
-    // In single-line variables, line breaks are written as \n.
-    if (text.includes('-----BEGIN')) return createPublicKey(text.replaceAll('\\n', '\n'));
-    if (/^\s*{/.test(text)) return createPublicKey({ key: JSON.parse(text) as JsonWebKey, format: 'jwk' });
-    return createPublicKey({ key: Buffer.from(text, 'base64'), format: 'der', type: 'spki' });
-  } catch {
-    throw new Error('is not a valid public key: use PEM, a JWK, or base64 of DER');
   }
 }

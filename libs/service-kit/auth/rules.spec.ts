@@ -38,7 +38,10 @@ describe('tokens of issuers', () => {
 
   async function open(content: object): Promise<TokensFile> {
     writeFileSync(file, JSON.stringify(content));
-    const issuer = await openJwt({ ...parts, keys: { key: publicKey, algorithms: ['EdDSA'] } });
+    const issuer = await openJwt({
+      ...parts,
+      keys: { usable: [{ key: publicKey, algorithms: ['EdDSA'] }], ignored: [] },
+    });
     return TokensFile.open({ ...parts, file, issuer });
   }
 

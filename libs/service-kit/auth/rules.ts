@@ -1,3 +1,4 @@
+import { claimAt } from '@tidemark/wire';
 import { z } from 'zod';
 import { type Caller, type Grant, refused, roleList, type Verdict, withDefaults, writtenGrant } from './access.ts';
 import { NAMES_MAX, namesOf, overlapIn, patternProblem, streamProblem } from './patterns.ts';
@@ -30,6 +31,12 @@ const rule = z.strictObject({
 
 /** Gives grants and roles to the JWTs whose claims match `when`. */
 export type Rule = z.output<typeof rule>;
+
+/** The claims in which issuers name the application that a token is for. */
+const APPLICATION_CLAIM = /^\/?(?:aud|azp|client_id|appid|cid)$/;
+
+export const namesApplication = ({ when = {} }: Rule): boolean =>
+  Object.keys(when).some((claim) => APPLICATION_CLAIM.test(claim));
 
 export const ruleList = z
   .array(rule)
@@ -73,7 +80,7 @@ function filled(patterns: Grant['streams'], valuesOf: (claim: string) => string[
 }
 
 /** OAuth lists scopes in one text, separated by spaces. */
-const SCOPES = ['scope', 'scp'];
+const SCOPES = ['scope', 'scp', '/scope', '/scp'];
 
 /**
  * A list has several values. Objects and empty texts have none, nor have numbers that parsing may have rounded to
@@ -89,19 +96,3 @@ const isExact = (value: unknown): boolean =>
   typeof value === 'string'
     ? value !== '' && value.isWellFormed()
     : typeof value === 'boolean' || Number.isSafeInteger(value);
-
-/**
- * A dot leads into an object, or is part of a name: `realm_access.roles`, `https://example.com/roles`,
- * `kubernetes.io.namespace`.
- */
-export function claimAt(claims: unknown, path: string): unknown {
-  if (typeof claims !== 'object' || claims === null || Array.isArray(claims)) return undefined;
-  const members = claims as Readonly<Record<string, unknown>>;
-  if (Object.hasOwn(members, path)) return members[path];
-  for (const { index } of path.matchAll(/\./g)) {
-    const name = path.slice(0, index);
-    const found = Object.hasOwn(members, name) ? claimAt(members[name], path.slice(index + 1)) : undefined;
-    if (found !== undefined) return found;
-  }
-  return undefined;
-}

@@ -55,7 +55,10 @@ test('SEC-1: separate settings are for public keys and secrets; for the one that
   const warnings: unknown[] = [];
   const log = { ...createLog('test', 'silent'), warn: (text: unknown) => warnings.push(text) } as unknown as Logger;
   const open = (env: Record<string, string>) =>
-    openAuthenticator(parse({ TIDEMARK_AUTH: 'jwt', ...env }), { clock: new ManualTime(), log });
+    openAuthenticator(parse({ TIDEMARK_AUTH: 'jwt', TIDEMARK_JWT_AUDIENCE: 'a', ...env }), {
+      clock: new ManualTime(),
+      log,
+    });
   const key = generateKeyPairSync('ed25519').publicKey;
   const pem = key.export({ type: 'spki', format: 'pem' }).toString();
   await open({ TIDEMARK_JWT_PUBLIC_KEY: pem });
@@ -88,6 +91,12 @@ test('SEC-1: rules for tokens of published keys need the issuer, and the log ask
   expect(await warningsOf({ TIDEMARK_AUTH: 'tokens', TIDEMARK_TOKENS_FILE: file })).toEqual([
     'the rules of the tokens file have no effect without TIDEMARK_AUTH=jwt',
   ]);
+  expect(await warningsOf({ TIDEMARK_AUTH: 'jwt', TIDEMARK_JWKS_URL: env.TIDEMARK_JWKS_URL })).toEqual([
+    expect.stringContaining('set TIDEMARK_JWT_ISSUER'),
+    expect.stringContaining('set TIDEMARK_JWT_AUDIENCE'),
+  ]);
+  writeFileSync(file, '{"rules":[{"when":{"client_id":"app"},"roles":["user"]}]}');
+  expect(await warningsOf(ofIssuer)).toEqual([]);
   rmSync(folder, { recursive: true });
 });
 
@@ -114,7 +123,7 @@ test.each(['TIDEMARK_JWT_SECRET', 'TIDEMARK_JWT_KEY'] as const)('a comment in th
   writeFileSync(file, `${comment}short\n`);
   expect(problemsOf(env)).toEqual([`${name}: a shared secret needs at least 32 bytes`]);
   writeFileSync(file, `${comment}${SECRET}\n`);
-  expect(parse(env)[name]?.key).toEqual(Buffer.from(SECRET));
+  expect(parse(env)[name]?.usable[0]?.key).toEqual(Buffer.from(SECRET));
   rmSync(folder, { recursive: true });
 });
 
@@ -127,7 +136,7 @@ test('OPS-2: a key is read from its file, is judged there, and never shown', () 
   const problems = problemsOf({ TIDEMARK_AUTH: 'jwt', TIDEMARK_JWT_KEY_FILE: file });
   expect(problems).toEqual(['TIDEMARK_JWT_KEY: is a private key: use the matching public key']);
   writeFileSync(file, `${SECRET}\n`);
-  expect(parse({ TIDEMARK_AUTH: 'jwt', TIDEMARK_JWT_KEY_FILE: file }).TIDEMARK_JWT_KEY?.key).toEqual(
+  expect(parse({ TIDEMARK_AUTH: 'jwt', TIDEMARK_JWT_KEY_FILE: file }).TIDEMARK_JWT_KEY?.usable[0]?.key).toEqual(
     Buffer.from(SECRET),
   );
   expect(problemsOf({ TIDEMARK_AUTH: 'jwt', TIDEMARK_JWT_KEY: 'hunter2' }).join()).not.toContain('hunter2');

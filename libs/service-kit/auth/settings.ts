@@ -1,7 +1,8 @@
 import type { Clock } from '@tidemark/kernel';
 import { z } from 'zod';
 import type { Authenticator } from './access.ts';
-import { type JwtKey, openJwt, readJwtKey, readPublicKey, readSharedSecret } from './jwt.ts';
+import { NO_AUDIENCE, openJwt } from './jwt.ts';
+import { type JwtKeys, readJwtKey, readPublicKey, readSharedSecret, secretOf } from './jwt-keys.ts';
 import { TokensFile, type TokensFileOptions } from './tokens-file.ts';
 import type { Logger } from '../telemetry/log.ts';
 import {
@@ -14,7 +15,7 @@ import {
   type SettingsShape,
 } from '../settings/settings.ts';
 
-const jwtKey = (read: (text: string) => JwtKey) =>
+const jwtKey = (read: (text: string) => JwtKeys) =>
   z
     .string()
     .transform((text, context) => {
@@ -47,7 +48,7 @@ export const authSettings = {
     )
     .optional()
     .describe("for `jwt`: URL of the issuer's public keys"),
-  TIDEMARK_JWT_PUBLIC_KEY: secret(jwtKey(readPublicKey).describe('for `jwt`: public key of the issuer')),
+  TIDEMARK_JWT_PUBLIC_KEY: secret(jwtKey(readPublicKey).describe('for `jwt`: one or more public keys of the issuer')),
   TIDEMARK_JWT_SECRET: secret(jwtKey(readSharedSecret).describe('for `jwt`: secret shared with the issuer')),
   TIDEMARK_JWT_KEY: secret(
     jwtKey(readJwtKey).describe('for `jwt`: a public key in PEM, or a shared secret; an ambiguous value is refused'),
@@ -113,33 +114,30 @@ export async function openAuthenticator(
       return null;
     case 'tokens':
       return openTokens({ ...parts, file: settings.TIDEMARK_TOKENS_FILE ?? '' });
-    case 'jwt': {
-      const issuer = await openIssuer(settings, parts);
-      const file = settings.TIDEMARK_TOKENS_FILE;
-      if (file === undefined) return issuer;
-      if (settings.TIDEMARK_JWT_AUDIENCE === undefined && settings.TIDEMARK_JWT_SECRET === undefined)
-        parts.log.warn(
-          'the rules of the tokens file also apply to tokens that the issuer made for other applications: set TIDEMARK_JWT_AUDIENCE, or name the application in each rule',
-        );
-      return openTokens({ ...parts, file, issuer });
-    }
+    case 'jwt':
+      return openForJwt(settings, parts);
   }
 }
 
-function openIssuer(settings: Settings<typeof authSettings>, parts: Parts): Promise<Authenticator> {
-  if (settings.TIDEMARK_JWT_KEY?.key instanceof Uint8Array)
+async function openForJwt(settings: Settings<typeof authSettings>, parts: Parts): Promise<Authenticator> {
+  const { TIDEMARK_TOKENS_FILE: file, TIDEMARK_JWT_AUDIENCE: audience } = settings;
+  const keys = (settings.TIDEMARK_JWKS_URL ??
+    settings.TIDEMARK_JWT_PUBLIC_KEY ??
+    settings.TIDEMARK_JWT_SECRET ??
+    settings.TIDEMARK_JWT_KEY)!;
+  const isSecret = secretOf(keys) !== null;
+  if (isSecret && settings.TIDEMARK_JWT_KEY !== undefined)
     parts.log.warn(
       'TIDEMARK_JWT_KEY is used as a shared secret: to make that explicit set TIDEMARK_JWT_SECRET instead, or TIDEMARK_JWT_PUBLIC_KEY for a public key',
     );
-  return openJwt({
-    ...parts,
-    keys: (settings.TIDEMARK_JWKS_URL ??
-      settings.TIDEMARK_JWT_PUBLIC_KEY ??
-      settings.TIDEMARK_JWT_SECRET ??
-      settings.TIDEMARK_JWT_KEY)!,
-    issuer: settings.TIDEMARK_JWT_ISSUER,
-    audience: settings.TIDEMARK_JWT_AUDIENCE,
-  });
+  const issuer = await openJwt({ ...parts, keys, issuer: settings.TIDEMARK_JWT_ISSUER, audience });
+  const tokens = file === undefined ? null : await openTokens({ ...parts, file, issuer });
+  const authenticator = tokens ?? issuer;
+  const problems = new Set(authenticator.problems());
+  // A key in a file often signs for this application alone, so there only the log mentions the audience.
+  if (audience === undefined && !isSecret && !tokens?.namesApplication) problems.add(NO_AUDIENCE);
+  for (const { problem, fix } of problems) parts.log.warn(`${problem}: ${fix}`);
+  return authenticator;
 }
 
 async function openTokens(options: TokensFileOptions): Promise<TokensFile> {

@@ -4,6 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { createLog } from '../telemetry/log.ts';
+import { publicWarnings } from './access.ts';
 import { TokensFile } from './tokens-file.ts';
 
 let folder: string;
@@ -133,4 +134,19 @@ test.each([
 test('SEC-1: a hash may be used only once', async () => {
   write(entry('t'), entry('t', { name: 'other' }));
   await expect(open()).rejects.toThrow('tokens[1].hash: is already used by another token');
+});
+
+test('SEC-1: an invalid or missing file is a problem until it is restored, and the public is not told which', async () => {
+  write(entry('t'));
+  const tokens = await open();
+  for (const spoil of [() => writeFileSync(file, '{"tokens":[,]}'), () => rmSync(file)]) {
+    spoil();
+    await tokens.look();
+    await tokens.look();
+    expect(tokens.problems()).toMatchObject([{ problem: expect.stringContaining('removed from it still work') }]);
+    expect(publicWarnings(tokens)).toEqual([expect.not.stringMatching(/token|file|still|revo/i)]);
+    write(entry('t'));
+    await tokens.look();
+    expect([tokens.problems(), publicWarnings(tokens)]).toEqual([[], []]);
+  }
 });

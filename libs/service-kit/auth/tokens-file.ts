@@ -2,8 +2,18 @@ import { createHash, timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { type Clock, fileText, type Sleeper, problemsOf } from '@tidemark/kernel';
 import { z } from 'zod';
-import { type Authenticator, type Caller, callerName, grantList, refused, roleList, type Verdict } from './access.ts';
-import { applyRules, type Rule, ruleList } from './rules.ts';
+import {
+  type Authenticator,
+  type AuthProblem,
+  type Caller,
+  callerName,
+  grantList,
+  refused,
+  roleList,
+  type Verdict,
+} from './access.ts';
+import { NO_AUDIENCE } from './jwt.ts';
+import { applyRules, namesApplication, type Rule, ruleList } from './rules.ts';
 import type { Logger } from '../telemetry/log.ts';
 
 const TOKENS_MAX = 1000;
@@ -57,8 +67,11 @@ export interface TokensFileOptions {
  */
 export class TokensFile implements Authenticator {
   readonly #options: TokensFileOptions;
-  #bytes: Buffer;
+  /** The file as it was read last, valid or not. Null if it could not be read. */
+  #bytes: Buffer | null;
   #content: Content;
+  /** Why the present file is not in use. */
+  #refusal: string | null = null;
 
   private constructor(options: TokensFileOptions, bytes: Buffer) {
     this.#options = options;
@@ -88,6 +101,24 @@ export class TokensFile implements Authenticator {
     return verdict.kind === 'caller' ? applyRules(this.#content.rules, verdict.caller) : verdict;
   }
 
+  /** Whether the rules make up for a missing audience. */
+  get namesApplication(): boolean {
+    const { rules } = this.#content;
+    return rules.length > 0 && rules.every(namesApplication);
+  }
+
+  problems(): AuthProblem[] {
+    const { file, issuer } = this.#options;
+    const problems = (issuer?.problems() ?? []).filter((problem) => problem !== NO_AUDIENCE || !this.namesApplication);
+    if (this.#refusal !== null)
+      problems.push({
+        kind: 'failing',
+        problem: `cannot use ${file}, so tokens and rules that were removed from it still work: ${this.#refusal}`,
+        fix: 'correct the file of TIDEMARK_TOKENS_FILE, which is reloaded within 3 seconds; a restart would fail',
+      });
+    return problems;
+  }
+
   #read(bytes: Buffer): Content {
     const { file, issuer, log } = this.#options;
     const content = readTokens(fileText(bytes));
@@ -99,20 +130,21 @@ export class TokensFile implements Authenticator {
   /** Reads the file if it has changed. Never rejects. */
   async look(): Promise<void> {
     const { file, log } = this.#options;
+    let bytes: Buffer | null = null;
     try {
-      const bytes = await readFile(file);
-      if (bytes.equals(this.#bytes)) return;
-      // Kept also when the file is invalid, so that the error is logged once for each change.
-      this.#bytes = bytes;
+      bytes = await readFile(file);
+      if (this.#bytes?.equals(bytes)) return;
       this.#content = this.#read(bytes);
+      this.#refusal = null;
       const { entries, rules } = this.#content;
       log.info({ file, tokens: entries.length, rules: rules.length }, 'tokens file reloaded');
     } catch (error) {
-      log.error(
-        { file, reason: (error as Error).message },
-        'cannot use the changed tokens file: its last valid content stays in use',
-      );
+      const reason = (error as Error).message;
+      if (bytes !== null || reason !== this.#refusal)
+        log.error({ file, reason }, 'cannot use the changed tokens file: its last valid content stays in use');
+      this.#refusal = reason;
     }
+    this.#bytes = bytes;
   }
 
   async watch(sleeper: Sleeper, signal: AbortSignal): Promise<void> {

@@ -7,7 +7,7 @@ import { asFault, type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type HttpResponse, faultResponse, isWithheld, send, serialize } from './response.ts';
 import { challenged, LapsedCredentials } from '../auth/challenge.ts';
-import type { Guard } from '../auth/guard.ts';
+import { callerOf, type Guard } from '../auth/guard.ts';
 import { respondBeforeBody, askForBody, countBodies, readBodiesAsBytes, refuseEncoded } from './bodies.ts';
 import { SlowBody } from './body-pace.ts';
 import { allowOrigin, type CorsOrigins, preflightResponse } from './cors.ts';
@@ -324,7 +324,10 @@ function requestObserver(parts: HttpParts): (request: FastifyRequest, route: str
     duration.observe({ method: request.method, route, status: String(status) }, ms / 1000);
     if (request.method === 'POST') parts.writes?.observe(route, status);
     if (log.isLevelEnabled('debug')) {
-      log.debug({ ...logFieldsOf(request), method: request.method, route, status, ms }, 'request');
+      log.debug(
+        { ...logFieldsOf(request), caller: callerOf(request), method: request.method, route, status, ms },
+        'request',
+      );
     }
   };
 }

@@ -3,17 +3,16 @@ import { hostname } from 'node:os';
 import { Controller, Get, Req, type Type } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
 import type { Identity, Stats, TablesReport } from '@tidemark/wire/responses';
-import { ACTIONS } from '../auth/access.ts';
-import { identityOf } from '../auth/guard.ts';
+import { authWarningsFor, identityOf } from '../auth/guard.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 
 /** The counters by their names in `/v1/stats`, each with a metric and the labels of the series that are summed. */
 type Counters = Readonly<Record<string, readonly [metric: string, labels?: Readonly<Record<string, string>>]>>;
 
-/** `read` includes `query`, which clients of earlier versions do not know. */
+/** These actions include `query` and `insert`, which clients of earlier versions do not know. */
 const ANYBODY: Identity = {
   name: null,
-  grants: [{ actions: ACTIONS.filter((action) => action !== 'query'), tenants: '*', streams: '*' }],
+  grants: [{ actions: ['read', 'write', 'observe', 'admin'], tenants: '*', streams: '*' }],
 };
 
 /**
@@ -36,7 +35,8 @@ export function statsController(metrics: Metrics, counters: Counters): Type {
     @Get('caller')
     caller(@Req() request: FastifyRequest): Identity {
       const { name, grants } = identityOf(request) ?? ANYBODY;
-      return { name, grants };
+      const warnings = authWarningsFor(request);
+      return { name, grants, ...(warnings.length > 0 && { warnings }) };
     }
   }
   return StatsController;

@@ -2,7 +2,7 @@ import type { DynamicModule } from '@nestjs/common';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Runtime, type Tracer } from '@tidemark/kernel';
 import { type HttpResponse, faultResponse, json } from '../http/response.ts';
-import type { Access } from '../auth/access.ts';
+import { type Access, publicWarnings } from '../auth/access.ts';
 import { guardOf, type Partitions } from '../auth/guard.ts';
 import { authRule, openAuthenticator, openDoorRule } from '../auth/settings.ts';
 import { brokerFilesRule } from '../settings/broker-settings.ts';
@@ -125,8 +125,12 @@ async function check<S extends SettingsShape & typeof sharedSettings>(service: S
     for (const [name, file] of Object.entries(settings))
       if (name.endsWith('_PG_CA_FILE') && typeof file === 'string')
         for (const problem of unreadable(name, file)) report(new Error(problem));
-    if (shared.TIDEMARK_AUTH === 'tokens')
-      await openAuthenticator(shared, { clock: systemClock, log: createLog(service.name, 'silent') });
+    const authenticator = await openAuthenticator(shared, {
+      clock: systemClock,
+      log: createLog(service.name, 'silent'),
+    });
+    for (const { problem, fix } of authenticator?.problems() ?? [])
+      process.stdout.write(`${service.name}: warning: ${problem} -> ${fix}\n`);
   } catch (error) {
     report(error);
   }
@@ -164,7 +168,11 @@ async function start<S extends SettingsShape & typeof sharedSettings>(service: S
   const { access, signedRoutes } = service;
   const guard = authenticator && guardOf({ ...parts, authenticator, access, signedRoutes, layouts: open.layouts });
   const writes = new FailingWrites(systemClock);
-  const warnings: Warnings = () => [...(open.warnings?.() ?? []), ...writes.warnings()];
+  const warnings: Warnings = () => [
+    ...(open.warnings?.() ?? []),
+    ...writes.warnings(),
+    ...publicWarnings(authenticator),
+  ];
   metrics.gaugeOf('tidemark_warnings', 'Warnings in `/readyz`; `tidemark status` shows them.', () => warnings().length);
   const graceMs = 1000 * shared.TIDEMARK_STORE_GRACE_SECS;
   const readiness = new Readiness({ ...world, log, checks: open.checks, graceMs, report, warnings });

@@ -4,6 +4,14 @@ export interface Identity {
   /** Null if the service has no authentication. */
   name: string | null;
   grants: readonly { actions: readonly string[]; tenants: Names; streams: Names }[];
+  /** Present only if there are any, and the caller may observe everything. */
+  warnings?: readonly AuthWarning[];
+}
+
+/** Something broken or unsafe in the authentication of a process. */
+export interface AuthWarning {
+  problem: string;
+  fix: string;
 }
 
 export interface Stats {

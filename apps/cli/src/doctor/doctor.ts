@@ -26,7 +26,7 @@ import { growthNotes } from '../health/growth.ts';
 import { otherLog } from '../start/start-rules.ts';
 import { DAMAGE_FIXES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { serviceEnv } from '../start/supervisor.ts';
-import { NEW_CONNECTION, readReplicas } from '../health/replicas.ts';
+import { NEW_CONNECTION, readReplicas, union } from '../health/replicas.ts';
 import { survey } from '../health/survey.ts';
 import { EXIT, messageOf, Problem, type Progress, sayAll, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
 import { NOT_CHECKED } from '../log/verify-summary.ts';
@@ -56,15 +56,22 @@ async function run(call: Call): Promise<number> {
       notAsked.push(skipped('fold', unreadStreams(found), 'add --all to check every stream and its archived files'));
     const ready = apis.filter((_, at) => found.services[at]?.status === 'ok');
     const rights = await Promise.all(ready.map((api) => checkRights(api, isLocal).catch(asFinding)));
+    const replicasOf = (api: Api) => found.services.find(({ service }) => service === api.service)?.replicas ?? 1;
+    const authentication = await Promise.all(
+      ready.map((api) => checkAuthentication(api, replicasOf(api)).catch(asFinding)),
+    );
     const relay = ready.find(({ service }) => service === 'relay');
-    const relays = found.services.find(({ service }) => service === 'relay')?.replicas ?? 1;
     const retention =
       relay === undefined
         ? []
-        : await checkRetention(relay, relays, report, found.has_more_streams).catch((thrown) => [asFinding(thrown)]);
+        : await checkRetention(relay, replicasOf(relay), report, found.has_more_streams).catch((thrown) => [
+            asFinding(thrown),
+          ]);
     report('checking the settings');
     const local = isLocal ? await checkEnvironment(services, call.host) : [];
-    return withoutRepeats([...judge(found), ...rights, ...retention, ...local, ...notAsked]);
+    // A running service and the check of its settings report the same unsafe authentication.
+    const checked = union([...rights, ...authentication.flat(), ...retention], local, ({ what }) => what);
+    return withoutRepeats([...judge(found), ...checked, ...notAsked]);
   });
   findings.sort((a, b) => AREAS.indexOf(a.area) - AREAS.indexOf(b.area));
   const count = (level: Finding['level']) => findings.filter((one) => one.level === level).length;
@@ -117,6 +124,12 @@ async function checkRights(api: Api, isLocal: boolean): Promise<Finding> {
       'check that it has not expired, and that TIDEMARK_TOKENS_FILE or the JWT settings of the service accept it';
     return error('rights', `${app} refuses your token`, cure);
   }
+  if (answer.status === 503)
+    return skipped(
+      'rights',
+      `${app} cannot verify your token now`,
+      'check TIDEMARK_JWKS_URL and the log of the service',
+    );
   if (answer.status !== 200)
     return skipped('rights', `${app} returns ${answer.status} for /v1/caller`, 'let the gateway pass this route');
   const { name, grants } = api.jsonOf<Identity>(answer);
@@ -134,6 +147,18 @@ async function checkRights(api: Api, isLocal: boolean): Promise<Finding> {
         `${app} gives full access to anyone who can reach ${address}`,
         'set TIDEMARK_AUTH to tokens or jwt',
       );
+}
+
+/** A service tells what is broken or unsafe in its authentication only to a caller that may observe everything. */
+async function checkAuthentication(api: Api, replicas: number): Promise<Finding[]> {
+  if (api.connection.token === undefined) return [];
+  const read = async (): Promise<Finding[]> => {
+    const answer = await api.send('GET', '/v1/caller', NEW_CONNECTION);
+    if (answer.status !== 200) return [];
+    const { warnings = [] } = api.jsonOf<Identity>(answer);
+    return warnings.map(({ problem, fix }) => warning('rights', `${SERVICES[api.service].app}: ${problem}`, fix));
+  };
+  return readReplicas(replicas, read, (a, b) => union(a, b, ({ what }) => what));
 }
 
 /** The settings with which each service chooses its stores. */
@@ -175,13 +200,19 @@ const CORRECT = 'correct the variable or its file: the next start fails with it 
 /** Asks the built service itself, so that its rules are in one place. */
 function checkSettings(app: string, folder: string, env: NodeJS.ProcessEnv): Promise<Finding[]> {
   return new Promise((resolve) =>
-    execFile(process.execPath, [path.join(folder, 'main.js'), '--check'], { env }, (failure, _, stderr) => {
-      if (failure === null) return resolve([ok('settings', `${app} accepts the settings of this environment`)]);
+    execFile(process.execPath, [path.join(folder, 'main.js'), '--check'], { env }, (failure, stdout, stderr) => {
+      if (failure === null)
+        return resolve([ok('settings', `${app} accepts the settings of this environment`), ...warningsOfCheck(stdout)]);
       const lines = stderr.split('\n').filter((line) => line.startsWith(`${app}: `));
       if (lines.length === 0) return resolve([error('settings', failure.message, 'run that command to see why')]);
       resolve(lines.map(findingOfCheck));
     }),
   );
+}
+
+function warningsOfCheck(output: string): Finding[] {
+  const lines = [...output.matchAll(/^(\S+): warning: (.*) -> (.*)$/gm)];
+  return lines.map(([, app, problem, fix = '']) => warning('rights', `${app}: ${problem}`, fix));
 }
 
 function findingOfCheck(line: string): Finding {

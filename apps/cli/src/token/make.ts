@@ -30,15 +30,25 @@ export function make({ name, actions, tenants, streams, roles, claims, expires }
       `--expires: ${entry.expires} is not in the future, so the token would never work; give a later time, or a duration such as 30d`,
     );
   if (claims !== undefined) warnOfRead(grant.actions, actions === undefined);
+  if (grant.actions.includes('write') && (roles !== undefined || grant.actions.includes('insert')))
+    complain(WRITE_SKIPS_RULES);
+  if (grant.actions.includes('insert')) complain(UPGRADE_FIRST);
   return { token, entry };
 }
+
+const WRITE_SKIPS_RULES =
+  "warning: this token has the permission write, so it can push to the relay, past a table's grants and schema. " +
+  'For a producer, replace it with one that has only --actions insert';
+
+const UPGRADE_FIRST = 'services of 0.4.0 or older refuse a tokens file with the action insert: upgrade them all first';
 
 /** Claims limit queries and inserts, but not `read`. With `query` beside it, `read` is a slip even if it was typed. */
 function warnOfRead(actions: readonly string[], isDefault: boolean): void {
   if (!actions.includes('read') || !(isDefault || actions.includes('query'))) return;
   complain(
     `warning: this token has the permission read${isDefault ? ' by default' : ''}, which its claims do not limit, ` +
-      "so it can read every customer's data. For a customer, replace it with one that has only --actions query",
+      "so it can read every customer's data. For a customer, replace it with one that has only " +
+      '--actions insert or --actions query',
   );
 }
 

@@ -2,7 +2,7 @@ import type { Command, Group, Options } from '../kit/command.ts';
 
 const OF_A_TOKEN: Options = {
   'name NAME': 'name of the caller, for logs',
-  'actions LIST': 'comma-separated: read, write, observe, admin, query; default read,write',
+  'actions LIST': 'comma-separated: read, write, insert, observe, admin, query; default read,write',
   'tenants LIST': 'comma-separated tenants, or * for all',
   'streams LIST': 'comma-separated streams, or * for all; a trailing * matches by prefix',
   'roles LIST': 'comma-separated roles, for the grants of ingest tables',
@@ -12,6 +12,10 @@ const OF_A_TOKEN: Options = {
 
 const FILE = { 'file PATH': 'the tokens file; default TIDEMARK_TOKENS_FILE' };
 const WHERE = 'Give --tenants, --streams or both. With both, a request must match both.';
+const PRODUCER = [
+  "Give a producer only insert: write also allows pushes, which skip a table's schema and grants.",
+  'Example: tidemark token add --name shop --actions insert --streams 0.events',
+];
 
 /** This is loaded lazily, because the rules of the file need zod. */
 const actions = () => import('./actions.ts');
@@ -25,7 +29,7 @@ const print: Command = {
 const add: Command = {
   summary: 'create a token, and add it to the file, which is created if needed',
   options: { ...OF_A_TOKEN, ...FILE },
-  notes: [WHERE, "Example: tidemark token add --name mobile --streams 'project-*' --expires 90d"],
+  notes: [WHERE, ...PRODUCER, "Example: tidemark token add --name mobile --streams 'project-*' --expires 90d"],
   run: async (call) => (await actions()).add(call),
 };
 
@@ -51,6 +55,7 @@ export const token: Group = {
   notes: [
     'Without a command, a token and its entry are printed, and no file is written.',
     WHERE,
+    ...PRODUCER,
     "Example: tidemark token add --name mobile --streams 'project-*' --expires 90d",
   ],
 };

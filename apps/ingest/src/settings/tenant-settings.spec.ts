@@ -79,7 +79,7 @@ test('ING-9: every setting of a table is read', () => {
         role: 'writer',
         columns: new Set(['at', 'org', 'region']),
         checks: [
-          { column: 'org', kind: 'eq', from: { kind: 'claim', path: ['org', 'id'] } },
+          { column: 'org', kind: 'eq', from: { kind: 'claim', name: '/org/id' } },
           { column: 'region', kind: 'in', from: { kind: 'literal', value: ['eu', 'us'] } },
         ],
       },

@@ -308,23 +308,33 @@ async function passesEverything({ relay, fold }: Clients, stream: string): Promi
   await events.return();
 }
 
+/** A JWT with 200 groups has this length. The 401 comes from the service, whereas nginx would respond with 400. */
+async function passesLongToken(url: string): Promise<void> {
+  const response = await fetch(`${url}/v1/caller`, { headers: { authorization: `Bearer ${'x'.repeat(12_000)}` } });
+  expect(response.status).toBe(401);
+}
+
 gatewayTest("the tutorial's gateway passes escaped ids, a large push, events and the time", async () => {
   await passesEverything(await clientsOf('sam'), 'u-sam');
+  await passesLongToken(`${origin}/relay`);
 });
 
 gatewayTest('so does an nginx for each service with the settings of the manual', async () => {
   const manual = readFileSync(path.join(root, 'docs/operating/running.md'), 'utf8');
   const row = /^\| nginx .*/m.exec(manual)?.[0] ?? '';
-  const directives = [...row.matchAll(/`([^`]+;)`/g)].map(([, directive]) => directive).join(' ');
+  const [directives = '', ofServer] = row
+    .split('in `server`')
+    .map((part) => [...part.matchAll(/`(\w[^`]+;)`/g)].map(([, directive]) => directive).join(' '));
   const gateways: StartedService[] = [];
   try {
     for (const service of services) {
       const location = directives.replace('http://HOST:PORT', (await service.listening()).url);
-      const site = (address: string) => `server { listen ${address}; location / { ${location} } }`;
+      const site = (address: string) => `server { listen ${address}; ${ofServer} location / { ${location} } }`;
       gateways.push((await startGateway(site)) as StartedService);
     }
     const [relay, fold] = gateways.map(({ endpoint }) => endpoint);
     await passesEverything(await clientsOf('uma', 300, { relay: relay!, fold: fold! }), 'u-uma');
+    await passesLongToken(relay!);
   } finally {
     await Promise.all(gateways.map(({ server }) => server.stop()));
   }

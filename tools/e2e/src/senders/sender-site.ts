@@ -6,13 +6,13 @@ import type { ServiceName } from '../testing/launcher.ts';
 import { opsOf } from '../testing/whole-path.ts';
 import { LosingProxy } from './losing-proxy.ts';
 
-/** May write to every table, and see the state of ingest. */
+/** May post to every table, and see the state of ingest. */
 export const TOKEN = 'tdm_the-write-key-of-the-test';
 
 const WRITER = {
   name: 'sender',
   hash: `sha256:${hash('sha256', TOKEN)}`,
-  grants: [{ actions: ['write', 'observe'], tenants: '*' }],
+  grants: [{ actions: ['insert', 'observe'], tenants: '*' }],
 };
 
 /** Built services for senders: ingest requires tokens, and a proxy stands before it. */

@@ -58,6 +58,22 @@ function makeToken(...args: string[]): { token: string; entry: object } {
   return { token, entry: JSON.parse(entry) as object };
 }
 
+/** Sends a request to every route of a service's OpenAPI document, and returns those that do not respond with 403. */
+async function routesOpenTo(url: string, authorization: object): Promise<string[]> {
+  const { paths } = (await (await fetch(`${url}/v1/openapi.json`)).json()) as { paths: Record<string, object> };
+  const names: Record<string, string> = { stream: '0.events', tenant: '0', table: 'events' };
+  const headers = { ...authorization, 'content-type': 'application/json' };
+  const open: string[] = [];
+  for (const [route, operations] of Object.entries(paths))
+    for (const method of Object.keys(operations).map((name) => name.toUpperCase())) {
+      const place = route.replace(/\{(\w+)\}/g, (_, name: string) => names[name] ?? '1');
+      const response = await fetch(`${url}${place}?table=events`, { method, headers });
+      await response.body?.cancel();
+      if (response.status !== 403) open.push(`${method} ${route}`);
+    }
+  return open.sort();
+}
+
 test('RLY-19, FLD-8: a record whose stream was erased is stored and folded anew, under the op id that its repeat is told', async () => {
   const [relay, ingest, fold] = await Promise.all(
     NAMES.map(async (name) => (await start(name, { INGEST_QUEUE_BYTES: '40000000' }).listening()).url),
@@ -82,9 +98,9 @@ test('RLY-19, FLD-8: a record whose stream was erased is stored and folded anew,
 }, 60_000);
 
 test('OPS-1, OPS-2, SEC-1: the three services of a namespace carry a trace from HTTP to the fold, each for who may use it', async () => {
-  const writer = makeToken('--name', 'writer', '--actions', 'write', '--tenants', '0');
+  const producer = makeToken('--name', 'producer', '--actions', 'insert', '--tenants', '*');
   const reader = makeToken('--name', 'reader', '--actions', 'read', '--streams', '0.*');
-  const tokens = [writer.entry, reader.entry];
+  const tokens = [producer.entry, reader.entry];
   writeFileSync(path.join(folder, 'tokens.json'), JSON.stringify({ tokens }));
   const env = {
     ...serviceLinks('RELAY'),
@@ -109,7 +125,7 @@ test('OPS-1, OPS-2, SEC-1: the three services of a namespace carry a trace from 
   const headers = { 'content-type': 'application/json', traceparent: TRACEPARENT };
   const post = (more: object) =>
     fetch(`${ingestAt.url}/v1/ingest?table=events`, { ...event, headers: { ...headers, ...more } });
-  expect([(await post({})).status, (await post(as(reader))).status, (await post(as(writer))).status]).toEqual([
+  expect([(await post({})).status, (await post(as(reader))).status, (await post(as(producer))).status]).toEqual([
     401, 403, 200,
   ]);
 
@@ -119,10 +135,19 @@ test('OPS-1, OPS-2, SEC-1: the three services of a namespace carry a trace from 
   const folded = await fetch(mark, { headers: as(reader) });
   expect(await folded.json()).toMatchObject({ folded_through: 1 });
   const pull = (token: { token: string }) => fetch(`${relayAt.url}/streams/0.events/ops`, { headers: as(token) });
-  expect((await pull(writer)).status).toBe(403);
+  expect((await pull(producer)).status).toBe(403);
   const { ops } = (await (await pull(reader)).json()) as { ops: { traceparent: string }[] };
   expect(ops.map(({ traceparent }) => traceparent.split('-')[1])).toEqual([TRACE]);
   await fold.logs(({ span, trace_ids }) => span === 'fold' && (trace_ids as string[]).includes(TRACE));
+
+  // Here /metrics has its own address, and is a 404 on this one.
+  const common = ['GET /livez', 'GET /metrics', 'GET /readyz', 'GET /v1/caller', 'GET /v1/openapi.json'];
+  const sender = '/v1/in/{tenant}/{table}';
+  const posts = ['/v1/ingest', sender, `${sender}/v1/batch`, `${sender}/api/v1/events`].map((route) => `POST ${route}`);
+  const ofIngest = [...common, ...posts, `OPTIONS ${sender}`, 'GET /v1/health', 'GET /v1/tables'].sort();
+  const open = await Promise.all([relayAt, ingestAt, foldAt].map(({ url }) => routesOpenTo(url, as(producer))));
+  expect(open).toEqual([common, ofIngest, common]);
+  await ingest.logs(({ message, caller, status }) => message === 'request' && caller === 'producer' && status === 200);
 
   for (const { url, metrics } of [relayAt, ingestAt, foldAt]) {
     expect((await fetch(`${url}/metrics`)).status).toBe(404);
