@@ -109,7 +109,7 @@ export function nextSteps(sender: NewSender, { tenant, table }: TablePlace): str
   ];
 }
 
-const TOKEN = 'with authentication on, the sender needs a token with the permission write (tidemark token)';
+const TOKEN = 'with authentication on, the sender needs a token with the permission insert (tidemark token)';
 
 const chosenBy =
   (vendor: string, secret: string) =>

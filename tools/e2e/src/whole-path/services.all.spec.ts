@@ -66,6 +66,7 @@ async function routesOpenTo(url: string, authorization: object): Promise<string[
   const open: string[] = [];
   for (const [route, operations] of Object.entries(paths))
     for (const method of Object.keys(operations).map((name) => name.toUpperCase())) {
+      if (method === 'PARAMETERS') continue;
       const place = route.replace(/\{(\w+)\}/g, (_, name: string) => names[name] ?? '1');
       const response = await fetch(`${url}${place}?table=events`, { method, headers });
       await response.body?.cancel();
