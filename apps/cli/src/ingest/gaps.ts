@@ -14,10 +14,6 @@ export class Gaps {
   readonly #found = new Map<string, Gap>();
   readonly #arrivedAt = new Date().toISOString();
 
-  static async open(ingest: Api, tenant: string, table: string): Promise<Gaps> {
-    return new Gaps(await fetchRules(ingest, tenant, table));
-  }
-
   constructor(rules: readonly TotalRule[]) {
     this.#totals = rules.map((rule) => new Total(sumEveryAmount(rule)));
   }
@@ -57,7 +53,7 @@ interface Gap {
 }
 
 /** Reads the totals verbatim, because a number in a `where` may have more digits than a double. */
-async function fetchRules(ingest: Api, tenant: string, table: string): Promise<readonly TotalRule[]> {
+export async function fetchRules(ingest: Api, tenant: string, table: string): Promise<readonly TotalRule[]> {
   const { tables } = await ingest.verbatim<TableList>('/v1/tables', { headers: { 'x-tenant-id': tenant } });
   const text = JSON.stringify({ totals: tables.find(({ name }) => name === table)?.totals });
   const parsed = parseTenant(tenant, new Map([[tableFileName(table), { kind: 'text', text }]]), LENIENT_RULES);

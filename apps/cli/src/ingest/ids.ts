@@ -51,6 +51,11 @@ export class Ids {
     if (parts.includes(own[0]!)) throw usage(`--id: would replace ${own[0]}, the id field of this table; ${cure}`);
   }
 
+  /** The fields from which the id is taken. */
+  get fields(): readonly Field[] {
+    return this.#given?.parts ?? this.#own;
+  }
+
   check(entry: Entry): Checked {
     if ('error' in entry) return entry;
     const { line, text } = entry;

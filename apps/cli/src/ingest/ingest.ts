@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { streamName } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
@@ -7,6 +8,8 @@ import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import { Report } from './report.ts';
 import { isCsv, type Reading, Upload, type UploadOptions } from './upload.ts';
 import { waitForTotals, waitUntilFolded, warningsAbout } from './wait.ts';
+import { DATE_ORDERS } from '../input/dates.ts';
+import { shellCommand } from '../kit/shell.ts';
 import { type Input, openInput } from '../input/input.ts';
 import { complain, EXIT, flush, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 
@@ -22,6 +25,8 @@ export const ingest: Command = {
     'encoding NAME': 'such as windows-1252; default UTF-8, and UTF-16 is recognised',
     'numbers LIST': "numeric CSV columns, besides those in the table's schema",
     'decimal comma|point': 'the decimal mark of these numbers: 1.234,5 or 1,234.5',
+    'dates mdy|dmy|ymd': "rewrite the totals' time fields in ISO form: mdy for 3/30/2025, dmy for 30.03.2025",
+    'allow-undated': 'import a file even if a total cannot read its times',
     'from-line N': 'skip the records above this line of the first file',
     'dry-run': 'store nothing; show the columns, the first records, all refusals, and what totals would miss',
     wait: 'wait until the events are in the documents and totals',
@@ -36,6 +41,7 @@ export const ingest: Command = {
     '  tidemark ingest rides.csv --table rides --dry-run',
     '  tidemark ingest rides.csv --table rides --wait',
     '  tidemark ingest lines.csv --id order,sku --numbers qty,price --decimal comma',
+    '  tidemark ingest costs.csv --table costs --dates mdy',
     '  tidemark ingest orders.ndjson.gz --id /order/id',
   ],
   run,
@@ -44,6 +50,9 @@ export const ingest: Command = {
 async function run(call: Call): Promise<number> {
   const { args, values, flags, json } = call;
   if (args.length === 0) throw usage('ingest: give a file, or - for standard input');
+  refuseTableAsFile(call);
+  const dates = DATE_ORDERS.find((order) => order === values.dates);
+  if (dates !== values.dates) throw usage('--dates: must be mdy, dmy or ymd, for the order of day, month and year');
   const inputs = args.map((file) => openInput(file));
   const reading = readingOf(call, inputs);
   const fromLine = Number(wholeOption(call, 'from-line', 1n) ?? 1n);
@@ -55,13 +64,17 @@ async function run(call: Call): Promise<number> {
   const options = { tenant, table, id: values.id, allowMissingIds: flags.has('allow-missing-ids'), isDryRun };
   const upload = await Upload.open(api('ingest'), { ...options, stop: stop.signal, ...listeners(report, reading) });
   const stream = streamName(tenant, table);
-  if (isDryRun) {
-    // This is loaded lazily, because the rules of totals need zod.
-    const { Gaps } = await import('./gaps.ts');
-    report.gaps = await Gaps.open(api('ingest'), tenant, table);
+  if (dates !== undefined || Object.keys(upload.table.totals ?? {}).length > 0) {
+    // These are loaded lazily, because the rules of totals need zod.
+    const { fetchRules, Gaps } = await import('./gaps.ts');
+    const { Times } = await import('./times.ts');
+    const rules = await fetchRules(api('ingest'), tenant, table);
+    upload.times = new Times(rules, upload.idFields, { dates, allowUndated: flags.has('allow-undated') });
+    if (isDryRun) report.gaps = new Gaps(rules);
   }
   let posted = 0;
   async function work(progress: Progress): Promise<void> {
+    for (const input of inputs) if (dates && input.isFile) await upload.checkDateOrder(input, reading, progress);
     for (const input of inputs) {
       await upload.post(input, posted === 0 ? { ...reading, fromLine } : reading, progress);
       // Ctrl-C also ends the program that writes into a pipe.
@@ -83,6 +96,15 @@ async function run(call: Call): Promise<number> {
   const part = fromLine > 1 ? ` from line ${fromLine} on` : '';
   if (upload.records === 0) throw new Problem(`no records in ${args.join(', ')}${part}`);
   return upload.counts.failed === 0 ? EXIT.ok : EXIT.failed;
+}
+
+/** Other commands take the table as an argument, so it is easily given as one here. */
+function refuseTableAsFile({ args, values, flags }: Call): void {
+  const table = args.find((arg) => /^\w[\w-]*$/.test(arg) && !existsSync(arg));
+  if (table === undefined || args.length === 1 || values.table !== undefined) return;
+  const words = ['ingest', ...args.filter((arg) => arg !== table), ...Array.from(flags, (flag) => `--${flag}`)];
+  const command = shellCommand(words, { table, ...values });
+  throw usage(`there is no file ${table}, and nothing was stored; if that is the table, run: ${command}`);
 }
 
 /** Refuses options that would have no effect. */

@@ -23,7 +23,7 @@ export async function findTable(api: Api, tenant: string, table: string, query =
   throw new Problem(`${what}; to create it, run ${add} where the services run`, EXIT.notFound);
 }
 
-/** The keywords of JSON Schema that say something about types. */
+/** The keywords of JSON Schema that say something about types and presence. */
 export interface Schema {
   readonly type?: string | readonly string[];
   readonly enum?: readonly unknown[];
@@ -33,6 +33,7 @@ export interface Schema {
   readonly anyOf?: readonly Schema[];
   readonly oneOf?: readonly Schema[];
   readonly properties?: Readonly<Record<string, Schema>>;
+  readonly required?: readonly string[];
   readonly format?: string;
   readonly pattern?: string;
   readonly minLength?: number;
@@ -51,6 +52,19 @@ export function propertiesOf(root: Schema | null = null): ReadonlyMap<string, re
     for (const [name, schema] of Object.entries(properties))
       members.set(name, [...(members.get(name) ?? []), ...partsOf(schema, root)]);
   return members;
+}
+
+/** Whether each step of the path is `required`. Alternatives such as `anyOf` do not count. */
+export function isRequired(root: Schema | null, path: readonly string[]): boolean {
+  if (root === null) return false;
+  let parts = new Set([root]);
+  for (const step of path) {
+    for (const { $ref, allOf = [] } of parts)
+      for (const part of [referred($ref, root), allOf].flat()) if (part) parts.add(part);
+    if (![...parts].some(({ required }) => Array.isArray(required) && required.includes(step))) return false;
+    parts = new Set([...parts].flatMap(({ properties }) => properties?.[step] ?? []));
+  }
+  return true;
 }
 
 /** The schema, and all that it refers to or is combined of. */

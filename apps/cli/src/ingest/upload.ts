@@ -1,13 +1,14 @@
 import { connectIngest, type DetailedOutcome, type IngestClient } from '@tidemark/libs-client';
-import { fingerprintOf, type JsonValue, readJson } from '@tidemark/wire';
+import { type Field, fingerprintOf, type JsonValue, readJson } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { csvRecords } from '../input/csv/records.ts';
 import type { Column } from '../input/csv/columns.ts';
 import { type Entry, type Input, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
-import { type Progress, shortened } from '../kit/terminal.ts';
+import { Problem, type Progress, shortened } from '../kit/terminal.ts';
 import { type Checked, type Identified, Ids } from './ids.ts';
 import { columnTypesOf, findTable, type Table } from './table.ts';
+import type { Objection, Times } from './times.ts';
 
 export interface Place {
   readonly file: string;
@@ -73,6 +74,8 @@ export class Upload {
   reached: Place | null = null;
   /** The request that is on its way, with the records from `reached` on. */
   sending: Promise<void> | null = null;
+  /** Set if the table has totals. */
+  times: Times | null = null;
   readonly #api: Api;
   readonly #client: IngestClient;
   readonly #options: UploadOptions;
@@ -97,22 +100,73 @@ export class Upload {
     return this.counts.accepted + this.counts.duplicates + this.counts.failed;
   }
 
+  get idFields(): readonly Field[] {
+    return this.#ids.fields;
+  }
+
+  /** Reads a file ahead of its import. If it is sorted, a wrong `--dates` shows only on the 13th of a month. */
+  async checkDateOrder(input: Input, reading: Reading, report: Progress): Promise<void> {
+    for await (const entries of this.#read(input, reading, {})) {
+      this.#options.stop?.throwIfAborted();
+      report(`checking the dates of ${input.name}`, input.share());
+      const objection = this.times?.findWrongOrder(entries);
+      if (objection) return this.#refuse(input.name, objection);
+    }
+  }
+
   async post(input: Input, reading: Reading, report: Progress): Promise<void> {
     const { fromLine = 1 } = reading;
-    for await (const all of this.#read(input, reading)) {
+    let areTimesChecked = false;
+    for await (const all of this.#read(input, reading, this.#options)) {
       const entries = all.filter(({ line }) => line >= fromLine);
       for (let at = 0; at < entries.length; at += BATCH_RECORDS_MAX) {
         this.reached = { file: input.name, line: entries[at]!.line };
         this.#options.stop?.throwIfAborted();
         report(`${this.records} records, reading ${input.name}`, input.share());
-        const batch = entries.slice(at, at + BATCH_RECORDS_MAX).map((entry) => this.#ids.check(entry));
+        const raw = entries.slice(at, at + BATCH_RECORDS_MAX);
+        if (!input.isFile) this.#refuse(input.name, this.times?.findWrongOrder(raw));
+        const batch = raw.map((entry) => this.#ids.check(this.times?.rewrite(entry) ?? entry));
+        areTimesChecked ||= await this.#checkTimes(input.name, batch);
+        this.#options.stop?.throwIfAborted();
         this.sending = this.#send(input.name, batch).finally(() => (this.sending = null));
         await this.sending;
       }
     }
   }
 
-  #read(input: Input, reading: Reading): AsyncIterable<readonly Entry[]> {
+  /** Refuses a batch that a total would count as undated. Returns false if the batch has no record to check. */
+  async #checkTimes(file: string, batch: readonly Checked[]): Promise<boolean> {
+    const records = batch.filter((entry) => 'text' in entry);
+    if (!this.times?.findUndated(records)) return records.length > 0;
+    // Only ingest knows what the table's `timestamps` make of these values.
+    const texts = records.map(({ text }) => text);
+    const { outcomes, error } = await this.#client.postDetailed(texts, { isDryRun: true });
+    if (error !== null) throw this.#api.failure(error, `nothing of ${file} was stored`);
+    const stored = records.map(({ line, text }, at) => {
+      const outcome = outcomes[at];
+      return { line, text: outcome?.kind === 'valid' ? (outcome.record ?? text) : text };
+    });
+    this.#refuse(file, this.times.findUndated(stored));
+    return true;
+  }
+
+  #refuse(file: string, objection: Objection | null = null): void {
+    if (objection === null) return;
+    const { line, message } = objection;
+    if (this.#options.isDryRun) return this.#options.warn?.({ file, line }, `an import would be refused: ${message}`);
+    const { reached, counts } = this;
+    const state =
+      reached && counts.accepted > 0
+        ? `only the records before ${reached.file}:${reached.line} were stored`
+        : 'nothing was stored';
+    throw new Problem([`${file}:${line}: ${message}`, state]);
+  }
+
+  #read(
+    input: Input,
+    reading: Reading,
+    { found, warn }: Pick<UploadOptions, 'found' | 'warn'>,
+  ): AsyncIterable<readonly Entry[]> {
     const { name: file } = input;
     const bytes = utf8Of(input, reading.encoding);
     if (!isCsv(input, reading)) return jsonRecords(file, bytes);
@@ -121,8 +175,8 @@ export class Upload {
       numbers: reading.numbers ?? [],
       decimal: reading.decimal,
       types: columnTypesOf(this.table.schema),
-      found: (line, columns) => this.#options.found?.({ file, line }, columns),
-      warn: (line, text) => this.#options.warn?.({ file, line }, text),
+      found: (line, columns) => found?.({ file, line }, columns),
+      warn: (line, text) => warn?.({ file, line }, text),
     });
   }
 

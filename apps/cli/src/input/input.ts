@@ -7,9 +7,11 @@ import { messageOf, Problem, usage } from '../kit/terminal.ts';
 
 export type Chunks = AsyncIterable<Buffer>;
 
-/** A file or standard input. It is read once, and never held in memory as a whole. */
+/** A file or standard input. It is never held in memory as a whole. */
 export interface Input {
   readonly name: string;
+  /** Only a regular file can be read more than once. */
+  readonly isFile?: boolean;
   bytes(): Chunks;
   /** Returns the fraction that has been read, if the size is known. */
   share(): number | undefined;
@@ -30,6 +32,7 @@ export function openInput(file: string, errorPrefix = ''): Input {
     let stream: ReadStream | undefined;
     return {
       name: file,
+      isFile: stats.isFile() && !file.startsWith('/dev/'),
       bytes: () => (stream = createReadStream(file, { highWaterMark: CHUNK_BYTES })),
       share: () => (stats.size > 0 ? (stream?.bytesRead ?? 0) / stats.size : undefined),
     };

@@ -1,0 +1,101 @@
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type IncomingMessage } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import os from 'node:os';
+import path from 'node:path';
+import { text } from 'node:stream/consumers';
+import { pastedArgs, printedBy } from '../testing/printed.ts';
+
+const folder = mkdtempSync(path.join(os.tmpdir(), "tidemark times'"));
+const file = path.join(folder, 'calls.csv');
+const like = expect.stringMatching;
+const dailyBy = (field: string) => ({ usage: { by: [{ field, every: 'day' }] } });
+const csvOf = (times: string[]) => `id,at\n${times.map((time, at) => `${at},${time}\n`).join('')}`;
+const MICROSECONDS = '1743300000000000';
+
+let table: object;
+let stored: string[];
+let url: string;
+const server = createServer((request, response) => {
+  response.setHeader('content-type', 'application/json');
+  void respond(request).then((body) => response.end(JSON.stringify(body)));
+});
+
+/** Acts as ingest, with `timestamps` that read one number of microseconds. */
+async function respond(request: IncomingMessage): Promise<object> {
+  if (request.method === 'GET') return { tables: [table] };
+  const records = (await text(request)).trim().split('\n');
+  const isDryRun = request.url?.includes('validate');
+  if (!isDryRun) stored.push(...records);
+  const results = records.map((record, at) => ({
+    index: at + 1,
+    ...(isDryRun ? { valid: true, record: record.replace(MICROSECONDS, '2025-03-30T02:00:00Z') } : { ok: true }),
+  }));
+  return { results };
+}
+
+beforeAll(async () => {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+});
+afterAll(async () => {
+  await once(server.close(), 'close');
+  rmSync(folder, { recursive: true });
+});
+
+async function ingest(content: string, options = '', changes = {}) {
+  table = { name: 'events', id_field: 'id', totals: dailyBy('at'), ...changes };
+  stored = [];
+  writeFileSync(file, content);
+  const printed = await printedBy(['ingest', file, '--ingest', url, ...options.split(' ').filter(Boolean)]);
+  return { ...printed, stored };
+}
+
+test.each([
+  [['', '3/30/2025'], /:3: .*"at" is "3\/30\/2025".*give --dates mdy if the month comes first; --allow-undated/],
+  [['3/4/2025'], /--dates mdy .*, or --dates dmy /],
+  [['45746'], /write times like 2026-03-17/],
+])('a file with the times %j is stored only with --allow-undated', async (times, why) => {
+  expect(await ingest(csvOf(times))).toMatchObject({ code: 1, stderr: like(why), stored: [] });
+  expect(await ingest(csvOf(times), '--dry-run')).toMatchObject({ code: 0, stderr: like(why), stored: [] });
+  expect((await ingest(csvOf(times), '--allow-undated')).stored).toHaveLength(times.length);
+});
+
+test.each([[['soon', '2025-03-30']], [['']], [[MICROSECONDS]]])('a file with the times %j is stored', async (times) => {
+  expect((await ingest(csvOf(times))).stored).toHaveLength(times.length);
+});
+
+test('--dates stores the same records and ids as the ISO copy, and warns once of a date in the id', async () => {
+  const changes = { id_field: 'event_id' };
+  const iso = await ingest(csvOf(['2025-03-30', '2025-04-01T14:05:00']), '--id id,at --dates dmy', changes);
+  expect(iso).toMatchObject({ code: 0, stderr: '' });
+  expect(await ingest(csvOf(['30.03.2025', '1.4.2025 2:05 PM']), '--id id,at --dates dmy', changes)).toEqual({
+    ...iso,
+    stderr: like(/^warning: .*part of the id.*\n$/),
+  });
+});
+
+test('--dates changes only the time of a JSON record, and fails a record without a real date', async () => {
+  const recordOf = (at: string) => `{"id":1.10,"at":"3/4/2025","é":{"at":"${at}"}}`;
+  const content = `${recordOf('3/4/2025')}\n${recordOf('2/30/2025')}`;
+  expect(await ingest(content, '--format json --dates mdy', { totals: dailyBy('/é/at') })).toMatchObject({
+    code: 1,
+    stderr: like(/:2: .*"2\/30\/2025"/),
+    stored: [recordOf('2025-03-04')],
+  });
+});
+
+test('--dates stores nothing if a late line shows the other order, or if no total has a time', async () => {
+  const content = csvOf([...Array<string>(1100).fill('1/3/2025'), '13/3/2025']);
+  const stderr = like(/:1102: .*--dates dmy.*\nnothing was stored/);
+  expect(await ingest(content, '--dates mdy')).toMatchObject({ code: 1, stderr, stored: [] });
+  expect(await ingest(content, '--dates dmy', { totals: {} })).toMatchObject({ code: 2, stored: [] });
+});
+
+test('a table that is given as a file leads to a command that works', async () => {
+  const { code, stderr } = await ingest(csvOf(['3/4/2025']), 'calls --dates mdy --json', { name: 'calls' });
+  expect(code).toBe(2);
+  await printedBy(pastedArgs(stderr));
+  expect(stored).toEqual(['{"id":"0","at":"2025-03-04"}']);
+});

@@ -1,0 +1,132 @@
+import { isDeepStrictEqual } from 'node:util';
+import { Total } from '@tidemark/fold/total';
+import type { TotalRule } from '@tidemark/tables';
+import { recordMeets } from '@tidemark/views';
+import { type Field, findIn, jsonSpan, type JsonValue, readJson, readTime, writeJson } from '@tidemark/wire';
+import { DATE_ORDERS, type DateOrder, toIsoDate } from '../input/dates.ts';
+import type { Entry } from '../input/input.ts';
+import { complain, shortened, usage } from '../kit/terminal.ts';
+
+/** A reason not to import a file. */
+export interface Objection {
+  readonly line: number;
+  readonly message: string;
+}
+
+interface Options {
+  readonly dates?: DateOrder | undefined;
+  readonly allowUndated?: boolean;
+}
+
+const ORDER_NAMES = { mdy: 'month', dmy: 'day', ymd: 'year' } as const;
+
+/** Checks and rewrites the fields in which the totals of a table expect a time. */
+export class Times {
+  readonly #uses: readonly { readonly total: Total; readonly field: Field }[];
+  readonly #options: Options;
+  /** The fields of the id for which no warning was printed yet. */
+  #ids: readonly Field[];
+
+  constructor(rules: readonly TotalRule[], ids: readonly Field[], options: Options) {
+    const totals = rules.map((rule) => new Total(rule));
+    this.#uses = totals.flatMap((total) =>
+      total.by.flatMap(({ field, periods }) => (field && periods ? { total, field } : [])),
+    );
+    this.#ids = ids;
+    this.#options = options;
+    if (options.dates !== undefined && this.#uses.length === 0)
+      throw usage(
+        '--dates: no total of this table has a time field to rewrite, and nothing was stored: ' +
+          'first define one with tidemark table total, --every and --time',
+      );
+  }
+
+  /** With `--dates`, writes the times in ISO form, and leaves the rest of the text as it is. */
+  rewrite(entry: Entry): Entry {
+    const { dates, allowUndated } = this.#options;
+    if (dates === undefined || 'error' in entry) return entry;
+    let { text } = entry;
+    for (const { total, field, value } of this.#unreadableTexts(text)) {
+      const iso = toIsoDate(value, dates);
+      const span = jsonSpan(text, field.path);
+      if (iso !== null && span !== null) {
+        text = `${text.slice(0, span.start)}"${iso}"${text.slice(span.end)}`;
+        this.#warnIfId(field);
+      } else if (!allowUndated && recordMeets(readJson(text), total.where)) {
+        const error = `${describe(field, value)}, which --dates ${dates} cannot read: correct it, or give --allow-undated`;
+        return { line: entry.line, error };
+      }
+    }
+    return { line: entry.line, text };
+  }
+
+  /** Finds a date that exists only with day and month swapped. The file's other dates would then be misread. */
+  findWrongOrder(entries: readonly Entry[]): Objection | null {
+    const { dates } = this.#options;
+    if (dates === undefined || dates === 'ymd') return null;
+    const other = dates === 'mdy' ? 'dmy' : 'mdy';
+    for (const { line, text } of entries.filter((entry) => 'text' in entry))
+      for (const { field, value } of this.#unreadableTexts(text)) {
+        if (toIsoDate(value, dates) !== null || toIsoDate(value, other) === null) continue;
+        const fix = `give --dates ${other}, or correct this line`;
+        return { line, message: `${describe(field, value)}, which has the ${ORDER_NAMES[other]} first: ${fix}` };
+      }
+    return null;
+  }
+
+  /** Finds a total that can read none of the times in these records. Empty values prove nothing. */
+  findUndated(entries: readonly { readonly line: number; readonly text: string }[]): Objection | null {
+    if (this.#options.allowUndated) return null;
+    for (const { total, field } of this.#uses) {
+      // A condition on the time itself would leave out the very records whose time is unreadable.
+      const where = total.where.filter((condition) => condition.field !== field.text);
+      const times = entries.flatMap(({ line, text }) => {
+        const record = readJson(text);
+        const value = valueAt(record, field);
+        return value !== null && value !== '' && recordMeets(record, where) ? { line, value } : [];
+      });
+      const [first] = times;
+      if (first === undefined || times.some(({ value }) => readTime(value) !== null)) continue;
+      const what = `${describe(field, first.value)}, which the total ${total.rule.name} cannot read as a time`;
+      const fix = suggestOrder(times.map(({ value }) => value));
+      return { line: first.line, message: `${what}: ${fix}; --allow-undated stores such records outside every period` };
+    }
+    return null;
+  }
+
+  /** Skips numbers, which the table's `timestamps` may turn into times. */
+  #unreadableTexts(text: string): { total: Total; field: Field; value: string }[] {
+    const record = readJson(text);
+    return this.#uses.flatMap((use) => {
+      const value = valueAt(record, use.field);
+      return typeof value === 'string' && /\D/.test(value) && readTime(value) === null ? { ...use, value } : [];
+    });
+  }
+
+  #warnIfId(field: Field): void {
+    if (!this.#ids.some(({ path }) => isDeepStrictEqual(path, field.path))) return;
+    this.#ids = [];
+    complain(
+      `warning: --dates rewrites ${JSON.stringify(field.text)}, which is part of the id, so records that were imported ` +
+        'without --dates are no duplicates, and count twice: if there are any, remove them with tidemark table void',
+    );
+  }
+}
+
+function valueAt(record: JsonValue, field: Field): JsonValue {
+  const found = findIn(record, field);
+  return found.kind === 'value' ? found.value : null;
+}
+
+const describe = (field: Field, value: JsonValue): string =>
+  `${JSON.stringify(field.text)} is ${shortened(writeJson(value), 60)}`;
+
+/** Names the orders that can read the most values. The choice among them is the user's. */
+function suggestOrder(values: readonly JsonValue[]): string {
+  const texts = values.filter((value) => typeof value === 'string');
+  const counts = DATE_ORDERS.map((order) => texts.filter((text) => toIsoDate(text, order) !== null).length);
+  const most = Math.max(...counts);
+  if (most === 0) return 'write times like 2026-03-17 or 2026-03-17T10:00:00Z';
+  const orders = DATE_ORDERS.filter((_, at) => counts[at] === most);
+  return `give ${orders.map((order) => `--dates ${order} if the ${ORDER_NAMES[order]} comes first`).join(', or ')}`;
+}

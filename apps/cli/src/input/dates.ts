@@ -1,0 +1,54 @@
+import { readTime } from '@tidemark/wire';
+
+export const DATE_ORDERS = ['mdy', 'dmy', 'ymd'] as const;
+export type DateOrder = (typeof DATE_ORDERS)[number];
+
+const MONTHS = 'january february march april may june july august september october november december'.split(' ');
+/** Matches the three parts of a date, and the time after them. */
+const DATE = /^(\d{1,4}|[a-z]{3,9})[ ./-]{1,2}(\d\d?|[a-z]{3,9})[ ,./-]{1,2}(\d{1,4})\.?(?:(?:,? |T)(.+))?$/i;
+/** Matches the hour, the minute, the seconds, the half of the day, and the offset. */
+const TIME = /^(\d\d?):(\d\d)(:\d\d(?:[.,]\d+)?)? ?(?:([ap])\.?m\.?)? ?(Z|UTC|[+-][\d:]+)?$/i;
+/** As in POSIX, years with two digits run from 1969 to 2068. */
+const CENTURY_PIVOT = 69;
+
+/** Rewrites a date such as `3/30/2025 2:05 PM` in ISO form, and adds no zone. Returns null if there is no such date. */
+export function toIsoDate(text: string, order: DateOrder): string | null {
+  const [, first, second, third, clock] = DATE.exec(text.trim().replace(/\s+/g, ' ')) ?? [];
+  if (!first || !second || !third) return null;
+  const layouts = {
+    mdy: { month: first, day: second, year: third },
+    dmy: { day: first, month: second, year: third },
+    ymd: { year: first, month: second, day: third },
+  };
+  const { year, month, day } = layouts[evidentOrder(first, second, order)];
+  const time = clock === undefined ? '' : toIsoTime(clock);
+  if (time === null) return null;
+  const iso = `${fullYear(year)}-${twoDigits(monthByName(month) ?? month)}-${twoDigits(day)}${time}`;
+  return readTime(iso) === null ? null : iso;
+}
+
+/** A leading year with four digits, or the name of a month, shows the order by itself. */
+function evidentOrder(first: string, second: string, given: DateOrder): DateOrder {
+  if (/^\d{4}$/.test(first)) return 'ymd';
+  if (monthByName(first) !== null) return 'mdy';
+  return monthByName(second) !== null && given === 'mdy' ? 'dmy' : given;
+}
+
+function monthByName(name: string): number | null {
+  const at = MONTHS.findIndex((month) => month.startsWith(name.toLowerCase()));
+  return at < 0 ? null : at + 1;
+}
+
+function toIsoTime(text: string): string | null {
+  const [, hour, minute, seconds = ':00', half, offset = ''] = TIME.exec(text.toUpperCase()) ?? [];
+  if (hour === undefined || (half && Number(hour) > 12)) return null;
+  const hourOfDay = half ? (Number(hour) % 12) + (half === 'P' ? 12 : 0) : hour;
+  return `T${twoDigits(hourOfDay)}:${minute}${seconds}${offset === 'UTC' ? 'Z' : offset}`;
+}
+
+function fullYear(year: string): string {
+  if (year.length !== 2) return year;
+  return `${Number(year) < CENTURY_PIVOT ? 20 : 19}${year}`;
+}
+
+const twoDigits = (number: string | number): string => String(number).padStart(2, '0');
