@@ -29,7 +29,7 @@ function parsed(text: string): JsonValue {
   try {
     return readJson(text);
   } catch (thrown) {
-    throw refused(asFault(thrown).message);
+    throw refused(`${asFault(thrown).message}; write an object such as '{"status":"open"}'`);
   }
 }
 

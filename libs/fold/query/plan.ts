@@ -69,7 +69,9 @@ function periodAt({ arrivalAt, timeAt }: Total, parameter: string): number {
   const at = isArrival ? arrivalAt : timeAt;
   if (at >= 0) return at;
   const [what, example] = isArrival ? ['period of arrival', ''] : ['period', '"field":"time",'];
-  throw refused(parameter, `the total has no ${what}; add one such as {${example}"every":"day"} to its "by"`);
+  const options = isArrival ? '--arrival day' : '--every day --time FIELD';
+  const fix = `define it with tidemark table total and ${options}, or add {${example}"every":"day"} to its "by"`;
+  throw refused(parameter, `the total has no ${what}; ${fix}`);
 }
 
 function boundOf(periods: Periods, parameter: string, text: string): number {
@@ -100,7 +102,7 @@ export function conditionsOf(text: string | undefined): [string, Key[]][] {
   try {
     where = readJson(text ?? '{}');
   } catch (thrown) {
-    throw refused('where', asFault(thrown).message);
+    throw refused('where', `${asFault(thrown).message}; write an object such as '{"customer":"acme"}'`);
   }
   if (!(where instanceof JsonObject)) throw refused('where', 'expected a JSON object such as {"customer":"acme"}');
   if (where.repeated.length > 0) throw refused('where', `${JSON.stringify(where.repeated[0])} is given twice`);

@@ -346,7 +346,7 @@ describe('QRY-8: the warnings of an invoice', () => {
     const { ask } = await site(rule, [use({ time: null }), use({ units: '5' })]);
     const found = await ask({ from: '2099-01-01' });
     expect(causesIn(found)).toBe('mistyped=1,undated=1');
-    expect(found.warning).toMatch(/arrival are not stored.*cannot tell when they arrived/);
+    expect(found.warning).toMatch(/arrival are not stored.*send them again with a time/);
   });
 
   it('are complete in the body, although the header has only a few', async () => {

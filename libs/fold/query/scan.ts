@@ -28,7 +28,6 @@ const GROUPS_MAX = 1_000_000;
 const TOO_MANY_GROUPS =
   'the query matches more than 1,000,000 groups in one stream: use a total with fewer fields or longer periods, or ' +
   ASK_FOR_LESS;
-const NO_ARRIVAL = 'the total cannot tell when they arrived: add {"every":"day"} to its "by"';
 
 /** Reads the groups that a query asks for, and adds them to its rows. */
 export class Scan {
@@ -106,7 +105,7 @@ export class Scan {
     const warnings = [...figureWarnings(total, this.rows.sum()), ...tieWarnings(this.rows.tiedFields())];
     if (this.recentUndated > 0n) {
       const what = `the rows leave out matching events that have no time: ${this.recentUndated}`;
-      const message = `${what} (${total.arrivalAt < 0 ? NO_ARRIVAL : 'send them again with a time and a new id'})`;
+      const message = `${what} (send them again with a time and a new id)`;
       warnings.unshift({ cause: 'undated', count: this.recentUndated, message });
     }
     if (this.#shortened > 0n)

@@ -98,6 +98,21 @@ describe('documents', () => {
     expect(none.stderr).toMatch(/^0.rdes has no documents; other streams: 0.rides\n[^]*no reducer folded 3 ops/);
   });
 
+  test.each([
+    [0, 0, 'R-1'],
+    [1, 0, 'own'],
+    [0, 1, 'own'],
+  ])('reads a table unless its name is a stream: with %i ops folded and %i waiting', async (folded, lag, id) => {
+    const { stdout } = await tidemark('documents rides rides --json', {
+      '/rides/lag': body({ lag_ops: lag }),
+      '/rides/watermark': body({ folded_through: folded }),
+      '/rides/documents/rides': page([document('own', '{}')]),
+      '/0.rides/lag': body({ lag_ops: 1 }),
+      '/0.rides/documents/rides': page([RIDE]),
+    });
+    expect(JSON.parse(stdout).id).toBe(id);
+  });
+
   test('writes CSV whose header has the members of the last page too, and nothing if a page fails', async () => {
     const first = page([document('-1', '{"n":-1.50,"t":"a\\nb\\u2028"}')], '-1');
     const { stdout } = await tidemark('documents 0.rides --csv', {

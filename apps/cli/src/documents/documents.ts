@@ -1,6 +1,8 @@
 import { highest, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
-import { type Api, segment } from '../kit/api.ts';
+import { streamName } from '@tidemark/wire';
+import type { Lag, Watermark } from '@tidemark/wire/responses';
+import { type Api, segment, streamRoute } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { sayCsv } from '../reading/csv.ts';
@@ -9,11 +11,12 @@ import { listRoute, type Page, pageOf, pageOfOne, seqOf, type Source, topicOf } 
 import { printerOf } from '../reading/printer.ts';
 import { type Row, shownRowOf } from '../reading/rows.ts';
 import { waitApisOf, waitForEvents } from '../reading/wait.ts';
+import { shellOption } from '../kit/shell.ts';
 import { complain, flush, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
 export const documents: Command = {
   summary: 'show the records of a table, a total, or other documents',
-  args: 'STREAM [KIND] [ID]',
+  args: 'TABLE|STREAM [KIND] [ID]',
   options: {
     'where JSON': 'conditions on fields, such as {"shop":"corner","/size/cm":{"gte":2}}',
     follow: 'keep printing changed documents until Ctrl-C',
@@ -27,6 +30,7 @@ export const documents: Command = {
     ...targetOptions('fold', 'relay'),
   },
   notes: [
+    'A name without a tenant means a table, unless a stream has that name.',
     "The kind is a total's name or a target_kind; default: the table's records.",
     "A terminal gets one column per field, a pipe each record's id and JSON; programs should use --json.",
     'Examples:',
@@ -35,11 +39,12 @@ export const documents: Command = {
     '  tidemark documents 0.rides per_customer --wait --csv > customers.csv',
   ],
   async run(typed) {
-    const [stream, given, id] = typed.args;
-    if (stream === undefined) throw usage('documents: give a stream, such as 0.events; tidemark status lists them');
+    const [name, given, id] = typed.args;
+    if (name === undefined) throw usage('documents: give a stream, such as 0.events; tidemark status lists them');
     refuseConflicts(typed);
     const target = targetOf(typed);
     const api = target.api('fold');
+    const stream = await resolveStream(api, target.tenant, name);
     const source = { api, stream, kind: given ?? topicOf(stream)?.table ?? (await askForKind(api, stream)) };
     const waited = typed.flags.has('wait') ? await waitForEvents(waitApisOf(target), stream) : null;
     for (const { message } of waited?.warnings ?? []) complain(`warning: ${message}`);
@@ -67,6 +72,23 @@ function refuseConflicts({ args, flags, values }: Call): void {
     throw usage('give --csv or --follow, not both: a header cannot name fields that come later; --json can follow');
   const idle = ['where', 'after', ...(flags.has('follow') ? [] : ['limit'])].find(isGiven);
   if (args.length === 3 && idle !== undefined) throw usage(`--${idle} is for lists: leave it or the id out`);
+}
+
+async function resolveStream(api: Api, tenant: string, name: string): Promise<string> {
+  if (topicOf(name) !== null || (await hasOps(api, name)) !== false) return name;
+  const ofTable = streamName(tenant, name);
+  if (!(await hasOps(api, ofTable))) return name;
+  complain(`note: reading the table ${name}, whose stream is ${ofTable}`);
+  return ofTable;
+}
+
+/** Returns null if the service cannot tell. A stream that the token may not read counts as one without ops. */
+async function hasOps(api: Api, stream: string): Promise<boolean | null> {
+  const response = await api.send('GET', `${streamRoute(stream)}/lag`);
+  if (response.status !== 200) return response.status === 403 ? false : null;
+  if (BigInt(api.jsonOf<Lag>(response).lag_ops) > 0n) return true;
+  const mark = await api.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
+  return BigInt(mark.folded_through) > 0n || mark.partitions !== undefined;
 }
 
 async function askForKind(api: Api, stream: string): Promise<never> {
@@ -185,7 +207,7 @@ class Listing {
     const { args, json, values } = this.#call;
     const isEmpty = this.count === 0;
     const ofKind = isEmpty && args.length === 2 ? ` of the kind ${this.#source.kind}` : '';
-    const rest = this.#after === null ? '' : `; continue with --after ${this.#after}`;
+    const rest = this.#after === null ? '' : `; continue with ${shellOption('after', this.#after)}`;
     if (!json) complain(`${counted(this.count, 'document')}${ofKind}${rest}`);
     if (isExport(this.#call)) this.#doubts.sayWatermark(this.#foldedThrough ?? 0n, this.#isSplit);
     if (!this.#isSplit && (isExport(this.#call) || this.#pageCount > 1))

@@ -138,7 +138,8 @@ async function recordFlaws(
   // With a filter, these two causes also count undated events, in the query of every period.
   const mayRepeat = query.where && warnings.some(({ cause }) => cause === 'ungrouped' || cause === 'spellings');
   const timeless = mayRepeat ? warningsIn(await run({ where: query.where, ...EMPTY_RANGE })) : [];
-  flaws.addOfPeriod(labelOf(query), warnings, timeless.filter(isOfPeriod));
+  const located = warnings.map((warning) => ({ ...warning, query: parametersOf(query) }));
+  flaws.addOfPeriod(labelOf(query), located, timeless.filter(isOfPeriod));
 }
 
 /** Queries each open period with its own filter, and returns the adjustments. */

@@ -137,7 +137,7 @@ async function bill(call: Call, request: Request, place: Archive): Promise<Outco
   }
 
   const { invoice: result, warnings } = await draftInvoice(request, ledger);
-  const fix = judge(warnings, request.accepted);
+  const fix = judge(warnings, request.accepted, { call, query: { where: request.query.where } });
   if (request.isDryRun) {
     const verdict = fix === null ? '' : `; without --dry-run this would fail: ${fix}`;
     return { result, status: `a draft, which was not saved${verdict}` };

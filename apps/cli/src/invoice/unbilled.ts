@@ -50,16 +50,20 @@ export async function checkUnbilled(
   }
   const known = last ? await countKnown(run, last, selection) : { ...NONE, undated: earlierUndated };
   const warnings = [
-    ...warnOf('undated', 'without a readable time', found.undated, known.undated),
-    ...warnOf('misdated', `dated before ${pastTo}`, found.before_2002, known.before_2002),
-    ...warnOf('misdated', `dated ${selection.futureFrom} or later`, found.future, known.future),
+    ...warnOf('undated', 'without a readable time', found.undated, known.undated, { where }),
+    ...warnOf('misdated', `dated before ${pastTo}`, found.before_2002, known.before_2002, { where, to: pastTo }),
+    ...warnOf('misdated', `dated ${selection.futureFrom} or later`, found.future, known.future, {
+      where,
+      from: selection.futureFrom,
+    }),
   ];
 
   const history = hasHistory ? await countHistory(run, where, start) : 0n;
   const knownHistory = last && isSameFilter(last.query.where, where) ? last.unbilled.history : null;
+  const ofHistory = { where, from: HISTORY_FROM, to: start };
   if (history !== null && knownHistory !== null)
     warnings.push(
-      ...warnOf('misdated', `dated before the first period on ${start}`, history, BigInt(knownHistory), HISTORY_FIX),
+      ...warnOf('misdated', `dated before the first period on ${start}`, history, BigInt(knownHistory), ofHistory, HISTORY_FIX),
     );
   else if (history) complain(`note: billing begins on ${start}, and leaves out ${counted(history, 'earlier event')}`);
 
@@ -107,9 +111,9 @@ async function countHistory(run: RunQuery, where: Filter, start: string): Promis
   return null;
 }
 
-function warnOf(cause: string, which: string, count: bigint, known: bigint, fix = FIX): Warning[] {
+function warnOf(cause: string, which: string, count: bigint, known: bigint, query: QueryParameters, fix = FIX): Warning[] {
   const message = `the invoices leave out ${counted(count, 'event')} ${which}: ${fix}`;
-  return beyondKnown({ cause, count, message }, known);
+  return beyondKnown({ cause, count, message, query }, known);
 }
 
 function unlessRefused<T>(query: Promise<T>): Promise<T | null> {

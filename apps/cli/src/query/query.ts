@@ -1,6 +1,6 @@
 import { Concerns } from '@tidemark/fold/concerns';
 import { counted } from '@tidemark/kernel/counted';
-import { QUERY_PARAMETERS, type QueryParameters, parsePartitionName, streamName } from '@tidemark/wire';
+import { QUERY_PARAMETERS, type QueryParameters, parsePartitionName, readTime, streamName } from '@tidemark/wire';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import type { Call, Command } from '../kit/command.ts';
 import { retrying } from '../kit/retrying-api.ts';
@@ -30,6 +30,7 @@ export const query: Command = {
     wait: 'first wait until the cutoff is a minute old and queued events are folded; needs read and observe',
     strict: 'exit with 1 if the result may be incomplete; implies --wait',
     'accept LIST': 'with --strict: reviewed causes up to a count, and optional amounts: rejects=2,missing.discount',
+    'events WHICH': 'print the events instead, from the log: all, or those of a warning, such as missing.price',
     csv: 'print CSV',
     ...TENANT_OPTION,
     ...targetOptions('fold', 'relay'),
@@ -40,10 +41,12 @@ export const query: Command = {
     '  tidemark query calls usage --by customer --order=-sum.price --limit 10',
     `  tidemark query calls usage --where '{"customer":"acme"}' --window month --distinct user`,
     '  tidemark query calls usage --from 2026-03-17 --to 2026-04-17 --by customer --strict --csv',
+    '  tidemark query calls usage --from 2026-03-17 --to 2026-04-17 --events ungrouped.customer',
   ],
   run,
 };
 
+const OPTIONS_OF_ROWS = ['window', 'by', 'distinct', 'order', 'limit', 'wait', 'strict', 'csv'];
 const NOTES_TIMEOUT_MS = 3000;
 
 async function run(call: Call): Promise<number> {
@@ -64,6 +67,13 @@ async function run(call: Call): Promise<number> {
   const parameters: QueryParameters = Object.fromEntries(
     QUERY_PARAMETERS.map((name) => [name, call.values[name.replace('_', '-')]]),
   );
+  if (call.values.events !== undefined) {
+    const idle = OPTIONS_OF_ROWS.find((name) => call.flags.has(name) || name in call.values);
+    if (idle !== undefined) throw usage(`--events prints records as JSON, and no rows: leave out --${idle}`);
+    const { printEvents } = await import('./events.ts');
+    await printEvents(target.api('relay'), source, parameters, call.values.events);
+    return EXIT.ok;
+  }
   const { result, unstored } =
     apis === null
       ? { result: await requestTotal(source, parameters), unstored: null }
@@ -89,7 +99,9 @@ async function run(call: Call): Promise<number> {
   }
   if (!isStrict) return EXIT.ok;
   const heldRebuild = findHeldRebuild(await fetchWatermark(source));
-  const fix = judge([...warnings, ...findUnchecked(stream, result, unstored), ...heldRebuild], accepted);
+  noteOpenRange(body.scope?.period?.to ?? parameters.to);
+  const causes = [...warnings, ...findUnchecked(stream, result, unstored), ...heldRebuild];
+  const fix = judge(causes, accepted, { call, query: parameters });
   if (fix === null) return EXIT.ok;
   complain(`--strict: do not bill this result, which may be incomplete: ${fix}`);
   return EXIT.failed;
@@ -101,4 +113,10 @@ async function printResult(call: Call, { rows, body: { columns, more } }: Result
   if (more || !call.json) complain(`${counted(rows.length, 'row')}${more ? '; --limit left out more' : ''}`);
   if (rows.every((row) => countOf(row) === 0n) && call.values['arrived-to'] && !call.values['arrived-from'])
     complain('--arrived-to excludes events that were sent or imported after it, whatever their event time');
+}
+
+function noteOpenRange(to: string | undefined): void {
+  const end = readTime(to ?? null);
+  if (end !== null && end.wallMs - (end.offsetMs ?? 0) > Date.now())
+    complain(`note: the range is still open, so more events may come: for a final result, run this after ${to}`);
 }

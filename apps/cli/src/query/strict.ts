@@ -1,7 +1,8 @@
-import { type QueryWarning, WARNING_CAUSES } from '@tidemark/wire';
+import { type QueryParameters, type QueryWarning, WARNING_CAUSES } from '@tidemark/wire';
 import type { Watermark } from '@tidemark/wire/responses';
 import type { Read } from '../kit/api.ts';
-import { shellOption } from '../kit/shell.ts';
+import type { Call } from '../kit/command.ts';
+import { shellCommand, shellOption } from '../kit/shell.ts';
 import { complain, usage } from '../kit/terminal.ts';
 import type { Unstored } from '../reading/unstored.ts';
 import type { Result } from './request.ts';
@@ -9,7 +10,19 @@ import type { Result } from './request.ts';
 /** A warning of the fold-worker, or one with a cause that only a command knows. */
 export interface Warning extends Omit<QueryWarning, 'cause'> {
   readonly cause?: string;
+  /** The range and filter that it is about, if the command has run several queries. */
+  readonly query?: QueryParameters;
 }
+
+/** The command whose result is judged. */
+interface Origin {
+  readonly call: Call;
+  readonly query: QueryParameters;
+}
+
+/** Whether `query --events` takes this value. */
+export const isEventSelector = (text: string): boolean =>
+  /^(all|undated|mistyped|(ungrouped|missing|unreadable)\..+)$/s.test(text);
 
 /** The highest count that the user has reviewed, by cause or by `missing.FIELD`. */
 export type Accepted = ReadonlyMap<string, bigint | 'any'>;
@@ -35,7 +48,7 @@ export function parseAccepted(list: string | undefined, causes: readonly string[
  * Prints the warnings. Returns null if all are accepted, and otherwise what the user can do. The counts of one cause
  * add up, except those of a field that has its own entry.
  */
-export function judge(warnings: readonly Warning[], accepted: Accepted): string | null {
+export function judge(warnings: readonly Warning[], accepted: Accepted, origin: Origin): string | null {
   const entryOf = (warning: Warning): string =>
     accepted.has(narrowestEntry(warning)) ? narrowestEntry(warning) : (warning.cause ?? '');
   const counts = addUp(warnings, entryOf);
@@ -43,7 +56,11 @@ export function judge(warnings: readonly Warning[], accepted: Accepted): string 
     const limit = accepted.get(entryOf(warning)) ?? -1n;
     return limit === 'any' || (counts.get(entryOf(warning)) ?? 0n) <= limit;
   };
-  for (const warning of warnings) complain(`${isAccepted(warning) ? 'accepted' : 'warning'}: ${warning.message}`);
+  for (const warning of warnings) {
+    complain(`${isAccepted(warning) ? 'accepted' : 'warning'}: ${warning.message}`);
+    const command = isAccepted(warning) ? null : eventsCommand(warning, origin);
+    if (command !== null) complain(`  list them with: ${command}`);
+  }
   const failed = warnings.filter((warning) => !isAccepted(warning)).map(narrowestEntry);
   if (failed.length === 0) return null;
   if (warnings.some(({ cause }) => cause === undefined)) return 'fix the causes above';
@@ -56,6 +73,17 @@ export function judge(warnings: readonly Warning[], accepted: Accepted): string 
     accepted.get(name) === 'any' ? name : `${name}=${count}`,
   );
   return `fix the causes above, or review them and give ${shellOption('accept', entries.join())}`;
+}
+
+/** The command that prints the events of a warning, or null if the warning is not about events in the log. */
+function eventsCommand({ cause = '', field = '', query }: Warning, origin: Origin): string | null {
+  const events = cause === 'misdated' ? 'all' : [cause, `${cause}.${field}`].find(isEventSelector);
+  if (events === undefined) return null;
+  const { args, values } = origin.call;
+  const { from, to, arrived_from, arrived_to, where } = query ?? origin.query;
+  const range = { from, to, 'arrived-from': arrived_from, 'arrived-to': arrived_to };
+  const target = ['tenant', 'context', 'fold', 'relay', 'token-file'].map((name) => [name, values[name]]);
+  return shellCommand(['query', ...args.slice(0, 2)], { ...range, where, events, ...Object.fromEntries(target) });
 }
 
 /** Reasons why the absence of warnings proves nothing. */

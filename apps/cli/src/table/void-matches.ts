@@ -1,6 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Voids, isEventOf, parseRecord, readArrivalMs } from '@tidemark/fold/voids';
-import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
 import type { VoidRule } from '@tidemark/tables';
 import {
   mistypedInRecord,
@@ -12,15 +10,12 @@ import {
   valuesInRecord,
 } from '@tidemark/views';
 import { type Op, streamName } from '@tidemark/wire';
-import type { StreamEnds } from '@tidemark/wire/responses';
-import { type Api, streamRoute } from '../kit/api.ts';
-import { Stall } from '../kit/queue.ts';
+import type { Api } from '../kit/api.ts';
 import { type Progress, shortened } from '../kit/terminal.ts';
+import { readTableLog } from '../reading/table-log.ts';
 import type { TablePlace } from './files.ts';
 
-const PAGE_OPS = 10_000;
 const SAMPLES_MAX = 5;
-const POLL_MS = 200;
 
 /** The events that a new entry of the `void` list would take out, and those that it narrowly misses. */
 export class Matches {
@@ -53,20 +48,9 @@ export class Matches {
 
   /** Reads the table's whole log, which is not sorted by arrival. */
   async read(relay: Api, { tenant, table }: TablePlace, report: Progress): Promise<void> {
-    for (const stream of await relay.streamsOf(streamName(tenant, table))) {
-      const { floor, head } = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
-      const stall = new Stall(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
-      for (let cursor = BigInt(floor); cursor < BigInt(head); stall.check()) {
-        report(`reading ${stream}: seq ${cursor} of ${head}, ${this.count} events match`);
-        const page = await pull(relay, stream, cursor);
-        if (page === null) break;
-        for (const op of page.ops) if (isEventOf(table, op)) this.#add(op);
-        // On DynamoDB a pull can end below the head for a moment.
-        if (page.next === cursor) await sleep(POLL_MS);
-        else stall.moved();
-        cursor = page.next;
-      }
-    }
+    const progress: Progress = (text) => report(`${text}, ${this.count} events match`);
+    for await (const ops of readTableLog(relay, streamName(tenant, table), progress))
+      for (const op of ops) if (isEventOf(table, op)) this.#add(op);
   }
 
   describe(): string[] {
@@ -118,16 +102,5 @@ export class Matches {
     this.#firstMs = Math.min(this.#firstMs, ms);
     this.#lastMs = Math.max(this.#lastMs, ms);
     if (this.#samples.length < SAMPLES_MAX) this.#samples.push(`  ${shortened(event.value ?? '')}`);
-  }
-}
-
-/** Returns null at the end of a split table's old stream. */
-async function pull(relay: Api, stream: string, since: bigint): Promise<Page | null> {
-  try {
-    return await connectRelay(relay.connection).pull(stream, since, { limit: PAGE_OPS });
-  } catch (error) {
-    if (!(error instanceof ServiceError)) throw error;
-    if (error.status === 409 && error.partitions !== undefined) return null;
-    throw relay.failure(error);
   }
 }

@@ -6,6 +6,7 @@ import { anEvent, aTotal, field, TABLE, TableRig } from '@tidemark/fold/testing'
 import { asFault } from '@tidemark/kernel';
 import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import type { FoldRules, Grouping, Period, TotalRule } from '@tidemark/tables';
+import { encodePage, type Op } from '@tidemark/wire';
 import { type Printed, printedBy } from './printed.ts';
 
 export function period(zone = 'UTC', every: Period = 'day'): Grouping {
@@ -28,6 +29,7 @@ export class BillingSite {
   };
   /** Runs before each query, and may replace its response. */
   onQuery: (parameters: Record<string, string>) => Promise<HttpResponse | void> = async () => {};
+  readonly #ops: Op[] = [];
   #revision = 0;
   #events = 0;
 
@@ -47,10 +49,18 @@ export class BillingSite {
       this.#events++;
       const value = JSON.stringify({ customer: 'acme', price: 1, ...record });
       const op = anEvent(`e${this.#events}`, this.#events, { value, wallClock: '2025-12-15T00:00:00Z' });
+      this.#ops.push(op);
       await this.rig.append(TABLE, op);
     }
     await this.rig.announce(TABLE);
     await this.rig.finish();
+  }
+
+  /** Lets the relay return the events so far, in one page. */
+  serveLog(): void {
+    const head = this.#ops.length;
+    this.relay['events/head'] = { head, floor: 0 };
+    this.relay['events/ops'] = JSON.parse(encodePage(this.#ops, BigInt(head)).toString());
   }
 
   /** Bills a month of 2025 by customer. January is the first. */
@@ -59,12 +69,10 @@ export class BillingSite {
     return this.run(`invoice events usage PLACE --by customer ${which} --csv ${options}`);
   }
 
-  async run(line: string): Promise<Printed> {
+  async run(line: string | readonly string[]): Promise<Printed> {
     const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, ({ url = '' }) => this.#respond(url));
-    const args = line
-      .trim()
-      .split(' ')
-      .map((word) => (word === 'PLACE' ? this.folder : word));
+    const words = typeof line === 'string' ? line.trim().split(' ') : line;
+    const args = words.map((word) => (word === 'PLACE' ? this.folder : word));
     const services = ['--fold', server.url, '--relay', server.url];
     const printed = await printedBy([...args, ...services]).finally(() => server.close());
     const stderr = printed.stderr.replaceAll(this.folder, 'PLACE').replace(/ --(fold|relay) http\S+/g, '');

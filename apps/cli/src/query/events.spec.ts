@@ -1,0 +1,91 @@
+import { field } from '@tidemark/fold/testing';
+import { BillingSite, period, usageTotal } from '../testing/billing-site.ts';
+import { pastedArgs, type Printed } from '../testing/printed.ts';
+
+let site: BillingSite;
+beforeEach(() => {
+  site = new BillingSite();
+});
+afterEach(() => site.remove());
+
+const time = '2025-01-10';
+const JANUARY = 'query events usage --from 2025-01-01 --to 2025-02-01';
+
+/** Pastes each printed command, and returns the ids that it lists. */
+async function follow({ code, stderr }: Printed): Promise<string[]> {
+  expect(code).toBe(1);
+  site.serveLog();
+  const lists = [];
+  for (const command of stderr.match(/(?<=list them with: ).*/g) ?? []) {
+    const listed = await site.run(pastedArgs(command));
+    expect(listed).toMatchObject({ code: 0 });
+    lists.push(String(listed.stdout.match(/(?<="id":")[^"]+/g)));
+  }
+  return lists.sort();
+}
+
+test('a strict query leads to exactly the events of each warning, also without documents', async () => {
+  const by = [{ kind: 'member', field: field("/it's/$org") } as const, period('Europe/Berlin')];
+  const voided = { where: '{"id":"voided"}', arrivedFrom: null, arrivedTo: '2026-01-01T00:00:00.000Z' };
+  await site.define([usageTotal({ by, where: '{"status":200}' })], { documents: false, void: [voided] });
+  const events = [
+    { id: 'fine' },
+    { id: 'absent', "it's": 7 },
+    { id: 'empty', "it's": { $org: '' } },
+    { id: 'no price', price: null, time: '2024-12-31T23:30:00Z' },
+    { id: 'of February', price: null, time: '2025-01-31T23:30:00Z' },
+    { id: 'of another', price: null, "it's": { $org: 'b' } },
+    { id: 'filtered', price: null, status: 500 },
+    { id: 'voided', price: null },
+    { id: 'comma', price: '1,5' },
+    { id: 'no day', time: '2025-02-30' },
+    { id: 'text', status: '200' },
+  ];
+  await site.send(...events.map((event) => ({ time, status: 200, "it's": { $org: 'a' }, ...event })));
+  const failed = await site.run(`${JANUARY} --where {"/it's/$org":"a"} --strict`);
+  expect(failed.stderr).toContain('no time: 1 (send them again with a time and a new id)');
+  expect(await follow(failed)).toEqual(['absent,empty', 'comma', 'no day', 'no price', 'text']);
+});
+
+test('an invoice leads to misdated events, and to the flaws of an earlier period', async () => {
+  await site.define([usageTotal()]);
+  await site.send({ time });
+  await site.bill(1);
+  await site.send(
+    { id: 'late', time, customer: null },
+    { id: 'current', time: '2025-02-10', customer: null },
+    { id: 'unset clock', time: '1970-01-01' },
+    { id: 'early', time: 1_700_000_000 },
+    { id: 'ahead', time: '2925-01-01' },
+    { id: 'undated' },
+  );
+  expect(await follow(await site.bill(2))).toEqual(['ahead', 'current', 'early', 'late', 'undated', 'unset clock']);
+});
+
+test('--events says which ops it cannot search, and ignores no option', async () => {
+  await site.define([usageTotal({ by: ['customer'] })]);
+  await site.send({});
+  site.relay['events/head'] = { head: 1, floor: 1 };
+  expect((await site.run('query events usage --events all')).stderr).toMatch(/through seq 1 were deleted.*\n0 events/);
+  for (const options of ['missing', 'all --csv', 'all --limit 1'])
+    expect(await site.run(`query events usage --events ${options}`)).toMatchObject({ code: 2 });
+});
+
+test('--strict notes a range that has not ended, and passes', async () => {
+  await site.define([usageTotal()]);
+  await site.send({ time });
+  const open = { code: 0, stderr: expect.stringContaining('note: the range is still open') };
+  expect(await site.run('query events usage --from 2025-01-01 --to 2925-01-01 --strict')).toMatchObject(open);
+  expect(await site.run('query events usage --to 2925-01-01 --strict')).toMatchObject(open);
+  expect((await site.run(`${JANUARY} --strict`)).stderr).not.toContain('still open');
+});
+
+test.each([
+  ['--arrived-to 2025-01-01', '--arrival day'],
+  ['--window day', '--every day --time FIELD'],
+  ['--where customer=7', `'{"customer":"acme"}'`],
+])('the refusal of %s names %s', async (options, advice) => {
+  await site.define([usageTotal({ by: ['customer'] })]);
+  await site.send({});
+  expect((await site.run(`query events usage ${options}`)).stderr).toContain(advice);
+});

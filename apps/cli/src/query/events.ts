@@ -1,0 +1,136 @@
+// A total stores only the number of its flawed events. `query --events` finds them again in the log, which also has
+// the events of a table without documents, and those whose document was replaced.
+import { isAmount } from '@tidemark/fold/decimal';
+import { keyOf } from '@tidemark/fold/group-id';
+import { Periods } from '@tidemark/fold/periods';
+import { conditionsOf } from '@tidemark/fold/plan';
+import { Total } from '@tidemark/fold/total';
+import { isEventOf, parseRecord, readArrivalMs, Voids } from '@tidemark/fold/voids';
+import { counted } from '@tidemark/kernel/counted';
+import { mistypedInRecord, placeOf, recordMeets, type Where } from '@tidemark/views';
+import { findIn, type JsonValue, type QueryParameters, type QueryScope, writeJson } from '@tidemark/wire';
+import { findColumns, parseFigures } from '../invoice/rows.ts';
+import type { Api } from '../kit/api.ts';
+import { complain, EXIT, flush, Problem, sayAll, usage, withProgress } from '../kit/terminal.ts';
+import { type Source, topicOf } from '../reading/pages.ts';
+import { readTableLog } from '../reading/table-log.ts';
+import { fetchWatermark, RefusedQuery, requestTotal, type Result } from './request.ts';
+import { isEventSelector } from './strict.ts';
+
+type Time = Pick<NonNullable<QueryScope['period']>, 'field' | 'zone'>;
+
+export async function printEvents(relay: Api, source: Source, query: QueryParameters, selector: string): Promise<void> {
+  if (!isEventSelector(selector))
+    throw usage('--events: must be all, undated, mistyped, ungrouped.FIELD, missing.FIELD or unreadable.FIELD');
+  const result = await requestTotal(source, query);
+  const { body } = result;
+  if (body.warnings === undefined)
+    throw new Problem('--events needs the permission read, and services of 0.4.0 or newer', EXIT.denied);
+  const selection = new Selection(selector, query, result, body.scope?.period ?? (await fetchTime(source)));
+  const voids = await fetchVoids(source);
+  const table = topicOf(source.stream)?.table ?? '';
+  let count = 0;
+  await withProgress(async (report) => {
+    for await (const ops of readTableLog(relay, source.stream, report, warnOfDeleted)) {
+      const lines = ops.flatMap((op) => {
+        if (!isEventOf(table, op) || voids.includes(op)) return [];
+        const record = parseRecord(op.value);
+        return selection.includes(record, readArrivalMs(op)) ? writeJson(record) : [];
+      });
+      count += lines.length;
+      sayAll(lines);
+      if (!(await flush())) return;
+    }
+  });
+  complain(counted(count, 'event'));
+}
+
+/** A response names the total's time field only if its range has a start. A total without periods refuses one. */
+async function fetchTime(source: Source): Promise<Time | undefined> {
+  try {
+    return (await requestTotal(source, { from: '9998-02-01' })).body.scope?.period;
+  } catch (error) {
+    if (error instanceof RefusedQuery) return undefined;
+    throw error;
+  }
+}
+
+async function fetchVoids(source: Source): Promise<Voids> {
+  const { void: entries = [] } = await fetchWatermark(source);
+  return new Voids(
+    entries.map(({ where, arrived_from, arrived_to }) => ({ where, arrivedFrom: arrived_from, arrivedTo: arrived_to })),
+  );
+}
+
+function warnOfDeleted(stream: string, floor: bigint): void {
+  const what = `the ops of ${stream} through seq ${floor} were deleted, and cannot be searched`;
+  complain(`warning: ${what}: tidemark documents with --records lists the events that still have a document`);
+}
+
+/** Decides which events belong to a query, and have the wanted flaw. */
+class Selection {
+  readonly #cause: string;
+  readonly #field: string;
+  readonly #isAmountField: boolean;
+  readonly #timeField: string | undefined;
+  readonly #periods: Periods;
+  readonly #totalWhere: Where;
+  readonly #filter: ReturnType<typeof conditionsOf>;
+  readonly #arrivals: Range;
+  readonly #times: Range;
+
+  constructor(selector: string, query: QueryParameters, result: Result, time?: Time) {
+    const { scope, cutoff } = result.body;
+    this.#cause = selector.replace(/\..*/s, '');
+    this.#field = selector.slice(this.#cause.length + 1);
+    this.#isAmountField = parseFigures(findColumns(result)).some(({ field }) => field === this.#field);
+    this.#timeField = time?.field;
+    this.#periods = new Periods('day', time?.zone ?? 'UTC');
+    this.#totalWhere = parseTotalWhere(scope?.where ?? null, time);
+    // An event without a customer may belong to the one that the query asks for.
+    this.#filter = conditionsOf(query.where).filter(([field]) => selector !== `ungrouped.${field}`);
+    this.#arrivals = this.#parseRange(scope?.arrived_from, cutoff);
+    this.#times = time ? this.#parseRange(query.from, query.to) : this.#parseRange();
+  }
+
+  includes(record: JsonValue, arrivedMs: number): boolean {
+    if (this.#cause === 'mistyped') return mistypedInRecord(record, this.#totalWhere) !== null;
+    if (!isWithin(arrivedMs, this.#arrivals) || !recordMeets(record, this.#totalWhere)) return false;
+    if (!this.#filter.every(([field, keys]) => keys.includes(keyOf(valueAt(record, field) ?? null)))) return false;
+    const ms = this.#timeField ? this.#periods.instantOf(valueAt(record, this.#timeField) ?? null) : arrivedMs;
+    const isUndated = ms === null || Number.isNaN(ms);
+    if (this.#cause === 'undated') return isUndated;
+    const mayBeInRange = isWithin(ms ?? NaN, this.#times) || (isUndated && this.#cause === 'ungrouped');
+    return mayBeInRange && (this.#cause === 'all' || this.#isFlawed(valueAt(record, this.#field), isUndated));
+  }
+
+  #isFlawed(value: JsonValue | undefined, isUndated: boolean): boolean {
+    if (this.#cause === 'missing') return value === null;
+    if (value === undefined) return true;
+    if (this.#cause === 'ungrouped') return value === null || value === '';
+    if (value === null) return false;
+    return this.#isAmountField ? !isAmount(value) : this.#field === this.#timeField && isUndated;
+  }
+
+  #parseRange(from?: string, to?: string): Range {
+    return { fromMs: this.#periods.instantOf(from ?? null), toMs: this.#periods.instantOf(to ?? null) };
+  }
+}
+
+type Range = Readonly<Record<'fromMs' | 'toMs', number | null>>;
+
+const isWithin = (ms: number, { fromMs, toMs }: Range): boolean =>
+  (fromMs === null || ms >= fromMs) && (toMs === null || ms < toMs);
+
+/** A total reads the conditions on its time field in its own zone. */
+function parseTotalWhere(where: string | null, time: Time | undefined): Where {
+  const by = time ? [{ kind: 'period', field: placeOf(time.field), every: 'day', zone: time.zone } as const] : [];
+  return new Total({ name: '', where, by, sum: [], min: [], max: [] }).where;
+}
+
+/** Returns null for an absent field too, and undefined if the record has it twice. */
+function valueAt(record: JsonValue, field: string): JsonValue | undefined {
+  const found = findIn(record, placeOf(field));
+  if (found.kind === 'value') return found.value;
+  return found.kind === 'absent' ? null : undefined;
+}
