@@ -36,7 +36,8 @@ files: {}
 
 # Tenants and tables, for ingest and the fold-worker: files by their paths (docs/operating/tables.md), such as
 #   acme/tenant.json: {budget: 1073741824}
-#   acme/tables/orders.json: {id_field: order_id, totals: {per_day: {by: [{every: day}], sum: [total]}}}
+#   acme/tables/orders.json:
+#     {id_field: order_id, require_id: true, totals: {per_day: {by: [{every: day}], sum: [total]}}}
 # Empty: tenant 0 with one open table, events.
 tenants: {}
 

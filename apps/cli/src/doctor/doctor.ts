@@ -179,6 +179,7 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
   const files = await Promise.all(storeFiles(env).map(checkFile));
   const deleted = await deletedTotals(env);
   const { forwardingFindings } = await import('../webhook/forwarding.ts');
+  const { meteringNotes } = await import('../health/metering.ts');
   const chosen = withStoreDefaults(env);
   const stores = services.flatMap((one) => STORE_CHOICES[one]).map((name) => chosen[name]);
   return [
@@ -187,6 +188,7 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
     ...(deleted === null ? [] : [warning('tables', deleted, KEEP_THE_OPS)]),
     ...forwardingFindings(env),
     ...(await growthNotes(env)),
+    ...(await meteringNotes(env)),
     ...(stores.includes('embedded') || stores.includes('sqlite') ? [checkFolder(chosen.TIDEMARK_DATA)] : []),
     ...files,
     ...(stores.includes('postgres') && (env.DATABASE_URL || env.DATABASE_URL_FILE)

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import type { EnvFile } from '../config.ts';
-import { EXIT, messageOf, sayAll, tableLines, usage } from './terminal.ts';
+import { complain, EXIT, messageOf, sayAll, tableLines, usage } from './terminal.ts';
 
 /** The help text of each option. `'tenant ID'` is `--tenant` with a value, `'all'` is the flag `--all`. */
 export type Options = Readonly<Record<string, string>>;
@@ -17,7 +17,7 @@ export interface Command extends Described {
   readonly args?: string;
   /** The command watches `host.orphaned` itself, so that it can stop cleanly. */
   readonly stopsItself?: true;
-  /** An option that is given twice is an error. In other commands the last one wins. */
+  /** An option that is given twice is an error. In other commands the last one wins, for lists with a warning. */
   readonly refusesRepeats?: true;
   /** Resolves to the exit code, or to nothing for 0. Rejects with a Problem. */
   run(call: Call): Promise<number | void>;
@@ -72,11 +72,22 @@ export async function runCommand(
   if (positionals.length > argsMax)
     throw usage(`unknown arguments: ${positionals.slice(argsMax).join(' ')}; see ${title} --help`);
   const names = tokens.flatMap((token) => (token.kind === 'option' ? token.name : []));
-  const repeated = chosen.refusesRepeats && names.find((name, at) => names.indexOf(name) < at);
-  if (repeated) throw usage(`--${repeated} is given twice: combine them into one`);
+  const repeated = names.find((name, at) => names.indexOf(name) < at);
+  if (repeated && chosen.refusesRepeats) throw usage(`--${repeated} is given twice: combine them into one`);
+  if (repeated) await warnOfRepeats(tokens, chosen.options);
   if (host.orphaned.aborted) return EXIT.failed;
   if (!chosen.stopsItself) host.orphaned.addEventListener('abort', () => process.kill(process.pid, 'SIGTERM'));
   return (await chosen.run({ args: positionals, values, flags, json: flags.has('json'), host })) ?? EXIT.ok;
+}
+
+async function warnOfRepeats(tokens: ReturnType<typeof parse>['tokens'], options: Options = {}): Promise<void> {
+  const { describeRepeat } = await import('./repeats.ts');
+  const given = tokens.filter((token) => token.kind === 'option');
+  for (const key of Object.keys(options)) {
+    const values = given.filter(({ name }) => key.startsWith(`${name} `)).flatMap(({ value }) => value ?? []);
+    const warning = describeRepeat(key, values);
+    if (warning !== null) complain(warning);
+  }
 }
 
 async function runGroup(title: string, group: Group, args: readonly string[], host: Host): Promise<number> {

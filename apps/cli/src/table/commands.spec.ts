@@ -1,9 +1,10 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { json, listenPlainly } from '@tidemark/service-kit/plain';
+import { meteringNotes } from '../health/metering.ts';
 import { EXIT } from '../kit/terminal.ts';
-import { type Printed, printedBy } from '../testing/printed.ts';
+import { pastedArgs, type Printed, printedBy } from '../testing/printed.ts';
 import { readTable, type TablePlace, writeTable } from './files.ts';
 
 let place: TablePlace;
@@ -98,4 +99,63 @@ test('--remove --yes refuses a mistyped name, but can be repeated after the remo
   });
   expect(readTable(place)).toEqual({});
   expect(await confirmRemoval('gone')).toMatchObject({ code: 0, stdout: like(/confirmed the removal/) });
+});
+
+test('a total prints its query, and says if it counts by arrival', async () => {
+  const { stdout } = await table("total calls usage --first-arrival hour --by it's,$b --every day --time at");
+  expect(pastedArgs(stdout)).toEqual(['query', 'calls', 'usage', '--by', "it's,$b", '--window', 'day']);
+  expect(stdout).not.toContain('by arrival');
+  writeTable({ ...place, tenant: 'acme' }, {});
+  const other = await table('total calls usage --every month --tenant acme');
+  expect(other.stdout).toMatch(/query acme.calls usage --window month\n[^]*counts by arrival.*--time/);
+});
+
+test('a total warns if it groups by the whole id', async () => {
+  writeTable(place, { id_field: ['customer', 'line'] });
+  expect((await table('total calls a --by customer')).stderr).toBe('');
+  expect((await table('total calls a --by line,/customer')).stderr).toContain("which is the table's id");
+});
+
+test('a repeated list or filter keeps the last value, and the warnings show how to give all', async () => {
+  const { code, stderr } = await table('total calls t --where {"a":"x"} --where {"b":"y"} --sum in --sum out');
+  expect([code, readTable(place).totals]).toEqual([0, { t: { where: { b: 'y' }, by: [], sum: ['out'] } }]);
+  expect(stderr).toMatch(/drops in: [^]*drops '\{"a":"x"\}': /);
+  await printedBy(pastedArgs(`tidemark table total calls t ${stderr.match(/(?<=give ).*/g)?.join(' ')}`));
+  expect(readTable(place).totals).toEqual({ t: { where: { a: 'x', b: 'y' }, by: [], sum: ['in', 'out'] } });
+  expect((await table('total calls t --where {"a":1} --where {"a":2}')).stderr).toContain('each field once');
+  expect((await table('total calls t --every day --every hour --sum a --sum a')).stderr).toBe('');
+});
+
+test.each([
+  ['--by request.host', 'write a nested field as /request/host'],
+  ['--where userId=7', `such as '{"status":"open"}'`],
+])('the refusal of %s shows the right spelling', async (options, advice) => {
+  writeTable(place, { schema: { properties: { request: {} } } });
+  expect(await table(`total calls t ${options}`)).toMatchObject({ code: 2, stderr: expect.stringContaining(advice) });
+});
+
+const DATA = { required: ['data'], properties: { data: { $ref: '#/$defs/data' } } };
+
+test.each([
+  [{}, [/ids are optional/, /"\/data\/type"/]],
+  [{ require_id: true, schema: { ...DATA, $defs: { data: { anyOf: [{ required: ['type'] }, {}] } } } }, [/type/]],
+  [{ require_id: true, schema: { ...DATA, $defs: { data: { allOf: [{ required: ['type'] }] } } } }, []],
+])('table total and doctor note what a sender could rename unnoticed: case %#', async (members, risks) => {
+  writeTable(place, members);
+  expect(await meteringNotes(process.env)).toEqual([]);
+  const { stdout } = await table('total calls t --where {"/data/type":"call"} --json');
+  expect(JSON.parse(stdout).notes).toEqual(risks.map((risk) => like(risk)));
+  expect(await meteringNotes(process.env)).toMatchObject(risks.map((risk) => ({ level: 'note', what: like(risk) })));
+});
+
+test('--require makes fields of the proposed schema required and not null', async () => {
+  const sample = path.join(place.folder, '.sample.json');
+  writeFileSync(sample, '{"id":1,"seats":2,"data":{"type":"call"}}');
+  const add = (fields: string) => printedBy(['table', 'add', 'plans', '--from', sample, '--require', fields]);
+  expect(await add('saets')).toMatchObject({ code: 2, stderr: like(/use one of id, seats, data/) });
+  await add('seats,/data/type');
+  expect(readTable({ ...place, table: 'plans' }).schema).toMatchObject({
+    required: ['seats', 'data'],
+    properties: { seats: { type: ['number'] }, data: { type: 'object', required: ['type'] } },
+  });
 });

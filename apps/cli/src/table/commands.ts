@@ -3,15 +3,19 @@ import path from 'node:path';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
 import { isTenantId, PERIODS, writtenIdField } from '@tidemark/tables';
 import { LENIENT_RULES, parseTenant, problemsIn, settingsFolder } from '@tidemark/tables/files';
-import { parseWhere } from '@tidemark/views';
+import { parseWhere, placeOf, spellingOf } from '@tidemark/views';
 import { parseField, streamName } from '@tidemark/wire';
 import type { Call } from '../kit/command.ts';
 import { prepareFolder } from '../init/init.ts';
-import { proposeFromFile } from './from-file.ts';
+import type { Schema } from '../ingest/table.ts';
+import { shellWord } from '../kit/shell.ts';
+import { notesOnTotal, queryCommand, warnIfGroupedById } from './advice.ts';
+import { describeId, proposeFromFile } from './from-file.ts';
 import {
   fileOf,
   type Members,
   parseExactly,
+  parseTable,
   readTable,
   refuseInvalid,
   replaceTable,
@@ -19,6 +23,7 @@ import {
   writeTable,
 } from './files.ts';
 import { planRemoval, revisionOf, wasTotal } from './removal.ts';
+import { requireField } from './risks.ts';
 import { ensureSecret, type NewSender, newSender, nextSteps, refuseNameOfRejects, senderMembers } from './sender.ts';
 import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
 
@@ -45,7 +50,7 @@ export async function add(call: Call): Promise<void> {
     throw new Problem(`the table ${name} exists, and was not changed: edit or remove ${fileOf(place)}`);
   const sender = call.values.sender === undefined ? null : newSender(place, call.values.sender);
   refuseNameOfRejects(place, sender !== null);
-  const { members: own, notes } = await membersOfNew(call, sender);
+  const { members: own, notes } = await membersOfNew(call, name, sender);
   const members = { ...own, partitions: call.values.partitions && Number(call.values.partitions) };
   refuseInvalid(place, members);
   const { written } = prepareFolder();
@@ -65,17 +70,29 @@ export async function add(call: Call): Promise<void> {
 
 async function membersOfNew(
   { values, flags }: Call,
+  table: string,
   sender: NewSender | null,
 ): Promise<{ members: Members; notes: readonly string[] }> {
   const [id, allowMissingIds] = [listOf(values.id), flags.has('allow-missing-ids')];
   const { from, format, encoding, decimal } = values;
   if (from !== undefined && sender !== null)
     throw usage('--from cannot be used with --sender, whose format decides what a record is');
-  if (from !== undefined) return proposeFromFile(from, { id, allowMissingIds, format, encoding, decimal });
-  if ((format ?? encoding ?? decimal) !== undefined)
-    throw usage('--format, --encoding and --decimal have no effect without --from');
+  if (from !== undefined) {
+    const { members, notes } = await proposeFromFile(from, { table, id, allowMissingIds, format, encoding, decimal });
+    return { members: listOf(values.require).reduce(withRequired, members), notes };
+  }
+  if ((values.require ?? format ?? encoding ?? decimal) !== undefined)
+    throw usage('--require, --format, --encoding and --decimal have no effect without --from');
   const own = sender === null ? { id_field: id.length > 1 ? id : (id[0] ?? 'event_id') } : senderMembers(sender, id);
-  return { members: { ...own, require_id: !allowMissingIds }, notes: [`id: ${[own.id_field].flat().join(', ')}`] };
+  return { members: { ...own, require_id: !allowMissingIds }, notes: [describeId([own.id_field].flat().map(String))] };
+}
+
+function withRequired(members: Members, field: string): Members {
+  const { path: steps } = placeOf(field);
+  const listed = Object.keys(propertiesOf(members) ?? {});
+  if (listed.includes(steps[0] ?? '')) return { ...members, schema: requireField(members.schema as Schema, steps) };
+  const what = `the proposed schema has no field ${JSON.stringify(field)}, and nothing was written`;
+  throw usage(`--require: ${what}: ${suggestField(field, listed)}`);
 }
 
 export async function total(call: Call): Promise<void> {
@@ -90,14 +107,21 @@ export async function total(call: Call): Promise<void> {
   const isSame = isKnown && JSON.stringify(before[name]) === JSON.stringify(rule);
   const revision = revisionOf(members) + (isSame ? 0 : 1);
   const { totals: _before, discard: _discard, ...others } = members;
-  const file = isSame ? fileOf(place) : writeTable(place, { ...others, revision, totals: { ...before, [name]: rule } });
+  const changed = { ...others, revision, totals: { ...before, [name]: rule } };
+  const table = parseTable(place, changed);
+  const defined = table.fold.totals.find((one) => one.name === name);
+  if (defined === undefined) throw usage(`a total cannot be named ${name}; nothing was written`);
+  const file = isSame ? fileOf(place) : writeTable(place, changed);
   const stream = streamName(place.tenant, tableName);
   if (members.partitions) warnOfLatest(name, rule);
-  if (call.json) return sayJson({ stream, total: name, revision, written: isSame ? [] : [file] });
+  warnIfGroupedById(table, defined);
+  const notes = notesOnTotal(table, defined);
+  if (call.json) return sayJson({ stream, total: name, revision, written: isSame ? [] : [file], notes });
   const what = isKnown ? 'replaced' : 'added';
   say(isSame ? `${file} has this total already` : `wrote ${file}: ${what} the total ${name}, revision ${revision}`);
-  say(`read it with: tidemark documents ${stream} ${name}`);
+  say(`read it with: ${queryCommand(place, defined)}`);
   if (!isSame) say(REBUILD_COST);
+  sayAll(notes.map((note) => `note: ${note}`));
 }
 
 const REBUILD_COST = 'if the table has events, this reads its whole log, and needs as much space again as its view';
@@ -178,11 +202,16 @@ function refuseUnlisted({ flags }: Call, place: TablePlace, members: Members, na
   if (properties === null || flags.has('force')) return;
   const unlisted = named.find((text) => !Object.hasOwn(properties, parseField(text)?.path[0] ?? ''));
   if (unlisted === undefined) return;
-  const listed = Object.keys(properties).join(', ');
   throw usage(
     `the schema in ${fileOf(place)} has no field ${JSON.stringify(unlisted)}, and nothing was written: ` +
-      `use one of ${listed}, or give --force if records have it`,
+      `${suggestField(unlisted, Object.keys(properties))}, or give --force if records have it`,
   );
+}
+
+function suggestField(given: string, listed: readonly string[]): string {
+  const steps = given.split(/[./]/);
+  if (!listed.includes(steps[0] ?? '')) return `use one of ${listed.join(', ')}`;
+  return `write a nested field as ${shellWord(spellingOf(steps))}`;
 }
 
 function warnOfType(members: Members, amount: string): void {

@@ -12,7 +12,7 @@ import {
 import path from 'node:path';
 import { fileText } from '@tidemark/kernel';
 import type { FoldRules } from '@tidemark/tables';
-import { LENIENT_RULES, parseTenant, readSettingsText, tableFileName } from '@tidemark/tables/files';
+import { LENIENT_RULES, parseTenant, readSettingsText, type TableFile, tableFileName } from '@tidemark/tables/files';
 import { JsonObject } from '@tidemark/wire';
 import { EXIT, messageOf, Problem, rawJSON } from '../kit/terminal.ts';
 
@@ -65,8 +65,12 @@ export function refuseInvalid(place: TablePlace, members: Members): void {
 
 /** What a fold-worker makes of these members. Throws like `refuseInvalid`. */
 export function parseRules(place: TablePlace, members: Members): FoldRules {
+  return parseTable(place, members).fold;
+}
+
+export function parseTable(place: TablePlace, members: Members): TableFile<null> {
   const parsed = parseFile(place, laidOut(members));
-  if (parsed.kind === 'good') return parsed.settings.tables.get(place.table)!.fold;
+  if (parsed.kind === 'good') return parsed.settings.tables.get(place.table)!;
   const problems = problemsOf(place, laidOut(members)).map((problem) => `${fileOf(place)}: ${problem}`);
   throw new Problem([...problems, UNWRITTEN], EXIT.usage);
 }

@@ -15,7 +15,12 @@ type Schema = { properties: Record<string, { type?: string | string[] }> };
 async function propose(name: string, lines: readonly string[], options: Options = {}) {
   const file = path.join(folder, name);
   writeFileSync(file, lines.join('\n'));
-  const { members, notes } = await proposeFromFile(file, { id: [], allowMissingIds: false, ...options });
+  const { members, notes } = await proposeFromFile(file, {
+    table: 'calls',
+    id: [],
+    allowMissingIds: false,
+    ...options,
+  });
   return { file, notes, id: members.id_field, schema: members.schema as Schema | undefined, members };
 }
 
@@ -73,6 +78,8 @@ test.each<[name: string, lines: string[], id: unknown, options?: Options]>([
   ['a.csv', ['ride,customer_id', 'R-1,7', 'R-2,7'], 'ride'],
   ['a.csv', ['order,sku', '1,a', '1,b'], ['order', 'sku'], { id: ['order', 'sku'] }],
   ['a.ndjson', ['{"n":1,"orderId":12345678901234567890}', '{"n":1,"orderId":12345678901234567891}'], 'orderId'],
+  ['a.ndjson', ['{"customer_id":"acme","sessionId":"s1","request_id":"r1"}'], 'request_id'],
+  ['a.csv', ['user_id,n', 'u1,1'], 'user_id', { id: ['user_id'] }],
   ['a.json', ['[{"_id":{"$oid":"a"}},', '{"_id":{"$oid":"b"}}]'], '/_id/$oid'],
 ])('the id of %s with %j is %j', async (name, lines, id, options = {}) => {
   expect((await propose(name, lines, options)).members).toMatchObject({ id_field: id, require_id: true });
@@ -86,6 +93,9 @@ test.each<[lines: string[], problem: RegExp, options?: Options]>([
   [['a,b', 'x,x', 'x,y', 'y,y'], /no field looks like an id; nothing was written/],
   [['a,b', '1,1', '1,2'], /a is not an id: lines 2 and 3.*tried: b;/, { id: ['a'] }],
   [['a,b', '1,1'], /no header has the column c/, { id: ['c'] }],
+  [['model_id,n', 'large,1'], /model_id is not an id: further events of the same model.*--id/],
+  [['Customer,n', 'C-1,1', 'C-2,1'], /the same customer/, { table: 'customer_calls' }],
+  [['user_id,n', ...Array<string>(100).fill('u1,1')], /the same user/],
   [['id,n'], /has no records; nothing was written/],
   [['id,n', '1,2'], /if it is CSV, give --format csv/, { format: 'json' }],
 ])('no table is proposed for %j', async (lines, problem, options = {}) => {
@@ -109,4 +119,19 @@ test('members of JSON have every type that occurs, and none if that could refuse
   });
   expect(notes.at(-1)).toMatch(/^1 records cannot be read, .*a\.ndjson:3: invalid json/);
   expect((await propose('a.ndjson', ['{"id":1,"o":[{"a":1,"a":2}]}'])).schema).toBeUndefined();
+});
+
+test.each([
+  ['users', ['userId,phone_number', 'a,1']],
+  ['calls', ['userId,n', ...Array.from({ length: 100 }, (_, at) => `${at},1`)]],
+])('the table %s gets the user as its id on evidence, with a warning', async (table, lines) => {
+  const stderr = jest.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const { notes } = await propose('a.csv', lines, { table });
+  expect(notes[0]).toBe('id: userId (events with the same value count once)');
+  expect(stderr).toHaveBeenCalledWith(expect.stringContaining('only the first event of each user'));
+  stderr.mockRestore();
+});
+
+test.each(['{"request_id":""}', '{"user_id":"u1"}'])('--allow-missing-ids takes no id from %s', async (line) => {
+  expect((await propose('a.ndjson', [line], { allowMissingIds: true })).notes[0]).toMatch(/^id: none/);
 });

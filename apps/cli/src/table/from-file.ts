@@ -6,10 +6,11 @@ import { isCsv } from '../ingest/upload.ts';
 import { type Entry, openInput, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import type { Members } from './files.ts';
-import { idCandidates, IdTrial, memberNames, SchemaDraft } from './proposal.ts';
+import { findDoubt, idCandidates, IdTrial, memberNames, ownerNamedBy, SchemaDraft } from './proposal.ts';
 import { complain, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 
 interface Options {
+  readonly table: string;
   /** The members that form the id. If there are none, an id is proposed. */
   readonly id: readonly string[];
   readonly allowMissingIds: boolean;
@@ -31,7 +32,7 @@ export interface Proposal {
 export async function proposeFromFile(file: string, options: Options): Promise<Proposal> {
   const sample = new Sample(file, options);
   return withProgress(async (report) => {
-    const id = options.id.length > 0 ? options.id : await proposedId(sample, options.allowMissingIds, report);
+    const id = options.id.length > 0 ? options.id : await proposedId(sample, options, report);
     const [trial, draft] = [new IdTrial(id, options.allowMissingIds), new SchemaDraft()];
     for await (const { line, record } of sample.records(id, report)) {
       if (id.length > 0) trial.add(line, record);
@@ -42,20 +43,31 @@ export async function proposeFromFile(file: string, options: Options): Promise<P
     const types = draft.types(sample.isCsv);
     const idField = id.length > 1 ? id : (id[0] ?? 'event_id');
     const members = { id_field: idField, require_id: !options.allowMissingIds, schema: schemaOf(types) };
-    const idNote =
-      id.length > 0 ? `id: ${id.join(', ')}` : 'id: none, so a record that is posted twice is stored twice';
-    return { members, notes: [idNote, ...notesOnTypes(types), ...sample.notes()] };
+    return { members, notes: [describeId(id), ...notesOnTypes(types), ...sample.notes()] };
   });
+}
+
+export function describeId(fields: readonly string[]): string {
+  if (fields.length === 0) return 'id: none, so a record that is posted twice is stored twice';
+  return `id: ${fields.join(', ')} (events with the same ${fields.length > 1 ? 'values' : 'value'} count once)`;
 }
 
 /** This many records are enough to choose among candidates. The chosen id is then tried on all records. */
 const RECORDS_FOR_ID = 20_000;
 
-async function proposedId(sample: Sample, allowMissingIds: boolean, report: Progress): Promise<readonly string[]> {
-  const trials = await tried(sample, idCandidates, allowMissingIds, report);
-  const fitting = trials.find(({ objection }) => objection === null);
-  if (fitting !== undefined || allowMissingIds) return fitting?.members ?? [];
-  throw await noId(sample, trials, report);
+async function proposedId(sample: Sample, options: Options, report: Progress): Promise<readonly string[]> {
+  const { table, allowMissingIds } = options;
+  const trials = await tried(sample, (first) => idCandidates(first, table), allowMissingIds, report);
+  for (const trial of trials) trial.objection ??= findDoubt(trial, table);
+  const id = trials.find(({ objection }) => objection === null)?.members ?? [];
+  if (id.length === 0 && !allowMissingIds) throw await noId(sample, trials, report);
+  const owner = ownerNamedBy(id.join());
+  if (owner !== undefined)
+    complain(
+      `warning: with the id ${id.join()}, the table keeps only the first event of each ${owner}: ` +
+        `if there can be more, change "id_field" in its file before you send any`,
+    );
+  return id;
 }
 
 /** Tries each member that `choose` finds in the first record as the id of the first records. */

@@ -31,6 +31,11 @@ export class IdTrial {
     this.#allowMissing = allowMissing;
   }
 
+  /** The number of different ids so far. */
+  get count(): number {
+    return this.#seen.size;
+  }
+
   add(line: number, record: JsonObject): void {
     if (this.objection !== null) return;
     const parts = this.members.map((member) => {
@@ -58,19 +63,62 @@ const CAMEL_ID_LIKE = /[a-z](Id|ID|No|Nr|Number|Key)$/;
 /** Matches a code such as R-17, but not a date. */
 const CODE = /^(?!\d{4}-\d\d)[\w-]*\d[\w-]*$/;
 
+/** Things that usually have many events. */
+const OWNERS = [
+  ...['customer', 'user', 'account', 'organisation', 'organization', 'org', 'tenant', 'subscription', 'model'],
+  ...[
+    'client',
+    'company',
+    'team',
+    'workspace',
+    'project',
+    'session',
+    'device',
+    'resource',
+    'product',
+    'plan',
+    'apikey',
+  ],
+];
+const OWNER_ID = new RegExp(`(${OWNERS.join('|')})s?(id|oid|idoid|no|nr|number|key|uuid|guid|ref|code|name)?$`);
+/** The id of an owner is proposed if this many records all differ in it. */
+const OWNERS_MIN = 100;
+
+const lettersOf = (name: string): string => name.toLowerCase().replace(/[^a-z]/g, '');
+
+/** Returns `customer` for a field such as `CustomerId`, and undefined for one that names nothing with many events. */
+export const ownerNamedBy = (field: string): string | undefined => OWNER_ID.exec(lettersOf(field))?.[1];
+
+/** Whether the field names an owner of the table's records. In the table `customers`, the customer is the record. */
+function namesOwner(field: string, table: string): boolean {
+  const owner = ownerNamedBy(field);
+  return owner !== undefined && !lettersOf(table).replace(/ies$/, 'y').replace(/s$/, '').endsWith(owner);
+}
+
+/** Why a trial without an objection is still too little evidence for a proposal, or null if it is enough. */
+export function findDoubt({ members, count }: IdTrial, table: string): string | null {
+  const field = members.join();
+  if (count === 0) return 'it has no values';
+  if (count >= OWNERS_MIN || !namesOwner(field, table)) return null;
+  return `further events of the same ${ownerNamedBy(field)} would be dropped as duplicates`;
+}
+
 /**
  * The members of a record that may be its id, the likeliest first. They go by name and position: that no customer or
- * amount occurs twice in one file says nothing about the next. For the same reason `customer_id` is not a candidate if
- * it follows a member such as `order_id`.
+ * amount occurs twice in one file says nothing about the next. For the same reason `customer_id` comes last, and is not
+ * a candidate if it follows a member such as `order_id`.
  */
-export function idCandidates({ members }: JsonObject): string[] {
+export function idCandidates({ members }: JsonObject, table: string): string[] {
   const names = [...members.keys()];
   const own = names.filter((name) => OWN_ID.test(name));
-  const named = names.find((name) => ID_LIKE.test(name) || CAMEL_ID_LIKE.test(name));
+  const idLike = names.filter((name) => ID_LIKE.test(name) || CAMEL_ID_LIKE.test(name));
+  const named = idLike.find((name) => !namesOwner(name, table));
   const [firstValue] = members.values();
   const first = typeof firstValue === 'string' && CODE.test(firstValue) ? names.slice(0, 1) : [];
-  const likely = own.length > 0 ? own : [...new Set([named ?? [], first].flat())];
-  return likely.map((name) => spelled(name, members.get(name)));
+  const likely = own.length > 0 ? own : [...new Set([named ?? [], idLike.slice(0, 1), first].flat())];
+  return likely
+    .toSorted((a, b) => Number(namesOwner(a, table)) - Number(namesOwner(b, table)))
+    .map((name) => spelled(name, members.get(name)));
 }
 
 export const memberNames = ({ members }: JsonObject): string[] =>

@@ -32,6 +32,7 @@ export const table: Group = {
         'sender FORMAT': `accept a sender's requests on /v1/in: ${SENDER_FORMATS.join(', ')}`,
         'id LIST': 'the id field, or several for a composite id; default: proposed, or event_id',
         'allow-missing-ids': 'accept records without an id, which are never duplicates',
+        'require LIST': 'with --from: refuse records in which one of these fields is absent or null',
         'partitions N': 'as for table partition',
         'format json|csv': 'as for tidemark ingest',
         'encoding NAME': 'as for tidemark ingest',

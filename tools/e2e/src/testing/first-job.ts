@@ -42,7 +42,8 @@ export async function runFirstJob(folder: string, begin: (args: readonly string[
   expect(more).toEqual([]);
   expect(init).toMatch(/^wrote \.env\n[^]*^wrote tables\/0\/tables\/events\.json$/m);
   expect(add).toBe(
-    'id: ride_no\nstring: ride_no, customer, station\nnumber: minutes, fare\nwrote tables/0/tables/rides.json\n',
+    'id: ride_no (events with the same value count once)\n' +
+      'string: ride_no, customer, station\nnumber: minutes, fare\nwrote tables/0/tables/rides.json\n',
   );
   expect(total).toMatch(/^wrote tables\/0\/tables\/rides\.json: added the total per_customer, revision 1\n/);
   expect(start).toMatch(/^settings from \.\/\.env: TIDEMARK_TABLES_DIR\n[^]*0\.events, 0\.rides\n/);

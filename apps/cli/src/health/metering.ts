@@ -1,0 +1,30 @@
+import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
+import { LENIENT_RULES, parseTenant, settingsFolder } from '@tidemark/tables/files';
+import { streamName } from '@tidemark/wire';
+import { someOf } from '../reading/notes.ts';
+import { findRisks } from '../table/risks.ts';
+import type { Finding } from './findings.ts';
+
+/** Notes the tables whose totals a renamed field would falsify. Services report unreadable files. */
+export async function meteringNotes(env: NodeJS.ProcessEnv): Promise<Finding[]> {
+  const place = tablesFolderOf(env);
+  if (place === null) return [];
+  const folder = settingsFolder(place.folder);
+  const found = new Map<string, { readonly fix: string; readonly streams: string[] }>();
+  for (const [tenant, files] of await folder.read().catch(() => [])) {
+    const parsed = parseTenant(tenant, files, LENIENT_RULES);
+    if (parsed.kind !== 'good') continue;
+    for (const table of parsed.settings.tables.values())
+      for (const { what, fix } of findRisks(table)) {
+        const alike = found.get(what) ?? { fix, streams: [] };
+        alike.streams.push(streamName(tenant, table.name));
+        found.set(what, alike);
+      }
+  }
+  return Array.from(found, ([what, { fix, streams }]) => ({
+    level: 'note',
+    area: 'tables',
+    what: `${someOf(streams)}: ${what}`,
+    cure: fix,
+  }));
+}

@@ -1,0 +1,42 @@
+// What `table total` says about a total that it has written.
+import { isDeepStrictEqual } from 'node:util';
+import { type TotalRule, writtenIdField } from '@tidemark/tables';
+import type { TableFile } from '@tidemark/tables/files';
+import { placeOf } from '@tidemark/views';
+import { streamName } from '@tidemark/wire';
+import { shellCommand } from '../kit/shell.ts';
+import { complain } from '../kit/terminal.ts';
+import type { TablePlace } from './files.ts';
+import { findRisks } from './risks.ts';
+
+const BY_ARRIVAL =
+  'this total counts by arrival, so imported history falls into the period of the import: ' +
+  "to count by the events' own time, give --time FIELD with --every";
+
+export function notesOnTotal(table: TableFile<null>, rule: TotalRule): string[] {
+  const risks = findRisks(table).map(({ what, fix }) => `${what}: ${fix}`);
+  return mainPeriod(rule)?.field === null ? [BY_ARRIVAL, ...risks] : risks;
+}
+
+export function warnIfGroupedById({ idField }: TableFile<null>, rule: TotalRule): void {
+  const ids = [writtenIdField(idField)].flat().map(placeOf);
+  if (!ids.every((id) => groupedFields(rule).some(({ path }) => isDeepStrictEqual(path, id.path)))) return;
+  complain(
+    `warning: the total groups by ${ids.map(({ text }) => text).join(', ')}, which is the table's id, so further ` +
+      `events of a group are dropped as duplicates: if a group can have several, change "id_field" in the table's file`,
+  );
+}
+
+export function queryCommand({ tenant, table }: TablePlace, rule: TotalRule): string {
+  const source = tenant === '0' && /^\w[\w-]*$/.test(table) ? table : streamName(tenant, table);
+  const by = groupedFields(rule).map(({ text }) => text);
+  return shellCommand(['query', source, rule.name], { by: by.join() || undefined, window: mainPeriod(rule)?.every });
+}
+
+const groupedFields = ({ by }: TotalRule) => by.flatMap((one) => (one.kind === 'member' ? one.field : []));
+
+/** The period to which the range and the window of a query apply. */
+function mainPeriod({ by }: TotalRule) {
+  const periods = by.filter((one) => one.kind === 'period');
+  return periods.find(({ field }) => field !== null) ?? periods[0];
+}

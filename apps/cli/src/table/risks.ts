@@ -1,0 +1,47 @@
+import { writtenIdField } from '@tidemark/tables';
+import type { TableFile } from '@tidemark/tables/files';
+import { parseWhere, placeOf } from '@tidemark/views';
+import { isRequired, type Schema } from '../ingest/table.ts';
+
+/** A way in which a sender's change would falsify the totals of a table without any warning. */
+export interface Risk {
+  readonly what: string;
+  readonly fix: string;
+}
+
+const OPTIONAL_ID: Risk = {
+  what: 'ids are optional, so if a sender drops or renames the id, its retries count twice',
+  fix: `set "require_id": true in the table's file`,
+};
+
+export function findRisks({ requireId, idField, fold, written }: TableFile<null>): Risk[] {
+  if (fold.totals.length === 0) return [];
+  const schema = JSON.parse(written.schema) as Schema | null;
+  const requiredIds = requireId ? [writtenIdField(idField)].flat() : [];
+  const filtered = new Set(fold.totals.flatMap(({ where }) => parseWhere(where ?? '{}').map(({ field }) => field)));
+  const optional = [...filtered].filter((one) => !requiredIds.includes(one) && !isRequired(schema, placeOf(one).path));
+  return [...(requireId ? [] : [OPTIONAL_ID]), ...optional.map(describeOptionalFilter)];
+}
+
+/** Returns a copy of the schema that also refuses records in which the field is absent or null. */
+export function requireField(schema: Schema, [name, ...rest]: readonly string[]): Schema {
+  if (name === undefined) {
+    const types = [schema.type ?? ['string', 'number', 'boolean', 'object', 'array']].flat();
+    return { ...schema, type: types.filter((type) => type !== 'null') };
+  }
+  const { required = [], properties = {} } = schema;
+  return {
+    ...schema,
+    type: 'object',
+    required: [...new Set([...required, name])],
+    properties: { ...properties, [name]: requireField(properties[name] ?? {}, rest) },
+  };
+}
+
+function describeOptionalFilter(field: string): Risk {
+  const levels = placeOf(field).path.length > 1 ? ', at each level of its path' : '';
+  return {
+    what: `a total filters by the optional field ${JSON.stringify(field)}, so if a sender renames it, events go uncounted`,
+    fix: `if every event has it, list it under "required" in the table's "schema"${levels}`,
+  };
+}
