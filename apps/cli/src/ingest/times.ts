@@ -53,8 +53,8 @@ export class Times {
         text = `${text.slice(0, span.start)}"${iso}"${text.slice(span.end)}`;
         this.#warnIfId(field);
       } else if (!allowUndated && recordMeets(readJson(text), total.where)) {
-        const error = `${describe(field, value)}, which --dates ${dates} cannot read: correct it, or give --allow-undated`;
-        return { line: entry.line, error };
+        const what = `${describe(field, value)}, which --dates ${dates} cannot read`;
+        return { line: entry.line, error: `${what}: correct it, or give --allow-undated` };
       }
     }
     return { line: entry.line, text };
@@ -107,7 +107,7 @@ export class Times {
     if (!this.#ids.some(({ path }) => isDeepStrictEqual(path, field.path))) return;
     this.#ids = [];
     complain(
-      `warning: --dates rewrites ${JSON.stringify(field.text)}, which is part of the id, so records that were imported ` +
+      `warning: --dates rewrites ${JSON.stringify(field.text)}, which is part of the id, so records imported ` +
         'without --dates are no duplicates, and count twice: if there are any, remove them with tidemark table void',
     );
   }

@@ -63,7 +63,14 @@ export async function checkUnbilled(
   const ofHistory = { where, from: HISTORY_FROM, to: start };
   if (history !== null && knownHistory !== null)
     warnings.push(
-      ...warnOf('misdated', `dated before the first period on ${start}`, history, BigInt(knownHistory), ofHistory, HISTORY_FIX),
+      ...warnOf(
+        'misdated',
+        `dated before the first period on ${start}`,
+        history,
+        BigInt(knownHistory),
+        ofHistory,
+        HISTORY_FIX,
+      ),
     );
   else if (history) complain(`note: billing begins on ${start}, and leaves out ${counted(history, 'earlier event')}`);
 
@@ -111,7 +118,14 @@ async function countHistory(run: RunQuery, where: Filter, start: string): Promis
   return null;
 }
 
-function warnOf(cause: string, which: string, count: bigint, known: bigint, query: QueryParameters, fix = FIX): Warning[] {
+function warnOf(
+  cause: string,
+  which: string,
+  count: bigint,
+  known: bigint,
+  query: QueryParameters,
+  fix = FIX,
+): Warning[] {
   const message = `the invoices leave out ${counted(count, 'event')} ${which}: ${fix}`;
   return beyondKnown({ cause, count, message, query }, known);
 }

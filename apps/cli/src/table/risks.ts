@@ -39,9 +39,10 @@ export function requireField(schema: Schema, [name, ...rest]: readonly string[])
 }
 
 function describeOptionalFilter(field: string): Risk {
+  const name = JSON.stringify(field);
   const levels = placeOf(field).path.length > 1 ? ', at each level of its path' : '';
   return {
-    what: `a total filters by the optional field ${JSON.stringify(field)}, so if a sender renames it, events go uncounted`,
+    what: `a total filters by the optional field ${name}, so if a sender renames it, events go uncounted`,
     fix: `if every event has it, list it under "required" in the table's "schema"${levels}`,
   };
 }
