@@ -17,7 +17,7 @@ export { FoldReporter, LEASE_SECS_MAX, Readers } from './retention/readers.ts';
 export { checkRetention } from './retention/check.ts';
 export { keepingAbove } from './retention/keeping.ts';
 export { Retention } from './retention/retention.ts';
-export { parseRules, type Rule, ruleFor } from './retention/rules.ts';
+export { parseRules, type Rule, deletesFrom, ruleFor } from './retention/rules.ts';
 export { verifyStream } from './verify/verify.ts';
 export { verifyShort } from './verify/verify-short.ts';
 export { archiveProblem } from './verify/verify-archive.ts';

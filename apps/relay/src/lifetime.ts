@@ -4,6 +4,7 @@ import {
   AutoRecover,
   eventLogs,
   type LifetimeParts,
+  deletesFrom,
   parseRules,
   recogniseCopy,
   Retention,
@@ -44,7 +45,12 @@ export async function openLifetime(settings: RelaySettings, parts: RelayLifetime
   if (settings.RELAY_AUTO_RECOVER && archive !== null && retention !== null)
     background.push((signal) => recoverByItself(parts, retention, signal));
   const warnings = (): string[] => [...unrecognised, ...timelines.warnings()];
-  return { parts, retention, opStore, eventLog, replayLog, timelines, layouts, warnings, background };
+  const hasDeletingRule = async (stream: string): Promise<boolean | undefined> => {
+    // Retention reports an invalid file.
+    const current = rules === null ? [] : await rules().catch(() => undefined);
+    return current && deletesFrom(current, (await layouts.tableOfPartition(stream)) ?? stream);
+  };
+  return { parts, retention, opStore, eventLog, replayLog, timelines, layouts, warnings, background, hasDeletingRule };
 }
 
 /** A retention run that was refused meanwhile is repeated at once, or its alert would fire before the next one. */

@@ -21,6 +21,12 @@ export function ruleFor(rules: readonly Rule[], stream: string): Rule | undefine
   return rules.find(({ streams }) => streams.some(fits));
 }
 
+/** Whether ops of the stream are ever deleted. A rule without a bound keeps them all. */
+export function deletesFrom(rules: readonly Rule[], stream: string): boolean {
+  const rule = ruleFor(rules, stream);
+  return rule?.deletes === true && Math.min(rule.ageMs, rule.ops, rule.bytes) < Infinity;
+}
+
 /**
  * Parses a retention file. Throws `misconfigured` with the position of the first mistake, because a file that deletes
  * data must never be guessed at (LIF-5).

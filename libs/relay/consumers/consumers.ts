@@ -23,6 +23,8 @@ export interface ConsumersOptions {
   readonly keeping: <T>(stream: string, cursor: bigint, write: () => Promise<T>) => Promise<T>;
   /** Where the log was restored, if its store can tell. */
   readonly timelines?: ConsumerTimelines | undefined;
+  /** Whether a retention rule deletes ops of the stream, or undefined if the rules cannot be read. */
+  readonly hasDeletingRule?: (stream: string) => Promise<boolean | undefined>;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -179,7 +181,9 @@ export class Consumers {
     for (const [nth, row] of rows.entries()) {
       const { head, erasedThrough } = ends[nth]!;
       const jumps = (row.cursor < head && (await timelines?.jumps(row.stream, row.cursor))) || [];
-      statuses.push(statusOf(row, { head, erasedThrough, jumps }, relays, clock.now()));
+      const status = statusOf(row, { head, erasedThrough, jumps }, relays, clock.now());
+      const blocks = status.parked.length > 0 ? await this.#options.hasDeletingRule?.(row.stream) : undefined;
+      statuses.push(blocks === undefined ? status : { ...status, blocks_deletion: blocks });
     }
     return statuses;
   }

@@ -26,16 +26,20 @@ import {
   readRange,
   signedHeaders,
 } from './batch.ts';
-import { Filter } from './filter.ts';
+import { Filter, isExcepted } from './filter.ts';
 import { isPassedOver, StrayOps } from './non-events.ts';
+import { ParkedRetries } from './parked-retries.ts';
 import type { Payload } from './payload.ts';
 import {
   askedPauseMs,
+  describeLimit,
   fixOf,
+  isRefusal,
   isTooLarge,
   isUnsent,
   mayBeApplied,
   pauseMs,
+  REFUSALS_MAX,
   type Reply,
   type Verdict,
   verdictOf,
@@ -55,6 +59,10 @@ export interface Webhook extends ConsumerKey {
   /** If set, `limits.ops` is 1. */
   readonly payload?: Payload | undefined;
   readonly where?: Where | undefined;
+  /** An op that meets one of these is not sent. */
+  readonly except?: readonly Where[] | undefined;
+  /** It parks an event that keeps being refused, and retries its parked events by itself. Needs `payload`. */
+  readonly isUnordered?: boolean | undefined;
 }
 
 export interface WebhookRequest {
@@ -131,12 +139,18 @@ export class Delivery {
   #skipSavedMs = -Infinity;
   #knownHead = 0n;
   #faults = 0;
+  #retries: ParkedRetries;
+  /** How often the receiver has refused the event after the cursor. Only an unordered webhook counts them. */
+  #refusals = 0;
+  /** The end of the wait after a failure, if the retry of a parked event comes in between. */
+  #pausedUntilMs = -Infinity;
 
   constructor(parts: DeliveryParts, webhook: Webhook, row: WebhookRow) {
     this.#parts = parts;
     this.#webhook = webhook;
     this.#row = row;
     this.#token = row.lease?.token;
+    this.#retries = new ParkedRetries(parts);
     this.#strayOps = new StrayOps(parts.opStore, row.stream);
     this.#filter = this.#newFilter(webhook, row.webhook.filter ?? null);
   }
@@ -160,9 +174,10 @@ export class Delivery {
     for (let wait: Wait = 'none'; !signal.aborted;) {
       const [news, interruptions] = [this.#news.wakes, this.#interruptions.wakes];
       wait = await this.#step(wait !== 'none').catch((thrown: unknown) => this.#afterFault(thrown));
-      const idleMs = this.#skipped > this.#row.cursor ? SKIP_SAVE_MS : IDLE_MS;
+      const idleMs = this.#untilRetryMs(this.#skipped > this.#row.cursor ? SKIP_SAVE_MS : IDLE_MS);
       if (wait === 'idle') await this.#news.wait(sleeper, idleMs, signal, news);
       else if (wait !== 'none') await this.#interruptions.wait(sleeper, wait, signal, interruptions);
+      if (this.#interruptions.wakes !== interruptions) this.#pausedUntilMs = -Infinity;
     }
   }
 
@@ -190,8 +205,10 @@ export class Delivery {
   /** Takes in its entry, its row and the head of its stream, as they were a moment ago. */
   notice(webhook: Webhook, row: WebhookRow, head: bigint): void {
     const differs = (key: keyof Webhook): boolean => !isDeepStrictEqual(webhook[key], this.#webhook[key]);
-    const isChanged = (['url', 'parkOn', 'payload', 'where'] as const).some(differs);
-    if (differs('where') || differs('payload')) this.#filter = this.#newFilter(webhook, this.#filter?.state ?? null);
+    const isChanged = (['url', 'parkOn', 'payload', 'where', 'except', 'isUnordered'] as const).some(differs);
+    if (isChanged) this.#retries = new ParkedRetries(this.#parts);
+    if (differs('where') || differs('except') || differs('payload'))
+      this.#filter = this.#newFilter(webhook, this.#filter?.state ?? null);
     const { parked } = row.webhook;
     const isAsked = parked.some((one) => one.wantsRetry) || parked.length < this.#row.webhook.parked.length;
     this.#webhook = webhook;
@@ -205,18 +222,31 @@ export class Delivery {
   }
 
   async #step(hasWaited: boolean): Promise<Wait> {
-    const { consumers } = this.#parts;
+    const { consumers, clock } = this.#parts;
     const { stream, name } = this.#row;
     if (hasWaited && !this.#adopt(await consumers.get(stream, name))) return 'none';
     if (this.#isWithdrawing) return this.#withdraw();
     const { cursor, webhook } = this.#row;
     const retried = webhook.parked.find((one) => one.wantsRetry);
     if (retried !== undefined) return this.#retry(retried);
+    const next = this.#findNextRetry();
+    if (next?.waitMs === 0) return this.#retry(next.batch);
+    const pausedMs = this.#pausedUntilMs - clock.monotonic();
+    if (pausedMs > 0) return this.#untilRetryMs(pausedMs);
     if (webhook.sending === null) return this.#begin();
     const cut = this.#cut;
     this.#cut = null;
     if (cut?.after === cursor && cut.last === webhook.sending) return this.#send(cut);
     return this.#send(await this.#readAgain({ after: cursor, last: webhook.sending }));
+  }
+
+  #findNextRetry(): ReturnType<ParkedRetries['findNext']> {
+    return this.#webhook.isUnordered ? this.#retries.findNext(this.#row.webhook.parked) : null;
+  }
+
+  /** Shortens a wait, so that it ends when a parked event is due. */
+  #untilRetryMs(waitMs: number): number {
+    return Math.min(waitMs, this.#findNextRetry()?.waitMs ?? Infinity);
   }
 
   async #cutAfter(after: bigint): Promise<Batch> {
@@ -235,7 +265,7 @@ export class Delivery {
   async #readAgain(range: Range | ParkedBatch): Promise<Batch> {
     const all = await readRange(this.#parts.opStore, this.#row.stream, range);
     const ops = all.filter((one) => this.#filter?.meets(one) ?? isWanted(one, this.#webhook));
-    if ('id' in range && ops.length === 0 && all.length > 0)
+    if ('id' in range && ops.length === 0 && !all.every((one) => isExcepted(one, this.#webhook.except)))
       throw new Fault(
         'conflict',
         '"where", "payload" or "as" now excludes all its ops: change that, or drop the batch',
@@ -294,9 +324,15 @@ export class Delivery {
       await this.#pass(batch, await following(), null);
       return 'none';
     }
-    const { reply, verdict } = await this.#post(id, batch, this.#row.webhook.parked.length);
+    const wasRefusedOften = this.#webhook.isUnordered && this.#refusals >= REFUSALS_MAX - 1;
+    const { reply, verdict } = await this.#post(id, batch, this.#row.webhook.parked.length, wasRefusedOften);
     if (mayBeApplied(reply)) this.#unapplied = null;
-    if (verdict.kind === 'failed') return this.#afterFailure(batch, reply, verdict.reason);
+    if (verdict.kind === 'failed') {
+      const isRefused = this.#webhook.isUnordered && reply.kind === 'answered' && isRefusal(reply);
+      return isRefused
+        ? this.#afterRefusal(reply.status, verdict.reason)
+        : this.#afterFailure(batch, reply, verdict.reason);
+    }
     const { after, last } = batch;
     if (verdict.kind === 'accepted') {
       if (this.#row.webhook.failure !== null) log.info(this.#fields, 'webhook delivery recovered');
@@ -323,7 +359,23 @@ export class Delivery {
     // A backlog grows while the receiver is down. A relay that takes over must be free to cut it to size.
     if (mayWithdraw && isUnsent(reply)) await this.#withdraw();
     const attempts = await this.#noteFailure(wouldPark ? reason : reason + fixOf(reply, batch, this.#webhook));
-    return askedPauseMs(reply, clock.now()) ?? pauseMs(attempts, random);
+    return this.#pause(askedPauseMs(reply, clock.now()) ?? pauseMs(attempts, random));
+  }
+
+  /** Other events wait for this one, so neither an earlier outage nor `Retry-After` lengthens the pause. */
+  async #afterRefusal(status: number, reason: string): Promise<Wait> {
+    this.#refusals++;
+    const isAtLimit = this.#refusals >= REFUSALS_MAX;
+    const format = this.#webhook.payload?.vendor?.format;
+    await this.#noteFailure(isAtLimit ? describeLimit(status, this.#row, format) : reason);
+    return this.#pause(pauseMs(this.#refusals, this.#parts.random));
+  }
+
+  /** Begins the wait before the next attempt of the batch after the cursor. */
+  #pause(ms: number): Wait {
+    const waitMs = this.#untilRetryMs(ms);
+    if (waitMs < ms) this.#pausedUntilMs = this.#parts.clock.monotonic() + ms;
+    return waitMs;
   }
 
   async #withdraw(): Promise<Wait> {
@@ -353,6 +405,7 @@ export class Delivery {
     const { clock } = this.#parts;
     const begun = next !== null && next.last > last && (next.ops > 0 || !this.#filter) ? next : null;
     this.#cut = next;
+    this.#refusals = 0;
     await this.#change(({ cursor, webhook }) => {
       this.#unapplied = null;
       if (cursor !== after || webhook.sending !== last) return null;
@@ -366,7 +419,8 @@ export class Delivery {
 
   /** Sends a parked batch once, under its old id. The cursor stays where it is. */
   async #retry(parked: ParkedBatch): Promise<Wait> {
-    const { clock, random } = this.#parts;
+    const { clock, random, log } = this.#parts;
+    const startedMs = clock.monotonic();
     this.#cut = null;
     const failed = (reason: string) => ({ reply: null, verdict: { kind: 'failed', reason } as const });
     const { reply, verdict } = await this.#readAgain(parked).then(
@@ -375,8 +429,15 @@ export class Delivery {
       (thrown: unknown) => failed(reasonOf(thrown)),
     );
     if (reply?.kind === 'withheld') return pauseMs(await this.#noteFailure(reply.reason), random);
-    if (verdict.kind === 'failed')
-      await this.#noteFailure(`the parked batch ${parked.last} was retried and stays parked: ${verdict.reason}`);
+    this.#retries.recordRetry(parked, startedMs);
+    if (verdict.kind === 'failed') {
+      const reason = `the parked batch ${parked.last} was retried and stays parked: ${verdict.reason}`;
+      // An automatic retry leaves the stored failure alone, which says why later events wait.
+      if (parked.wantsRetry) await this.#noteFailure(reason);
+      else log.info({ ...this.#fields, reason }, 'a retry failed');
+    }
+    // The event after the cursor can now be parked, or may have depended on this one.
+    if (verdict.kind === 'accepted' && this.#refusals > 0) this.#pausedUntilMs = -Infinity;
     const status = reply?.kind === 'answered' ? reply.status : parked.status;
     const stays = verdict.kind === 'accepted' ? [] : [{ ...parked, status, atMs: clock.now(), wantsRetry: false }];
     await this.#change(({ webhook }) => {
@@ -388,10 +449,18 @@ export class Delivery {
   }
 
   /** A batch whose ops are all erased or passed over counts as accepted, without a request. */
-  async #post(id: string, batch: Batch, parked: number): Promise<{ reply: Reply; verdict: Verdict }> {
+  async #post(
+    id: string,
+    batch: Batch,
+    parked: number,
+    wasRefusedOften = false,
+  ): Promise<{ reply: Reply; verdict: Verdict }> {
     const reply: Reply = batch.ops === 0 ? { kind: 'answered', status: 204 } : await this.#request(id, batch);
-    const verdict = verdictOf(reply, this.#webhook.parkOn, parked);
-    if (batch.ops > 0 && reply.kind !== 'withheld') this.#parts.metrics.posted(verdict.kind, batch.ops);
+    const verdict = verdictOf(reply, this.#webhook.parkOn, parked, wasRefusedOften);
+    if (batch.ops > 0 && reply.kind !== 'withheld') {
+      this.#parts.metrics.posted(verdict.kind, batch.ops);
+      this.#retries.recordReply(reply);
+    }
     return { reply, verdict };
   }
 
@@ -465,7 +534,8 @@ export class Delivery {
   }
 }
 
-const isWanted = (one: SequencedOp, { stream, payload }: Webhook): boolean => !isPassedOver(one, stream, payload);
+const isWanted = (one: SequencedOp, { stream, payload, except }: Webhook): boolean =>
+  !isPassedOver(one, stream, payload) && !isExcepted(one, except);
 
 /**
  * Returns the reason to store in the row. Every reader of the stream may see it, and the message of a store may name

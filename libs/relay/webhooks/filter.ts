@@ -88,6 +88,13 @@ export class Filter {
   }
 }
 
+/** Whether the op meets one of the filters in a webhook's `except`. */
+export function isExcepted({ op }: SequencedOp, except: readonly Where[] | undefined): boolean {
+  if (except === undefined) return false;
+  const record = storedJson(op.value ?? 'null');
+  return except.some((where) => recordMeets(record, where));
+}
+
 /** True if the record has the field, with a type that the condition can match. A time may have either type. */
 function hasField(record: JsonValue, { field, test, value }: Where[number]): boolean {
   const type = storedJson(value)?.constructor;

@@ -2,6 +2,7 @@
 import type { Random } from '@tidemark/kernel';
 import type { ConsumerKey, ParkedBatch, WebhookState } from '@tidemark/op-store';
 import { quoted } from '@tidemark/wire/checks';
+import type { SignedFormat } from '@tidemark/wire/vendors';
 import type { Batch, BatchLimits } from './batch.ts';
 
 export interface ReceiverResponse {
@@ -28,17 +29,32 @@ export type Verdict =
 
 export const PARKED_MAX = 100;
 
+/** A webhook without strict order parks an event at this many refusals. */
+export const REFUSALS_MAX = 3;
+
+/** These are about the relay's access or the receiver's load, and so concern every event. */
+const ABOUT_ALL_EVENTS: ReadonlySet<number> = new Set([401, 403, 408, 429]);
+
+export const isAccepted = (reply: Reply): boolean =>
+  reply.kind === 'answered' && reply.status >= 200 && reply.status < 300;
+
+/** Whether the receiver may have refused only this event. */
+export const isRefusal = (reply: Reply): boolean =>
+  reply.kind === 'answered' && reply.status >= 400 && reply.status <= 500 && !ABOUT_ALL_EVENTS.has(reply.status);
+
 /**
- * Only the receiver parks a batch, by a status of `parkOn`: no number of failures does, or an outage would park all.
+ * A batch is parked for a status of `parkOn`, or for one more refusal if it `wasRefusedOften`. No other failure parks
+ * it, or an outage would park all.
  */
-export function verdictOf(reply: Reply, parkOn: readonly number[], parked: number): Verdict {
+export function verdictOf(reply: Reply, parkOn: readonly number[], parked: number, wasRefusedOften = false): Verdict {
   if (reply.kind !== 'answered') return { kind: 'failed', reason: reply.reason };
   const { status } = reply;
   const answered = `the receiver returned ${status}`;
-  if (status >= 200 && status < 300) return { kind: 'accepted' };
+  if (isAccepted(reply)) return { kind: 'accepted' };
   if (status >= 300 && status < 400)
     return { kind: 'failed', reason: `${answered}, and redirects are not followed: set url to the final address` };
-  if (!parkOn.includes(status)) return { kind: 'failed', reason: answered };
+  const parks = parkOn.includes(status) || (wasRefusedOften && isRefusal(reply));
+  if (!parks) return { kind: 'failed', reason: answered };
   if (parked < PARKED_MAX) return { kind: 'parked', status };
   return { kind: 'failed', reason: `${answered}, and ${PARKED_MAX} batches are parked already: retry or drop some` };
 }
@@ -47,10 +63,10 @@ export const isUnsent = (reply: Reply): boolean => reply.kind !== 'answered' && 
 export const isTooLarge = (reply: Reply): boolean => reply.kind === 'answered' && reply.status === 413;
 
 /** Statuses that refuse a request before it is handled. Any other may follow a commit, such as a proxy's 502. */
-const REFUSALS: ReadonlySet<number> = new Set([401, 403, 404, 405, 413, 429]);
+const UNHANDLED: ReadonlySet<number> = new Set([401, 403, 404, 405, 413, 429]);
 
 export const mayBeApplied = (reply: Reply): boolean =>
-  reply.kind === 'answered' ? !REFUSALS.has(reply.status) : !isUnsent(reply);
+  reply.kind === 'answered' ? !UNHANDLED.has(reply.status) : !isUnsent(reply);
 
 /** What to append to the reason of a failure that retries alone may never end. */
 export function fixOf(
@@ -75,6 +91,31 @@ export function fixOf(
   const isSlow = reply.kind === 'unanswered' && reply.cause === 'timeout' && ops > 1;
   return isSlow ? `: if a batch of ${ops} ops takes too long, lower "batch" and ${recut}` : '';
 }
+
+/** The failure of a webhook without strict order that can park no more events. */
+export function describeLimit(status: number, { stream, name }: ConsumerKey, format: SignedFormat | undefined): string {
+  const example = `"except": [{"${(format && TYPE_FIELDS[format]) ?? 'type'}": "THE_TYPE"}]`;
+  const drop = `tidemark consumers drop ${quoted(stream)} ${name} SEQ`;
+  return [
+    `the receiver returned ${status}, and ${PARKED_MAX} events are parked already, so later ones wait until it accepts some`,
+    `if it never takes a type, add ${example} to the webhook's entry, which also drops the parked events of that type`,
+    `\`${drop}\` drops a single one`,
+    ...(format === 'linear'
+      ? ["Linear's library refuses a body older than 60 seconds: see docs/handlers.md#linear"]
+      : []),
+  ].join('; ');
+}
+
+/** Where a vendor's record has the type of its event. */
+const TYPE_FIELDS: Readonly<Record<SignedFormat, string>> = {
+  stripe: 'type',
+  github: 'event',
+  shopify: 'topic',
+  slack: '/event/type',
+  paddle: 'event_type',
+  linear: '/body/type',
+  'standard-webhooks': '/body/type',
+};
 
 /** Operators name a batch by its last seq. After a move two may end there, and the one that has all their ops stays. */
 export function withParked({ parked }: WebhookState, batch: ParkedBatch): readonly ParkedBatch[] {

@@ -561,3 +561,123 @@ test('PAR-7: the webhook of a table continues in its partitions, and a later one
   expect([site.sent(), relay.warnings()]).toEqual([[[3], [3]], []]);
   await relay.stop();
 });
+
+describe('CON-9: without strict order', () => {
+  const UNORDERED: Webhook = { ...entry({ payload: '' }), isUnordered: true };
+
+  /** `statusOf` is the handler. `accepted` has the events that it took. */
+  async function withHandler(count: number, statusOf: (n: number, accepted: number[]) => number) {
+    const site = new Site();
+    const accepted: number[] = [];
+    await site.events(...upTo(count).map((n) => ({ n, type: n % 50 === 0 ? 'rare' : 'frequent' })));
+    site.reply = ([n]) => {
+      const code = statusOf(n!, accepted);
+      if (code === 200) accepted.push(n!);
+      return status(code);
+    };
+    return { site, accepted };
+  }
+
+  test('an event that needs a later one lets that pass, and is then accepted under its first id', async () => {
+    const { site, accepted } = await withHandler(3, (n, known) => (n === 1 && !known.includes(2) ? 404 : 200));
+    await site.start(UNORDERED);
+    await site.pass(3);
+    expect([accepted, (await site.row()).parked]).toMatchObject([[2, 3], [{ last: 1n, status: 404 }]]);
+    await site.pass(30);
+    expect([accepted, await site.row()]).toMatchObject([[2, 3, 1], { parked: [], failure: null }]);
+    expect(new Set(site.requests.map(({ id }) => id)).size).toBe(3);
+  });
+
+  test('the pauses of an event that is never accepted grow to an hour', async () => {
+    const times: number[] = [];
+    const { site } = await withHandler(1, () => (times.push(site.time.now() / 1000), 400));
+    await site.start(UNORDERED);
+    await site.pass(11_100);
+    const pauses = times.slice(3).map((time, at) => time - times[at + 2]!);
+    expect(pauses).toEqual([30, 60, 120, 240, 480, 960, 1920, 3600, 3600]);
+  });
+
+  test.each([401, 403, 408, 429, 502, 503, 504, 308])('a %d parks nothing', async (code) => {
+    const { site } = await withHandler(2, () => code);
+    await site.start(UNORDERED);
+    await site.pass(60);
+    expect([new Set(site.sent().flat()), (await site.row()).parked]).toEqual([new Set([1]), []]);
+  });
+
+  test('a refusal delays the others only briefly, also after an outage and with Retry-After', async () => {
+    const { site } = await withHandler(2, () => 503);
+    await site.start(UNORDERED);
+    await site.pass(600);
+    site.reply = ([n]) => (n === 1 ? status(500, '3600') : status(200));
+    for (site.sent(); site.requests.length === 0;) await site.pass(1);
+    await site.pass(3);
+    expect(site.sent().flat()).toEqual([1, 1, 1, 2]);
+  });
+
+  test.each([
+    [500, 130, false],
+    [400, 130, true],
+    [400, 20, true],
+  ])(
+    'a handler that returned %d to %d events gets all after its repair; takeover: %s',
+    async (code, count, isTakenOver) => {
+      let isBroken = true;
+      const { site, accepted } = await withHandler(count, () => (isBroken ? code : 200));
+      const first = await site.start(UNORDERED);
+      await site.pass(2500);
+      expect((await site.row()).parked).toHaveLength(Math.min(count, 100));
+      expect(site.sent().filter(([n]) => n === 101).length).toBeLessThan(25);
+      if (isTakenOver) {
+        await site.start(UNORDERED);
+        await first.stop();
+        await site.pass(15);
+      }
+      isBroken = false;
+      await site.pass(330);
+      expect(accepted.toSorted((a, b) => a - b)).toEqual(upTo(count));
+      expect(await site.row()).toMatchObject({ lag: 0n, parked: [], failure: null });
+    },
+  );
+
+  test('at the limit, the filter that the failure suggests drops only the parked events of its type', async () => {
+    const { site, accepted } = await withHandler(150, (n) => (n === 100 || n === 150 ? 200 : 400));
+    const relay = await site.start(UNORDERED);
+    await site.pass(400);
+    expect(await site.row()).toMatchObject(failing(/100 events.*"except": \[{"type".*consumers drop s crm SEQ/));
+    relay.configure([{ ...UNORDERED, except: [parseWhere('{"type":"frequent"}')] }]);
+    await site.pass(100);
+    expect([accepted, await site.row()]).toMatchObject([[100, 150], { lag: 0n, parked: [{ last: 50n }] }]);
+  });
+
+  test('slow retries go one at a time, and do not starve new events', async () => {
+    const { site } = await withHandler(20, () => 500);
+    const first = await site.start(UNORDERED);
+    await site.pass(70);
+    await first.stop();
+    await site.pass(60);
+    await site.events(...upTo(50).map((n) => ({ n: 20 + n })));
+    site.sent();
+    site.reply = ([n]) => (n! > 20 ? status(200) : site.time.sleep(10_000).then(() => status(500)));
+    await site.start(UNORDERED);
+    await site.pass(9);
+    expect(site.sent()).toHaveLength(1);
+    await site.pass(2);
+    expect(await site.row()).toMatchObject({ lag: 0n });
+  });
+
+  test("retries obey a receiver's rate limit and the hold after a restore", async () => {
+    const { site } = await withHandler(5, () => 400);
+    await site.start(UNORDERED);
+    await site.pass(20);
+    site.sent();
+    site.reply = () => status(429, '100');
+    await site.pass(100);
+    site.hold.reason = 'restored';
+    site.reply = () => status(200);
+    await site.pass(100);
+    expect(site.sent()).toEqual([[1]]);
+    site.hold.reason = null;
+    await site.pass(120);
+    expect(await site.row()).toMatchObject({ parked: [], failure: null });
+  });
+});

@@ -43,6 +43,7 @@ const isNoSecret = (given: string): boolean => !/^whsec_[A-Za-z0-9+/]{24,}={0,2}
 
 const FIELD = 'must be the name of a field, a JSON pointer such as "/body", or "" for the whole record';
 const HEADERS = 'must map header names that begin with X- to fields, such as {"X-GitHub-Event":"event"}';
+const EXCEPT = 'must list filters with conditions, such as [{"type":"charge.updated"}]';
 
 const WHOLE_RECORD: Field = { text: '', path: [] };
 
@@ -73,6 +74,13 @@ const entrySchema = z.strictObject(
     payload: fieldSchema.optional(),
     headers: z.record(z.string().regex(/^x-[\w-]+$/i), fieldSchema, { error: HEADERS }).optional(),
     where: whereSchema.optional(),
+    except: z
+      .array(
+        whereSchema.refine((where) => where.length > 0, EXCEPT),
+        { error: EXCEPT },
+      )
+      .optional(),
+    ordered: z.boolean({ error: 'must be true or false' }).default(true),
     park_on: z.array(integer(400n, 599n), { error: 'must be a list of HTTP statuses, such as [422]' }).default([]),
   },
   { error: 'must be an object' },
@@ -100,7 +108,7 @@ export function parseWebhooks(bytes: Uint8Array, folder: string) {
   const bytesMax = Math.min(BATCH_BYTES_MAX, Math.floor(ALL_BATCHES_BYTES / entries.length));
   const names = new Set<string>();
   return entries.map((entry, at) => {
-    const { name, stream, url, secret_file, from, batch, park_on, as: format, headers = {}, where } = entry;
+    const { name, stream, url, secret_file, from, batch, park_on, as: format, headers = {}, where, except } = entry;
     const refusal = (what: string): Fault => new Fault('misconfigured', `webhooks[${at}].${what}`);
     if (names.has(`${name}/${stream}`)) throw refusal('name: an earlier webhook of this stream has this name');
     const conflict = findConflict(entry);
@@ -111,7 +119,8 @@ export function parseWebhooks(bytes: Uint8Array, folder: string) {
     names.add(`${name}/${stream}`);
     const limits = { ops: payload ? 1 : Number(batch ?? 100n), bytes: bytesMax };
     const secretFile = path.resolve(folder, secret_file);
-    return { name, stream, url, secretFile, from, limits, parkOn: park_on.map(Number), payload, where };
+    const parkOn = park_on.map(Number);
+    return { name, stream, url, secretFile, from, limits, parkOn, payload, where, except, isUnordered: !entry.ordered };
   });
 }
 
@@ -123,6 +132,7 @@ function findConflict(entry: z.output<typeof entrySchema>): string | null {
   if ((format || payload) && batch > 1n)
     return `batch: remove it, because "${format ? 'as' : 'payload'}" sends one event per request`;
   if (headers && !format && !payload) return 'headers: needs "payload", because a batch has several events';
+  if (!entry.ordered && !format && !payload) return 'ordered: false needs "as" or "payload", which send single events';
   return null;
 }
 
@@ -135,5 +145,8 @@ function plain(value: JsonValue): unknown {
   if (twice !== undefined) throw new Fault('misconfigured', `the field ${JSON.stringify(twice)} is given twice`);
   const members = Object.fromEntries([...value.members].map(([name, member]) => [name, plain(member)]));
   const where = value.members.get('where');
-  return where === undefined ? members : { ...members, where: writeJson(where) };
+  const except = value.members.get('except');
+  if (where !== undefined) members.where = writeJson(where);
+  if (Array.isArray(except)) members.except = except.map((filter) => writeJson(filter));
+  return members;
 }

@@ -6,6 +6,7 @@ import { type Facts, note, quoted, type Seen, type Trouble, warning } from './ch
 type Consumer = Seen<ConsumerStatus>;
 
 const STALLED_MS = 15 * 60_000;
+const PARKED_NAMED_MAX = 3;
 
 export function* stalled({ consumers, nowMs }: Facts): Iterable<Trouble> {
   const isIdle = (one: Consumer) => one.kind === 'consumer' && nowMs - Date.parse(one.moved_at) > STALLED_MS;
@@ -36,12 +37,20 @@ export function* stalled({ consumers, nowMs }: Facts): Iterable<Trouble> {
 }
 
 export function* parkedBatches({ consumers }: Facts): Iterable<Trouble> {
-  for (const one of consumers ?? [])
-    if (one.parked.length > 0)
-      yield warning(
-        `${titleOf(one)} has ${one.parked.length} parked batches, which its receiver refused`,
-        `list them, then retry or drop them: ${command('show', one)}`,
-      );
+  for (const webhook of consumers ?? []) {
+    const { parked, blocks_deletion: blocksDeletion } = webhook;
+    if (parked.length === 0) continue;
+    const first = parked.slice(0, PARKED_NAMED_MAX).map(({ last, status }) => `seq ${last} with ${status}`);
+    const which = first.join(', ') + (parked.length > first.length ? ', ...' : '');
+    const what = `${titleOf(webhook)} has ${parked.length} parked batches, which its receiver refused (${which})`;
+    const effect = blocksDeletion
+      ? 'they hold back the rule that deletes from this stream, so it grows'
+      : 'they hold back no deleting rule';
+    yield warning(
+      blocksDeletion === undefined ? what : `${what}; ${effect}`,
+      `with "ordered": false the relay retries them; otherwise list, and retry or drop them: ${command('show', webhook)}`,
+    );
+  }
 }
 
 /** What `/readyz` says instead of `missingFields`, because everybody may read it. */

@@ -47,6 +47,8 @@ test.each<[RegExp, Partial<Facts>]>([
     { consumers: ['0.t~1of2', '0.t~2of2'].map((stream) => ({ ...webhook, stream, partitions: 2, holder: null })) },
   ],
   [/^warning TidemarkWebhookParked: .* 1 parked .*show acme.events crm$/, row({ lag: 0n, parked: [batch] })],
+  [/\(seq 1 with 422\); they hold back the rule/, row({ lag: 0n, parked: [batch], blocks_deletion: true })],
+  [/they hold back no deleting rule/, row({ lag: 0n, parked: [batch], blocks_deletion: false })],
   [/^warning TidemarkConsumerMisnamed: .* the stream acme.events/, row({ stream: 'events', head: 0n, lag: 0n })],
   [/^warning .* field typ .*move acme.events crm 2$/, row({ lag: 0n, missing_field: { field: 'typ', after: 2n } })],
   [/field typ/, { ...row({ missing_field: { field: 'typ', after: 2n } }), ...warns('relay', MISSING_FIELD) }],

@@ -70,6 +70,8 @@ export interface ConsumerStatus extends Split {
   /** A field of the webhook's `where` that no event has had. Events above `after` were skipped for that. */
   missing_field?: { field: string; after: bigint };
   parked: readonly ParkedBatch[];
+  /** Only with parked batches: whether a rule deletes from the stream, which then keeps them and all later ops. */
+  blocks_deletion?: boolean;
   /** Only when one consumer is asked for by the name of a split table. Its `lag` then includes theirs. */
   partition_rows?: readonly ConsumerStatus[];
 }

@@ -20,17 +20,13 @@ export async function deletedTotals(env: NodeJS.ProcessEnv): Promise<string | nu
 }
 
 async function streamsOf(file: string, folder: string): Promise<string[]> {
-  const { parseRules, ruleFor } = await import('@tidemark/lifetime');
+  const { deletesFrom, parseRules } = await import('@tidemark/lifetime');
   const { FolderTables, settingsFolder } = await import('@tidemark/tables/files');
   const rules = parseRules(await readFile(file), true);
   const tables = new FolderTables(settingsFolder(folder), { info() {}, error() {} });
   await tables.read();
-  const deletesFrom = (stream: string) => {
-    const rule = ruleFor(rules, stream);
-    return rule?.deletes === true && Math.min(rule.ageMs, rule.ops, rule.bytes) < Infinity;
-  };
   return [...tables.all()].flatMap(([stream, { totals, documents }]) =>
-    totals.length > 0 && deletesFrom(stream)
+    totals.length > 0 && deletesFrom(rules, stream)
       ? [documents === false ? `${stream} ("documents": false, so nothing else has its events)` : stream]
       : [],
   );

@@ -67,6 +67,19 @@ describe('--as', () => {
     expect(readdirSync('.')).toEqual(['tables']);
   });
 
+  test('lets later events pass a refused one, except with --ordered and in an entry that exists', async () => {
+    setSender('stripe');
+    expect((await add('a', '--as', 'stripe')).stdout).toMatch(/parked and retried.*upgrade all relays/s);
+    expect((await add('b', '--as', 'stripe', '--ordered')).stdout).toContain('order: strict');
+    expect(await add('b', '--as', 'stripe')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('order: strict'),
+    });
+    await add('c', '--payload', '');
+    const { webhooks } = JSON.parse(readFileSync('webhooks.json', 'utf8'));
+    expect(webhooks.map(({ ordered }: { ordered?: boolean }) => ordered)).toEqual([false, undefined, undefined]);
+  });
+
   test('says who can get a request signed, and what the library refuses', async () => {
     setSender('linear');
     const { stdout } = await add('a', '--as', 'linear');

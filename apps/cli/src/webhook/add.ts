@@ -11,20 +11,33 @@ import { type Members, parseExactly, writeMembers } from '../table/files.ts';
 import { ensureSecret } from '../table/sender.ts';
 import { checkForwarding, payloadNotes } from './forwarding.ts';
 
+const ORDERED = 'order: strict, so an event that the receiver refuses blocks all later ones';
+const UNORDERED = 'order: an event that the handler keeps refusing is parked and retried, and later ones pass it';
+const UNORDERED_HINTS = [
+  '  for strict order, as with --ordered, remove "ordered" from the entry',
+  '  upgrade all relays first: 0.4.0 refuses a file with that field',
+];
+
 export function add(call: Call): void {
   const [stream, name, url] = call.args;
   if (!stream || !name || !url) throw usage('add: give the stream, a name and the URL; see tidemark webhook --help');
   const named = process.env['RELAY_WEBHOOKS_FILE'];
   const file = named || './webhooks.json';
   const others = existsSync(file) ? entriesIn(() => fileText(readFileSync(file)), `${file}: `, EXIT.failed) : [];
-  if (others.some((one) => one.stream === stream && one.name === name))
-    throw new Problem(`the webhook ${name} of ${stream} exists, and was not changed: edit ${file}`);
+  const existing = others.find((one) => one.stream === stream && one.name === name);
+  if (existing !== undefined) {
+    const order = existing.ordered === false ? UNORDERED : ORDERED;
+    throw new Problem([`the webhook ${name} of ${stream} exists, and was not changed: edit ${file}`, order]);
+  }
   const secret = `webhook-secrets/${name}@${encodeURIComponent(stream)}`;
   const { as: format, 'api-version': apiVersion } = call.values;
-  const entry = entryText(call, { name, stream, url, secret_file: secret, as: format, api_version: apiVersion });
+  const isOrdered = format === undefined || call.flags.has('ordered');
+  const forwarding = { as: format, api_version: apiVersion, ...(!isOrdered && { ordered: false }) };
+  const entry = entryText(call, { name, stream, url, secret_file: secret, ...forwarding });
   const all = [...others.map((one) => JSON.stringify(one)), entry];
   const webhooks = entriesIn(() => `{"webhooks":[${all.join()}]}`, '', EXIT.usage);
   const notes = format === undefined ? [] : checkForwarding({ stream, format, apiVersion }, folderOfTables());
+  if (format !== undefined) notes.push(...(isOrdered ? [ORDERED] : [UNORDERED, ...UNORDERED_HINTS]));
   if (call.values.payload !== undefined)
     notes.push(...payloadNotes(stream, Object.keys(webhooks.at(-1)?.headers ?? {})));
   const secretFile = path.join(path.dirname(file), secret);

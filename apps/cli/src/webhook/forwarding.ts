@@ -32,8 +32,8 @@ const NO_API_VERSION = 'an event that was stored without its API version stops t
 
 const LIMITS: Readonly<Record<string, readonly string[]>> = {
   linear: [
-    "Linear's library refuses a body older than 60 seconds, so a late retry or a replay blocks this webhook",
-    '  let the handler check only the signature, or set "park_on": see docs/handlers.md#linear',
+    "Linear's library refuses a body older than 60 seconds, so it accepts neither a late retry nor a replay",
+    '  let the handler check only the signature: see docs/handlers.md#linear',
   ],
   slack: ['the "token" in each body is null: the handler must verify the signature instead'],
   paddle: ["Paddle's library refuses a signature after 5 seconds: keep the clocks of relay and handler in sync"],

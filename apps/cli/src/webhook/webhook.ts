@@ -18,6 +18,7 @@ export const webhook: Group = {
       args: 'STREAM NAME URL',
       options: {
         'as SENDER': "send each event with the vendor's body, headers and signature scheme",
+        ordered: 'with --as: a refused event blocks all later ones; by default it is parked and retried later',
         'api-version V': 'with --as shopify: for events that were stored without one, such as 2026-10',
         'payload FIELD': "send one event per request, with this field as the body; '' is the whole record",
         'headers JSON': 'with --payload or --as: fields to send as headers, such as {"X-GitHub-Event":"event"}',

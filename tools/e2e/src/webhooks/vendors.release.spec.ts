@@ -134,7 +134,17 @@ beforeAll(async () => {
       ...(vendor === 'paddle' ? ['--partitions', '2'] : []),
     );
     const version = vendor === 'shopify' ? ['--api-version', '2025-10'] : [];
-    await site.tidemark('webhook', 'add', `0.${vendor}`, 'app', `${handlers}/${vendor}`, '--as', vendor, ...version);
+    await site.tidemark(
+      'webhook',
+      'add',
+      `0.${vendor}`,
+      'app',
+      `${handlers}/${vendor}`,
+      '--as',
+      vendor,
+      ...version,
+      '--ordered',
+    );
   }
   await site.start(['relay', 'ingest']);
 });
