@@ -4,6 +4,7 @@ export { type Access, type Action, type Caller, mayDo, type Need, SOME_STREAM, S
 export {
   assertStillAllowed,
   callerOf,
+  callOf,
   guardOf,
   identityOf,
   onTable,
@@ -25,15 +26,7 @@ export { openApiController, ProbesModule } from './http/probes.ts';
 export { once, onlyParameters, queryParametersOf, waitMs, whenGone } from './http/requests.ts';
 export { type OpenService, runService, type ServiceDefinition, type ServiceContext } from './process/run-service.ts';
 export { scaleController, scaleOf, type ScaleSource } from './http/scale.ts';
-export {
-  address,
-  oneOf,
-  parseSettings,
-  type Settings,
-  SettingsProblem,
-  type SettingsRule,
-  integer,
-} from './settings/settings.ts';
+export { parseSettings, SettingsProblem } from './settings/settings.ts';
 export { sharedSettings } from './settings/shared-settings.ts';
 export { closeHttp } from './http/shutdown.ts';
 export { statsController, tableFilesController } from './http/stats.ts';

@@ -18,6 +18,5 @@ export {
   type SettingFacts,
   settingFacts,
   type Settings,
-  SettingsProblem,
 } from './settings/settings.ts';
 export { sharedSettings } from './settings/shared-settings.ts';

@@ -13,11 +13,14 @@ import {
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import openApi from '../../../docs/protocol/fold.openapi.json' with { type: 'json' };
-import { ChangesController, SUBSCRIPTIONS } from './changes.controller.ts';
-import { DocumentsController, READ_WAIT, TOTALS, VIEWS } from './documents.controller.ts';
-import { FEED, LeasesController, LOG, OPERATOR, OperatorController, ParkedController } from './operator.controller.ts';
+import { ChangesController } from './changes.controller.ts';
+import { DocumentsController } from './documents.controller.ts';
+import { OperatorController } from './operator.controller.ts';
+import { LeasesController } from './leases.controller.ts';
+import { ParkedController } from './parked.controller.ts';
 import type { ReadWait } from './query.ts';
-import { ADMISSION, QUERIES, TotalsController } from './totals.controller.ts';
+import { TotalsController } from './totals.controller.ts';
+import { ADMISSION, FEED, LOG, OPERATOR, QUERIES, READ_WAIT, SUBSCRIPTIONS, TOTALS, VIEWS } from './tokens.ts';
 
 export interface FoldServices {
   readonly views: Views;

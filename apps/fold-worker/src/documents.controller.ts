@@ -17,10 +17,7 @@ import { Fault, highest } from '@tidemark/kernel';
 import { type HttpResponse, faultResponse, json, once, send, serialize } from '@tidemark/service-kit';
 import { type Views, type Where, parseWhere } from '@tidemark/views';
 import { type ReadWait, limitOf } from './query.ts';
-
-export const VIEWS = Symbol('Views');
-export const READ_WAIT = Symbol('ReadWait');
-export const TOTALS = Symbol('TotalsNotices');
+import { READ_WAIT, TOTALS, VIEWS } from './tokens.ts';
 
 /** What readers of a stream get. Every route can wait until the stream is folded far enough. */
 @Controller('v1/streams/:stream')

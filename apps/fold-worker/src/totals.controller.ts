@@ -14,11 +14,9 @@ import {
 } from '@tidemark/service-kit';
 import { claimAt, QUERY_PARAMETERS, parseStreamName } from '@tidemark/wire';
 import type { Paged, StreamGaps } from '@tidemark/wire/responses';
-import { READ_WAIT, TOTALS, toHttpResponse } from './documents.controller.ts';
+import { toHttpResponse } from './documents.controller.ts';
 import { type ReadWait, limitOf } from './query.ts';
-
-export const QUERIES = Symbol('Queries');
-export const ADMISSION = Symbol('QueryAdmission');
+import { ADMISSION, QUERIES, READ_WAIT, TOTALS } from './tokens.ts';
 
 const WAITS = ['min_seq', 'min_op', 'wait'];
 

@@ -20,27 +20,35 @@ import {
 } from '@tidemark/service-kit';
 import openApi from '../../../docs/protocol/relay.openapi.json' with { type: 'json' };
 import { ConsumersController } from './consumers.controller.ts';
-import { LifetimeController, RETENTION } from './lifetime.controller.ts';
+import { LifetimeController } from './lifetime.controller.ts';
+import { StreamsController } from './streams.controller.ts';
+import { IntakeController } from './intake.controller.ts';
+import { DeadLettersController } from './dead-letters.controller.ts';
+import { ConditionalPushController, OpsController } from './ops.controller.ts';
+import { PushesController } from './pushes.controller.ts';
+import { type Queues, QueuesController } from './queues.controller.ts';
+import { PrefixController, PresenceController } from './replicas.controller.ts';
+import { TableIntakeController, type TableIntakeParts } from './table-intake.controller.ts';
+import { type RunningWebhooks, WebhooksController } from './webhooks/webhooks.controller.ts';
 import {
   ANNOUNCE_ERASURE,
   CONSUMERS,
   DEAD_LETTERS,
-  DeadLettersController,
   INTAKE,
-  IntakeController,
   LAYOUTS,
   LIFETIME,
   LOG,
   OP_STORE,
+  PRESENCE,
+  PULL,
+  PUSH,
+  QUEUES,
+  REGISTRY,
+  RETENTION,
   STOPPING,
-  StreamsController,
-} from './operator.controller.ts';
-import { ConditionalPushController, OpsController, PULL, PUSH } from './ops.controller.ts';
-import { PushesController } from './pushes.controller.ts';
-import { QUEUES, type Queues, QueuesController } from './queues.controller.ts';
-import { PRESENCE, PrefixController, PresenceController, REGISTRY } from './replicas.controller.ts';
-import { TABLE_INTAKE, TableIntakeController, type TableIntakeParts } from './table-intake.controller.ts';
-import { type RunningWebhooks, WEBHOOKS, WebhooksController } from './webhooks/webhooks.controller.ts';
+  TABLE_INTAKE,
+  WEBHOOKS,
+} from './tokens.ts';
 
 export interface RelayServices {
   readonly opStore: OpStore;

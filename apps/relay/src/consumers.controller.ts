@@ -3,7 +3,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { asFault, Fault } from '@tidemark/kernel';
 import { type Consumer, CONSUMER_PAGE_MAX, type ConsumerKey } from '@tidemark/op-store';
 import type { TableConsumers } from '@tidemark/relay';
-import { bodyOf, callerOf, type Logger, once } from '@tidemark/service-kit';
+import { callOf, bodyOf, callerOf, type Logger, once } from '@tidemark/service-kit';
 import {
   decodeClaim,
   decodeCommit,
@@ -14,8 +14,8 @@ import {
   parseParkedSeq,
 } from '@tidemark/wire';
 import type { Claimed, Committed, ConsumerStatus, Paged } from '@tidemark/wire/responses';
-import { callOf, CONSUMERS, LOG } from './operator.controller.ts';
-import { type RunningWebhooks, WEBHOOKS } from './webhooks/webhooks.controller.ts';
+import type { RunningWebhooks } from './webhooks/webhooks.controller.ts';
+import { CONSUMERS, LOG, WEBHOOKS } from './tokens.ts';
 
 type Request = FastifyRequest<{ Params: { stream: string; name: string; seq: string } }>;
 

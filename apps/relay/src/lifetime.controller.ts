@@ -15,12 +15,11 @@ import {
 } from '@tidemark/lifetime';
 import type { Layouts } from '@tidemark/op-store';
 import { refuseIfSplit } from '@tidemark/relay';
-import { type HttpResponse, bodyOf, once, serialize } from '@tidemark/service-kit';
+import { callOf, type HttpResponse, bodyOf, once, serialize } from '@tidemark/service-kit';
 import { decodeUtf8, I64_MAX, JsonNumber, JsonObject, parseInt64, parseListLimit, readJson } from '@tidemark/wire';
 import type { HeldStreams, LostFiles, LostOps, Reader, RecoveryStep, RetentionCheck } from '@tidemark/wire/responses';
-import { callOf, LAYOUTS, LIFETIME, orderOf } from './operator.controller.ts';
-
-export const RETENTION = Symbol('Retention');
+import { orderOf } from './streams.controller.ts';
+import { LAYOUTS, LIFETIME, RETENTION } from './tokens.ts';
 
 /**
  * The routes for readers that keep ops in the database, and for the steps after a restore. What an operator changes is

@@ -7,8 +7,7 @@ import type { PushService } from '@tidemark/relay';
 import { bodyOf, endPart, faultResponse, type Need, onTable, publicText, requireRight } from '@tidemark/service-kit';
 import { splitPushes, streamOfPush } from '@tidemark/wire';
 import { needOfStream } from './access.ts';
-import { LAYOUTS } from './operator.controller.ts';
-import { PUSH } from './ops.controller.ts';
+import { LAYOUTS, PUSH } from './tokens.ts';
 
 export const NDJSON = 'application/x-ndjson';
 /** Alerts and dashboards see a joined push like a single one, since the status of its request says nothing about it. */

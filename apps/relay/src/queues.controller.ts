@@ -5,8 +5,7 @@ import { queueLease } from '@tidemark/relay';
 import { once } from '@tidemark/service-kit';
 import { parseListLimit, tenantOfQueue } from '@tidemark/wire';
 import type { Paged, Queue } from '@tidemark/wire/responses';
-
-export const QUEUES = Symbol('Queues');
+import { QUEUES } from './tokens.ts';
 
 /** The part of a broker that opens no consumer and takes nothing from a queue. */
 export type Queues = Pick<Broker, 'queues' | 'statsOf' | 'leaseTerms'>;

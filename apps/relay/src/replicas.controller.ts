@@ -5,9 +5,7 @@ import type { PresenceService } from '@tidemark/relay';
 import { bodyOf } from '@tidemark/service-kit';
 import { decodeRegister } from '@tidemark/wire';
 import type { Machines, Registered } from '@tidemark/wire/responses';
-
-export const REGISTRY = Symbol('PrefixRegistry');
-export const PRESENCE = Symbol('PresenceService');
+import { PRESENCE, REGISTRY } from './tokens.ts';
 
 @Controller('streams/:stream/register')
 export class PrefixController {

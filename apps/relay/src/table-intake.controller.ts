@@ -4,8 +4,7 @@ import type { OpStore } from '@tidemark/op-store';
 import { rejectsTable } from '@tidemark/tables';
 import { streamName } from '@tidemark/wire';
 import type { TableIntake } from '@tidemark/wire/responses';
-
-export const TABLE_INTAKE = Symbol('TableIntakeParts');
+import { TABLE_INTAKE } from './tokens.ts';
 
 export interface TableIntakeParts {
   /** Its floor is the end of the last erasure, whatever retention has removed. */

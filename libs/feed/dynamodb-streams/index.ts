@@ -15,7 +15,7 @@ import { probe } from './tables.ts';
 
 export * from './report.ts';
 export type { StreamsClient } from './shard.ts';
-export { createLeasesTable, enableStream, LEASES_KEY } from './tables.ts';
+export { createLeasesTable, enableStream } from './tables.ts';
 
 /** The endpoint is one for tables and streams. */
 export interface DynamodbStreamsOptions extends DynamodbConfig, Omit<DynamodbStreamsFeedOptions, 'client' | 'streams'> {

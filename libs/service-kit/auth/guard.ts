@@ -116,6 +116,11 @@ export function callerOf({ judged }: FastifyRequest): string | null {
   return judged?.caller.name ?? null;
 }
 
+/** Returns the log fields that identify a request and its caller. */
+export function callOf(request: FastifyRequest): { request_id: string; caller: string | null } {
+  return { request_id: request.id, caller: callerOf(request) };
+}
+
 /**
  * Returns whether the request would still be allowed now, or was within the last second. It is meant for responses that
  * continue long after their request was checked. Without authentication it returns true. Throws a Fault `unavailable`

@@ -3,9 +3,8 @@ import type { FastifyRequest } from 'fastify';
 import { type LifetimeParts, resumeWebhooks } from '@tidemark/lifetime';
 import type { Webhooks } from '@tidemark/relay';
 import type { Resumed } from '@tidemark/wire/responses';
-import { callOf, LIFETIME } from '../operator.controller.ts';
-
-export const WEBHOOKS = Symbol('Webhooks');
+import { callOf } from '@tidemark/service-kit';
+import { LIFETIME, WEBHOOKS } from '../tokens.ts';
 
 /** Null if this relay has no webhooks file. */
 export type RunningWebhooks = Pick<Webhooks, 'sweepSoon'> | null;
