@@ -2,7 +2,7 @@ import { asFault, compareUtf8, Fault, highest, type Logger } from '@tidemark/ker
 import { type Gap, headsOf } from '@tidemark/op-store';
 import type { FoldTables } from '@tidemark/tables';
 import type { ParkedOp, Revisions, ViewState, StoredMark, StreamMark } from '@tidemark/views';
-import { layoutName } from '@tidemark/wire';
+import { isEventOf, layoutName } from '@tidemark/wire';
 import type { FoldSummary, FoldedStream, Paged, ParkedCount, StreamHoles } from '@tidemark/wire/responses';
 import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
@@ -16,7 +16,6 @@ import { jumpedAbove } from '../epochs/restores.ts';
 import { countOf } from '../project/seq-ranges.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
-import { isEventOf } from '../totals/voids.ts';
 import { TotalsProjector } from '../totals/totals-projector.ts';
 import { buildProgressOf, holesOf, progressOf } from '../read/documents.ts';
 import { TableMarks } from '../read/table-marks.ts';

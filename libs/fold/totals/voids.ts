@@ -1,6 +1,6 @@
 import type { VoidRule } from '@tidemark/tables';
 import { type Where, parseWhere, recordMeets } from '@tidemark/views';
-import { type JsonValue, type Op, readJson, readJsonMembers, readTime } from '@tidemark/wire';
+import { type EventFields, type JsonValue, readJson, readJsonMembers, readTime } from '@tidemark/wire';
 
 /** Decides which events a table's `void` list takes out of its totals (TOT-5). The command's preview uses it too. */
 export class Voids {
@@ -15,13 +15,13 @@ export class Voids {
   }
 
   /** The filters of the entries in whose range the event arrived. */
-  filtersFor(event: Op): Where[] {
+  filtersFor(event: EventFields): Where[] {
     const ms = readArrivalMs(event);
     return this.#entries.filter(({ fromMs, toMs }) => ms >= fromMs && ms < toMs).map(({ where }) => where);
   }
 
   /** Parses the record only if it arrived in a range, so that new events stay cheap. */
-  includes(event: Op): boolean {
+  includes(event: EventFields): boolean {
     const filters = this.filtersFor(event);
     if (filters.length === 0) return false;
     const record = parseRecord(event.value);
@@ -29,12 +29,8 @@ export class Voids {
   }
 }
 
-export function isEventOf(table: string, op: Op): boolean {
-  return op.domain === 'event' && op.targetKind === table && op.field === 'body' && op.opType === 'set';
-}
-
 /** A pushed op may have no readable time. The result is then NaN, which is in no range. */
-export function readArrivalMs({ wallClock }: Op): number {
+export function readArrivalMs({ wallClock }: EventFields): number {
   const time = readTime(wallClock);
   return time === null ? Number.NaN : time.wallMs - (time.offsetMs ?? 0);
 }

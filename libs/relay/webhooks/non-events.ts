@@ -1,7 +1,7 @@
 /** Decides which ops a webhook of single events passes without a request, because they are not events (CON-3). */
 import { asFault } from '@tidemark/kernel';
 import type { SequencedOp } from '@tidemark/op-store';
-import { type Op, parseStreamName, withoutPartition } from '@tidemark/wire';
+import { type Op, isEventOf, parseStreamName, withoutPartition } from '@tidemark/wire';
 import { BATCH_OPS_MAX, type BatchLog, type Range, readRange } from './batch.ts';
 import { type Payload, payloadOf } from './payload.ts';
 
@@ -9,8 +9,8 @@ const tableOf = (stream: string): string | undefined => parseStreamName(withoutP
 
 const isOnRecord = (op: Op, stream: string): boolean => op.domain === 'event' && op.targetKind === tableOf(stream);
 
-const isEvent = (op: Op, stream: string): boolean =>
-  op.field === 'body' && op.opType === 'set' && op.value !== null && isOnRecord(op, stream);
+/** An event without a value has no body to send. */
+const isEvent = (op: Op, stream: string): boolean => isEventOf(tableOf(stream), op) && op.value !== null;
 
 /**
  * True if the op alone shows that it needs no request. A vendor sends nothing but events. Any other webhook also sends

@@ -10,7 +10,7 @@ export type StreamEnds = StreamHead & Split & { floor: bigint; erased_through?: 
 export type ErasedStream = StreamHead & Split & { erased: bigint; not_overwritten?: string };
 
 /** Ops have their own encoder. These are the fields that the command and the console read. */
-export type PulledOp = Record<OpText, string> & { value?: string | null };
+export type PulledOp = Record<OpText, string> & { domain?: string; value?: string | null };
 type OpText = 'op_id' | 'op_type' | 'target_kind' | 'target_id' | 'field' | 'author' | 'wall_clock';
 export type PulledOps = { ops: readonly PulledOp[]; next: bigint };
 

@@ -1,10 +1,9 @@
 import { highest } from '@tidemark/kernel';
 import { readTime } from '@tidemark/wire';
-import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
-import { type Api, segment, streamRoute } from '../kit/api.ts';
+import type { StreamEnds } from '@tidemark/wire/responses';
+import { type Api, streamRoute } from '../kit/api.ts';
 import { Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
-
-const PAGE_OPS = 10_000;
+import { readToHead } from '../reading/to-head.ts';
 
 /** Parses the time of a move. It needs a zone, because a wrong guess would skip hours of events. */
 export function timeIn(text: string): number {
@@ -64,28 +63,26 @@ async function scan(api: Api, stream: string, timeMs: number, since: bigint, rep
   const ends = await api.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const startAt = (floor: bigint) => ({ floor, cursor: highest(floor, since), earlier: 0, untimed: 0, isFound: false });
   let state = startAt(BigInt(ends.floor));
-  for (let limit = PAGE_OPS; state.cursor < BigInt(ends.head);) {
-    const answer = await api.send('GET', `/streams/${segment(stream)}/ops?since=${state.cursor}&limit=${limit}`);
-    const floor = BigInt(answer.headers.get('tidemark-floor') ?? 0);
-    if (answer.status === 410 && floor > state.cursor) {
-      state = startAt(floor);
-      continue;
+  const head = BigInt(ends.head);
+  const onDeleted = (floor: bigint): void => {
+    state = startAt(floor);
+  };
+  async function search(limit?: number): Promise<typeof state> {
+    for await (const { ops, next } of readToHead(api, stream, { since: state.cursor, head, limit, onDeleted })) {
+      const times = ops.map((op) => instantOf(op.wall_clock));
+      const first = times.findIndex((ms) => ms !== null && ms >= timeMs);
+      if (first === 0) return { ...state, isFound: true };
+      // Seqs have gaps and a page names only its last one, so the ops before a match are read again without it.
+      if (first > 0) return search(first);
+      // A cursor before ops that cannot be read yet skips none of them.
+      if (next === state.cursor) break;
+      for (const ms of times) state[ms === null ? 'untimed' : 'earlier']++;
+      state.cursor = next;
+      report(`searching for the time: seq ${next} of ${head}`);
     }
-    if (answer.headers.has('tidemark-partitions')) break;
-    if (answer.status !== 200) throw api.refusal(answer);
-    const { ops, next } = api.jsonOf<PulledOps>(answer);
-    const times = ops.map((op) => instantOf(op.wall_clock));
-    const first = times.findIndex((ms) => ms !== null && ms >= timeMs);
-    if (first === 0) return { ...state, isFound: true };
-    if (BigInt(next) === state.cursor) break;
-    // Seqs have gaps and a page names only its last one, so the ops before a match are read again without it.
-    limit = first > 0 ? first : PAGE_OPS;
-    if (first > 0) continue;
-    for (const ms of times) state[ms === null ? 'untimed' : 'earlier']++;
-    state.cursor = BigInt(next);
-    report(`searching for the time: seq ${next} of ${ends.head}`);
+    return state;
   }
-  return state;
+  return search();
 }
 
 function instantOf(text: string): number | null {

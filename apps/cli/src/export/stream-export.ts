@@ -2,7 +2,7 @@ import { hash } from 'node:crypto';
 import type { Archive } from '@tidemark/archive';
 import { NO_RETENTION, type Sleeper } from '@tidemark/kernel';
 import { connectRelay, type Page, ServiceError } from '@tidemark/libs-client';
-import { type Op, parseStreamName } from '@tidemark/wire';
+import { isEventOf, parseStreamName } from '@tidemark/wire';
 import type { StreamEnds } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute } from '../kit/api.ts';
 import { complain, EXIT, Problem, type Progress } from '../kit/terminal.ts';
@@ -100,7 +100,7 @@ export class StreamExport {
   /** The records of the next events to export. */
   async sample(): Promise<(string | null)[]> {
     const page = (await this.#pull(this.through, SAMPLE_OPS)) ?? (await this.#pull(this.#log.floor, SAMPLE_OPS));
-    return (page?.ops ?? []).filter((op) => this.#isEvent(op)).map(({ value }) => value);
+    return (page?.ops ?? []).filter((op) => isEventOf(this.#kind, op)).map(({ value }) => value);
   }
 
   /** Writes files up to the head that `sync` found. `columns` apply unless the stream has a file. */
@@ -239,7 +239,7 @@ export class StreamExport {
       const room = Math.min(PAGE_OPS, rowsMax - file.rows - seqs.length);
       if (room > 0 && page.next < head) ahead = this.#pull(page.next, room).catch(() => null);
       await this.#job.sleeper.sleep(2);
-      await file.add(page.ops.map((op, at) => ({ seq: seqs[at]!, op })).filter(({ op }) => this.#isEvent(op)));
+      await file.add(page.ops.map((op, at) => ({ seq: seqs[at]!, op })).filter(({ op }) => isEventOf(this.#kind, op)));
       const { opId, wallClock } = page.ops.at(-1)!;
       [cursor, last] = [page.next, { seq: String(page.next), opId, wallClock }];
     }
@@ -253,10 +253,6 @@ export class StreamExport {
       gaps,
     };
     return { bytes: await file.finish({ ...source, ...counts, columns, last }), rows: file.rows };
-  }
-
-  #isEvent(op: Op): boolean {
-    return op.domain === 'event' && op.targetKind === this.#kind && op.field === 'body' && op.opType === 'set';
   }
 
   /** A page whose `next` is the seq of its last op, and which is empty only at the end. Null at deleted ops. */

@@ -4,12 +4,12 @@ import { highest } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
 import { rejectsTable } from '@tidemark/tables';
 import { type QueryWarning, decodeEvent, streamName } from '@tidemark/wire';
-import type { DeadLetter, PulledOps, StreamEnds, TableIntake } from '@tidemark/wire/responses';
+import type { DeadLetter, StreamEnds, TableIntake } from '@tidemark/wire/responses';
 import { errorOfReject } from '../health/rejects.ts';
 import { type Api, type Read, segment, streamRoute } from '../kit/api.ts';
-import { Stall } from '../kit/queue.ts';
 import { EXIT, Problem, type Progress, shortened } from '../kit/terminal.ts';
 import { someOf } from './notes.ts';
+import { readToHead } from './to-head.ts';
 
 export interface Search {
   readonly relay: Api;
@@ -38,7 +38,6 @@ export const NONE_UNSTORED: Unstored = { warnings: [], rejectsThrough: 0n, isRel
 
 /** Ingest stamps an event before it queues it, and its clock may be behind. */
 export const ARRIVAL_LAG_MS = 60_000;
-const PAGE_OPS = 10_000;
 
 /**
  * Finds acknowledged events that concern a read, but are not in the table's log (QRY-8). Call it when the queue has
@@ -159,15 +158,8 @@ async function scanRejects(
   let all = 0n;
   let lastError = '';
   let firstMs: number | undefined;
-  const stall = new Stall(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
-  // On DynamoDB a pull can end below the head for a moment.
-  for (let cursor = BigInt(floor); cursor < BigInt(head);) {
-    report(`checking the rejects: seq ${cursor} of ${head}`);
-    const route = `/streams/${segment(stream)}/ops?since=${cursor}&limit=${PAGE_OPS}&wait=5`;
-    const { ops, next } = await relay.request<PulledOps>('GET', route);
-    if (BigInt(next) === cursor) stall.check();
-    else stall.moved();
-    cursor = BigInt(next);
+  for await (const { ops, next } of readToHead(relay, stream, { since: BigInt(floor), head: BigInt(head) })) {
+    report(`checking the rejects: seq ${next} of ${head}`);
     for (const { value, wall_clock } of ops) {
       const arrivedMs = Date.parse(wall_clock);
       firstMs ??= arrivedMs;

@@ -1,4 +1,4 @@
-import { Voids, isEventOf, parseRecord, readArrivalMs } from '@tidemark/fold/voids';
+import { Voids, parseRecord, readArrivalMs } from '@tidemark/fold/voids';
 import type { VoidRule } from '@tidemark/tables';
 import {
   mistypedInRecord,
@@ -9,7 +9,7 @@ import {
   type Where,
   valuesInRecord,
 } from '@tidemark/views';
-import { type Op, streamName } from '@tidemark/wire';
+import { type EventFields, isEventOf, streamName } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { type Progress, shortened } from '../kit/terminal.ts';
 import { readTableLog } from '../reading/table-log.ts';
@@ -75,7 +75,7 @@ export class Matches {
     return lines;
   }
 
-  #add(event: Op): void {
+  #add(event: EventFields): void {
     const [where] = this.#entry.filtersFor(event);
     if (where === undefined) return this.#addOutside(event);
     this.#inRange++;
@@ -91,12 +91,12 @@ export class Matches {
   }
 
   /** Later matches reveal a sender that is still wrong, or an ingest whose clock is ahead. */
-  #addOutside(event: Op): void {
+  #addOutside(event: EventFields): void {
     const isLater = readArrivalMs(event) >= Date.parse(this.#rule.arrivedTo);
     if (isLater && recordMeets(parseRecord(event.value), this.#where) && !this.#earlier.includes(event)) this.#later++;
   }
 
-  #addMatch(event: Op): void {
+  #addMatch(event: EventFields): void {
     const ms = readArrivalMs(event);
     this.count++;
     this.#firstMs = Math.min(this.#firstMs, ms);

@@ -1,0 +1,48 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { PulledOps } from '@tidemark/wire/responses';
+import { type Api, type Read, segment } from '../kit/api.ts';
+import { Stall } from '../kit/queue.ts';
+
+export interface ReadOptions {
+  readonly since: bigint;
+  readonly head: bigint;
+  /** The most ops in a page. */
+  readonly limit?: number | undefined;
+  /** Gets the new floor if unread ops were deleted, and the read continues there. Without it, the read fails. */
+  readonly onDeleted?: (floor: bigint) => void;
+}
+
+const PAGE_OPS = 10_000;
+const POLL_MS = 200;
+
+/**
+ * Yields the pages of a stream until one reaches `head`, or a split table's old stream ends. On DynamoDB a pull can end
+ * below the head for a moment, so an empty page is yielded too, and then requested again for up to a minute.
+ */
+export async function* readToHead(
+  relay: Api,
+  stream: string,
+  { since, head, limit = PAGE_OPS, onDeleted }: ReadOptions,
+): AsyncGenerator<{ readonly ops: Read<PulledOps>['ops']; readonly next: bigint }> {
+  const stall = new Stall(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
+  let cursor = since;
+  while (cursor < head) {
+    const response = await relay.send('GET', `/streams/${segment(stream)}/ops?since=${cursor}&limit=${limit}`);
+    const floor = BigInt(response.headers.get('tidemark-floor') ?? 0);
+    if (onDeleted && response.status === 410 && floor > cursor) {
+      onDeleted(floor);
+      cursor = floor;
+      continue;
+    }
+    if (response.status === 409 && response.headers.has('tidemark-partitions')) return;
+    if (response.status !== 200) throw relay.refusal(response);
+    const page = relay.jsonOf<PulledOps>(response);
+    const next = BigInt(page.next);
+    yield { ops: page.ops, next };
+    if (next === cursor) {
+      stall.check();
+      await sleep(POLL_MS);
+    } else stall.moved();
+    cursor = next;
+  }
+}
