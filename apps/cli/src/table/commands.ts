@@ -22,6 +22,7 @@ import {
   type TablePlace,
   writeTable,
 } from './files.ts';
+import { checkNextRevision } from './in-effect.ts';
 import { planRemoval, revisionOf, wasTotal } from './removal.ts';
 import { requireField } from './risks.ts';
 import { ensureSecret, type NewSender, newSender, nextSteps, refuseNameOfRejects, senderMembers } from './sender.ts';
@@ -111,7 +112,8 @@ export async function total(call: Call): Promise<void> {
   const table = parseTable(place, changed);
   const defined = table.fold.totals.find((one) => one.name === name);
   if (defined === undefined) throw usage(`a total cannot be named ${name}; nothing was written`);
-  const file = isSame ? fileOf(place) : writeTable(place, changed);
+  if (!isSame) await checkNextRevision(call, place, { before: members, after: changed, recounts: true });
+  const file = isSame ? fileOf(place) : replaceTable(place, members, changed);
   const stream = streamName(place.tenant, tableName);
   if (members.partitions) warnOfLatest(name, rule);
   warnIfGroupedById(table, defined);
@@ -137,9 +139,11 @@ async function removeTotal(call: Call, place: TablePlace, name: string): Promise
     throw new Problem(`${fileOf(place)} has no total ${name}; it has: ${others}`, EXIT.notFound);
   }
   const revision = revisionOf(members) + (isKnown ? 1 : 0);
-  const { discard, outcome } = await planRemoval(call, place, members, { kind: name, revision });
   const totals = { ...before, [name]: undefined };
-  const file = replaceTable(place, members, { ...members, revision, discard, totals });
+  const after = { ...members, revision, totals, discard: undefined };
+  if (isKnown) await checkNextRevision(call, place, { before: members, after, recounts: false });
+  const { discard, outcome } = await planRemoval(call, place, members, { kind: name, revision });
+  const file = replaceTable(place, members, { ...after, discard });
   if (call.json)
     return sayJson({ stream: streamName(place.tenant, place.table), total: name, revision, written: [file] });
   const what = isKnown ? 'removed' : 'confirmed the removal of';
@@ -268,6 +272,7 @@ export async function documents(call: Call): Promise<void> {
   const isWritten = !isSame || (!isOn && call.flags.has('yes'));
   const changed = { ...members, revision, documents: isOn ? undefined : false };
   if (isWritten) refuseInvalid(place, changed);
+  if (!isSame) await checkNextRevision(call, place, { before: members, after: changed, recounts: isOn });
   const removal = isWritten && !isOn ? await planRemoval(call, place, members, { kind: table, revision }) : null;
   const written = isWritten ? [replaceTable(place, members, { ...changed, discard: removal?.discard })] : [];
   if (call.json) return sayJson({ stream: streamName(place.tenant, table), documents: isOn, revision, written });

@@ -2,7 +2,7 @@ import { TOTAL_REMOVED } from '@tidemark/kernel';
 import { partitionNames, streamName } from '@tidemark/wire';
 import type { Kinds, StreamEnds } from '@tidemark/wire/responses';
 import { targetOf } from '../context/contexts.ts';
-import { type Api, streamRoute } from '../kit/api.ts';
+import { type Api, type Request, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { complain, confirmByTyping, Problem } from '../kit/terminal.ts';
 import type { Members, TablePlace } from './files.ts';
@@ -72,8 +72,8 @@ function confirmedIn(members: Members): string[] {
   return revisionOf(discard) === revisionOf(members) && Array.isArray(discard.kinds) ? discard.kinds : [];
 }
 
-export async function hasDeletedOps(relay: Api, table: string): Promise<boolean> {
-  const fetchEnds = (stream: string) => relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+export async function hasDeletedOps(relay: Api, table: string, request?: Request): Promise<boolean> {
+  const fetchEnds = (stream: string) => relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`, request);
   const first = await fetchEnds(table);
   const others = await Promise.all(partitionNames(table, first.partitions ?? 0).map(fetchEnds));
   return [first, ...others].some(({ floor, erased_through = 0 }) => BigInt(floor) > BigInt(erased_through));

@@ -57,7 +57,7 @@ export const table: Group = {
         'latest LIST': 'fields whose newest value is kept',
         'own FIELD=CLAIM': 'let a token with the permission query see the groups whose field equals its claim',
         'where JSON': 'count only matching records; syntax as in tidemark documents',
-        force: 'accept fields outside the schema',
+        force: 'accept fields outside the schema, an outdated file, or a change that cannot apply',
         remove: 'remove it instead',
         yes: 'with --remove: delete it even if ops were deleted, so that it can never be computed again',
         ...targetOptions('relay', 'fold'),
@@ -79,7 +79,11 @@ export const table: Group = {
     documents: {
       summary: 'off keeps only the log and totals, which is faster and smaller; on rebuilds',
       args: 'TABLE on|off',
-      options: { yes: 'with off: delete them even if they are the last copy of the events', ...targetOptions('relay') },
+      options: {
+        yes: 'with off: delete them even if they are the last copy of the events',
+        force: 'accept an outdated file, or a change that cannot apply',
+        ...targetOptions('relay', 'fold'),
+      },
       run: async (call) => (await work()).documents(call),
     },
     void: {

@@ -206,3 +206,53 @@ test.each([
 ])('a file whose entry has %o is invalid', (change, why) => {
   expect(() => withList({ ...ENTRY, ...change })).toThrow(why);
 });
+
+describe('the other commands that raise the revision', () => {
+  const edit = (command: string, routes: Routes) => runTable(`${command} --fold URL`, routes);
+  const NEWER = { watermark: () => ({ revisions: { '(totals)': 2 }, void: [SHOWN] }) };
+  const CHANGE = 'total calls usage --sum n';
+
+  test.each([CHANGE, 'total calls usage --remove', 'documents calls off'])(
+    '%s names a void that it would undo',
+    async (line) => {
+      const text = fileText();
+      const stderr = like(/lacks an entry .*{"n":7} until 2020-03-05/);
+      for (const routes of [NEWER, IN_EFFECT]) expect(await edit(line, routes)).toMatchObject({ code: 1, stderr });
+      expect(fileText()).toBe(text);
+      expect(await edit(`${line} --force`, NEWER)).toMatchObject({ code: 0, stderr });
+      writeTable(place, { ...TABLE, revision: 3 });
+      expect(await edit(line, NEWER)).toMatchObject({ code: 0, stderr });
+    },
+  );
+
+  test('an entry with sorted keys is the same entry', async () => {
+    withList({ ...ENTRY, where: { n: 7, a: 1 } });
+    const routes = {
+      watermark: () => ({ revisions: { '(totals)': 1 }, void: [{ ...SHOWN, where: '{"a":1,"n":7}' }] }),
+    };
+    expect(await run('--undo 1 --yes', { ...routes, ...DELETED })).toMatchObject({ code: 1, stderr: like(/is final/) });
+    expect(await edit(CHANGE, routes)).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  test('after a deletion they refuse a recount, but neither its undo nor a change of own', async () => {
+    expect(await edit(CHANGE, DELETED)).toMatchObject({ code: 1, stderr: like(/would never apply/) });
+    await edit(`${CHANGE} --force`, DELETED);
+    expect(await edit('total calls usage', DELETED)).toMatchObject({ code: 0, stderr: like(/unless this restores/) });
+    writeTable(place, { revision: 1, totals: { usage: { by: ['n'] } } });
+    expect(await edit('total calls usage --by n --own n=org', DELETED)).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  test('they work without a permission or a token', async () => {
+    const unchecked = { code: 0, stderr: like(/was not compared/) };
+    expect(await edit(CHANGE, { watermark: () => null, head: () => null })).toMatchObject(unchecked);
+    expect(await edit(`total calls other --token-file ${place.folder}/none`, NEWER)).toMatchObject(unchecked);
+    expect(readTable(place).totals).toMatchObject({ usage: { sum: ['n'] }, other: {} });
+  });
+});
+
+test('does not advise to resend events into a final entry that ends in the future', async () => {
+  const arrived_to = '2999-01-01T00:00:00.000Z';
+  withList({ ...ENTRY, arrived_to });
+  const watermark = () => ({ revisions: { '(totals)': 1 }, void: [{ ...SHOWN, arrived_to }] });
+  expect((await run('--undo 1 --yes', { watermark, ...DELETED })).stderr).toMatch(/also voids new events.*new table/);
+});

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { isSameVoid } from '@tidemark/fold/comparison';
 import { counted } from '@tidemark/kernel/counted';
 import type { TotalRule, VoidRule } from '@tidemark/tables';
 import { parseArrival } from '@tidemark/tables/files';
@@ -23,7 +24,6 @@ import { type WaitApis, fetchRelayTime, waitApisOf, waitForArrivals } from '../r
 import { conditionsOf, folderOfTables, tenantOf } from './commands.ts';
 import { waitForDeployment } from './deployed.ts';
 import {
-  fileOf,
   type Members,
   parseRules,
   readTable,
@@ -32,6 +32,7 @@ import {
   type TablePlace,
   UNWRITTEN,
 } from './files.ts';
+import { findOutdated, listInEffect, shownRevisionOf } from './in-effect.ts';
 import { hasDeletedOps, revisionOf } from './removal.ts';
 import { Matches } from './void-matches.ts';
 
@@ -62,7 +63,7 @@ interface Change {
 const ENTRY_OPTIONS = ['where', 'reason', 'arrived-from', 'arrived-to'];
 /** The relay's clock is known from a cached header with whole seconds. */
 const CLOCK_SLACK_MS = 2000;
-const RECOUNT = 'All totals are recounted from the whole log, which also changes invoices that you have closed.';
+const RECOUNT = 'All totals are recounted from the whole log, which also changes periods that you have billed.';
 
 export async function voidEvents(call: Call): Promise<void> {
   const [table] = call.args;
@@ -181,26 +182,14 @@ async function assertRecountable(job: Job): Promise<void> {
 /** Throws if the file is older than the totals, because the workers would ignore its next revision. */
 async function fetchShown({ fold, stream, place, before }: Job): Promise<Read<Watermark>> {
   const mark = await fold.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
-  const shown = mark.revisions['(totals)'] ?? 0;
-  if (shown <= revisionOf(before)) return mark;
-  const what = `${fileOf(place)} has revision ${revisionOf(before)}, but the totals have revision ${shown}`;
-  throw new Problem(`${what}: get the current file first`);
+  if (shownRevisionOf(mark) <= revisionOf(before)) return mark;
+  throw new Problem(findOutdated(place, parseRules(place, before), mark));
 }
 
-const listInEffect = ({ void: shown = [] }: Read<Watermark>): VoidRule[] =>
-  shown.map((one) => ({ where: one.where, arrivedFrom: one.arrived_from, arrivedTo: one.arrived_to }));
-
-/** Another copy of the file may have added an entry. If this copy is newer, its undo may just not be counted yet. */
+/** Another copy of the file may have added an entry. */
 async function checkEntriesInEffect(job: Job): Promise<void> {
-  const mark = await fetchShown(job);
-  const { revision, void: inFile = [] } = parseRules(job.place, job.before);
-  for (const rule of listInEffect(mark)) {
-    if (inFile.some((one) => isDeepStrictEqual(one, rule))) continue;
-    const what = `${fileOf(job.place)} lacks an entry that is in effect, ${rule.where} until ${rule.arrivedTo}`;
-    if (revision === mark.revisions['(totals)'])
-      throw new Problem(`${what}: get the current file first, or raise its "revision" to undo that entry`);
-    complain(`warning: ${what}, so those events will count again: unless you undid it, get the current file`);
-  }
+  const problems = findOutdated(job.place, parseRules(job.place, job.before), await fetchShown(job));
+  if (problems.length > 0) throw new Problem(problems);
 }
 
 async function planUndo(job: Job, number: number): Promise<Change> {
@@ -230,8 +219,13 @@ async function assertUndoable(job: Job, rule: VoidRule): Promise<void> {
   const mark = await fetchShown(job);
   if (!isDeleted) return;
   const what = `ops of ${job.stream} were deleted`;
-  if (listInEffect(mark).some((one) => isDeepStrictEqual(one, rule)))
-    throw new Problem(`${what}, so this entry is final: send its events again with new ids`);
+  if (listInEffect(mark).some((entry) => isSameVoid(entry, rule))) {
+    const fix =
+      Date.parse(rule.arrivedTo) > Date.now()
+        ? `it also voids new events until ${rule.arrivedTo}, so send such events to a new table`
+        : 'send its events again with new ids';
+    throw new Problem(`${what}, so this entry is final: ${fix}`);
+  }
   if (mark.build && !mark.build.lacking_ops)
     throw new Problem(`${what}, and a running recount may still make this entry final: retry when it has ended`);
 }

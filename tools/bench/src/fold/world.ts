@@ -1,7 +1,9 @@
+import { randomBytes } from 'node:crypto';
 import { setImmediate as breath, setTimeout as wait } from 'node:timers/promises';
-import type { Clock, Sleeper } from '@tidemark/kernel';
+import type { Clock, Random, Sleeper } from '@tidemark/kernel';
 
 export const clock: Clock = { now: () => Date.now(), monotonic: () => performance.now() };
+export const random: Random = { bytes: (count) => randomBytes(count), fraction: () => Math.random() };
 
 export const sleeper: Sleeper = {
   sleep: async (ms, signal) => {

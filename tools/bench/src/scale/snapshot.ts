@@ -1,7 +1,7 @@
 import { strict as assert } from 'node:assert';
 import { connectPostgres } from '@tidemark/op-store/postgres';
 import { anOp } from '@tidemark/op-store/testing';
-import { clock, sleeper } from '../fold/world.ts';
+import { clock, random, sleeper } from '../fold/world.ts';
 import { figure, printMarkdown } from '../measure/report.ts';
 import { connect, Database } from './database.ts';
 import type { Run } from './figures.ts';
@@ -11,7 +11,7 @@ const COUNTED_APPENDS = 50;
 /** The pages that an append reads, early and late in a snapshot such as that of pg_dump. */
 export async function snapshot({ postgres, figures, isQuick }: Run): Promise<void> {
   const database = await Database.make(postgres, 'snapshot');
-  const { opStore } = await connectPostgres({ url: database.url, clock, sleeper, warn: console.error });
+  const { opStore } = await connectPostgres({ url: database.url, clock, random, sleeper, warn: console.error });
   let appends = 0;
   const appendUpTo = async (last: number): Promise<void> => {
     while (appends < last) await opStore.append('s', [anOp({ opId: `op-${++appends}` })]);

@@ -1,0 +1,60 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync, symlinkSync } from 'node:fs';
+import path from 'node:path';
+import { until } from '@tidemark/kernel/testing';
+import { programTests } from '@tidemark/tools-services/testing';
+import yaml from 'yaml';
+import { Deployment } from '../testing/deployment.ts';
+import { root } from '../testing/root.ts';
+import { buildServices } from '../testing/service-process.ts';
+
+const helmTest = programTests('helm');
+const FILE = 'tables/0/tables/calls.json';
+const GUIDE = readFileSync(path.join(root, 'docs/operating/tables.md'), 'utf8');
+
+helmTest(
+  'a table with a filter and a void keeps its totals through Helm, and an old copy of its file is refused',
+  async (helm) => {
+    await buildServices();
+    await using site = new Deployment(null, root);
+    site.set({ TIDEMARK_DATA: site.path('data'), TIDEMARK_TABLES_DIR: site.path('tables') });
+    const usage = { where: { type: 'call', billable: true }, by: [], sum: ['price'] };
+    site.saveTable('calls', { revision: 1, totals: { usage } });
+    await site.start(['relay', 'ingest']);
+    const body = [40, 1000].map((price) => ({ ...usage.where, price, model: '<large>' }));
+    await site.post('ingest', '/v1/ingest?table=calls', { body });
+    const end = new Date(Date.now() + 1);
+    await until(() => new Date() > end);
+    const entry = { where: { price: { lt: 5000, gt: 100 }, model: '<large>' }, arrived_to: end, reason: 'a bug' };
+    const table = { revision: 2, totals: { usage }, void: [entry] };
+    site.saveTable('calls', table);
+
+    symlinkSync(path.join(root, 'docker'), site.path('docker'));
+    const render = (script: string, values: object): string => {
+      site.write('values.yaml', { preset: 'postgres', ...values });
+      const line = script.replace('helm upgrade --install', `"${helm.file}" template`);
+      const manifests = execFileSync('bash', ['-ec', line], { cwd: site.folder, encoding: 'utf8' });
+      const objects = yaml.parseAllDocuments(manifests).map((document) => document.toJSON());
+      return Object.values(objects.find((object) => object?.metadata.name === 'tidemark-tenants').data).join();
+    };
+    const script = /```bash\n([^`]*--set-file[^`]*)```/.exec(GUIDE)![1]!;
+    const asFile = render(script, {});
+    const asValues = render(/^helm .*/m.exec(script)![0], { tenants: { '0/tables/calls.json': table } });
+    expect(asFile).toBe(JSON.stringify(table));
+    expect(asValues).toContain('{"billable":true,"type":"call"}');
+    for (const text of [asFile, asValues]) {
+      await site.stop(['fold-worker']);
+      site.write(FILE, text);
+      await site.start(['fold-worker']);
+      expect(await site.tidemark('query', 'calls', 'usage', '--strict', '--json')).toBe(
+        '{"count":1,"sum":{"price":40}}\n',
+      );
+    }
+    expect(await site.get('fold-worker', '/v1/streams/0.calls/watermark')).toMatchObject({ epoch: 1, build: null });
+
+    site.saveTable('calls', { revision: 1, totals: { usage } });
+    const refusal = { code: 1, stderr: expect.stringMatching(/lacks an entry .*<large>/) };
+    expect(await site.run('table', 'total', 'calls', 'other')).toMatchObject(refusal);
+  },
+  300_000,
+);
