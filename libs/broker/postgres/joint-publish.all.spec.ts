@@ -172,6 +172,26 @@ jointTest(SYNCED, async ({ postgres, schema, open, stored }) => {
   expect(await stored()).toEqual(both('a', 'c'));
 });
 
+for (const statistics of ['missing', 'of tiny tables'])
+  jointTest(`the plan of a plain publish suits many queues and rows, with statistics ${statistics}`, async (place) => {
+    const { schema } = place;
+    for (const table of ['queue_batches', 'queue_queues']) {
+      await schema.query(`ALTER TABLE ${table} SET (autovacuum_enabled = off)`);
+      if (statistics !== 'missing') await schema.query(`VACUUM ANALYZE ${table}`);
+    }
+    const { broker } = await place.open({ poolMax: 1 });
+    const keys = numbered('key-', 102);
+    const publish = async (count: number): Promise<void> => {
+      for (const key of keys.splice(0, count)) await broker.publish(TOPIC, Buffer.from(key), { idempotencyKey: key });
+    };
+    const grow = async (): Promise<void> => {
+      await publish(100);
+      await schema.query(`
+        INSERT INTO queue_queues (tenant, name, bytes_max) SELECT int4send(n), n, 1 FROM generate_series(1, 1000) n`);
+    };
+    await expectPlansToSurviveGrowth(1, () => publish(1), grow);
+  });
+
 jointTest('ING-2: the plan that was made for tiny tables reads as few rows of large ones', async ({ open, schema }) => {
   await schema.query(
     'ALTER TABLE spec_ids SET (autovacuum_enabled = off); ALTER TABLE queue_batches SET (autovacuum_enabled = off)',

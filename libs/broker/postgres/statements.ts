@@ -72,7 +72,10 @@ export interface PublishStatements {
   readonly staged: Omit<Statement, 'values'>;
 }
 
-export const PUBLISH: PublishStatements = { direct: { text: publish('$8::bytea') }, staged: { text: publish(STAGED) } };
+export const PUBLISH: PublishStatements = {
+  direct: { text: publish('$8::bytea'), keepsPlan: true },
+  staged: { text: publish(STAGED), keepsPlan: true },
+};
 
 /** They are named, so they must be planned `by_index`. */
 export function publishWith(ids: IdSql): PublishStatements {

@@ -1,4 +1,4 @@
-import { type PostgresConnection, type WriteOptions, uuidArray } from '@tidemark/driver/postgres';
+import { type PostgresConnection, type Statement, type WriteOptions, uuidArray } from '@tidemark/driver/postgres';
 import { type Clock, type Random, asFault } from '@tidemark/kernel';
 import { type Claim, type ReserveTerms, type StoredId, duplicateOf } from '../port.ts';
 import { idKey } from './id-key.ts';
@@ -79,7 +79,8 @@ class Reserve {
   /** Returns the ids that are still open. */
   async #round(asked: Asked[]): Promise<Asked[]> {
     const { reserve, standing } = this.#parts.statements();
-    const { claim, rows: answers } = await this.#take<[number, bigint | null]>(reserve, asked);
+    const statement = { text: reserve, keepsPlan: true };
+    const { claim, rows: answers } = await this.#take<[number, bigint | null]>(statement, asked);
     const [taken, occurrence] = answers[0] ?? [0, null];
     const isWhole = taken === asked.length;
     const rows: IdStateRow[] = isWhole
@@ -121,7 +122,7 @@ class Reserve {
   async #takeOver({ asked, claims, occurrence }: Freed): Promise<Asked[]> {
     const more = [[...claims], occurrence];
     const { takeOver } = this.#parts.statements();
-    const { claim, rows } = await this.#take<[nth: number, occurrence: bigint]>(takeOver, asked, more);
+    const { claim, rows } = await this.#take<[nth: number, occurrence: bigint]>({ text: takeOver }, asked, more);
     return rows.map(([nth, event]) => {
       const one = asked[nth - 1]!;
       this.#answer(one, 'claimed', `${claim}.${rows.length}`, event);
@@ -143,14 +144,18 @@ class Reserve {
   }
 
   /** Runs a statement that takes keys under a new claim. */
-  async #take<Row extends unknown[]>(text: string, asked: readonly Asked[], more: readonly unknown[] = []) {
+  async #take<Row extends unknown[]>(
+    statement: Omit<Statement, 'values'>,
+    asked: readonly Asked[],
+    more: readonly unknown[] = [],
+  ) {
     const fingerprints = asked.map(({ id }) => id.key.fingerprint ?? null);
     for (;;) {
       const claim = newClaim(this.#parts);
       this.#tried.push(claim);
       const values = [keysOf(asked), claim, ...this.#terms, fingerprints, ...more];
       try {
-        const [rows = []] = await this.#parts.connection.write<Row>([{ text, values }], CLAIMING);
+        const [rows = []] = await this.#parts.connection.write<Row>([{ ...statement, values }], CLAIMING);
         return { claim, rows };
       } catch (thrown) {
         if (!isTaken(thrown)) throw thrown;

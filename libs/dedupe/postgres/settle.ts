@@ -64,7 +64,9 @@ async function commitGroups(parts: StoreParts, groups: readonly KeptGroup[]): Pr
   const { keep, keepForever } = parts.statements();
   const whole = groups.filter(({ isWhole }) => isWhole);
   const statements = whole.map(({ claim, retentionMs }) =>
-    retentionMs === 0 ? { text: keepForever, values: [claim] } : { text: keep, values: [claim, retentionMs] },
+    retentionMs === 0
+      ? { text: keepForever, values: [claim], keepsPlan: true }
+      : { text: keep, values: [claim, retentionMs], keepsPlan: true },
   );
   const kept = whole.length === 0 ? [] : await parts.connection.write(statements, { answerMsMax: ANSWER_MS_MAX });
   const left = groups.filter((group) => !group.isWhole || kept[whole.indexOf(group)]?.length === 0);
