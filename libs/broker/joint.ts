@@ -1,8 +1,8 @@
 import type { Topic } from './port.ts';
 
 /**
- * A joint publish: where the queue and the store of ids share a database, one transaction stores messages and marks
- * their ids forever. It stores all messages, in their order, or none. Never rejects for a failure of the database.
+ * A joint publish: where the queue and the store of ids share a database, one transaction stores messages and commits
+ * their ids. It stores all messages, in their order, or none. Never rejects for a failure of the database.
  */
 export type PublishJointly<Id> = (topic: Topic, messages: readonly JointMessage<Id>[]) => Promise<JointOutcome>;
 

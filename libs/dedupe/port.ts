@@ -27,6 +27,17 @@ export interface Occurrence {
   readonly occurrence?: number;
 }
 
+/** A key that a joint publish commits without a reserve. Without `expiry` it is remembered forever. */
+export interface JointKey extends DedupeKey {
+  readonly expiry?: Expiry;
+}
+
+export interface Expiry {
+  readonly retentionMs: number;
+  /** `occurrenceAt` by the caller's clock. If the store's clock gives another, the publish is declined (DDP-7). */
+  readonly occurrence: number;
+}
+
 /** A key that the caller holds until its lease ends. */
 export interface ClaimedKey extends Occurrence {
   readonly status: 'claimed';

@@ -1,5 +1,5 @@
 import type { Broker, PublishJointly } from '@tidemark/broker';
-import type { DedupeKey, Deduplicator } from '@tidemark/dedupe';
+import type { Deduplicator, JointKey } from '@tidemark/dedupe';
 import {
   type Clock,
   FAILED_RECORDS_MAX,
@@ -37,7 +37,7 @@ export interface IngestParts {
   readonly deduplicator: Pick<Deduplicator, 'reserve' | 'commit' | 'release'>;
   readonly broker: Pick<Broker, 'publish' | 'bodyBytesMax' | 'bodyLimitCause' | 'leaseTerm' | 'leaseOwner'>;
   /** Given if `broker` can mark the ids of `deduplicator` in its own transaction. */
-  readonly publishJointly?: PublishJointly<DedupeKey> | null;
+  readonly publishJointly?: PublishJointly<JointKey> | null;
   readonly tables: Tables;
   readonly clock: Clock;
   /**

@@ -4,6 +4,7 @@ import {
   type JointOutcome,
   type PublishOutcome,
   announceErasure,
+  announceRestore,
   erasuresOf,
 } from '@tidemark/broker';
 import type { DedupeKey } from '@tidemark/dedupe';
@@ -553,9 +554,21 @@ describe('where events and ids can be stored jointly', () => {
     expect([sentIds(), await world.queued(), world.counts]).toEqual([[ids(1, 4)], [], { uncertain: 4, unsent: 4 }]);
   });
 
-  test('DDP-8: a table with a retention takes three steps', async () => {
+  test('DDP-8: with a retention, its op ids and keys are those of three steps', async () => {
     const { world, calls } = jointWorld([], 600_000);
-    await world.post(ndjson(2), NDJSON);
-    expect([calls, await world.queuedIds()]).toEqual([[], ids(1, 2)]);
+    const usual = jointWorld([DECLINED], 600_000).world;
+    expect(await world.post(ndjson(2), NDJSON)).toEqual(await usual.post(ndjson(2), NDJSON));
+    expect(calls.flat().map(({ idempotencyKey }) => idempotencyKey)).toEqual(await usual.queuedKeys());
+    expect(world.dedupe.reserves).toBe(0);
+  });
+
+  test('LIF-16: for one retention after a restore, a window takes three steps', async () => {
+    const { world, sentIds } = jointWorld([], 600_000);
+    await announceRestore(world.broker, { base: 1000n, atMs: world.time.now() });
+    world.time.advance(600_000);
+    await world.post('{"event_id":"a"}');
+    world.time.advance(60_000);
+    await world.post('{"event_id":"b"}');
+    expect([await world.queuedIds(), sentIds()]).toEqual([['a'], [['b']]]);
   });
 });

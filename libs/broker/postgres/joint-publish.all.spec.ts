@@ -228,6 +228,6 @@ for (const statistics of ['missing', 'of tiny tables'])
         await passEvents(200);
         await schema.query(`INSERT INTO queue_places SELECT -n, 1, 0, 0, 0, '{}' FROM generate_series(1, 1000) n`);
       };
-      await expectPlansToSurviveGrowth(3, () => passEvents(1), grow);
+      await expectPlansToSurviveGrowth(4, () => passEvents(1), grow);
     },
   );

@@ -1,8 +1,16 @@
 import { type KeyedRows, type WriteOptions, uuidArray } from '@tidemark/driver/postgres';
 import { asFault } from '@tidemark/kernel';
 import type { JointMessage, JointOutcome } from '../joint.ts';
-import { BATCH_BYTES_MAX, BATCH_MESSAGES_MAX, type Entry, type QueueTail, bytesOf, entryOf } from './queue-tail.ts';
-import { type PublishStatements, publishWith } from './statements.ts';
+import {
+  BATCH_BYTES_MAX,
+  BATCH_MESSAGES_MAX,
+  type Entry,
+  type QueueTail,
+  type RowWrite,
+  bytesOf,
+  entryOf,
+} from './queue-tail.ts';
+import { publishWith } from './statements.ts';
 
 /** The messages of one call. */
 interface Group<Id> {
@@ -34,14 +42,12 @@ const WRITE: WriteOptions = { sync: 'commit', msMax: 2000, plan: 'by_index' };
 export class JointPublisher<Id> {
   readonly #tail: QueueTail;
   readonly #rows: KeyedRows<Id>;
-  readonly #statements: PublishStatements;
   readonly #waiting: Group<Id>[] = [];
   #running: Promise<void> | undefined;
 
   constructor(tail: QueueTail, rows: KeyedRows<Id>) {
     this.#tail = tail;
     this.#rows = rows;
-    this.#statements = publishWith(rows);
   }
 
   async publish(table: string, messages: readonly JointMessage<Id>[]): Promise<JointOutcome> {
@@ -101,8 +107,7 @@ export class JointPublisher<Id> {
     const fresh = decline(batch, ({ entries }) => entries.some((one) => tail.firstCopyOf(one, nowUs) !== undefined));
     if (fresh.length === 0) return [];
     const entries = fresh.flatMap((group) => group.entries);
-    const write = { statements: this.#statements, values: this.#valuesOf(fresh), options: WRITE };
-    const appended = await tail.append(entries, write);
+    const appended = await tail.append(entries, this.#prepareWrite(fresh));
     switch (appended.kind) {
       case 'stored': {
         let { seq } = appended;
@@ -128,9 +133,11 @@ export class JointPublisher<Id> {
   }
 
   /** The ids are sorted by key, as every writer of ids sorts them. Otherwise two writers could deadlock. */
-  #valuesOf(groups: readonly Group<Id>[]): unknown[] {
+  #prepareWrite(groups: readonly Group<Id>[]): RowWrite {
     const sorted = groups.flatMap(({ ids }) => ids).sort((a, b) => (a.text < b.text ? -1 : 1));
-    return [uuidArray(sorted.map(({ key }) => key)), ...this.#rows.valuesOf(sorted.map(({ id }) => id))];
+    const keys = uuidArray(sorted.map(({ key }) => key));
+    const { sql, values } = this.#rows.prepareWrite(sorted.map(({ id }) => id));
+    return { statements: publishWith(sql), values: [keys, ...values], options: WRITE };
   }
 }
 

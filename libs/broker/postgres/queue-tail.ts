@@ -46,7 +46,7 @@ export type Appended =
   | { readonly kind: 'stored'; readonly seq: bigint }
   /** The queue has rows that were not known here, so some entries may be repeats. */
   | { readonly kind: 'behind' }
-  /** Some of the ids that were to be written with the row exist. */
+  /** Some of the ids that were to be written with the row exist, or are refused by their store. */
   | { readonly kind: 'known_ids'; readonly keys: readonly Buffer[] }
   /** Nothing is missing here. There were no entries, or no room, or another publisher has taken the place. */
   | { readonly kind: 'not_stored'; readonly newestBytes: bigint };

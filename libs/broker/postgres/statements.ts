@@ -1,4 +1,4 @@
-import type { KeyedRows, Statement } from '@tidemark/driver/postgres';
+import type { KeyedSql, Statement } from '@tidemark/driver/postgres';
 
 /**
  * What its rows hold is said in schema.ts. Rows are found by keys and limits, never by a join that the planner may turn
@@ -34,13 +34,13 @@ const UNSEEN_ROWS_MAX = 64;
  * budget is passed. Returns its place and seq or null, the seq and bytes after the newest row before, the time, and the
  * newer rows.
  *
- * With `ids` it writes them together with the row. If some exist it writes nothing, and returns their keys.
+ * With `ids` it writes them together with the row. If some are refused it writes nothing, and returns their keys.
  *
  * `IS TRUE` keeps the comparison of keys from becoming a join, so it is a look-up in a hash table, however many keys
  * the planner expects.
  */
-const publish = (messages: string, ids?: IdSql): string => `
-  WITH ${ids ? `known AS MATERIALIZED (${ids.selectKnown(IDS_PARAMETER)}),` : ''}
+const publish = (messages: string, ids?: KeyedSql): string => `
+  WITH ${ids ? `known AS MATERIALIZED (${ids.selectRefused(IDS_PARAMETER)}),` : ''}
   newest AS (
     SELECT nth + count AS nth, seq + count AS seq, bytes, ${NOW_US} AS now FROM queue_batches
     WHERE queue_id = $1 ORDER BY queue_batches.nth DESC LIMIT 1),
@@ -55,12 +55,13 @@ const publish = (messages: string, ids?: IdSql): string => `
       AND bytes + $4 - $7 <= (SELECT bytes_max - parked_bytes FROM queue_queues WHERE id = $1)
       ${ids ? 'AND NOT EXISTS (SELECT FROM known)' : ''}
     ON CONFLICT (queue_id, nth) DO NOTHING RETURNING nth, seq)
-  ${ids ? `, marked AS (${ids.insert(IDS_PARAMETER)} WHERE EXISTS (SELECT FROM stored))` : ''}
+  ${ids ? ids.inserts(IDS_PARAMETER).map(ifStored).join('') : ''}
   SELECT stored.nth, stored.seq, newest.seq, newest.bytes, now, unseen.nth, unseen.seq, unseen.after_seq, array_send(unseen.keys)
     ${ids ? ', (SELECT array_send(array_agg(key)) FROM known)' : ''}
   FROM newest LEFT JOIN stored ON true LEFT JOIN unseen ON true ORDER BY unseen.nth`;
 
-type IdSql = Pick<KeyedRows<unknown>, 'selectKnown' | 'insert' | 'valuesCount'>;
+const ifStored = (insert: string, nth: number): string =>
+  `, marked_${nth} AS (${insert} WHERE EXISTS (SELECT FROM stored))`;
 
 const IDS_PARAMETER = 8;
 /** Without the transaction of STAGE the setting is empty: NULL then refuses the row, which would have no messages. */
@@ -77,13 +78,16 @@ export const PUBLISH: PublishStatements = {
   staged: { text: publish(STAGED), keepsPlan: true },
 };
 
-/** They are named, so they must be planned `by_index`. */
-export function publishWith(ids: IdSql): PublishStatements {
+const jointStatements = new WeakMap<KeyedSql, PublishStatements>();
+
+export function publishWith(ids: KeyedSql): PublishStatements {
   const messages = `$${IDS_PARAMETER + 1 + ids.valuesCount}::bytea`;
-  return {
-    direct: { name: 'tidemark_publish_jointly', text: publish(messages, ids) },
-    staged: { name: 'tidemark_publish_jointly_staged', text: publish(STAGED, ids) },
+  const statements = jointStatements.get(ids) ?? {
+    direct: { text: publish(messages, ids), keepsPlan: true },
+    staged: { text: publish(STAGED, ids), keepsPlan: true },
   };
+  jointStatements.set(ids, statements);
+  return statements;
 }
 
 /** Parameter: queue. Returns the place and seq after the newest row. */

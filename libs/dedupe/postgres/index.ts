@@ -6,7 +6,15 @@ import {
   openPostgres,
 } from '@tidemark/driver/postgres';
 import type { Runtime, Sleeper } from '@tidemark/kernel';
-import { type Claim, type DedupeKey, RunningCalls, resolveRepeats, claimedOf, leaseOrDefault } from '../port.ts';
+import {
+  type Claim,
+  type DedupeKey,
+  type JointKey,
+  RunningCalls,
+  resolveRepeats,
+  claimedOf,
+  leaseOrDefault,
+} from '../port.ts';
 import type { IdTransfer, MovableDeduplicator } from '../transfer.ts';
 import { committedIds } from './committed-ids.ts';
 import { addFingerprintColumns } from './fingerprint-columns.ts';
@@ -25,7 +33,7 @@ export interface PostgresDedupeOptions extends DatabaseOptions, Runtime {
 
 export interface PostgresIds extends MovableDeduplicator {
   /** Lets a queue in the same database commit ids together with its publishes. */
-  readonly committedIds: KeyedRows<DedupeKey>;
+  readonly committedIds: KeyedRows<JointKey>;
 }
 
 const USE: PostgresUse = {
@@ -64,7 +72,7 @@ interface Parts extends StoreParts {
 }
 
 class PostgresDeduplicator implements PostgresIds {
-  readonly committedIds: KeyedRows<DedupeKey>;
+  readonly committedIds: KeyedRows<JointKey>;
   readonly transfer: IdTransfer;
   readonly #reserves: JoinedReserves;
   readonly #parts: Parts;

@@ -8,7 +8,7 @@ export function statementsAt(now: string, hasFingerprints = true) {
 }
 
 /** A part of a statement that needs the columns of fingerprints. */
-function printedIf(hasFingerprints: boolean): (sql: string, otherwise?: string) => string {
+export function printedIf(hasFingerprints: boolean): (sql: string, otherwise?: string) => string {
   return (sql, otherwise = '') => (hasFingerprints ? sql : otherwise);
 }
 
@@ -24,7 +24,7 @@ export function insertIds(hasFingerprints: boolean, keys = '$1', claim = '$2', f
 export type Statements = ReturnType<typeof statementsAt>;
 
 /** An instant that many milliseconds later. */
-const later = (now: string, ms: string): string => `${now} + ${ms}::float8 * interval '1 ms'`;
+export const later = (now: string, ms: string): string => `${now} + ${ms}::float8 * interval '1 ms'`;
 
 /**
  * A claim that has far more than a lease left was given before the clock went back. The minute is for processes
@@ -37,16 +37,20 @@ const isOverlong = (now: string, leaseMs: string): string =>
  * Generates one row. It generates two, which the key of `dedupe_claims` refuses, for a number that another process gave
  * to a claim of which only ids are left: they are committed forever, and must not belong to a new claim.
  */
-const newNumber = (id: string): string =>
+export const newNumber = (id: string): string =>
   `generate_series(0, CASE WHEN (SELECT min(claim) FROM dedupe_ids WHERE claim >= ${id}::bigint) = ${id}::bigint THEN 1 ELSE 0 END)`;
+
+/** The SQL version of the port's `occurrenceAt`. */
+export function occurrenceSql(now: string, retentionMs: string): string {
+  const nowMs = `floor(extract(epoch FROM ${now}) * 1000)`;
+  const next = `(floor(${nowMs} / ${retentionMs}::bigint)::bigint + 1) * ${retentionMs}::bigint`;
+  return `CASE WHEN ${retentionMs}::bigint = 0 THEN 0 ELSE ${next} END`;
+}
 
 function reserving(now: string, hasFingerprints: boolean) {
   const printed = printedIf(hasFingerprints);
-  const nowMs = `floor(extract(epoch FROM ${now}) * 1000)`;
   const after = (ms: string): string => later(now, ms);
-  /** The SQL version of the port's `occurrenceAt`. */
-  const occurrence = (retentionMs: string): string =>
-    `CASE WHEN ${retentionMs}::bigint = 0 THEN 0 ELSE (floor(${nowMs} / ${retentionMs}::bigint)::bigint + 1) * ${retentionMs}::bigint END`;
+  const occurrence = (retentionMs: string): string => occurrenceSql(now, retentionMs);
   const claimed = (id: string, number: string): string => `
     INSERT INTO dedupe_claims (id, state, occurrence, ends_at, forget_at)
     SELECT ${id}::bigint, 0, ${number}, ${after('$3')}, ${after('greatest($3::bigint, $4::bigint)')}

@@ -2,7 +2,7 @@
 export { NEW_DATABASE, PostgresConnection, setTimeouts } from './connection.ts';
 export type { RunStatement, Statement, WriteOptions } from './connection.ts';
 export { mapError, type PostgresUse, stateOf } from './errors.ts';
-export type { KeyedRows } from './keyed-rows.ts';
+export type { KeyedRows, KeyedSql } from './keyed-rows.ts';
 export { changeIfPossible, changeOnce, migrate, type PostgresSchema } from './migrate.ts';
 export { type DatabaseOptions, openPostgres } from './open.ts';
 export { type PostgresPool, sessionOf } from './pool.ts';

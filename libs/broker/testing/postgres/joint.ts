@@ -1,4 +1,4 @@
-import type { KeyedRows } from '@tidemark/driver/postgres';
+import type { KeyedRows, KeyedSql } from '@tidemark/driver/postgres';
 import type { JointMessage } from '../../joint.ts';
 import type { Broker } from '../../port.ts';
 import type { PostgresQueues } from '../../postgres/index.ts';
@@ -6,14 +6,14 @@ import { keyBytes } from '../../postgres/messages.ts';
 
 export const CREATE_IDS = 'CREATE TABLE IF NOT EXISTS spec_ids (key uuid PRIMARY KEY, id text NOT NULL)';
 
-/** Texts as ids, in the table of CREATE_IDS. */
-export const specIds: KeyedRows<string> = {
-  keyOf: keyBytes,
-  valuesOf: (ids) => [ids],
+const SQL: KeyedSql = {
   valuesCount: 1,
-  selectKnown: (keys) => `SELECT key FROM spec_ids WHERE key = ANY($${keys}::uuid[])`,
-  insert: (keys) => `INSERT INTO spec_ids SELECT * FROM unnest($${keys}::uuid[], $${keys + 1}::text[])`,
+  selectRefused: (keys) => `SELECT key FROM spec_ids WHERE key = ANY($${keys}::uuid[])`,
+  inserts: (keys) => [`INSERT INTO spec_ids SELECT * FROM unnest($${keys}::uuid[], $${keys + 1}::text[])`],
 };
+
+/** Texts as ids, in the table of CREATE_IDS. */
+export const specIds: KeyedRows<string> = { keyOf: keyBytes, prepareWrite: (ids) => ({ sql: SQL, values: [ids] }) };
 
 /** The text is id, key, and the begin of a body of `size` bytes at least. */
 export function jointMessage(text: string, size = 0): JointMessage<string> {
