@@ -8,3 +8,4 @@ export { type DatabaseOptions, openPostgres } from './open.ts';
 export { type PostgresPool, sessionOf } from './pool.ts';
 export { uuidArray, uuidsIn } from './uuid-array.ts';
 export { channelOf, Notifier, PostgresListener, type ListenOptions } from './listener.ts';
+export { joinColumns, splitColumn } from './joined-cells.ts';

@@ -67,7 +67,7 @@ const STORE_ONE_IF = storeOne(`AND head = ${parameter(EXPECTED)}::bigint`);
  */
 const STAGED_UNITS_MIN = 8192;
 const setting = (nth: number): string => `'tidemark.value_${nth}'`;
-const staged = (nth: number): string => `current_setting(${setting(nth)})`;
+export const staged = (nth: number): string => `current_setting(${setting(nth)})`;
 const STAGED = store(staged);
 const STAGED_WITH_LIFETIME = store(staged, true);
 
@@ -209,7 +209,7 @@ function textArray(cells: readonly (string | null)[]): string {
 }
 
 /** Returns the lengths, not the values. */
-function stage(values: readonly string[]): Statement {
+export function stage(values: readonly string[]): Statement {
   const set = values.map((_, i) => `octet_length(set_config(${setting(i + 1)}, $${i + 1}, true))`);
   return { text: `SELECT ${set.join(', ')}`, values };
 }

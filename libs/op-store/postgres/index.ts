@@ -16,6 +16,7 @@ import { appendIf, appendWithLifetime, tryAppendIf } from './append.ts';
 import { APPENDED, changes, position, watchAppends } from './changes.ts';
 import { postgresConsumers } from './consumers.ts';
 import { needsLifetime } from './copies.ts';
+import { EventAppends, isEventBatch } from './event-appends.ts';
 import { JoinedAppends } from './joined-appends.ts';
 import { postgresLifetime } from './lifetime.ts';
 import { assertStorable, isStorable, refusalOf } from './storable.ts';
@@ -89,6 +90,7 @@ export function connectPostgres(options: PostgresOptions): Promise<PostgresStore
  */
 function postgresOpStore(connection: PostgresConnection, channel: string, options: PostgresOptions): IndexedOpStore {
   const joined = new JoinedAppends(connection, options.sleeper);
+  const events = new EventAppends(connection, options.clock);
   const notifier = new Notifier(connection, channel);
   const lifetime = postgresLifetime(connection, options.clock);
   const nowSecs = (): bigint => BigInt(Math.floor(options.clock.now() / 1000));
@@ -98,7 +100,8 @@ function postgresOpStore(connection: PostgresConnection, channel: string, option
       assertStorable(stream);
       connection.assertOpen();
       if (ops.length === 0) return [];
-      const outcomes = await joined.append(stream, ops).catch(async (thrown: unknown) => {
+      const appends = isEventBatch(ops) ? events : joined;
+      const outcomes = await appends.append(stream, ops).catch(async (thrown: unknown) => {
         if (!needsLifetime(thrown)) throw thrown;
         await lifetime.beginTimeline();
         return appendWithLifetime(connection, stream, ops);

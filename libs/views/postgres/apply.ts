@@ -1,4 +1,4 @@
-import type { PostgresConnection, Statement } from '@tidemark/driver/postgres';
+import { joinColumns, type PostgresConnection, splitColumn, type Statement } from '@tidemark/driver/postgres';
 import { type CellChange, type FieldName, KEPT_SEQS, fieldsToTidy, isTagged, strongest } from '../changes.ts';
 import type { RegisterVersion, ViewChange } from '../port.ts';
 import { assertStorable } from './schema.ts';
@@ -17,6 +17,11 @@ const upsert = (effect: string, when: string, lamport = 'excluded.lamport') => `
   WHERE ${when}`;
 
 const version = (of: string, sign = '') => `(${of}.rank, ${of}.lamport, ${of}.site, ${sign}${of}.seq)`;
+
+const UPSERT_HIGHER = upsert(
+  'higher',
+  `cells.value IS NOT NULL AND ${version('excluded', '-')} > ${version('cells', '-')}`,
+);
 
 /** The `lamport` of a removed member is the seq of its add, or 0 if the add was not seen yet. */
 const ADDED = 'CASE WHEN cells.value IS NULL THEN cells.lamport ELSE cells.seq END';
@@ -41,7 +46,7 @@ const applyWhere = (isGiven: string) => `
       $9::bigint[], $10::bigint[], $11::bigint[], $12::bigint[], $13::text[])
     AS given (effect, kind, id, field, member, shape, rank, lamport, site, seq, value)
     WHERE ${isGiven}
-  ), higher AS (${upsert('higher', `cells.value IS NOT NULL AND ${version('excluded', '-')} > ${version('cells', '-')}`)}
+  ), higher AS (${UPSERT_HIGHER}
   ), lower AS (${upsert('lower', `cells.value IS NOT NULL AND ${version('excluded')} < ${version('cells')}`)}
   )${upsert('remove', 'cells.value IS NOT NULL OR excluded.seq < cells.seq', ADDED)}`;
 
@@ -49,6 +54,16 @@ const APPLY = applyWhere('true');
 /** The member of a settled op may have been forgotten. */
 const APPLY_MEMBERS = applyWhere(`given.shape NOT IN ('set', 'list', 'latest') OR NOT EXISTS (
   SELECT FROM view_marks AS marks WHERE marks.stream = $1 AND marks.epoch = $2 AND ${settled('given.seq')})`);
+
+const GIVEN_TYPES = ['text', 'text', 'text', 'text', 'text', 'bigint', 'bigint', 'bigint', 'bigint', 'text'];
+
+/** APPLY for the documents of events and for totals, which need only one of its upserts. It takes joined columns. */
+const APPLY_HIGHER = `
+  WITH given AS (
+    SELECT 'higher' AS effect, *
+    FROM unnest(${GIVEN_TYPES.map((type, at) => splitColumn(`$${at + 3}`, type)).join(', ')})
+    AS given (kind, id, field, member, shape, rank, lamport, site, seq, value)
+  )${UPSERT_HIGHER}`;
 
 /**
  * Writes many cells in one statement, which may touch each row only once, so only the winning change of a cell is sent.
@@ -76,7 +91,11 @@ function applying(text: string, stream: string, epoch: number, changes: readonly
   const versions = changes.map(versionOf);
   const numbers = (['rank', 'lamport', 'site', 'seq'] as const).map((part) => versions.map((version) => version[part]));
   const values = changes.map((change) => (change.effect === 'remove' ? null : change.value));
-  return { text, values: [stream, epoch, effects, ...names, ...numbers, values], keepsPlan: text === APPLY };
+  const columns = [...names, ...numbers, values];
+  const isOnlyHigher = text === APPLY && effects.every((effect) => effect === 'higher');
+  const joined = isOnlyHigher ? joinColumns(columns) : null;
+  if (joined !== null) return { text: APPLY_HIGHER, values: [stream, epoch, ...joined], keepsPlan: true };
+  return { text, values: [stream, epoch, effects, ...columns], keepsPlan: text === APPLY };
 }
 
 function versionOf(change: CellChange): RegisterVersion {

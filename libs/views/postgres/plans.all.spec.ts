@@ -31,10 +31,11 @@ for (const statistics of ['missing', 'of empty tables'])
           const written = change('z', version);
           expect(await views.build(STREAM)).toBeNull();
           await views.apply(STREAM, 1, [written]);
+          await views.apply(STREAM, 1, [{ ...written, rule: 'lower' }]);
           expect((await views.registers(STREAM, 1, written.kind, written.field, ['y', 'z'])).size).toBe(1);
           expect(await views.saveMark(STREAM, 1, NOTHING_FOLDED, version, new Map())).toBe('saved');
         };
-        await expectPlansToSurviveGrowth(5, fold, () => client.query(GROW));
+        await expectPlansToSurviveGrowth(6, fold, () => client.query(GROW));
       } finally {
         await scratch.remove();
       }
