@@ -12,6 +12,7 @@ import { figure, machineLine, printJson, printMarkdown } from './measure/report.
 import { getJson, nodeServer } from './peers/processes.ts';
 import { Events } from './whole-path/events.ts';
 import { STREAM, type System, thisBuild } from './whole-path/systems.ts';
+import { Tenants } from './whole-path/tenants.ts';
 import { bodiesOf, post } from './whole-path/turns.ts';
 
 type Rule = 'none' | 'delete' | 'archive';
@@ -41,7 +42,12 @@ async function measure(rule: Rule) {
   let relay: Server | undefined;
   try {
     relay = await startRelay(ingest.folder, rule);
-    const system = { name: rule, endpoint: ingest.endpoint, events: new Events('random') } as System;
+    const system = {
+      name: rule,
+      endpoint: ingest.endpoint,
+      events: new Events('random'),
+      tenants: new Tenants(1),
+    } as System;
     const bodies = bodiesOf(system, { writers: 4, batch: 1000 }, EVENTS);
     const [samples] = await Promise.all([watch(relay, rule, ({ head }) => head >= EVENTS), post(system, bodies)]);
     if (rule !== 'none') await watch(relay, rule, ({ floor }) => floor >= EVENTS - LEFT_MAX);

@@ -9,6 +9,7 @@ import { publish, PUBLISH_HELP, PUBLISH_OPTIONS, readPublishMode } from './measu
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { fillQueue, pushBeside, timeAppend } from './whole-path/backlog.ts';
 import type { Ids } from './whole-path/events.ts';
+import { type DiskCost, measureLarge } from './whole-path/large.ts';
 import { measurePublished, type Result, type Selection, STEADY_RATE, SYSTEMS } from './whole-path/published.ts';
 import { type Figures, Singles } from './whole-path/singles.ts';
 import {
@@ -37,12 +38,14 @@ Words select what is run. Where no word of a group is given, all of the group ar
            push     the time from a push to its document, on idle services
            backlog  the same while 10^6 events wait in the queue
            memory   the peak memory of the services with 200 MB of large events in the queue
+           large    an event's write-ahead log and page reads in a large Postgres, of version 15 or later
 Ids and systems apply to batches and singly. Steady, waiting and lone run without documents.
 
   --release         also runs the last release; in batches and singly with documents, and for at most 300,000 events
   --against FOLDER  also runs the built services of another checkout
   --events NUMBER   ends the batches after so many events, with one table below 600,000; also bounds singly and backlog
   --rate NUMBER     events a second in steady, from 10 to 9999
+  --tenants NUMBER  spreads the events of steady at random over so many tenants, from 1 to 9999
   --quick           very few events, to see that it works
   --profile FOLDER  the services write processor profiles there
 ${PUBLISH_HELP}
@@ -50,11 +53,12 @@ ${PUBLISH_HELP}
 Examples:
   npm run bench -- whole-path embedded batches random totals equal
   npm run bench -- whole-path postgres steady --release
+  npm run bench -- whole-path postgres steady --release --tenants 500 --rate 30
   npm run bench -- whole-path postgres singly --release --events 10000`;
 
 const STORES = ['embedded', 'postgres'] as const;
 const IDS = ['random', 'ascending'] as const;
-const JOBS = { batches, singly, steady, waiting, lone, push, backlog, memory };
+const JOBS = { batches, singly, steady, waiting, lone, push, backlog, memory, large };
 const BATCHES: Load = { writers: 4, batch: 1000 };
 const SINGLY: Load = { writers: 64, batch: 1 };
 const FULL = {
@@ -68,6 +72,8 @@ const FULL = {
   largeBytes: 200e6,
   warmUp: 6000,
   steady: { leadMs: 3000, measuredMs: 5000 },
+  spread: { leadMs: 4000, measuredMs: 10_000 },
+  large: { keys: 600_000, events: 500, turns: 3 },
   singlesTurns: 3,
   awaited: 300,
   lone: 11,
@@ -83,6 +89,8 @@ const QUICK = {
   largeBytes: 2e6,
   warmUp: 600,
   steady: { leadMs: 2500, measuredMs: 2000 },
+  spread: { leadMs: 2500, measuredMs: 2000 },
+  large: { keys: 5000, events: 100, turns: 1 },
   singlesTurns: 1,
   awaited: 20,
   lone: 1,
@@ -131,7 +139,16 @@ async function runChosenJobs(): Promise<void> {
 
 function readArguments() {
   const [flag, text] = [{ type: 'boolean' }, { type: 'string' }] as const;
-  const options = { release: flag, quick: flag, help: flag, events: text, rate: text, profile: text, against: text };
+  const options = {
+    release: flag,
+    quick: flag,
+    help: flag,
+    events: text,
+    rate: text,
+    tenants: text,
+    profile: text,
+    against: text,
+  };
   try {
     const parsed = parseArgs({ options: { ...options, ...PUBLISH_OPTIONS }, allowPositionals: true });
     const unknown = parsed.positionals.find(
@@ -140,6 +157,8 @@ function readArguments() {
     if (unknown !== undefined) throw new Error(`${unknown} is none of the words below.`);
     if (!/^[1-9]\d*000$/.test(parsed.values.events ?? '1000')) throw new Error('--events takes a multiple of 1000.');
     if (!/^[1-9]\d{1,3}$/.test(parsed.values.rate ?? '10')) throw new Error('--rate takes a number from 10 to 9999.');
+    if (!/^[1-9]\d{0,3}$/.test(parsed.values.tenants ?? '1'))
+      throw new Error('--tenants takes a number from 1 to 9999.');
     if (!parsed.values.help) return parsed;
     console.log(HELP);
     process.exit(0);
@@ -190,13 +209,22 @@ async function singly(store: Store, selection: Selection = selected): Promise<Re
   });
 }
 
-async function steady(store: Store, rate = Number(flags.rate ?? STEADY_RATE), hasBaselines = true): Promise<Figures[]> {
-  const load = { ...sizes.steady, rate };
-  const ofBuilds = withoutDocuments(store);
+async function steady(
+  store: Store,
+  rate = Number(flags.rate ?? STEADY_RATE),
+  hasBaselines = true,
+  tenants = Number(flags.tenants ?? 1),
+): Promise<Figures[]> {
+  const isSpread = tenants > 1;
+  const load = { ...(isSpread ? sizes.spread : sizes.steady), rate };
+  const title = `${store}, one of ${rate} events a second${isSpread ? ` from ${tenants} tenants` : ''}`;
+  // Spread events share little work, so fewer of them warm the services up, and 64 writers would overload them.
+  const warmUp = isSpread ? tenants + sizes.warmUp / 10 : sizes.warmUp;
+  const ofBuilds = withoutDocuments(store, tenants);
   const systems = hasBaselines ? [...ofBuilds, new Baseline(store, 'random', true)] : ofBuilds.slice(0, 1);
   const columns: Figures[] = [];
   await withSingles(systems, async (all) => {
-    await inTurns(systems, SINGLY, sizes.warmUp, sizes.warmUp);
+    await inTurns(systems, isSpread ? { ...SINGLY, writers: 2 } : SINGLY, warmUp, warmUp);
     const turns = all.map((): Figures[] => []);
     for (let turn = 1; turn <= sizes.singlesTurns; turn++) {
       console.error(`Turn ${turn} of ${sizes.singlesTurns} at ${load.rate} events a second`);
@@ -206,7 +234,8 @@ async function steady(store: Store, rate = Number(flags.rate ?? STEADY_RATE), ha
       const syncs = store === 'embedded' ? await new Singles(system).tracedTurn(load) : [];
       columns.push(new Map([...mediansOf(turns[nth]!), ...syncs, ...times]));
     }
-    reportSingles(`${store}, one of ${load.rate} events a second`, systems, columns);
+    reportSingles(title, systems, columns);
+    printTurns(systems, turns);
   });
   return columns;
 }
@@ -238,8 +267,32 @@ async function lone(store: Store): Promise<void> {
   });
 }
 
-function withoutDocuments(store: Store): System[] {
-  return builds.map((build) => new Tidemark(build, store, 'random', false));
+/** Returns the costs of this build. */
+async function large(store: Store): Promise<Record<string, DiskCost>> {
+  if (store !== 'postgres') {
+    console.error('The job large runs only on Postgres.');
+    return {};
+  }
+  const results: Record<string, DiskCost>[] = [];
+  for (const build of [...checkouts, ...release]) {
+    const system = new Tidemark(build, store);
+    await whileRunning([system], async () => {
+      const costs = await measureLarge(system, sizes.large);
+      results.push(costs);
+      const rows: string[][] = [];
+      for (const [name, { walBytes, pagesRead }] of Object.entries(costs)) {
+        figures.set(`${name}: write-ahead log, bytes: ${build.name}`, walBytes);
+        figures.set(`${name}: pages read: ${build.name}`, pagesRead);
+        rows.push([name, figure(walBytes), figure(pagesRead)]);
+      }
+      printMarkdown([`${build.name}, one event`, 'Write-ahead log, bytes', 'Pages read'], rows);
+    });
+  }
+  return results[0]!;
+}
+
+function withoutDocuments(store: Store, tenants = 1): System[] {
+  return builds.map((build) => new Tidemark(build, store, 'random', false, tenants));
 }
 
 function withSingles(systems: readonly System[], measure: (all: readonly Singles[]) => Promise<void>): Promise<void> {
@@ -251,6 +304,13 @@ function withSingles(systems: readonly System[], measure: (all: readonly Singles
 
 function mediansOf(turns: readonly Figures[]): Figures {
   return new Map([...turns[0]!.keys()].map((name) => [name, median(turns.map((turn) => turn.get(name)!))]));
+}
+
+/** Prints the figures of each turn, which show the noise. */
+function printTurns(systems: readonly System[], turns: readonly (readonly Figures[])[]): void {
+  const names = [...turns[0]![0]!.keys()].filter((name) => !name.startsWith('-'));
+  const rows = names.map((name) => [name, ...turns.map((own) => own.map((turn) => figure(turn.get(name))).join(' '))]);
+  printMarkdown(['By turn', ...systems.map(({ name }) => name)], rows);
 }
 
 /** Prints a column for each system, with the rows that the first has. */

@@ -34,12 +34,12 @@ export class Checksum {
 export class Events {
   bytes = 0;
   readonly totals: Totals = new Map();
-  readonly #ids: Ids;
+  ids: Ids;
   readonly #made = new Checksum();
   readonly #writers: number[] = [];
 
   constructor(ids: Ids) {
-    this.#ids = ids;
+    this.ids = ids;
   }
 
   get count(): number {
@@ -78,7 +78,7 @@ export class Events {
   #next(writer: number, hex: string): string {
     const [atMs, customer, cents] = [FIRST_AT_MS + this.count, `c-${below(CUSTOMERS)}`, below(100_000)];
     const text = JSON.stringify({
-      event_id: this.#ids === 'random' ? randomUUID() : uuidAt(atMs),
+      event_id: this.ids === 'random' ? randomUUID() : uuidAt(atMs),
       customer,
       amount: cents / 100,
       at: new Date(atMs).toISOString(),

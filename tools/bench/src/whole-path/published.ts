@@ -1,5 +1,6 @@
 import { describeLastRelease, type Row, type Rows, type Tables } from '../measure/publish.ts';
 import type { Ids } from './events.ts';
+import type { DiskCost } from './large.ts';
 import type { Figures } from './singles.ts';
 import type { Store } from './systems.ts';
 import type { Cost } from './turns.ts';
@@ -23,12 +24,14 @@ export interface Result {
 interface Jobs {
   batches(store: Store, selection: Selection): Promise<Result[]>;
   singly(store: Store, selection: Selection): Promise<Result[]>;
-  steady(store: Store, rate: number, hasBaselines: boolean): Promise<Figures[]>;
+  steady(store: Store, rate: number, hasBaselines: boolean, tenants?: number): Promise<Figures[]>;
+  large(store: Store): Promise<Record<string, DiskCost>>;
 }
 
 export const STEADY_RATE = 200;
 /** Below the rate from which the relay drains a queue in batches. */
 const LOW_RATE = 30;
+const SPREAD_TENANTS = 500;
 const STORE_NAMES = { embedded: 'SQLite', postgres: 'Postgres' };
 const FULL = { first: 300_000, grown: 1_500_000, postgres: 50_000, ascending: 100_000, singly: 30_000 };
 const QUICK = { first: 1000, grown: 12_000, postgres: 1000, ascending: 1000, singly: 300 };
@@ -37,7 +40,9 @@ const QUICK = { first: 1000, grown: 12_000, postgres: 1000, ascending: 1000, sin
 export async function measurePublished(jobs: Jobs, isQuick: boolean): Promise<Tables> {
   const steady = await measureSteady(jobs);
   const rows = await measureFullSpeed(jobs, isQuick ? QUICK : FULL);
-  return { ...steady, 'whole-path': { rows } };
+  const spread = await measureSpread(jobs, isQuick ? 5 : SPREAD_TENANTS);
+  const large = await jobs.large('postgres');
+  return { ...steady, 'whole-path': { rows }, spread: { rows: spread }, large: { rows: large } };
 }
 
 async function measureFullSpeed({ batches, singly }: Jobs, sizes: typeof FULL): Promise<Rows> {
@@ -90,6 +95,17 @@ async function measureSteady({ steady }: Jobs): Promise<Tables> {
     cores[`${name}, ${STEADY_RATE}`] = coresRow(ours!, STEADY_RATE);
   }
   return { steady: { note: describeLastRelease(), rows: costs }, cores: { rows: cores } };
+}
+
+async function measureSpread({ steady }: Jobs, tenants: number): Promise<Rows> {
+  const rows: Rows = {};
+  for (const store of ['embedded', 'postgres'] as const) {
+    const [figures] = await steady(store, LOW_RATE, false, tenants);
+    const { cpuUs, transactions, responseMs, totalMs } = steadyRow(figures!);
+    const { all: cores } = coresRow(figures!, LOW_RATE);
+    rows[`${STORE_NAMES[store]}, ${LOW_RATE}`] = { cores, cpuUs, transactions, responseMs, totalMs };
+  }
+  return rows;
 }
 
 function steadyRow(figures: Figures): Row {

@@ -86,9 +86,9 @@ export class Singles {
         // Without the random part, events would keep step with the services' polls.
         if (pauseMs > 0) await sleep(pauseMs * (1 + Math.random() / 10));
         const postedAtMs = performance.now();
-        await postBody(this.system, connection, this.system.events.body(writer, 1));
+        const tenant = await postBody(this.system, connection, this.system.events.body(writer, 1));
         this.#responseMs.push(performance.now() - postedAtMs);
-        await this.#timeTotal(postedAtMs);
+        await this.#timeTotal(tenant, postedAtMs);
       }
       connection.close();
     };
@@ -117,11 +117,11 @@ export class Singles {
       // The connections take turns, so that the server closes none for being idle.
       const sender = idle.shift() ?? { writer: writers++, connection: await Connection.open(system.endpoint) };
       const postedAtMs = performance.now();
-      await postBody(system, sender.connection, system.events.body(sender.writer, 1));
+      const tenant = await postBody(system, sender.connection, system.events.body(sender.writer, 1));
       idle.push(sender);
       if (postedAtMs < timedFromMs) return;
       this.#responseMs.push(performance.now() - postedAtMs);
-      if (isTimed) await this.#timeTotal(postedAtMs);
+      if (isTimed) await this.#timeTotal(tenant, postedAtMs);
     };
     const requests: Promise<unknown>[] = [];
     const failures: unknown[] = [];
@@ -137,9 +137,9 @@ export class Singles {
     if (failures.length > 0) throw failures[0];
   }
 
-  /** A response does not tell the event's seq, so this waits for all events that were sent before the response. */
-  async #timeTotal(postedAtMs: number): Promise<void> {
-    await this.system.finish();
+  /** A response does not tell the event's seq, so this waits for all that its tenant was sent before then. */
+  async #timeTotal(tenant: number, postedAtMs: number): Promise<void> {
+    await this.system.finish([tenant]);
     this.#totalMs.push(performance.now() - postedAtMs);
   }
 }

@@ -7,6 +7,7 @@ import { buildRelease } from '@tidemark/tools-e2e/release';
 import { LAST_RELEASE, type Server } from '@tidemark/tools-services';
 import { getJson, nodeServer, ownServer } from '../peers/processes.ts';
 import { Events, type Ids, type Totals } from './events.ts';
+import { Tenants } from './tenants.ts';
 
 export type Store = 'embedded' | 'postgres';
 type App = 'ingest' | 'relay' | 'fold-worker';
@@ -17,11 +18,12 @@ export interface System {
   readonly servers: ReadonlyMap<string, Server>;
   /** All that it was sent. */
   readonly events: Events;
+  readonly tenants: Tenants;
   /** Where events are posted. */
   readonly endpoint: string;
   start(): Promise<void>;
-  /** Resolves when nothing is left to do for the events that were acknowledged. */
-  finish(): Promise<void>;
+  /** Resolves when nothing is left to do for the events that were acknowledged, by default of all tenants. */
+  finish(tenants?: readonly number[]): Promise<void>;
   /** Reads everything back, and throws unless it is what was sent. */
   verify(): Promise<void>;
   /** Also after a start that failed. */
@@ -36,7 +38,8 @@ export interface Build {
   readonly profiles?: string | undefined;
 }
 
-export const STREAM = '0.events';
+const streamOf = (tenant: number): string => `${tenant}.events`;
+export const STREAM = streamOf(0);
 
 const root = path.resolve(import.meta.dirname, '../../../..');
 const ADDRESSES = { ingest: 'INGEST_ADDR', relay: 'RELAY_ADDR', 'fold-worker': 'FOLD_ADDR' };
@@ -55,19 +58,21 @@ export async function lastRelease(): Promise<Build> {
   return { name: `release ${LAST_RELEASE}`, folder: await buildRelease(LAST_RELEASE) };
 }
 
-/** The three services with their defaults, but for the size of the queue. Their table has one total. */
+/** The three services with their defaults, but for the size of the queue. Each tenant has a table with one total. */
 export class Tidemark implements System {
   readonly name: string;
   readonly servers = new Map<string, Server>();
   readonly events: Events;
+  readonly tenants: Tenants;
   readonly #hasDocuments: boolean;
   #tables: string | undefined;
   readonly #build: Build;
   readonly #store: Store;
 
-  constructor(build: Build, store: Store, ids: Ids = 'random', hasDocuments = true) {
+  constructor(build: Build, store: Store, ids: Ids = 'random', hasDocuments = true, tenants = 1) {
     this.name = hasDocuments ? build.name : `${build.name} without documents`;
     this.events = new Events(ids);
+    this.tenants = new Tenants(tenants);
     this.#hasDocuments = hasDocuments;
     this.#build = build;
     this.#store = store;
@@ -82,13 +87,13 @@ export class Tidemark implements System {
   }
 
   async start(apps: readonly App[] = ['ingest', 'relay', 'fold-worker']): Promise<void> {
-    this.#tables ??= writeTable({ totals: TOTALS, ...(!this.#hasDocuments && { documents: false }) });
+    this.#tables ??= writeTables(this.tenants, { totals: TOTALS, ...(!this.#hasDocuments && { documents: false }) });
     if (this.#store === 'postgres' && this.servers.size === 0)
       this.servers.set('Postgres', await ownServer('postgres'));
     for (const app of apps) this.servers.set(app, await this.#startService(app));
   }
 
-  /** Ends services other than ingest, whose folder has the data. */
+  /** With embedded stores, do not end ingest, whose folder has the data. */
   async end(apps: readonly App[]): Promise<void> {
     for (const app of apps) {
       await endCleanly(this.servers.get(app)!);
@@ -97,8 +102,12 @@ export class Tidemark implements System {
     }
   }
 
-  async finish(): Promise<void> {
-    const url = `${this.endpointOf('fold-worker')}/v1/streams/${STREAM}/watermark?min_seq=${this.events.count}&wait=55`;
+  async finish(tenants: readonly number[] = this.tenants.all): Promise<void> {
+    for (const tenant of tenants) await this.#waitForFold(tenant);
+  }
+
+  async #waitForFold(tenant: number): Promise<void> {
+    const url = `${this.#viewsUrl(tenant)}/watermark?min_seq=${this.tenants.eventsOf(tenant)}&wait=55`;
     const endsAtMs = performance.now() + FOLDED_WITHIN_MS;
     for (;;) {
       const answer = await fetch(url);
@@ -110,7 +119,7 @@ export class Tidemark implements System {
 
   async verify(): Promise<void> {
     await Promise.all([
-      this.events.verify(`${this.name}, log`, this.events.inOrder(this.#log())),
+      this.events.verify(`${this.name}, log`, this.#logs()),
       this.#hasDocuments && this.events.verify(`${this.name}, documents`, this.#documents('events')),
     ]);
     const totals: Totals = new Map();
@@ -121,7 +130,8 @@ export class Tidemark implements System {
           count: number;
           sum: { amount: number };
         };
-        totals.set(customer, [count, Math.round(100 * sum.amount)]);
+        const [countBefore, centsBefore] = totals.get(customer) ?? [0, 0];
+        totals.set(customer, [countBefore + count, centsBefore + Math.round(100 * sum.amount)]);
       }
     assert.deepEqual(totals, this.events.totals, `${this.name}: the totals are wrong`);
   }
@@ -149,9 +159,17 @@ export class Tidemark implements System {
     }));
   }
 
-  async *#log(): AsyncIterable<string[]> {
+  #viewsUrl(tenant: number): string {
+    return `${this.endpointOf('fold-worker')}/v1/streams/${streamOf(tenant)}`;
+  }
+
+  async *#logs(): AsyncIterable<readonly string[]> {
+    for (const tenant of this.tenants.all) yield* this.events.inOrder(this.#log(tenant));
+  }
+
+  async *#log(tenant: number): AsyncIterable<string[]> {
     for (let since = 0; ;) {
-      const url = `${this.endpointOf('relay')}/streams/${STREAM}/ops?since=${since}&limit=10000`;
+      const url = `${this.endpointOf('relay')}/streams/${streamOf(tenant)}/ops?since=${since}&limit=10000`;
       const { ops, next } = await getJson<{ ops: { value: string }[]; next: number }>(url);
       if (next === since) return;
       yield ops.map(({ value }) => value);
@@ -160,7 +178,11 @@ export class Tidemark implements System {
   }
 
   async *#documents(kind: string): AsyncIterable<string[]> {
-    const list = `${this.endpointOf('fold-worker')}/v1/streams/${STREAM}/documents/${kind}?limit=1000`;
+    for (const tenant of this.tenants.all) yield* this.#tenantDocuments(tenant, kind);
+  }
+
+  async *#tenantDocuments(tenant: number, kind: string): AsyncIterable<string[]> {
+    const list = `${this.#viewsUrl(tenant)}/documents/${kind}?limit=1000`;
     for (let url = list; ;) {
       const page = await getJson<{ documents: { fields: { body: unknown } }[]; next: string | null }>(url);
       yield page.documents.map(({ fields }) => JSON.stringify(fields.body));
@@ -171,10 +193,12 @@ export class Tidemark implements System {
 }
 
 /** Returns a new folder of tables. */
-function writeTable(table: object): string {
+function writeTables(tenants: Tenants, table: object): string {
   const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-tables-'));
-  mkdirSync(path.join(folder, '0/tables'), { recursive: true });
-  writeFileSync(path.join(folder, '0/tables/events.json'), JSON.stringify(table));
+  for (const tenant of tenants.all) {
+    mkdirSync(path.join(folder, `${tenant}/tables`), { recursive: true });
+    writeFileSync(path.join(folder, `${tenant}/tables/events.json`), JSON.stringify(table));
+  }
   return folder;
 }
 
@@ -189,6 +213,7 @@ export class Baseline implements System {
   readonly name: string;
   readonly servers = new Map<string, Server>();
   readonly events: Events;
+  readonly tenants = new Tenants(1);
   readonly #hasTotal: boolean;
   readonly #store: Store;
 

@@ -92,12 +92,14 @@ export async function post(system: System, bodies: readonly (readonly Body[])[])
   await Promise.all(bodies.map(write));
 }
 
-/** Throws unless all its events are stored. */
-export async function postBody(system: System, connection: Connection, { text, events }: Body): Promise<void> {
+/** Returns the tenant that got the body. Throws unless all its events are stored. */
+export async function postBody(system: System, connection: Connection, { text, events }: Body): Promise<number> {
   const type = events === 1 ? 'application/json' : 'application/x-ndjson';
-  const { status, body } = await connection.post('/v1/ingest?table=events', text, type);
+  const tenant = system.tenants.assign(events);
+  const { status, body } = await connection.post('/v1/ingest?table=events', text, type, `x-tenant-id: ${tenant}\r\n`);
   const isStored = status === 200 && body.includes(events === 1 ? '"ok":true' : `"succeeded":${events}`);
   if (!isStored) assert.fail(`${system.name} answered ${status}: ${body.toString().slice(0, 500)}`);
+  return tenant;
 }
 
 /** For all events that the system has. */

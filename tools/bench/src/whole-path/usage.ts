@@ -45,6 +45,11 @@ function usageOfProcess(pid: number): Usage {
   };
 }
 
+/** What its processes have read from files so far, whether or not the kernel had it cached. */
+export function readBytesOf(server: Server): number {
+  return server.pids.reduce((sum, pid) => sum + Number(/^rchar: (\d+)/m.exec(procText(`${pid}/io`))?.[1] ?? 0), 0);
+}
+
 /** The most memory that its first process has had. */
 export function peakBytesOf(server: Server): number {
   return 1024 * Number(/^VmHWM:\s+(\d+)/m.exec(procText(`${server.pid}/status`))?.[1]);
