@@ -1,11 +1,17 @@
 // One configuration for every project: TypeScript through swc to CommonJS, run with --experimental-vm-modules so that
 // Jest can require the ESM-only packages (docs/internals/adr/0004-jest.md). The ending of a file's name says to which
 // suite it belongs (CONTRIBUTING.md). Without a suite, both steps of the gate run.
+const { existsSync } = require('node:fs');
+const path = require('node:path');
 const nest = require('./tools/launcher/bundled-nest.cjs');
 
 const suite = process.env.TIDEMARK_TEST_SUITE ?? 'all';
 const only = { rest: '.all', release: '.release', long: '.long' }[suite] ?? '';
 const without = { quick: ['all', 'release', 'long'], all: ['release', 'long'] }[suite] ?? [];
+// A file that is named in full runs whatever its suite, as an editor expects.
+const named = process.argv
+  .filter((arg) => arg.endsWith('.spec.ts') && existsSync(arg))
+  .map((file) => path.resolve(file));
 const isLight = suite === 'quick' && !process.argv.includes('--coverage');
 
 module.exports = {
@@ -14,8 +20,7 @@ module.exports = {
   // A machine that does other work too may be many times slower; a test that hangs still ends.
   testTimeout: 30_000,
   roots: ['<rootDir>/apps', '<rootDir>/libs', '<rootDir>/tools'],
-  testMatch: [`**/*${only}.spec.ts`],
-  testPathIgnorePatterns: ['/node_modules/', ...without.map((name) => `\\.${name}\\.spec\\.ts$`)],
+  testMatch: [`**/*${only}.spec.ts`, ...without.map((name) => `!**/*.${name}.spec.ts`), ...named],
   modulePathIgnorePatterns: ['<rootDir>/dist'],
   transform: {
     '^.+\\.ts$': [

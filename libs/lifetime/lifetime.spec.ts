@@ -2,7 +2,7 @@
 import { createUnpackedLog, useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import Database from 'better-sqlite3';
 import { recogniseCopy } from './restore/copy.ts';
-import { sqlLifetimeCases, moveCases, MoveRig, Rig } from './testing/index.ts';
+import { sqlLifetimeCases, Rig } from './testing/index.ts';
 import { closedAfterTest, sqlitePlace } from './testing/sqlite-place.ts';
 
 const CASE_MS = 180_000;
@@ -25,10 +25,4 @@ test('LIF-22: the format stays that of older builds until the first cut or resto
     await change(rig);
     expect(format()).toBe(4);
   }
-});
-
-// tools/e2e/src/lifetime runs all cases between different stores.
-describe('a move from SQLite with packs of two ops', () => {
-  for (const { title, run } of moveCases)
-    test(title, async () => run(await MoveRig.between(withPacks(), withPacks())), CASE_MS);
 });

@@ -8,7 +8,9 @@ const TEST_VARIABLE = /^TIDEMARK_(CACHE|COMPOSE_TEST|CRASH_MOMENTS|PROPERTY_SEED
  * @returns {NodeJS.ProcessEnv}
  */
 export function isolated(env, { keepsAws = false } = {}) {
-  const kept = Object.entries(env).filter(([name]) => !SETTING.test(name) || TEST_VARIABLE.test(name));
+  // Nx sets FORCE_COLOR, which would change what the child processes of tests print.
+  const { FORCE_COLOR: _color, ...plain } = env;
+  const kept = Object.entries(plain).filter(([name]) => !SETTING.test(name) || TEST_VARIABLE.test(name));
   if (keepsAws) return Object.fromEntries(kept);
   const withoutAws = kept.filter(([name]) => !name.startsWith('AWS_'));
   return { ...Object.fromEntries(withoutAws), AWS_EC2_METADATA_DISABLED: 'true' };

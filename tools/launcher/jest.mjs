@@ -11,6 +11,8 @@ import { duration, say } from './terminal.mjs';
 const JEST = ['--experimental-vm-modules', '--disable-warning=ExperimentalWarning', 'node_modules/jest/bin/jest.js'];
 /** Tests start hundreds of Node processes, which then compile each file only once. */
 const COMPILED = { NODE_COMPILE_CACHE: path.join(root, 'node_modules/.cache/tidemark') };
+/** A debugger sees only one process, and a test may stand at a breakpoint for long. */
+const DEBUGGING = ['--runInBand', '--testTimeout=3600000'];
 const SLOWEST = 10;
 /** How `testWith` of libs/kernel ends the title of a test that lacks its data. */
 const NO_DATA = ' [no sample data]';
@@ -23,8 +25,10 @@ export async function runJest({ suite, args, coverage = false }) {
   const scratch = mkdtempSync(path.join(os.tmpdir(), 'tidemark-test-'));
   const resultFile = path.join(scratch, 'result.json');
   const recorded = coverage ? ['--coverage', `--coverageDirectory=coverage/${suite}`] : [];
-  const options = ['--json', `--outputFile=${resultFile}`, ...recorded, ...args];
-  const child = spawn(process.execPath, [...(coverage ? [] : GC_FLAGS), ...JEST, ...options], {
+  const inspect = args.filter((arg) => arg.startsWith('--inspect'));
+  const forJest = [...(inspect.length > 0 ? DEBUGGING : []), ...args.filter((arg) => !inspect.includes(arg))];
+  const options = ['--json', `--outputFile=${resultFile}`, ...recorded, ...forJest];
+  const child = spawn(process.execPath, [...(coverage ? [] : GC_FLAGS), ...inspect, ...JEST, ...options], {
     cwd: root,
     env: { ...testEnvironment(), ...(coverage ? {} : COMPILED), TIDEMARK_TEST_SUITE: suite },
     stdio: ['ignore', 'ignore', 'inherit'],

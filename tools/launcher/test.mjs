@@ -17,6 +17,7 @@ npm run test:all -- --coverage    both steps with line coverage, compared with i
 npm test -- PATTERN...            only the tests of the gate whose path matches; other options are passed to Jest
 npm test -- --quick PATTERN...    the same among the quick tests
 npm test -- --release PATTERN...  the same among the tests of npm run test:release
+npm test -- --inspect-brk FILE    waits for a debugger, and runs the tests in one process
 npm run test:long                 tests that take long: kill loops, more seeds, mutants
 npm run test:mutants -- FILE      only the mutants of one file: small changes to it that its spec must notice`;
 
@@ -76,6 +77,18 @@ async function runMutants(files) {
   return close({ ...NO_TESTS, passed: mutants.passed }, mutants.problems);
 }
 
+/** Translates what `nx test` passes. A project may have no quick tests, but a pattern must match some. */
+function toJestArgs(args) {
+  const project = args.find((arg) => arg.startsWith('--project='));
+  const others = args
+    .filter((arg) => arg !== project && arg !== '--testFile')
+    .map((arg) => arg.replace(/^--testFile=/, ''));
+  if (project === undefined) return others;
+  // It comes last, because Jest would take a following pattern for another root.
+  const roots = project.replace('--project=', '--roots=');
+  return others.length === 0 ? ['--passWithNoTests', roots] : [...others, roots];
+}
+
 /** CI reads the last line. */
 function close({ passed, failed, skipped }, problems) {
   for (const problem of problems) say(`FAIL ${problem}`);
@@ -91,7 +104,7 @@ await underNode24(fileURLToPath(import.meta.url), async (given) => {
     say(USAGE);
     return 0;
   }
-  const args = given.filter((arg) => !OWN_FLAGS.includes(arg));
+  const args = toJestArgs(given.filter((arg) => !OWN_FLAGS.includes(arg)));
   const isGate = args.length === 0 && !['--long', '--mutants', '--release'].some(has);
   if (!isGate && process.platform !== 'linux') say(`some may fail: ${NEED_LINUX}`);
   if (has('--long')) return runLong(args);

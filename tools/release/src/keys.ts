@@ -9,6 +9,7 @@ import type { Inputs, Step } from './steps.ts';
 
 const FIGURES_FILE = 'docs/operating/figures.json';
 const FIGURES_BLOCK = /<!-- generated: figures\b[^]*?<!-- end -->/g;
+const PAGE_OR_IMAGE = /\.md$|^docs\/.*\.png$/;
 const ADAPTER = /^libs\/[\w-]+\/(sqlite|embedded|postgres|dynamodb|jetstream|s3)[/-]/;
 
 export class Keys {
@@ -40,11 +41,11 @@ export class Keys {
     const testsOnlyAdapters = specs.length > 0 && !stores.includes(null);
     return [...this.#tree.keys()].filter((file) => {
       if (file === FIGURES_FILE || file.startsWith('.github/')) return false;
-      if (file.endsWith('.md')) return pages === 'all' || pages.includes(file) || names(testCode, file);
+      if (PAGE_OR_IMAGE.test(file)) return pages === 'all' || pages.includes(file) || names(testCode, file);
       if (/^(apps|libs|tools)\/.*\.spec\.ts$/.test(file)) return specs.includes(file);
       if (file.startsWith('tools/')) return toolOf(file).every((tool) => usedTools.has(tool));
       if (!testsOnlyAdapters) return true;
-      return !/^(apps|docs)\//.test(file) && [null, ...stores].includes(storeOf(file));
+      return !/^(apps|docs|docker\/kubernetes)\//.test(file) && [null, ...stores].includes(storeOf(file));
     });
   }
 

@@ -1,14 +1,14 @@
 import { statfsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { fetchPrograms, run, serverVersions } from '@tidemark/tools-services';
+import { fetchPrograms, run } from '@tidemark/tools-services';
 import type { StepOptions } from './run-step.ts';
 import type { Prerequisite, Step } from './steps.ts';
 
 export interface Machine {
   /** What to do about each one that is missing. */
   readonly missing: ReadonlyMap<Prerequisite, string>;
-  /** Of Node, and of the servers that tests start by default. */
+  /** Of what every step uses. A step prints the versions of its servers itself. */
   readonly versions: Readonly<Record<string, string>>;
 }
 
@@ -28,7 +28,7 @@ export async function checkMachine(steps: readonly Step[], options: StepOptions)
   for (const need of new Set(steps.flatMap(({ needs = [] }) => needs))) {
     if (!(await CHECKS[need].isMet(options))) missing.set(need, CHECKS[need].fix);
   }
-  return { missing, versions: { Node: process.versions.node, ...(await serverVersions(env)) } };
+  return { missing, versions: { Node: process.versions.node } };
 }
 
 const CHECKS: Record<Prerequisite, { isMet(options: StepOptions): Promise<boolean>; fix: string }> = {

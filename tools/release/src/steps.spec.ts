@@ -62,6 +62,8 @@ describe('a change outdates', () => {
     ['tools/e2e/src/export/bucket.release.spec.ts', ['variations/export', 'gate']],
     ['docs/export.md', ['variations/export', 'installs', 'gate']],
     ['docs/operating/kubernetes.md', ['installs', 'kubernetes/guide', 'gate']],
+    ['docs/operating/console.png', ['installs', 'gate']],
+    ['docker/kubernetes/chart/values.yaml', SOME.slice(2)],
     ['docs/operating/figures.json', ['gate']],
   ])('the steps that use %s', (file, expected) => expect(outdated(keysWith(file))).toEqual(expected));
 });

@@ -108,9 +108,12 @@ export const PARTS: Readonly<Record<string, Part>> = {
 const LONG_PARTS = ['long', 'simulator', 'model', 'mutants'];
 const LAST_PARTS = ['figures', 'gate', 'packages'];
 
-/** The parts that each command runs by default. Coverage repeats the gate, so a release leaves it to the workflow. */
+/**
+ * The parts that each command runs by default. A release leaves two to the workflow: coverage repeats the gate, and the
+ * benchmarks of growth pass at any slowdown.
+ */
 export const SUITES = {
-  release: partsExcept('coverage'),
+  release: partsExcept('coverage', 'growth'),
   workflow: partsExcept(...LAST_PARTS),
   'test:release': partsExcept(...LONG_PARTS, 'growth', ...LAST_PARTS),
   'test:long': LONG_PARTS,

@@ -8,7 +8,7 @@ import { etcdProgram } from './kubernetes.ts';
 import { natsProgram } from './nats.ts';
 import { pgbouncerPackage } from './pgbouncer.ts';
 import { postgresPrograms } from './postgres.ts';
-import { onPath, run } from './programs.ts';
+import { onPath } from './programs.ts';
 import { prometheusProgram } from './prometheus.ts';
 
 type Fetches = Readonly<Record<string, (env: NodeJS.ProcessEnv) => Promise<unknown>>>;
@@ -56,15 +56,6 @@ export async function fetchPrograms(steps: readonly GateStep[], env: NodeJS.Proc
     }
   }
   return missing;
-}
-
-/** The versions of the servers that tests start by default. */
-export async function serverVersions(env: NodeJS.ProcessEnv): Promise<Record<string, string>> {
-  const versionOf = async (file: string): Promise<string> => /\d+(\.\d+)*/.exec(await run(file, ['--version']))![0];
-  return {
-    Postgres: await versionOf(`${await postgresPrograms(env)}/postgres`),
-    NATS: await versionOf((await natsProgram(env)).file),
-  };
 }
 
 /** Tests make an fsync fail with it. */

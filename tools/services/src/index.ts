@@ -6,7 +6,7 @@ export { cacheFolder, DEBIAN_SUITES, debianFile, systemPackage } from './debian.
 export { type Call, type Cost } from './dynamodb-call.ts';
 export * from './fault-proxy.ts';
 export * from './fault-rules.ts';
-export { fetchPrograms, serverVersions } from './fetch.ts';
+export { fetchPrograms } from './fetch.ts';
 export * from './first-steps.ts';
 export { freePort } from './free-port.ts';
 export { type KubernetesApi } from './kubernetes.ts';

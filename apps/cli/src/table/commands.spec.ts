@@ -7,11 +7,14 @@ import { EXIT } from '../kit/terminal.ts';
 import { pastedArgs, type Printed, printedBy } from '../testing/printed.ts';
 import { readTable, type TablePlace, writeTable } from './files.ts';
 
+/** The commands must not find the services of a developer's `npm start`. */
+const NO_SERVICES = { RELAY_ADDR: '127.0.0.1:1', FOLD_ADDR: '127.0.0.1:1' };
+
 let place: TablePlace;
 
 beforeEach(() => {
   place = { folder: mkdtempSync(path.join(os.tmpdir(), 'tidemark-table-')), tenant: '0', table: 'calls' };
-  jest.replaceProperty(process, 'env', { ...process.env, TIDEMARK_TABLES_DIR: place.folder });
+  jest.replaceProperty(process, 'env', { ...process.env, ...NO_SERVICES, TIDEMARK_TABLES_DIR: place.folder });
   writeTable(place, {});
 });
 afterEach(() => {

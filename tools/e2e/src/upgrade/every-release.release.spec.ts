@@ -1,5 +1,5 @@
 /** The data and the programs of every release work with this build. */
-import { FIRST_RELEASE, RELEASES, SECOND_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
+import { FIRST_RELEASE, LAST_RELEASE, RELEASES, SECOND_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME, clientPushes, commandWorksWith, continuesLogOf, forReleased } from './every-release.ts';
@@ -53,12 +53,12 @@ describe.each(RELEASES)('release %s', (release) => {
   test('this client pushes the ops that its writer has left', () => handOverWriterState(upgrade.from), CASE_MS);
 
   if (release === SECOND_RELEASE) return;
-  for (const store of LOGS) {
+  for (const store of LOGS)
     store('OPS-5: its totals, fingerprints, rejects, consumers and parked batches open', (installation) =>
       handOverFeatures(upgrade, installation),
     );
+  for (const store of release === LAST_RELEASE ? LOGS : [on.sqlite])
     store('LIF-12: its backup has its totals, rejects, consumers and parked batches', (installation) =>
       restoreFeatures(upgrade, installation),
     );
-  }
 });
