@@ -1,6 +1,6 @@
 /** What all clients of the AWS SDK share: the way through a proxy, and credentials that come in time or not at all. */
 import https from 'node:https';
-import type { Sleeper } from '@tidemark/kernel';
+import { type Sleeper, withTimeout } from '@tidemark/kernel';
 
 export interface AwsCredentials {
   readonly accessKeyId: string;
@@ -66,8 +66,7 @@ export function boundedCredentials(newSource: () => CredentialsSource, sleeper: 
   const hanging = new Set<CredentialsSource>();
   return async () => {
     const source = (current ??= newSource());
-    const ended = new AbortController();
-    const ask = async (): Promise<AwsCredentials> => {
+    const request = async (): Promise<AwsCredentials> => {
       try {
         const credentials = await source();
         current = source;
@@ -76,8 +75,7 @@ export function boundedCredentials(newSource: () => CredentialsSource, sleeper: 
         hanging.delete(source);
       }
     };
-    const late = sleeper.sleep(CREDENTIALS_MS_MAX, ended.signal).then(() => null);
-    const credentials = await Promise.race([ask(), late]).finally(() => ended.abort());
+    const credentials = await withTimeout(sleeper, CREDENTIALS_MS_MAX, request());
     if (credentials !== null) return credentials;
     if (current === source && hanging.size < HANGING_MAX) {
       hanging.add(source);

@@ -1,6 +1,6 @@
 import { SeededRandom } from './testing/index.ts';
 import { ManualTime } from './testing/index.ts';
-import { backoffMs, WaitQueue } from './waiting.ts';
+import { backoffMs, WaitQueue, withTimeout } from './waiting.ts';
 
 let time: ManualTime;
 let queue: WaitQueue;
@@ -52,4 +52,21 @@ test('the wait is spread over the whole range, which doubles up to its ceiling',
     expect(Math.max(...waits)).toBeGreaterThan(ceilingMs * 0.9);
     expect(Math.min(...waits)).toBeLessThan(ceilingMs * 0.1);
   }
+});
+
+test('withTimeout settles like work that is in time, and ends its timer', async () => {
+  const signals: (AbortSignal | undefined)[] = [];
+  const sleep = (ms: number, signal?: AbortSignal): Promise<void> => {
+    signals.push(signal);
+    return time.sleep(ms, signal);
+  };
+  expect(await withTimeout({ sleep }, 10, Promise.resolve(7))).toBe(7);
+  await expect(withTimeout({ sleep }, 10, Promise.reject(new Error('down')))).rejects.toThrow('down');
+  expect(signals.map((signal) => signal?.aborted)).toEqual([true, true]);
+});
+
+test('withTimeout resolves to null for work that is late', async () => {
+  const result = withTimeout(time, 10, new Promise(() => {}));
+  time.advance(10);
+  expect(await result).toBeNull();
 });

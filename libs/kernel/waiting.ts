@@ -83,6 +83,16 @@ export class Semaphore {
   }
 }
 
+/** Settles like `work`, or resolves to null after `ms`. The work then continues, and its result or error is ignored. */
+export async function withTimeout<T>(sleeper: Sleeper, ms: number, work: Promise<T>): Promise<T | null> {
+  const timer = new AbortController();
+  try {
+    return await Promise.race([work, sleeper.sleep(ms, timer.signal).then(() => null)]);
+  } finally {
+    timer.abort(WOKEN);
+  }
+}
+
 export interface BackoffShape {
   /** Ceiling of the first wait, in milliseconds. */
   readonly baseMs: number;

@@ -8,6 +8,7 @@ import {
   type Random,
   type Sleeper,
   type WaitQueue,
+  withTimeout,
 } from '@tidemark/kernel';
 import type { Censuses } from './census.ts';
 import { type Discovery, type Followed, shardRows } from './discovery.ts';
@@ -190,10 +191,8 @@ export class Keeper {
   /** Waits for the listing, but not for long: it continues in the background. */
   async #discover(rows: Map<string, LeaseRow>): Promise<void> {
     const { sleeper, leaseMs } = this.#parts;
-    const ended = new AbortController();
     this.#discovering ??= this.#watch('discovering', this.#look(rows)).finally(() => (this.#discovering = null));
-    await Promise.race([this.#discovering, sleeper.sleep(leaseMs / 3, ended.signal)]);
-    ended.abort();
+    await withTimeout(sleeper, leaseMs / 3, this.#discovering);
   }
 
   async #look(rows: Map<string, LeaseRow>): Promise<void> {

@@ -1,6 +1,6 @@
 import { DescribeTableCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb';
 import { mapError, mapWriteError } from '@tidemark/driver/dynamodb';
-import { asFault, type Clock, Fault, type Logger, type Sleeper } from '@tidemark/kernel';
+import { asFault, type Clock, Fault, type Logger, type Sleeper, withTimeout } from '@tidemark/kernel';
 import { decodeState, type LogLifetime, NEW_LOG, withTimeline } from '../lifetime.ts';
 import { assertUnmoved, type MoveMark } from '../transfer.ts';
 import { Items, keyOf, LOG, OLDER_PROBE, stateIn } from './items.ts';
@@ -203,8 +203,7 @@ export class LogState {
   async #currentOpsId(): Promise<string> {
     const described = this.#describe();
     if (this.#opsId === null) return described;
-    const ended = new AbortController();
-    await Promise.race([described, this.#parts.sleeper.sleep(DESCRIBE_MS, ended.signal)]).finally(() => ended.abort());
+    await withTimeout(this.#parts.sleeper, DESCRIBE_MS, described);
     return this.#opsId ?? described;
   }
 

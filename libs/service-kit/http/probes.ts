@@ -1,5 +1,5 @@
 import { Controller, type DynamicModule, Get, Inject, Module, Res, type Type } from '@nestjs/common';
-import { asFault, type Clock, type Logger, type Sleeper } from '@tidemark/kernel';
+import { asFault, type Clock, type Logger, type Sleeper, withTimeout } from '@tidemark/kernel';
 import type { FastifyReply } from 'fastify';
 import type { Ready } from '@tidemark/wire/responses';
 import { type HttpResponse, json, send, publicText } from './response.ts';
@@ -148,12 +148,9 @@ export class Readiness {
       log.warn({ check: name, reason: fault.message }, 'not ready');
       return { result: fault.summary ?? publicText(fault), isOutage: fault.code === 'unavailable' };
     };
-    const bound = new AbortController();
     const late = { result: `no response within ${CHECK_MS_MAX} ms`, isOutage: true };
-    const answered = check().then((): Checked => ({ result: 'ok' }), failed);
-    const checked = await Promise.race([answered, sleeper.sleep(CHECK_MS_MAX, bound.signal).then(() => late)]);
-    bound.abort();
-    return checked;
+    const checked = check().then((): Checked => ({ result: 'ok' }), failed);
+    return (await withTimeout(sleeper, CHECK_MS_MAX, checked)) ?? late;
   }
 }
 

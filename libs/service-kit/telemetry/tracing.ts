@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Sleeper, Tracer } from '@tidemark/kernel';
+import { type Sleeper, type Tracer, withTimeout } from '@tidemark/kernel';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Logger } from 'pino';
 import { z } from 'zod';
@@ -87,9 +87,7 @@ export class Tracing implements Tracer {
     const sent = this.#export
       .close()
       .catch((error: unknown) => this.#log.warn({ err: error }, 'the remaining spans could not be sent'));
-    const waited = new AbortController();
-    await Promise.race([sent, sleeper.sleep(CLOSE_MS_MAX, waited.signal)]);
-    waited.abort();
+    await withTimeout(sleeper, CLOSE_MS_MAX, sent);
   }
 
   /** The given traces, by default that of the current context. */
