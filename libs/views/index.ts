@@ -4,5 +4,6 @@ export * from './port.ts';
 export { readInParts } from './reading.ts';
 export { oldestFirst, seen, sumOf } from './selection.ts';
 export { textTimeWarning, textTimeWarningFor, textTimeWarningOf } from './text-times.ts';
+export { updateMark } from './update-mark.ts';
 export { parseWhere, spellingOf } from './where.ts';
 export { whyNothing } from './why-nothing.ts';

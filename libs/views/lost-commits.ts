@@ -1,5 +1,6 @@
 import { Fault, highest, lowest } from '@tidemark/kernel';
-import type { SeqRange, StoredMark, Views } from './port.ts';
+import { type SeqRange, type StoredMark, type Views, NO_NOTES } from './port.ts';
+import { updateMark } from './update-mark.ts';
 
 const CONFLICTS_MAX = 20;
 
@@ -15,13 +16,13 @@ export async function noteLostCommits(
 ): Promise<StoredMark | null> {
   let stored = mark;
   for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts++) {
-    const { epoch, watermark, version, revisions } = stored;
+    const { epoch, version } = stored;
     const known = stored.notes?.lostCommits;
     if (known !== undefined && known.from <= lost.from && lost.to <= known.to) return stored;
     const lostCommits = known ? { from: lowest(known.from, lost.from), to: highest(known.to, lost.to) } : lost;
-    const notes = { notFolded: new Map(), declared: new Map(), ...stored.notes, lostCommits };
-    if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) === 'saved')
-      return { ...stored, version: version + 1, notes };
+    const notes = { ...NO_NOTES, ...stored.notes, lostCommits };
+    const saved = await updateMark(views, stream, stored, { notes });
+    if (saved !== null) return saved;
     const newer = [await views.build(stream), await views.mark(stream)].find((one) => one?.epoch === epoch);
     if (!newer || newer.version < version) return null;
     stored = newer;

@@ -446,10 +446,12 @@ export interface WatermarkState {
 
 export const NOTHING_FOLDED: WatermarkState = { foldedThrough: 0n, ahead: [], holes: [], skipped: [], floor: 0n };
 
+export const NO_NOTES: MarkNotes = { notFolded: new Map(), declared: new Map() };
+
 /** The first mark of a build. */
 export function startOfEpoch(erasedThrough = 0n): Pick<StoredMark, 'watermark' | 'notes'> {
   if (erasedThrough === 0n) return { watermark: NOTHING_FOLDED };
-  const notes = { notFolded: new Map(), declared: new Map(), erasedThrough };
+  const notes = { ...NO_NOTES, erasedThrough };
   return { watermark: { ...NOTHING_FOLDED, foldedThrough: erasedThrough }, notes };
 }
 

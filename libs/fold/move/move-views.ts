@@ -1,6 +1,14 @@
 import { hash } from 'node:crypto';
 import { Fault, mapConcurrent } from '@tidemark/kernel';
-import type { RegisterChange, ViewState, StoredCell, StoredMark, ViewChange, Views } from '@tidemark/views';
+import {
+  type RegisterChange,
+  type ViewState,
+  type StoredCell,
+  type StoredMark,
+  type ViewChange,
+  type Views,
+  NO_NOTES,
+} from '@tidemark/views';
 import { erasedThrough } from '../epochs/epoch-step.ts';
 
 export interface MoveViewsOptions {
@@ -137,7 +145,7 @@ class StreamCopy {
     const [stream, mark] = [this.#stream, this.#mark];
     const { epoch, version } = await this.#startEpoch();
     await this.#copyCells(mark, epoch);
-    const notes = { notFolded: new Map(), declared: new Map(), ...mark.notes, copyOf: this.#name };
+    const notes = { ...NO_NOTES, ...mark.notes, copyOf: this.#name };
     const saved = await target.saveMark(stream, epoch, mark.watermark, version, mark.revisions, notes);
     if (saved === 'conflict' || (await target.switchTo(stream, epoch)) === 'conflict')
       throw this.#fault(

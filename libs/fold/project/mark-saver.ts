@@ -1,5 +1,13 @@
 import { Fault, highest } from '@tidemark/kernel';
-import type { MarkNotes, SeqRange, StoredMark, Views, WatermarkState } from '@tidemark/views';
+import {
+  type MarkNotes,
+  type SeqRange,
+  type StoredMark,
+  type Views,
+  type WatermarkState,
+  NO_NOTES,
+  updateMark,
+} from '@tidemark/views';
 import { compareRevisions } from '../reducers/reducer.ts';
 import type { FoldMetrics } from '../worker/report.ts';
 import { joined, without } from './seq-ranges.ts';
@@ -148,14 +156,13 @@ export class MarkSaver {
   /** Returns null if `mark` is not the stored one. */
   async #replace(
     stream: string,
-    { epoch, version, revisions }: StoredMark,
+    mark: StoredMark,
     watermark: WatermarkState,
     notes: MarkNotes | undefined,
   ): Promise<StoredMark | null> {
     const { views, onSaved } = this.#options;
-    if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) !== 'saved') return null;
-    const saved = { watermark, epoch, version: version + 1, revisions, ...(notes && { notes }) };
-    onSaved(stream, saved);
+    const saved = await updateMark(views, stream, mark, { watermark, notes });
+    if (saved !== null) onSaved(stream, saved);
     return saved;
   }
 
@@ -180,7 +187,7 @@ export class MarkSaver {
   async noteUncounted(stream: string, epoch: number, seq: bigint): Promise<void> {
     await this.#note(stream, epoch, (notes) => {
       const uncounted = joined([...(notes?.uncounted ?? []), { from: seq, to: seq }]);
-      return { notFolded: new Map(), declared: this.#options.declared, ...notes, uncounted };
+      return { ...NO_NOTES, declared: this.#options.declared, ...notes, uncounted };
     });
   }
 
@@ -222,7 +229,7 @@ function withNeedsRebuild(
   declared: MarkNotes['declared'],
   cause: RebuildCause,
 ): MarkNotes {
-  const { isOnlyLate, ...others }: MarkNotes = { notFolded: new Map(), declared, ...notes };
+  const { isOnlyLate, ...others }: MarkNotes = { ...NO_NOTES, declared, ...notes };
   const mayBeRestore = cause === 'restore' || (others.needsRebuild && !isOnlyLate);
   return { ...others, needsRebuild: true, ...(!mayBeRestore && { isOnlyLate: true }) };
 }
@@ -232,7 +239,7 @@ function withSkipping(
   declared: MarkNotes['declared'],
   skipping: readonly SeqRange[],
 ): MarkNotes | undefined {
-  if (skipping.length > 0) return { notFolded: new Map(), declared, ...notes, skipping };
+  if (skipping.length > 0) return { ...NO_NOTES, declared, ...notes, skipping };
   if (notes === undefined) return undefined;
   const { skipping: _, ...others } = notes;
   return others;
@@ -247,8 +254,7 @@ function withEmptySeqs(notes: MarkNotes | undefined, passed: readonly EmptySeqs[
   if (lastUnused === 0n && vanished.length === 0 && jumps.length === 0) return notes;
   const uncounted = joined([...(notes?.uncounted ?? []), ...vanished]).slice(0, UNCOUNTED_RANGES_MAX);
   return {
-    notFolded: new Map(),
-    declared: new Map(),
+    ...NO_NOTES,
     ...notes,
     ...(lastUnused > (notes?.lastUnused ?? 0n) && { lastUnused }),
     ...(vanished.length > 0 && { uncounted }),

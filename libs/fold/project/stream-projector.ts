@@ -1,6 +1,14 @@
 import { BatchSize, type Clock, Fault, type Logger, LruMap, type Tracer } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import { FIRST_EPOCH, type Revisions, type StoredMark, type Views, noteLogEnd, startOfEpoch } from '@tidemark/views';
+import {
+  FIRST_EPOCH,
+  type Revisions,
+  type StoredMark,
+  type Views,
+  noteLogEnd,
+  startOfEpoch,
+  updateMark,
+} from '@tidemark/views';
 import { BuildProjector, type BuildProgress } from '../epochs/build-projector.ts';
 import { EpochProjector, type EpochTurn } from './epoch-projector.ts';
 import { HoleProjector, type StepCounts, someSkipped } from './holes.ts';
@@ -401,10 +409,10 @@ export class StreamProjector {
     const { views, declared, log } = this.#options;
     // A total that began now would lack the earlier events.
     const revisions = withTotals(this.#options.revisions, entryIn(mark.revisions));
-    const { epoch, watermark, version } = mark;
     const notes = withNotes(mark.notes && { ...mark.notes, declared }, declared, []);
-    if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) === 'saved')
-      log.warn({ stream, epoch }, 'the view is kept: newer reducers fold only new ops into it');
+    const saved = await updateMark(views, stream, mark, { revisions, notes });
+    if (saved !== null)
+      log.warn({ stream, epoch: mark.epoch }, 'the view is kept: newer reducers fold only new ops into it');
     return { kind: 'more', mark, ops: 0, reason: '' };
   }
 
