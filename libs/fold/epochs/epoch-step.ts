@@ -33,7 +33,7 @@ export type EpochStep =
   | {
       readonly kind: 'abandon';
       readonly build: StoredMark;
-      readonly why: 'outdated' | 'ops_removed' | 'other_stream' | 'unwanted' | 'operator';
+      readonly why: 'outdated' | 'ops_removed' | 'other_stream' | 'overtaken' | 'unwanted' | 'operator';
     }
   /** The build has caught up, but is held back, or waits for those of the table's other streams. */
   | { readonly kind: 'wait'; readonly build: StoredMark }
@@ -49,7 +49,10 @@ export type EpochStep =
 
 export type StartReason = 'outdated' | 'operator' | 'wrong' | 'erasure';
 
-/** Decides what happens next to the epochs of a stream (FLD-7). `Rebuilds` reads the facts and takes the step. */
+/**
+ * Decides what happens next to the epochs of one stream (FLD-7). Before a build is shown or abandoned as outdated,
+ * `nextTableStep` decides whether its table allows that. `Rebuilds` reads the facts and takes the step.
+ */
 export function nextEpochStep(facts: EpochFacts): EpochStep {
   const { shown, build, floor, reason } = facts;
   switch (reason) {

@@ -1,16 +1,9 @@
 import { Fault, type Logger } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import type { SeqRange, StoredMark } from '@tidemark/views';
+import { type SeqRange, type StoredMark, updateMark } from '@tidemark/views';
 import type { MarkSaver } from '../project/mark-saver.ts';
 import { compareRevisions } from '../reducers/reducer.ts';
-import {
-  entryIn,
-  hasReducersOf,
-  inCurrentFormat,
-  shownRevisions,
-  withTotals,
-  withoutTotals,
-} from '../totals/revisions.ts';
+import { shownRevisions, haveSameTotals, revisionOf, withRevision } from '../totals/revisions.ts';
 import type { FoldMetrics } from '../worker/report.ts';
 import { type EpochFacts, type EpochStep, type StartReason, isRebuildable, nextEpochStep } from './epoch-step.ts';
 import { inheritLostCommits, type LossParts } from './lost-commits.ts';
@@ -35,13 +28,15 @@ const ABANDONED = {
   outdated: 'rebuild abandoned: its reducers are outdated',
   ops_removed: 'rebuild abandoned: ops were removed from the log',
   other_stream: 'rebuild abandoned: ops were removed from another stream of the table',
+  overtaken: 'rebuild abandoned: another stream of the table has newer totals',
   unwanted: 'rebuild abandoned: the file of the table no longer asks for it',
   operator: 'rebuild abandoned by an operator',
 } as const;
 
 /**
  * Starts, abandons and shows builds (FLD-7). Apart from a move, nothing else does. Each method reads the facts, asks
- * `nextEpochStep`, and takes the step. It keeps no state, so any process can continue after a crash.
+ * `nextEpochStep` and `nextTableStep`, and takes the step. It keeps no state, so any process can continue after a
+ * crash.
  */
 export class Rebuilds {
   readonly gate: SwitchGate;
@@ -62,9 +57,9 @@ export class Rebuilds {
     const { shown, build } = await this.#read(stream);
     const due = await this.#decide(stream, 'turn', shown, build);
     if (due.kind === 'abandon' && shown !== null) {
-      const canFold = hasReducersOf(withoutTotals(this.#options.wanted.next(stream)), due.build.revisions);
-      if (canFold && (await this.gate.isCommitted(stream, shown, due.build)))
-        return { kind: 'continue', build: due.build };
+      const end = await this.gate.decideEnd(stream, due.build, 'outdated');
+      if (end === null) return RETRY;
+      if (end.kind === 'finish') return { kind: 'continue', build: due.build };
     }
     const step = await this.#take(stream, due);
     if (step.kind !== 'abandon') return step;
@@ -93,7 +88,25 @@ export class Rebuilds {
     const step = await this.#decide(stream, 'advanced', shown, build);
     if (step.kind === 'switch' && (await foldLate(step.recheck)) > 0) return RETRY;
     if (step.kind !== 'switch' || shown === null) return this.#take(stream, step);
-    return this.#take(stream, (await this.gate.decide(stream, shown, build)) ?? RETRY);
+    return this.#finishInTable(stream, shown, build);
+  }
+
+  /** Takes the step that `nextTableStep` returns for a build that has caught up. */
+  async #finishInTable(stream: string, shown: StoredMark, caughtUp: StoredMark): Promise<EpochStep> {
+    const { views, partitions } = this.#options;
+    const decided = await this.gate.decideCaughtUp(stream, shown, caughtUp);
+    if (decided === null) return RETRY;
+    const { step, build } = decided;
+    if (step.kind === 'abandon') {
+      partitions?.reconsider(stream);
+      return this.#take(stream, { ...step, build });
+    }
+    if (step.kind !== 'switch') return { kind: 'wait', build };
+    for (const other of step.unchanged) {
+      const revisions = withRevision(other.shown, revisionOf(build));
+      if ((await updateMark(views, other.stream, other.shown, { revisions })) === null) return RETRY;
+    }
+    return this.#take(stream, { kind: 'switch', build, recheck: [] });
   }
 
   /** Abandons a build for an operator. */
@@ -102,18 +115,21 @@ export class Rebuilds {
     await this.#take(stream, { kind: 'abandon', build, why: 'operator' });
   }
 
-  /** A change that was undone leaves the same totals under a higher revision, which would start the build again. */
+  /**
+   * Copies the file's revision to the shown epoch if all streams show the file's totals. Undoing a change raises the
+   * revision again, so without this a cancelled rebuild would restart at once.
+   */
   async #adoptRevision(stream: string): Promise<void> {
     const { views, wanted } = this.#options;
     for (let conflicts = 0; conflicts < CONFLICTS_MAX; conflicts++) {
       const shown = await views.mark(stream);
-      const entry = shown && entryIn(shown.revisions);
-      if (shown === null || entry === null) return;
-      const next = entryIn(wanted.next(stream, shown.revisions))!;
-      if (next.revision === entry.revision || next.definition !== inCurrentFormat(entry.definition)) return;
-      const revisions = withTotals(withoutTotals(shown.revisions), { ...entry, revision: next.revision });
-      const { epoch, watermark, version, notes } = shown;
-      if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) === 'saved') return;
+      if (shown === null) return;
+      const next = { revisions: wanted.next(stream, shown.revisions) };
+      if (revisionOf(next) === revisionOf(shown) || !haveSameTotals(next, shown)) return;
+      const siblings = await this.gate.readSiblings(stream);
+      if (siblings.some(({ mark }) => !haveSameTotals(next, mark))) return;
+      const revisions = withRevision(shown, revisionOf(next));
+      if ((await updateMark(views, stream, shown, { revisions })) !== null) return;
     }
     throw new Fault('unavailable', `the rebuild of ${JSON.stringify(stream)} continues: its view is busy, so retry`);
   }
@@ -200,11 +216,13 @@ export class Rebuilds {
       return { kind: 'continue', build };
     }
     if (step.kind === 'remove') {
-      const { epoch, watermark, version, notes } = step.shown;
       const { kinds, revisions } = step.removal;
-      if ((await views.saveMark(stream, epoch, watermark, version, revisions, notes)) === 'conflict') return RETRY;
+      const shown = await updateMark(views, stream, step.shown, { revisions });
+      if (shown === null) return RETRY;
+      // The table's other streams must follow now, even if its file has changed again.
+      this.#options.partitions?.reconsider(stream);
       log.info({ ...logFields(stream, step.shown), kinds }, 'kinds removed from the view: their rows will be deleted');
-      return { ...step, shown: { ...step.shown, version: version + 1, revisions } };
+      return { ...step, shown };
     }
     if (step.kind === 'abandon') {
       await views.abandonBuild(stream, step.build.epoch);

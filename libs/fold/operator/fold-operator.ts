@@ -8,7 +8,6 @@ import { type ViewErasure, eraseView } from './erase-view.ts';
 import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
 import { MarkSaver } from '../project/mark-saver.ts';
 import { OpProjector } from '../project/op-projector.ts';
-import { erasedThrough } from '../epochs/epoch-step.ts';
 import { Rebuilds, canRebuild } from '../epochs/rebuilds.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
 import { type FoldStatus, NO_METRICS, SILENT_LOG } from '../worker/report.ts';
@@ -252,9 +251,10 @@ export class FoldOperator {
   async #abandon(name: string): Promise<string[]> {
     const builds = await this.#buildsOf(name);
     const refusal = (why: string) => new Fault('conflict', `the rebuild of ${JSON.stringify(name)} continues: ${why}`);
-    for (const { stream, mark, build } of builds) {
-      if (erasedThrough(build) > erasedThrough(mark)) throw refusal('it is part of an erasure');
-      if (await this.#rebuilds.gate.isCommitted(stream, mark, build)) throw refusal('its streams are switching');
+    for (const { stream, build } of builds) {
+      const step = await this.#rebuilds.gate.decideEnd(stream, build, 'cancel');
+      if (step?.kind === 'finish')
+        throw refusal(step.why === 'erasure' ? 'it is part of an erasure' : 'its streams are switching');
     }
     // Builds that are held back go last, because the others wait only while they exist.
     builds.sort((a, b) => lackingOpsOf(a.build) - lackingOpsOf(b.build));
@@ -317,7 +317,7 @@ export class FoldOperator {
     }
     // The erasure removes what has kept the table from following its file.
     const file = await worker.partitions.rulesOf(name);
-    const rebuilds = worker.partitions.isKept(name) ? this.#rebuildsFor({ rulesOf: () => file }) : this.#rebuilds;
+    const rebuilds = worker.partitions.obstacleOf(name) ? this.#rebuildsFor({ rulesOf: () => file }) : this.#rebuilds;
     return eraseView({ ...this.#options, rebuilds }, floors);
   }
 

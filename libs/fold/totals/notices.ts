@@ -1,15 +1,16 @@
-import { Fault, LruMap, type Sleeper, TOTAL_REMOVED } from '@tidemark/kernel';
+import { Fault, LruMap, type Sleeper, TOTAL_REMOVED, withTimeout } from '@tidemark/kernel';
 import { type FoldRules, type TotalRule, changesFold } from '@tidemark/tables';
 import type { Document, StoredMark, Views } from '@tidemark/views';
 import { type QueryWarning, parseStreamName } from '@tidemark/wire';
-import { erasedThrough } from '../epochs/epoch-step.ts';
+import { erasedThrough, isRebuildable } from '../epochs/epoch-step.ts';
 import { lostCommitsWarnings } from '../epochs/lost-commits.ts';
 import { type ErasureParts, missedErasure } from '../epochs/missed-erasure.ts';
-import { canRebuild } from '../epochs/rebuilds.ts';
+import { readStreamFacts } from '../epochs/table-facts.ts';
+import { type Obstacle, findObstacle } from '../epochs/table-step.ts';
 import { TableMarks } from '../read/table-marks.ts';
 import { LOG_WAIT_MS, type Partitions, type Rules } from '../worker/partitions.ts';
 import { findWarnings, messagesOf, omissionWarnings } from './warnings.ts';
-import { findDroppedVoids } from './comparison.ts';
+import { describeDisagreement, describeDivergence } from './disagreement.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { GAPS, readGaps } from './gaps.ts';
 import {
@@ -17,7 +18,6 @@ import {
   definitionIn,
   definitionOf,
   entryIn,
-  findRemoval,
   removedIn,
   replaces,
   hasDefinition,
@@ -86,7 +86,10 @@ export class TotalsNotices {
   warnings(): string[] {
     const warnings = new Set([...this.#heldBack.values()].slice(0, WARNINGS_MAX));
     for (const [stream, { mark, isKept }] of this.#seen) {
-      const ofFile = this.#disagreement(stream, this.partitions.cachedRulesOf(stream), mark, isKept);
+      const rules = this.partitions.cachedRulesOf(stream);
+      const file = validOf(rules);
+      const obstacle = file && findObstacle(file, { shown: mark, build: null }, isKept ? 'ops_deleted' : 'complete');
+      const ofFile = describeDisagreement(rules, mark, obstacle ?? this.partitions.obstacleOf(stream));
       const [ofStream] = this.#miscounts(stream, mark);
       if (ofFile !== null) warnings.add(`stream ${JSON.stringify(this.partitions.tableOf(stream))}: ${ofFile}`);
       if (ofStream !== undefined) warnings.add(`stream ${JSON.stringify(stream)}: ${ofStream.message}`);
@@ -157,7 +160,11 @@ export class TotalsNotices {
     const [problem] = await this.#ofEach(table, async (stream, mark) => [await this.#findDisagreement(stream, mark)]);
     if (problem === undefined) return true;
     const what = `the streams of ${table.stream} define the total ${JSON.stringify(kind)} differently`;
-    throw new Fault('conflict', `${what}, so it cannot be added up: ${problem.message}`);
+    const streams = await readStreamFacts(this.#options, [table.stream, ...table.partitions]);
+    // A build that is not held back may be about to end the difference.
+    if (streams.some(({ build }) => build !== null) && (await this.#findHeldBack(table.stream)) === null) return true;
+    const fix = describeDivergence(await this.#rulesOf(table.stream), streams) ?? problem.message;
+    throw new Fault('conflict', `${what}, so it cannot be added up: ${fix}`);
   }
 
   /**
@@ -250,11 +257,21 @@ export class TotalsNotices {
   /** Whether a rebuild is about to replace the totals of an epoch. */
   async isReplaced({ marks }: TableMarks): Promise<boolean> {
     for (const { stream, mark } of marks) {
-      const rules = this.partitions.isKept(stream) ? null : await this.#rulesOf(stream);
-      const isDue = mark.notes?.needsRebuild || (rules !== null && replaces(rules, entryIn(mark.revisions)));
-      if (isDue && !(await this.#isKept(stream, mark))) return (await this.#findHeldBack(stream)) === null;
+      if (await this.#isRebuildDue(stream, mark)) return (await this.#findHeldBack(stream)) === null;
     }
     return false;
+  }
+
+  async #isRebuildDue(stream: string, mark: StoredMark): Promise<boolean> {
+    const rules = await this.#rulesOf(stream);
+    const isNewer = rules !== null && replaces(rules, entryIn(mark.revisions));
+    const followsFile = isNewer && (await this.#readObstacle(stream, rules)) === null;
+    if (followsFile && !hasDefinition(mark, rules)) return true;
+    if (!followsFile && !mark.notes?.needsRebuild) return false;
+    // The same totals are to be computed again. That needs the whole log, unless a build has passed the deleted ops.
+    const [now] = await readStreamFacts(this.#options, [stream]);
+    if (now?.shown.epoch !== mark.epoch) return true;
+    return isRebuildable(mark, now.floor) || now.build?.notes?.caughtUp !== undefined;
   }
 
   /** Finds a rebuild that changes the total by a file which only other workers have so far. */
@@ -275,12 +292,10 @@ export class TotalsNotices {
 
   /** Totals stay readable while the log is down, so this waits only briefly, and keeps what it found last. */
   async #lookForErasure(stream: string, mark: StoredMark): Promise<void> {
-    const ended = new AbortController();
     const look = missedErasure(this.#options, stream, mark).then((missed) =>
       missed === null ? this.#erasures.delete(stream) : this.#erasures.set(stream, missed.through),
     );
-    await Promise.race([look.catch(() => {}), this.#options.sleeper.sleep(LOG_WAIT_MS, ended.signal)]);
-    ended.abort();
+    await withTimeout(this.#options.sleeper, LOG_WAIT_MS, look).catch(() => null);
   }
 
   #miscounts(stream: string, mark: StoredMark): QueryWarning[] {
@@ -339,7 +354,7 @@ export class TotalsNotices {
 
   async #findDisagreement(stream: string, mark: StoredMark): Promise<string | null> {
     const rules = await this.partitions.rulesOf(stream);
-    return this.#disagreement(stream, rules, mark, await this.#isKept(stream, mark)) ?? this.#findHeldBack(stream);
+    return describeDisagreement(rules, mark, await this.#readObstacle(stream, rules)) ?? this.#findHeldBack(stream);
   }
 
   /** Says why the rebuild of the stream's table is held back, or returns null if it is not. */
@@ -351,34 +366,9 @@ export class TotalsNotices {
     );
   }
 
-  /** Returns null if the epoch has the totals of the file, or is being replaced by one that has. */
-  #disagreement(stream: string, rules: Rules | 'unknown', mark: StoredMark, isKept: boolean): string | null {
-    const entry = entryIn(mark.revisions);
-    // The reader of the folder reports an invalid file.
-    if (rules === 'invalid' || rules === 'unknown') return null;
-    if (rules === null) return namesIn(mark).length === 0 ? null : NO_FILE;
-    if (hasDefinition(mark, rules)) return null;
-    const file = `the file of table ${JSON.stringify(rules.table)}`;
-    const what = describeChange(rules, definitionIn(mark));
-    if (replaces(rules, entry)) {
-      const removal = findRemoval(rules, mark.revisions);
-      if (!this.partitions.isKept(stream) && (!isKept || removal?.isConfirmed)) return null;
-      if (removal?.isConfirmed === false) return `${file} ${unconfirmedText(rules, removal.kinds)}`;
-      return `${what} in ${file} cannot be computed, ${OPS_DELETED}`;
-    }
-    if (entry === null) return null;
-    const cure = `set "revision" to ${entry.revision + 1} to compute those of the file`;
-    return rules.revision === entry.revision
-      ? `${what} in ${file} changed, but its revision did not, so the earlier ones stay active; ${cure}`
-      : `${file} has revision ${rules.revision}, so the totals of revision ${entry.revision} stay active; restore the newer file, or ${cure}`;
-  }
-
-  async #isKept(stream: string, mark: StoredMark): Promise<boolean> {
-    const { opStore, views } = this.#options;
-    if (await canRebuild(opStore, stream, mark)) return false;
-    // A build that has caught up needs none of the deleted ops. It may have been shown since `mark` was read.
-    const [now] = await views.marksOf([stream]);
-    return now?.mark.epoch === mark.epoch && now.build?.notes?.caughtUp === undefined;
+  /** What keeps the stream, or another one of its table, from following the file. */
+  async #readObstacle(stream: string, rules: Rules): Promise<Obstacle | null> {
+    return (await this.partitions.readObstacle(stream, rules)) ?? this.partitions.obstacleOf(stream);
   }
 
   async #rulesOf(stream: string): Promise<FoldRules | null> {
@@ -387,11 +377,6 @@ export class TotalsNotices {
 }
 
 const validOf = (rules: Rules | 'unknown'): FoldRules | null => (typeof rules === 'string' ? null : rules);
-
-const NO_FILE =
-  'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
-const OPS_DELETED =
-  'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
 
 /** Compares the parts of two definitions that decide the figures of one total. */
 function isSameTotal(a: Definition, b: Definition, kind: string): boolean {
@@ -405,18 +390,6 @@ function isSameTotal(a: Definition, b: Definition, kind: string): boolean {
 
 const rebuildingText = (shown: number, next: number): string =>
   `this is still the total of revision ${shown}, until revision ${next} is computed`;
-
-function describeChange(file: Definition, shown: Definition | null): string {
-  const changedVoids = [...findDroppedVoids(shown?.void, file.void), ...findDroppedVoids(file.void, shown?.void)];
-  const totals = changedVoids.length > 0 ? 'totals with the "void" list' : 'totals';
-  return file.documents === shown?.documents ? `the ${totals}` : `the "documents" and ${totals}`;
-}
-
-function unconfirmedText({ table, revision }: FoldRules, kinds: readonly string[]): string {
-  const named = kinds.map((kind) => (kind === table ? 'the "documents"' : `the total ${kind}`)).join(' and ');
-  const fix = `repeat the tidemark table command with --yes, or add "discard": ${JSON.stringify({ revision, kinds })}`;
-  return `removes ${named}, but ops were deleted from the log or are damaged, so this last copy stays active; undo the change, or to delete it for good, ${fix}`;
-}
 
 /** Returns nothing if the totals of the epoch have every event up to its watermark. */
 function lacksOf(mark: StoredMark): QueryWarning[] {

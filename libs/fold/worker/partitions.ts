@@ -9,22 +9,22 @@
  * retention has deleted ops of one partition, that partition cannot be rebuilt. Then no stream follows the file, and
  * all keep the earlier totals. `review` makes that decision for the whole table, and `agreed` holds the result.
  */
-import type { Sleeper } from '@tidemark/kernel';
+import { type Sleeper, withTimeout } from '@tidemark/kernel';
 import { Layouts, type OpStore } from '@tidemark/op-store';
 import type { FoldRules, FoldTables } from '@tidemark/tables';
 import type { StoredMark, StreamMark, Views } from '@tidemark/views';
 import { layoutName, parsePartitionName, parseStreamName } from '@tidemark/wire';
-import { canRebuild } from '../epochs/rebuilds.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
+import { readObstacle } from '../epochs/table-facts.ts';
+import type { Obstacle } from '../epochs/table-step.ts';
 import type { Reducer } from '../reducers/reducer.ts';
-import { TableMarks } from '../read/table-marks.ts';
-import { definitionOf, entryIn, findRemoval, replaces, hasDefinition } from '../totals/revisions.ts';
+import { findRemoval, hasDefinition, rulesIn } from '../totals/revisions.ts';
 import { unreadOpsOf } from '../totals/uncounted.ts';
 
 interface PartitionsOptions {
   readonly opStore: OpStore;
   readonly timelines?: FoldTimelines | undefined;
-  readonly views: Pick<Views, 'mark' | 'build'>;
+  readonly views: Pick<Views, 'mark' | 'build' | 'marksOf'>;
   readonly reducers: readonly Reducer[];
   readonly tables?: FoldTables | undefined;
   readonly sleeper: Sleeper;
@@ -38,7 +38,7 @@ interface Agreed {
   /** Undefined if the table has no partitions, and no damage keeps it from following its file. */
   readonly rules?: Rules;
   /** The stream that keeps the earlier totals, because ops were deleted from it or are damaged. */
-  readonly keptBy?: string;
+  readonly keptBy?: { readonly stream: string; readonly obstacle: Obstacle };
   readonly isInDoubt?: true;
 }
 
@@ -73,9 +73,8 @@ export class Partitions {
   async streamsOf(stream: string): Promise<readonly string[]> {
     const { views, sleeper } = this.#options;
     if (parseStreamName(stream) === null) return this.rulesOf(stream).then(() => [stream]);
-    const [read, ended] = [this.layouts.streamsOf(stream), new AbortController()];
-    const inTime = await Promise.race([read.catch(() => {}), sleeper.sleep(LOG_WAIT_MS, ended.signal)]);
-    ended.abort(null);
+    const read = this.layouts.streamsOf(stream);
+    const inTime = await withTimeout(sleeper, LOG_WAIT_MS, read).catch(() => null);
     if (!inTime && (await views.mark(layoutName(stream))) === null) return [stream];
     const streams = await read;
     for (const partition of streams.slice(1)) this.#tables.set(partition, stream);
@@ -104,8 +103,12 @@ export class Partitions {
     const table = this.tableOf(stream);
     const known = this.#agreed.get(table);
     const isCurrent = (known?.file ?? null) === file && (stream === table || known?.rules !== undefined);
-    if (isCurrent && !known?.isInDoubt && (known?.keptBy === undefined || !(await this.#canFollow(known.keptBy, file))))
-      return;
+    if (isCurrent && !known?.isInDoubt) {
+      if (known?.keptBy === undefined) return;
+      const obstacle = await this.readObstacle(known.keptBy.stream, file);
+      // A last copy is checked against all streams again, because another one may have made the removal meanwhile.
+      if (obstacle?.why === 'ops_deleted') return;
+    }
     const streams = await this.layouts.streamsOf(table);
     const decidesAlone = streams.length === 1 && !(await this.#removesUnreadable(table, file));
     this.#agreed.set(table, decidesAlone ? { file } : await this.#agree(streams, file));
@@ -118,35 +121,31 @@ export class Partitions {
   async #agree(streams: readonly string[], file: Rules): Promise<Agreed> {
     const given = file === 'invalid' ? null : file;
     let rules = given;
-    const { marks } = await TableMarks.read(this.#options.views, streams);
-    for (const { stream, mark } of marks) {
+    const states = await this.#options.views.marksOf(streams);
+    for (const state of states) {
+      const { stream, mark } = state;
       if (given && hasDefinition(mark, given)) continue;
       const stored = rulesIn(mark);
-      if (!(await this.#canFollow(stream, file)))
-        return { file, rules: begunRemoval(marks, mark) ?? stored, keptBy: stream };
+      const obstacle = given && (await readObstacle(this.#options.opStore, given, state));
+      if (obstacle !== null) return { file, rules: begunRemoval(states, mark) ?? stored, keptBy: { stream, obstacle } };
       if (stored && stored.revision >= (rules?.revision ?? 0)) rules = stored;
     }
     return { file, rules };
   }
 
-  /** A build that is running may be ahead of the deleted ops. If it is not, it is abandoned in its next turn. */
-  async #canFollow(stream: string, file: Rules): Promise<boolean> {
+  /** Reads what keeps this one stream from following the file now. */
+  async readObstacle(stream: string, file: Rules): Promise<Obstacle | null> {
     const { opStore, views } = this.#options;
-    if (file === null || file === 'invalid') return true;
-    const build = await views.build(stream);
-    const mark = await views.mark(stream);
-    if (mark === null || !replaces(file, entryIn(mark.revisions))) return true;
-    if ([build, mark].some((one) => one && hasDefinition(one, file))) return true;
-    if (build !== null && (await this.#removesUnreadable(stream, file))) return false;
-    return findRemoval(file, mark.revisions)?.isConfirmed || canRebuild(opStore, stream, mark);
+    if (file === null || file === 'invalid') return null;
+    const [state] = await views.marksOf([stream]);
+    return state === undefined ? null : readObstacle(opStore, file, state);
   }
 
   /** Whether the file removes, without a confirmation, the last copy of ops that a build has found damaged. */
   async #removesUnreadable(stream: string, file: Rules): Promise<boolean> {
     const { views } = this.#options;
     if (file === null || file === 'invalid' || unreadOpsOf(await views.build(stream)) === 0) return false;
-    const mark = await views.mark(stream);
-    return mark !== null && findRemoval(file, mark.revisions)?.isConfirmed === false;
+    return (await this.readObstacle(stream, file))?.why === 'last_copy';
   }
 
   /** The rules for new epochs, as of the last `review`. */
@@ -158,9 +157,9 @@ export class Partitions {
     },
   };
 
-  /** Whether some stream of the table keeps all others at their earlier totals. */
-  isKept(stream: string): boolean {
-    return this.#agreed.get(this.tableOf(stream))?.keptBy !== undefined;
+  /** What keeps all streams of the table at their earlier totals, as of the last `review`. */
+  obstacleOf(stream: string): Obstacle | null {
+    return this.#agreed.get(this.tableOf(stream))?.keptBy?.obstacle ?? null;
   }
 
   /** Returns the stream itself unless it is a partition. */
@@ -182,13 +181,6 @@ export class Partitions {
   isRecords(stream: string, kind: string): boolean {
     return kind === parseStreamName(stream)?.table && !this.#options.reducers.some(({ reshapes }) => reshapes?.(kind));
   }
-}
-
-/** What one stream has removed counts as confirmed for the others, because the rest of it can no longer be read. */
-function rulesIn({ revisions }: StoredMark): FoldRules | null {
-  const entry = entryIn(revisions);
-  if (entry === null) return null;
-  return { ...definitionOf(entry.definition), revision: entry.revision, indexed: [], discard: entry.removed ?? [] };
 }
 
 /** Returns the rules of the newest removal that another stream has made, and that `ours` has yet to make. */

@@ -1,0 +1,222 @@
+/**
+ * Decides, without I/O, what becomes of a build in view of its whole table (FLD-7). docs/internals/architecture.md
+ * draws the states.
+ *
+ * Each stream of a table has a shown epoch, which readers see, and may have a build, which is to replace it. Each epoch
+ * has the revision and the "totals" of some version of the table's file: its totals, void entries and `documents`.
+ * A query adds up all streams, so they must end with the same totals. But each stream switches by itself, and a stream
+ * from which retention has deleted ops cannot start a build.
+ */
+import type { FoldRules } from '@tidemark/tables';
+import type { StoredMark } from '@tidemark/views';
+import {
+  type StreamRevisions,
+  definitionIn,
+  entryIn,
+  findRemoval,
+  hasDefinition,
+  hasReducersOf,
+  haveSameTotals,
+  kindsOf,
+  replaces,
+  revisionOf,
+  rulesIn,
+  withoutTotals,
+} from '../totals/revisions.ts';
+import { lackingOpsOf, unreadOpsOf } from '../totals/uncounted.ts';
+import { erasedThrough, isRebuildable } from './epoch-step.ts';
+
+export interface StreamFacts {
+  readonly stream: string;
+  readonly shown: StoredMark;
+  readonly build: StoredMark | null;
+  /** Ops up to this seq were removed from the log. */
+  readonly floor: bigint;
+}
+
+/** The stream whose build is decided, and the rest of its table. */
+export interface TableFacts extends StreamFacts {
+  readonly build: StoredMark;
+  /** The table's other streams. It is empty unless the table is split. */
+  readonly others: readonly StreamFacts[];
+  /** This worker's reducers, and its copy of the table's file. */
+  readonly wanted: StreamRevisions;
+  readonly wasLogRestored: boolean;
+}
+
+export type BuildEvent =
+  /** The build has reached the shown epoch, and has noted that in its mark. A build that waits repeats this event. */
+  | 'caught_up'
+  /** This worker has a higher revision of the file, or newer reducers, than the build. */
+  | 'outdated'
+  /** An operator asks to cancel the build. */
+  | 'cancel';
+
+export type TableStep =
+  /** Show the build. First the `unchanged` streams get its revision, so that no earlier file can change them later. */
+  | { readonly kind: 'switch'; readonly unchanged: readonly StreamFacts[] }
+  /** Keep both epochs up to date. `behind` ends by itself, and `held_back` needs an operator. */
+  | { readonly kind: 'wait'; readonly why: 'held_back' | 'behind' }
+  /** Drop the build, and keep the shown epoch. */
+  | { readonly kind: 'abandon'; readonly why: 'outdated' | 'operator' | 'other_stream' | 'overtaken' | 'unwanted' }
+  /** The build goes on: a cancellation is refused, and a newer file gets its own rebuild afterwards. */
+  | { readonly kind: 'finish'; readonly why: 'erasure' | 'switching' };
+
+/** What another stream means for the build. */
+type StreamState =
+  /** Its build of the same revision has caught up and lacks nothing, or it shows that revision already. */
+  | 'ready'
+  /** It cannot be rebuilt, but need not be: it shows the build's totals under a lower revision. */
+  | 'unchanged'
+  /** Its build of the same revision has caught up, but is held back. */
+  | 'held_back'
+  /** Its build has yet to start or to catch up. */
+  | 'behind'
+  /** It needs a build, but none will start, because this worker's file does not ask for one. */
+  | 'unasked'
+  /** It needs a build, but has none, and ops were deleted from it. */
+  | 'unable'
+  /** It has gone on to other totals, whose revision is at least the build's. */
+  | 'ahead';
+
+/** Returns what happens to the build after the event. The first rule that applies wins. */
+export function nextTableStep(facts: TableFacts, event: BuildEvent): TableStep {
+  const { shown, build } = facts;
+  // Readers can mix epochs that differ only in their reducers, so such a build ignores the other streams.
+  const others = onlyChangesReducers(facts) ? [] : facts.others;
+  const states = others.map((other) => stateOf(other, facts));
+
+  if (event === 'cancel' && isErasure(facts)) return { kind: 'finish', why: 'erasure' };
+  if (event === 'outdated' && !hasOurReducers(facts)) return { kind: 'abandon', why: 'outdated' };
+  if (event !== 'caught_up' && isSwitching(facts, states)) return { kind: 'finish', why: 'switching' };
+  if (event === 'cancel') return { kind: 'abandon', why: 'operator' };
+  if (event === 'outdated') return { kind: 'abandon', why: 'outdated' };
+
+  // These three switch even if the build lacks ops: the shown epoch is wrong, or cannot be added to the others.
+  if (isErasure(facts)) return SWITCH;
+  if (isRestore(facts) && haveSameTotals(shown, build)) return SWITCH;
+  if (hasSwitchBegun(facts)) return SWITCH;
+
+  if (states.includes('unable')) return { kind: 'abandon', why: 'other_stream' };
+  if (states.includes('ahead')) return { kind: 'abandon', why: 'overtaken' };
+
+  // A switch loses data if a build cannot read ops that its shown epoch has counted, or if it drops a last copy.
+  const dropsLastCopy = others.some((other) => findLastCopy(other, facts.wanted) !== null);
+  const losesData = lackingOpsOf(build) > 0 || states.includes('held_back') || dropsLastCopy;
+  if (losesData && !isRestore(facts)) return { kind: 'wait', why: 'held_back' };
+
+  const raisesRevision = revisionOf(build) > revisionOf(shown);
+  if (states.includes('unasked') && raisesRevision) return { kind: 'abandon', why: 'unwanted' };
+  if (states.includes('behind')) return { kind: 'wait', why: 'behind' };
+  return { kind: 'switch', unchanged: others.filter((_, index) => states[index] === 'unchanged') };
+}
+
+/** Why a stream cannot follow its table's file. Then no stream of the table starts a build for that file. */
+export type Obstacle =
+  /** The file needs a rebuild, but ops were deleted. */
+  | { readonly why: 'ops_deleted' }
+  /** The file only removes these kinds, but they could not be computed again, and the file does not confirm that. */
+  | { readonly why: 'last_copy'; readonly kinds: readonly string[] };
+
+/** Returns null if the stream has the totals of the file, can get them, or ignores the file for its low revision. */
+export function findObstacle(
+  file: FoldRules,
+  { shown, build }: Pick<StreamFacts, 'shown' | 'build'>,
+  log: 'complete' | 'ops_deleted',
+): Obstacle | null {
+  if (!replaces(file, entryIn(shown.revisions)) || hasDefinition(shown, file)) return null;
+  // A running build may be ahead of the deleted ops. If it is not, it is abandoned in its next turn.
+  if (build !== null && hasDefinition(build, file)) return null;
+  const removal = findRemoval(file, shown.revisions);
+  if (removal === null) return log === 'complete' ? null : { why: 'ops_deleted' };
+  const isLastCopy = log === 'ops_deleted' || unreadOpsOf(build) > 0;
+  return isLastCopy && !removal.isConfirmed ? { why: 'last_copy', kinds: removal.kinds } : null;
+}
+
+/**
+ * Returns the kinds that the stream's switch would delete for good (TOT-4): the build lacks them, ops were deleted
+ * since it began, and the file's `discard` does not name them. Returns null if the build has noted that already.
+ */
+export function findLastCopy(
+  { stream, shown, build, floor }: StreamFacts,
+  wanted: StreamRevisions,
+): { readonly kinds: readonly string[]; readonly ops: number } | null {
+  if (build === null || build.notes?.caughtUp?.lastCopy !== undefined) return null;
+  const kinds = wanted.unconfirmedDrops(stream, shown.revisions, build.revisions);
+  const deleted = floor - erasedThrough(build);
+  return kinds.length > 0 && deleted > 0n ? { kinds, ops: Number(deleted) } : null;
+}
+
+/** Whether unreadable ops are no reason to hold the build back, because the shown epoch must go or stores nothing. */
+export function mayLackOps(facts: TableFacts): boolean {
+  const definition = definitionIn(facts.shown);
+  const storesNothing = definition !== null && kindsOf(definition).length === 0;
+  return isErasure(facts) || isRestore(facts) || hasSwitchBegun(facts) || storesNothing;
+}
+
+const SWITCH: TableStep = { kind: 'switch', unchanged: [] };
+
+function stateOf({ stream, shown, build, floor }: StreamFacts, ours: TableFacts): StreamState {
+  const target = ours.build;
+  const revision = revisionOf(target);
+  if (build !== null && revisionOf(build) === revision && haveSameTotals(build, target)) return stateOfBuild(build);
+  if (revisionOf(shown) >= revision)
+    return haveSameTotals(shown, target) || haveSameTotals(ours.shown, target) ? 'ready' : 'ahead';
+
+  if (!isRebuildable(shown, floor)) {
+    // A confirmed removal needs no ops.
+    if (!haveSameTotals(shown, target))
+      return ours.wanted.removal(stream, shown.revisions)?.isConfirmed ? 'behind' : 'unable';
+    // A build with other totals may still be shown, so the stream is unchanged only once that build is gone.
+    if (build === null || haveSameTotals(build, target)) return 'unchanged';
+  }
+
+  const asked = { revisions: ours.wanted.next(stream, shown.revisions) };
+  if (revisionOf(asked) === revision && haveSameTotals(asked, target)) return 'behind';
+  // A worker with a newer file is about to replace our build.
+  return revisionOf(asked) > revision || (build !== null && revisionOf(build) > revision) ? 'behind' : 'unasked';
+}
+
+function stateOfBuild(build: StoredMark): StreamState {
+  if (build.notes?.caughtUp === undefined) return 'behind';
+  return lackingOpsOf(build) > 0 ? 'held_back' : 'ready';
+}
+
+/** Whether another stream has switched to the build's new totals, or may at any moment because all are ready. */
+function isSwitching(facts: TableFacts, states: readonly StreamState[]): boolean {
+  if (states.length === 0 || haveSameTotals(facts.shown, facts.build)) return false;
+  if (hasSwitchBegun(facts)) return true;
+  return [stateOfBuild(facts.build), ...states].every((state) => state === 'ready' || state === 'unchanged');
+}
+
+/** Whether another stream shows the build's new totals, or what a later removal has left of them. */
+function hasSwitchBegun({ shown, build, others }: TableFacts): boolean {
+  if (haveSameTotals(shown, build)) return false;
+  return others.some((other) => {
+    if (revisionOf(other.shown) < revisionOf(build)) return false;
+    return haveSameTotals(other.shown, build) || (isPartOf(other.shown, build) && !isPartOf(other.shown, shown));
+  });
+}
+
+/** Whether `whole` has the totals of `part`, or can get them by a removal. */
+function isPartOf(part: StoredMark, whole: StoredMark): boolean {
+  const rules = rulesIn(part);
+  return haveSameTotals(part, whole) || (rules !== null && findRemoval(rules, whole.revisions) !== null);
+}
+
+/** Whether the build leaves out erased ops that the shown epoch has. */
+const isErasure = ({ shown, build }: TableFacts): boolean => erasedThrough(build) > erasedThrough(shown);
+
+/** Whether the shown epoch may have ops that a restore of the log has lost. */
+function isRestore({ shown, wasLogRestored }: TableFacts): boolean {
+  return wasLogRestored && shown.notes?.needsRebuild === true && !shown.notes.isOnlyLate;
+}
+
+function onlyChangesReducers({ shown, build }: TableFacts): boolean {
+  return haveSameTotals(shown, build) && !hasReducersOf(withoutTotals(build.revisions), shown.revisions);
+}
+
+/** A worker can continue a build with any totals, but only with its own reducers. */
+function hasOurReducers({ stream, build, wanted }: TableFacts): boolean {
+  return hasReducersOf(withoutTotals(wanted.next(stream)), build.revisions);
+}

@@ -1,0 +1,247 @@
+import { equal, fail } from 'node:assert/strict';
+import { setImmediate } from 'node:timers/promises';
+import { Fault, lowest } from '@tidemark/kernel';
+import { SeededRandom } from '@tidemark/kernel/testing';
+import type { FoldRules } from '@tidemark/tables';
+import type { ViewState, Views } from '@tidemark/views';
+import { isRebuildable } from '../epochs/epoch-step.ts';
+import { readStreamFacts } from '../epochs/table-facts.ts';
+import { FoldOperator } from '../operator/fold-operator.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
+import { definitionIn, definitionTextIn, entryIn, hasDefinition } from '../totals/revisions.ts';
+import { lackingOpsOf } from '../totals/uncounted.ts';
+import type { FoldWorker } from '../worker/fold-worker.ts';
+import { TABLE, TableRig } from './table-rig.ts';
+import { MemoryTables, PER_CUSTOMER, aTotal, range } from './totals.ts';
+
+const NAME = PER_CUSTOMER.name;
+const CHANGED = aTotal(NAME, { by: ['fare'], sum: ['fare'] });
+const EXTRA = aTotal('extra', { sum: ['fare'] });
+const FIRST_FILE: FoldRules = { table: 'events', revision: 1, indexed: [], totals: [PER_CUSTOMER, EXTRA] };
+/** It covers rides of every stream. */
+const VOID = { where: '{"fare":{"lt":100}}', arrivedFrom: null, arrivedTo: '2026-11-01T00:00:00.000Z' };
+const ACTIONS_PER_SEED = 6;
+const TICKS_MAX = 200;
+
+/**
+ * Runs two workers on a split table, while an operator changes its file, cancels rebuilds, and deletes and erases ops.
+ * The seed decides the actions, and the order of all calls to the views.
+ */
+export class RandomRebuilds {
+  readonly #rig: TableRig;
+  readonly #random: SeededRandom;
+  readonly #views: DelayedViews;
+  /** Each worker has its own folder of tables, which may lag behind. */
+  readonly #folders = [new MemoryTables().put(TABLE, FIRST_FILE), new MemoryTables().put(TABLE, FIRST_FILE)];
+  readonly #workers: readonly FoldWorker[];
+  readonly #history: string[] = [];
+  #file = FIRST_FILE;
+  #previousFile = FIRST_FILE;
+  #erasedRides = 0;
+
+  /** Throws unless all streams end with one definition and an exact total. The error has the run's history. */
+  static async check(seed: number): Promise<void> {
+    const run = new RandomRebuilds(await TableRig.create(2, ...FIRST_FILE.totals), seed);
+    try {
+      await run.#act();
+      run.#deployLastFile();
+      await run.#settle();
+      // Only the next sweep tells an idle stream of a removal that another stream has just made.
+      await run.#settle();
+      await run.#assertExact();
+      await run.#assertFileApplies();
+    } catch (cause) {
+      throw new Error([`seed ${seed}: ${String(cause)}`, ...run.#history].join('\n'), { cause });
+    }
+  }
+
+  private constructor(rig: TableRig, seed: number) {
+    this.#rig = rig;
+    this.#random = new SeededRandom(seed);
+    this.#views = new DelayedViews(rig, this.#random, this.#history);
+    this.#workers = this.#folders.map((tables) => rig.worker({ tables, views: this.#views.port }));
+  }
+
+  async #act(): Promise<void> {
+    let isActing = true;
+    const work = async (worker: FoldWorker): Promise<void> => {
+      await worker.tick();
+      await this.#views.sleep(10);
+      if (isActing) await work(worker);
+    };
+    const operate = async (): Promise<void> => {
+      this.#changeFile();
+      for (let nth = 0; nth < ACTIONS_PER_SEED; nth++) {
+        const reported = await this.#readStates();
+        await this.#views.sleep(this.#pick([5, 50, 200]) * this.#random.fraction());
+        await this.#takeAction(reported);
+      }
+    };
+    const operated = operate().finally(() => (isActing = false));
+    await this.#views.runUntil(Promise.all([operated, ...this.#workers.map(work)]));
+  }
+
+  async #takeAction(reported: readonly ViewState[]): Promise<void> {
+    const chance = this.#random.fraction();
+    if (chance < 0.25) return this.#changeFile();
+    if (chance < 0.45) return this.#writeFile(this.#previousFile);
+    if (chance < 0.7) return this.#deleteOps(this.#pick(reported));
+    if (chance < 0.8) return this.#cancel();
+    if (chance < 0.85) return this.#erase();
+    return this.#rig.send(1);
+  }
+
+  #changeFile(): void {
+    const file = this.#file;
+    const [total = PER_CUSTOMER, ...extra] = file.totals;
+    const changes: Partial<FoldRules>[] = [
+      { totals: [total === CHANGED ? PER_CUSTOMER : CHANGED, ...extra] },
+      { totals: extra.length > 0 ? [total] : [total, EXTRA] },
+      { void: file.void?.length ? [] : [VOID] },
+    ];
+    this.#writeFile({ ...file, discard: this.#pick([[], [EXTRA.name]]), ...this.#pick(changes) });
+  }
+
+  #writeFile(rules: FoldRules): void {
+    this.#previousFile = this.#file;
+    this.#file = { ...rules, revision: this.#file.revision + 1 };
+    const folders = this.#random.fraction() < 0.3 ? [this.#pick(this.#folders)] : this.#folders;
+    for (const folder of folders) folder.put(TABLE, this.#file);
+    const totals = rules.totals.map((total) => (total === CHANGED ? 'changed' : total.name));
+    const content = JSON.stringify({ totals, voids: rules.void?.length, discard: rules.discard });
+    this.#history.push(`revision ${this.#file.revision} reaches ${folders.length} of the workers: ${content}`);
+  }
+
+  /** Like retention, this stays below both watermarks that the fold reported a while ago. */
+  async #deleteOps({ stream, mark, build }: ViewState): Promise<void> {
+    const through = lowest(mark.watermark.foldedThrough, (build ?? mark).watermark.foldedThrough) - 1n;
+    if (through <= (await this.#rig.opStore.floor(stream))) return;
+    this.#rig.opStore.truncate(stream, through);
+    this.#history.push(`${stream} loses its ops through ${through}`);
+  }
+
+  async #cancel(): Promise<void> {
+    this.#history.push('the operator cancels');
+    try {
+      await this.#pickOperator().cancelRebuild(TABLE);
+    } catch (thrown) {
+      if (!(thrown instanceof Fault && thrown.code === 'conflict')) throw thrown;
+    }
+  }
+
+  async #erase(): Promise<void> {
+    this.#history.push('the operator erases');
+    for (const stream of this.#rig.streams) await this.#rig.opStore.erase(stream);
+    this.#erasedRides = this.#rig.exact.count;
+    for (let call = 0; call < TICKS_MAX; call++) {
+      const { isDone } = await this.#pickOperator().erase(TABLE, null);
+      if (isDone) return this.#rig.send(1);
+    }
+    fail('the erasure does not end');
+  }
+
+  #deployLastFile(): void {
+    this.#history.push(`all workers have revision ${this.#file.revision}`);
+    for (const folder of [...this.#folders, this.#rig.tables]) folder.put(TABLE, this.#file);
+  }
+
+  /** Sweeps, accepts builds that are held back, and waits until no work is left. */
+  async #settle(): Promise<void> {
+    for (const worker of this.#workers) worker.sweepNow();
+    for (let tick = 0; tick < TICKS_MAX; tick++) {
+      const results = await Promise.all(this.#workers.map((worker) => worker.tick()));
+      const states = await this.#readStates();
+      if (states.some(({ build }) => lackingOpsOf(build) > 0)) await this.#pickOperator().acceptRebuild(TABLE);
+      const isIdle = this.#workers.every((worker) => worker.status().pending + worker.status().chores === 0);
+      if (isIdle && results.every(({ changes }) => changes === 0)) return;
+    }
+    fail('the workers do not come to rest');
+  }
+
+  async #assertExact(): Promise<void> {
+    const states = await this.#readStates();
+    equal(new Set(states.map(({ mark }) => definitionTextIn(mark.revisions))).size, 1, 'the definitions differ');
+    equal(states.filter(({ build }) => build !== null).length, 0, 'a build is left');
+    const shown = definitionIn(states[0]!.mark)!;
+    const sent = range(this.#erasedRides, this.#rig.exact.count - 1).map((nth) => 2 ** nth);
+    const fares = shown.void === undefined ? sent : sent.filter((fare) => fare >= 100);
+    const exact = { count: fares.length, sum: { fare: fares.reduce((sum, fare) => sum + fare) } };
+    for (const { name } of shown.totals) {
+      const { rows, rebuilding } = await this.#rig.query(name);
+      equal(JSON.stringify({ rows, rebuilding }), JSON.stringify({ rows: [exact] }));
+    }
+  }
+
+  /** Only a deletion may keep the table from following its file. */
+  async #assertFileApplies(): Promise<void> {
+    const streams = await readStreamFacts(this.#rig, this.#rig.streams);
+    if (streams.some(({ shown, floor }) => !isRebuildable(shown, floor))) return;
+    for (const { shown } of streams) equal(hasDefinition(shown, this.#file), true, 'the file does not apply');
+  }
+
+  #readStates(): Promise<readonly ViewState[]> {
+    return this.#rig.views.marksOf(this.#rig.streams);
+  }
+
+  #pickOperator(): FoldOperator {
+    const { opStore, time: clock } = this.#rig;
+    const worker = this.#pick(this.#workers);
+    return new FoldOperator({ opStore, views: this.#views.port, clock, worker, reducers: [eventReducer] });
+  }
+
+  #pick<Choice>(choices: readonly Choice[]): Choice {
+    return choices[Math.floor(this.#random.fraction() * choices.length)]!;
+  }
+}
+
+/** Delays each call to the views in simulated time. Most delays are short, and a few are like a paused process. */
+class DelayedViews {
+  readonly port: Views;
+  readonly #sleeping: { readonly wakesAt: number; readonly wake: () => void }[] = [];
+  #now = 0;
+  #isRunning = false;
+
+  constructor(rig: TableRig, random: SeededRandom, history: string[]) {
+    let last = '';
+    this.port = new Proxy(rig.views, {
+      get: (views, name) => {
+        const member: unknown = Reflect.get(views, name);
+        if (typeof member !== 'function') return member;
+        return async (...args: unknown[]) => {
+          const delayMax = random.fraction() < 0.02 ? 200 : 2;
+          if (this.#isRunning) await this.sleep(delayMax * random.fraction());
+          const result: unknown = await Reflect.apply(member, views, args);
+          if (!['saveMark', 'startBuild', 'switchTo', 'abandonBuild'].includes(String(name))) return result;
+          const text = (await views.marksOf(rig.streams)).map(describeState).join(' | ');
+          if (text !== last) history.push(`  ${text}   ${String(name)}`);
+          last = text;
+          return result;
+        };
+      },
+    });
+  }
+
+  sleep(duration: number): Promise<void> {
+    return new Promise((wake) => this.#sleeping.push({ wakesAt: this.#now + duration, wake }));
+  }
+
+  /** Wakes one sleeper at a time. Outside of this method, calls have no delay. */
+  async runUntil(work: Promise<unknown>): Promise<void> {
+    this.#isRunning = true;
+    const stop = (): void => void (this.#isRunning = false);
+    void work.then(stop, stop);
+    while (this.#isRunning) {
+      await setImmediate();
+      const next = this.#sleeping.sort((a, b) => b.wakesAt - a.wakesAt).pop();
+      this.#now = next?.wakesAt ?? this.#now;
+      next?.wake();
+    }
+    await work;
+  }
+}
+
+/** `1>2!` is a stream that shows revision 1, and whose build of revision 2 has caught up. */
+function describeState({ mark, build }: ViewState): string {
+  const shown = String(entryIn(mark.revisions)?.revision);
+  return build === null ? shown : `${shown}>${entryIn(build.revisions)?.revision}${build.notes?.caughtUp ? '!' : ''}`;
+}
