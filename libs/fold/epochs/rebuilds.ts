@@ -3,7 +3,9 @@ import type { OpStore } from '@tidemark/op-store';
 import { type SeqRange, type StoredMark, updateMark } from '@tidemark/views';
 import type { MarkSaver } from '../project/mark-saver.ts';
 import { compareRevisions } from '../reducers/reducer.ts';
-import { shownRevisions, haveSameTotals, revisionOf, withRevision } from '../totals/revisions.ts';
+import { findDroppedVoids } from '../totals/comparison.ts';
+import { shownRevisions, haveSameTotals, revisionOf, withRevision, definitionIn } from '../totals/revisions.ts';
+import { describeVoids } from '../totals/void-warnings.ts';
 import type { FoldMetrics } from '../worker/report.ts';
 import { type EpochFacts, type EpochStep, type StartReason, isRebuildable, nextEpochStep } from './epoch-step.ts';
 import { inheritLostCommits, type LossParts } from './lost-commits.ts';
@@ -106,7 +108,19 @@ export class Rebuilds {
       const revisions = withRevision(other.shown, revisionOf(build));
       if ((await updateMark(views, other.stream, other.shown, { revisions })) === null) return RETRY;
     }
-    return this.#take(stream, { kind: 'switch', build, recheck: [] });
+    const taken = await this.#take(stream, { kind: 'switch', build, recheck: [] });
+    if (taken.kind === 'switch') this.#warnOfDroppedVoids(stream, shown, build);
+    return taken;
+  }
+
+  /** A file from an old branch undoes a void just as `--undo` does, and the worker cannot tell the two apart. */
+  #warnOfDroppedVoids(stream: string, shown: StoredMark, build: StoredMark): void {
+    for (const entry of findDroppedVoids(definitionIn(shown)?.void, definitionIn(build)?.void)) {
+      this.#options.log.warn(
+        { stream, revision: revisionOf(build), entry: describeVoids([entry]) },
+        'the rebuild dropped a void entry, so its events count again: unless you meant that, put it back into the table file and raise "revision"',
+      );
+    }
   }
 
   /** Abandons a build for an operator. */

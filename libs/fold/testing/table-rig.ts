@@ -6,7 +6,7 @@ import { FoldOperator } from '../operator/fold-operator.ts';
 import { Queries } from '../query/queries.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
-import { Rig } from './rig.ts';
+import { LeapingTime, Rig } from './rig.ts';
 import { MemoryTables, range, replacing, rest, ride } from './totals.ts';
 
 export const TABLE = '0.events';
@@ -26,6 +26,11 @@ export class TableRig extends Rig {
   readonly tables = new MemoryTables();
   readonly streams = [TABLE];
   #rides = 0;
+
+  /** The clock begins after the arrival of all rides, so that a void entry for them can end in the past. */
+  constructor() {
+    super(new LeapingTime(Date.UTC(2026, 11, 1)));
+  }
 
   /** Every stream has three folded rides, and the file has revision 1. */
   static async create(partitions: number, ...totals: TotalRule[]): Promise<TableRig> {

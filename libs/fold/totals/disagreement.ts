@@ -13,6 +13,7 @@ import {
   replaces,
   revisionOf,
 } from './revisions.ts';
+import { describeVoids } from './void-warnings.ts';
 
 const NO_FILE =
   'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
@@ -42,7 +43,7 @@ export function describeDisagreement(
   }
   if (shown === null) return null;
   const revision = revisionOf(mark);
-  const fix = `set "revision" to ${revision + 1} to compute those of the file`;
+  const fix = `set "revision" to ${revision + 1} to compute those of the file${describeLoss(rules, shown)}`;
   return rules.revision === revision
     ? `${what} in ${file} changed, but its revision did not, so the earlier ones stay active; ${fix}`
     : `${file} has revision ${rules.revision}, so the totals of revision ${revision} stay active; restore the newer file, or ${fix}`;
@@ -69,6 +70,17 @@ function describeChange(file: Definition, shown: Definition | null): string {
   const changedVoids = [...findDroppedVoids(shown?.void, file.void), ...findDroppedVoids(file.void, shown?.void)];
   const totals = changedVoids.length > 0 ? 'totals with the "void" list' : 'totals';
   return file.documents === shown?.documents ? `the ${totals}` : `the "documents" and ${totals}`;
+}
+
+/** Says what a higher revision of the file would drop, as the end of a sentence. Returns '' if it drops nothing. */
+function describeLoss(file: Definition, shown: Definition): string {
+  const voids = findDroppedVoids(shown.void, file.void);
+  const totals = shown.totals.map(({ name }) => name).filter((name) => !file.totals.some((rule) => rule.name === name));
+  const losses: string[] = [];
+  if (voids.length > 0) losses.push(`${describeVoids(voids)}, whose events would count again`);
+  if (totals.length > 0)
+    losses.push(`the ${totals.length === 1 ? 'total' : 'totals'} ${totals.join(', ')}, which would be removed`);
+  return losses.length === 0 ? '' : `, but this file lacks ${losses.join(', and ')}`;
 }
 
 function unconfirmedText({ table, revision }: FoldRules, kinds: readonly string[]): string {

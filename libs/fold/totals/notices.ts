@@ -1,4 +1,4 @@
-import { Fault, LruMap, type Sleeper, TOTAL_REMOVED, withTimeout } from '@tidemark/kernel';
+import { Fault, LruMap, type Sleeper, TOTAL_REMOVED, withTimeout, type Clock } from '@tidemark/kernel';
 import { type FoldRules, type TotalRule, changesFold } from '@tidemark/tables';
 import type { Document, StoredMark, Views } from '@tidemark/views';
 import { type QueryWarning, parseStreamName } from '@tidemark/wire';
@@ -25,10 +25,12 @@ import {
 } from './revisions.ts';
 import { BODY, type Total } from './total.ts';
 import { heldBackText, uncountedWarning } from './uncounted.ts';
+import { futureVoidWarnings } from './void-warnings.ts';
 
 export interface TotalsNoticesOptions extends ErasureParts {
   readonly partitions: Partitions;
   readonly views: Views;
+  readonly clock: Clock;
   readonly sleeper: Sleeper;
   readonly totalWaitMs?: number;
   /** Called with each mark that a reader gets. */
@@ -206,14 +208,17 @@ export class TotalsNotices {
   }
 
   /** Why the totals lack ops or count erased ones, and why the one with this name is not that of the table's file. */
-  findProblems(table: TableMarks, name?: string): Promise<QueryWarning[]> {
-    return this.#ofEach(table, async (stream, mark) => {
+  async findProblems(table: TableMarks, name?: string): Promise<QueryWarning[]> {
+    const problems = await this.#ofEach(table, async (stream, mark) => {
       const [unread] = await Promise.all([
         uncountedWarning(this.#options.views, stream, mark),
         this.#lookForErasure(stream, mark),
       ]);
       return [...this.#miscounts(stream, mark), unread, name ? await this.#outdated(stream, name, mark) : null];
     });
+    const [first] = table.marks;
+    const voids = first && definitionIn(first.mark)?.void;
+    return [...problems, ...futureVoidWarnings(voids ?? [], this.#options.clock.now())];
   }
 
   /** The problems of all streams. One without a count appears once. That of a partition begins with its name. */

@@ -110,7 +110,7 @@ describe('random events and filters', () => {
 describe.each([0, 2])('a table with %d partitions', (partitions) => {
   const NAME = PER_CUSTOMER.name;
   const OTHER = aTotal('other');
-  const entry = (where: string): VoidRule => ({ where, arrivedFrom: null, arrivedTo: '2100-01-01T00:00:00.000Z' });
+  const entry = (where: string): VoidRule => ({ where, arrivedFrom: null, arrivedTo: '2026-11-01T00:00:00.000Z' });
   const ALL = entry('{"customer":"Bo"}');
   const VOIDED = { rows: [{ count: 0 }], warnings: [] };
 
@@ -166,6 +166,35 @@ describe.each([0, 2])('a table with %d partitions', (partitions) => {
     expect(await apply(3, [PER_CUSTOMER], { void: [ALL] })).toEqual([2, '(totals 3)', 0]);
     expect((await readWatermark(rig.views, 'empty', ...rig.streams)).void).toMatchObject([{ where: ALL.where }]);
     expect(await apply(4, [PER_CUSTOMER], { documents: false })).toEqual([3, '(totals 2)', rig.exact.count]);
+  });
+
+  test('TOT-5: names what an earlier file lacks, and logs the entry that its rebuild drops', async () => {
+    const named = 'the void entry on "customer" until 2026-11-01T00:00:00.000Z';
+    const rig = await TableRig.create(partitions, PER_CUSTOMER);
+    const findLogged = () => rig.logged.filter(({ message }) => message.includes('dropped a void entry'));
+    rig.change(2, [PER_CUSTOMER, OTHER], { void: [ALL] });
+    await rig.finish();
+    for (const revision of [1, 2]) {
+      rig.change(revision, [PER_CUSTOMER]);
+      const lacks = `lacks ${named}, whose events would count again, and the total other, which would be removed`;
+      expect(await rig.query(NAME)).toMatchObject({ rows: [{ count: 0 }], warnings: [{ message: like(lacks) }] });
+    }
+    expect(findLogged()).toEqual([]);
+    rig.change(3, [PER_CUSTOMER]);
+    await rig.finish();
+    expect(findLogged().map(({ fields }) => fields)).toContainEqual({ stream: TABLE, revision: 3, entry: named });
+  });
+
+  test('TOT-5: warns once of entries that end in the future, until they have ended', async () => {
+    const rig = await TableRig.create(partitions, PER_CUSTOMER);
+    const arrivedTo = '2099-01-01T00:00:00.000Z';
+    const open = [1, 2, 3, 4].map((fare) => ({ ...entry(`{"fare":${fare}}`), arrivedTo }));
+    rig.change(2, [PER_CUSTOMER], { void: [ALL, ...open] });
+    await rig.finish();
+    const message = like(`on "fare" until ${arrivedTo} and 1 more: set "arrived_to"`);
+    expect((await rig.query(NAME)).warnings).toEqual([{ cause: 'definition', count: 4, message }]);
+    rig.time.advance(Date.parse(arrivedTo) - rig.time.now());
+    expect((await rig.query(NAME)).warnings).toEqual([]);
   });
 
   test('TOT-5: warns of a list that cannot be applied until it is taken back', async () => {
