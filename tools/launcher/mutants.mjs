@@ -10,6 +10,8 @@ import { say } from './terminal.mjs';
  * `npm run test:mutants -- FILE`.
  */
 const DECIDERS = {
+  'libs/fold/epochs/epoch-step.ts': 0,
+  'libs/fold/epochs/table-step.ts': 0,
   'libs/fold/project/watermark.ts': 11,
   'libs/ingest/permission.ts': 0,
   'libs/ingest/settle.ts': 0,

@@ -1,7 +1,7 @@
 import { NOTHING_FOLDED, type StoredMark } from '@tidemark/views';
 import { MemoryTables, PER_CUSTOMER } from '../testing/totals.ts';
 import { StreamRevisions } from '../totals/revisions.ts';
-import { type EpochFacts, nextEpochStep } from './epoch-step.ts';
+import { type EpochFacts, isOutdated, nextEpochStep } from './epoch-step.ts';
 
 const S = '0.events';
 const workerOf = (reducer: number, totals: number) =>
@@ -35,6 +35,11 @@ const abandon = (why: string) => ({ kind: 'abandon', why });
 const refuse = (why: string) => ({ kind: 'refuse', why });
 const switchAfter = (...seqs: bigint[]) => ({ kind: 'switch', recheck: seqs.map((to) => ({ from: to, to })) });
 
+const removing = (...discard: string[]) => {
+  const rules = { table: 'events', revision: 3, indexed: [], totals: [], discard };
+  return new StreamRevisions(new Map([['event', 2]]), new MemoryTables().put(S, rules));
+};
+
 const CASES: Record<EpochFacts['reason'], [string, Partial<EpochFacts>, object][]> = {
   turn: [
     ['a new stream', { shown: null }, FOLD],
@@ -55,11 +60,15 @@ const CASES: Record<EpochFacts['reason'], [string, Partial<EpochFacts>, object][
     ['older totals, erased ops', { shown: mark({ totals: 1, erased: 5n }), floor: 5n }, start('outdated', 5n)],
     ['a flagged epoch', { shown: WRONG }, start('wrong')],
     ['a flagged epoch with deleted ops', { shown: WRONG, floor: 5n }, FOLD],
+    ['a removal', { wanted: removing() }, { kind: 'remove' }],
+    ['a removal with deleted ops', { wanted: removing(), floor: 5n }, { kind: 'fold', keepsTotals: true }],
+    ['a confirmed removal with deleted ops', { wanted: removing(PER_CUSTOMER.name), floor: 5n }, { kind: 'remove' }],
     ['our build', { build: OURS }, { kind: 'continue' }],
     ['an older build', { build: OLDER }, abandon('outdated')],
     ['a newer build', { build: NEWER }, { kind: 'leave' }],
   ],
   advanced: [
+    ['no build', {}, FOLD],
     ['a build that is behind', { build: mark({ through: 9n }) }, { kind: 'continue' }],
     ['a build that has caught up', { build: OURS }, switchAfter()],
     ['no shown epoch', { shown: null, build: OURS }, switchAfter()],
@@ -70,6 +79,7 @@ const CASES: Record<EpochFacts['reason'], [string, Partial<EpochFacts>, object][
     ['a downgrade that erases', { shown: NEWER, build: ERASED }, switchAfter()],
   ],
   operator: [
+    ['a new stream', { shown: null }, start('operator')],
     ['a current epoch', {}, start('operator')],
     ['erased ops', { shown: ERASED, floor: 5n }, start('operator', 5n)],
     ['ops deleted after an erasure', { shown: ERASED, floor: 6n }, refuse('ops_removed')],
@@ -77,6 +87,7 @@ const CASES: Record<EpochFacts['reason'], [string, Partial<EpochFacts>, object][
     ['a running build', { build: OURS }, refuse('running')],
   ],
   wrong: [
+    ['a new stream', { shown: null }, FOLD],
     ['an epoch of other reducers', { shown: NEWER }, start('wrong', 0n, NEWER)],
     ['deleted ops', { floor: 5n }, refuse('ops_removed')],
   ],
@@ -95,4 +106,9 @@ describe.each(Object.keys(CASES) as EpochFacts['reason'][])('the step for the re
     const usual = { stream: S, shown: OURS, build: null, wanted, floor: 0n, reason };
     expect(nextEpochStep({ ...usual, ...facts })).toMatchObject(step);
   });
+});
+
+test('an epoch is outdated if this worker would rebuild it or remove a kind from it', () => {
+  expect([OLDER, OURS, NEWER].map((shown) => isOutdated(S, shown, wanted))).toEqual([true, false, false]);
+  expect(isOutdated(S, OURS, removing())).toBe(true);
 });

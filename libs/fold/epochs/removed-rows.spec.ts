@@ -1,4 +1,5 @@
 import type { FoldRules, TotalRule } from '@tidemark/tables';
+import { updateMark } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
 import { wrongDocuments } from '../operator/verify-view.ts';
 import { findDocuments, listKinds, readWatermark } from '../read/documents.ts';
@@ -143,6 +144,20 @@ test('TOT-4: the remaining totals of 0.2.0 keep their format', () => {
   const rules = { table: 'events', revision: 2, indexed: [], totals: [FINE] };
   const { revisions } = findRemoval(rules, new Map([...REVISIONS, [textOf(FINE, PER_CUSTOMER), 1]]))!;
   expect(entryIn(revisions)).toEqual({ definition: textOf(FINE), revision: 2, removed: [KEPT] });
+});
+
+test('TOT-4: a worker that has refused a removal follows once another worker has made it in one stream', async () => {
+  const rig = await TableRig.create(2, PER_CUSTOMER, FINE);
+  rig.change(2, [PER_CUSTOMER]);
+  const { revisions } = findRemoval(rig.tables.all().get(TABLE)!, (await rig.views.mark(TABLE))!.revisions)!;
+  rig.opStore.truncate(rig.streams[1]!, 2n);
+  const worker = rig.worker();
+  await rest(worker);
+  await updateMark(rig.views, TABLE, (await rig.views.mark(TABLE))!, { revisions });
+  await rig.send(1);
+  await rest(worker);
+  const states = await rig.views.marksOf(rig.streams);
+  expect(states.map(({ mark }) => entryIn(mark.revisions)?.removed)).toEqual([['fine'], ['fine'], ['fine']]);
 });
 
 test.each(['a new worker', 'the same worker', 'a worker with the earlier file'])(

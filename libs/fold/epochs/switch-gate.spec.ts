@@ -1,6 +1,8 @@
 import { MemoryViews } from '@tidemark/views/testing';
 import { moveViews } from '../move/move-views.ts';
+import { FoldOperator } from '../operator/fold-operator.ts';
 import { readWatermark } from '../read/documents.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
 import { TABLE, TableRig } from '../testing/table-rig.ts';
 import { PER_CUSTOMER, aTotal, replacing, rest } from '../testing/totals.ts';
 import { entryIn } from '../totals/revisions.ts';
@@ -66,6 +68,68 @@ describe('a changed total of a split table', () => {
       }
     }
     expect([...reached]).toEqual(ends);
+  });
+
+  test('FLD-7: is alike in all streams after a stop at any write, a deletion in one partition and an undo', async () => {
+    for (let nth = 1; ; nth++) {
+      const rig = await TableRig.create(2, PER_CUSTOMER);
+      rig.change(2, [CHANGED]);
+      const thaw = await rig.freezeAt(nth);
+      if (thaw === null) return expect(nth).toBeGreaterThan(26);
+      rig.opStore.truncate(rig.streams[1]!, 2n);
+      rig.change(3, [PER_CUSTOMER]);
+      await rig.send(1);
+      await rig.finish();
+      await thaw();
+      await rig.finish();
+      expect((await rig.query(NAME)).rows).toEqual([rig.exact]);
+    }
+  });
+
+  describe('whose cancellation pauses until one stream has switched', () => {
+    let rig: TableRig;
+
+    beforeEach(async () => {
+      rig = await changed();
+      await rig.operator(rig.worker()).rebuild(TABLE);
+      const switchTo = (stream: string, epoch: number) =>
+        stream === TABLE ? rig.views.switchTo(stream, epoch) : Promise.reject(new Error('the views are down'));
+      const worker = rig.worker({ views: replacing(rig.views, { switchTo }) });
+      const views = replacing(rig.views, {
+        async abandonBuild(stream, epoch) {
+          if (stream === TABLE) await work(worker);
+          await rig.views.abandonBuild(stream, epoch);
+        },
+      });
+      const options = { opStore: rig.opStore, views, clock: rig.time, worker, reducers: [eventReducer] };
+      await new FoldOperator(options).cancelRebuild(TABLE);
+    });
+
+    test('is finished in the other streams', async () => {
+      expect(await shownRevisions(rig)).toEqual([2, 1, 1]);
+      await rig.finish();
+      expect(await rig.query(NAME)).toMatchObject({ rows: [rig.exact], warnings: [] });
+    });
+
+    test('QRY-7: names the revision to return to after a deletion in one stream', async () => {
+      rig.opStore.truncate(rig.streams[1]!, 2n);
+      await rig.finish();
+      await expect(rig.query(NAME)).rejects.toThrow('since revision 1, and set "revision" to 3');
+      rig.change(3, [PER_CUSTOMER]);
+      await rig.finish();
+      expect(await rig.query(NAME)).toMatchObject({ rows: [rig.exact], warnings: [] });
+    });
+
+    test('QRY-7: needs an erasure or a new table after a deletion in all streams', async () => {
+      deleteOps(rig);
+      await rig.finish();
+      await expect(rig.query(NAME)).rejects.toThrow(/neither can be rebuilt.*tidemark erase/);
+      for (const stream of rig.streams) await rig.opStore.erase(stream);
+      await rig.operator(rig.worker()).erase(TABLE, null);
+      await rig.send(1);
+      await rig.finish();
+      expect(await rig.query(NAME)).toMatchObject({ rows: [{ count: 3 }], warnings: [] });
+    });
   });
 
   test('FLD-7: finishes a switch that has begun, despite a further change or a cancellation', async () => {

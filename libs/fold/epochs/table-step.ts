@@ -125,8 +125,8 @@ export function findObstacle(
   log: 'complete' | 'ops_deleted',
 ): Obstacle | null {
   if (!replaces(file, entryIn(shown.revisions)) || hasDefinition(shown, file)) return null;
-  // A running build may be ahead of the deleted ops. If it is not, it is abandoned in its next turn.
-  if (build !== null && hasDefinition(build, file)) return null;
+  // A build for this file may be ahead of the deleted ops. If it is not, it is abandoned in its next turn.
+  if (build !== null && revisionOf(build) >= file.revision && hasDefinition(build, file)) return null;
   const removal = findRemoval(file, shown.revisions);
   if (removal === null) return log === 'complete' ? null : { why: 'ops_deleted' };
   const isLastCopy = log === 'ops_deleted' || unreadOpsOf(build) > 0;
@@ -162,6 +162,8 @@ function stateOf({ stream, shown, build, floor }: StreamFacts, ours: TableFacts)
   if (build !== null && revisionOf(build) === revision && haveSameTotals(build, target)) return stateOfBuild(build);
   if (revisionOf(shown) >= revision)
     return haveSameTotals(shown, target) || haveSameTotals(ours.shown, target) ? 'ready' : 'ahead';
+  // Either a worker with the newer file replaces our build, or the newer build is abandoned as unwanted.
+  if (build !== null && revisionOf(build) > revision) return 'behind';
 
   if (!isRebuildable(shown, floor)) {
     // A confirmed removal needs no ops.
@@ -173,8 +175,7 @@ function stateOf({ stream, shown, build, floor }: StreamFacts, ours: TableFacts)
 
   const asked = { revisions: ours.wanted.next(stream, shown.revisions) };
   if (revisionOf(asked) === revision && haveSameTotals(asked, target)) return 'behind';
-  // A worker with a newer file is about to replace our build.
-  return revisionOf(asked) > revision || (build !== null && revisionOf(build) > revision) ? 'behind' : 'unasked';
+  return revisionOf(asked) > revision ? 'behind' : 'unasked';
 }
 
 function stateOfBuild(build: StoredMark): StreamState {
