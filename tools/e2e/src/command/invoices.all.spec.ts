@@ -51,7 +51,8 @@ beforeAll(async () => {
   site.env.TIDEMARK_TABLES_DIR = path.join(site.folder, 'tables');
   await tidemark('table add calls');
   const by = '--first-by /data/customer --every day --time time --zone Europe/Berlin --by event_id --arrival day';
-  await tidemark(`table total calls usage ${by} --sum /data/price --latest /data/seats --own /data/customer=org`);
+  const total = `table total calls usage ${by} --sum /data/price --latest /data/seats --own /data/customer=org`;
+  expect(await run(total)).toMatchObject({ code: 0, stderr: expect.stringContaining("which is the table's id") });
 }, 300_000);
 
 afterAll(async () => {
