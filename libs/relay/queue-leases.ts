@@ -25,6 +25,11 @@ export class HeldLease {
     this.#renewAtMs = clock.monotonic() + RENEW_MS;
   }
 
+  /** True once the broker has refused a renewal. */
+  get hasLapsed(): boolean {
+    return !this.#isHeld;
+  }
+
   async held(): Promise<boolean> {
     const now = this.#clock.monotonic();
     if (now < this.#renewAtMs || !this.#isHeld) return this.#isHeld;

@@ -25,6 +25,12 @@ export function firstChoice(queueName: string, relays: readonly string[]): strin
   return relays[((hash >>> 16) ^ (hash & 0xffff)) % relays.length]!;
 }
 
+/** Sorts the queues differently for each relay, so that relays which want the same ones seldom collide. */
+export function sortForRelay(relay: string, queueNames: readonly string[]): string[] {
+  const ranked = queueNames.map((queueName) => ({ queueName, rank: fnv1a32(`${queueName} ${relay} ${queueName}`) }));
+  return ranked.sort((a, b) => a.rank - b.rank).map(({ queueName }) => queueName);
+}
+
 /** Gives each of the `free` queues to the relay that has the fewest, and evens out what is left. */
 export function partOf(relay: string, { relays, holders }: Shares, free: readonly string[]): Part {
   const counts = new Map(relays.map((one) => [one, 0]));

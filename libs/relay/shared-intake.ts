@@ -1,7 +1,8 @@
 import { type BacklogWatch, type Broker, type ConsumerOptions, INTAKE_CONSUMER } from '@tidemark/broker';
-import { StoreWatch, asFault } from '@tidemark/kernel';
+import { LogLimiter, StoreWatch, asFault } from '@tidemark/kernel';
+import { LeaseLine } from './lease-line.ts';
 import { HeldLease, QUEUE_LEASE_MS, Seat, queueLease } from './queue-leases.ts';
-import { type Shares, firstChoice, partOf } from './queue-shares.ts';
+import { type Shares, firstChoice, partOf, sortForRelay } from './queue-shares.ts';
 import { type EventLog, withAppend } from './stream-intake.ts';
 import { TenantIntake, type TenantIntakeOptions } from './tenant-intake.ts';
 
@@ -19,6 +20,12 @@ export const CONSUMER: ConsumerOptions = { name: INTAKE_CONSUMER, ackWaitMs: 200
 export const ROUND_MS = 500;
 /** A queue without events is given up after this time, in which waiting has cost as much as a new term would. */
 const LINGER_MS = 2000;
+/** Among many terms, one with a single batch is probably a quiet tenant's. It ends before its lease needs a renewal. */
+const QUIET_LINGER_MS = 1000;
+const MANY_TERMS = 8;
+/** A term that has stored nothing makes way for waiting queues after this time. Parking an event takes several tries. */
+const TURN_MS_MAX = 15_000;
+const LAPSE_WARNING_EVERY_MS = 60_000;
 /** The others may believe for so long that a queue which was given up is still drained here. */
 const STILL_OURS_MS = 3 * ROUND_MS;
 /** A queue that has had events and no holder for so many rounds is taken by anybody: its relay may be dead or stuck. */
@@ -31,6 +38,7 @@ const PINGED_STREAM = 'tidemark ping';
 /** One attempt to lease a queue and drain it. */
 interface Term {
   readonly ending: AbortController;
+  readonly beganAtMs: number;
   done: Promise<void>;
   intake: TenantIntake | null;
   /** When the queue was last known to have events. */
@@ -47,6 +55,9 @@ interface Term {
  *                its relay has too many, or ends    ▼    │  next round: the relay with the fewest takes it
  *                                                    free
  *
+ * A queue that this relay takes waits in the LeaseLine first. While a slow broker keeps queues waiting there, the oldest
+ * terms end after their batch, and their queues go to the back of the line.
+ *
  * The leases are in the broker, so a relay that has lost only the log could keep them forever. It leaves its seat
  * instead, and abandons its queues if another relay stays seated. In an outage for all, nobody does, and nothing moves.
  *
@@ -57,6 +68,8 @@ export class SharedIntake {
   readonly #signal: AbortSignal;
   readonly #seat: Seat;
   readonly #logWatch: StoreWatch;
+  readonly #line: LeaseLine;
+  readonly #lapseWarnings: LogLimiter;
   readonly #terms = new Map<string, Term>();
   /** The shares as of the last round, or null before the first. */
   #shares: Shares | null = null;
@@ -76,6 +89,8 @@ export class SharedIntake {
     this.#options = options;
     this.#signal = signal;
     this.#seat = new Seat(options.broker, options.owner, clock);
+    this.#line = new LeaseLine(clock);
+    this.#lapseWarnings = new LogLimiter(clock, LAPSE_WARNING_EVERY_MS);
   }
 
   /** Runs until the signal aborts, and finishes the batches that it has begun. */
@@ -104,12 +119,16 @@ export class SharedIntake {
     const { relays, holders } = this.#shares;
     const isOurs =
       this.#idleAtMs.has(queueName) || (!holders.has(queueName) && firstChoice(queueName, relays) === owner);
-    if (isOurs) this.#begin(queueName);
+    if (isOurs) this.#enqueue(queueName);
   }
 
   async #round(backlog: BacklogWatch): Promise<void> {
-    const { owner } = this.#options;
-    const [waiting, seen] = await Promise.all([backlog.waiting(), this.#seat.look(!this.#logWatch.isUnreachable)]);
+    const { owner, clock } = this.#options;
+    const beganAtMs = clock.monotonic();
+    const [waiting, seen] = await Promise.all([
+      backlog.waiting(),
+      this.#line.measure(() => this.#seat.look(!this.#logWatch.isUnreachable)),
+    ]);
     this.#logWatch.check(waiting.length > 0);
     if (this.#logWatch.isUnreachable && seen.relays.length > 1) return this.#standAside();
     this.#cutOffSinceMs = null;
@@ -126,7 +145,10 @@ export class SharedIntake {
     const overdue = free.filter((queueName) => this.#unclaimed.get(queueName)! >= UNCLAIMED_ROUNDS_MAX);
     this.#endIdle(waiting);
     this.#handOver(surplus);
-    for (const queueName of new Set([...take, ...overdue])) this.#begin(queueName);
+    this.#line.retain(new Set(free), beganAtMs);
+    this.#makeWay();
+    for (const queueName of sortForRelay(owner, [...take, ...overdue])) this.#line.add(queueName);
+    this.#beginWaiting();
   }
 
   #standAside(): void {
@@ -149,8 +171,20 @@ export class SharedIntake {
     for (const [queueName, term] of this.#terms) {
       if (hasEvents.has(queueName)) term.busyAtMs = nowMs;
       term.busyAtMs = Math.max(term.busyAtMs, term.intake?.fetchedAtMs ?? -Infinity);
-      if (!term.ending.signal.aborted && nowMs >= term.busyAtMs + LINGER_MS) this.#end(queueName, term);
+      const isQuiet = this.#terms.size > MANY_TERMS && term.intake?.storedBatches === 1;
+      const lingerMs = isQuiet ? QUIET_LINGER_MS : LINGER_MS;
+      if (!term.ending.signal.aborted && nowMs >= term.busyAtMs + lingerMs) this.#end(queueName, term);
     }
+  }
+
+  /** For each delayed queue, ends one term that has had its turn, the oldest first. */
+  #makeWay(): void {
+    const nowMs = this.#options.clock.monotonic();
+    const served = [...this.#terms].filter(([, { ending, intake, beganAtMs }]) => {
+      if (ending.signal.aborted || intake === null) return false;
+      return intake.storedBatches > 0 || nowMs >= beganAtMs + TURN_MS_MAX;
+    });
+    for (const [queueName, term] of served.slice(0, this.#line.delayed)) this.#end(queueName, term);
   }
 
   /**
@@ -173,11 +207,21 @@ export class SharedIntake {
     ending.abort();
   }
 
-  #begin(queueName: string): void {
+  #enqueue(queueName: string): void {
+    this.#line.add(queueName);
+    this.#beginWaiting();
+  }
+
+  #beginWaiting(): void {
     if (this.#signal.aborted || this.#cutOffSinceMs !== null) return;
+    for (let queueName = this.#line.take(); queueName !== null; queueName = this.#line.take()) this.#begin(queueName);
+  }
+
+  #begin(queueName: string): void {
     const busyAtMs = this.#options.clock.monotonic();
     const term: Term = {
       ending: new AbortController(),
+      beganAtMs: busyAtMs,
       done: Promise.resolve(),
       intake: null,
       busyAtMs,
@@ -191,7 +235,7 @@ export class SharedIntake {
       // It was handed over, refused or lost, or it has failed: each further event would repeat that.
       if (idleAtMs === undefined) this.#postponed.add(queueName);
       // An event has come while the queue was given up.
-      else if (term.busyAtMs >= idleAtMs) this.#begin(queueName);
+      else if (term.busyAtMs >= idleAtMs) this.#enqueue(queueName);
     });
   }
 
@@ -202,7 +246,9 @@ export class SharedIntake {
   async #drainWhileLeased(queueName: string, term: Term): Promise<void> {
     const { broker, clock, log, owner, sleeper } = this.#options;
     try {
-      const acquired = await broker.acquireLease(queueLease(queueName), owner, QUEUE_LEASE_MS);
+      const acquired = await this.#line
+        .request(() => broker.acquireLease(queueLease(queueName), owner, QUEUE_LEASE_MS))
+        .finally(() => this.#beginWaiting());
       if (acquired === null) return;
       const lease = new HeldLease(acquired, clock);
       const consumer = await broker.consume(queueName, CONSUMER);
@@ -212,6 +258,7 @@ export class SharedIntake {
       try {
         await intake.run(async () => !term.isAbandoned && lease.held(), term.ending.signal);
       } finally {
+        if (lease.hasLapsed) this.#warnOfLapse(queueName);
         // If this fails, the events are due after the ack wait, and the next holder waits for them.
         await intake.handBack().catch(() => {});
         await consumer.close();
@@ -225,6 +272,16 @@ export class SharedIntake {
         "intake of a tenant's events interrupted: retrying",
       );
     }
+  }
+
+  #warnOfLapse(queueName: string): void {
+    const suppressed = this.#lapseWarnings.admit();
+    if (suppressed === null) return;
+    this.#options.log.warn(
+      { tenant: queueName, suppressed },
+      'the lease of a queue has lapsed, because the broker or this relay was slow: its events wait until a relay ' +
+        'leases it again. If this repeats, check the load of both, and on Postgres RELAY_PG_POOL_MAX',
+    );
   }
 
   /** The log for one term. It keeps in `unresolved` the streams whose failed append may still be stored. */
