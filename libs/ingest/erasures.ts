@@ -44,6 +44,7 @@ export class Erasures {
     const freshUntilMs = this.#clock.monotonic() + FRESH_MS;
     // Other callers use the known number meanwhile, so that the broker is asked only once.
     if (known) known.freshUntilMs = freshUntilMs;
+    // Postgres answers both with one statement, because they begin together.
     const news = await Promise.all([erasuresOf(this.#broker, topic), restoresOf(this.#broker)]).catch(() => null);
     if (news === null) return known?.erasures ?? 0n;
     const [term, restores] = news;

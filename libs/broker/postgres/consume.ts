@@ -3,7 +3,7 @@ import { type Clock, Fault, Semaphore, type Sleeper, type WaitQueue, assert, hig
 import { type Consumer, type Delivery, budgetBytes } from '../port.ts';
 import { type Message, decodeMessages, encodeMessages } from './messages.ts';
 import { type Run, countOf, onClockOf, openOf, postpone, redeliver, runsIn, settle, runAt } from './places.ts';
-import type { Queue } from './queues.ts';
+import type { ConsumerRow, PlaceRow, Queue } from './queues.ts';
 import { AGAIN, FRESH, MOVE, NEWEST, PARK, PLACE, ROW_OF, SEQS } from './statements.ts';
 
 export interface ConsumerParts {
@@ -56,6 +56,8 @@ export class PostgresConsumer implements Consumer {
   readonly #steps = new Semaphore(1);
   readonly #closed = new AbortController();
   #place: Place | undefined;
+  /** Whether the last fetch has compared the place with the stored one. */
+  #isPlaceChecked = false;
   /** Ends when somebody else has moved the consumer, or a crash or failover of the server has undone a step. */
   #history = { id: Symbol('history'), version: 0n };
   /** The database's time less this process's monotonic one. */
@@ -63,12 +65,13 @@ export class PostgresConsumer implements Consumer {
   /** The longest that this consumer has made a message wait. */
   #waitUsMax: bigint;
 
-  constructor(id: number, queue: Queue, ackWaitMs: number, parts: ConsumerParts) {
+  constructor([id, ...place]: ConsumerRow, queue: Queue, ackWaitMs: number, parts: ConsumerParts) {
     this.#id = id;
     this.#queue = queue;
     this.#ackWaitUs = microseconds(ackWaitMs);
     this.#waitUsMax = this.#ackWaitUs;
     this.#parts = parts;
+    if (place[0] !== null) this.#recordPlace(place);
   }
 
   async fetch(max: number, waitMs: number, signal?: AbortSignal): Promise<readonly Delivery[]> {
@@ -117,7 +120,7 @@ export class PostgresConsumer implements Consumer {
   }
 
   async inFlight(): Promise<number> {
-    const { runs } = await this.#steps.run(async () => this.#place ?? this.#look());
+    const { runs } = await this.#steps.run(async () => (this.#isPlaceChecked && this.#place) || this.#look());
     return Number(countOf(runs));
   }
 
@@ -134,6 +137,7 @@ export class PostgresConsumer implements Consumer {
 
   /** What is due again comes before what was never delivered. */
   async #deliver(max: number): Promise<Delivery[]> {
+    this.#isPlaceChecked = true;
     for (;;) {
       const place = this.#place ?? (await this.#look());
       const nowUs = this.#nowUs();
@@ -225,10 +229,12 @@ export class PostgresConsumer implements Consumer {
   }
 
   async #look(): Promise<Place> {
-    type Look = [version: bigint, through: bigint, open: bigint[], nowUs: bigint];
-    const [row] = await this.#parts.connection.read<Look>({ text: PLACE, values: [this.#id], keepsPlan: true });
+    const [row] = await this.#parts.connection.read<PlaceRow>({ text: PLACE, values: [this.#id], keepsPlan: true });
     if (row === undefined) throw new Fault('corrupt', `${this.#queue.name} has lost a consumer`);
-    const [version, through, open, nowUs] = row;
+    return this.#recordPlace(row);
+  }
+
+  #recordPlace([version, through, open, nowUs]: PlaceRow): Place {
     this.#aheadUs = nowUs - microseconds(this.#parts.clock.monotonic());
     if (version !== this.#history.version) this.#history = { id: Symbol('history'), version };
     return (this.#place = { version, through, runs: onClockOf(runsIn(open), version, nowUs, this.#waitUsMax) });

@@ -38,7 +38,7 @@ import type { QueueSeal } from '../seal.ts';
 import { PostgresBacklog, UNHEARD_LOOK_MS } from './backlog.ts';
 import { PostgresConsumer } from './consume.ts';
 import { DECLINED, JointPublisher } from './joint-publish.ts';
-import { acquireLease, heldLeases, leaseOwner, leaseTerm, leaseTerms } from './leases.ts';
+import { LastTerms, acquireLease, heldLeases } from './leases.ts';
 import { Notifications } from './notify.ts';
 import { PacedNotifier } from './paced-notifier.ts';
 import { Publisher } from './publish.ts';
@@ -108,6 +108,7 @@ class PostgresBroker implements PostgresQueues {
   readonly #options: PostgresBrokerOptions;
   readonly #notifications: Notifications;
   readonly #ages: QueueAges;
+  readonly #lastTerms: LastTerms;
   readonly #queues = new Map<string, Queue>();
   readonly #publishers = new Map<string, Promise<Publisher | undefined>>();
   readonly #jointPublishers: { idle(): Promise<void> }[] = [];
@@ -125,6 +126,7 @@ class PostgresBroker implements PostgresQueues {
     this.#connection = connection;
     this.#options = options;
     this.#ages = new QueueAges(options.clock);
+    this.#lastTerms = new LastTerms(connection);
     this.#notifications = new Notifications({ connection, channel: `${channel}_q`, sleeper, random });
     this.#removing = this.#removeForEver();
   }
@@ -193,7 +195,7 @@ class PostgresBroker implements PostgresQueues {
   async consume(queueName: string, { name, ackWaitMs }: ConsumerOptions): Promise<Consumer> {
     const queue = await this.#queueOf(queueName);
     checkWellFormed(name, 'consumer');
-    const id = await joinQueue(this.#connection, queue, name);
+    const joined = await joinQueue(this.#connection, queue, name);
     // Until it is known whether anything is heard, waiting fetches look for themselves.
     void this.#notifications.listen().catch(() => {});
     const { clock, sleeper } = this.#options;
@@ -201,7 +203,7 @@ class PostgresBroker implements PostgresQueues {
     const lookEveryMs = (): number => (this.#notifications.isHearing ? LOOK_MS.woken : LOOK_MS.unheard);
     const onReturned = (): void => this.#notifications.changed(queue.id);
     const parts = { connection: this.#connection, clock, sleeper, changes, lookEveryMs, onReturned };
-    return new PostgresConsumer(id, queue, ackWaitMs, parts);
+    return new PostgresConsumer(joined, queue, ackWaitMs, parts);
   }
 
   watchBacklog({ name }: ConsumerOptions, onMessage: (queueName: string) => void): BacklogWatch {
@@ -238,16 +240,16 @@ class PostgresBroker implements PostgresQueues {
     return acquireLease(this.#connection, name, owner, ttlMs, this.#options.warn);
   }
 
-  leaseOwner(name: string): Promise<string | null> {
-    return leaseOwner(this.#connection, name);
+  async leaseOwner(name: string): Promise<string | null> {
+    return (await this.#lastTerms.read(name))?.owner ?? null;
   }
 
-  leaseTerm(name: string): Promise<bigint> {
-    return leaseTerm(this.#connection, name);
+  async leaseTerm(name: string): Promise<bigint> {
+    return (await this.#lastTerms.read(name))?.term ?? 0n;
   }
 
   leaseTerms(names: readonly string[]): Promise<readonly bigint[]> {
-    return leaseTerms(this.#connection, names);
+    return Promise.all(names.map((name) => this.leaseTerm(name)));
   }
 
   heldLeases(ttlMs: number): Promise<ReadonlyMap<string, string>> {

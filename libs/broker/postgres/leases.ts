@@ -1,6 +1,6 @@
 import type { PostgresConnection } from '@tidemark/driver/postgres';
 import type { Lease } from '../port.ts';
-import { ACQUIRE, HELD, HOLDERS, RELEASE, RENEW, SHORTEN } from './statements.ts';
+import { ACQUIRE, HOLDERS, LAST_TERMS, RELEASE, RENEW, SHORTEN } from './statements.ts';
 
 /**
  * Leases on the database's clock. They are not synced: after a crash of the server one may be free early.
@@ -16,33 +16,20 @@ export async function acquireLease(
   warn: (message: string) => void,
 ): Promise<Lease | null> {
   const [nameBytes, ownerBytes] = [Buffer.from(name), Buffer.from(owner)];
-  const write = async (text: string, values: unknown[]): Promise<bigint | undefined> => {
-    const [rows = []] = await connection.write<[bigint]>([{ text, values: [nameBytes, ...values] }], { sync: 'never' });
-    return rows[0]?.[0];
+  const write = async <Row extends unknown[]>(text: string, values: unknown[]): Promise<Row | undefined> => {
+    const statement = { text, values: [nameBytes, ...values], keepsPlan: true };
+    const [rows = []] = await connection.write<Row>([statement], { sync: 'never' });
+    return rows[0];
   };
-  const [held] = await connection.read<[isOverlong: boolean]>({ text: HELD, values: [nameBytes, ownerBytes, ttlMs] });
-  if (held?.[0] && (await write(SHORTEN, [ownerBytes, ttlMs])) !== undefined)
+  type Attempt = [term: bigint | null, isOverlong: boolean | null];
+  const [term = null, isOverlong] = (await write<Attempt>(ACQUIRE, [ownerBytes, ttlMs])) ?? [];
+  if (isOverlong && (await write(SHORTEN, [ownerBytes, ttlMs])) !== undefined)
     warn(`the clock of ${connection.where} has gone back: the lease ${name} was shortened to its ${ttlMs} ms`);
-  if (held !== undefined) return null;
-  const term = await write(ACQUIRE, [ownerBytes, ttlMs]);
-  if (term === undefined) return null;
+  if (term === null) return null;
   return {
     renew: async () => (await write(RENEW, [term, ttlMs])) !== undefined,
     release: async () => void (await write(RELEASE, [term])),
   };
-}
-
-export async function leaseTerm(connection: PostgresConnection, name: string): Promise<bigint> {
-  const text = 'SELECT term FROM queue_leases WHERE name = $1';
-  const [row] = await connection.read<[bigint]>({ text, values: [Buffer.from(name)] });
-  return row?.[0] ?? 0n;
-}
-
-export async function leaseTerms(connection: PostgresConnection, names: readonly string[]): Promise<bigint[]> {
-  const text = 'SELECT name, term FROM queue_leases WHERE name = ANY($1::bytea[])';
-  const rows = await connection.read<[Buffer, bigint]>({ text, values: [names.map((name) => Buffer.from(name))] });
-  const terms = new Map(rows.map(([name, term]) => [name.toString(), term]));
-  return names.map((name) => terms.get(name) ?? 0n);
 }
 
 export async function heldLeases(connection: PostgresConnection, ttlMs: number): Promise<Map<string, string>> {
@@ -50,8 +37,37 @@ export async function heldLeases(connection: PostgresConnection, ttlMs: number):
   return new Map(rows.map(([name, owner]) => [name.toString(), owner.toString()]));
 }
 
-export async function leaseOwner(connection: PostgresConnection, name: string): Promise<string | null> {
-  const text = `SELECT convert_from(owner, 'UTF8') FROM queue_leases WHERE name = $1`;
-  const [row] = await connection.read<[string]>({ text, values: [Buffer.from(name)] });
-  return row?.[0] ?? null;
+interface LastTerm {
+  readonly term: bigint;
+  readonly owner: string;
+}
+
+/**
+ * Reads the last terms of leases. Calls with no `await` between them share a statement, such as the two with which
+ * ingest checks for erasures and restores. A call never joins or waits for a statement that has begun.
+ */
+export class LastTerms {
+  readonly #connection: PostgresConnection;
+  #next: { readonly names: Set<string>; readonly terms: Promise<Map<string, LastTerm>> } | null = null;
+
+  constructor(connection: PostgresConnection) {
+    this.#connection = connection;
+  }
+
+  /** Returns undefined if the lease was never acquired. */
+  async read(name: string): Promise<LastTerm | undefined> {
+    if (this.#next === null) {
+      const names = new Set<string>();
+      this.#next = { names, terms: Promise.resolve().then(() => this.#readAll(names)) };
+    }
+    this.#next.names.add(name);
+    return (await this.#next.terms).get(name);
+  }
+
+  async #readAll(names: ReadonlySet<string>): Promise<Map<string, LastTerm>> {
+    this.#next = null;
+    const values = [Array.from(names, (name) => Buffer.from(name))];
+    const rows = await this.#connection.read<[Buffer, bigint, Buffer]>({ text: LAST_TERMS, values, keepsPlan: true });
+    return new Map(rows.map(([name, term, owner]) => [name.toString(), { term, owner: owner.toString() }]));
+  }
 }

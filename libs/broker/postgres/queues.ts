@@ -4,7 +4,7 @@ import { type DeadLetter, type QueueStats, budgetBytes } from '../port.ts';
 import type { QueueAges } from '../queue-ages.ts';
 import { decodeMessages } from './messages.ts';
 import { type Run, countOf, openOf, runAt, runsIn, unionOf } from './places.ts';
-import { AGAIN, DEAD_LETTERS, DROP_DEAD_LETTER, JOIN, OPEN_QUEUE, PLACES, STATS } from './statements.ts';
+import { AGAIN, CONSUMER, DEAD_LETTERS, DROP_DEAD_LETTER, JOIN, OPEN_QUEUE, PLACES, STATS } from './statements.ts';
 
 export interface Queue {
   readonly id: number;
@@ -34,19 +34,24 @@ export async function queueNames(connection: PostgresConnection): Promise<string
   return rows.map(([queueName]) => queueName.toString());
 }
 
+/** Where a consumer is, and the database's time. */
+export type PlaceRow = [version: bigint, through: bigint, open: bigint[], nowUs: bigint];
+
+/** The version is null if the consumer has lost its place. */
+export type ConsumerRow = [id: number, ...PlaceRow] | [id: number, version: null];
+
 /**
- * The id of a durable consumer. A new one begins with what the others have not settled; the first one with everything.
+ * Finds a durable consumer. A new one begins with what the others have not settled; the first one with everything.
  */
 export async function joinQueue(
   connection: PostgresConnection,
   { id, name }: Queue,
   consumer: string,
-): Promise<number> {
+): Promise<ConsumerRow> {
   const values = [id, Buffer.from(consumer)];
-  const text = 'SELECT id FROM queue_consumers WHERE queue_id = $1 AND name = $2';
   for (let tries = 0; tries < 2; tries++) {
-    const [row] = await connection.read<[number]>({ text, values });
-    if (row !== undefined) return row[0];
+    const [row] = await connection.read<ConsumerRow>({ text: CONSUMER, values, keepsPlan: true });
+    if (row !== undefined) return row;
     await joinNew(connection, id, Buffer.from(consumer));
   }
   throw new Fault('unavailable', `${name} did not accept the consumer`);

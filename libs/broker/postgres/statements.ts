@@ -167,6 +167,12 @@ export const MOVE = `
 export const PLACE = `
   SELECT version, through, open, ${NOW_US} FROM queue_places WHERE consumer_id = $1 ORDER BY version DESC LIMIT 1`;
 
+/** Parameters: queue, name of a consumer. Returns the consumer's id, followed by the columns of PLACE. */
+export const CONSUMER = `
+  SELECT c.id, version, through, open, ${NOW_US} FROM queue_consumers c
+  LEFT JOIN LATERAL (SELECT * FROM queue_places WHERE consumer_id = c.id ORDER BY version DESC LIMIT 1) place ON true
+  WHERE c.queue_id = $1 AND c.name = $2`;
+
 /** Where all consumers of a queue are. */
 const placesOf = (queue: string): string => `
   SELECT place.through, place.open, place.settled_bytes FROM queue_consumers c
@@ -273,12 +279,6 @@ export const DROP_DEAD_LETTER = `
   WITH dropped AS (DELETE FROM queue_dead_letters WHERE queue_id = $1 AND id = $2 RETURNING bytes)
   UPDATE queue_queues SET parked_bytes = parked_bytes - dropped.bytes FROM dropped WHERE id = $1 RETURNING 1`;
 
-/** Parameters: name, owner, time to live in milliseconds. */
-export const ACQUIRE = `
-  INSERT INTO queue_leases (name, owner, term, ends_at) VALUES ($1, $2, ${NOW_US}, clock_timestamp() + $3::float8 * interval '1 ms')
-  ON CONFLICT (name) DO UPDATE SET owner = excluded.owner, term = greatest(queue_leases.term + 1, ${NOW_US}), ends_at = excluded.ends_at
-  WHERE queue_leases.owner = excluded.owner OR queue_leases.ends_at <= clock_timestamp() RETURNING term`;
-
 /**
  * A lease that has more than the time to live $3 left was given before the clock went back. A second more is only
  * waited out.
@@ -286,10 +286,21 @@ export const ACQUIRE = `
 const IS_OVERLONG = `ends_at > clock_timestamp() + ($3::float8 + 1000) * interval '1 ms'`;
 
 /**
- * Parameters: name, owner, time to live in milliseconds. Returns a row if somebody else holds the lease. This check
- * costs less than an attempt that writes.
+ * Parameters: name, owner, time to live in milliseconds. Returns the new term if there is one, and whether somebody
+ * else's lease is overlong. `held` keeps a refused attempt from locking the row, which would be a write.
  */
-export const HELD = `SELECT ${IS_OVERLONG} FROM queue_leases WHERE name = $1 AND owner <> $2 AND ends_at > clock_timestamp()`;
+export const ACQUIRE = `
+  WITH held AS MATERIALIZED (
+    SELECT ${IS_OVERLONG} AS is_overlong FROM queue_leases WHERE name = $1 AND owner <> $2 AND ends_at > clock_timestamp()),
+  taken AS (
+    INSERT INTO queue_leases (name, owner, term, ends_at)
+    SELECT $1, $2, ${NOW_US}, clock_timestamp() + $3::float8 * interval '1 ms' WHERE NOT EXISTS (SELECT FROM held)
+    ON CONFLICT (name) DO UPDATE SET owner = excluded.owner, term = greatest(queue_leases.term + 1, ${NOW_US}), ends_at = excluded.ends_at
+    WHERE queue_leases.owner = excluded.owner OR queue_leases.ends_at <= clock_timestamp() RETURNING term)
+  SELECT (SELECT term FROM taken), (SELECT is_overlong FROM held)`;
+
+/** Parameter: names. Returns the last term and owner of those leases that were ever acquired. */
+export const LAST_TERMS = `SELECT name, term, owner FROM queue_leases WHERE name = ANY($1::bytea[])`;
 
 /**
  * Parameter: time to live in milliseconds. Leaves out a lease that is overlong, so that somebody asks for it and

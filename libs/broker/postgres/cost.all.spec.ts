@@ -1,0 +1,96 @@
+import { ScratchSchema, expectPlansToSurviveGrowth } from '@tidemark/driver/postgres/testing';
+import { ManualTime } from '@tidemark/kernel/testing';
+import { serverTests } from '@tidemark/tools-services/testing';
+import { LONG_MS } from '../testing/conformance/timers.ts';
+import { PostgresHarness } from '../testing/postgres/broker.ts';
+import type { PostgresQueues } from './index.ts';
+
+const TOPIC = { queueName: 'acme', table: 'clicks' };
+const CONSUMER = { name: 'relay', ackWaitMs: LONG_MS };
+const ROOM = 1n << 40n;
+
+const postgresTest = serverTests('postgres');
+
+interface Context {
+  readonly broker: PostgresQueues;
+  readonly schema: ScratchSchema;
+  readonly time: ManualTime;
+}
+
+/** The broker's time stands still, so it starts no statement by itself. */
+function costTest(title: string, run: (context: Context) => Promise<void>): void {
+  postgresTest(title, async ({ endpoint }) => {
+    const schema = await ScratchSchema.make(endpoint);
+    const time = new ManualTime();
+    const harness = new PostgresHarness({ url: schema.url, poolMax: 1, clock: time, sleeper: time });
+    try {
+      const broker = await harness.open();
+      await broker.openQueue('acme', ROOM);
+      await broker.onNotify('begins to listen', () => {});
+      await broker.consume('acme', CONSUMER);
+      await run({ broker, schema, time });
+    } finally {
+      await harness.close();
+      await schema.remove();
+    }
+  });
+}
+
+async function countTransactions({ pool }: PostgresQueues, work: () => Promise<unknown>): Promise<number> {
+  const acquire = jest.spyOn(pool, 'acquire');
+  await work();
+  const count = acquire.mock.calls.length;
+  acquire.mockRestore();
+  return count;
+}
+
+costTest('a term for one event takes five transactions', async ({ broker }) => {
+  await broker.publish(TOPIC, Buffer.from('a'));
+  const term = async (): Promise<void> => {
+    const lease = await broker.acquireLease('queue', 'relay', LONG_MS);
+    const consumer = await broker.consume('acme', CONSUMER);
+    const deliveries = await consumer.fetch(10, 500);
+    expect(await consumer.inFlight()).toBe(1);
+    await consumer.ack(deliveries);
+    await lease?.release();
+  };
+  expect(await countTransactions(broker, term)).toBe(5);
+});
+
+costTest('reads of leases share a statement, but never one that began before the call', async ({ broker }) => {
+  await broker.acquireLease('a', 'first', LONG_MS);
+  const together = async (): Promise<void> => {
+    const reads = [broker.leaseOwner('a'), broker.leaseOwner('b'), broker.leaseTerm('b')];
+    expect(await Promise.all(reads)).toEqual(['first', null, 0n]);
+  };
+  expect(await countTransactions(broker, together)).toBe(1);
+
+  // The only connection runs these three in the order of their calls.
+  const before = broker.leaseOwner('b');
+  await Promise.resolve();
+  const acquired = broker.acquireLease('b', 'second', LONG_MS);
+  const after = broker.leaseOwner('b');
+  await acquired;
+  expect([await before, await after]).toEqual([null, 'second']);
+});
+
+for (const statistics of ['missing', 'of tiny tables'])
+  costTest(`the kept plans of a term suit many queues, with statistics ${statistics}`, async ({ broker, schema }) => {
+    for (const table of ['queue_leases', 'queue_consumers', 'queue_places']) {
+      await schema.query(`ALTER TABLE ${table} SET (autovacuum_enabled = off)`);
+      if (statistics !== 'missing') await schema.query(`VACUUM ANALYZE ${table}`);
+    }
+    const term = async (): Promise<void> => {
+      const lease = await broker.acquireLease('queue', 'relay', LONG_MS);
+      await broker.consume('acme', CONSUMER);
+      await broker.leaseTerms(['queue', 'other']);
+      await lease?.renew();
+      await lease?.release();
+    };
+    const grow = () =>
+      schema.query(`
+        INSERT INTO queue_leases (name, owner, term, ends_at) SELECT int4send(n), '', 1, now() FROM generate_series(1, 1000) n;
+        INSERT INTO queue_consumers (queue_id, name) SELECT id, int4send(n) FROM queue_queues, generate_series(1, 1000) n;
+        INSERT INTO queue_places SELECT -n, 1, 0, 0, 0, '{}' FROM generate_series(1, 1000) n`);
+    await expectPlansToSurviveGrowth(5, term, grow);
+  });
