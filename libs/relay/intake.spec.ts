@@ -882,6 +882,16 @@ test('OPS-4: waiting until idle asks one queue per look, however many tenants th
   asked.mockRestore();
 });
 
+test('one slow check whether the queues are idle does not delay the next by more than a second', async () => {
+  const broker = world.openBroker();
+  jest.spyOn(broker, 'queues').mockImplementationOnce(() => world.time.sleep(4000).then(() => [TENANT]));
+  await world.publish('e1');
+  const respond = jest.fn();
+  void world.relay({ broker }).waitUntilIdle(5000, new AbortController().signal).then(respond);
+  await world.pass(6000);
+  expect(respond.mock.calls).toEqual([[1n]]);
+});
+
 test('waiting until idle ends when the last event has become an op, or when its time is over', async () => {
   const intake = world.relay();
   await world.publish('e1');

@@ -2,6 +2,7 @@ import type { PostgresConnection } from '@tidemark/driver/postgres';
 import type { Clock, Sleeper } from '@tidemark/kernel';
 import type { BacklogWatch } from '../port.ts';
 import type { Notifications } from './notify.ts';
+import { countOf, runsIn } from './places.ts';
 import { WAITING } from './statements.ts';
 
 export interface BacklogParts {
@@ -17,6 +18,14 @@ export interface BacklogParts {
 export const UNHEARD_LOOK_MS = 100;
 const LOOK_PAUSE_FACTOR = 10;
 const LOOK_PAUSE_MS_MAX = 1000;
+
+type WaitingRow = [queueName: Buffer, queueId: number, undelivered: bigint, open: bigint[]];
+
+/** Counts the messages of all queues that the consumer has not acked, with one statement. */
+export async function countPending(connection: PostgresConnection, consumer: string): Promise<bigint> {
+  const rows = await connection.read<WaitingRow>({ text: WAITING, values: [Buffer.from(consumer)] });
+  return rows.reduce((sum, [, , undelivered, open]) => sum + undelivered + countOf(runsIn(open)), 0n);
+}
 
 /**
  * Hears of new messages by the notifications of their publishers. Behind a pooler it asks all queues with one
@@ -46,7 +55,7 @@ export class PostgresBacklog implements BacklogWatch {
   async waiting(): Promise<readonly string[]> {
     // This has an effect only the first time, and after a failed attempt.
     void this.#parts.notifications.listen().catch(() => {});
-    const rows = await this.#parts.connection.read<[Buffer]>({ text: WAITING, values: [this.#consumer] });
+    const rows = await this.#parts.connection.read<WaitingRow>({ text: WAITING, values: [this.#consumer] });
     return rows.map(([queueName]) => queueName.toString());
   }
 

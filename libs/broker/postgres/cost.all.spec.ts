@@ -74,6 +74,17 @@ costTest('reads of leases share a statement, but never one that began before the
   expect([await before, await after]).toEqual([null, 'second']);
 });
 
+costTest('one transaction counts the pending messages of all queues, delivered or not', async ({ broker }) => {
+  expect(await broker.pendingInAll?.(CONSUMER)).toBe(0n);
+  await broker.openQueue('not joined', ROOM);
+  for (const queueName of ['acme', 'acme', 'acme', 'acme', 'not joined'])
+    await broker.publish({ ...TOPIC, queueName }, Buffer.from('a'));
+  const consumer = await broker.consume('acme', CONSUMER);
+  await consumer.ack((await consumer.fetch(3, 0)).slice(1, 2));
+  const count = async (): Promise<void> => expect(await broker.pendingInAll?.(CONSUMER)).toBe(4n);
+  expect(await countTransactions(broker, count)).toBe(1);
+});
+
 for (const statistics of ['missing', 'of tiny tables'])
   costTest(`the kept plans of a term suit many queues, with statistics ${statistics}`, async ({ broker, schema }) => {
     for (const table of ['queue_leases', 'queue_consumers', 'queue_places']) {

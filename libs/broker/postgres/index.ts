@@ -35,7 +35,7 @@ import {
 } from '../port.ts';
 import { QueueAges } from '../queue-ages.ts';
 import type { QueueSeal } from '../seal.ts';
-import { PostgresBacklog, UNHEARD_LOOK_MS } from './backlog.ts';
+import { PostgresBacklog, UNHEARD_LOOK_MS, countPending } from './backlog.ts';
 import { PostgresConsumer } from './consume.ts';
 import { DECLINED, JointPublisher } from './joint-publish.ts';
 import { LastTerms, acquireLease, heldLeases } from './leases.ts';
@@ -211,6 +211,10 @@ class PostgresBroker implements PostgresQueues {
     const { clock, sleeper } = this.#options;
     const parts = { connection: this.#connection, notifications: this.#notifications, clock, sleeper };
     return new PostgresBacklog(name, onMessage, { ...parts, stopping: this.#stopping.signal });
+  }
+
+  pendingInAll({ name }: ConsumerOptions): Promise<bigint> {
+    return countPending(this.#connection, name);
   }
 
   async stats(queueName: string): Promise<QueueStats> {

@@ -241,9 +241,10 @@ export const FIRST_ROWS = `
 /** The last place of the queue `q`, and the bytes up to it. */
 const LAST_OF_Q = `SELECT nth + count - 1 AS nth, bytes FROM queue_batches WHERE queue_id = q.id ORDER BY queue_batches.nth DESC LIMIT 1`;
 
-/** Parameter: name of a consumer. Returns the queues in which it has something pending. */
+/** Parameter: name of a consumer. Returns the queues in which it has something pending, as WaitingRow. */
 export const WAITING = `
-  SELECT q.tenant FROM queue_queues q LEFT JOIN queue_consumers c ON c.queue_id = q.id AND c.name = $1
+  SELECT q.tenant, q.id, greatest(last.nth - coalesce(place.through, 0), 0), coalesce(place.open, '{}')
+  FROM queue_queues q LEFT JOIN queue_consumers c ON c.queue_id = q.id AND c.name = $1
   CROSS JOIN LATERAL (${LAST_OF_Q}) last
   LEFT JOIN LATERAL (SELECT through, open FROM queue_places WHERE consumer_id = c.id ORDER BY version DESC LIMIT 1) place ON true
   WHERE last.nth > coalesce(place.through, 0) OR cardinality(place.open) > 0`;
