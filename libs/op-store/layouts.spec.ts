@@ -34,3 +34,16 @@ test('a layout is read again only in a new timeline, and other names are never r
   base = 1n;
   await expect(layouts.of('0.calls')).rejects.toMatchObject({ code: 'unavailable' });
 });
+
+test.each([
+  [true, [1, 0]],
+  [false, [0, 1]],
+])('a table that is not split costs only the cheaper read, if hasCheapHead is %s', async (hasCheapHead, expected) => {
+  const log = Object.assign(new MemoryOpStore(), { hasCheapHead });
+  const layouts = new Layouts(log);
+  const reads = [jest.spyOn(log, 'head'), jest.spyOn(log, 'seqOf')];
+  expect(await layouts.of('0.calls')).toBeNull();
+  expect(reads.map(({ mock }) => mock.calls.length)).toEqual(expected);
+  await writeLayout(log, '0.calls', 2);
+  expect(await layouts.of('0.calls')).toEqual({ partitions: 2, through: 0n });
+});

@@ -10,7 +10,7 @@ import {
 } from '@tidemark/wire';
 import type { OpStore } from './port.ts';
 
-type LayoutLog = Pick<OpStore, 'seqOf' | 'read'> & Partial<Pick<OpStore, 'ends'>>;
+type LayoutLog = Pick<OpStore, 'head' | 'hasCheapHead' | 'seqOf' | 'read'> & Partial<Pick<OpStore, 'ends'>>;
 
 /**
  * Reads which tables have partitions. A layout is final, so it is cached until a timeline begins. Its absence is never
@@ -32,6 +32,8 @@ export class Layouts {
     const [known, base] = [this.#known.get(table), this.#base()];
     if (known?.base === base) return known.layout;
     if (parseStreamName(table) === null) return null;
+    // Most tables are not split, and then the layout's stream is empty.
+    if (this.#log.hasCheapHead && (await this.#log.head(layoutName(table))) === 0n) return null;
     const seq = await this.#log.seqOf(layoutName(table), LAYOUT_OP_ID);
     if (seq === null) return null;
     const [stored] = (await this.#log.read(layoutName(table), seq - 1n, 1)).ops;

@@ -154,6 +154,9 @@ export interface OpStore {
 
   head(stream: string): Promise<bigint>;
 
+  /** True if `head` costs less than `seqOf`. On DynamoDB it costs more. */
+  readonly hasCheapHead?: boolean;
+
   /**
    * Like `head` for each stream, in their order, from a store that reads them with one statement. Use {@link headsOf}.
    */

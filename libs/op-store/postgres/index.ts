@@ -129,6 +129,7 @@ function postgresOpStore(connection: PostgresConnection, channel: string, option
     floor: async (stream) => (isStorable(stream) ? floor(connection, stream) : 0n),
     seqOf: async (stream, opId) => (isStorable(stream) && isStorable(opId) ? seqOf(connection, stream, opId) : null),
     head: async (stream) => (isStorable(stream) ? head(connection, stream) : 0n),
+    hasCheapHead: true,
     heads: async (streams) => (await ends(connection, streams)).map((end) => end.head),
     ends: (streams) => ends(connection, streams),
     describe: async (stream) => (isStorable(stream) ? describe(connection, stream) : { head: 0n, burned: 0n }),
