@@ -56,6 +56,9 @@ export class PostgresBacklog implements BacklogWatch {
     // This has an effect only the first time, and after a failed attempt.
     void this.#parts.notifications.listen().catch(() => {});
     const rows = await this.#parts.connection.read<WaitingRow>({ text: WAITING, values: [this.#consumer] });
+    // A consumer that has drained its queue waits for a notification, which may have been lost.
+    for (const [, queueId, undelivered] of rows)
+      if (undelivered > 0n) this.#parts.notifications.changesOf(queueId).wakeAll();
     return rows.map(([queueName]) => queueName.toString());
   }
 

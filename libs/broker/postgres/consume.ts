@@ -25,6 +25,14 @@ interface Place {
   readonly runs: readonly Run[];
 }
 
+/** A fetch has left nothing new in the queue. Another would be in vain until a notification comes. */
+interface Drained {
+  /** The wakes of `changes` before that fetch. */
+  readonly wakes: number;
+  /** When to look anyway, because a notification can be lost. */
+  readonly untilMs: number;
+}
+
 /** A row of messages. */
 type Row = [nth: bigint, seq: bigint, messages: Buffer];
 
@@ -58,6 +66,7 @@ export class PostgresConsumer implements Consumer {
   #place: Place | undefined;
   /** Whether the last fetch has compared the place with the stored one. */
   #isPlaceChecked = false;
+  #drained: Drained | null = null;
   /** Ends when somebody else has moved the consumer, or a crash or failover of the server has undone a step. */
   #history = { id: Symbol('history'), version: 0n };
   /** The database's time less this process's monotonic one. */
@@ -81,10 +90,13 @@ export class PostgresConsumer implements Consumer {
     const stop = signal ? AbortSignal.any([signal, this.#closed.signal]) : this.#closed.signal;
     while (!stop.aborted) {
       const seen = changes.wakes;
-      const deliveries = await this.#steps.run(() => this.#deliver(max));
+      this.#isPlaceChecked = false;
+      const isInVain = waitMs > 0 && this.#drainedForMs() > 0;
+      const deliveries = isInVain ? [] : await this.#steps.run(() => this.#deliver(max));
       const leftMs = endsAtMs - clock.monotonic();
       if (deliveries.length > 0 || leftMs <= 0) return deliveries;
-      await changes.wait(sleeper, Math.min(leftMs, this.#dueInMs(), lookEveryMs()), stop, seen);
+      const lookInMs = isInVain ? this.#drainedForMs() : Math.min(this.#dueInMs(), lookEveryMs());
+      await changes.wait(sleeper, Math.min(leftMs, Math.max(1, Math.ceil(lookInMs))), stop, seen);
     }
     return [];
   }
@@ -135,9 +147,17 @@ export class PostgresConsumer implements Consumer {
     this.#closed.abort();
   }
 
+  /** For how long a fetch would find nothing, as far as this process knows. Not positive if it may find something. */
+  #drainedForMs(): number {
+    const { changes, clock } = this.#parts;
+    if (this.#drained?.wakes !== changes.wakes) return 0;
+    return Math.min(this.#drained.untilMs - clock.monotonic(), this.#dueInMs());
+  }
+
   /** What is due again comes before what was never delivered. */
   async #deliver(max: number): Promise<Delivery[]> {
     this.#isPlaceChecked = true;
+    this.#drained = null;
     for (;;) {
       const place = this.#place ?? (await this.#look());
       const nowUs = this.#nowUs();
@@ -149,18 +169,28 @@ export class PostgresConsumer implements Consumer {
 
   /** Null if the consumer has moved meanwhile. */
   async #fresh({ version, through, runs }: Place, max: number): Promise<Delivery[] | null> {
-    type Fresh = [...Row, version: bigint | null, through: bigint, dueUs: bigint];
+    type Fresh = [...Row, version: bigint | null, through: bigint, dueUs: bigint, isAll: boolean];
+    const { changes, clock, lookEveryMs } = this.#parts;
+    const drained = { wakes: changes.wakes, untilMs: clock.monotonic() + lookEveryMs() };
     const most = Math.min(max, IN_FLIGHT_MAX - Number(countOf(runs)));
     const values = [this.#queue.id, through, most, this.#id, version, openOf(runs), this.#ackWaitUs];
     const statement = { text: FRESH, values, keepsPlan: true };
     const [rows = []] = most > 0 ? await this.#parts.connection.write<Fresh>([statement], { sync: 'never' }) : [];
     const [first] = rows;
-    // Others may have taken what is new: then their place is the newer one.
-    if (first === undefined) return (await this.#look()).version === version ? [] : null;
-    const [, , , next, last, dueUs] = first;
+    if (first === undefined) {
+      // Others may have taken what is new: then their place is the newer one.
+      if ((await this.#look()).version !== version) return null;
+      if (most > 0) this.#drained = drained;
+      return [];
+    }
+    const [, , , next, last, dueUs, isAll] = first;
     if (next === null) return this.#forget();
+    if (isAll) this.#drained = drained;
+    // A busy consumer may never read its place again, so it follows the database's clock here too.
+    const nowUs = dueUs - this.#ackWaitUs;
+    this.#aheadUs = nowUs - microseconds(clock.monotonic());
     const run = { first: through + 1n, last, attempt: 1, dueUs };
-    this.#moved({ version: next, through: last, runs: [...runs, run] });
+    this.#moved({ version: next, through: last, runs: [...onClockOf(runs, next, nowUs, this.#waitUsMax), run] });
     return this.#deliveriesOf([run], rows);
   }
 
@@ -242,6 +272,7 @@ export class PostgresConsumer implements Consumer {
 
   #forget(): null {
     this.#place = undefined;
+    this.#drained = null;
     return null;
   }
 
@@ -251,7 +282,7 @@ export class PostgresConsumer implements Consumer {
 
   #dueInMs(): number {
     const due = this.#place?.runs.map(({ dueUs }) => Number(dueUs - this.#nowUs()) / 1000) ?? [];
-    return Math.max(1, Math.ceil(Math.min(...due, Infinity)));
+    return Math.min(...due, Infinity);
   }
 
   /** Negative for a message that is gone: no place is. */

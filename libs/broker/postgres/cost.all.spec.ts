@@ -4,6 +4,7 @@ import { serverTests } from '@tidemark/tools-services/testing';
 import { LONG_MS } from '../testing/conformance/timers.ts';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 import type { PostgresQueues } from './index.ts';
+import { Notifications } from './notify.ts';
 
 const TOPIC = { queueName: 'acme', table: 'clicks' };
 const CONSUMER = { name: 'relay', ackWaitMs: LONG_MS };
@@ -105,3 +106,40 @@ for (const statistics of ['missing', 'of tiny tables'])
         INSERT INTO queue_places SELECT -n, 1, 0, 0, 0, '{}' FROM generate_series(1, 1000) n`);
     await expectPlansToSurviveGrowth(5, term, grow);
   });
+
+describe('when notifications are lost', () => {
+  beforeEach(() => void jest.spyOn(Notifications.prototype, 'changed').mockImplementation(() => {}));
+  afterEach(() => void jest.restoreAllMocks());
+
+  costTest('a consumer that has drained its queue looks again only after two seconds', async ({ broker, time }) => {
+    const consumer = await broker.consume('acme', CONSUMER);
+    await broker.publish(TOPIC, Buffer.from('a'));
+    await consumer.ack(await consumer.fetch(10, 500));
+    const fetchFor = (waitMs: number): Promise<unknown> => {
+      const fetched = consumer.fetch(10, waitMs);
+      time.advance(waitMs);
+      return fetched;
+    };
+    expect(await countTransactions(broker, () => fetchFor(1500))).toBe(0);
+    await broker.publish(TOPIC, Buffer.from('b'));
+    expect(await fetchFor(500)).toHaveLength(1);
+  });
+
+  costTest('BRK-7: the list of waiting queues wakes a consumer that has drained its queue', async ({ broker }) => {
+    const backlog = broker.watchBacklog(CONSUMER, () => {});
+    const consumer = await broker.consume('acme', CONSUMER);
+    expect(await consumer.fetch(10, 0)).toEqual([]);
+    const fetched = consumer.fetch(10, LONG_MS);
+    await broker.publish(TOPIC, Buffer.from('a'));
+    await backlog.waiting();
+    expect(await fetched).toHaveLength(1);
+  });
+
+  costTest('a fetch that was limited by its count or its bytes is followed at once', async ({ broker }) => {
+    const consumer = await broker.consume('acme', CONSUMER);
+    for (let nth = 0; nth < 20; nth++) await broker.publish(TOPIC, Buffer.alloc(1_000_000));
+    const counts: number[] = [];
+    for (const max of [1, 100, 100]) counts.push((await consumer.fetch(max, LONG_MS)).length);
+    expect(counts).toEqual([1, 17, 2]);
+  });
+});

@@ -117,7 +117,7 @@ const FETCH_BYTES_MAX = 16_777_216;
 /**
  * Parameters: queue, through, most messages, consumer, version, open runs, ack wait in microseconds. Delivers what was
  * never delivered. Without a new version the consumer has moved meanwhile. `start` is the only row that can begin
- * before the next message and hold it; a row has at most 1,000 messages.
+ * before the next message and hold it; a row has at most 1,000 messages. The last column says whether nothing is left.
  */
 export const FRESH = `
   WITH start AS MATERIALIZED (
@@ -135,7 +135,9 @@ export const FRESH = `
     SELECT $4, greatest($5::bigint + 1, ${NOW_US}), nth, settled, settled_bytes,
       $6::bigint[] || ARRAY[$2::bigint + 1, nth, 1, ${NOW_US} + $7::bigint]
     FROM last, taken RETURNING version, through, open[cardinality(open)] AS due)
-  SELECT fresh.nth, seq, messages, placed.version, placed.through, placed.due FROM fresh LEFT JOIN placed ON true ORDER BY nth`;
+  SELECT fresh.nth, seq, messages, placed.version, placed.through, placed.due,
+    placed.through = (SELECT nth + count - 1 FROM queue_batches WHERE queue_id = $1 ORDER BY nth DESC LIMIT 1)
+  FROM fresh LEFT JOIN placed ON true ORDER BY nth`;
 
 /** Parameters: queue, first and last places of runs. Returns their rows, with a limit on their bytes. */
 export const AGAIN = `
