@@ -68,6 +68,8 @@ export interface ChangePage {
   readonly changed: readonly StreamHead[];
   /** Where the next call continues. Equal to the given position when nothing changed. */
   readonly position: string;
+  /** True if the next page is empty unless an append resolves after this call began. A store need not say so. */
+  readonly isLast?: boolean;
 }
 
 /** A subscription to appends, until it is closed. */

@@ -113,6 +113,29 @@ describe('a notification of an append', () => {
     expect(await reading).toEqual([['later'], 0]);
   });
 
+  test.each([
+    ['during that page', 0],
+    ['later', 100],
+    ['never', 250],
+  ])('FLD-3: is awaited after a page with all changes, and comes %s', async (when, expectedMs) => {
+    const { store, time, feed, ring } = await belled();
+    const changes = store.changes.bind(store);
+    const polledAtMs: number[] = [];
+    store.changes = async (position, limit) => {
+      polledAtMs.push(time.monotonic());
+      if (when === 'during that page') ring();
+      return { ...(await changes(position, limit)), isLast: true };
+    };
+    await raise(store, 'first', 1n);
+    await feed.read(10, 60_000);
+    await raise(store, 'second', 1n);
+    if (when === 'later') void time.sleep(100).then(ring);
+    const reading = feed.read(10, 60_000);
+    await pass(time, 0);
+    for (let ms = 0; ms < 300; ms += 10) await pass(time, 10);
+    expect([streamsOf(await reading), polledAtMs]).toEqual([['second'], [0, expectedMs]]);
+  });
+
   test('makes frequent polls unnecessary', async () => {
     const { store, time, feed } = await belled();
     const polls = jest.spyOn(store, 'changes');

@@ -70,6 +70,8 @@ type Parts = Required<Omit<OpStoreFeedOptions, 'bells'>> & {
 class OpStoreFeed implements Feed {
   readonly #options: Parts;
   #position: string | null = null;
+  /** The count of notifications before the last poll, if that poll took all changes and others will be notified. */
+  #drainedAt: number | null = null;
   #closed = false;
 
   constructor(options: Parts) {
@@ -79,6 +81,8 @@ class OpStoreFeed implements Feed {
   async read(max: number, waitMs: number, signal?: AbortSignal): Promise<FeedBatch> {
     const { clock, sleeper, appends, pollMsMin, pollMsMax } = this.#options;
     const endsAtMs = clock.monotonic() + waitMs;
+    if (this.#drainedAt !== null && waitMs > 0)
+      await appends.wait(sleeper, Math.min(pollMsMin, waitMs), signal, this.#drainedAt);
     for (let pollMs = pollMsMin; ; pollMs = Math.min(2 * pollMs, pollMsMax)) {
       const seen = appends.wakes;
       const from = this.#position;
@@ -118,13 +122,16 @@ class OpStoreFeed implements Feed {
 
   async #poll(max: number): Promise<FeedBatch> {
     this.#assertOpen();
-    const { opStore } = this.#options;
+    const { opStore, appends, watches } = this.#options;
+    const seen = appends.wakes;
+    this.#drainedAt = null;
     if (this.#position === null) {
       this.#position = await opStore.position();
       return { changes: [], position: this.#position, needsPass: true };
     }
-    const { changed, position } = await opStore.changes(this.#position, max);
+    const { changed, position, isLast } = await opStore.changes(this.#position, max);
     this.#position = position;
+    if (isLast && watches.length > 0) this.#drainedAt = seen;
     return { changes: changed, position };
   }
 

@@ -67,7 +67,9 @@ export async function changes(connection: PostgresConnection, from: string, limi
   const changed = rows.map(([, , name, head]) => ({ stream: name, head }));
   const next = pass ?? first?.[0] ?? null;
   if (next === null || last === undefined) return { changed, position: next ?? from };
-  return { changed, position: rows.length < limit ? next : [since, next, last[1], last[2]].join(' ') };
+  if (rows.length >= limit) return { changed, position: [since, next, last[1], last[2]].join(' ') };
+  // A pass of several pages may have missed what was committed since its first.
+  return { changed, position: next, isLast: pass === null };
 }
 
 function parse(text: string): Position {

@@ -144,6 +144,9 @@ describe('the op store in Postgres', () => {
     expect(first.changed).toEqual([{ stream: 'a', head: 1n }]);
     await opStore.append('b', someOps(1));
     expect((await opStore.changes(first.position, 10)).changed).toEqual([{ stream: 'b', head: 1n }]);
+    const full = await opStore.changes(start, 1);
+    const rest = await opStore.changes(full.position, 10);
+    expect([first, full, rest].map(({ isLast }) => isLast === true)).toEqual([true, false, false]);
   });
 
   scratchTest('FLD-1: an append that began before a position and commits after it is reported', async (scratch) => {
