@@ -1,6 +1,7 @@
 import { ScratchSchema, expectPlansToSurviveGrowth } from '@tidemark/driver/postgres/testing';
-import { ManualTime } from '@tidemark/kernel/testing';
+import { ManualTime, until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
+import pg from 'pg';
 import { LONG_MS } from '../testing/conformance/timers.ts';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 import type { PostgresQueues } from './index.ts';
@@ -73,6 +74,23 @@ costTest('reads of leases share a statement, but never one that began before the
   const after = broker.leaseOwner('b');
   await acquired;
   expect([await before, await after]).toEqual([null, 'second']);
+});
+
+costTest('releases share a statement, and a locked or replaced lease affects no other', async ({ broker, schema }) => {
+  const acquire = (names: string[]) => Promise.all(names.map((name) => broker.acquireLease(name, 'relay', LONG_MS)));
+  const plain = await acquire(['a', 'b', 'c']);
+  expect(await countTransactions(broker, () => Promise.all(plain.map(async (lease) => lease?.release())))).toBe(1);
+
+  const leases = await acquire(['locked', 'replaced', 'free']);
+  await acquire(['replaced']);
+  const locker = new pg.Client(schema.url);
+  await locker.connect();
+  await locker.query(`BEGIN; SELECT FROM queue_leases WHERE name = 'locked' FOR UPDATE`);
+  const released = Promise.all(leases.map(async (lease) => lease?.release()));
+  await until(async () => (await schema.query('SELECT FROM queue_leases WHERE ends_at > now()')).rowCount === 2);
+  await locker.end();
+  await released;
+  expect([...(await broker.heldLeases(LONG_MS)).keys()]).toEqual(['replaced']);
 });
 
 costTest('one transaction counts the pending messages of all queues, delivered or not', async ({ broker }) => {

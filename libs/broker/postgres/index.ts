@@ -38,7 +38,7 @@ import type { QueueSeal } from '../seal.ts';
 import { PostgresBacklog, UNHEARD_LOOK_MS, countPending } from './backlog.ts';
 import { PostgresConsumer } from './consume.ts';
 import { DECLINED, JointPublisher } from './joint-publish.ts';
-import { LastTerms, acquireLease, heldLeases } from './leases.ts';
+import { PostgresLeases } from './leases.ts';
 import { Notifications } from './notify.ts';
 import { PacedNotifier } from './paced-notifier.ts';
 import { Publisher } from './publish.ts';
@@ -108,7 +108,7 @@ class PostgresBroker implements PostgresQueues {
   readonly #options: PostgresBrokerOptions;
   readonly #notifications: Notifications;
   readonly #ages: QueueAges;
-  readonly #lastTerms: LastTerms;
+  readonly #leases: PostgresLeases;
   readonly #queues = new Map<string, Queue>();
   readonly #publishers = new Map<string, Promise<Publisher | undefined>>();
   readonly #jointPublishers: { idle(): Promise<void> }[] = [];
@@ -126,7 +126,7 @@ class PostgresBroker implements PostgresQueues {
     this.#connection = connection;
     this.#options = options;
     this.#ages = new QueueAges(options.clock);
-    this.#lastTerms = new LastTerms(connection);
+    this.#leases = new PostgresLeases(connection, options.warn);
     this.#notifications = new Notifications({ connection, channel: `${channel}_q`, sleeper, random });
     this.#removing = this.#removeForEver();
   }
@@ -241,15 +241,15 @@ class PostgresBroker implements PostgresQueues {
 
   async acquireLease(name: string, owner: string, ttlMs: number): Promise<Lease | null> {
     checkWellFormed(name, 'lease name');
-    return acquireLease(this.#connection, name, owner, ttlMs, this.#options.warn);
+    return this.#leases.acquire(name, owner, ttlMs);
   }
 
   async leaseOwner(name: string): Promise<string | null> {
-    return (await this.#lastTerms.read(name))?.owner ?? null;
+    return (await this.#leases.lastTerm(name))?.owner ?? null;
   }
 
   async leaseTerm(name: string): Promise<bigint> {
-    return (await this.#lastTerms.read(name))?.term ?? 0n;
+    return (await this.#leases.lastTerm(name))?.term ?? 0n;
   }
 
   leaseTerms(names: readonly string[]): Promise<readonly bigint[]> {
@@ -257,7 +257,7 @@ class PostgresBroker implements PostgresQueues {
   }
 
   heldLeases(ttlMs: number): Promise<ReadonlyMap<string, string>> {
-    return heldLeases(this.#connection, ttlMs);
+    return this.#leases.holders(ttlMs);
   }
 
   notify(topic: string, detail: string): void {

@@ -1,40 +1,11 @@
 import type { PostgresConnection } from '@tidemark/driver/postgres';
 import type { Lease } from '../port.ts';
-import { ACQUIRE, HOLDERS, LAST_TERMS, RELEASE, RENEW, SHORTEN } from './statements.ts';
+import { SharedStatement } from './shared-statement.ts';
+import { ACQUIRE, HOLDERS, LAST_TERMS, RELEASE, RELEASE_UNLOCKED, RENEW, SHORTEN } from './statements.ts';
 
-/**
- * Leases on the database's clock. They are not synced: after a crash of the server one may be free early.
- *
- * When that clock was set back, a lease would last longer by the step. It is shortened to `ttlMs` and not taken,
- * because its holder may be alive: then that one renews it in time.
- */
-export async function acquireLease(
-  connection: PostgresConnection,
-  name: string,
-  owner: string,
-  ttlMs: number,
-  warn: (message: string) => void,
-): Promise<Lease | null> {
-  const [nameBytes, ownerBytes] = [Buffer.from(name), Buffer.from(owner)];
-  const write = async <Row extends unknown[]>(text: string, values: unknown[]): Promise<Row | undefined> => {
-    const statement = { text, values: [nameBytes, ...values], keepsPlan: true };
-    const [rows = []] = await connection.write<Row>([statement], { sync: 'never' });
-    return rows[0];
-  };
-  type Attempt = [term: bigint | null, isOverlong: boolean | null];
-  const [term = null, isOverlong] = (await write<Attempt>(ACQUIRE, [ownerBytes, ttlMs])) ?? [];
-  if (isOverlong && (await write(SHORTEN, [ownerBytes, ttlMs])) !== undefined)
-    warn(`the clock of ${connection.where} has gone back: the lease ${name} was shortened to its ${ttlMs} ms`);
-  if (term === null) return null;
-  return {
-    renew: async () => (await write(RENEW, [term, ttlMs])) !== undefined,
-    release: async () => void (await write(RELEASE, [term])),
-  };
-}
-
-export async function heldLeases(connection: PostgresConnection, ttlMs: number): Promise<Map<string, string>> {
-  const rows = await connection.read<[Buffer, Buffer]>({ text: HOLDERS, values: [ttlMs] });
-  return new Map(rows.map(([name, owner]) => [name.toString(), owner.toString()]));
+interface Term {
+  readonly name: Buffer;
+  readonly term: bigint;
 }
 
 interface LastTerm {
@@ -43,31 +14,70 @@ interface LastTerm {
 }
 
 /**
- * Reads the last terms of leases. Calls with no `await` between them share a statement, such as the two with which
- * ingest checks for erasures and restores. A call never joins or waits for a statement that has begun.
+ * Leases on the database's clock. They are not synced: after a crash of the server one may be free early.
+ *
+ * When that clock was set back, a lease would last longer by the step. It is shortened to `ttlMs` and not taken,
+ * because its holder may be alive: then that one renews it in time.
  */
-export class LastTerms {
+export class PostgresLeases {
   readonly #connection: PostgresConnection;
-  #next: { readonly names: Set<string>; readonly terms: Promise<Map<string, LastTerm>> } | null = null;
+  readonly #warn: (message: string) => void;
+  /** Ingest reads two leases together, to learn of erasures and restores. */
+  readonly #reads = new SharedStatement((names: readonly string[]) => this.#readLastTerms(names));
+  /** A relay gives up the idle queues of a round together. */
+  readonly #releases = new SharedStatement((terms: readonly Term[]) => this.#releaseUnlocked(terms));
 
-  constructor(connection: PostgresConnection) {
+  constructor(connection: PostgresConnection, warn: (message: string) => void) {
     this.#connection = connection;
+    this.#warn = warn;
+  }
+
+  async acquire(name: string, owner: string, ttlMs: number): Promise<Lease | null> {
+    const nameBytes = Buffer.from(name);
+    const values = [nameBytes, Buffer.from(owner), ttlMs];
+    const [attempt] = await this.#write<[term: bigint | null, isOverlong: boolean | null]>(ACQUIRE, values);
+    const [term = null, isOverlong] = attempt ?? [];
+    if (isOverlong && (await this.#write(SHORTEN, values)).length > 0) {
+      const { where } = this.#connection;
+      this.#warn(`the clock of ${where} has gone back: the lease ${name} was shortened to its ${ttlMs} ms`);
+    }
+    if (term === null) return null;
+    return {
+      renew: async () => (await this.#write(RENEW, [nameBytes, term, ttlMs])).length > 0,
+      release: () => this.#release({ name: nameBytes, term }),
+    };
   }
 
   /** Returns undefined if the lease was never acquired. */
-  async read(name: string): Promise<LastTerm | undefined> {
-    if (this.#next === null) {
-      const names = new Set<string>();
-      this.#next = { names, terms: Promise.resolve().then(() => this.#readAll(names)) };
-    }
-    this.#next.names.add(name);
-    return (await this.#next.terms).get(name);
+  async lastTerm(name: string): Promise<LastTerm | undefined> {
+    return (await this.#reads.join(name)).get(name);
   }
 
-  async #readAll(names: ReadonlySet<string>): Promise<Map<string, LastTerm>> {
-    this.#next = null;
-    const values = [Array.from(names, (name) => Buffer.from(name))];
+  async holders(ttlMs: number): Promise<Map<string, string>> {
+    const rows = await this.#connection.read<[Buffer, Buffer]>({ text: HOLDERS, values: [ttlMs] });
+    return new Map(rows.map(([name, owner]) => [name.toString(), owner.toString()]));
+  }
+
+  /** A lease whose row is locked waits in a statement of its own, so that it holds up no other. */
+  async #release(held: Term): Promise<void> {
+    const released = await this.#releases.join(held);
+    if (!released.has(held)) await this.#write(RELEASE, [held.name, held.term]);
+  }
+
+  async #releaseUnlocked(terms: readonly Term[]): Promise<Set<Term>> {
+    const values = [terms.map(({ name }) => name), terms.map(({ term }) => term)];
+    const positions = new Set((await this.#write<[number]>(RELEASE_UNLOCKED, values)).flat());
+    return new Set(terms.filter((_, index) => positions.has(index + 1)));
+  }
+
+  async #readLastTerms(names: readonly string[]): Promise<Map<string, LastTerm>> {
+    const values = [names.map((name) => Buffer.from(name))];
     const rows = await this.#connection.read<[Buffer, bigint, Buffer]>({ text: LAST_TERMS, values, keepsPlan: true });
     return new Map(rows.map(([name, term, owner]) => [name.toString(), { term, owner: owner.toString() }]));
+  }
+
+  async #write<Row extends unknown[]>(text: string, values: unknown[]): Promise<Row[]> {
+    const [rows = []] = await this.#connection.write<Row>([{ text, values, keepsPlan: true }], { sync: 'never' });
+    return rows;
   }
 }
