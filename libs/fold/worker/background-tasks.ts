@@ -23,6 +23,7 @@ export class BackgroundTasks {
   readonly #random: Random;
   readonly #log: Pick<Logger, 'info' | 'warn'>;
   readonly #pending = new Map<string, Pending>();
+  #isRunning = false;
 
   constructor(clock: Clock, random: Random, log: Pick<Logger, 'info' | 'warn'>) {
     this.#clock = clock;
@@ -47,6 +48,7 @@ export class BackgroundTasks {
   }
 
   nextDueMs(nowMs: number): number {
+    if (this.#isRunning) return Infinity;
     let nextMs = Infinity;
     for (const { dueAtMs } of this.#pending.values()) nextMs = Math.min(nextMs, Math.max(0, dueAtMs - nowMs));
     return nextMs;
@@ -58,7 +60,8 @@ export class BackgroundTasks {
   async tick(signal?: AbortSignal): Promise<void> {
     const nowMs = this.#clock.monotonic();
     const chore = [...this.#pending.values()].find(({ dueAtMs }) => dueAtMs <= nowMs);
-    if (!chore || signal?.aborted) return;
+    if (!chore || this.#isRunning || signal?.aborted) return;
+    this.#isRunning = true;
     this.#pending.delete(chore.name);
     try {
       const nextMs = await chore.work(signal);
@@ -69,6 +72,8 @@ export class BackgroundTasks {
       const fields = { chore: chore.name, reason: asFault(thrown).message };
       this.#log.warn(fields, 'background work failed and will be retried');
       chore.dueAtMs = this.#clock.monotonic() + backoffMs(++chore.failures, RETRY, this.#random);
+    } finally {
+      this.#isRunning = false;
     }
     this.#pending.set(chore.name, chore);
   }

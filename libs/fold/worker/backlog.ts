@@ -41,12 +41,16 @@ const NAMED_PER_FOUND = 3;
  * The streams to be folded, and the feed position that may be checkpointed: the newest one below which every stream is
  * served (FLD-9). A stream that fails holds back the position, but no other stream.
  *
- * Bounded: at most `streamsMax` streams, and one position more than streams.
+ * Bounded: at most `streamsMax` streams, and one position more than tasks.
  */
 export class Backlog {
   readonly #streamsMax: number;
   /** The tasks, in the order of their next turns. */
   readonly #tasks = new Map<string, Task>();
+  /** The suspended streams, each with the number of calls of `resume` that it waits for. */
+  readonly #suspended = new Map<string, number>();
+  /** What was added for suspended streams. A turn that began earlier may not have seen it, and so cannot finish it. */
+  readonly #deferred = new Map<string, Task>();
   #batches: Batch[] = [];
   #batchesAdded = 0;
 
@@ -63,8 +67,28 @@ export class Backlog {
     return this.#batches.length;
   }
 
-  tasks(): IterableIterator<Task> {
-    return this.#tasks.values();
+  /** One task for each stream. */
+  *tasks(): IterableIterator<Task> {
+    yield* this.#tasks.values();
+    for (const task of this.#deferred.values()) if (!this.#tasks.has(task.stream)) yield task;
+  }
+
+  /** The stream is not due until `resume`. Its changes still hold back the position. */
+  suspend(stream: string): void {
+    this.#suspended.set(stream, (this.#suspended.get(stream) ?? 0) + 1);
+  }
+
+  isSuspended(stream: string): boolean {
+    return this.#suspended.has(stream);
+  }
+
+  resume(stream: string): void {
+    const left = (this.#suspended.get(stream) ?? 0) - 1;
+    if (left > 0) return void this.#suspended.set(stream, left);
+    const deferred = this.#deferred.get(stream);
+    this.#suspended.delete(stream);
+    this.#deferred.delete(stream);
+    if (deferred) this.#add(stream, deferred.head, deferred.sinceBatch, deferred.addedAtMs);
   }
 
   addBatch({ changes, position }: FeedBatch, nowMs: number): void {
@@ -80,8 +104,9 @@ export class Backlog {
   }
 
   #add(stream: string, head: bigint, batch: number, nowMs: number): void {
-    const known = this.#tasks.get(stream);
-    if (!known) return void this.#tasks.set(stream, newTask(stream, head, batch, nowMs));
+    const tasks = this.isSuspended(stream) ? this.#deferred : this.#tasks;
+    const known = tasks.get(stream);
+    if (!known) return void tasks.set(stream, newTask(stream, head, batch, nowMs));
     known.sinceBatch = Math.min(known.sinceBatch, batch);
     if (head <= known.head) return;
     known.head = head;
@@ -98,7 +123,7 @@ export class Backlog {
     const found: Task[] = [];
     for (const task of this.#tasks.values()) {
       const queue = task.sinceBatch === Infinity ? found : named;
-      if (task.dueAtMs <= nowMs && queue.length < max) queue.push(task);
+      if (task.dueAtMs <= nowMs && queue.length < max && !this.isSuspended(task.stream)) queue.push(task);
     }
     const due: Task[] = [];
     while (named.length + found.length > 0) due.push(...named.splice(0, NAMED_PER_FOUND), ...found.splice(0, 1));
@@ -108,7 +133,8 @@ export class Backlog {
   /** Returns the milliseconds until the next task is due, or Infinity if there is none. */
   nextDueMs(nowMs: number): number {
     let nextMs = Infinity;
-    for (const { dueAtMs } of this.#tasks.values()) nextMs = Math.min(nextMs, Math.max(0, dueAtMs - nowMs));
+    for (const { stream, dueAtMs } of this.#tasks.values())
+      if (!this.isSuspended(stream)) nextMs = Math.min(nextMs, Math.max(0, dueAtMs - nowMs));
     return nextMs;
   }
 
@@ -147,13 +173,17 @@ export class Backlog {
   /** The newest position with all effects stored up to it, or null if there is none yet. */
   servedPosition(): string | null {
     let oldestOpen = Infinity;
-    for (const { sinceBatch } of this.#tasks.values()) oldestOpen = Math.min(oldestOpen, sinceBatch);
+    for (const sinceBatch of this.#openBatches()) oldestOpen = Math.min(oldestOpen, sinceBatch);
     return this.#batches.findLast(({ number }) => number < oldestOpen)?.position ?? null;
+  }
+
+  #openBatches(): number[] {
+    return [...this.#tasks.values(), ...this.#deferred.values()].map(({ sinceBatch }) => sinceBatch);
   }
 
   /** Keeps a position only if a stream is open between it and the next one. Otherwise the next one replaces it. */
   #dropUselessBatches(): void {
-    const open = [...new Set([...this.#tasks.values()].map(({ sinceBatch }) => sinceBatch))].sort((a, b) => a - b);
+    const open = [...new Set(this.#openBatches())].sort((a, b) => a - b);
     let at = 0;
     this.#batches = this.#batches.filter(({ number }, place, batches) => {
       const next = batches[place + 1];

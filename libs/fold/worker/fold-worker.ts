@@ -26,6 +26,7 @@ import { isOutdated } from '../epochs/epoch-step.ts';
 import { RemovedRows, obsoleteKinds } from '../epochs/removed-rows.ts';
 import { type Due, StreamProjector } from '../project/stream-projector.ts';
 import { Partitions } from './partitions.ts';
+import { SlowWork } from './slow-work.ts';
 import { Sweep } from './sweep.ts';
 import type { Membership } from './team.ts';
 import { TotalsNotices } from '../totals/notices.ts';
@@ -100,7 +101,7 @@ const FEED_WAIT_MS = 1000;
 /** With this many unserved streams the feed is not read further. */
 const STREAMS_MAX = 10_000;
 const STREAMS_PER_TICK = 64;
-/** Turns that run at the same time, so that one slow stream does not stop the others. */
+/** Turns that run at the same time, apart from slow ones, which leave their lanes. */
 const LANES = 4;
 /** The partitions of a table are all busy at once, and each may be waiting for its own key in DynamoDB. */
 const PARTITION_LANES = 8;
@@ -125,7 +126,7 @@ const DROPPED_ROWS_MAX = 500;
  * The feed only says which streams may have new ops. It may be late, repeat itself and change the order; the ops come
  * from the log. Changes are stored first, the mark second, the feed position last (FLD-9), so after a crash work is
  * repeated, never left out. A stream that fails is tried again later, and holds back the position but no other stream.
- * Two workers on one stream do the same work and merge their marks (FLD-5).
+ * So does a stream whose turn is slow. Two workers on one stream do the same work and merge their marks (FLD-5).
  */
 export class FoldWorker {
   readonly totals: TotalsNotices;
@@ -143,6 +144,8 @@ export class FoldWorker {
   readonly #tablesWatch: { close(): void } | undefined;
   /** Rebuilds whose last step failed, by stream. They are not in the backlog. */
   readonly #stuckBuilds = new Map<string, StuckStream & { readonly sinceMs: number }>();
+  /** Streams whose build waits for the end of their slow turn. */
+  readonly #postponedBuilds = new Set<string>();
   #yieldedAtMs: number;
   #feedFault: Fault | null = null;
   /** The last one that was checkpointed. */
@@ -151,6 +154,10 @@ export class FoldWorker {
   #idle: AbortController | null = null;
   /** Whether the backlog may hold streams that others own now. */
   #isDividedAnew = false;
+  /** How many rounds have begun by forgetting the cached marks. */
+  #resets = 0;
+  /** The stream whose build the running background task folds. */
+  #building: string | null = null;
 
   constructor(options: FoldWorkerOptions) {
     const { reducers, clock, log = SILENT_LOG, metrics = NO_METRICS, sweepMs = SWEEP_MS } = options;
@@ -238,31 +245,46 @@ export class FoldWorker {
   }
 
   async #foldUntil(signal: AbortSignal): Promise<void> {
+    const slow = new SlowWork(this.#options.sleeper);
     let attempt = 0;
     while (!signal.aborted) {
-      const { feedFault } = await this.#round(FEED_WAIT_MS, signal);
+      const { feedFault } = await this.#round(FEED_WAIT_MS, signal, slow);
       attempt = feedFault ? attempt + 1 : 0;
       if (feedFault) await this.#options.sleeper.sleep(backoffMs(attempt, RETRY, this.#options.random), signal);
     }
+    await slow.finish();
+    if (this.#feedFault === null) await this.#guardFeed(() => this.#checkpoint());
   }
 
-  /** Reads the feed once, gives some streams one turn each, and checkpoints once. */
-  async #round(waitMsMax: number, signal: AbortSignal | undefined): Promise<TickResult> {
+  /** Reads the feed once, gives some streams one turn each, and checkpoints once. Without `slow` it awaits all. */
+  async #round(waitMsMax: number, signal: AbortSignal | undefined, slow?: SlowWork): Promise<TickResult> {
     const tally: Tally = { changes: 0, ops: 0, served: 0, stuck: 0 };
     const readFault = await this.#guardFeed(() => this.#readFeed(tally, waitMsMax, signal));
-    if (readFault !== null) this.#projector.forgetMarks();
-    if (this.#isDividedAnew) this.#handOver();
+    if (readFault !== null || this.#isDividedAnew) {
+      // A failover may have undone saves, or other workers have moved the marks of the streams that this worker gets.
+      this.#projector.forgetMarks();
+      this.#resets++;
+    }
+    if (this.#isDividedAnew) this.#handOver([...this.#backlog.tasks()]);
+    this.#isDividedAnew = false;
     const { clock } = this.#options;
     const startedAtMs = clock.monotonic();
     const queue = [...this.#backlog.due(startedAtMs, STREAMS_PER_TICK)];
     const lane = async () => {
       for (let task = queue.shift(); task && !signal?.aborted; task = queue.shift()) {
-        await this.#turn(task, tally, signal);
+        const { stream } = task;
+        const turn = this.#turn(task, tally, signal);
+        await (slow?.waitFor(turn, () => this.#suspend(stream)) ?? turn);
         if (clock.monotonic() - startedAtMs >= TURNS_MS) return;
       }
     };
+    const background = async () => {
+      if (this.#tasks.nextDueMs(startedAtMs) > 0) return;
+      const part = this.#tasks.tick(signal);
+      await (slow?.waitFor(part, () => this.#suspend(this.#building)) ?? part);
+    };
     const lanes = queue.some(({ stream }) => parsePartitionName(stream) !== null) ? PARTITION_LANES : LANES;
-    await Promise.all([this.#tasks.tick(signal), ...Array.from({ length: lanes }, lane)]);
+    await Promise.all([background(), ...Array.from({ length: lanes }, lane)]);
     const checkpointFault = await this.#guardFeed(() => this.#checkpoint());
     this.#feedFault = readFault ?? checkpointFault;
     return { ...tally, feedFault: this.#feedFault };
@@ -387,11 +409,27 @@ export class FoldWorker {
     return true;
   }
 
-  /** This runs between turns. Other workers may have moved the marks of the streams that this worker gets. */
-  #handOver(): void {
-    this.#isDividedAnew = false;
-    this.#projector.forgetMarks();
-    for (const task of this.#backlog.tasks()) if (this.#leaves(task.stream, task.head)) this.#backlog.finish(task);
+  /** Drops the tasks whose streams other workers own. */
+  #handOver(tasks: readonly Task[]): void {
+    for (const task of tasks)
+      if (!this.#backlog.isSuspended(task.stream) && this.#leaves(task.stream, task.head)) this.#backlog.finish(task);
+  }
+
+  /** Gives the stream of slow work, if it has one, no further turn. Returns what to call when the work has ended. */
+  #suspend(stream: string | null): () => void {
+    if (stream === null) return () => this.#idle?.abort();
+    const resets = this.#resets;
+    this.#backlog.suspend(stream);
+    return () => {
+      this.#backlog.resume(stream);
+      if (this.#resets !== resets) {
+        // The work has missed a reset, and may have cached what it had read before that.
+        this.#projector.forgetMarks();
+        this.#handOver([...this.#backlog.tasks()].filter((task) => task.stream === stream));
+      }
+      if (this.#postponedBuilds.delete(stream)) this.#tasks.wake(`build ${stream}`);
+      this.#idle?.abort();
+    };
   }
 
   /** A reader need not wait until the pass after a start comes to its stream. */
@@ -512,8 +550,19 @@ export class FoldWorker {
 
   #addBuild(stream: string): void {
     this.#tasks.add(`build ${stream}`, async (signal) => {
+      // The slow turn may be folding the build. This task would then repeat without a pause and without progress.
+      if (this.#backlog.isSuspended(stream)) {
+        this.#postponedBuilds.add(stream);
+        return RETRY.ceilingMs;
+      }
       this.#options.onProgress?.(stream);
-      const step = this.partitions.review(stream).then(() => this.#projector.foldBuild(stream, signal));
+      this.#building = stream;
+      const step = this.partitions
+        .review(stream)
+        .then(() => this.#projector.foldBuild(stream, signal))
+        .finally(() => {
+          this.#building = null;
+        });
       const progress = await step.catch((thrown: unknown) => {
         const { attempt = 0, sinceMs = this.#options.clock.monotonic() } = this.#stuckBuilds.get(stream) ?? {};
         const message = `its rebuild is failing: ${asFault(thrown).message}`;
