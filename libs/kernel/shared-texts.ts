@@ -38,3 +38,6 @@ export const SPLIT_FOR_GOOD =
 
 /** Ends the 404 for a total that the view had, which the command tells from that for an unknown name. */
 export const TOTAL_REMOVED = 'it was removed';
+
+/** Postgres, or its pooler, is at its limit of connections. */
+export const NO_MORE_CONNECTIONS = 'takes no more connections';

@@ -13,7 +13,10 @@ export interface PostgresConfig {
   /** The setting that names `caFile`, for messages. */
   readonly caFileSetting: string;
   readonly poolMax: number;
+  readonly poolMaxSetting: string;
   readonly acquireTimeoutMs?: number;
+  /** Replaces `acquireTimeoutMs` while the database responds to other calls. */
+  readonly busyTimeoutMs?: number;
 }
 
 /** The options of every adapter on Postgres. Throws `misconfigured` if no database is set. */
@@ -21,7 +24,7 @@ export function postgresOptions(
   config: PostgresConfig,
   { clock, sleeper, random, log, warn = (message) => log.warn(message) }: StoreParts,
 ): PostgresOptions & PostgresConfig {
-  const { url } = config;
+  const { url, poolMaxSetting, busyTimeoutMs } = config;
   if (url === undefined) throw new Fault('misconfigured', 'DATABASE_URL is not set');
-  return { ...config, url, clock, sleeper, random, warn };
+  return { ...config, url, clock, sleeper, random, warn, queueing: { clock, sleeper, poolMaxSetting, busyTimeoutMs } };
 }

@@ -170,8 +170,15 @@ class PostgresBroker implements PostgresQueues {
     if (refusal !== undefined) return refusal;
     if (this.#closing !== undefined) return { kind: 'unavailable', detail: 'the broker is closed' };
     const message = { table: topic.table, key: options.idempotencyKey ?? null, body };
-    // Everybody waits for the same promise, so that calls keep their order.
-    const publisher = await this.#publisherOf(topic.queueName);
+    let publisher: Publisher | undefined;
+    try {
+      // Everybody waits for the same promise, so that calls keep their order.
+      publisher = await this.#publisherOf(topic.queueName);
+    } catch (thrown) {
+      const fault = asFault(thrown);
+      if (fault.code !== 'unavailable') throw fault;
+      return { kind: 'unavailable', detail: fault.message };
+    }
     return publisher?.publish(message) ?? { kind: 'full', detail: 'the tenant has no queue' };
   }
 

@@ -1,11 +1,12 @@
 import { Proxy, ScratchSchema } from '@tidemark/driver/postgres/testing';
-import type { Sleeper } from '@tidemark/kernel';
+import { Fault, type Sleeper } from '@tidemark/kernel';
 import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import type { Broker, Consumer, Delivery, PublishOutcome } from '../port.ts';
 import { LONG_MS } from '../testing/conformance/timers.ts';
 import { realTime } from '../testing/real-time.ts';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
+import type { PostgresQueues } from './index.ts';
 import { PUBLISH } from './statements.ts';
 
 const TOPIC = { queueName: 'acme', table: 'clicks' };
@@ -49,6 +50,15 @@ async function drain(consumer: Consumer): Promise<string[]> {
     await consumer.ack(deliveries);
   }
 }
+
+brokerTest('OPS-6: the first publish to a queue is unavailable if it gets no connection', async ({ open }) => {
+  const broker = (await open()) as PostgresQueues;
+  await broker.openQueue('acme', ROOM);
+  const acquire = jest.spyOn(broker.pool, 'acquire').mockRejectedValue(new Fault('unavailable', 'no connection'));
+  expect(await publishAll(broker, ['a'])).toEqual([{ kind: 'unavailable', detail: 'no connection' }]);
+  acquire.mockRestore();
+  expect(await publishAll(broker, ['a'])).toMatchObject([{ kind: 'stored' }]);
+});
 
 brokerTest(
   'BRK-5: an ack counts although a crash of the server has undone the delivery, which is not synced',

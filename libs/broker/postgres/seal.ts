@@ -28,7 +28,7 @@ const LIFT = `
 export function postgresSeal(connection: PostgresConnection): QueueSeal {
   const run = async (text: string): Promise<void> => void (await connection.write([{ text, values: [] }]));
   return {
-    isSet: async () => (await connection.read({ text: ENABLED, values: [] })).length > 0,
+    isSet: async () => (await connection.read({ text: ENABLED, values: [], isUrgent: true })).length > 0,
     set: () => run(SET),
     lift: () => run(LIFT),
   };

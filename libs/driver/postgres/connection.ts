@@ -45,9 +45,11 @@ export interface WriteOptions {
   readonly answerMsMax?: number;
   /** `by_index`: finds rows by indexes however small the tables seem. A named statement keeps that one plan. */
   readonly plan?: 'by_index';
+  /** Gets a connection before the calls that wait. It is for probes, which a busy pool must not fail. */
+  readonly isUrgent?: boolean;
 }
 
-interface ReadStatement extends Statement {
+interface ReadStatement extends Statement, Pick<WriteOptions, 'isUrgent'> {
   /** Reads much of a table, so the planner may choose any scan. Other reads use index scans. */
   readonly isFullScan?: boolean;
 }
@@ -87,7 +89,7 @@ export class PostgresConnection {
     msMax = READ_MS_MAX,
     answerMsMax = msMax + SILENCE_MS_MAX,
   ): Promise<Row[]> {
-    const client = await this.#acquire();
+    const client = await this.#acquire(statement.isUrgent);
     const scans = statement.isFullScan ? NO_JIT : INDEX_SCANS;
     const planning = hasKeptPlan(client, [statement]) ? BY_INDEX : scans;
     const settled = await transact<Row>(client, [this.#begin(client, msMax, planning), statement, COMMIT], answerMsMax);
@@ -104,9 +106,9 @@ export class PostgresConnection {
    */
   async write<Row extends unknown[]>(
     statements: readonly Statement[],
-    { sync = 'commit', msMax = WRITE_MS_MAX, answerMsMax, plan }: WriteOptions = {},
+    { sync = 'commit', msMax = WRITE_MS_MAX, answerMsMax, plan, isUrgent }: WriteOptions = {},
   ): Promise<Row[][]> {
-    const client = await this.#acquire();
+    const client = await this.#acquire(isUrgent);
     const silenceMsMax = answerMsMax ?? this.#lockTimeoutMs + msMax + SILENCE_MS_MAX;
     const [all, flush] = this.#transactionsOf(client, statements, { sync, msMax, plan });
     const settled = await transact<Row>(client, [...all, ...flush], silenceMsMax);
@@ -152,9 +154,9 @@ export class PostgresConnection {
    */
   async ping(table: string, column: string): Promise<void> {
     const nothing = `SELECT ${column} FROM ${table} WHERE false`;
-    if (!this.#use.writes) return void (await this.read({ text: nothing, values: [] }));
+    if (!this.#use.writes) return void (await this.read({ text: nothing, values: [], isUrgent: true }));
     const insert = { text: `INSERT INTO ${table} (${column}) ${nothing}`, values: [] };
-    await this.write([insert], { sync: 'after', answerMsMax: PING_MS_MAX }).catch((thrown: Fault) => {
+    await this.write([insert], { sync: 'after', answerMsMax: PING_MS_MAX, isUrgent: true }).catch((thrown: Fault) => {
       // Nothing was to be stored, so nothing may be.
       throw thrown.outcome === 'unknown' ? new Fault('unavailable', thrown.message, { cause: thrown }) : thrown;
     });
@@ -169,11 +171,11 @@ export class PostgresConnection {
     return this.#closing;
   }
 
-  async #acquire(): Promise<PoolClient> {
+  async #acquire(isUrgent = false): Promise<PoolClient> {
     this.assertOpen();
     let client: PoolClient;
     try {
-      client = await this.pool.acquire();
+      client = await this.pool.acquire(isUrgent);
     } catch (thrown) {
       throw this.#fault(thrown);
     }

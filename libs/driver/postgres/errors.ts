@@ -1,4 +1,4 @@
-import { asFault, Fault, type FaultCode } from '@tidemark/kernel';
+import { asFault, Fault, type FaultCode, NO_MORE_CONNECTIONS } from '@tidemark/kernel';
 
 /** How an adapter uses a database, where adapters differ. */
 export interface PostgresUse {
@@ -116,6 +116,20 @@ export function mapError(thrown: unknown, where: string, use: PostgresUse): Faul
   const message = use.publicFaults.includes(code) ? `Postgres ${what}` : `${where} ${what} (${textOf(thrown)})`;
   const permission = meaning === DENIED ? 'a privilege in Postgres' : undefined;
   return new Fault(code, message, { cause: thrown, permission });
+}
+
+/**
+ * The fault for an attempt to connect that a full server or pooler has refused, or null for any other error. Supabase's
+ * pooler uses XX000 for that, but also for other refusals, so only its text can tell whether it is full.
+ */
+export function mapFullServer(thrown: unknown, where: string): Fault | null {
+  const code = codeOf(thrown);
+  const text = textOf(thrown);
+  const isFull = code === '53300' || ([POOLER, 'XX000'].includes(code) && /max.?client|EMAXCONN/i.test(text));
+  if (!isFull && code !== 'XX000') return null;
+  const fix = 'lower RELAY_PG_POOL_MAX, INGEST_PG_POOL_MAX and FOLD_PG_POOL_MAX, or raise its limit';
+  const what = isFull ? `${NO_MORE_CONNECTIONS} (${text}):` : `refused a connection (${text}): if it is full,`;
+  return new Fault('unavailable', `${where} ${what} ${fix}`, { cause: thrown });
 }
 
 function mapWrite({ cause, stage }: WriteFailed, where: string, use: PostgresUse): Fault {

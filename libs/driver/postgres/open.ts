@@ -2,6 +2,7 @@ import { parseAddress } from './address.ts';
 import { PostgresConnection } from './connection.ts';
 import { mapError, type PostgresUse } from './errors.ts';
 import { PostgresPool } from './pool.ts';
+import type { Queueing } from './pool-queue.ts';
 import { negotiateTls } from './tls.ts';
 import { followUrlFile } from './url-file.ts';
 
@@ -21,6 +22,8 @@ export interface DatabaseOptions {
   readonly poolMax?: number | undefined;
   /** How long a call waits for a connection before it is `unavailable`. Default 30,000. */
   readonly acquireTimeoutMs?: number | undefined;
+  /** Without it, calls get connections strictly in their order, and the pool never counts as overloaded. */
+  readonly queueing?: Queueing | undefined;
   /** How long a write waits for the lock of another before it is `unavailable`. Default 10,000. */
   readonly lockTimeoutMs?: number | undefined;
   /** The pool of another adapter of this process, to be shared. Default: a new one at `url`. */
@@ -53,5 +56,5 @@ async function newPool(options: DatabaseOptions, use: PostgresUse): Promise<Post
   const address = parseAddress(url);
   const ssl = await negotiateTls(address, use, { caFile, connectTimeoutMs: acquireTimeoutMs, warn });
   const urlNow = urlFile === undefined ? undefined : followUrlFile(urlFile, address, warn);
-  return new PostgresPool(address, ssl, poolMax, acquireTimeoutMs, urlNow);
+  return new PostgresPool(address, ssl, poolMax, acquireTimeoutMs, urlNow, options.queueing);
 }

@@ -2,7 +2,8 @@ import type { ConnectionOptions } from 'node:tls';
 import { Fault, LOGIN_REFUSED } from '@tidemark/kernel';
 import pg, { type Client, type ClientBase, type ClientConfig, type Pool, type PoolClient } from 'pg';
 import type { Address } from './address.ts';
-import { refusesLogin } from './errors.ts';
+import { mapFullServer, refusesLogin } from './errors.ts';
+import { PoolQueue, type Queueing } from './pool-queue.ts';
 
 /** After a failover a session may still be connected to the old server, so sessions are renewed. */
 const SESSION_SECS_MAX = 600;
@@ -21,6 +22,7 @@ export class PostgresPool {
   /** Checks and configures a new session. Call it for a connection outside the pool. */
   readonly prepare: (client: ClientBase) => Promise<void>;
   readonly #pool: Pool;
+  readonly #queue: PoolQueue<PoolClient> | undefined;
   #adapters = 0;
   #hasSignedIn = false;
 
@@ -31,6 +33,7 @@ export class PostgresPool {
     poolMax: number,
     acquireTimeoutMs: number,
     urlNow: () => string = () => address.url,
+    queueing?: Queueing,
   ) {
     this.where = address.where;
     const config: ClientConfig = {
@@ -61,6 +64,14 @@ export class PostgresPool {
     });
     this.#pool.on('error', ignore);
     this.#pool.on('acquire', ignoreErrorsOf);
+    const connect = () => this.#pool.connect();
+    this.#queue = queueing && new PoolQueue({ ...queueing, where: this.where, poolMax, acquireTimeoutMs, connect });
+    this.#pool.on('release', (isBroken, client) => this.#queue?.recordRelease(client, !isBroken));
+  }
+
+  /** True while so many calls wait for a connection that new work should be refused. */
+  get isOverloaded(): boolean {
+    return this.#queue?.isOverloaded ?? false;
   }
 
   /** Every adapter calls this once, and `leave` when it closes. */
@@ -76,13 +87,13 @@ export class PostgresPool {
    * A login that has worked before and is refused now is `unavailable`: after a rotation its file may still get the new
    * one.
    */
-  async acquire(): Promise<PoolClient> {
+  async acquire(isUrgent = false): Promise<PoolClient> {
     try {
-      const client = await this.#pool.connect();
+      const client = await (this.#queue?.acquire(isUrgent) ?? this.#pool.connect());
       this.#hasSignedIn = true;
       return client;
     } catch (cause) {
-      if (!this.#hasSignedIn || !refusesLogin(cause)) throw cause;
+      if (!this.#hasSignedIn || !refusesLogin(cause)) throw mapFullServer(cause, this.where) ?? cause;
       const message = `${this.where} ${LOGIN_REFUSED} (${(cause as Error).message})`;
       throw new Fault('unavailable', message, { cause, summary: `Postgres ${LOGIN_REFUSED}` });
     }

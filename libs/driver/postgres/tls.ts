@@ -4,7 +4,7 @@ import { type ConnectionOptions, getCACertificates } from 'node:tls';
 import { Fault, fileText } from '@tidemark/kernel';
 import pg from 'pg';
 import { type Address, isLoopback } from './address.ts';
-import { mapError, type PostgresUse } from './errors.ts';
+import { mapError, mapFullServer, type PostgresUse } from './errors.ts';
 
 interface TlsOptions {
   readonly caFile?: string | undefined;
@@ -84,7 +84,7 @@ async function offersTls(
     return true;
   } catch (thrown) {
     if (/does not support SSL/.test((thrown as Error).message)) return false;
-    throw mapError(thrown, where, use);
+    throw mapFullServer(thrown, where) ?? mapError(thrown, where, use);
   } finally {
     await client.end().catch(() => {});
   }

@@ -55,6 +55,7 @@ export function foldPostgres(settings: FoldStoreSettings): PostgresConfig {
     caFile: settings.FOLD_PG_CA_FILE,
     caFileSetting: 'FOLD_PG_CA_FILE',
     poolMax: settings.FOLD_PG_POOL_MAX,
+    poolMaxSetting: 'FOLD_PG_POOL_MAX',
   };
 }
 

@@ -41,7 +41,10 @@ export function ingestPostgres(settings: IngestStoreSettings): PostgresConfig {
     caFile: settings.INGEST_PG_CA_FILE,
     caFileSetting: 'INGEST_PG_CA_FILE',
     poolMax: settings.INGEST_PG_POOL_MAX,
+    poolMaxSetting: 'INGEST_PG_POOL_MAX',
     // A client is better told to come again than kept waiting.
     acquireTimeoutMs: 2000,
+    // Giving up an admitted request would waste its earlier steps. New requests are refused long before this.
+    busyTimeoutMs: 10_000,
   };
 }

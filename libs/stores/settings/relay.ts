@@ -64,6 +64,7 @@ export function relayPostgres(settings: RelayStoreSettings): PostgresConfig {
     caFile: settings.RELAY_PG_CA_FILE,
     caFileSetting: 'RELAY_PG_CA_FILE',
     poolMax: settings.RELAY_PG_POOL_MAX,
+    poolMaxSetting: 'RELAY_PG_POOL_MAX',
     acquireTimeoutMs: 1000 * settings.RELAY_PG_ACQUIRE_TIMEOUT_SECS,
   };
 }

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { accessSync, constants, existsSync, readFileSync, statfsSync } from 'node:fs';
 import path from 'node:path';
-import { fileText, secretText } from '@tidemark/kernel';
+import { NO_MORE_CONNECTIONS, fileText, secretText } from '@tidemark/kernel';
 import { withStoreDefaults } from '@tidemark/service-kit/store-defaults';
 import { inspectDatabase } from '@tidemark/stores/maintenance';
 import { FIX_FILE } from '@tidemark/wire/checks';
@@ -272,9 +272,11 @@ async function checkDatabase(services: readonly Service[], env: NodeJS.ProcessEn
     const facts = await inspectDatabase(options, tables);
     return [...warnings, ...judgeDatabase(facts, fromMs, Date.now())];
   } catch (thrown) {
-    return [
-      error('stores', messageOf(thrown), 'check that Postgres runs, and host, database and password in DATABASE_URL'),
-    ];
+    const message = messageOf(thrown);
+    const fix = message.includes(NO_MORE_CONNECTIONS)
+      ? 'restart the services with pools that fit; the Postgres guide adds up their connections'
+      : 'check that Postgres runs, and host, database and password in DATABASE_URL';
+    return [error('stores', message, fix)];
   }
 }
 
