@@ -49,6 +49,18 @@ export function countBodies(fastify: FastifyInstance, load: HttpLoad): void {
   fastify.decorateRequest('heldBytes', undefined);
   fastify.decorateRequest('unprovenBytesMax', undefined);
   fastify.addHook('onClose', async () => load.close());
+  fastify.addHook('onRoute', (route) => {
+    if (route.method === 'GET' || route.method === 'HEAD') return;
+    const { handler } = route;
+    route.handler = async function (request, reply) {
+      load.beginHandler(request);
+      try {
+        return await handler.call(this, request, reply);
+      } finally {
+        load.endHandler(request);
+      }
+    };
+  });
   fastify.addHook('preParsing', (request, reply, payload, done) => {
     load.awaitBody(request, reply);
     const coding = codingOf(request);

@@ -95,6 +95,19 @@ describe('bodies', () => {
     expect(await heldBytes('bodies')).toBe(0);
   });
 
+  test('OPS-4: requests whose client has left count against the limits until their handlers end', async () => {
+    server = await SpecServer.start({ bounds: { connectionsMax: 3 } });
+    const client = ask(post('/slow', 50).repeat(3));
+    await server.waiting(3);
+    client.cut();
+    await until(() => server.requests === 0);
+    expect(await heldBytes('bodies')).toBe(150);
+    await expectRefused(ask(post('/things/a', 5)), 'too many concurrent requests');
+    server.finish();
+    await becomes(() => heldBytes('bodies'), 0);
+    await ask(post('/things/a', 5)).until(/\r\n\r\n5$/);
+  });
+
   test('OPS-4: an aborted body frees its memory, five hundred times', async () => {
     server = await SpecServer.start({ bounds: { bodiesBytesMax: 1000 } });
     for (let i = 0; i < 500; i += 10) {
@@ -177,7 +190,8 @@ describe('connections', () => {
     expect([server.requests, await heldBytes('bodies')]).toEqual([3, 30]);
     client.cut();
     await becomes(() => Promise.resolve(server.requests), 0);
-    expect(await heldBytes('bodies')).toBe(0);
+    server.finish();
+    await becomes(() => heldBytes('bodies'), 0);
   });
 
   test('OPS-4: requests too many over all connections are 503 and keep their connections', async () => {

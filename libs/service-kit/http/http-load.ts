@@ -7,7 +7,7 @@ import { type HttpBounds, httpServer, IDLE_MS_MIN, RETRY_AFTER_MS, Traffic } fro
 import type { Metrics } from '../telemetry/metrics.ts';
 import { UnreadResponses } from './unread-responses.ts';
 
-type Bound = 'connections' | 'requests' | 'pipelined' | 'bodies' | 'answers';
+type Bound = 'connections' | 'requests' | 'pipelined' | 'bodies' | 'answers' | 'store';
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -51,6 +51,9 @@ export class HttpLoad {
   readonly #pace: BodyPace;
   readonly #answers: UnreadResponses;
   readonly #surplus = new WeakSet<Socket>();
+  /** Requests with a body whose handler is running, and those of them whose client has left. */
+  readonly #handled = new Set<FastifyRequest>();
+  readonly #abandoned = new Set<FastifyRequest>();
   readonly #refused;
 
   constructor(bounds: HttpBounds, { metrics, clock, sleeper }: LoadParts) {
@@ -80,7 +83,7 @@ export class HttpLoad {
     this.#refused = metrics.counter(
       'tidemark_http_refused_total',
       'Requests refused at a limit: `bodies`, `answers`, `connections`, ' +
-        '`requests`, `pipelined`, or `pace` (408) for a slow body.',
+        '`requests`, `pipelined`, `store` for a busy database, or `pace` (408) for a slow body.',
       ['bound'],
     );
     // The counters start at 0, so that `increase` counts the first refusal too.
@@ -107,6 +110,11 @@ export class HttpLoad {
     throw this.#refusal(bound);
   }
 
+  /** Throws a Fault `overloaded`, for a request that would wait too long for its store. */
+  refuseForStore(): never {
+    throw this.#refusal('store');
+  }
+
   /**
    * Reserves memory for a body by its Content-Length, before it is read and until the answer ends. Throws a Fault
    * `too_large` when it is larger than its route allows.
@@ -130,7 +138,23 @@ export class HttpLoad {
     if (!this.#bodies.reserve(bytes)) throw this.#refusal('bodies');
     if (isUnproven) this.#unproven.hold(bytes);
     request.heldBytes = total;
-    if (held === undefined) this.traffic.whenEnded(request.raw, reply.raw, () => this.dropBody(request));
+    if (held === undefined) this.traffic.whenEnded(request.raw, reply.raw, () => this.#endResponse(request));
+  }
+
+  /** Until `endHandler`, the request and its body count against the limits even if the client leaves. */
+  beginHandler(request: FastifyRequest): void {
+    if (request.heldBytes) this.#handled.add(request);
+  }
+
+  /** May be called more than once. */
+  endHandler(request: FastifyRequest): void {
+    this.#handled.delete(request);
+    if (this.#abandoned.delete(request)) this.dropBody(request);
+  }
+
+  #endResponse(request: FastifyRequest): void {
+    if (this.#handled.has(request)) this.#abandoned.add(request);
+    else this.dropBody(request);
   }
 
   /** Releases the memory of its body. What still arrives of it is not kept. */
@@ -174,7 +198,7 @@ export class HttpLoad {
     const { connectionsMax, pipelinedMax } = this.bounds;
     if (this.#surplus.has(socket) && this.traffic.connections > connectionsMax) return 'connections';
     if (this.traffic.requestsOf(socket) > pipelinedMax) return 'pipelined';
-    return this.traffic.requests > connectionsMax ? 'requests' : undefined;
+    return this.traffic.requests + this.#abandoned.size > connectionsMax ? 'requests' : undefined;
   }
 
   #refusal(bound: Bound): Fault {
@@ -193,6 +217,7 @@ const WORDS: Readonly<Record<Bound, string>> = {
   pipelined: 'too many concurrent requests on this connection',
   bodies: 'too many concurrent request bodies',
   answers: 'too many unread responses',
+  store: 'too many requests are waiting for the database',
 };
 
 export const bodyBytesMax = (request: FastifyRequest): number =>

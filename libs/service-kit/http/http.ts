@@ -38,6 +38,8 @@ export interface HttpOptions {
   readonly routeBodyBytesMax?: Readonly<Record<string, number>>;
   /** Called before the body is read; an answer refuses the request. */
   readonly admit?: (request: FastifyRequest) => HttpResponse | undefined;
+  /** Called before the body is read; true refuses the request with a 503. */
+  readonly isStoreBusy?: ((request: FastifyRequest) => boolean) | undefined;
   /** The answer to a fault. Default: JSON with `error`. */
   readonly faultResponse?: (fault: Fault, request: Pick<FastifyRequest, 'url'>) => HttpResponse;
   /** A request with other query parameters gets a warning with its answer. Default: no warnings. */
@@ -254,6 +256,7 @@ async function refusalOf(
   const stopped = refused ?? routes.refusal(request, toResponse);
   if (stopped !== undefined) return stopped;
   refuseEncoded(request, reply, options.compressedBodies ?? false);
+  if (options.isStoreBusy?.(request)) load.refuseForStore();
   const refusal = options.admit?.(request);
   if (refusal !== undefined) return refusal;
   load.reserveBody(request, reply);
@@ -294,6 +297,8 @@ function finalPayload(layer: HttpLayer, request: FastifyRequest, reply: FastifyR
     request.countedStatus = 503;
     sent = replaced(reply, retryLater(reply));
   }
+  // A handler that returns its reply waits until that is sent, which may never happen after its client has left.
+  load.endHandler(request);
   if (!request.raw.complete) load.dropBody(request);
   return respondBeforeBody(request, reply, sent, load.bounds.lingerMsMax);
 }

@@ -60,6 +60,7 @@ export interface OpenService {
   readonly layouts?: Partitions;
   /** Called before the body of a request is read; an answer refuses the request. */
   readonly admit?: HttpOptions['admit'];
+  readonly isStoreBusy?: HttpOptions['isStoreBusy'];
   /** Origins whose pages may use the service from a browser. Default: those of TIDEMARK_CORS_ORIGINS. */
   readonly cors?: CorsOrigins | undefined;
   /** Background loops. Each must end soon after `stopping` aborts; one that ends or fails before ends the process. */
@@ -180,7 +181,12 @@ async function start<S extends SettingsShape & typeof sharedSettings>(service: S
   const module = ProbesModule.around(open.module, probes, apart === undefined ? () => exposition(metrics) : null);
   const http = await createHttp(
     module,
-    { ...service.http, ...(open.admit && { admit: open.admit }), bounds: boundsOf(shared) },
+    {
+      ...service.http,
+      ...(open.admit && { admit: open.admit }),
+      isStoreBusy: open.isStoreBusy,
+      bounds: boundsOf(shared),
+    },
     {
       ...parts,
       writes,

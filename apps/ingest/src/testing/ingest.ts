@@ -6,6 +6,7 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { Metrics, ProbesModule, createHttp, createLog, json } from '@tidemark/service-kit';
 import { AppModule } from '../app.module.ts';
 import { ingest } from '../ingest.ts';
+import { Overload } from '../overload.ts';
 import { admitRequests } from '../wiring.ts';
 
 type HttpParts = Parameters<typeof createHttp>[2];
@@ -28,9 +29,16 @@ export async function startIngest(tables: Tables = defaultTables, more: Partial<
     ...json(await metrics.registry.metrics()),
     contentType: metrics.registry.contentType,
   });
+  const pool = { isOverloaded: false };
+  const overload = new Overload(pool, time);
   const app = await createHttp(
     ProbesModule.around(AppModule.create({ service, clock: time, metrics }), probes, exposition),
-    { ...ingest.http, bounds, admit: admitRequests(service, time, more.gate?.cors ?? []) },
+    {
+      ...ingest.http,
+      bounds,
+      admit: admitRequests(service, time, more.gate?.cors ?? []),
+      isStoreBusy: (request) => overload.refuses(request),
+    },
     { ...parts, ...more },
   );
   await app.listen(0, '127.0.0.1');
@@ -40,6 +48,8 @@ export async function startIngest(tables: Tables = defaultTables, more: Partial<
     service,
     broker,
     deduplicator,
+    pool,
+    overload,
     time,
     url,
     post: (body: string | Uint8Array<ArrayBuffer>, headers: Record<string, string> = {}, query = '?table=events') =>
