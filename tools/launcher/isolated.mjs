@@ -1,5 +1,6 @@
 const SETTING = /^(TIDEMARK|RELAY|INGEST|FOLD|CONSOLE)_/;
-const TEST_VARIABLE = /^TIDEMARK_(CACHE|COMPOSE_TEST|CRASH_MOMENTS|PROPERTY_SEED|REQUIRE_DATA|SEED|SHARED_DATA)$/;
+const TEST_VARIABLE =
+  /^TIDEMARK_(CACHE|COMPOSE_TEST|CRASH_MOMENTS|LAST_RELEASE|PROPERTY_SEED|REQUIRE_DATA|SEED|SHARED_DATA)$/;
 
 /**
  * The environment of a test or benchmark. It lacks what the user has exported for their own services, such as a token,

@@ -18,7 +18,7 @@ export interface RunOptions extends StepOptions {
 const UNKNOWN_SECONDS = 20 * 60;
 /** These variables change what the tests check, and no key covers them. */
 const TEST_OVERRIDE =
-  /^(DATABASE_URL|NATS_URL|DYNAMODB_ENDPOINT|DEBIAN_SUITE|TIDEMARK_(SEED|PROPERTY_SEED|CRASH_MOMENTS))$/;
+  /^(DATABASE_URL|NATS_URL|DYNAMODB_ENDPOINT|DEBIAN_SUITE|TIDEMARK_(SEED|PROPERTY_SEED|CRASH_MOMENTS|LAST_RELEASE))$/;
 
 export function withoutOverrides(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(env).filter(([name]) => !TEST_OVERRIDE.test(name)));

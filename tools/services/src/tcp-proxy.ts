@@ -1,8 +1,11 @@
 import { once } from 'node:events';
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net';
+import { setTimeout as after } from 'node:timers/promises';
 
-/** A link to a server on loopback, which can go silent or lead to another server. */
+/** A link to a server on loopback, which can be slow, go silent or lead to another server. */
 export class TcpProxy {
+  /** What the link adds to each round trip. */
+  delayMs = 0;
   readonly #server: Server = createServer({ noDelay: true }, (client) => this.#accept(client));
   readonly #sockets = new Set<Socket>();
   #target: URL;
@@ -61,11 +64,18 @@ export class TcpProxy {
 
   #forward(from: Socket, to: () => Socket | undefined): void {
     this.#sockets.add(from);
+    let delayed: Promise<void> | undefined;
+    const send = (deliver: () => void): void => {
+      if (this.delayMs === 0 && delayed === undefined) return this.#pass(deliver);
+      // Bytes keep their order also when the delay shrinks.
+      const due = this.delayMs > 0 ? after(this.delayMs / 2) : undefined;
+      delayed = Promise.all([delayed, due]).then(() => this.#pass(deliver));
+    };
     from.on('error', () => {});
-    from.on('data', (bytes) => this.#pass(() => to()?.write(bytes)));
+    from.on('data', (bytes) => send(() => to()?.write(bytes)));
     from.on('close', () => {
       this.#sockets.delete(from);
-      this.#pass(() => to()?.destroySoon());
+      send(() => to()?.destroySoon());
     });
   }
 

@@ -1,0 +1,25 @@
+import { Deployment } from '../testing/deployment.ts';
+import { buildRelease, current } from '../testing/release.ts';
+import { LAST_RELEASE } from '@tidemark/tools-services';
+
+export const TENANTS = Array.from({ length: 200 }, (_, nth) => `t${nth}`);
+
+const TABLE = { id_field: 'event_id', revision: 1, totals: { usage: { by: [], sum: ['amount'] } } };
+
+/** A deployment with the pools of the chart's preset, in which each tenant has the table `calls`. Nothing runs yet. */
+export async function deployTenants(databaseUrl: string): Promise<Deployment> {
+  const build = process.env.TIDEMARK_LAST_RELEASE === '1' ? await buildRelease(LAST_RELEASE) : current;
+  const site = new Deployment(null, build);
+  for (const tenant of TENANTS) site.saveTable('calls', TABLE, tenant);
+  site.set({
+    TIDEMARK_STORE: 'postgres',
+    DATABASE_URL: databaseUrl,
+    TIDEMARK_DATA: site.path('data'),
+    TIDEMARK_TABLES_DIR: site.path('tables'),
+    RELAY_PG_POOL_MAX: '8',
+    FOLD_PG_POOL_MAX: '6',
+  });
+  return site;
+}
+
+export const eventOf = (amount: number): string => JSON.stringify({ event_id: `e${amount}`, amount });
