@@ -15,8 +15,8 @@ export class SlowWork {
   }
 
   /**
-   * Resolves when `work` has ended, or is left to run on. In that case it calls `onSlow`, and at the end of the work the
-   * function which that returns. `work` must not reject.
+   * Resolves when `work` has ended, or is left to run on. In that case it calls `onSlow`, and at the end of the work
+   * the function which that returns. `work` must not reject.
    */
   async waitFor(work: Promise<void>, onSlow: () => () => void): Promise<void> {
     const ended = new AbortController();
