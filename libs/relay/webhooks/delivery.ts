@@ -270,6 +270,8 @@ export class Delivery {
         'conflict',
         '"where", "payload" or "as" now excludes all its ops: change that, or drop the batch',
       );
+    if ('id' in range && ops.length === 0 && all.length > 0)
+      this.#parts.log.warn({ ...this.#fields, seq: String(range.last) }, 'a parked batch is dropped for "except"');
     return batchOf(this.#webhook, { ...range, ops });
   }
 
@@ -442,7 +444,7 @@ export class Delivery {
     const stays = verdict.kind === 'accepted' ? [] : [{ ...parked, status, atMs: clock.now(), wantsRetry: false }];
     await this.#change(({ webhook }) => {
       const all = webhook.parked.flatMap((one) => (one.id === parked.id ? stays : [one]));
-      const isMended = verdict.kind === 'accepted' && webhook.sending === null;
+      const isMended = (verdict.kind === 'accepted' || !parked.wantsRetry) && webhook.sending === null;
       return { webhook: { ...webhook, parked: all, failure: isMended ? null : webhook.failure } };
     });
     return 'none';

@@ -12,6 +12,8 @@ interface Schedule {
 
 const PAUSE_MS_FIRST = 30_000;
 const PAUSE_MS_MAX = 3_600_000;
+/** Keeps the shared pause within 16 seconds, because an event can also cause a 502 or a timeout by itself. */
+const OUTAGES_MAX = 5;
 
 /**
  * Decides when a webhook without strict order retries its parked events (CON-9). Each event's pause doubles from 30
@@ -62,7 +64,7 @@ export class ParkedRetries {
     if (isAccepted(reply) || isRefusal(reply)) this.#outages = 0;
     else {
       this.#outages++;
-      this.#postpone(askedPauseMs(reply, clock.now()) ?? pauseMs(this.#outages, random));
+      this.#postpone(askedPauseMs(reply, clock.now()) ?? pauseMs(Math.min(this.#outages, OUTAGES_MAX), random));
     }
   }
 

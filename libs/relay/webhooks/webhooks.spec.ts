@@ -92,11 +92,12 @@ class Site {
   }
 
   #counted<Store extends object>(store: Store): Store {
-    const count = (method: (...given: unknown[]) => unknown) => {
+    const count = (member: unknown) => {
+      if (typeof member !== 'function') return member;
       this.statements++;
-      return method.bind(store);
+      return member.bind(store);
     };
-    return new Proxy(store, { get: (_, name) => count(Reflect.get(store, name) as () => unknown) });
+    return new Proxy(store, { get: (_, name) => count(Reflect.get(store, name)) });
   }
 }
 
@@ -647,6 +648,15 @@ describe('CON-9: without strict order', () => {
     relay.configure([{ ...UNORDERED, except: [parseWhere('{"type":"frequent"}')] }]);
     await site.pass(100);
     expect([accepted, await site.row()]).toMatchObject([[100, 150], { lag: 0n, parked: [{ last: 50n }] }]);
+  });
+
+  test('parked events that crash the handler do not starve the other parked ones', async () => {
+    const { site } = await withHandler(20, () => 500);
+    await site.start(UNORDERED);
+    await site.pass(70);
+    site.reply = ([n]) => status(n! <= 15 ? 502 : 200);
+    await site.pass(400);
+    expect((await site.row()).parked).toHaveLength(15);
   });
 
   test('slow retries go one at a time, and do not starve new events', async () => {

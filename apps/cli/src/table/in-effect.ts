@@ -98,7 +98,7 @@ function optionalRequests(call: Call): <T>(service: Service, read: (api: Api) =>
     try {
       target ??= targetOf(call);
       // Beside a named service, the one on this machine would belong to another deployment.
-      if (target.named.length > 0 && !target.named.includes(service)) return null;
+      if (target.named.length > 0 && !target.named.includes(service)) throw new Problem(`--${service} is not given`);
       return await read(target.api(service));
     } catch (error) {
       if (!(error instanceof Problem)) throw error;

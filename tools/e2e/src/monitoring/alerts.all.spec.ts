@@ -182,7 +182,7 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 16,
     firing: 15,
   },
-  { alert: 'TidemarkWebhookParked', series: { tidemark_consumer_parked_batches: '0 0 1x9' }, quiet: 1, firing: 2 },
+  { alert: 'TidemarkWebhookParked', series: { tidemark_consumer_parked_batches: '0 0 1x19' }, quiet: 16, firing: 17 },
   { alert: 'TidemarkRetentionBehind', series: { tidemark_retention_run_seconds: '7200+60x20' }, quiet: 15, firing: 16 },
   {
     alert: 'TidemarkFeedBehind',

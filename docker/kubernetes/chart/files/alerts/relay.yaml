@@ -71,6 +71,7 @@ groups:
 
       - alert: TidemarkWebhookParked
         expr: max by (namespace, stream, consumer) (tidemark_consumer_parked_batches) > 0
+        for: 15m
         labels:
           severity: warning
         annotations:
