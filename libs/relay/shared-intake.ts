@@ -23,7 +23,7 @@ const LINGER_MS = 2000;
 /** Among many terms, one with a single batch is probably a quiet tenant's. It ends before its lease needs a renewal. */
 const QUIET_LINGER_MS = 1000;
 const MANY_TERMS = 8;
-/** A term that has stored nothing makes way for waiting queues after this time. Parking an event takes several tries. */
+/** A term that has stored nothing makes way for others after this time, which suffices to park a refused event. */
 const TURN_MS_MAX = 15_000;
 const LAPSE_WARNING_EVERY_MS = 60_000;
 /** The others may believe for so long that a queue which was given up is still drained here. */
@@ -55,8 +55,8 @@ interface Term {
  *                its relay has too many, or ends    ▼    │  next round: the relay with the fewest takes it
  *                                                    free
  *
- * A queue that this relay takes waits in the LeaseLine first. While a slow broker keeps queues waiting there, the oldest
- * terms end after their batch, and their queues go to the back of the line.
+ * A queue that this relay takes waits in the LeaseLine first. While a slow broker keeps queues waiting there, the
+ * oldest terms end after their batch, and their queues go to the back of the line.
  *
  * The leases are in the broker, so a relay that has lost only the log could keep them forever. It leaves its seat
  * instead, and abandons its queues if another relay stays seated. In an outage for all, nobody does, and nothing moves.

@@ -326,7 +326,7 @@ export const RENEW = `
 /** Parameters: name, term. */
 export const RELEASE = `UPDATE queue_leases SET ends_at = clock_timestamp() WHERE name = $1 AND term = $2 AND ends_at > clock_timestamp()`;
 
-/** Parameters: names, terms. Skips rows that are locked, and returns the positions, from 1, of the leases that ended. */
+/** Parameters: names, terms. Skips locked rows, and returns the positions, from 1, of the leases that ended. */
 export const RELEASE_UNLOCKED = `
   WITH own AS MATERIALIZED (
     SELECT given.name, nth FROM unnest($1::bytea[], $2::bigint[]) WITH ORDINALITY AS given (name, term, nth)
