@@ -8,7 +8,7 @@ import { isRebuildable } from '../epochs/epoch-step.ts';
 import { readStreamFacts } from '../epochs/table-facts.ts';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
-import { definitionIn, definitionTextIn, entryIn, hasDefinition } from '../totals/revisions.ts';
+import { definitionIn, definitionTextIn, hasDefinition, revisionOf } from '../totals/revisions.ts';
 import { lackingOpsOf } from '../totals/uncounted.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
 import { TABLE, TableRig } from './table-rig.ts';
@@ -35,6 +35,7 @@ export class RandomRebuilds {
   readonly #folders = [new MemoryTables().put(TABLE, FIRST_FILE), new MemoryTables().put(TABLE, FIRST_FILE)];
   readonly #workers: readonly FoldWorker[];
   readonly #history: string[] = [];
+  readonly #filesByRevision = new Map([[FIRST_FILE.revision, FIRST_FILE]]);
   #file = FIRST_FILE;
   #previousFile = FIRST_FILE;
   #erasedRides = 0;
@@ -48,6 +49,7 @@ export class RandomRebuilds {
       await run.#settle();
       // Only the next sweep tells an idle stream of a removal that another stream has just made.
       await run.#settle();
+      if (run.#views.hasRaced) await run.#followAdvice();
       await run.#assertExact();
       await run.#assertFileApplies();
     } catch (cause) {
@@ -105,6 +107,7 @@ export class RandomRebuilds {
   #writeFile(rules: FoldRules): void {
     this.#previousFile = this.#file;
     this.#file = { ...rules, revision: this.#file.revision + 1 };
+    this.#filesByRevision.set(this.#file.revision, this.#file);
     const folders = this.#random.fraction() < 0.3 ? [this.#pick(this.#folders)] : this.#folders;
     for (const folder of folders) folder.put(TABLE, this.#file);
     const totals = rules.totals.map((total) => (total === CHANGED ? 'changed' : total.name));
@@ -122,11 +125,13 @@ export class RandomRebuilds {
 
   async #cancel(): Promise<void> {
     this.#history.push('the operator cancels');
+    this.#views.statesAtCancel = this.#views.states;
     try {
       await this.#pickOperator().cancelRebuild(TABLE);
     } catch (thrown) {
       if (!(thrown instanceof Fault && thrown.code === 'conflict')) throw thrown;
     }
+    this.#views.statesAtCancel = null;
   }
 
   async #erase(): Promise<void> {
@@ -156,6 +161,19 @@ export class RandomRebuilds {
       if (isIdle && results.every(({ changes }) => changes === 0)) return;
     }
     fail('the workers do not come to rest');
+  }
+
+  /** One race can leave the streams with different totals. A query must then fail, and name a way out that works. */
+  async #followAdvice(): Promise<void> {
+    const error = await this.#rig.query(NAME).then(() => '', String);
+    const [, earlier, next] = /since revision (\d+), and set "revision" to (\d+)/.exec(error) ?? [];
+    const file = this.#filesByRevision.get(Number(earlier));
+    if (file !== undefined) {
+      this.#file = { ...file, revision: Number(next) };
+      this.#deployLastFile();
+    }
+    if (error.includes('run tidemark erase')) await this.#erase();
+    await this.#settle();
   }
 
   async #assertExact(): Promise<void> {
@@ -197,6 +215,12 @@ export class RandomRebuilds {
 /** Delays each call to the views in simulated time. Most delays are short, and a few are like a paused process. */
 class DelayedViews {
   readonly port: Views;
+  /** The marks after the last write. */
+  states: readonly ViewState[] = [];
+  /** The marks when the cancellation that is running began. */
+  statesAtCancel: readonly ViewState[] | null = null;
+  /** An abandonment was decided before all streams were ready, and took effect afterwards. Nothing prevents that. */
+  hasRaced = false;
   readonly #sleeping: { readonly wakesAt: number; readonly wake: () => void }[] = [];
   #now = 0;
   #isRunning = false;
@@ -209,10 +233,14 @@ class DelayedViews {
         if (typeof member !== 'function') return member;
         return async (...args: unknown[]) => {
           const delayMax = random.fraction() < 0.02 ? 200 : 2;
+          const decidedOn = this.statesAtCancel ?? this.states;
           if (this.#isRunning) await this.sleep(delayMax * random.fraction());
+          if (name === 'abandonBuild' && areAllReady(this.states, args) && !areAllReady(decidedOn, args))
+            this.hasRaced = true;
           const result: unknown = await Reflect.apply(member, views, args);
           if (!['saveMark', 'startBuild', 'switchTo', 'abandonBuild'].includes(String(name))) return result;
-          const text = (await views.marksOf(rig.streams)).map(describeState).join(' | ');
+          this.states = await views.marksOf(rig.streams);
+          const text = this.states.map(describeState).join(' | ');
           if (text !== last) history.push(`  ${text}   ${String(name)}`);
           last = text;
           return result;
@@ -240,8 +268,15 @@ class DelayedViews {
   }
 }
 
+/** Whether every stream has caught up with the revision of this build, or shows it. */
+function areAllReady(states: readonly ViewState[], [stream, epoch]: readonly unknown[]): boolean {
+  const ours = states.find((state) => state.stream === stream)?.build;
+  if (!ours || ours.epoch !== epoch) return false;
+  return states.every(({ mark, build }) => revisionOf(build?.notes?.caughtUp ? build : mark) === revisionOf(ours));
+}
+
 /** `1>2!` is a stream that shows revision 1, and whose build of revision 2 has caught up. */
 function describeState({ mark, build }: ViewState): string {
-  const shown = String(entryIn(mark.revisions)?.revision);
-  return build === null ? shown : `${shown}>${entryIn(build.revisions)?.revision}${build.notes?.caughtUp ? '!' : ''}`;
+  const shown = String(revisionOf(mark));
+  return build === null ? shown : `${shown}>${revisionOf(build)}${build.notes?.caughtUp ? '!' : ''}`;
 }
