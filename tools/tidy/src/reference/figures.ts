@@ -45,6 +45,11 @@ const COLUMNS = {
     Postgres: '{postgres}',
     All: '{all}',
   },
+  large: {
+    Database: '{name}',
+    'WAL for an event, bytes': '{walBytes}',
+    'Pages read for an event': '{pagesRead}',
+  },
   peers: {
     'Events a second': '{name}',
     '64 writers': '{singles}',
@@ -96,7 +101,7 @@ export function figureBlocks(source: SourceFile): Record<string, Blocks> {
   return {
     'README.md': { 'figures-summary': summary(figures) },
     'docs/operating/performance.md': tables('whole-path', 'steady', 'peers', 'queries'),
-    'docs/operating/sizing.md': { ...tables('cores', 'partitions'), 'figures-units': steadyUnits(figures) },
+    'docs/operating/sizing.md': { ...tables('cores', 'large', 'partitions'), 'figures-units': steadyUnits(figures) },
     'docs/operating/dynamodb.md': tables('dynamodb-costs'),
   };
 }
