@@ -2,6 +2,7 @@ import { announceErasure } from '@tidemark/broker';
 import { RESULTS_MAX } from '@tidemark/kernel';
 import { until } from '@tidemark/kernel/testing';
 import { idempotencyKey, memberField, opIdOf } from '@tidemark/wire';
+import { senderTable } from './testing/index.ts';
 import { IngestWorld, LEASE_MS, NDJSON, type Post, key, ndjson } from './testing/world.ts';
 import { type TableSettings, fixedTables, openTable } from './tables.ts';
 
@@ -425,6 +426,23 @@ test('OPS-4: other requests run between the large records of one window', async 
     expect((await send()).body).toMatchObject({ succeeded: 3 });
     expect(steps.splice(0).join(' ')).toContain('record pause record pause record');
   }
+});
+
+test('OPS-4: other requests run while large records are searched for an id that Idempotency-Key would fill', async () => {
+  const steps: string[] = [];
+  const idField = {
+    text: 'id',
+    get path() {
+      steps.push('search');
+      return ['id'];
+    },
+  };
+  const tables = fixedTables({ '0': [{ ...senderTable('t', 'json'), idField }] });
+  const world = new IngestWorld({ tables, pause: async () => void steps.push('pause') });
+  const body = JSON.stringify(['a', 'b', 'c'].map((id) => ({ id, text: 'x'.repeat(300_000) })));
+  const response = await world.receive('t', body, { 'content-type': 'application/json', 'idempotency-key': 'k' });
+  expect(response.body).toMatchObject({ succeeded: 3 });
+  expect(steps.slice(0, 5)).toEqual(['search', 'pause', 'search', 'pause', 'search']);
 });
 
 test('ING-14: a request ends with the window in which too many records have failed, and says what is stored', async () => {

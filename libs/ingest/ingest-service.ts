@@ -16,7 +16,7 @@ import { Erasures } from './erasures.ts';
 import { misreading } from './misread.ts';
 import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
 import { EVERYTHING } from './permission.ts';
-import { type PrepareContext, type Prepared, prepareAll } from './prepare.ts';
+import { type PrepareContext, type Prepared, pauseCounter, prepareAll } from './prepare.ts';
 import {
   type AdmittedSender,
   type SenderHead,
@@ -122,7 +122,7 @@ export class IngestService {
     if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
     const context = this.#contextOf(admission, request);
     const tally = new Tally(request);
-    for (const raw of windowsOf(decoded, WINDOW_RECORDS_MAX)) {
+    for await (const raw of windowsOf(decoded, WINDOW_RECORDS_MAX, this.#parts.pause)) {
       const tooMany = tally.tooManyFailures(this.#parts.failedRecordsMax);
       if (tooMany !== null) return refuse(400, tooMany);
       const prepared = await prepareAll(raw, context, this.#parts.pause);
@@ -198,10 +198,10 @@ export class IngestService {
     windows: RequestWindows,
     rejects: Rejects | null,
   ): Promise<Failure | null> {
-    const raw = windowsOf(records, this.#parts.windowRecordsMax);
+    const raw = windowsOf(records, this.#parts.windowRecordsMax, this.#parts.pause);
     const opened: (readonly RawRecord[])[] = [];
     const openNext = async () => {
-      const next = raw.next();
+      const next = await raw.next();
       if (next.done === true) return null;
       opened.push(next.value);
       return windows.open(next.value);
@@ -279,14 +279,21 @@ export class IngestService {
   }
 }
 
-/** The records of a body in windows of at most `recordsMax`. */
-function* windowsOf(decoded: Records, recordsMax: number): Generator<readonly RawRecord[]> {
+/** The records of a body in windows of at most `recordsMax`. It pauses, because a format may parse each record. */
+async function* windowsOf(
+  decoded: Records,
+  recordsMax: number,
+  pause: () => Promise<void>,
+): AsyncGenerator<readonly RawRecord[]> {
+  let isPauseDue = pauseCounter();
   let window: RawRecord[] = [];
   for (const record of decoded.kind === 'single' ? [decoded.record] : decoded.records) {
     window.push(record);
+    if (isPauseDue(record)) await pause();
     if (window.length < recordsMax) continue;
     yield window;
     window = [];
+    isPauseDue = pauseCounter();
   }
   if (window.length > 0) yield window;
 }
