@@ -12,6 +12,10 @@ afterAll(() => rmSync(folder, { recursive: true }));
 type Options = Partial<Parameters<typeof proposeFromFile>[1]>;
 type Schema = { properties: Record<string, { type?: string | string[] }> };
 
+let stderr: jest.SpyInstance;
+beforeEach(() => void (stderr = jest.spyOn(process.stderr, 'write').mockReturnValue(true)));
+afterEach(() => stderr.mockRestore());
+
 async function propose(name: string, lines: readonly string[], options: Options = {}) {
   const file = path.join(folder, name);
   writeFileSync(file, lines.join('\n'));
@@ -64,10 +68,8 @@ test.each<[cells: string[], values: string]>([
 
 test('where commas may be decimal, numbers are proposed only if they have one meaning', async () => {
   expect(await stored(['12,50', '980'], ';')).toBe('"12,50" "980"');
-  const stderr = jest.spyOn(process.stderr, 'write').mockReturnValue(true);
   expect(await stored(['1.250', '980'], ';')).toBe('"1.250" "980"');
   expect(stderr).toHaveBeenCalledWith(expect.stringContaining('if it means 1250'));
-  stderr.mockRestore();
   expect(await stored(['1.250', '12,50'], ';', 'comma')).toBe('1250 12.50');
 });
 
@@ -125,13 +127,24 @@ test.each([
   ['users', ['userId,phone_number', 'a,1']],
   ['calls', ['userId,n', ...Array.from({ length: 100 }, (_, at) => `${at},1`)]],
 ])('the table %s gets the user as its id on evidence, with a warning', async (table, lines) => {
-  const stderr = jest.spyOn(process.stderr, 'write').mockReturnValue(true);
   const { notes } = await propose('a.csv', lines, { table });
   expect(notes[0]).toBe('id: userId (events with the same value count once)');
   expect(stderr).toHaveBeenCalledWith(expect.stringContaining('only the first event of each user'));
-  stderr.mockRestore();
 });
 
 test.each(['{"request_id":""}', '{"user_id":"u1"}'])('--allow-missing-ids takes no id from %s', async (line) => {
   expect((await propose('a.ndjson', [line], { allowMissingIds: true })).notes[0]).toMatch(/^id: none/);
+});
+
+test.each([
+  ['calls', '{"customer_id":"a","region_id":"eu","request_id":"r1"}', 'region_id', true],
+  ['calls', '{"shop_id":"corner","units":1}', 'shop_id', true],
+  ['calls', '{"shop":"S-1","units":1}', 'shop', true],
+  ['calls', '{"callId":"c1"}', 'callId', false],
+  ['calls', '{"_id":{"$oid":"a"}}', '/_id/$oid', false],
+  ['usage_per_customer', '{"customer_id":"a","request_id":"r1"}', 'request_id', false],
+])('the table %s with the one record %s gets the id %s; with a warning: %s', async (table, line, id, warns) => {
+  const proposal = await propose('a.ndjson', [line], { table });
+  const printed = stderr.mock.calls.join();
+  expect([proposal.id, printed.includes('only the first event')]).toEqual([id, warns]);
 });

@@ -6,7 +6,7 @@ import { isCsv } from '../ingest/upload.ts';
 import { type Entry, openInput, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import type { Members } from './files.ts';
-import { findDoubt, idCandidates, IdTrial, memberNames, ownerNamedBy, SchemaDraft } from './proposal.ts';
+import { findDoubt, idCandidates, IdTrial, isGuess, memberNames, ownerNamedBy, SchemaDraft } from './proposal.ts';
 import { complain, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 
 interface Options {
@@ -59,12 +59,13 @@ async function proposedId(sample: Sample, options: Options, report: Progress): P
   const { table, allowMissingIds } = options;
   const trials = await tried(sample, (first) => idCandidates(first, table), allowMissingIds, report);
   for (const trial of trials) trial.objection ??= findDoubt(trial, table);
-  const id = trials.find(({ objection }) => objection === null)?.members ?? [];
+  const chosen = trials.find(({ objection }) => objection === null);
+  const id = chosen?.members ?? [];
   if (id.length === 0 && !allowMissingIds) throw await noId(sample, trials, report);
   const owner = ownerNamedBy(id.join());
-  if (owner !== undefined)
+  if (owner !== undefined || (chosen !== undefined && isGuess(chosen, table)))
     complain(
-      `warning: with the id ${id.join()}, the table keeps only the first event of each ${owner}: ` +
+      `warning: with the id ${id.join()}, the table keeps only the first event of each ${owner ?? 'value'}: ` +
         `if there can be more, change "id_field" in its file before you send any`,
     );
   return id;

@@ -80,9 +80,10 @@ const OWNERS = [
     'apikey',
   ],
 ];
-const OWNER_ID = new RegExp(`(${OWNERS.join('|')})s?(id|oid|idoid|no|nr|number|key|uuid|guid|ref|code|name)?$`);
-/** The id of an owner is proposed if this many records all differ in it. */
-const OWNERS_MIN = 100;
+const ID_ENDING = /(id|oid|idoid|no|nr|number|key|uuid|guid|ref|code|name)?$/;
+const OWNER_ID = new RegExp(`(${OWNERS.join('|')})s?${ID_ENDING.source}`);
+/** Whatever its name, a field counts as an id if this many records all differ in it. */
+const DISTINCT_IDS_MIN = 100;
 
 const lettersOf = (name: string): string => name.toLowerCase().replace(/[^a-z]/g, '');
 
@@ -92,14 +93,29 @@ export const ownerNamedBy = (field: string): string | undefined => OWNER_ID.exec
 /** Whether the field names an owner of the table's records. In the table `customers`, the customer is the record. */
 function namesOwner(field: string, table: string): boolean {
   const owner = ownerNamedBy(field);
-  return owner !== undefined && !lettersOf(table).replace(/ies$/, 'y').replace(/s$/, '').endsWith(owner);
+  return owner !== undefined && !recordNameOf(table).endsWith(owner);
+}
+
+/** Returns `call` for the tables `calls` and `calls_per_user`. */
+function recordNameOf(table: string): string {
+  const subject = table.replace(/(?:[_-](?:per|by)[_-]|(?:Per|By)[A-Z]).*/, '');
+  return lettersOf(subject).replace(/ies$/, 'y').replace(/s$/, '');
+}
+
+/** What a name such as `request_id` begins with if it is that of one event. */
+const EVENT_NAMES = ['event', 'request', 'message', 'transaction', 'idempotency'];
+
+/** Whether neither its name nor the number of its values shows that a field differs in every event. */
+export function isGuess({ members, count }: IdTrial, table: string): boolean {
+  const named = lettersOf(members.join()).replace(ID_ENDING, '');
+  return count < DISTINCT_IDS_MIN && !EVENT_NAMES.includes(named) && !recordNameOf(table).endsWith(named);
 }
 
 /** Why a trial without an objection is still too little evidence for a proposal, or null if it is enough. */
 export function findDoubt({ members, count }: IdTrial, table: string): string | null {
   const field = members.join();
   if (count === 0) return 'it has no values';
-  if (count >= OWNERS_MIN || !namesOwner(field, table)) return null;
+  if (count >= DISTINCT_IDS_MIN || !namesOwner(field, table)) return null;
   return `further events of the same ${ownerNamedBy(field)} would be dropped as duplicates`;
 }
 
