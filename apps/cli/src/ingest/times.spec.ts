@@ -99,3 +99,11 @@ test('a table that is given as a file leads to a command that works', async () =
   await printedBy(pastedArgs(stderr));
   expect(stored).toEqual(['{"id":"0","at":"2025-03-04"}']);
 });
+
+test('--dates fails a record without a real date also if the total filters by its time', async () => {
+  const totals = { usage: { ...dailyBy('at').usage, where: { at: { from: '2025-01-01' } } } };
+  expect(await ingest(csvOf(['3/4/2025', '2/30/2025']), '--dates mdy', { totals })).toMatchObject({
+    code: 1,
+    stored: ['{"id":"0","at":"2025-03-04"}'],
+  });
+});

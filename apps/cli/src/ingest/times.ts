@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Total } from '@tidemark/fold/total';
 import type { TotalRule } from '@tidemark/tables';
-import { recordMeets } from '@tidemark/views';
+import { recordMeets, type Where } from '@tidemark/views';
 import { type Field, findIn, jsonSpan, type JsonValue, readJson, readTime, writeJson } from '@tidemark/wire';
 import { DATE_ORDERS, type DateOrder, toIsoDate } from '../input/dates.ts';
 import type { Entry } from '../input/input.ts';
@@ -52,7 +52,7 @@ export class Times {
       if (iso !== null && span !== null) {
         text = `${text.slice(0, span.start)}"${iso}"${text.slice(span.end)}`;
         this.#warnIfId(field);
-      } else if (!allowUndated && recordMeets(readJson(text), total.where)) {
+      } else if (!allowUndated && recordMeets(readJson(text), otherConditions(total, field))) {
         const what = `${describe(field, value)}, which --dates ${dates} cannot read`;
         return { line: entry.line, error: `${what}: correct it, or give --allow-undated` };
       }
@@ -78,8 +78,7 @@ export class Times {
   findUndated(entries: readonly { readonly line: number; readonly text: string }[]): Objection | null {
     if (this.#options.allowUndated) return null;
     for (const { total, field } of this.#uses) {
-      // A condition on the time itself would leave out the very records whose time is unreadable.
-      const where = total.where.filter((condition) => condition.field !== field.text);
+      const where = otherConditions(total, field);
       const times = entries.flatMap(({ line, text }) => {
         const record = readJson(text);
         const value = valueAt(record, field);
@@ -111,6 +110,11 @@ export class Times {
         'without --dates are no duplicates, and count twice: if there are any, remove them with tidemark table void',
     );
   }
+}
+
+/** A condition on the time itself would leave out the very records whose time is unreadable. */
+function otherConditions(total: Total, time: Field): Where {
+  return total.where.filter(({ field }) => field !== time.text);
 }
 
 function valueAt(record: JsonValue, field: Field): JsonValue {
