@@ -1,0 +1,16 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { meteringNotes } from '../health/metering.ts';
+import { giveTotal } from './demo.ts';
+
+test.each([
+  ['the sample requires ids', true, []],
+  ['a file accepts records without an id', false, [{ what: expect.stringContaining('ids are optional') }]],
+])('the table for %s', async (_, isSample, notes) => {
+  const env = { TIDEMARK_DATA: mkdtempSync(path.join(os.tmpdir(), 'tidemark-data-')) };
+  const tables = giveTotal(env, isSample)!;
+  const found = await meteringNotes(env);
+  for (const folder of [tables, env.TIDEMARK_DATA]) rmSync(folder, { recursive: true });
+  expect(found).toMatchObject(notes);
+});
