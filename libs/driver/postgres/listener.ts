@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { type Random, type Sleeper, backoffMs } from '@tidemark/kernel';
 import type { Client } from 'pg';
 import type { PostgresConnection } from './connection.ts';
+import { mapFullServer } from './errors.ts';
 
 export interface ListenOptions {
   readonly connection: PostgresConnection;
@@ -78,7 +79,7 @@ export class PostgresListener {
       this.#client = undefined;
       // This is not awaited, because the server may not respond.
       void client.end().catch(() => {});
-      throw thrown;
+      throw mapFullServer(thrown, connection.where) ?? thrown;
     }
     const isHeard = await this.#inTime(arrived);
     if (this.#closed.signal.aborted) void client.end().catch(() => {});
