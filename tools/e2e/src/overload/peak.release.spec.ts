@@ -1,8 +1,12 @@
 /** A slow link keeps the capacity so small that a small machine can exceed it, and its own speed hardly matters. */
+import { once } from 'node:events';
+import { Agent, type IncomingMessage, request } from 'node:http';
+import path from 'node:path';
+import { text } from 'node:stream/consumers';
 import { setTimeout as after } from 'node:timers/promises';
+import { Worker } from 'node:worker_threads';
 import { backoffMs, mapConcurrent } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
-import { TcpProxy } from '@tidemark/tools-services';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { type Deployment, untilPasses } from '../testing/deployment.ts';
 import { query } from '../testing/postgres-address.ts';
@@ -19,8 +23,9 @@ beforeAll(buildServices, 60_000);
 serverTests('postgres')(
   'OPS-4: 200 tenants on a slow database get through a peak, with each event once in its log and its total',
   async ({ endpoint }) => {
-    const link = await TcpProxy.before(endpoint);
-    await using site = await deployTenants(link.url);
+    const link = new Worker(path.join(import.meta.dirname, 'slow-link.ts'), { workerData: endpoint, execArgv: [] });
+    const [databaseUrl] = await once(link, 'message');
+    await using site = await deployTenants(databaseUrl);
     const senders = new Senders(site);
     try {
       await site.start();
@@ -28,11 +33,11 @@ serverTests('postgres')(
       await mapConcurrent(TENANTS, 8, () => senders.send());
       await compareEvents(site, senders);
 
-      link.delayMs = ROUND_TRIP_MS;
+      link.postMessage(ROUND_TRIP_MS);
       const capacity = await senders.measureCapacity();
       const atPeak = await senders.sendAtRate(3 * capacity);
       const afterPeak = await senders.sendAtRate(capacity / 2);
-      console.log('accepted events a second:', { capacity, atPeak, afterPeak });
+      process.stderr.write(`accepted events a second: ${JSON.stringify({ capacity, atPeak, afterPeak })}\n`);
       expect([...senders.failures]).toEqual([REFUSED]);
       expect(Math.min(atPeak, afterPeak)).toBeGreaterThan(0.75 * capacity);
 
@@ -43,11 +48,11 @@ serverTests('postgres')(
         expect(rows).toEqual([{ ops: senders.sent.length }]);
       });
       expect([...senders.failures]).toEqual([REFUSED]);
-      link.delayMs = 0;
+      link.postMessage(0);
       await compareEvents(site, senders);
     } finally {
       senders.stop();
-      link.close();
+      await link.terminate();
     }
   },
   600_000,
@@ -74,6 +79,7 @@ class Senders {
   accepted = 0;
   readonly #site: Deployment;
   readonly #random = new SeededRandom(1);
+  readonly #agent = new Agent({ keepAlive: true });
   #isStopped = false;
 
   constructor(site: Deployment) {
@@ -85,12 +91,9 @@ class Senders {
     const amount = this.sent.length + 1;
     const tenant = TENANTS[amount % TENANTS.length]!;
     this.sent.push({ tenant, amount });
+    const headers = { 'content-type': 'application/json', 'x-tenant-id': tenant };
     for (let attempt = 0; !this.#isStopped; attempt++) {
-      const retryAfterMs = await this.#request('/v1/ingest?table=calls', {
-        method: 'POST',
-        body: eventOf(amount),
-        headers: { 'content-type': 'application/json', 'x-tenant-id': tenant },
-      });
+      const retryAfterMs = await this.#request('POST', '/v1/ingest?table=calls', headers, eventOf(amount));
       if (retryAfterMs === null) return void this.accepted++;
       await after(retryAfterMs + backoffMs(attempt, { baseMs: 1000, ceilingMs: 8000 }, this.#random));
     }
@@ -118,26 +121,30 @@ class Senders {
 
   stop(): void {
     this.#isStopped = true;
+    this.#agent.destroy();
   }
 
   /** Returns the accepted events a second during one phase. Meanwhile it probes as often as the chart does. */
   async #measureRate(phase: (endMs: number) => Promise<void>): Promise<number> {
     const before = this.accepted;
     const startMs = performance.now();
-    const probes = setInterval(() => void this.#request('/readyz'), 2000);
+    const probes = setInterval(() => void this.#request('GET', '/readyz'), 2000);
     await phase(startMs + 1000 * PHASE_SECS).finally(() => clearInterval(probes));
     return (1000 * (this.accepted - before)) / (performance.now() - startMs);
   }
 
   /** Returns null after a success, and otherwise how long ingest asks the sender to wait. */
-  async #request(route: string, init: RequestInit = {}): Promise<number | null> {
+  async #request(method: string, route: string, headers = {}, event?: string): Promise<number | null> {
     try {
       const signal = AbortSignal.timeout(SENDER_TIMEOUT_MS);
-      const response = await fetch(`http://${this.#site.env.INGEST_ADDR}${route}`, { ...init, signal });
-      const body = await response.text();
-      if (response.ok) return null;
-      const seconds = Number(response.headers.get('retry-after'));
-      this.failures.add(`${response.status} ${body}, retry after ${seconds}`);
+      const url = `http://${this.#site.env.INGEST_ADDR}${route}`;
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        request(url, { method, headers, signal, agent: this.#agent }, resolve).on('error', reject).end(event);
+      });
+      const body = await text(response);
+      if (response.statusCode === 200) return null;
+      const seconds = Number(response.headers['retry-after'] ?? 0);
+      this.failures.add(`${response.statusCode} ${body}, retry after ${seconds}`);
       return 1000 * seconds;
     } catch (thrown) {
       this.failures.add(String(thrown));
