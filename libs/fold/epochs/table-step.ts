@@ -74,7 +74,7 @@ type StreamState =
   | 'behind'
   /** It needs a build, but none will start, because this worker's file does not ask for one. */
   | 'unasked'
-  /** It needs a build, but has none, and ops were deleted from it. */
+  /** It needs a build of these totals, but has none, and ops were deleted from it. */
   | 'unable'
   /** It has gone on to other totals, whose revision is at least the build's. */
   | 'ahead';
@@ -101,7 +101,7 @@ export function nextTableStep(facts: TableFacts, event: BuildEvent): TableStep {
   if (states.includes('ahead')) return { kind: 'abandon', why: 'overtaken' };
 
   // A switch loses data if a build cannot read ops that its shown epoch has counted, or if it drops a last copy.
-  const dropsLastCopy = others.some((other) => findLastCopy(other, facts.wanted) !== null);
+  const dropsLastCopy = [facts, ...others].some((stream) => findLastCopy(stream, facts.wanted) !== null);
   const losesData = lackingOpsOf(build) > 0 || states.includes('held_back') || dropsLastCopy;
   if (losesData && !isRestore(facts)) return { kind: 'wait', why: 'held_back' };
 
@@ -156,7 +156,8 @@ export function mayLackOps(facts: TableFacts): boolean {
 
 const SWITCH: TableStep = { kind: 'switch', unchanged: [] };
 
-function stateOf({ stream, shown, build, floor }: StreamFacts, ours: TableFacts): StreamState {
+function stateOf(other: StreamFacts, ours: TableFacts): StreamState {
+  const { stream, shown, build, floor } = other;
   const target = ours.build;
   const revision = revisionOf(target);
   if (build !== null && revisionOf(build) === revision && haveSameTotals(build, target)) return stateOfBuild(build);
@@ -166,9 +167,7 @@ function stateOf({ stream, shown, build, floor }: StreamFacts, ours: TableFacts)
   if (build !== null && revisionOf(build) > revision) return 'behind';
 
   if (!isRebuildable(shown, floor)) {
-    // A confirmed removal needs no ops.
-    if (!haveSameTotals(shown, target))
-      return ours.wanted.removal(stream, shown.revisions)?.isConfirmed ? 'behind' : 'unable';
+    if (!haveSameTotals(shown, target)) return isRemovalDue(other, ours.wanted) ? 'behind' : 'unable';
     // A build with other totals may still be shown, so the stream is unchanged only once that build is gone.
     if (build === null || haveSameTotals(build, target)) return 'unchanged';
   }
@@ -176,6 +175,13 @@ function stateOf({ stream, shown, build, floor }: StreamFacts, ours: TableFacts)
   const asked = { revisions: ours.wanted.next(stream, shown.revisions) };
   if (revisionOf(asked) === revision && haveSameTotals(asked, target)) return 'behind';
   return revisionOf(asked) > revision ? 'behind' : 'unasked';
+}
+
+/** Whether the stream is about to make a confirmed removal, which needs no ops. */
+function isRemovalDue({ stream, shown, build }: StreamFacts, wanted: StreamRevisions): boolean {
+  // A build that this worker continues blocks the removal, and may itself be waiting for our build.
+  const keepsBuild = build !== null && wanted.order(stream, build.revisions) === 'same';
+  return !keepsBuild && wanted.removal(stream, shown.revisions)?.isConfirmed === true;
 }
 
 function stateOfBuild(build: StoredMark): StreamState {
