@@ -223,7 +223,9 @@ export class Rebuilds {
   async #take(stream: string, step: EpochStep): Promise<EpochStep> {
     const { views, metrics, log } = this.#options;
     if (step.kind === 'start') {
-      const build = await views.startBuild(stream, step.revisions, step.after);
+      // The repair of a wrong epoch keeps that epoch's revisions exactly.
+      const revisions = step.why === 'wrong' ? step.revisions : await this.gate.buildRevisions(stream, step.revisions);
+      const build = await views.startBuild(stream, revisions, step.after);
       if (build === 'conflict') return RETRY;
       metrics.epoch('build');
       log[step.why === 'operator' ? 'warn' : 'info'](logFields(stream, build), STARTED[step.why]);

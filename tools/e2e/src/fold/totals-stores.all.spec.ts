@@ -161,6 +161,18 @@ async function splitAndFold(views: Views): Promise<void> {
     while ((await views.mark(stream))?.watermark.foldedThrough !== (await opStore.head(stream))) await worker.tick();
 }
 
+/** Overwrites the stored definition in the streams that match the pattern. */
+async function storeFilters(client: pg.Client, pattern: string, where: string, voids: string[]): Promise<void> {
+  const totals = [{ name: 'per_customer', where, by: ['customer'] }];
+  const definition = {
+    table: 'rides',
+    totals,
+    void: voids.map((filter) => [filter, null, '2020-01-01T00:00:00.000Z']),
+  };
+  const revisions = JSON.stringify([[`(totals 3) ${JSON.stringify(definition)}`, 1]]);
+  await client.query('UPDATE view_marks SET revisions = $1 WHERE stream LIKE $2', [revisions, pattern]);
+}
+
 serverTests('postgres')(
   `${TITLE} Postgres, where the SQL of the manual reads them`,
   async ({ endpoint }) => {
@@ -184,17 +196,22 @@ serverTests('postgres')(
       await splitAndFold(views).finally(() => views.close());
       expect(await read()).toEqual([expectedRow(2 * COUNT)]);
 
-      const [plain, voided] = [String.raw`{\"table`, String.raw`{\"void\":[],\"table`];
-      await redefineOnePartition(plain, voided);
-      expect(await read()).toEqual([]);
-      await redefineOnePartition(voided, plain);
-
       // The partition differs in another total, then in this one, and then lacks it.
       await redefineOnePartition('Europe/Berlin', 'UTC');
       expect(await read()).toEqual([expectedRow(2 * COUNT)]);
       await redefineOnePartition('fare', 'tip');
       expect(await read()).toEqual([]);
       await redefineOnePartition('per_customer', 'other');
+      expect(await read()).toEqual([]);
+
+      // The order of keys and of void entries is no difference, but another filter or a missing entry is.
+      const [written, sorted, other] = ['{"z":1,"a":1}', '{"a":1,"z":1}', '{"m":1}'];
+      await storeFilters(client, '%', written, [other, written]);
+      await storeFilters(client, '%~3of12', sorted, [sorted, other]);
+      expect(await read()).toEqual([expectedRow(2 * COUNT)]);
+      await storeFilters(client, '%~3of12', other, [other, written]);
+      expect(await read()).toEqual([]);
+      await storeFilters(client, '%~3of12', written, [other]);
       expect(await read()).toEqual([]);
     } finally {
       await client.end();
