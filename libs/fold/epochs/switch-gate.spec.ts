@@ -120,7 +120,7 @@ describe('a changed total of a split table', () => {
       expect(await rig.query(NAME)).toMatchObject({ rows: [rig.exact], warnings: [] });
     });
 
-    test('QRY-7: needs an erasure or a new table after a deletion in all streams', async () => {
+    test('QRY-7: is repaired by an erasure after a deletion in all streams', async () => {
       deleteOps(rig);
       await rig.finish();
       await expect(rig.query(NAME)).rejects.toThrow(/neither can be rebuilt.*tidemark erase/);

@@ -3,13 +3,15 @@ import type { StoredMark } from '@tidemark/views';
 import { isRebuildable } from '../epochs/epoch-step.ts';
 import type { Obstacle, StreamFacts } from '../epochs/table-step.ts';
 import type { Rules } from '../worker/partitions.ts';
-import { findDroppedVoids } from './comparison.ts';
+import { findDroppedVoids, isSameVoid } from './comparison.ts';
 import {
   type Definition,
   definitionIn,
   entryIn,
   hasDefinition,
   haveSameTotals,
+  isSameTotal,
+  kindsOf,
   replaces,
   revisionOf,
 } from './revisions.ts';
@@ -19,6 +21,8 @@ const NO_FILE =
   'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
 const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
+const IMPORT_AGAIN =
+  'import the events into a new table, or run tidemark erase, which deletes all events, documents and totals of the table, and import them again from your own copy';
 
 /**
  * Says why the epoch does not get the totals of the table's file, and what to do. Returns null if it has them, or is
@@ -43,7 +47,8 @@ export function describeDisagreement(
   }
   if (shown === null) return null;
   const revision = revisionOf(mark);
-  const fix = `set "revision" to ${revision + 1} to compute those of the file${describeLoss(rules, shown)}`;
+  const loss = describeLoss(rules, [shown], 'this file');
+  const fix = `set "revision" to ${revision + 1} to compute those of the file${loss}`;
   return rules.revision === revision
     ? `${what} in ${file} changed, but its revision did not, so the earlier ones stay active; ${fix}`
     : `${file} has revision ${rules.revision}, so the totals of revision ${revision} stay active; restore the newer file, or ${fix}`;
@@ -54,37 +59,68 @@ export function describeDisagreement(
  * its totals, so the others must follow it. Returns null if no ops were deleted, or a build has yet to end.
  */
 export function describeDivergence(file: FoldRules | null, streams: readonly StreamFacts[]): string | null {
-  const [kept, ...alsoKept] = streams.filter(({ shown, floor }) => !isRebuildable(shown, floor));
-  if (kept === undefined || streams.some(({ build }) => build !== null)) return null;
-  const rival = alsoKept.find(({ shown }) => !haveSameTotals(shown, kept.shown));
-  if (rival !== undefined) {
-    const fix = 'import the events into a new table, or run tidemark erase and import them again';
-    return `ops were deleted from both ${kept.stream} and ${rival.stream}, so neither can be rebuilt; ${fix}`;
-  }
+  const kept = streams.filter(({ shown, floor }) => !isRebuildable(shown, floor));
+  const [first] = kept;
+  if (first === undefined || streams.some(({ build }) => build !== null)) return null;
+  const known = [file, ...streams.map(({ shown }) => definitionIn(shown))].filter((definition) => definition !== null);
+  const table = known[0]?.table;
+  if (table === undefined) return null;
+  const definitionOf = ({ shown }: StreamFacts): Definition => definitionIn(shown) ?? { table, totals: [] };
+  const earlier = revisionOf(first.shown);
   const next = Math.max(file?.revision ?? 0, ...streams.map(({ shown }) => revisionOf(shown))) + 1;
-  const fix = `undo the changes to the file since revision ${revisionOf(kept.shown)}, and set "revision" to ${next}`;
-  return `ops were deleted from ${kept.stream}, so the other streams must get its totals; ${fix}`;
+  const loss = describeLoss(definitionOf(first), known, `revision ${earlier}`);
+
+  const rival = kept.find(({ shown }) => !haveSameTotals(shown, first.shown));
+  if (rival === undefined) {
+    const undo = `undo the changes to the file since revision ${earlier}, and set "revision" to ${next}`;
+    const fix = loss === '' ? undo : `${undo}${loss}; to avoid that, import the events into a new table instead`;
+    return `ops were deleted from ${first.stream}, so the other streams must get its totals; ${fix}`;
+  }
+
+  const problem = `ops were deleted from both ${first.stream} and ${rival.stream}, so neither can be rebuilt`;
+  const kinds = findDifferingKinds(definitionOf(first), kept.map(definitionOf));
+  if (kinds === null) return `${problem}; ${IMPORT_AGAIN}`;
+  const reduced = `use the file of revision ${earlier} without ${describeKinds(table, kinds)}`;
+  const confirm = `set "revision" to ${next}, and add "discard": ${JSON.stringify({ revision: next, kinds })}`;
+  return `${problem}; to delete only what differs, for good, ${reduced}, ${confirm}${loss}; otherwise ${IMPORT_AGAIN}`;
+}
+
+/** Returns the kinds without which all definitions equal the first, or null if their void entries differ. */
+function findDifferingKinds(first: Definition, all: readonly Definition[]): string[] | null {
+  if (all.some((other) => !haveSameVoids(first, other))) return null;
+  const isShared = (kind: string): boolean =>
+    all.every((other) => kindsOf(other).includes(kind) && isSameTotal(first, other, kind));
+  return [...new Set(all.flatMap(kindsOf))].filter((kind) => !isShared(kind));
+}
+
+function haveSameVoids(a: Definition, b: Definition | null): boolean {
+  return findDroppedVoids(a.void, b?.void).length === 0 && findDroppedVoids(b?.void, a.void).length === 0;
 }
 
 function describeChange(file: Definition, shown: Definition | null): string {
-  const changedVoids = [...findDroppedVoids(shown?.void, file.void), ...findDroppedVoids(file.void, shown?.void)];
-  const totals = changedVoids.length > 0 ? 'totals with the "void" list' : 'totals';
+  const totals = haveSameVoids(file, shown) ? 'totals' : 'totals with the "void" list';
   return file.documents === shown?.documents ? `the ${totals}` : `the "documents" and ${totals}`;
 }
 
-/** Says what a higher revision of the file would drop, as the end of a sentence. Returns '' if it drops nothing. */
-function describeLoss(file: Definition, shown: Definition): string {
-  const voids = findDroppedVoids(shown.void, file.void);
-  const totals = shown.totals.map(({ name }) => name).filter((name) => !file.totals.some((rule) => rule.name === name));
+/** Says what `file` would drop from the `replaced` definitions, as the end of a sentence, or '' if it drops nothing. */
+function describeLoss(file: Definition, replaced: readonly Definition[], subject: string): string {
+  const dropped = replaced.flatMap((definition) => findDroppedVoids(definition.void, file.void));
+  const voids = dropped.filter((entry, index) => dropped.findIndex((other) => isSameVoid(entry, other)) === index);
+  const names = new Set(replaced.flatMap((definition) => definition.totals.map(({ name }) => name)));
+  const totals = [...names].filter((name) => !file.totals.some((rule) => rule.name === name));
   const losses: string[] = [];
   if (voids.length > 0) losses.push(`${describeVoids(voids)}, whose events would count again`);
   if (totals.length > 0)
     losses.push(`the ${totals.length === 1 ? 'total' : 'totals'} ${totals.join(', ')}, which would be removed`);
-  return losses.length === 0 ? '' : `, but this file lacks ${losses.join(', and ')}`;
+  return losses.length === 0 ? '' : `, but ${subject} lacks ${losses.join(', and ')}`;
+}
+
+function describeKinds(table: string, kinds: readonly string[]): string {
+  return kinds.map((kind) => (kind === table ? 'the "documents"' : `the total ${kind}`)).join(' and ');
 }
 
 function unconfirmedText({ table, revision }: FoldRules, kinds: readonly string[]): string {
-  const named = kinds.map((kind) => (kind === table ? 'the "documents"' : `the total ${kind}`)).join(' and ');
+  const named = describeKinds(table, kinds);
   const fix = `repeat the tidemark table command with --yes, or add "discard": ${JSON.stringify({ revision, kinds })}`;
   return `removes ${named}, but ops were deleted from the log or are damaged, so this last copy stays active; undo the change, or to delete it for good, ${fix}`;
 }

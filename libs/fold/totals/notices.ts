@@ -13,16 +13,7 @@ import { findWarnings, messagesOf, omissionWarnings } from './warnings.ts';
 import { describeDisagreement, describeDivergence } from './disagreement.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { GAPS, readGaps } from './gaps.ts';
-import {
-  type Definition,
-  definitionIn,
-  definitionOf,
-  entryIn,
-  removedIn,
-  replaces,
-  hasDefinition,
-  isSameDefinition,
-} from './revisions.ts';
+import { definitionIn, definitionOf, entryIn, removedIn, replaces, hasDefinition, isSameTotal } from './revisions.ts';
 import { BODY, type Total } from './total.ts';
 import { heldBackText, uncountedWarning } from './uncounted.ts';
 import { futureVoidWarnings } from './void-warnings.ts';
@@ -382,16 +373,6 @@ export class TotalsNotices {
 }
 
 const validOf = (rules: Rules | 'unknown'): FoldRules | null => (typeof rules === 'string' ? null : rules);
-
-/** Compares the parts of two definitions that decide the figures of one total. */
-function isSameTotal(a: Definition, b: Definition, kind: string): boolean {
-  const partOf = ({ table, totals, void: voids }: Definition): Definition => ({
-    table,
-    totals: totals.filter(({ name }) => name === kind),
-    void: voids,
-  });
-  return a === b || isSameDefinition(partOf(a), partOf(b));
-}
 
 const rebuildingText = (shown: number, next: number): string =>
   `this is still the total of revision ${shown}, until revision ${next} is computed`;
