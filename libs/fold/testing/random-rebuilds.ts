@@ -1,25 +1,36 @@
-import { equal, fail } from 'node:assert/strict';
+import { equal, fail, ok } from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { Fault, lowest } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import type { FoldRules } from '@tidemark/tables';
-import type { ViewState, Views } from '@tidemark/views';
+import type { StoredMark, ViewState, Views } from '@tidemark/views';
 import { isRebuildable } from '../epochs/epoch-step.ts';
 import { readStreamFacts } from '../epochs/table-facts.ts';
+import type { StreamFacts } from '../epochs/table-step.ts';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
-import { definitionIn, definitionTextIn, hasDefinition, revisionOf } from '../totals/revisions.ts';
+import { normalizeWhere } from '../totals/comparison.ts';
+import {
+  definitionIn,
+  definitionTextIn,
+  findRemoval,
+  hasDefinition,
+  haveSameTotals,
+  revisionOf,
+} from '../totals/revisions.ts';
 import { lackingOpsOf } from '../totals/uncounted.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
 import { TABLE, TableRig } from './table-rig.ts';
 import { MemoryTables, PER_CUSTOMER, aTotal, range } from './totals.ts';
 
 const NAME = PER_CUSTOMER.name;
-const CHANGED = aTotal(NAME, { by: ['fare'], sum: ['fare'] });
-const EXTRA = aTotal('extra', { sum: ['fare'] });
+/** Every ride passes this filter. Its keys are not sorted. */
+const WHERE = '{"fare":{"gt":0},"customer":"Bo"}';
+const CHANGED = aTotal(NAME, { where: WHERE, by: ['fare'], sum: ['fare'] });
+const EXTRA = aTotal('extra', { where: WHERE, sum: ['fare'] });
 const FIRST_FILE: FoldRules = { table: 'events', revision: 1, indexed: [], totals: [PER_CUSTOMER, EXTRA] };
 /** It covers rides of every stream. */
-const VOID = { where: '{"fare":{"lt":100}}', arrivedFrom: null, arrivedTo: '2026-11-01T00:00:00.000Z' };
+const VOID = { where: '{"fare":{"lt":100,"gt":0}}', arrivedFrom: null, arrivedTo: '2026-11-01T00:00:00.000Z' };
 const ACTIONS_PER_SEED = 6;
 const TICKS_MAX = 200;
 
@@ -39,6 +50,12 @@ export class RandomRebuilds {
   #file = FIRST_FILE;
   #previousFile = FIRST_FILE;
   #erasedRides = 0;
+  /** The chance that a file confirms the removal of the extra total. */
+  readonly #discardChance: number;
+  /** Whether the first deletion made the extra total a last copy. It is null until then. */
+  #hasLastCopy: boolean | null = null;
+  /** The operator has discarded the extra total, accepted a loss, or erased the table. */
+  #isLossAllowed = false;
 
   /** Throws unless all streams end with one definition and an exact total. The error has the run's history. */
   static async check(seed: number): Promise<void> {
@@ -52,6 +69,8 @@ export class RandomRebuilds {
       if (run.#views.hasRaced) await run.#followAdvice();
       await run.#assertExact();
       await run.#assertFileApplies();
+      await run.#assertLastCopySurvives();
+      await run.#assertOneText();
     } catch (cause) {
       throw new Error([`seed ${seed}: ${String(cause)}`, ...run.#history].join('\n'), { cause });
     }
@@ -60,6 +79,7 @@ export class RandomRebuilds {
   private constructor(rig: TableRig, seed: number) {
     this.#rig = rig;
     this.#random = new SeededRandom(seed);
+    this.#discardChance = this.#pick([0, 0.5, 1]);
     this.#views = new DelayedViews(rig, this.#random, this.#history);
     this.#workers = this.#folders.map((tables) => rig.worker({ tables, views: this.#views.port }));
   }
@@ -96,12 +116,16 @@ export class RandomRebuilds {
   #changeFile(): void {
     const file = this.#file;
     const [total = PER_CUSTOMER, ...extra] = file.totals;
+    const otherTotal = total === CHANGED ? PER_CUSTOMER : CHANGED;
     const changes: Partial<FoldRules>[] = [
-      { totals: [total === CHANGED ? PER_CUSTOMER : CHANGED, ...extra] },
+      { totals: [otherTotal, ...extra] },
+      { totals: [otherTotal] },
       { totals: extra.length > 0 ? [total] : [total, EXTRA] },
       { void: file.void?.length ? [] : [VOID] },
     ];
-    this.#writeFile({ ...file, discard: this.#pick([[], [EXTRA.name]]), ...this.#pick(changes) });
+    const discard = this.#random.fraction() < this.#discardChance ? [EXTRA.name] : [];
+    if (discard.length > 0) this.#isLossAllowed = true;
+    this.#writeFile({ ...file, discard, ...this.#pick(changes) });
   }
 
   #writeFile(rules: FoldRules): void {
@@ -109,7 +133,7 @@ export class RandomRebuilds {
     this.#file = { ...rules, revision: this.#file.revision + 1 };
     this.#filesByRevision.set(this.#file.revision, this.#file);
     const folders = this.#random.fraction() < 0.3 ? [this.#pick(this.#folders)] : this.#folders;
-    for (const folder of folders) folder.put(TABLE, this.#file);
+    for (const folder of folders) folder.put(TABLE, this.#pick([this.#file, withSortedKeys(this.#file)]));
     const totals = rules.totals.map((total) => (total === CHANGED ? 'changed' : total.name));
     const content = JSON.stringify({ totals, voids: rules.void?.length, discard: rules.discard });
     this.#history.push(`revision ${this.#file.revision} reaches ${folders.length} of the workers: ${content}`);
@@ -119,8 +143,19 @@ export class RandomRebuilds {
   async #deleteOps({ stream, mark, build }: ViewState): Promise<void> {
     const through = lowest(mark.watermark.foldedThrough, (build ?? mark).watermark.foldedThrough) - 1n;
     if (through <= (await this.#rig.opStore.floor(stream))) return;
+    this.#hasLastCopy ??= await this.#isExtraSafe();
     this.#rig.opStore.truncate(stream, through);
     this.#history.push(`${stream} loses its ops through ${through}`);
+  }
+
+  /** Whether all streams show the extra total, and no worker can have decided to drop it while the log was complete. */
+  async #isExtraSafe(): Promise<boolean> {
+    const files = [...this.#filesByRevision.values()];
+    return (await this.#readStates()).every(({ stream, mark, build }) => {
+      const isRemoving = files.some((file) => findRemoval(file, mark.revisions) !== null);
+      const isSwitching = build !== null && !hasExtra(build) && this.#views.switching.includes(stream);
+      return hasExtra(mark) && !isRemoving && !isSwitching;
+    });
   }
 
   async #cancel(): Promise<void> {
@@ -136,6 +171,7 @@ export class RandomRebuilds {
 
   async #erase(): Promise<void> {
     this.#history.push('the operator erases');
+    this.#isLossAllowed = true;
     for (const stream of this.#rig.streams) await this.#rig.opStore.erase(stream);
     this.#erasedRides = this.#rig.exact.count;
     for (let call = 0; call < TICKS_MAX; call++) {
@@ -156,7 +192,10 @@ export class RandomRebuilds {
     for (let tick = 0; tick < TICKS_MAX; tick++) {
       const results = await Promise.all(this.#workers.map((worker) => worker.tick()));
       const states = await this.#readStates();
-      if (states.some(({ build }) => lackingOpsOf(build) > 0)) await this.#pickOperator().acceptRebuild(TABLE);
+      if (states.some(({ build }) => lackingOpsOf(build) > 0)) {
+        this.#isLossAllowed = true;
+        await this.#pickOperator().acceptRebuild(TABLE);
+      }
       const isIdle = this.#workers.every((worker) => worker.status().pending + worker.status().chores === 0);
       if (isIdle && results.every(({ changes }) => changes === 0)) return;
     }
@@ -178,7 +217,7 @@ export class RandomRebuilds {
 
   async #assertExact(): Promise<void> {
     const states = await this.#readStates();
-    equal(new Set(states.map(({ mark }) => definitionTextIn(mark.revisions))).size, 1, 'the definitions differ');
+    for (const { mark } of states) ok(haveSameTotals(mark, states[0]!.mark), 'the definitions differ');
     equal(states.filter(({ build }) => build !== null).length, 0, 'a build is left');
     const shown = definitionIn(states[0]!.mark)!;
     const sent = range(this.#erasedRides, this.#rig.exact.count - 1).map((nth) => 2 ** nth);
@@ -190,11 +229,30 @@ export class RandomRebuilds {
     }
   }
 
-  /** Only a deletion may keep the table from following its file. */
+  /** Only a deletion may keep the table from following its file, and not if the file is a confirmed removal. */
   async #assertFileApplies(): Promise<void> {
     const streams = await readStreamFacts(this.#rig, this.#rig.streams);
-    if (streams.some(({ shown, floor }) => !isRebuildable(shown, floor))) return;
+    const canFollow = streams.every(
+      ({ shown, floor }) => isRebuildable(shown, floor) || findRemoval(this.#file, shown.revisions)?.isConfirmed,
+    );
+    if (!canFollow) return;
     for (const { shown } of streams) equal(hasDefinition(shown, this.#file), true, 'the file does not apply');
+  }
+
+  async #assertLastCopySurvives(): Promise<void> {
+    if (!this.#hasLastCopy || this.#isLossAllowed) return;
+    for (const { mark } of await this.#readStates()) ok(hasExtra(mark), 'a last copy was dropped');
+  }
+
+  /** Builds that start at the same moment can store two texts. A raised revision must repair that. */
+  async #assertOneText(): Promise<void> {
+    const streams = await readStreamFacts(this.#rig, this.#rig.streams);
+    const kept = streams.filter(({ shown, floor }) => !isRebuildable(shown, floor));
+    if (countTexts(streams) === 1 || countTexts(kept) > 1) return;
+    this.#file = { ...definitionIn(streams[0]!.shown)!, indexed: [], revision: this.#file.revision + 1 };
+    this.#deployLastFile();
+    await this.#settle();
+    equal(countTexts(await readStreamFacts(this.#rig, this.#rig.streams)), 1, 'the stored texts differ');
   }
 
   #readStates(): Promise<readonly ViewState[]> {
@@ -212,6 +270,23 @@ export class RandomRebuilds {
   }
 }
 
+/** Returns the file as Helm would write it. */
+function withSortedKeys(file: FoldRules): FoldRules {
+  return {
+    ...file,
+    totals: file.totals.map((total) => ({ ...total, where: total.where && normalizeWhere(total.where) })),
+    void: file.void?.map((entry) => ({ ...entry, where: normalizeWhere(entry.where) })),
+  };
+}
+
+function hasExtra(mark: StoredMark): boolean {
+  return definitionIn(mark)?.totals.some(({ name }) => name === EXTRA.name) ?? false;
+}
+
+function countTexts(streams: readonly StreamFacts[]): number {
+  return new Set(streams.map(({ shown }) => definitionTextIn(shown.revisions))).size;
+}
+
 /** Delays each call to the views in simulated time. Most delays are short, and a few are like a paused process. */
 class DelayedViews {
   readonly port: Views;
@@ -221,6 +296,8 @@ class DelayedViews {
   statesAtCancel: readonly ViewState[] | null = null;
   /** An abandonment was decided before all streams were ready, and took effect afterwards. Nothing prevents that. */
   hasRaced = false;
+  /** The streams whose switch is decided, but still delayed. */
+  readonly switching: unknown[] = [];
   readonly #sleeping: { readonly wakesAt: number; readonly wake: () => void }[] = [];
   #now = 0;
   #isRunning = false;
@@ -234,7 +311,9 @@ class DelayedViews {
         return async (...args: unknown[]) => {
           const delayMax = random.fraction() < 0.02 ? 200 : 2;
           const decidedOn = this.statesAtCancel ?? this.states;
+          if (name === 'switchTo') this.switching.push(args[0]);
           if (this.#isRunning) await this.sleep(delayMax * random.fraction());
+          if (name === 'switchTo') this.switching.splice(this.switching.indexOf(args[0]), 1);
           if (name === 'abandonBuild' && areAllReady(this.states, args) && !areAllReady(decidedOn, args))
             this.hasRaced = true;
           const result: unknown = await Reflect.apply(member, views, args);
