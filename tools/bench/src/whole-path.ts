@@ -53,7 +53,7 @@ ${PUBLISH_HELP}
 Examples:
   npm run bench -- whole-path embedded batches random totals equal
   npm run bench -- whole-path postgres steady --release
-  npm run bench -- whole-path postgres steady --release --tenants 500 --rate 30
+  npm run bench -- whole-path postgres steady --release --tenants 500 --rate 25
   npm run bench -- whole-path postgres singly --release --events 10000`;
 
 const STORES = ['embedded', 'postgres'] as const;

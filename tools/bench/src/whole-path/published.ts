@@ -32,6 +32,7 @@ export const STEADY_RATE = 200;
 /** Below the rate from which the relay drains a queue in batches. */
 const LOW_RATE = 30;
 const SPREAD_TENANTS = 500;
+const SPREAD_RATE = 25;
 const STORE_NAMES = { embedded: 'SQLite', postgres: 'Postgres' };
 const FULL = { first: 300_000, grown: 1_500_000, postgres: 50_000, ascending: 100_000, singly: 30_000 };
 const QUICK = { first: 1000, grown: 12_000, postgres: 1000, ascending: 1000, singly: 300 };
@@ -100,10 +101,10 @@ async function measureSteady({ steady }: Jobs): Promise<Tables> {
 async function measureSpread({ steady }: Jobs, tenants: number): Promise<Rows> {
   const rows: Rows = {};
   for (const store of ['embedded', 'postgres'] as const) {
-    const [figures] = await steady(store, LOW_RATE, false, tenants);
+    const [figures] = await steady(store, SPREAD_RATE, false, tenants);
     const { cpuUs, transactions, responseMs, totalMs } = steadyRow(figures!);
-    const { all: cores } = coresRow(figures!, LOW_RATE);
-    rows[`${STORE_NAMES[store]}, ${LOW_RATE}`] = { cores, cpuUs, transactions, responseMs, totalMs };
+    const { all: cores } = coresRow(figures!, SPREAD_RATE);
+    rows[`${STORE_NAMES[store]}, ${SPREAD_RATE}`] = { cores, cpuUs, transactions, responseMs, totalMs };
   }
   return rows;
 }

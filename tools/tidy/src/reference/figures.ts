@@ -45,6 +45,14 @@ const COLUMNS = {
     Postgres: '{postgres}',
     All: '{all}',
   },
+  spread: {
+    'Store, and events a second': '{name}',
+    Cores: '{cores}',
+    'CPU for an event, µs': '{cpuUs}',
+    Transactions: '{transactions}',
+    'To the response, ms': '{responseMs}',
+    'To the total, ms': '{totalMs}',
+  },
   large: {
     Database: '{name}',
     'WAL for an event, bytes': '{walBytes}',
@@ -101,7 +109,10 @@ export function figureBlocks(source: SourceFile): Record<string, Blocks> {
   return {
     'README.md': { 'figures-summary': summary(figures) },
     'docs/operating/performance.md': tables('whole-path', 'steady', 'peers', 'queries'),
-    'docs/operating/sizing.md': { ...tables('cores', 'large', 'partitions'), 'figures-units': steadyUnits(figures) },
+    'docs/operating/sizing.md': {
+      ...tables('cores', 'spread', 'large', 'partitions'),
+      'figures-units': steadyUnits(figures),
+    },
     'docs/operating/dynamodb.md': tables('dynamodb-costs'),
   };
 }
