@@ -19,14 +19,14 @@ class World {
   readonly #log = new MemoryOpStore();
   readonly #sent = new Map<string, string[]>();
 
-  async send(tenants: readonly string[]): Promise<void> {
+  async send(tenants: readonly string[], table = 'a'): Promise<void> {
     for (const tenant of tenants) {
-      const sent = this.#sent.get(tenant) ?? [];
+      const sent = this.#sent.get(`${tenant}.${table}`) ?? [];
       const id = `e${sent.length}`;
-      this.#sent.set(tenant, [...sent, id]);
-      const event = { table: 'a', receivedTimestamp: '2026-11-30T00:00:00.000Z', id, entity: null, data: '{}' };
+      this.#sent.set(`${tenant}.${table}`, [...sent, id]);
+      const event = { table, receivedTimestamp: '2026-11-30T00:00:00.000Z', id, entity: null, data: '{}' };
       await this.#broker.openQueue(tenant, 1n << 30n);
-      await this.#broker.publish({ queueName: tenant, table: 'a' }, encodeEvent(event));
+      await this.#broker.publish({ queueName: tenant, table }, encodeEvent(event));
     }
   }
 
@@ -39,7 +39,7 @@ class World {
     let count = 0;
     for (const tenant of tenants) {
       const ids = (await readAll(this.#log, `${tenant}.a`, 1000)).map(({ op }) => op.targetId);
-      if (ids.join() === this.#sent.get(tenant)?.join()) count++;
+      if (ids.join() === this.#sent.get(`${tenant}.a`)?.join()) count++;
     }
     return count;
   }
@@ -161,4 +161,20 @@ test('BRK-7: the leases of many queues with a single event each are released wit
   world.addRelay('relay', 4);
   await world.pass(5000);
   expect([await world.countComplete(tenants), world.renewals]).toEqual([30, 0]);
+});
+
+test('BRK-7: a refused event is parked while queues wait, although another table of its tenant is busy', async () => {
+  const world = new World();
+  const tenants = named('t', 30);
+  world.beforeAppend = async (stream) => {
+    if (stream === 't0.refused') throw new Fault('invalid', 'a constraint refuses the event');
+  };
+  await world.send(['t0'], 'refused');
+  world.roundTripMs = 300;
+  world.addRelay('relay', 32);
+  for (let second = 0; second < 30; second++) {
+    await world.send(tenants);
+    await world.pass(1000);
+  }
+  expect(world.warnings).toContain('dead letter: the event cannot become an op');
 });

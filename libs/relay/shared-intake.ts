@@ -23,7 +23,7 @@ const LINGER_MS = 2000;
 /** Among many terms, one with a single batch is probably a quiet tenant's. It ends before its lease needs a renewal. */
 const QUIET_LINGER_MS = 1000;
 const MANY_TERMS = 8;
-/** A term that has stored nothing makes way for others after this time, which suffices to park a refused event. */
+/** A term with a failing stream makes way for others after this time, which suffices to park a refused event. */
 const TURN_MS_MAX = 15_000;
 const LAPSE_WARNING_EVERY_MS = 60_000;
 /** The others may believe for so long that a queue which was given up is still drained here. */
@@ -182,7 +182,7 @@ export class SharedIntake {
     const nowMs = this.#options.clock.monotonic();
     const served = [...this.#terms].filter(([, { ending, intake, beganAtMs }]) => {
       if (ending.signal.aborted || intake === null) return false;
-      return intake.storedBatches > 0 || nowMs >= beganAtMs + TURN_MS_MAX;
+      return intake.hasServedAllStreams || nowMs >= beganAtMs + TURN_MS_MAX;
     });
     for (const [queueName, term] of served.slice(0, this.#line.delayed)) this.#end(queueName, term);
   }
