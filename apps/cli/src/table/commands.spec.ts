@@ -68,7 +68,7 @@ test('a split names the paths of an export and the cost of small requests, and d
 });
 
 test.each([
-  [0, /^$/],
+  [0, /^note: the file was not compared .*--fold is not given\n$/],
   [7, /ops of 0.calls were deleted.*--yes/],
 ])('TOT-4: a removal at the floor %i is confirmed only by --yes, until something is added', async (floor, warning) => {
   const relay = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => json(`{"head":9,"floor":${floor}}`));
