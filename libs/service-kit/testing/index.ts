@@ -15,6 +15,24 @@ interface Operation {
 /** Formats that are hints for people and code generators, and are not checked. */
 const FORMATS = { int64: true, 'date-time': true } as const;
 const METHODS = ['get', 'post', 'put', 'patch', 'delete', 'options'];
+/**
+ * The documents leave responses open, so that generated clients survive an upgrade. The check closes these schemas, to
+ * find fields that a service sends and its document lacks.
+ */
+const CLOSED = [
+  'Caller',
+  'DocumentPart',
+  'Leases',
+  'ParkedCounts',
+  'QueryResult',
+  'Queued',
+  'Queues',
+  'Result',
+  'Stats',
+  'Taken',
+  'TotalGaps',
+  'ViewErasure',
+];
 
 /**
  * Compares a running service with its OpenAPI document: its routes, and every answer to a request made through `ask`.
@@ -28,6 +46,7 @@ export class OpenApiCheck {
   constructor(document: unknown) {
     this.document = document as Part;
     this.#ajv.addSchema(this.document, 'document');
+    this.#ajv.addSchema(withClosedSchemas(this.document), 'closed');
     this.#operations = Object.entries(this.document.paths as Part).flatMap(([template, item]) =>
       METHODS.filter((method) => method in item).map((method) => ({
         template,
@@ -94,7 +113,10 @@ export class OpenApiCheck {
   #schemaDefects(): string[] {
     const ajv = new Ajv2020({ strict: true, strictTypes: false, formats: FORMATS });
     const schemas = Object.entries((this.document.components as Part).schemas as Part);
-    return schemas.filter(([, schema]) => ajv.validateSchema(schema) !== true).map(([name]) => `no schema: ${name}`);
+    return schemas.flatMap(([name, schema]) => [
+      ...(ajv.validateSchema(schema) === true ? [] : [`no schema: ${name}`]),
+      ...(parts(schema).some(isClosed) ? [`closed to new fields: ${name}`] : []),
+    ]);
   }
 
   /**
@@ -132,8 +154,11 @@ export class OpenApiCheck {
     }
     if (!(contentType in content)) throw new Error(`${what} with the content type ${contentType}`);
     if (contentType !== 'application/json') return;
-    const valid = this.#ajv.compile({ $ref: `document${refOf(content[contentType]?.schema as Part)}` });
-    if (!valid(JSON.parse(body))) throw new Error(`${what}: ${body}: ${JSON.stringify(valid.errors)}`);
+    // A body that matches one closed alternative of a `oneOf` could still match two open ones.
+    for (const name of ['document', 'closed']) {
+      const valid = this.#ajv.compile({ $ref: `${name}${refOf(content[contentType]?.schema as Part)}` });
+      if (!valid(JSON.parse(body))) throw new Error(`${what}: ${body}: ${JSON.stringify(valid.errors)}`);
+    }
   }
 
   #resolved(part: Part | undefined): Part | undefined {
@@ -151,6 +176,15 @@ export class OpenApiCheck {
       );
   }
 }
+
+function withClosedSchemas(document: Part): Part {
+  const copy = JSON.parse(JSON.stringify(document)) as Part;
+  for (const part of CLOSED.flatMap((name) => parts(copy.components?.schemas?.[name])))
+    if ('properties' in part && !('additionalProperties' in part)) Object.assign(part, { additionalProperties: false });
+  return copy;
+}
+
+const isClosed = (part: Part): boolean => (part.additionalProperties as unknown) === false;
 
 const idOf = (operation: Part | undefined): string => String(operation?.operationId);
 
