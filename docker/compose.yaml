@@ -1,5 +1,5 @@
 # Everything on one host. The three apps share the volume `data`: op log, queue, ids and views are files in it.
-#   docker compose -f docker/compose.yaml up --build --wait
+#   docker compose -f docker/compose.yaml up --build --wait relay ingest fold-worker
 name: tidemark
 
 x-app: &app
