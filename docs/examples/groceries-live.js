@@ -1,4 +1,4 @@
-import { connectFold } from '@tidemark/client';
+import { connectFold } from 'tidemark/client';
 
 const fold = connectFold({ url: process.argv[2] ?? 'http://127.0.0.1:8789' });
 let items = new Map();

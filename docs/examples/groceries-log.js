@@ -1,4 +1,4 @@
-import { connectRelay, isLater, valueOf, writer } from '@tidemark/client';
+import { connectRelay, isLater, valueOf, writer } from 'tidemark/client';
 
 const relay = connectRelay({ url: process.argv[2] ?? 'http://127.0.0.1:8787' });
 const me = writer();

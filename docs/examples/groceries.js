@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { connectFold, connectRelay, writer } from '@tidemark/client';
+import { connectFold, connectRelay, writer } from 'tidemark/client';
 
 const [relayUrl = 'http://127.0.0.1:8787', foldUrl = 'http://127.0.0.1:8789'] = process.argv.slice(2);
 const relay = connectRelay({ url: relayUrl });

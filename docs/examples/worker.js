@@ -1,5 +1,5 @@
 import { DatabaseSync } from 'node:sqlite';
-import { connectConsumer, valueOf } from '@tidemark/client';
+import { connectConsumer, valueOf } from 'tidemark/client';
 
 const [url = 'http://127.0.0.1:8787', file = 'sales.sqlite'] = process.argv.slice(2);
 const db = new DatabaseSync(file, { timeout: 5000 });

@@ -80,8 +80,9 @@ for (const { fileName } of output) {
 await writeFile(path.join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
 await copyFile(path.join(root, 'LICENSE'), path.join(folder, 'LICENSE'));
 const page = await readFile(path.join(root, 'docs/protocol/client.md'), 'utf8');
+const ownPage = page.replaceAll(/(?<=['`])tidemark\/client/g, '@tidemark/client');
 // The package does not have the other pages.
-await writeFile(path.join(folder, 'README.md'), page.replace(/\[([^\]]+)\]\((?!#|https?:)[^)]*\)/g, '$1'));
+await writeFile(path.join(folder, 'README.md'), ownPage.replace(/\[([^\]]+)\]\((?!#|https?:)[^)]*\)/g, '$1'));
 if (process.argv[3] !== '--unpacked') {
   const packed = execFileSync(...npmCommand(['pack', '--silent', '--ignore-scripts']), {
     cwd: folder,

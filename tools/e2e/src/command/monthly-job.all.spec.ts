@@ -8,7 +8,9 @@ import { newSite, type Site } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
 import { buildServices, ServiceProcess } from '../testing/service-process.ts';
 
-const GUIDE = readFileSync(path.join(root, 'docs/billing.md'), 'utf8').replaceAll('\\\n', '');
+const GUIDE = ['docs/corrections.md', 'docs/billing.md']
+  .map((page) => readFileSync(path.join(root, page), 'utf8').replaceAll('\\\n', ''))
+  .join('');
 const SCRIPT = readFileSync(path.join(root, 'tools/e2e/src/command/released-bill.sh'), 'utf8');
 const BY_DAY = '--first-by customer --every day --time time --zone Europe/Berlin --sum price --latest seats';
 const SCRIPT_TABLES = [

@@ -32,7 +32,7 @@ test('CON-2: the worker of the guide counts each op once, also when it is killed
   const folder = newFolder();
   const [script, file] = [path.join(folder, 'worker.mjs'), path.join(folder, 'sales.sqlite')];
   const client = pathToFileURL(path.join(root, 'libs/client/plain/index.ts'));
-  writeFileSync(script, example.replace('@tidemark/client', client.href));
+  writeFileSync(script, example.replace('tidemark/client', client.href));
   await buildServices();
   const relay = await RelayProcess.start({ TIDEMARK_DATA: folder });
   afterTest(() => relay.stop());

@@ -32,7 +32,7 @@ test('PAK-4: a damaged pack fails pulls, is parked and found, and is repaired as
   const { code, stdout } = await tidemarkLog(env, 'verify', '--views', '--repair');
   expect([code, stdout]).toEqual([1, expect.stringMatching(`${problem}[^]*findings: 1,.*repaired: 0`)]);
 
-  const manual = readFileSync(path.join(current, 'docs/operating/backup.md'), 'utf8');
+  const manual = readFileSync(path.join(current, 'docs/operating/repair.md'), 'utf8');
   changeRows(logFileOf(env), /"(ATTACH [^"]*)"/.exec(manual)![1]!.replace('/backups/today', backup));
   expect(await pullAll(relay.url, EVENTS)).toEqual(whole);
   await tidemark(current, env, 'fold', 'rebuild', EVENTS, '--fold', fold.url);

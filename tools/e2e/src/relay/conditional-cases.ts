@@ -61,7 +61,7 @@ async function increment(relay: RelayClient, stream: string, site: number): Prom
 type Book = (relay: RelayClient, stream: string, id: string, cents: bigint) => Promise<string>;
 
 function bookOfTheGuide(): Book {
-  const guide = readFileSync(path.join(root, 'docs/consumers.md'), 'utf8');
+  const guide = readFileSync(path.join(root, 'docs/protocol/relay.md'), 'utf8');
   const [, code] = /## An account that cannot be overdrawn\n[^]*?```js\n([^]*?)```/.exec(guide) ?? [];
   // oxlint-disable-next-line typescript/no-implied-eval
   return new Function(`${code}; return book;`)() as Book;
