@@ -1,7 +1,8 @@
-import { type FSWatcher, realpathSync, watch } from 'node:fs';
-import { lstat, readFile, readdir, stat } from 'node:fs/promises';
+import fs, { type FSWatcher, type Stats, realpathSync, watch } from 'node:fs';
+import { lstat, readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
-import { Fault, type Sleeper, fileText } from '@tidemark/kernel';
+import { promisify } from 'node:util';
+import { Fault, type Sleeper, fileText, mapConcurrent } from '@tidemark/kernel';
 import { secretEntry, secretNamedIn } from './secrets.ts';
 
 /** The text of a file, or why it cannot be read. */
@@ -76,6 +77,14 @@ export async function followFolder(
 }
 
 const ATTEMPTS_MAX = 3;
+/** Calls that overlap share the wake-ups of Node's thread pool, which cost more than the calls themselves. */
+const TENANTS_AT_ONCE = 32;
+
+/** It is cheaper than that of `fs/promises`, which makes a FileHandle for each file. */
+const readFile = promisify(fs.readFile);
+
+/** Watches a folder and then lists it, so that no later change is missed. `stats` saves a call if they are known. */
+type OpenFolder = (place: string, stats?: Stats) => Promise<readonly string[]>;
 
 class Unsettled extends Error {
   readonly code = 'EBUSY';
@@ -83,17 +92,18 @@ class Unsettled extends Error {
 
 async function readTenants(folder: string, secrets: string | null, watches: FolderWatches) {
   const seen = new Set<string>();
-  /** Watches the folder before it is read, so that no later change is missed. */
-  const open = async (place: string): Promise<readonly string[]> => {
+  const open: OpenFolder = async (place, stats) => {
     seen.add(place);
-    watches.add(place, (await stat(place)).ino);
+    watches.add(place, (stats ?? (await stat(place))).ino);
     return namesIn(place);
   };
+  const found = await mapConcurrent(await open(folder), TENANTS_AT_ONCE, async (name) => ({
+    name,
+    files: await readTenantIn(path.join(folder, name), open),
+  }));
   const tenants = new Map<string, TenantFiles>();
   const gone: string[] = [];
-  for (const name of await open(folder)) {
-    const place = path.join(folder, name);
-    const files = await readTenantIn(place, open);
+  for (const { name, files } of found) {
     if (files === 'gone') gone.push(name);
     else if (files !== 'file') tenants.set(name, secrets === null ? files : await withSecrets(files, secrets, open));
   }
@@ -101,11 +111,7 @@ async function readTenants(folder: string, secrets: string | null, watches: Fold
   return { tenants, gone };
 }
 
-async function withSecrets(
-  files: TenantFiles,
-  secrets: string,
-  open: (place: string) => Promise<readonly string[]>,
-): Promise<TenantFiles> {
+async function withSecrets(files: TenantFiles, secrets: string, open: OpenFolder): Promise<TenantFiles> {
   const named = [...files.values()].flatMap((file) => (file.kind === 'text' ? (secretNamedIn(file.text) ?? []) : []));
   if (named.length === 0) return files;
   // The folder is opened only to watch it. If it is missing, so is each file, which is reported.
@@ -115,12 +121,10 @@ async function withSecrets(
   return all;
 }
 
-async function readTenantIn(
-  place: string,
-  open: (place: string) => Promise<readonly string[]>,
-): Promise<TenantFiles | 'gone' | 'file'> {
+async function readTenantIn(place: string, open: OpenFolder): Promise<TenantFiles | 'gone' | 'file'> {
   try {
-    return (await stat(place)).isDirectory() ? await readTenant(place, open) : 'file';
+    const stats = await stat(place);
+    return stats.isDirectory() ? await readTenant(place, stats, open) : 'file';
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === undefined) throw error;
@@ -129,13 +133,16 @@ async function readTenantIn(
   }
 }
 
-async function readTenant(folder: string, open: (place: string) => Promise<readonly string[]>): Promise<TenantFiles> {
+async function readTenant(folder: string, stats: Stats, open: OpenFolder): Promise<TenantFiles> {
   const files = new Map<string, FileContent>();
-  for (const name of await open(folder)) {
+  for (const name of await open(folder, stats)) {
     const place = path.join(folder, name);
-    if (name !== 'tables' || !(await isFolder(place))) files.set(name, await readContent(place));
+    // `stat` follows a link to a folder, as Kubernetes mounts have them.
+    const ofTables = name === 'tables' ? await stat(place).catch(() => null) : null;
+    if (!ofTables?.isDirectory()) files.set(name, await readContent(place));
     else
-      for (const table of await open(place)) files.set(`tables/${table}`, await readContent(path.join(place, table)));
+      for (const table of await open(place, ofTables))
+        files.set(`tables/${table}`, await readContent(path.join(place, table)));
   }
   return files;
 }
@@ -157,14 +164,6 @@ async function readContent(file: string): Promise<FileContent> {
     if (error instanceof Fault) return unreadable(error.message);
     return unreadable(`cannot be read (${(error as NodeJS.ErrnoException).code})`);
   }
-}
-
-/** Returns true for a link to a folder too, as in Kubernetes mounts, and false if the path does not exist. */
-async function isFolder(place: string): Promise<boolean> {
-  return stat(place).then(
-    (found) => found.isDirectory(),
-    () => false,
-  );
 }
 
 /** A broken link stays in the list of names, but is not a tenant. */
