@@ -94,6 +94,10 @@ test.each<[lines: string[], problem: RegExp, options?: Options]>([
   [['date,weather', '2026-01-01,sun', '2026-01-02,sun'], /unique in the records that were tried: date; nothing.*--id/],
   [['a,b', 'x,x', 'x,y', 'y,y'], /no field looks like an id; nothing was written/],
   [['a,b', '1,1', '1,2'], /a is not an id: lines 2 and 3.*tried: b;/, { id: ['a'] }],
+  [['a,b,c', '1,,1'], /a,b is not an id: line 2 has no value in b;/, { id: ['a', 'b'] }],
+  [['[{"id":1},{"id":2},{"id":1,"n":1}]'], /records 1 and 3 have the same one/, { format: 'json' }],
+  [['[{"id":1},{"n":2}]'], /record 2 has none/, { format: 'json' }],
+  [['[{"id":1},{"id":[]}]'], /in record 2, /, { format: 'json' }],
   [['a,b', '1,1'], /no header has the column c/, { id: ['c'] }],
   [['model_id,n', 'large,1'], /model_id is not an id: further events of the same model.*--id/],
   [['Customer,n', 'C-1,1', 'C-2,1'], /the same customer/, { table: 'customer_calls' }],
@@ -107,6 +111,14 @@ test.each<[lines: string[], problem: RegExp, options?: Options]>([
 test('with --allow-missing-ids a file without ids gets a table, and a warning', async () => {
   const { members, notes } = await propose('a.csv', ['name,n', 'Bo,1', 'Bo,2'], { allowMissingIds: true });
   expect([members.require_id, notes[0]]).toEqual([false, expect.stringMatching(/^id: none, .* stored twice/)]);
+});
+
+test('with --allow-missing-ids, records that lack a part of the id are counted in a warning', async () => {
+  const options = { id: ['day', 'user'], allowMissingIds: true };
+  await propose('a.csv', ['day,user,n', '1,a,1'], options);
+  expect(stderr).not.toHaveBeenCalled();
+  await propose('a.csv', ['day,user,n', '1,a,1', '1,,2', '2,,3'], options);
+  expect(stderr).toHaveBeenCalledWith(expect.stringMatching(/2 of the records .*line 3 has no value in user.* again/));
 });
 
 test('members of JSON have every type that occurs, and none if that could refuse a record', async () => {

@@ -6,7 +6,16 @@ import { isCsv } from '../ingest/upload.ts';
 import { type Entry, openInput, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import type { Members } from './files.ts';
-import { findDoubt, idCandidates, IdTrial, isGuess, memberNames, ownerNamedBy, SchemaDraft } from './proposal.ts';
+import {
+  findDoubt,
+  idCandidates,
+  IdTrial,
+  isGuess,
+  memberNames,
+  ownerNamedBy,
+  type Position,
+  SchemaDraft,
+} from './proposal.ts';
 import { complain, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 
 interface Options {
@@ -34,12 +43,17 @@ export async function proposeFromFile(file: string, options: Options): Promise<P
   return withProgress(async (report) => {
     const id = options.id.length > 0 ? options.id : await proposedId(sample, options, report);
     const [trial, draft] = [new IdTrial(id, options.allowMissingIds), new SchemaDraft()];
-    for await (const { line, record } of sample.records(id, report)) {
-      if (id.length > 0) trial.add(line, record);
+    for await (const { position, record } of sample.records(id, report)) {
+      if (id.length > 0) trial.add(position, record);
       if (sample.isCsv) draft.addRow(record, id, sample.decimal);
       else draft.addJson(record);
     }
     if (trial.objection !== null) throw await noId(sample, [trial], report);
+    if (trial.missing !== null)
+      complain(
+        `warning: the id is missing in ${trial.missing.count} of the records (${trial.missing.first}), so every ` +
+          'import with --allow-missing-ids stores them again: to prevent that, fill in those fields before you import',
+      );
     const types = draft.types(sample.isCsv);
     const idField = id.length > 1 ? id : (id[0] ?? 'event_id');
     const members = { id_field: idField, require_id: !options.allowMissingIds, schema: schemaOf(types) };
@@ -80,9 +94,9 @@ async function tried(
 ): Promise<readonly IdTrial[]> {
   let trials: IdTrial[] | null = null;
   let count = 0;
-  for await (const { line, record } of sample.records(null, report)) {
+  for await (const { position, record } of sample.records(null, report)) {
     trials ??= choose(record).map((name) => new IdTrial([name], allowMissingIds));
-    for (const trial of trials) trial.add(line, record);
+    for (const trial of trials) trial.add(position, record);
     if (++count === RECORDS_FOR_ID) break;
   }
   return trials ?? [];
@@ -151,19 +165,25 @@ class Sample {
   }
 
   /** Yields the records that can be read, and throws a Problem if there are none. `id` is null while it is unknown. */
-  async *records(id: readonly string[] | null, report: Progress): AsyncGenerator<{ line: number; record: JsonObject }> {
+  async *records(
+    id: readonly string[] | null,
+    report: Progress,
+  ): AsyncGenerator<{ position: Position; record: JsonObject }> {
     const input = openInput(this.file);
     const bytes = utf8Of(input, this.#options.encoding);
     const batches = this.isCsv ? this.#rows(bytes, id) : jsonRecords(this.file, bytes);
     let count = 0;
+    let previousLine = 0;
     this.#failures = { count: 0, first: null };
     for await (const entries of batches) {
       report(`reading ${this.file}`, input.share());
       for (const entry of entries) {
+        count++;
+        const position = { line: entry.line, number: count, sharesLine: entry.line === previousLine };
+        previousLine = entry.line;
         if ('error' in entry) this.#fail(entry.line, entry.error);
-        else yield { line: entry.line, record: readJson(entry.text) as JsonObject };
+        else yield { position, record: readJson(entry.text) as JsonObject };
       }
-      count += entries.length;
     }
     if (count > this.#failures.count) return;
     const cure = this.isCsv ? '' : '; if it is CSV, give --format csv';

@@ -16,6 +16,14 @@ import { bytesOf } from '../input/csv/rows.ts';
 /** Beyond this many different ids, repeats are no longer looked for. */
 const IDS_MAX = 100_000;
 
+/** Where a record is in its file. Lines and records count from 1. */
+export interface Position {
+  readonly line: number;
+  readonly number: number;
+  /** Whether the previous record begins in the same line, as in a JSON array without line breaks. */
+  readonly sharesLine: boolean;
+}
+
 /**
  * Finds out whether some members tell records apart. Records that are equal in everything are repeats, and do no harm.
  */
@@ -23,8 +31,10 @@ export class IdTrial {
   readonly members: readonly string[];
   /** Why the members cannot be the id, or null as long as they can. */
   objection: string | null = null;
+  /** The number of records without an id, and what the first of them lacks. */
+  missing: { count: number; readonly first: string } | null = null;
   readonly #allowMissing: boolean;
-  readonly #seen = new Map<string, { readonly line: number; readonly digest: string }>();
+  readonly #seen = new Map<string, { readonly position: Position; readonly digest: string }>();
 
   constructor(members: readonly string[], allowMissing: boolean) {
     this.members = members;
@@ -36,24 +46,37 @@ export class IdTrial {
     return this.#seen.size;
   }
 
-  add(line: number, record: JsonObject): void {
+  add(position: Position, record: JsonObject): void {
     if (this.objection !== null) return;
     const parts = this.members.map((member) => {
       const found = findIn(record, parseField(member) ?? memberField(member));
       return idText(found.kind === 'value' ? found.value : null);
     });
     const refused = parts.find((part) => part.kind === 'refused');
-    if (refused !== undefined) this.objection = `in line ${line}, ${refused.reason}`;
-    else if (parts.every((part) => part.kind === 'id')) this.#compare(JSON.stringify(parts), line, record);
-    else if (!this.#allowMissing) this.objection = `line ${line} has none`;
+    const empty = this.members.filter((_, at) => parts[at]?.kind !== 'id');
+    const where = position.sharesLine ? `record ${position.number}` : `line ${position.line}`;
+    if (refused !== undefined) this.objection = `in ${where}, ${refused.reason}`;
+    else if (empty.length === 0) this.#compare(JSON.stringify(parts), position, record);
+    else this.#addMissing(where, empty);
   }
 
-  #compare(id: string, line: number, record: JsonObject): void {
+  #addMissing(where: string, empty: readonly string[]): void {
+    const reason = this.members.length > 1 ? `${where} has no value in ${empty.join(', ')}` : `${where} has none`;
+    this.missing ??= { count: 0, first: reason };
+    this.missing.count++;
+    if (!this.#allowMissing) this.objection = reason;
+  }
+
+  #compare(id: string, position: Position, record: JsonObject): void {
     const digest = createHash('sha1').update(writeJson(record)).digest('base64');
     const first = this.#seen.get(id);
-    if (first === undefined && this.#seen.size < IDS_MAX) this.#seen.set(id, { line, digest });
-    if (first !== undefined && first.digest !== digest)
-      this.objection = `lines ${first.line} and ${line} have the same one, but differ`;
+    if (first === undefined && this.#seen.size < IDS_MAX) this.#seen.set(id, { position, digest });
+    if (first === undefined || first.digest === digest) return;
+    const both =
+      first.position.sharesLine || position.sharesLine
+        ? `records ${first.position.number} and ${position.number}`
+        : `lines ${first.position.line} and ${position.line}`;
+    this.objection = `${both} have the same one, but differ`;
   }
 }
 
