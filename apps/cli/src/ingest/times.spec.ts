@@ -55,6 +55,10 @@ async function ingest(content: string, options = '', changes = {}) {
 test.each([
   [['', '3/30/2025'], /:3: .*"at" is "3\/30\/2025".*give --dates mdy if the month comes first; --allow-undated/],
   [['3/4/2025'], /--dates mdy .*, or --dates dmy /],
+  [['2025/03/04 00:47'], /give --dates ymd; --allow-undated/],
+  [['March 4 2025'], /give --dates mdy; --allow-undated/],
+  [['3/3/2025'], /--dates mdy .*, or --dates dmy /],
+  [['03/03/03'], /--dates mdy .*, or --dates dmy .*, or --dates ymd /],
   [['45746'], /write times like 2026-03-17/],
 ])('a file with the times %j is stored only with --allow-undated', async (times, why) => {
   expect(await ingest(csvOf(times))).toMatchObject({ code: 1, stderr: like(why), stored: [] });

@@ -3,7 +3,7 @@ import { Total } from '@tidemark/fold/total';
 import type { TotalRule } from '@tidemark/tables';
 import { recordMeets, type Where } from '@tidemark/views';
 import { type Field, findIn, jsonSpan, type JsonValue, readJson, readTime, writeJson } from '@tidemark/wire';
-import { DATE_ORDERS, type DateOrder, toIsoDate } from '../input/dates.ts';
+import { DATE_ORDERS, type DateOrder, findFixedOrder, toIsoDate } from '../input/dates.ts';
 import type { Entry } from '../input/input.ts';
 import { complain, shortened, usage } from '../kit/terminal.ts';
 
@@ -131,6 +131,8 @@ function suggestOrder(values: readonly JsonValue[]): string {
   const counts = DATE_ORDERS.map((order) => texts.filter((text) => toIsoDate(text, order) !== null).length);
   const most = Math.max(...counts);
   if (most === 0) return 'write times like 2026-03-17 or 2026-03-17T10:00:00Z';
+  const fixed = DATE_ORDERS.find((order) => texts.every((text) => findFixedOrder(text) === order));
+  if (fixed !== undefined) return `give --dates ${fixed}`;
   const orders = DATE_ORDERS.filter((_, at) => counts[at] === most);
   return `give ${orders.map((order) => `--dates ${order} if the ${ORDER_NAMES[order]} comes first`).join(', or ')}`;
 }

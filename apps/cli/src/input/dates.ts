@@ -13,7 +13,7 @@ const CENTURY_PIVOT = 69;
 
 /** Rewrites a date such as `3/30/2025 2:05 PM` in ISO form, and adds no zone. Returns null if there is no such date. */
 export function toIsoDate(text: string, order: DateOrder): string | null {
-  const [, first, second, third, clock] = DATE.exec(text.trim().replace(/\s+/g, ' ')) ?? [];
+  const [first, second, third, clock] = splitDate(text);
   if (!first || !second || !third) return null;
   const layouts = {
     mdy: { month: first, day: second, year: third },
@@ -26,6 +26,16 @@ export function toIsoDate(text: string, order: DateOrder): string | null {
   const iso = `${fullYear(year)}-${twoDigits(monthByName(month) ?? month)}-${twoDigits(day)}${time}`;
   return readTime(iso) === null ? null : iso;
 }
+
+/** Returns the order in which a date is read whatever order is given, or null if the given one matters. */
+export function findFixedOrder(text: string): DateOrder | null {
+  const [first, second] = splitDate(text);
+  if (!first || !second) return null;
+  const order = evidentOrder(first, second, 'ymd');
+  return DATE_ORDERS.every((given) => evidentOrder(first, second, given) === order) ? order : null;
+}
+
+const splitDate = (text: string): string[] => DATE.exec(text.trim().replace(/\s+/g, ' '))?.slice(1) ?? [];
 
 /** A leading year with four digits, or the name of a month, shows the order by itself. */
 function evidentOrder(first: string, second: string, given: DateOrder): DateOrder {
