@@ -1,4 +1,5 @@
 import type { Parsed } from '@tidemark/wire/responses';
+import { readWarningHeader } from '@tidemark/wire/warning-header';
 import { parseJson } from './text.ts';
 
 export const SERVICES = ['ingest', 'relay', 'fold-worker'] as const;
@@ -61,7 +62,7 @@ export async function exchange<Body>(
   const text = await response.text().catch(lost);
   const body = parseJson(text) as { error?: string; status?: string; checks?: object } | undefined;
   if (response.ok && (body !== undefined || response.status === 204))
-    return { body: body as Read<Body>, warning: response.headers.get('tidemark-warning') };
+    return { body: body as Read<Body>, warning: readWarningHeader(response.headers) };
   if (response.status === 401 && place !== '/v1/caller') dispatchEvent(new Event('unauthenticated'));
   const failed = Object.entries(body?.checks ?? {}).filter(([, result]) => result !== 'ok');
   const message =

@@ -2,6 +2,7 @@ import { highest, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
 import { streamName } from '@tidemark/wire';
 import type { Lag, Watermark } from '@tidemark/wire/responses';
+import { readWarningHeader } from '@tidemark/wire/warning-header';
 import { type Api, segment, streamRoute } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
@@ -108,7 +109,7 @@ async function show(call: Call, source: Source, id: string): Promise<void> {
   const { api, stream } = source;
   const answer = await api.send('GET', `${listRoute(source)}/${segment(id)}?${waitOf(call)}`);
   const doubts = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
-  doubts.warn(answer.headers.get('tidemark-warning'));
+  doubts.warn(readWarningHeader(answer.headers));
   if (answer.status === 404) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
   const page = pageOfOne(api, answer);
   if (call.flags.has('csv')) await sayCsv(rowsOf(source, [page]));

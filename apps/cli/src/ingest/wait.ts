@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import type { FoldedThrough, Intake, ParkedOps, StreamEnds, Watermark } from '@tidemark/wire/responses';
+import { readWarningHeader } from '@tidemark/wire/warning-header';
 import { sum } from '../health/survey.ts';
 import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
 import { waitForQueue } from '../kit/queue.ts';
@@ -117,7 +118,7 @@ async function doubtsOfTotals(fold: Api, stream: string, { totals }: Table): Pro
       const { message, exitCode } = fold.refusal(answer);
       throw new Problem(`the events are stored, but the total ${name} cannot be read: ${message}`, exitCode);
     }
-    const warning = answer.headers.get('tidemark-warning');
+    const warning = readWarningHeader(answer.headers);
     if (warning !== null) doubts.push(`the total ${name}: ${warning}`);
   }
   return doubts;

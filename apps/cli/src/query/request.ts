@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { JsonNumber, JsonObject, type QueryParameters, writeJson } from '@tidemark/wire';
 import type { QueryResponse, QueryWarning, Watermark } from '@tidemark/wire/responses';
+import { readWarningHeader } from '@tidemark/wire/warning-header';
 import { type Api, type HttpResponse, type Read, segment, streamRoute } from '../kit/api.ts';
 import { Stall } from '../kit/queue.ts';
 import { EXIT, Problem, withProgress } from '../kit/terminal.ts';
@@ -97,5 +98,5 @@ function parseResult(api: Api, response: HttpResponse): Result {
   if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.unexpectedResponse();
   members.delete('rows');
   const body = api.jsonOf<QueryResponse<bigint>>({ ...response, text: writeJson(new JsonObject(members)) });
-  return { rows, body, warning: response.headers.get('tidemark-warning') };
+  return { rows, body, warning: readWarningHeader(response.headers) };
 }

@@ -7,6 +7,7 @@ import {
   readJson,
   withoutPartition,
 } from '@tidemark/wire';
+import { readWarningHeader } from '@tidemark/wire/warning-header';
 import { type HttpResponse, type Api, segment, streamRoute } from '../kit/api.ts';
 
 /** The documents of one kind at a fold-worker. */
@@ -53,7 +54,7 @@ export function pageOf(api: Api, answer: HttpResponse): Page {
     documents: documents.map((one) => documentOf(api, one)),
     next,
     foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
-    warning: answer.headers.get('tidemark-warning'),
+    warning: readWarningHeader(answer.headers),
     isSplit: members.has('partitions'),
     removed: Array.isArray(removed) ? removed.map(String) : [],
     isReset: members.get('reset') === true,
@@ -69,7 +70,7 @@ export function pageOfOne(api: Api, answer: HttpResponse): Page {
     documents: [documentOf(api, whole)],
     next: null,
     foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
-    warning: answer.headers.get('tidemark-warning'),
+    warning: readWarningHeader(answer.headers),
     isSplit: whole.members.has('partitions'),
     removed: [],
     isReset: false,
