@@ -34,7 +34,7 @@ export async function findOmissions(
     const count = await countUngrouped(views, table, scan, at, pause);
     const field = total.by[at]!.field!.text;
     const what = `${named(field)} is missing or empty in ${eventsText(count)} of this range`;
-    const fix = 'send such events again with that field and a new id';
+    const fix = 'send such events again with that field and a new id, and do not bill the group that lacks it';
     const message = `${what}, which may belong to any of its groups: ${fix}`;
     if (count > 0n) warnings.push({ cause: 'ungrouped', count, field, message });
   }

@@ -12,7 +12,12 @@ const CALLS = [
   '{"event_id":2,"at":"16/06/2017","day":"2017-06-16","org":"a","n":1,"price":"1,5"}',
   '{"event_id":3,"at":"17/06/2017","day":"2017-06-17","org":"a","n":"1","price":1}',
 ];
-const FILES = { 'a.csv': 'event_id,n\na,1\n', 'a.json': '{"event_id":"a"}', 'calls.json': CALLS.join('\n') };
+const FILES = {
+  'no-id.json': '{"n":1}',
+  'a.csv': 'event_id,n\na,1\n',
+  'a.json': '{"event_id":"a"}',
+  'calls.json': CALLS.join('\n'),
+};
 for (const [name, text] of Object.entries(FILES)) writeFileSync(path.join(folder, name), text);
 afterAll(() => rmSync(folder, { recursive: true }));
 afterEach(() => jest.restoreAllMocks());
@@ -51,6 +56,14 @@ test.each([{}, { content: 'unknown' }])('ING-13: a duplicate that was not compar
     code: 0,
     stdout: '{"stream":"0.events","accepted":0,"duplicates":1,"failed":0,"unchecked":1}\n',
     stderr: like(/^warning: 1 of the duplicates could not be compared/),
+  });
+});
+
+test('an import warns of the records that the next one would store again', async () => {
+  const results = [{ index: 1, ok: true }];
+  expect(await ingest('no-id.json a.json --allow-missing-ids', { ingest: { results } })).toMatchObject({
+    code: 0,
+    stderr: like(/^warning: 1 of the accepted records had no id/),
   });
 });
 

@@ -50,7 +50,7 @@ export class Report {
     else if (this.#failures === FAILURES_SHOWN + 1) complain('more records fail: --json lists all of them');
   }
 
-  end(stream: string, { counts, repeats }: Upload): void {
+  end(stream: string, { counts, repeats, withoutId }: Upload): void {
     const { accepted, duplicates, failed } = counts;
     const { different, unchecked } = repeats;
     const summary = this.#isDryRun
@@ -60,12 +60,16 @@ export class Report {
     else sayTable(Object.entries(summary));
     if (different > 0) differentLines(different, stream).forEach(complain);
     if (unchecked > 0) complain(`warning: ${unchecked} ${UNCHECKED}`);
+    if (withoutId > 0) complain(`warning: ${withoutId} ${WITHOUT_ID}`);
     if (!this.#isDryRun) return;
     this.gaps?.report();
     const among = accepted > FIRSTS_MAX ? `the first ${FIRSTS_MAX} ids of the files` : 'those of the files';
     complain(`dry run: nothing was stored; ids were compared with ${among}, not with those in the table`);
   }
 }
+
+const WITHOUT_ID =
+  'of the accepted records had no id, so each import stores and counts them again: give every record an id';
 
 const UNCHECKED =
   'of the duplicates could not be compared with the stored records, and may differ from them: ingest kept no fingerprints when it stored their ids';

@@ -30,7 +30,7 @@ export const table: Group = {
       options: {
         'from FILE': 'propose the id and a schema from this CSV, NDJSON or JSON file; nothing is imported',
         'sender FORMAT': `accept a sender's requests on /v1/in: ${SENDER_FORMATS.join(', ')}`,
-        'id LIST': 'the id field, or several for a composite id; default: proposed, or event_id',
+        'id LIST': 'the id field, or up to four for a composite id; default: proposed, or event_id',
         'allow-missing-ids': 'accept records without an id, which are never duplicates',
         'require LIST': 'with --from: refuse records in which one of these fields is absent or null',
         'partitions N': 'as for table partition',
