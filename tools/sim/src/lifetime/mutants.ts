@@ -62,7 +62,7 @@ export const LIFETIME_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   },
   'takes the floor from the counter item alone': {
     caughtIn: 'lifetime-cut',
-    seed: 4,
+    seed: 11,
     caught: /skips/,
     change({ lifetime }, { dynamo }, kind) {
       if (kind === 'relay') return;
@@ -85,7 +85,7 @@ export const LIFETIME_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   },
   'lists a segment without comparing the end of the list': {
     caughtIn: 'lifetime-cut',
-    seed: 3,
+    seed: 4,
     caught: /the list ends/,
     change: ({ lifetime }) =>
       around(lifetime, 'save', (save) => async (stream, life, effect) => {
@@ -136,7 +136,7 @@ export const LIFETIME_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   },
   'counts timelines in the copy': {
     caughtIn: 'lifetime-restore',
-    seed: 2,
+    seed: 3,
     caught: /behind a reader|is not told/,
     change({ lifetime }) {
       // Otherwise the archive shows that the base was used, and a further timeline begins.
@@ -155,7 +155,7 @@ export const LIFETIME_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   },
   'leaves an op that only the archive has without a claim': {
     caughtIn: 'lifetime-ahead',
-    seed: 2,
+    seed: 4,
     caught: /stored twice/,
     change: ({ lifetime }) => (lifetime.readArchiveWith = () => {}),
   },
@@ -173,7 +173,7 @@ export const LIFETIME_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   },
   'makes no pause before a timeline': {
     caughtIn: 'lifetime-timeline',
-    seed: 9,
+    seed: 12,
     caught: /behind a reader/,
     // The pause is slept second by second.
     options: (options) => ({
