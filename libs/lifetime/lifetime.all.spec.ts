@@ -1,7 +1,28 @@
-/** The cases of lifetime.spec.ts on a log that an earlier release has created, and that has no packs. */
-import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
-import { Rig, sqlLifetimeCases } from './testing/index.ts';
-import { sqlitePlace } from './testing/sqlite-place.ts';
+/** The cut and restore cases on SQLite. tools/e2e/src/lifetime runs the same cases on Postgres and DynamoDB. */
+import { createUnpackedLog, useTinyPacks } from '@tidemark/op-store/sqlite/testing';
+import Database from 'better-sqlite3';
+import { recogniseCopy } from './restore/copy.ts';
+import { sqlLifetimeCases, Rig } from './testing/index.ts';
+import { closedAfterTest, sqlitePlace } from './testing/sqlite-place.ts';
 
-for (const { title, run } of sqlLifetimeCases)
-  test(title, async () => run(await new Rig(sqlitePlace(undefined, createUnpackedLog)).open()), 180_000);
+const CASE_MS = 180_000;
+
+const withPacks = () => sqlitePlace(undefined, useTinyPacks);
+
+describe('on SQLite, with packs of two ops', () => {
+  for (const { title, run } of sqlLifetimeCases)
+    test(title, async () => run(await new Rig(withPacks()).open()), CASE_MS);
+});
+
+test('LIF-22: the format stays that of older builds until the first cut or restore', async () => {
+  for (const change of [(rig: Rig) => rig.retain({ ops: 1 }), (rig: Rig) => recogniseCopy(rig.parts, 'restored')]) {
+    const place = sqlitePlace(undefined, createUnpackedLog);
+    const rig = await new Rig(place).open();
+    const format = () => closedAfterTest(new Database(place.file)).pragma('user_version', { simple: true });
+    await rig.push(10);
+    await rig.retain({});
+    expect(format()).toBe(3);
+    await change(rig);
+    expect(format()).toBe(4);
+  }
+});

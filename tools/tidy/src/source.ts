@@ -30,10 +30,11 @@ export const at = (file: SourceFile, position: number, what: string): Violation 
 
 export const isCode = ({ path: name }: SourceFile) => /\.tsx?$/.test(name);
 
+/** No rule reads the syntax of JSDoc. */
+const PARSING = { languageVersion: ts.ScriptTarget.Latest, jsDocParsingMode: ts.JSDocParsingMode.ParseNone };
+
 /** The syntax tree of a file, so that comments and strings are not mistaken for code. */
-export const parse = remembered((file: SourceFile) =>
-  ts.createSourceFile(file.path, file.text, ts.ScriptTarget.Latest, true),
-);
+export const parse = remembered((file: SourceFile) => ts.createSourceFile(file.path, file.text, PARSING, true));
 
 /** The node and all below it, parents first. */
 export function nodesOf(top: ts.Node): ts.Node[] {

@@ -66,3 +66,9 @@ dynamodbTest(
   },
   240_000,
 );
+
+dynamodbTest(
+  'a throttled move, cut, restore, catch-up, rebuild and erasure each finish in one run, for at most 1.2 times the units',
+  async ({ endpoint }) => void (await expectBulkWorkToFinish(endpoint, { events: 12, eventBytes: 30_000 })),
+  240_000,
+);

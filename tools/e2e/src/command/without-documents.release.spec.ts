@@ -4,6 +4,12 @@ import { livesWithoutDocuments } from './without-documents.ts';
 
 const MS_MAX = 180_000;
 
+test(
+  'TOT-4: a table without documents counts, is verified and erased, and gets them back',
+  () => livesWithoutDocuments(),
+  MS_MAX,
+);
+
 serverTests('postgres')(
   'TOT-4: a table lives without documents on Postgres',
   ({ endpoint }) => livesWithoutDocuments({ TIDEMARK_STORE: 'postgres', DATABASE_URL: endpoint }),

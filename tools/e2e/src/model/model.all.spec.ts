@@ -1,11 +1,15 @@
 import { runModel } from './run-model.ts';
 
 /**
- * Together they have every store, an upgrade, an archive, a reject, an undated event and a dead letter, and restores
- * after an erasure, a new webhook, a split, an export and a void. None has the minute's wait of `table void`.
+ * Both have a kill and a rebuild: the first with a restore on DynamoDB, the second with an upgrade and an export on
+ * SQLite. model.release.spec.ts has longer sequences.
  */
-const SEEDS = [36582, 3721, 2765];
+const SEEDS = [80351, 113262];
 
-test('CON-8, ERA-1, LIF-10, LIF-16, QRY-8, TOT-5: the product equals its model after every action', async () => {
-  expect(await runModel(...SEEDS.map((seed) => `--seed=${seed}`))).toContain(`${SEEDS.length} passed, 0 failed`);
+test('LIF-16, QRY-8: the product equals its model through kills, rebuilds, a restore and an upgrade', async () => {
+  const output = await runModel(...SEEDS.map((seed) => `--seed=${seed}`));
+  expect(output).toContain(`${SEEDS.length} passed, 0 failed`);
+  // A change to the actions gives a seed another sequence.
+  for (const action of ['kill', 'rebuild', 'restore', 'upgrade'])
+    expect(output).toMatch(new RegExp(`^ok .*${action}`, 'm'));
 }, 600_000);

@@ -1,7 +1,5 @@
-import { LAST_RELEASE } from '@tidemark/tools-services';
-import { buildRelease } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { CallsSite, runOnNewTable, runOnOldTable } from './job.ts';
+import { CallsSite, runOnNewTable } from './job.ts';
 
 jest.setTimeout(300_000);
 beforeAll(buildServices);
@@ -16,9 +14,4 @@ test('PAR-2, PAR-5: a new table with partitions is imported and read as one, and
   for (const route of ['other?after=0.calls~1of16:0', '0.calls~1of16'])
     expect((await site.fetch('relay', `/v1/dead-letters/${route}`)).status).toBe(404);
   expect(await site.get('relay', '/v1/queues')).toMatchObject({ queues: [{ tenant: '0', dead_letters: 0 }] });
-});
-
-test('PAR-1, PAR-3: a table of the previous release is split while a sender posts', async () => {
-  await using site = await CallsSite.on('sqlite', undefined, await buildRelease(LAST_RELEASE));
-  await runOnOldTable(site);
 });

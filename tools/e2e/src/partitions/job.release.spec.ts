@@ -24,6 +24,7 @@ describe.each([
   [THIRD_RELEASE, 'postgres'],
   [THIRD_RELEASE, 'dynamodb'],
   [FOURTH_RELEASE, 'sqlite'],
+  [LAST_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'postgres'],
   [LAST_RELEASE, 'dynamodb'],
 ] as const)('release %s on %s', (release, store) => {

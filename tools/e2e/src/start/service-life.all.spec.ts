@@ -1,58 +1,24 @@
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
-import { PUSH_BODY_BYTES_MAX } from '@tidemark/kernel';
 import { until } from '@tidemark/kernel/testing';
 import { post } from '../testing/http.ts';
-import { RawClient } from './raw-client.ts';
-import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+import {
+  ANSWER,
+  BODY,
+  LIVEZ,
+  PUSH,
+  draining,
+  folder,
+  keptConnection,
+  service,
+  slowPush,
+  start,
+  useRelay,
+} from './single-relay.ts';
 
-const PUSH = '/streams/s/ops';
-const BODY = '{"ops":[]}';
-const ANSWER = '{"appended":0}';
-const LIVEZ = 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n';
-
-let folder: string;
-let service: ServiceProcess;
-beforeAll(buildServices, 120_000);
-beforeEach(() => (folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-life-'))));
-afterEach(async () => {
-  await service.destroy();
-  rmSync(folder, { recursive: true });
-});
-
-async function start(env: NodeJS.ProcessEnv = {}): Promise<{ url: string; pid: number; signal: () => void }> {
-  service = new ServiceProcess('relay', { TIDEMARK_DATA: folder, RELAY_ADDR: '127.0.0.1:0', ...env });
-  const { address, pid } = await service.logs(({ message }) => message === 'listening');
-  return { url: String(address), pid: Number(pid), signal: () => process.kill(Number(pid), 'SIGTERM') };
-}
-
-async function keptConnection(url: string): Promise<RawClient> {
-  const client = new RawClient(url);
-  client.write(LIVEZ);
-  await client.until(/"ok"\}$/);
-  return client;
-}
-
-const pushHead = (bytes: number) =>
-  `POST ${PUSH} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: ${bytes}\r\n`;
-
-/** A request that is in the middle of its body, and what sends the rest. */
-async function slowPush(url: string): Promise<{ client: RawClient; finish: () => void }> {
-  const client = new RawClient(url);
-  client.write(`${pushHead(BODY.length)}Expect: 100-continue\r\n\r\n`);
-  await client.until(/100 Continue/);
-  client.write(BODY.slice(0, 3));
-  return { client, finish: () => client.write(BODY.slice(3)) };
-}
-
-const draining = async (url: string) => {
-  const answer = await fetch(`${url}/readyz`, { headers: { connection: 'close' } });
-  if (answer.status === 503) expect(answer.headers.get('tidemark-outcome')).toBe('not-done');
-  return answer.status === 503 && (await answer.text()) === '{"status":"draining"}';
-};
+useRelay();
 
 test('OPS-3: a service reports not ready, serves on for a while, answers open requests, and exits 0 despite idle connections', async () => {
   const { url, signal } = await start({ TIDEMARK_PRESTOP_SECS: '8', TIDEMARK_BODY_RATE: '0' });
@@ -118,42 +84,3 @@ test('SEC-1: a stream of events ends when its token is taken out of the file, an
   for (let beats = 0; beats < 20; beats++) expect((await reader.read()).done).toBe(false);
   await reader.cancel();
 }, 60_000);
-
-test('OPS-4: bodies of 480 MB that come together are read one by one or refused, in flat memory', async () => {
-  const { url, pid } = await start({ TIDEMARK_BODIES_BYTES: String(2 * PUSH_BODY_BYTES_MAX), RELAY_INTAKE: 'off' });
-  const body = Buffer.alloc(PUSH_BODY_BYTES_MAX, ' ');
-  body.write(BODY);
-  const beforeKb = peakKb(pid);
-  const clients = Array.from({ length: 60 }, () => new RawClient(url));
-  for (const client of clients) client.write(`${pushHead(body.length)}\r\n`);
-  // Every body is on its way before the first is read to its end.
-  for (const client of clients) client.write(body.subarray(0, -1));
-  for (const client of clients) client.write(body.subarray(-1));
-  const answers = await Promise.all(clients.map((client) => client.until(/\r\n\r\n.+$/)));
-  const statuses = answers.map((answer) => /^HTTP\/1\.1 (\d+)/.exec(answer)?.[1]);
-  expect(new Set(statuses)).toEqual(new Set(['200', '503']));
-  expect(peakKb(pid) - beforeKb).toBeLessThan(240_000);
-  for (const { socket } of clients) socket.destroy();
-}, 60_000);
-
-test('OPS-4: 32 clients that announce 8 MiB and send a byte now and then are sent away, and pushes go on', async () => {
-  const { url } = await start({ RELAY_INTAKE: 'off' });
-  const push = () => post(url + PUSH, BODY);
-  const clients = Array.from({ length: 32 }, () => new RawClient(url));
-  for (const client of clients) client.write(`${pushHead(PUSH_BODY_BYTES_MAX)}\r\n `);
-  await until(async () => (await push()).status === 503);
-  const trickle = setInterval(() => clients.forEach((client) => client.write(' ')), 500);
-  for (const client of clients) {
-    const answer = await client.until(/\r\n\r\n.+$/);
-    expect(answer).toMatch(/^HTTP\/1\.1 408 [^]*\r\n\r\nthe body arrived too slowly/);
-    expect(answer).toMatch(/^tidemark-outcome: not-done\r$/m);
-  }
-  const { status } = await push();
-  clearInterval(trickle);
-  expect(status).toBe(200);
-  for (const { socket } of clients) socket.destroy();
-}, 120_000);
-
-function peakKb(pid: number): number {
-  return Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
-}

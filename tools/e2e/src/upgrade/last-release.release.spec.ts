@@ -1,7 +1,8 @@
 /** What only the last release may do: run beside this build, and take over again in a rollback. */
 import { LAST_RELEASE } from '@tidemark/tools-services';
-import { pooledTests } from '@tidemark/tools-services/testing';
+import { pooledTests, serverTests } from '@tidemark/tools-services/testing';
 import { postSameIds } from '../postgres/same-ids.ts';
+import { newDatabase } from '../testing/lifetime-places.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { NO_LIFETIME, clientPushes, commandWorksWith } from './every-release.ts';
@@ -18,6 +19,12 @@ beforeAll(async () => {
   [released] = await Promise.all([buildRelease(LAST_RELEASE), buildServices()]);
   goingBack = { from: current, to: released };
 }, CASE_MS);
+
+serverTests('postgres')(
+  'ING-2, DDP-2, DDP-9: two replicas of ingest and one of the last release get the same ids at once, and store each once',
+  async ({ endpoint }) => postSameIds(await newDatabase(endpoint), released),
+  CASE_MS,
+);
 
 pooledTests()(
   'ING-2, DDP-2: replicas of ingest of both builds get the same ids at once through a pooler, and store each once',

@@ -1,4 +1,4 @@
-/** The client of the first release works with this build, and its services are locked out of a cut log. */
+/** The services of the first release are locked out of a cut log. */
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
@@ -8,7 +8,6 @@ import { newFolder } from '../testing/lifetime-places.ts';
 import { pushOf } from '../testing/monitored-services.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { clientPushes } from './every-release.ts';
 import { start } from './start-build.ts';
 import { onPostgres } from './own-database.ts';
 
@@ -20,8 +19,6 @@ beforeAll(async () => {
   released = await buildRelease(FIRST_RELEASE);
   await buildServices();
 }, CASE_MS);
-
-test('RLY-24: the client of the first release pushes to this relay', () => clientPushes(released, current), CASE_MS);
 
 describe('a cut', () => {
   async function cutBeside(stores: NodeJS.ProcessEnv, waits: boolean): Promise<void> {
