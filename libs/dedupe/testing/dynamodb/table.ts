@@ -14,6 +14,9 @@ export const LEASE_MS = 30_000;
 /** Stand-ins take any credentials, but want some. */
 export const SPEC_AWS = { region: 'us-east-1', credentials: { accessKeyId: 'spec', secretAccessKey: 'spec' } };
 
+/** The tests' clock starts in 2096, because the server deletes the items that have expired by its own clock. */
+const FUTURE_MS = 4_000_000_000_000;
+
 const opened = new Set<DynamoDBClient>();
 
 afterAll(() => opened.forEach((client) => client.destroy()));
@@ -27,7 +30,7 @@ export function specClient(endpoint: string): DynamoDBClient {
 /** A table of its own in a stand-in, for one test. */
 export class SpecTable {
   readonly name = `dedupe_${randomUUID()}`;
-  readonly time = new ManualTime();
+  readonly time = new ManualTime(FUTURE_MS);
   readonly client: DynamoDBClient;
 
   private constructor(client: DynamoDBClient) {
