@@ -32,7 +32,7 @@ Exit code: 0 all steps have passed, 1 one has failed or is flaky, 2 steps remain
 
 const TEST_HELP = `npm run test:release [-- NAME... options]     runs parts or steps of the release, and records nothing
 
-${SUITES.workflow.map((name) => `  ${name.padEnd(12)}${PARTS[name]!.about}`).join('\n')}
+${SUITES.workflow.map((name) => `  ${name.padEnd(16)}${PARTS[name]!.about}`).join('\n')}
 
 Without a name it runs the parts from ${SUITES['test:release'][0]} on.
 

@@ -32,7 +32,7 @@ const STEP_MS_MAX = 2 * 3_600_000;
 const OUTPUT_MS_MAX = 1000;
 /** Jest's number of skipped tests cannot serve, because it includes those that `-t` leaves to other steps. */
 const SKIP_LINE = /\bSKIPPED[ :]|^skipped: \d+ tests whose sample data|^0 passed, 0 failed/m;
-const VERSION_LINE = /(^NATS|^Postgres|Docker engine) (\d+\.[\w.+-]+)/gm;
+const VERSION_LINE = /(^NATS|^Postgres|^DynamoDB Local|Docker engine) (\d+\.[\w.+-]+)/gm;
 
 export const logFileOf = ({ name }: Step): string => `dist/release-logs/${name.replaceAll('/', '-')}.log`;
 export const failureLogOf = (step: Step): string => logFileOf(step).replace(/log$/, 'failed.log');

@@ -52,6 +52,7 @@ const SLOW_SPECS = /\/(every-release\.release|crash\.long)\./;
 const ON_EVERY_NATS = /\/broker\/jetstream\/|\/queue\/(nats|lost-queue)|\/whole-way\./;
 /** The conformance cases of all ports, and the tests of SQL that differs between versions. */
 const ON_EVERY_POSTGRES = /\/postgres\/(conformance|copies|connection|plans)\.|\/lifetime-stores\.all|\/views\/scan\./;
+const DATABASE_CONFORMANCE = /\/(dynamodb|dynamodb-streams|postgres)\/conformance\./;
 const SIMULATOR_CASES = { fold: FOLD_CASES, lifetime: LIFETIME_CASES, exploration: randomCases };
 const PUBLISHED_BENCHMARKS = [['whole-path'], ['peers'], ['queries'], ['dynamodb-costs'], ['scale', 'partitions']];
 
@@ -74,6 +75,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   growth: { about: 'the benchmarks of a growing log, id store and queue', steps: growthSteps },
   postgres: { about: 'the conformance cases on the oldest and the newest Postgres', steps: postgresSteps },
+  'dynamodb-local': {
+    about: 'the conformance cases on DynamoDB Local and a Postgres that sorts as English; needs root',
+    steps: (all) => {
+      const specs = ofGate(all, DATABASE_CONFORMANCE);
+      return [{ name: '', command: script('test-dynamodb-local', ...specs), inputs: { specs } }];
+    },
+  },
   nats: { about: 'the services, with lost and older disks, on the oldest and the newest NATS', steps: natsSteps },
   clusters: specPart('three NATS servers that are killed in turn', RELEASE_SPECS.clusters),
   takeover: specPart('two replicas of each service, with every link to a store cut in turn', RELEASE_SPECS.takeover),

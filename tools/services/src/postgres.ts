@@ -55,6 +55,15 @@ export async function dumpAndRestore(from: string, file: string, to: string, env
   await run(path.join(bin, 'pg_restore'), [`--dbname=${to}`, file]);
 }
 
+/** Creates a database that sorts text as English, and checks that it does. It needs Postgres 15 or newer, with ICU. */
+export async function createEnglishDatabase(endpoint: string): Promise<{ url: string; version: string }> {
+  await query(endpoint, `CREATE DATABASE english TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'`);
+  const english = new URL('/english', endpoint).href;
+  const [row] = await query(english, `SELECT current_setting('server_version') AS version WHERE 'a'::text < 'B'`);
+  if (row === undefined) throw new Error('the database with the collation en-US sorts "B" before "a"');
+  return { url: english, version: String(row['version']) };
+}
+
 interface Place {
   /** The folder of Postgres' programs. */
   readonly bin: string;
@@ -139,12 +148,16 @@ export async function unprivileged(): Promise<Owner | undefined> {
 }
 
 export async function pingPostgres(connectionString: string): Promise<void> {
+  await query(connectionString, 'SELECT 1', 1000);
+}
+
+async function query(connectionString: string, sql: string, connectMs = 30_000): Promise<Record<string, unknown>[]> {
   const { default: pg } = await import('pg');
-  const client = new pg.Client({ connectionString, connectionTimeoutMillis: 1000 });
+  const client = new pg.Client({ connectionString, connectionTimeoutMillis: connectMs });
   client.on('error', () => {});
   try {
     await client.connect();
-    await client.query('SELECT 1');
+    return (await client.query(sql)).rows;
   } finally {
     await client.end().catch(() => {});
   }

@@ -6,6 +6,8 @@ import { setTimeout as after } from 'node:timers/promises';
 export class TcpProxy {
   /** What the link adds to each round trip. */
   delayMs = 0;
+  /** How many connections it has accepted. */
+  connections = 0;
   readonly #server: Server = createServer({ noDelay: true }, (client) => this.#accept(client));
   readonly #sockets = new Set<Socket>();
   #target: URL;
@@ -53,6 +55,7 @@ export class TcpProxy {
   }
 
   #accept(client: Socket): void {
+    this.connections++;
     let upstream: Socket | undefined;
     this.#forward(client, () => upstream);
     this.#pass(() => {
