@@ -10,7 +10,7 @@ import { LAST_RELEASE, OwnFolder, checkOutRelease, startServices } from '@tidema
 import type { QueryParameters } from '@tidemark/wire';
 import { sleeper } from './fold/world.ts';
 import { median } from './measure/median.ts';
-import { describeLastRelease, publish, PUBLISH_OPTIONS, readPublishMode, type Row } from './measure/publish.ts';
+import { publish, PUBLISH_OPTIONS, readPublishMode, type Row } from './measure/publish.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { type Shape, type Site, createSite, customerOf } from './queries/site.ts';
 import { type Store, createPostgresStore, createSqliteStore, loadBuild } from './queries/stores.ts';
@@ -39,10 +39,18 @@ const ROUNDS = flags.quick ? 1 : 3;
 /** A turn repeats its query for this long, because the kernel reports a server's CPU time in steps of 10 ms. */
 const TURN_MS = 250;
 
-/** The days of ten months, so that a query by customer and month has a tenth as many rows as the total has groups. */
-const DAYS = Array.from({ length: 100 }, (_, nth) =>
-  new Date(Date.UTC(2026, 0, 1 + 3 * nth)).toISOString().slice(0, 10),
+const JANUARY_TO_OCTOBER = Array.from({ length: 304 }, (_, nth) =>
+  new Date(Date.UTC(2026, 0, 1 + nth)).toISOString().slice(0, 10),
 );
+const isInMarch = (day: string): boolean => day.startsWith('2026-03');
+/**
+ * Every day of March, which the queries for a month read, and every fourth day of nine other months. With these 100
+ * days, 10,000 customers have the most groups and the most monthly rows that a query allows.
+ */
+const DAYS = [
+  ...JANUARY_TO_OCTOBER.filter(isInMarch),
+  ...JANUARY_TO_OCTOBER.filter((day) => !isInMarch(day)).filter((_, nth) => nth % 4 === 0),
+].sort();
 const MARCH = { from: '2026-03-01', to: '2026-04-01', by: 'customer' };
 const SELECT = 'SELECT customer, count(*), sum(units) FROM events';
 const IN_MARCH = `${SELECT} WHERE day >= '${MARCH.from}' AND day < '${MARCH.to}'`;
@@ -137,15 +145,15 @@ async function createStore(kind: string, name: string): Promise<Store> {
   return createPostgresStore(postgres.server, name);
 }
 
-function publishedRow(question: Question, kind: string, shape: Shape, { ms, releasedMs, sqlMs }: Result): Row {
+function publishedRow(question: Question, kind: string, shape: Shape, { ms, sqlMs }: Result): Row {
   return {
     query: question.name,
     store: kind === 'sqlite' ? 'SQLite' : 'Postgres',
     customers: shape.customers,
     days: shape.days.length,
+    daysRead: question === LARGEST ? shape.days.length : shape.days.filter(isInMarch).length,
     events: shape.eventsPerGroup,
     cpuMs: ms,
-    ofRelease: ms / releasedMs,
     ofSql: ms / sqlMs,
   };
 }
@@ -197,5 +205,5 @@ printJson('queries', new Map(results.map(({ name, ms }) => [name, ms])), results
 if (publishMode !== null) {
   const byQuery = Map.groupBy(published, ([, row]) => row['query']);
   const rows = Object.fromEntries([...byQuery.values()].flat());
-  publish(publishMode, { queries: { note: describeLastRelease(), rows } });
+  publish(publishMode, { queries: { rows } });
 }

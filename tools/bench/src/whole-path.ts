@@ -124,8 +124,6 @@ const builds = [...checkouts, ...release];
 if (publishMode === null) {
   await runChosenJobs();
 } else {
-  // Only the steady rate is published beside the last release, so `release` stays empty.
-  builds.push(await lastRelease());
   publish(publishMode, await measurePublished(JOBS, flags.quick === true));
 }
 
@@ -274,7 +272,7 @@ async function large(store: Store): Promise<Record<string, DiskCost>> {
     return {};
   }
   const results: Record<string, DiskCost>[] = [];
-  for (const build of [...checkouts, ...release]) {
+  for (const build of builds) {
     const system = new Tidemark(build, store);
     await whileRunning([system], async () => {
       const costs = await measureLarge(system, sizes.large);

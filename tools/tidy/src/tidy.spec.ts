@@ -11,7 +11,7 @@ import {
 import { cycleRules } from './cycle-rules.ts';
 import { dependencyRules, guaranteeRules, markdownRules, wordRules } from './document-rules.ts';
 import { type SourceFile, repository } from './source.ts';
-import { versionRules } from './version-rules.ts';
+import { releaseNameRules, versionRules } from './version-rules.ts';
 
 const root = path.resolve(import.meta.dirname, '../../..');
 const markdown = (files: readonly SourceFile[]) => markdownRules(files, (name) => existsSync(path.join(root, name)));
@@ -27,6 +27,7 @@ describe('the repository', () => {
     ['imports SDKs and adapters only where they belong', importRules],
     ['has no import cycles', cycleRules],
     ['has one version', versionRules],
+    ['names no release in its guides', releaseNameRules],
     ['explains every dependency', dependencyRules],
     ['tests every guarantee that is marked built', guaranteeRules],
     ['has no notes about later work and no skipped tests', habitRules],

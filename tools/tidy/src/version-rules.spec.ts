@@ -1,4 +1,4 @@
-import { versionRules, withVersion } from './version-rules.ts';
+import { releaseNameRules, versionRules, withVersion } from './version-rules.ts';
 
 test('a new version reaches every copy, and a package with a version of its own is found', () => {
   const texts = (version: string) => ({
@@ -15,4 +15,17 @@ test('a new version reaches every copy, and a package with a version of its own 
   });
   expect(withVersion(files)).toEqual(tree(texts('1.0.0')));
   expect(versionRules(files)).toHaveLength(5);
+});
+
+test.each([
+  ['README.md', 'It is faster than 0.1.0.', [1]],
+  ['docs/a.md', 'Since 0.2.0,\nunlike an earlier\nrelease', [1, 2]],
+  ['docs/a.md', '<!-- generated: x -->\n0.1.0\n<!-- end -->\n0.1.0', [4]],
+  ['docs/a.md', 'tidemark-relay:0.2.0, tidemark-0.2.0.tgz, NATS 2.10.27, 10.0.1.0 and 0.1.0.7', []],
+  ['docs/operating/upgrading.md', '0.1.0', []],
+  ['docs/internals/a.md', '0.1.0', []],
+])('in %s, %j names a release in the lines %j', (path, text, lines) => {
+  const changelog = { path: 'CHANGELOG.md', text: '## 0.2.0-dev\n\n## 0.1.0\n' };
+  const found = releaseNameRules([changelog, { path, text }]);
+  expect(found.map((violation) => Number(violation.split(':')[1]))).toEqual(lines);
 });

@@ -1,14 +1,19 @@
-import type { SourceFile, Violation } from './source.ts';
+import { type SourceFile, type Violation, at } from './source.ts';
+
+const IN_TAG_OR_FILE_NAME = /(?<=tidemark-[\w$-]+:|tidemark-(?:client-)?(?=\S+\.tgz))\d+\.\d+\.\d+(?:-\w+(?:\.\d+)?)?/g;
+const MANUAL_PAGE = /^(README|(docs|docker)\/.*)\.md$/;
+const MAY_NAME_RELEASES = /^docs\/(internals\/|operating\/upgrading\.md$)/;
+const GENERATED_BLOCK = /<!-- generated\b[^]*?<!-- end -->/g;
+/** Three numbers that are not part of an IP address. */
+const VERSION = /(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)/g;
+const UNNUMBERED_RELEASE = /\b(?:earlier|interim|older|previous)\s+releases?\b/gi;
 
 /** Files that cannot read package.json, and where the version stands in them. */
 const COPIES: readonly (readonly [RegExp, RegExp])[] = [
   [/^docker\/kubernetes\/chart\/Chart\.yaml$/, /(?<=^(?:version|appVersion): ).+/gm],
   [/^docker\/Dockerfile$/, /(?<=^ARG VERSION=).+/gm],
   [/^docs\/protocol\/\w+\.openapi\.json$/, /(?<=^ {4}"version": ")[^"]+/gm],
-  [
-    /^(docs|docker)\/.*\.md$/,
-    /(?<=tidemark-[\w$-]+:|tidemark-(?:client-)?(?=\S+\.tgz))\d+\.\d+\.\d+(?:-\w+(?:\.\d+)?)?/g,
-  ],
+  [/^(docs|docker)\/.*\.md$/, IN_TAG_OR_FILE_NAME],
 ];
 
 /** The files that name another version than the root package.json, with their right text. */
@@ -30,3 +35,20 @@ export function versionRules(files: readonly SourceFile[]): Violation[] {
     ...versioned.map(({ path }) => `${path}: only the root package.json may have a version`),
   ];
 }
+
+/** A page describes this version, so it names no release. The changelog's headings say which versions are ours. */
+export function releaseNameRules(files: readonly SourceFile[]): Violation[] {
+  const changelog = files.find(({ path }) => path === 'CHANGELOG.md')?.text ?? '';
+  const releases = new Set(changelog.match(/(?<=^## )\d+\.\d+\.\d+/gm));
+  if (releases.size === 0) return ['CHANGELOG.md: no heading names a version'];
+  const pages = files.filter(({ path }) => MANUAL_PAGE.test(path) && !MAY_NAME_RELEASES.test(path));
+  return pages.flatMap((page) => {
+    const text = page.text.replace(GENERATED_BLOCK, toSpaces).replace(IN_TAG_OR_FILE_NAME, toSpaces);
+    const numbered = [...text.matchAll(VERSION)].filter(([version]) => releases.has(version));
+    return [...numbered, ...text.matchAll(UNNUMBERED_RELEASE)].map(({ index }) =>
+      at(page, index, 'names a release; move the remark to the changelog or upgrading.md'),
+    );
+  });
+}
+
+const toSpaces = (text: string): string => ' '.repeat(text.length);

@@ -3,7 +3,6 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { LAST_RELEASE } from '@tidemark/tools-services';
 import { describeMachine } from './report.ts';
 
 /** The pages round numbers, and show strings as they are. Undefined and NaN stand for what was not measured. */
@@ -58,12 +57,6 @@ export function replaceTables(text: string, measured: Tables): string {
     `Nothing was published, because these figures were not measured:\n  ${missing.join('\n  ')}\n` +
       `To stop publishing one, delete it from ${FIGURES_FILE}.`,
   );
-}
-
-/** The note of a table that compares this build with the previous release. */
-export function describeLastRelease(): string {
-  const manifest = execFileSync('git', ['show', `${LAST_RELEASE}:package.json`], { cwd: ROOT, encoding: 'utf8' });
-  return `The previous release is ${parseVersion(manifest)}.`;
 }
 
 function listFigures(tables: Tables): string[] {

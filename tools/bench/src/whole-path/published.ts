@@ -1,4 +1,4 @@
-import { describeLastRelease, type Row, type Rows, type Tables } from '../measure/publish.ts';
+import type { Row, Rows, Tables } from '../measure/publish.ts';
 import type { Ids } from './events.ts';
 import type { DiskCost } from './large.ts';
 import type { Figures } from './singles.ts';
@@ -87,15 +87,14 @@ async function measureSteady({ steady }: Jobs): Promise<Tables> {
   const cores: Rows = {};
   for (const store of ['embedded', 'postgres'] as const) {
     const name = STORE_NAMES[store];
-    const [ours, released, table] = await steady(store, STEADY_RATE, true);
+    const [ours, table] = await steady(store, STEADY_RATE, true);
     const [atLowRate] = await steady(store, LOW_RATE, false);
     costs[`Tidemark on ${name}`] = steadyRow(ours!);
-    costs[`The previous release on ${name}`] = steadyRow(released!);
     costs[`The ${name} table`] = steadyRow(table!);
     cores[`${name}, ${LOW_RATE}`] = coresRow(atLowRate!, LOW_RATE);
     cores[`${name}, ${STEADY_RATE}`] = coresRow(ours!, STEADY_RATE);
   }
-  return { steady: { note: describeLastRelease(), rows: costs }, cores: { rows: cores } };
+  return { steady: { rows: costs }, cores: { rows: cores } };
 }
 
 async function measureSpread({ steady }: Jobs, tenants: number): Promise<Rows> {

@@ -72,9 +72,9 @@ const COLUMNS = {
     Store: '{store}',
     Customers: '{customers}',
     'Days of each': '{days}',
+    'Days in the range': '{daysRead}',
     'Events a day': '{events}',
     'CPU, ms': '{cpuMs}',
-    'Of the previous release': '{ofRelease} x',
     'Of `GROUP BY`': '{ofSql} x',
   },
   'dynamodb-costs': {
@@ -110,10 +110,11 @@ export function figureBlocks(source: SourceFile): Record<string, Blocks> {
     'README.md': { 'figures-summary': summary(figures) },
     'docs/operating/performance.md': tables('whole-path', 'steady', 'peers', 'queries'),
     'docs/operating/sizing.md': {
-      ...tables('cores', 'spread', 'large', 'partitions'),
+      ...tables('cores', 'spread', 'large'),
       'figures-units': steadyUnits(figures),
     },
     'docs/operating/dynamodb.md': tables('dynamodb-costs'),
+    'docs/internals/scale.md': tables('partitions'),
   };
 }
 
@@ -158,7 +159,7 @@ function summary(figures: Figures): string {
     [
       `A month's top ten of ${topTen('customers')} customers, SQLite`,
       `${topTen('cpuMs')} ms of CPU`,
-      `${topTen('ofSql')} x the CPU of \`GROUP BY\`, at one event per customer and day`,
+      `${topTen('ofSql')} x the CPU of \`GROUP BY\`, at one event per customer on each of ${topTen('daysRead')} days`,
     ],
   ];
   const sources = [figures['whole-path'], figures.steady, figures.peers, figures.queries];
