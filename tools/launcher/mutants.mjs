@@ -11,7 +11,7 @@ import { say } from './terminal.mjs';
  */
 const DECIDERS = {
   'libs/fold/epochs/epoch-step.ts': 0,
-  'libs/fold/epochs/table-step.ts': 0,
+  'libs/fold/epochs/table-step.ts': 1,
   'libs/fold/project/watermark.ts': 11,
   'libs/ingest/permission.ts': 0,
   'libs/ingest/settle.ts': 0,
