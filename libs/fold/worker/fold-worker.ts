@@ -538,6 +538,7 @@ export class FoldWorker {
   async #wakeSiblings(stream: string): Promise<null> {
     const siblings = await this.partitions.siblingsOf(stream);
     if (siblings.length === 0) return null;
+    await this.partitions.review(stream);
     for (const sibling of await this.#options.views.marksOf(siblings)) {
       if (sibling.build?.notes?.caughtUp) this.#wakeBuild(sibling.stream);
       // An idle stream may have had its last turn while the table could not follow its file yet.
