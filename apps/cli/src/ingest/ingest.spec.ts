@@ -65,6 +65,10 @@ test('an import warns of the records that the next one would store again', async
     code: 0,
     stderr: like(/^warning: 1 of the accepted records had no id/),
   });
+  const dryRun = await ingest('no-id.json --allow-missing-ids --dry-run', {
+    ingest: { results: [{ index: 1, valid: true }] },
+  });
+  expect(dryRun.stderr).toMatch(/^warning: 1 of the valid records had no id/);
 });
 
 test.each([

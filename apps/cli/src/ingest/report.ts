@@ -60,7 +60,7 @@ export class Report {
     else sayTable(Object.entries(summary));
     if (different > 0) differentLines(different, stream).forEach(complain);
     if (unchecked > 0) complain(`warning: ${unchecked} ${UNCHECKED}`);
-    if (withoutId > 0) complain(`warning: ${withoutId} ${WITHOUT_ID}`);
+    if (withoutId > 0) complain(`warning: ${withoutId} ${this.#isDryRun ? VALID_WITHOUT_ID : STORED_WITHOUT_ID}`);
     if (!this.#isDryRun) return;
     this.gaps?.report();
     const among = accepted > FIRSTS_MAX ? `the first ${FIRSTS_MAX} ids of the files` : 'those of the files';
@@ -68,8 +68,11 @@ export class Report {
   }
 }
 
-const WITHOUT_ID =
-  'of the accepted records had no id, so each import stores and counts them again: give every record an id';
+const VALID_WITHOUT_ID =
+  'of the valid records had no id, so each import would store them again: give them ids before the first import';
+const STORED_WITHOUT_ID =
+  'of the accepted records had no id, so another import counts them twice, even if you add ids: ' +
+  'void them first with tidemark table void, and give future records an id';
 
 const UNCHECKED =
   'of the duplicates could not be compared with the stored records, and may differ from them: ingest kept no fingerprints when it stored their ids';

@@ -67,7 +67,7 @@ export class Upload {
    * not compared.
    */
   readonly repeats = { different: 0, unchecked: 0 };
-  /** Stored records that have no id, and therefore cannot be recognised as duplicates. */
+  /** Accepted records that have no id, and therefore cannot be recognised as duplicates. */
   withoutId = 0;
   /** The ops of the last new event and of the last duplicate, if they have ids. */
   readonly last: LastOps = { stored: null, duplicate: null };
@@ -209,7 +209,7 @@ export class Upload {
         return this.#countValid(place, readJson(outcome.record ?? entry.text));
       case 'stored':
         this.counts.accepted++;
-        if (entry.id === null) this.withoutId++;
+        if (entry.id === null && outcome.op === null) this.withoutId++;
         this.last.stored = outcome.op;
         if (outcome.op !== null && this.#firsts.size < PLACES_MAX) this.#firsts.set(hashIn(outcome.op), place);
         return;
@@ -232,6 +232,7 @@ export class Upload {
       if (first !== undefined) return this.#failDifferent(place, id, first);
       if (this.#firsts.size < FIRSTS_MAX) this.#firsts.set(key, { file: place.file, line: place.line, fingerprint });
     }
+    if (id === null) this.withoutId++;
     this.counts.accepted++;
     this.#options.valid?.(place, record);
   }
