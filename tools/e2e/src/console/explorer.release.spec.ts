@@ -1,7 +1,9 @@
 import { sharedBrowser } from '../testing/application.ts';
 import { exploreYear } from './explorer-case.ts';
 
-const TITLE = 'the console explores a year of days of 1500 customers';
 const withBrowser = sharedBrowser();
 
-test(TITLE, () => withBrowser(TITLE, (browser) => exploreYear(browser, 1500)), 600_000);
+for (const customers of [12, 1500]) {
+  const title = `the console explores a year of days of ${customers} customers`;
+  test(title, () => withBrowser(title, (browser) => exploreYear(browser, customers)), 600_000);
+}

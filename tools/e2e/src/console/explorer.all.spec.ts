@@ -1,7 +1,0 @@
-import { sharedBrowser } from '../testing/application.ts';
-import { exploreYear } from './explorer-case.ts';
-
-const TITLE = 'the console explores a year of days of 12 customers';
-const withBrowser = sharedBrowser();
-
-test(TITLE, () => withBrowser(TITLE, (browser) => exploreYear(browser, 12)), 600_000);
