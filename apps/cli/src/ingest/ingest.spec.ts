@@ -63,7 +63,7 @@ test('an import warns of the records that the next one would store again', async
   const results = [{ index: 1, ok: true }];
   expect(await ingest('no-id.json a.json --allow-missing-ids', { ingest: { results } })).toMatchObject({
     code: 0,
-    stderr: like(/^warning: 1 of the accepted records had no id/),
+    stderr: like(/^warning: 1 of the accepted records had no id.*leave them out of later imports/),
   });
   const dryRun = await ingest('no-id.json --allow-missing-ids --dry-run', {
     ingest: { results: [{ index: 1, valid: true }] },

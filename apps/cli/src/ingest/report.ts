@@ -72,7 +72,7 @@ const VALID_WITHOUT_ID =
   'of the valid records had no id, so each import would store them again: give them ids before the first import';
 const STORED_WITHOUT_ID =
   'of the accepted records had no id, so another import counts them twice, even if you add ids: ' +
-  'void them first with tidemark table void, and give future records an id';
+  'leave them out of later imports, and give future records an id';
 
 const UNCHECKED =
   'of the duplicates could not be compared with the stored records, and may differ from them: ingest kept no fingerprints when it stored their ids';
