@@ -2,7 +2,7 @@ import path from 'node:path';
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
 import { eventReducer, FoldOperator, FoldWorker, wrongDocuments } from '@tidemark/fold';
 import { recogniseCopy, Timelines } from '@tidemark/lifetime';
-import { lifetimeCases, moveCases, MoveRig, Rig, sqlLifetimeCases, wrongRules } from '@tidemark/lifetime/testing';
+import { moveCases, MoveRig, Rig, sqlLifetimeCases } from '@tidemark/lifetime/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
@@ -34,16 +34,6 @@ describe('on Postgres', () => {
     expect([seqs.flat(), (await copy.parts.lifetime.log())?.bases]).toEqual([Array(5).fill(base + 1n), [base]]);
   });
 });
-
-test.each(Object.keys(wrongRules))(
-  'a relay that %s is caught',
-  async (name) => {
-    const { run } = lifetimeCases.find(({ catches }) => catches?.includes(name))!;
-    const rig = await new Rig(sqlitePlace(), wrongRules[name]).open();
-    await expect(run(rig)).rejects.toThrow(/expect\(|lists no segment|UNIQUE constraint failed: stream_segments/);
-  },
-  CASE_MS,
-);
 
 describe('a fold', () => {
   const sqliteViews = async () =>

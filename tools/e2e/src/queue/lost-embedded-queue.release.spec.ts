@@ -2,7 +2,7 @@ import { cpSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { buildServices } from '../testing/service-process.ts';
-import { QueueSite, expectErasedAfter, expectRepeatsAfterCopy, withIds } from './queue-site.ts';
+import { QueueSite, expectErasedAfter, expectNewEventsAfter, expectRepeatsAfterCopy, withIds } from './queue-site.ts';
 
 const MS_MAX = 120_000;
 
@@ -52,6 +52,21 @@ test(
       expect(db.prepare('SELECT * FROM messages').all()).toHaveLength(0);
       db.exec('DELETE FROM consumers');
     });
+  },
+  MS_MAX,
+);
+
+test(
+  'BRK-9: new events without an id are stored once after the embedded queue went back to a copy',
+  async () => {
+    await using site = new QueueSite();
+    const replace = async (from: string, to: string): Promise<void> => {
+      await site.stop();
+      rmSync(path.join(site.folder, to), { recursive: true, force: true });
+      cpSync(path.join(site.folder, from), path.join(site.folder, to), { recursive: true });
+      await site.start('ingest', 'relay', 'fold-worker');
+    };
+    await expectNewEventsAfter(site, () => replace('queue', 'copy').then(() => () => replace('copy', 'queue')));
   },
   MS_MAX,
 );

@@ -1,9 +1,9 @@
-import { cpSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { buildServices } from '../testing/service-process.ts';
-import { QueueSite, expectErasedAfter, expectNewEventsAfter, expectRepeatsAfter, withIds } from './queue-site.ts';
+import { QueueSite, expectErasedAfter, expectRepeatsAfter, withIds } from './queue-site.ts';
 
 const natsTest = serverTests('nats');
 const MS_MAX = 120_000;
@@ -19,21 +19,6 @@ test(
       rmSync(path.join(site.folder, 'queue'), { recursive: true });
       await site.start('ingest');
     });
-  },
-  MS_MAX,
-);
-
-test(
-  'BRK-9: new events without an id are stored once after the embedded queue went back to a copy',
-  async () => {
-    await using site = new QueueSite();
-    const replace = async (from: string, to: string): Promise<void> => {
-      await site.stop();
-      rmSync(path.join(site.folder, to), { recursive: true, force: true });
-      cpSync(path.join(site.folder, from), path.join(site.folder, to), { recursive: true });
-      await site.start('ingest', 'relay', 'fold-worker');
-    };
-    await expectNewEventsAfter(site, () => replace('queue', 'copy').then(() => () => replace('copy', 'queue')));
   },
   MS_MAX,
 );

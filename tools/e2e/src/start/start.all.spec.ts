@@ -1,7 +1,5 @@
-import { createServer } from 'node:net';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import { until } from '@tidemark/kernel/testing';
 import { ask, post } from '../testing/http.ts';
 import { Launcher, type Site, hardKill, newSite, servicePids } from '../testing/launcher.ts';
 
@@ -80,27 +78,6 @@ test('when a service dies the launcher stops the others and exits 1 naming it', 
   expect(servicePids(site).size).toBe(0);
 });
 
-test('the services end when the launcher is killed', async () => {
-  start();
-  await launcher.says(/Try:/);
-  const pids = [...servicePids(site).values()];
-  expect(pids).toHaveLength(3);
-  hardKill(launcher.pid);
-  await launcher.ended;
-  await gone(site);
-});
-
-test('a taken port is one clear line and exit 1', async () => {
-  const squatter = createServer();
-  await new Promise<void>((resolve) => squatter.listen(Number(new URL(site.urls.ingest).port), '127.0.0.1', resolve));
-  const ended = await start().ended;
-  squatter.close();
-  expect(ended.code).toBe(1);
-  expect(complaint(ended)).toEqual([
-    `ingest: INGEST_ADDR: ${new URL(site.urls.ingest).host} is already in use by another process`,
-  ]);
-});
-
 test('OPS-2: a bad setting is one clear line naming it and exit 1', async () => {
   site = { ...site, env: { ...site.env, INGEST_DEDUPE_LEASE_SECS: '90' } };
   const ended = await start().ended;
@@ -108,8 +85,3 @@ test('OPS-2: a bad setting is one clear line naming it and exit 1', async () => 
   expect(complaint(ended)).toHaveLength(1);
   expect(complaint(ended)[0]).toMatch(/^ingest: INGEST_DEDUPE_LEASE_SECS: must be .* 59, not "90"/);
 });
-
-/** Resolves when no service of the site runs any more; the test's time limit is the bound. */
-async function gone(site: Site): Promise<void> {
-  await until(() => servicePids(site).size === 0);
-}

@@ -1,5 +1,6 @@
 /** The rarer ways in which npm start ends or is refused. start.all.spec.ts has the usual ones. */
 import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { until } from '@tidemark/kernel/testing';
@@ -159,3 +160,24 @@ test('an unreadable demo file is told before anything starts', async () => {
 async function gone(site: Site): Promise<void> {
   await until(() => servicePids(site).size === 0);
 }
+
+test('the services end when the launcher is killed', async () => {
+  start();
+  await launcher.says(/Try:/);
+  const pids = [...servicePids(site).values()];
+  expect(pids).toHaveLength(3);
+  hardKill(launcher.pid);
+  await launcher.ended;
+  await gone(site);
+});
+
+test('a taken port is one clear line and exit 1', async () => {
+  const squatter = createServer();
+  await new Promise<void>((resolve) => squatter.listen(Number(new URL(site.urls.ingest).port), '127.0.0.1', resolve));
+  const ended = await start().ended;
+  squatter.close();
+  expect(ended.code).toBe(1);
+  expect(complaint(ended)).toEqual([
+    `ingest: INGEST_ADDR: ${new URL(site.urls.ingest).host} is already in use by another process`,
+  ]);
+});

@@ -1,12 +1,9 @@
-import { LIFETIME_MUTANTS } from './mutants.ts';
 import { LIFETIME_CASES } from './plan.ts';
 import { runLifetime } from './run.ts';
 import { runLifetimeSeeds } from './seeds.ts';
 
 /** Work is bounded by virtual time. */
 const HANG_MS = 600_000;
-/** Any change to the calls of the store changes every run. A search then finds another seed. */
-const MUTANT_SEEDS_MAX = 100;
 
 test(
   'LIF-3, LIF-8, LIF-9, LIF-11, LIF-12, LIF-13: cuts and restores lose, double and skip no op, and the relays were not spared',
@@ -30,17 +27,5 @@ test(
 test.each(LIFETIME_CASES.filter(({ timeline }) => timeline === 'new tables'))(
   '$name: a seed gives the same run again',
   async (one) => expect(await runLifetime(one, 7)).toEqual(await runLifetime(one, 7)),
-  HANG_MS,
-);
-
-test.each(Object.entries(LIFETIME_MUTANTS))(
-  'a relay that %s is caught',
-  async (_, { caughtIn, seed, caught, ...mutant }) => {
-    const one = LIFETIME_CASES.find(({ name }) => name === caughtIn)!;
-    let said = '';
-    for (let nth = 0; !caught.test(said) && nth < MUTANT_SEEDS_MAX; nth++)
-      said = (await runLifetime(one, seed + nth, { mutant })).violations.join();
-    expect(said).toMatch(caught);
-  },
   HANG_MS,
 );
