@@ -11,10 +11,19 @@ export const SECOND_RELEASE = '6b108e1';
 export const THIRD_RELEASE = 'db912913';
 /** Version 0.3.0. It has no voids, removals without a rebuild, held rebuilds or strict queries. */
 export const FOURTH_RELEASE = '90d8b1ae';
-/** Version 0.4.0: the only release that may run beside this build, and that a deployment may roll back to. */
-export const LAST_RELEASE = 'd4874e7c';
+/** Version 0.4.0. It has no saved invoices, no action `insert`, and no `ordered` or `except` in a webhook. */
+export const FIFTH_RELEASE = 'd4874e7c';
+/** Version 0.5.0: the only release that may run beside this build, and that a deployment may roll back to. */
+export const LAST_RELEASE = 'e71836ff';
 /** The commits whose data and clients this build must work with, oldest first. */
-export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, LAST_RELEASE] as const;
+export const RELEASES = [
+  FIRST_RELEASE,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+  FOURTH_RELEASE,
+  FIFTH_RELEASE,
+  LAST_RELEASE,
+] as const;
 export type Release = (typeof RELEASES)[number];
 
 const REPOSITORY = path.join(import.meta.dirname, '../../..');
