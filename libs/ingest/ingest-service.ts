@@ -17,6 +17,7 @@ import { misreading } from './misread.ts';
 import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
 import { EVERYTHING } from './permission.ts';
 import { type PrepareContext, type Prepared, pauseCounter, prepareAll } from './prepare.ts';
+import { Rejects, type ResponseKind, rejectsOf } from './rejects.ts';
 import {
   type AdmittedSender,
   type SenderHead,
@@ -26,7 +27,6 @@ import {
 } from './senders/admit.ts';
 import { readRecords } from './senders/formats.ts';
 import { RefusedSignatures } from './senders/refused-signatures.ts';
-import { Rejects, rejectsOf } from './senders/rejects.ts';
 import { checkBodyTime, verify } from './senders/signatures.ts';
 import { respondToChallenge } from './senders/slack.ts';
 import type { Failure } from './settle.ts';
@@ -138,7 +138,8 @@ export class IngestService {
   /**
    * Processes the records in windows of at most 256, one after the other; the ids of the next window are claimed while
    * one is published. If a window fails, its error is the answer, nothing of later windows is published, and their ids
-   * are released. Runs to its end even if the client has gone.
+   * are released. Runs to its end even if the client has gone. A table with totals keeps as rejects what the response
+   * would hide (ING-15).
    */
   async ingest(request: IngestRequest): Promise<IngestResponse> {
     const admission = this.admit(request);
@@ -146,7 +147,8 @@ export class IngestService {
     const decoded = await this.#decode(admission, request);
     if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
     const tally = new Tally(request);
-    const failure = await this.#store(decoded, tally, this.#windowsOf(admission, request), null);
+    const rejects = this.#rejectsOf(admission, request, request.hasDetails ? 'details' : decoded.kind);
+    const failure = await this.#store(decoded, tally, this.#windowsOf(admission, request), rejects);
     if (failure !== null) return refuse(failure.status, failure.error, failure);
     return decoded.kind === 'single' ? tally.single() : tally.batch();
   }
@@ -181,23 +183,16 @@ export class IngestService {
     if (challenge !== null) return challenge;
     if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
     const windows = this.#windowsOf(admission, request);
-    const rejects = this.#rejectsOf(admission, request);
+    const rejects = this.#rejectsOf(admission, request, 'sender');
     const tally = new Tally();
     const failure = await this.#store(decoded, tally, windows, rejects);
-    if (failure === null && rejects.refusal !== null)
-      return refuse(413, rejects.refusal, { retryAfterMs: null, outcome: windows.hasQueued ? 'partly' : 'not-done' });
-    if (failure === null) return tally.batch();
-    const isPartly = failure.outcome === 'not-done' && (windows.hasQueued || rejects.hasQueued);
-    return refuse(failure.status, failure.error, isPartly ? { ...failure, outcome: 'partly' } : failure);
+    if (failure !== null) return refuse(failure.status, failure.error, failure);
+    if (rejects.refusal === null) return tally.batch();
+    return refuse(413, rejects.refusal, { outcome: windows.hasQueued ? 'partly' : 'not-done' });
   }
 
   /** Adds the end of each record to the tally. Null if no window has failed. */
-  async #store(
-    records: Records,
-    tally: Tally,
-    windows: RequestWindows,
-    rejects: Rejects | null,
-  ): Promise<Failure | null> {
+  async #store(records: Records, tally: Tally, windows: RequestWindows, rejects: Rejects): Promise<Failure | null> {
     const raw = windowsOf(records, this.#parts.windowRecordsMax, this.#parts.pause);
     const opened: (readonly RawRecord[])[] = [];
     const openNext = async () => {
@@ -213,14 +208,15 @@ export class IngestService {
       if (end.kind === 'failed') return end.failure;
       const ofWindow = opened.shift() ?? [];
       tally.add(end.records, ofWindow);
-      return rejects === null ? null : rejects.keep(end.records, ofWindow);
+      return rejects.keep(end.records, ofWindow);
     };
     for (let window = await openNext(); window !== null;) {
       const [ofWindow, next] = await Promise.all([close(window), mayStore(window) ? openLater() : null]);
       const failure = ofWindow ?? (next === null ? null : this.#tooManyFailures(tally, windows));
       if (failure !== null) {
         if (next !== null) await windows.drop(next);
-        return failure;
+        const isPartly = failure.outcome === 'not-done' && (windows.hasQueued || rejects.hasQueued);
+        return isPartly ? { ...failure, outcome: 'partly' } : failure;
       }
       window = next;
     }
@@ -247,12 +243,22 @@ export class IngestService {
     return refusal;
   }
 
-  #rejectsOf({ tenant, table }: Target, request: Arrival): Rejects {
+  #rejectsOf({ tenant, table, permit }: Target, request: Arrival, response: ResponseKind): Rejects {
     const { broker, metrics } = this.#parts;
-    // Each record has been counted in its own table. As `stored` it would look accepted.
-    const uncounted = { ...metrics, count: noMetrics.count };
-    const windows = this.#windowsOf({ tenant, table: rejectsOf(table), permit: EVERYTHING }, request, uncounted);
-    return new Rejects(table, windows, broker.bodyBytesMax, (reason) => metrics.kept(reason, tenant, table.name));
+    const openWindows = () => {
+      // Each record has been counted in its own table. As `stored` it would look accepted.
+      const uncounted = { ...metrics, count: noMetrics.count };
+      return this.#windowsOf({ tenant, table: rejectsOf(table), permit: EVERYTHING }, request, uncounted);
+    };
+    return new Rejects({
+      table,
+      permit,
+      response,
+      receivedMs: request.receivedMs,
+      eventBytesMax: broker.bodyBytesMax,
+      openWindows,
+      onKept: (reason) => metrics.kept(reason, tenant, table.name),
+    });
   }
 
   /**

@@ -26,7 +26,7 @@ export interface IngestMetrics {
   count(event: RecordEvent, tenant: string, table: string, records: number): void;
   /** Why records were rejected. */
   rejected(reason: RejectReason, tenant: string, table: string, records: number): void;
-  /** A rejected record of a sender was stored in the table of rejects; its repeats do not count. */
+  /** A record was stored in the table of rejects; its repeats do not count. */
   kept(reason: RejectReason, tenant: string, table: string): void;
   /** A request to a table with a secret was refused for its signature. */
   unsigned(reason: BadSignature['reason'], tenant: string, table: string): void;

@@ -25,6 +25,9 @@ export interface Permit {
 
 export const EVERYTHING: Permit = { columns: null, requirements: [] };
 
+/** True if the permit has `columns` or a `check`. */
+export const isRestricted = ({ columns, requirements }: Permit): boolean => columns !== null || requirements.length > 0;
+
 /**
  * Returns what the table's first grant for a role of the sender allows, in the order of the settings, or null if the
  * sender may insert nothing. Everything is allowed if the table has no grants, or if there is no sender because the

@@ -85,3 +85,11 @@ test('ING-1, OPS-6: a refusal has the outcome, and the wait in whole seconds, ro
   });
   expect(refuse(500, 'no', { retryAfterMs: null }).headers).toEqual({ 'Tidemark-Outcome': 'not-done' });
 });
+
+test('ING-15: the details name a duplicate with other content even if the results have no room for all records', () => {
+  const tally = new Tally({ hasDetails: true });
+  tally.add([...Array.from({ length: RESULTS_MAX }, () => stored(null)), { ...duplicate('ab'), content: 'different' }]);
+  const { results } = JSON.parse(tally.batch().body);
+  expect(results).toHaveLength(RESULTS_MAX);
+  expect(results.at(-1)).toMatchObject({ index: RESULTS_MAX + 1, content: 'different' });
+});

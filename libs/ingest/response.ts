@@ -61,11 +61,12 @@ interface Result extends Pick<EndedRecord, 'end' | 'op'> {
 }
 
 /**
- * Counts all records of a request, and keeps the results of at most 10,000: the failed ones first, then the others in
- * their order.
+ * Counts all records of a request, and keeps the results of at most 10,000: the failed ones first, then the duplicates
+ * that the details call different, and then the others in their order.
  */
 export class Tally {
   readonly #failed: Result[] = [];
+  readonly #different: Result[] = [];
   readonly #others: Result[] = [];
   readonly #hasDetails: boolean;
   #total = 0;
@@ -84,8 +85,9 @@ export class Tally {
       this.#total += 1;
       if (error !== undefined) this.#failures += 1;
       else if (end === 'duplicate') this.#duplicates += 1;
-      const kept = error === undefined ? this.#others : this.#failed;
       const details = this.#hasDetails ? { content: end === 'duplicate' ? content : undefined, record } : undefined;
+      const accepted = details?.content === 'different' ? this.#different : this.#others;
+      const kept = error === undefined ? accepted : this.#failed;
       if (kept.length < RESULTS_MAX) kept.push({ index: this.#total, line: raw[at]?.line, end, op, error, details });
     }
   }
@@ -127,8 +129,8 @@ export class Tally {
 
   /** Returns the results in the order of the request. */
   #results(): Result[] {
-    const others = this.#others.slice(0, RESULTS_MAX - this.#failed.length);
-    return [...others, ...this.#failed].sort((a, b) => a.index - b.index);
+    const kept = [...this.#failed, ...this.#different, ...this.#others].slice(0, RESULTS_MAX);
+    return kept.sort((a, b) => a.index - b.index);
   }
 }
 

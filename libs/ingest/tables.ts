@@ -3,6 +3,7 @@ import {
   type SenderSettings,
   type InsertGrant,
   NOTHING_WRITTEN,
+  type RejectsState,
   type TimestampField,
   type WrittenMembers,
 } from '@tidemark/tables';
@@ -48,6 +49,9 @@ export interface TableSettings {
   readonly timestamps: readonly TimestampField[];
   /** Null if the table has no route `/v1/in`. */
   readonly sender: SenderSettings | null;
+  readonly rejects: RejectsState;
+  /** Fields in which a repeat may differ from the stored record. */
+  readonly ignoredInRepeats: readonly Field[];
   /** Shown in the list of tables. */
   readonly written: WrittenMembers;
 }
@@ -85,6 +89,8 @@ export const openTable = (name: string): TableSettings => ({
   grants: null,
   timestamps: [],
   sender: null,
+  rejects: 'no_totals',
+  ignoredInRepeats: [],
   written: NOTHING_WRITTEN,
 });
 

@@ -39,6 +39,12 @@ export interface InsertGrant {
   readonly checks: readonly CheckClause[];
 }
 
+/**
+ * Whether a table keeps every record that gets a 200 and is not stored (ING-15), or why not. `name_taken`: the tenant
+ * has a table with the name of its rejects. A sender's route keeps the records that it refuses in every state.
+ */
+export type RejectsState = 'kept' | 'no_totals' | 'off' | 'name_taken';
+
 /** The unit of a number that counts from 1970 UTC. */
 export type EpochUnit = 's' | 'ms' | 'us' | 'ns';
 

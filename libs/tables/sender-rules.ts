@@ -67,11 +67,17 @@ export function overridesId({ sender, idField }: { sender?: SenderSettings | nul
     .some((member) => !members.includes(member));
 }
 
+/** True if a vendor makes the ids of the table. They are unique, and its retries may differ from the first attempt. */
+export function hasVendorIds(table: { sender: SenderSettings | null; idField: IdField }): boolean {
+  const format = table.sender?.format ?? 'json';
+  return format !== 'json' && format !== 'cloudevents' && !overridesId(table);
+}
+
 const pathsOf = (id: IdField): Field['path'][] => ('fields' in id ? id.fields : [id]).map(({ path }) => path);
 
 const REJECTED = '_rejected';
 
-/** The table that keeps what the sender of a table has sent and the table has refused. */
+/** The table that keeps the records that a table has answered with a 200, but has not stored. */
 export const rejectsTable = (table: string): string => table + REJECTED;
 
 /** The inverse; null for a name that is not that of rejects. */

@@ -61,9 +61,13 @@ export function parseTenant<Compiled>(
         );
     }
   }
-  for (const { name, sender } of tables.values())
-    if (sender !== null && files.has(tableFileName(rejectsTable(name))))
-      problems.push(`${tableFileName(rejectsTable(name))}: this table keeps the rejects of ${name}; rename the file`);
+  for (const [name, table] of tables) {
+    const rejectsFile = tableFileName(rejectsTable(name));
+    if (!files.has(rejectsFile)) continue;
+    if (table.sender !== null)
+      problems.push(`${rejectsFile}: this table keeps the rejects of ${name}; rename the file`);
+    if (table.rejects === 'kept') tables.set(name, { ...table, rejects: 'name_taken' });
+  }
   if (problems.length > 0) return { kind: 'bad', problems: [...problems, ...ofSecrets] };
   const settings = { budget, tables };
   return ofSecrets.length === 0 ? { kind: 'good', settings } : { kind: 'lacks_secrets', problems: ofSecrets, settings };

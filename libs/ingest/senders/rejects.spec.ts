@@ -84,8 +84,8 @@ test('SND-5: a reject has no write key, even if it is a broken envelope', async 
   expect(await rejects()).toMatchObject([{ text: '{"batch":[{}],"writeKey":null' }]);
 });
 
-test('/v1/ingest keeps no rejects', async () => {
-  expect((await world.post('{}', { table: 't' })).status).toBe(400);
+test('/v1/ingest keeps no rejects for a table without totals', async () => {
+  expect((await world.post('[{}]', { table: 't' })).body).toMatchObject({ failed: 1 });
   expect((await world.post('{}', { table: 't_rejected' })).status).toBe(404);
   expect(await world.queued()).toEqual([]);
 });

@@ -1,0 +1,161 @@
+import type { InsertGrant, SenderFormat } from '@tidemark/tables';
+import { memberField, parseField } from '@tidemark/wire';
+import { EVERYTHING, type Permit } from './permission.ts';
+import { type ResponseKind, keepingOf } from './rejects.ts';
+import { type TableSettings, fixedTables, openTable } from './tables.ts';
+import { senderTable } from './testing/index.ts';
+import { IngestWorld, LEASE_MS, NDJSON, key, ndjson } from './testing/world.ts';
+
+const DAY_MS = 86_400_000;
+const BILLED: TableSettings = { ...openTable('events'), requireId: true, rejects: 'kept' };
+const withSender = (format: SenderFormat): TableSettings => ({ ...senderTable('events', format), rejects: 'kept' });
+const ignoring = (...fields: string[]): TableSettings => ({
+  ...BILLED,
+  ignoredInRepeats: fields.map((text) => parseField(text)!),
+});
+
+let table: TableSettings;
+let world: IngestWorld;
+beforeEach(() => {
+  table = BILLED;
+  world = new IngestWorld({ tables: { tenants: () => ['0'], tenant: (id) => fixedTables({ 0: [table] }).tenant(id) } });
+});
+
+const post = (body: object) => world.post(JSON.stringify(body));
+
+async function rejects(): Promise<{ text: string; error: string; bytes: number }[]> {
+  const events = await world.queued();
+  return events.filter((event) => event.table === 'events_rejected').map(({ data }) => JSON.parse(data));
+}
+
+const keptRecords = async (): Promise<unknown[]> => (await rejects()).map(({ text }) => JSON.parse(text));
+
+const ACME = { event_id: 'r1', customer: 'acme', n: 100 };
+const GLOBEX = { event_id: 'r1', customer: 'globex', n: 900 };
+const COLUMNS: Permit = { ...EVERYTHING, columns: new Set(['n']) };
+const CHECK: Permit = { ...EVERYTHING, requirements: [{ column: 'customer', values: ['acme'], adds: true }] };
+
+test.each<[string, TableSettings, Permit, ResponseKind, string]>([
+  ['a batch', BILLED, EVERYTHING, 'batch', 'failed different'],
+  ['a single record', BILLED, EVERYTHING, 'single', 'different'],
+  ['a request for details', BILLED, EVERYTHING, 'details', ''],
+  ['a grant with columns', BILLED, COLUMNS, 'batch', ''],
+  ['a grant with a check', BILLED, CHECK, 'batch', ''],
+  ['a table without totals', { ...BILLED, rejects: 'no_totals' }, EVERYTHING, 'batch', ''],
+  ['a table that has turned it off', { ...BILLED, rejects: 'off' }, EVERYTHING, 'batch', ''],
+  ['a table whose rejects have no name', { ...BILLED, rejects: 'name_taken' }, EVERYTHING, 'batch', ''],
+  ['a json sender', withSender('json'), EVERYTHING, 'sender', 'failed different'],
+  ['CloudEvents', withSender('cloudevents'), EVERYTHING, 'sender', 'failed different'],
+  ['a restricted sender', withSender('json'), CHECK, 'sender', 'failed'],
+  ['a sender that has turned it off', { ...withSender('json'), rejects: 'off' }, EVERYTHING, 'sender', 'failed'],
+  ["a vendor's ids", withSender('stripe'), EVERYTHING, 'sender', 'failed'],
+  ["a vendor's ids in a batch", withSender('segment'), EVERYTHING, 'batch', 'failed'],
+  ['an overridden id', { ...withSender('stripe'), idField: memberField('n') }, EVERYTHING, 'batch', 'failed different'],
+])('ING-15: what is kept for %s', (_, settings, permit, response, expected) => {
+  expect(keepingOf(settings, permit, response)).toEqual({
+    failed: expected.includes('failed'),
+    different: expected.includes('different'),
+  });
+});
+
+test('ING-15: another record under a stored id gets the response of a retry, and is kept once', async () => {
+  await post(ACME);
+  for (const record of [ACME, GLOBEX, GLOBEX]) expect((await post(record)).body).toEqual({ duplicate: true });
+  expect(await rejects()).toMatchObject([
+    { text: JSON.stringify(GLOBEX), error: expect.stringMatching(/same "event_id".*tidemark table repeats/) },
+  ]);
+  expect(world.details.filter((line) => line.includes('kept'))).toEqual(['0/events kept: different']);
+});
+
+test('ING-15: a batch keeps its refused records and reused ids, in any window, and its retry adds none', async () => {
+  const [late, nameless] = [{ ...GLOBEX, n: 7 }, { n: 300 }];
+  const [first, last] = [[ACME, GLOBEX, ACME, nameless], [late]].map((all) => all.map((one) => JSON.stringify(one)));
+  const body = `${first!.join('\n')}\n${ndjson(600)}${last!.join('\n')}`;
+  expect(await world.post(body, NDJSON)).toMatchObject({ status: 200, body: { succeeded: 601, failed: 1 } });
+  expect(await world.post(body, NDJSON)).toMatchObject({ status: 200, body: { succeeded: 0, failed: 1 } });
+  expect(await keptRecords()).toEqual([GLOBEX, nameless, late]);
+});
+
+test('ING-15: of two concurrent records with one id, the second is told to retry, and is kept then', async () => {
+  world.beforePublish(1, async () => expect((await post(GLOBEX)).status).toBe(503));
+  await post(ACME);
+  expect((await post(GLOBEX)).status).toBe(200);
+  expect(await keptRecords()).toEqual([GLOBEX]);
+});
+
+test('ING-15: a CloudEvent that reuses its id is kept', async () => {
+  table = withSender('cloudevents');
+  const events = [100, 900].map((n) => ({ source: 'api', id: 'r1', data: { n } }));
+  for (const event of events)
+    await world.receive('events', JSON.stringify(event), { 'content-type': 'application/cloudevents+json' });
+  expect(await keptRecords()).toEqual([events[1]]);
+});
+
+test('ING-15: nothing is kept if the caller was told, or the id has no fingerprint', async () => {
+  await post(ACME);
+  await world.dedupe.commit(await world.dedupe.reserve([key('old')], LEASE_MS), 0);
+  expect((await post({ n: 1 })).status).toBe(400);
+  expect((await world.post(JSON.stringify([GLOBEX, {}]), { hasDetails: true })).body.failed).toBe(1);
+  expect((await post({ event_id: 'old' })).body).toEqual({ duplicate: true });
+  expect(await rejects()).toEqual([]);
+});
+
+test('ING-15: a caller cannot store as a reject what its grant forbids', async () => {
+  const grants: InsertGrant[] = [{ role: 'app', columns: new Set(['event_id']), checks: [] }];
+  table = { ...BILLED, grants };
+  await post({ event_id: 'opens the queue' });
+  const head = { tenant: '0', table: 'events', contentType: 'application/json', receivedMs: 0 };
+  const body = Buffer.from(JSON.stringify([ACME]));
+  const response = await world.service.ingest({ ...head, body, sender: { roles: ['app'], claims: {} } });
+  expect(JSON.parse(response.body)).toMatchObject({ failed: 1 });
+  expect(await rejects()).toEqual([]);
+});
+
+test('ING-15: equal records without an id are each kept, and again on another day, but not for a retry', async () => {
+  const batch = [{ n: 1 }, { n: 1 }];
+  await post(batch);
+  await post(batch);
+  expect(await rejects()).toHaveLength(2);
+  await world.time.advance(DAY_MS);
+  await post(batch);
+  expect(await rejects()).toHaveLength(4);
+});
+
+test('ING-15: a reject that is truncated keeps the 200', async () => {
+  const record = { s: 'x'.repeat(400_000) };
+  expect(await post([record])).toMatchObject({ status: 200, body: { failed: 1 } });
+  expect(await rejects()).toMatchObject([{ bytes: JSON.stringify(record).length }]);
+});
+
+test.each([
+  ['full', [{}], 1, 503, 'not-done'],
+  ['full', [ACME, {}], 2, 503, 'partly'],
+  ['unknown', [ACME, GLOBEX], 2, 500, 'unknown'],
+] as const)('ING-15: a reject that meets a queue that is %s fails %j', async (end, batch, nth, status, outcome) => {
+  world.endPublish(nth, end);
+  expect(await post(batch)).toMatchObject({ status, headers: { 'Tidemark-Outcome': outcome } });
+  await world.time.advance(LEASE_MS + 1);
+  expect((await post(batch)).status).toBe(200);
+  expect(await keptRecords()).toEqual([batch.at(-1)]);
+});
+
+describe('fields in which a repeat may differ', () => {
+  const attempt = (record: object, nth: number) => ({ ...record, sent_at: nth, meta: [{ try: nth, host: 'a' }] });
+
+  test('ING-15: make no reject of a retry, and one of all retries of another record', async () => {
+    table = ignoring('sent_at', '/meta/0/try');
+    for (const nth of [1, 2, 3]) await post([attempt(ACME, nth), attempt(GLOBEX, nth)]);
+    const elsewhere = { ...attempt(ACME, 4), meta: [{ try: 4, host: 'b' }] };
+    await post(elsewhere);
+    expect(await keptRecords()).toEqual([attempt(GLOBEX, 1), elsewhere]);
+  });
+
+  test('ING-13: can be added without making exact repeats of earlier records look different', async () => {
+    const records = ['a', 'b', 'c'].map((id) => attempt({ event_id: id }, 1));
+    for (const [at, settings] of [BILLED, ignoring('sent_at'), ignoring('sent_at', 'meta')].entries()) {
+      table = settings;
+      await post(records.slice(0, at + 1));
+    }
+    expect(await world.queuedIds()).toEqual(['a', 'b', 'c']);
+  });
+});

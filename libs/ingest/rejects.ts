@@ -1,0 +1,192 @@
+import { hash } from 'node:crypto';
+import { hasVendorIds, overridesId, rejectsTable } from '@tidemark/tables';
+import { memberField, quoteJson, writeJson } from '@tidemark/wire';
+import type { RawRecord } from './decode.ts';
+import { type Permit, isRestricted } from './permission.ts';
+import { type RejectReason, hasId } from './prepare.ts';
+import { withoutFields } from './repeats.ts';
+import { type EndedRecord, errorOf } from './response.ts';
+import { objectOrNull } from './senders/record-text.ts';
+import { withoutWriteKey } from './senders/segment.ts';
+import type { Failure } from './settle.ts';
+import { type TableSettings, openTable } from './tables.ts';
+import type { RequestWindows } from './window.ts';
+
+/** The table for the rejects of a table. It has no rules, so it refuses none of them. */
+export const rejectsOf = ({ name, retentionMs }: TableSettings): TableSettings => ({
+  ...openTable(rejectsTable(name)),
+  idField: memberField('id'),
+  retentionMs,
+});
+
+/**
+ * What a response tells its caller of the records that are not stored:
+ *
+ * - `sender`: nothing, because a sender reads only the status.
+ * - `batch`: nothing in the status. A caller in the background cannot act on the body.
+ * - `single`: a failure is a 4xx, but a duplicate with other content looks like a retry.
+ * - `details`: everything, and the caller has asked for it.
+ */
+export type ResponseKind = 'sender' | 'batch' | 'single' | 'details';
+
+/** Which records of a request become rejects. */
+interface Keeping {
+  readonly failed: boolean;
+  /** Duplicates with other content. */
+  readonly different: boolean;
+}
+
+/** Decides what is kept, so that a 200 hides no usage (ING-15, SND-1). */
+export function keepingOf(table: TableSettings, permit: Permit, response: ResponseKind): Keeping {
+  // A restricted caller could otherwise store what its grant forbids, and fail everybody's invoice.
+  const keepsUsage = table.rejects === 'kept' && !isRestricted(permit);
+  const different = keepsUsage && !hasVendorIds(table);
+  switch (response) {
+    case 'sender':
+      return { failed: true, different: different || overridesId(table) };
+    case 'batch':
+      return { failed: keepsUsage, different };
+    case 'single':
+      return { failed: false, different };
+    case 'details':
+      return { failed: false, different: false };
+  }
+}
+
+interface RejectsOptions {
+  readonly table: TableSettings;
+  readonly permit: Permit;
+  readonly response: ResponseKind;
+  /** Wall clock: when the request arrived. */
+  readonly receivedMs: number;
+  readonly eventBytesMax: number;
+  /** Returns the windows of the table of rejects. It is called once, and only if there is a reject. */
+  readonly openWindows: () => RequestWindows;
+  /** Called for each reject that is new. */
+  readonly onKept: (reason: RejectReason) => void;
+}
+
+interface Problem {
+  readonly reason: RejectReason;
+  readonly error: string;
+}
+
+const NOT_KEPT: Failure = {
+  status: 500,
+  error: 'the queue refused to keep a rejected record',
+  retryAfterMs: null,
+  outcome: 'unknown',
+};
+
+const EVENT_BYTES_MAX = 300_000;
+/** Room for the rest of the event: its envelope, the id twice, and the error with each character escaped. */
+const REST_BYTES = 10_000;
+const ERROR_CHARS_MAX = 1000;
+const DAY_MS = 86_400_000;
+
+/** Keeps the records of one request that are not stored, as events of the table of rejects. */
+export class Rejects {
+  readonly #options: RejectsOptions;
+  /** How often the request had each record without an id, by its hash. The limit of failed records bounds this. */
+  readonly #occurrences = new Map<string, number>();
+  #windows: RequestWindows | null = null;
+  #keeping: Keeping | null = null;
+  #records = 0;
+  /** Why a record failed that could not be kept whole. */
+  #truncated: string | null = null;
+
+  constructor(options: RejectsOptions) {
+    this.#options = options;
+  }
+
+  get hasQueued(): boolean {
+    return this.#windows?.hasQueued ?? false;
+  }
+
+  /** The error for a request with a record that could not be kept whole, so that its sender can redeliver. */
+  get refusal(): string | null {
+    if (this.#truncated === null) return null;
+    const others = this.#records === 1 ? '' : '; the other records were processed';
+    return `a record was not stored, and is too large to keep as a reject: ${this.#truncated}${others}`;
+  }
+
+  /** Stores the rejects of a window as a window of their own. Null if all of them are in the queue then. */
+  async keep(ended: readonly EndedRecord[], raw: readonly RawRecord[]): Promise<Failure | null> {
+    this.#records += ended.length;
+    const reasons: RejectReason[] = [];
+    const rejects: RawRecord[] = [];
+    ended.forEach((record, at) => {
+      const problem = this.#problemOf(record);
+      if (problem === null) return;
+      reasons.push(problem.reason);
+      rejects.push(this.#buildReject(raw[at]!, problem.error));
+    });
+    if (rejects.length === 0) return null;
+    this.#windows ??= this.#options.openWindows();
+    const closed = await this.#windows.close(await this.#windows.open(rejects));
+    if (closed.kind === 'failed') return closed.failure;
+    for (const [at, { end }] of closed.records.entries()) if (end === 'stored') this.#options.onKept(reasons[at]!);
+    return closed.records.some((record) => errorOf(record) !== undefined) ? NOT_KEPT : null;
+  }
+
+  #problemOf(record: EndedRecord): Problem | null {
+    const error = errorOf(record)?.error;
+    const isDifferent = record.end === 'duplicate' && record.content === 'different';
+    if (error === undefined && !isDifferent) return null;
+    const { table, permit, response } = this.#options;
+    this.#keeping ??= keepingOf(table, permit, response);
+    // A record that passed the rules fails alone only if the queue finds it too large.
+    if (error !== undefined)
+      return this.#keeping.failed ? { reason: record.rejected?.reason ?? 'too_large', error } : null;
+    if (!this.#keeping.different) return null;
+    const what = `a record with other content has the same ${JSON.stringify(table.idField.text)}`;
+    const fix = 'choose a unique id_field, or name the fields that retries change with tidemark table repeats';
+    return { reason: 'different', error: `${what}: ${fix}` };
+  }
+
+  /**
+   * The record that keeps a refused one. `bytes` is the size of the refused text; `text` is cut so that the event stays
+   * below 300 KB, and below the limit of the queue.
+   */
+  #buildReject(refused: RawRecord, error: string): RawRecord {
+    const source = refused.kind === 'text' ? refused.text.trim() : refused.bytes;
+    const whole = withoutWriteKey(typeof source === 'string' ? source : Buffer.from(source).toString());
+    const text = cut(whole, Math.min(EVENT_BYTES_MAX, this.#options.eventBytesMax) - REST_BYTES);
+    if (text !== whole) this.#truncated = error;
+    const reject = {
+      id: this.#identify(source, text === whole ? text : ''),
+      error: error.slice(0, ERROR_CHARS_MAX).toWellFormed(),
+      text,
+      bytes: Buffer.byteLength(source),
+    };
+    return { kind: 'text', text: JSON.stringify(reject) };
+  }
+
+  /**
+   * Returns the id of a reject, which its retries share: the SHA-256 of the refused text, without the fields in which a
+   * repeat may differ. `text` is empty for a record that is too large to be parsed.
+   */
+  #identify(source: string | Uint8Array, text: string): string {
+    const { table, receivedMs } = this.#options;
+    const record = objectOrNull(text);
+    if (record === null) return hash('sha256', source);
+    const content = withoutFields(record, table.ignoredInRepeats);
+    const digest = hash('sha256', content === record ? source : writeJson(content));
+    if (table.rejects !== 'kept' || hasId(record, table)) return digest;
+    // Equal records without an id can be separate usage. So each one of a request is kept, and again on each day.
+    const occurrence = (this.#occurrences.get(digest) ?? 0) + 1;
+    this.#occurrences.set(digest, occurrence);
+    return hash('sha256', `${digest} ${Math.floor(receivedMs / DAY_MS)} ${occurrence}`);
+  }
+}
+
+/** A beginning of the text that has at most so many bytes as a JSON string. It never ends within a character. */
+function cut(text: string, bytesMax: number): string {
+  let length = Math.max(0, Math.min(text.length, bytesMax));
+  for (;;) {
+    const part = text.slice(0, length).replace(/[\ud800-\udbff]$/, '');
+    const bytes = Buffer.byteLength(quoteJson(part));
+    if (bytes <= bytesMax || part === '') return part;
+    length = Math.floor((part.length * bytesMax) / bytes);
+  }
+}

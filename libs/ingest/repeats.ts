@@ -1,0 +1,55 @@
+/** Which parts of a record count when it is compared with another that has its id (ING-13). No I/O. */
+import { WRAPPED_FORMATS, overridesId } from '@tidemark/tables';
+import { type Field, JsonObject, type JsonValue, fingerprintOf, memberField } from '@tidemark/wire';
+import { SHOPIFY_OPTIONAL_FIELDS } from '@tidemark/wire/vendors';
+import type { TableSettings } from './tables.ts';
+
+export interface Fingerprints {
+  /** The fingerprint of the record as it is stored, without the fields in which a repeat may differ. */
+  readonly fingerprint: bigint;
+  /** Set if fields were left out. It returns the fingerprints that the record had while fewer fields were. */
+  readonly earlierFingerprints?: () => bigint[];
+}
+
+export function fingerprintsOf(record: JsonValue, table: TableSettings): Fingerprints {
+  const ofDelivery = withoutFields(record, deliveryFields(record, table));
+  const content = withoutFields(ofDelivery, table.ignoredInRepeats);
+  const fingerprint = fingerprintOf(content);
+  if (content === record) return { fingerprint };
+  // A table's list grows at its end, and ids keep the fingerprints that they were stored with.
+  const shorterLists = () => table.ignoredInRepeats.map((_, length) => table.ignoredInRepeats.slice(0, length));
+  const earlierFingerprints = () =>
+    [record, ...shorterLists().map((fields) => withoutFields(ofDelivery, fields))].map(fingerprintOf);
+  return { fingerprint, earlierFingerprints };
+}
+
+/** The fields that come from the headers of a webhook's delivery, and are not content. */
+function deliveryFields(record: JsonValue, table: TableSettings): Field[] {
+  const format = table.sender?.format;
+  if (format === undefined || !WRAPPED_FORMATS.includes(format) || !(record instanceof JsonObject)) return [];
+  // A record without `body` came through /v1/ingest, and a field such as `name` is its content.
+  const isFromShopify = format === 'shopify' && record.members.has('body');
+  // A repeat has the same content even if `keep_headers` was set or removed in between.
+  const names = isFromShopify ? Object.keys(SHOPIFY_OPTIONAL_FIELDS) : [];
+  // Tables override the id of senders that repeat an event under a new one. Such a repeat has the same content too.
+  if (overridesId(table)) names.push('id');
+  return names.map(memberField);
+}
+
+/** Returns the value itself if it has none of the fields. */
+export function withoutFields(value: JsonValue, fields: readonly Field[]): JsonValue {
+  return fields.reduce((rest: JsonValue, { path }) => withoutPath(rest, path), value);
+}
+
+function withoutPath(value: JsonValue, [step, ...deeper]: readonly string[]): JsonValue {
+  if (step === undefined) return null;
+  if (Array.isArray(value))
+    return value.map((element, index) => (String(index) === step ? withoutPath(element, deeper) : element));
+  if (!(value instanceof JsonObject)) return value;
+  const child = value.members.get(step);
+  if (child === undefined) return value;
+  const members = new Map(value.members);
+  if (deeper.length === 0) members.delete(step);
+  else members.set(step, withoutPath(child, deeper));
+  return new JsonObject(members);
+}

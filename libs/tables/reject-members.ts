@@ -1,0 +1,34 @@
+import { z } from 'zod';
+import type { Field } from '@tidemark/wire';
+import type { TotalRule } from './fold-rules.ts';
+import { field } from './members.ts';
+
+const IGNORED_MAX = 16;
+
+/** The members of a table's file that decide which records become rejects. */
+export const rejectMembers = {
+  keep_rejects: z.boolean('must be true or false').default(true),
+  ignore_in_repeats: z
+    .array(field, 'must be a list of fields, such as ["sent_at"]')
+    .max(IGNORED_MAX, `can have at most ${IGNORED_MAX} fields`)
+    .default([]),
+};
+
+/**
+ * Reports each ignored field that is, or contains, an amount or a group of a total. Records that differ in it are other
+ * usage, and would be dropped as repeats. The time of a period may be ignored, because some senders stamp each retry.
+ */
+export function checkIgnoredFields(
+  ignored: readonly Field[],
+  totals: readonly TotalRule[],
+  context: z.core.$RefinementCtx,
+): void {
+  for (const { name, by, sum, min, max, latest = [] } of totals) {
+    const grouped = by.flatMap((grouping) => (grouping.kind === 'member' ? grouping.field : []));
+    for (const used of [...grouped, ...sum, ...min, ...max, ...latest]) {
+      if (!ignored.some(({ path }) => path.every((step, at) => step === used.path[at]))) continue;
+      const message = `the total ${name} reads ${JSON.stringify(used.text)}, so a record that differs in it is no repeat`;
+      context.addIssue({ code: 'custom', path: ['ignore_in_repeats'], message });
+    }
+  }
+}
