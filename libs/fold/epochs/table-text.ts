@@ -12,7 +12,7 @@ import type { StreamFacts } from './table-step.ts';
 
 /**
  * Returns the revisions for a new build, with the text under which its table already stores that definition. The texts
- * of one definition can differ in the order of a filter's keys, and 0.4.0 and its SQL view require equal texts.
+ * of one definition can differ in the order of a filter's keys, and the SQL view of 0.4.0 requires equal texts.
  *
  * A stream that cannot be rebuilt keeps its text, so that text comes first. Next is an epoch that has reached the
  * build's revision, and then any shown epoch. Among equals, the first stream by name wins.

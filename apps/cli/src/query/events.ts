@@ -24,8 +24,7 @@ export async function printEvents(relay: Api, source: Source, query: QueryParame
     throw usage('--events: must be all, undated, mistyped, ungrouped.FIELD, missing.FIELD or unreadable.FIELD');
   const result = await requestTotal(source, query);
   const { body } = result;
-  if (body.warnings === undefined)
-    throw new Problem('--events needs the permission read, and services of 0.4.0 or newer', EXIT.denied);
+  if (body.warnings === undefined) throw new Problem('--events needs the permission read', EXIT.denied);
   const selection = new Selection(selector, query, result, body.scope?.period ?? (await fetchTime(source)));
   const voids = await fetchVoids(source);
   const table = topicOf(source.stream)?.table ?? '';

@@ -32,15 +32,12 @@ export function make({ name, actions, tenants, streams, roles, claims, expires }
   if (claims !== undefined) warnOfRead(grant.actions, actions === undefined);
   if (grant.actions.includes('write') && (roles !== undefined || grant.actions.includes('insert')))
     complain(WRITE_SKIPS_RULES);
-  if (grant.actions.includes('insert')) complain(UPGRADE_FIRST);
   return { token, entry };
 }
 
 const WRITE_SKIPS_RULES =
   "warning: this token has the permission write, so it can push to the relay, past a table's grants and schema. " +
   'For a producer, replace it with one that has only --actions insert';
-
-const UPGRADE_FIRST = 'services of 0.4.0 or older refuse a tokens file with the action insert: upgrade them all first';
 
 /** Claims limit queries and inserts, but not `read`. With `query` beside it, `read` is a slip even if it was typed. */
 function warnOfRead(actions: readonly string[], isDefault: boolean): void {

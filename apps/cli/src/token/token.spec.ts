@@ -104,7 +104,7 @@ test.each([
   [' --claims {"org":"a"} --actions read,write', /^permissions: read,write on streams s\n$/],
   [' --roles shop', /^warning: .* can push to the relay.*--actions insert\npermissions: read,write /],
   [' --actions insert,write', /^warning: .* can push to the relay/],
-  [' --roles shop --actions insert', /^services of 0\.4\.0 .* upgrade them all first\npermissions: insert on /],
+  [' --roles shop --actions insert', /^permissions: insert on /],
 ])('token add%s says what it granted, and warns only of what looks unintended', async (options, stderr) => {
   expect(await token(`add --name n --streams s${options}`)).toMatchObject({ code: 0, stderr: like(stderr) });
 });

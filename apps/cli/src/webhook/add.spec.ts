@@ -69,7 +69,7 @@ describe('--as', () => {
 
   test('lets later events pass a refused one, except with --ordered and in an entry that exists', async () => {
     setSender('stripe');
-    expect((await add('a', '--as', 'stripe')).stdout).toMatch(/parked and retried.*upgrade all relays/s);
+    expect((await add('a', '--as', 'stripe')).stdout).toMatch(/parked and retried.*for strict order/s);
     expect((await add('b', '--as', 'stripe', '--ordered')).stdout).toContain('order: strict');
     expect(await add('b', '--as', 'stripe')).toMatchObject({
       code: 1,

@@ -13,10 +13,7 @@ import { checkForwarding, payloadNotes } from './forwarding.ts';
 
 const ORDERED = 'order: strict, so an event that the receiver refuses blocks all later ones';
 const UNORDERED = 'order: an event that the handler keeps refusing is parked and retried, and later ones pass it';
-const UNORDERED_HINTS = [
-  '  for strict order, as with --ordered, remove "ordered" from the entry',
-  '  upgrade all relays first: 0.4.0 refuses a file with that field',
-];
+const UNORDERED_HINT = '  for strict order, as with --ordered, remove "ordered" from the entry';
 
 export function add(call: Call): void {
   const [stream, name, url] = call.args;
@@ -37,7 +34,7 @@ export function add(call: Call): void {
   const all = [...others.map((one) => JSON.stringify(one)), entry];
   const webhooks = entriesIn(() => `{"webhooks":[${all.join()}]}`, '', EXIT.usage);
   const notes = format === undefined ? [] : checkForwarding({ stream, format, apiVersion }, folderOfTables());
-  if (format !== undefined) notes.push(...(isOrdered ? [ORDERED] : [UNORDERED, ...UNORDERED_HINTS]));
+  if (format !== undefined) notes.push(...(isOrdered ? [ORDERED] : [UNORDERED, UNORDERED_HINT]));
   if (call.values.payload !== undefined)
     notes.push(...payloadNotes(stream, Object.keys(webhooks.at(-1)?.headers ?? {})));
   const secretFile = path.join(path.dirname(file), secret);

@@ -10,7 +10,7 @@ import { LAST_RELEASE } from '@tidemark/tools-services';
 import { Fixture, SERVICES } from '../testing/fixture.ts';
 import { operatorCommand } from '../testing/operator-command.ts';
 import { buildRelease } from '../testing/release.ts';
-import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+import { buildServices } from '../testing/service-process.ts';
 
 jest.setTimeout(300_000);
 
@@ -39,7 +39,7 @@ beforeEach(async () => {
 });
 afterEach(() => site.remove());
 
-test('SEC-1: the client and the command post with insert, and the last release takes the file back with write', async () => {
+test('SEC-1: the client and the command post with insert, which the last release knows too', async () => {
   const { url } = await site.launch('ingest');
   const client = connectIngest({ url, table: 'events', token: producer });
   expect(await client.post([{ event_id: 'a' }])).toMatchObject({ error: null, outcomes: [{ kind: 'stored' }] });
@@ -51,9 +51,6 @@ test('SEC-1: the client and the command post with insert, and the last release t
   await site.stop();
 
   site.build = await buildRelease(LAST_RELEASE);
-  const refusal = await new ServiceProcess('ingest', site.env, [], site.build).exited;
-  expect(refusal).toMatchObject({ code: 1, stderr: expect.stringContaining('tokens[0].grants[0].actions[0]') });
-  site.write(file, readFileSync(file, 'utf8').replaceAll('"insert"', '"write"'));
   await site.launch('ingest');
   expect(await client.post([{ event_id: 'b' }])).toMatchObject({ outcomes: [{ kind: 'duplicate' }] });
 });

@@ -51,12 +51,9 @@ test('CON-9: a Stripe handler gets its refused events after a wrong secret, a ki
   expect(handled).toEqual(new Set(['a', 'b']));
 
   await site.stop();
-  const [entry] = JSON.parse(readFileSync(site.path('webhooks.json'), 'utf8')).webhooks;
-  site.write('webhooks.json', { webhooks: [{ ...entry, ordered: undefined }] });
   site.build = await buildRelease(LAST_RELEASE);
-  await site.start(['relay']);
   refusedIds.clear();
-  await site.tidemark('consumers', 'retry', '0.pay', 'shop', 'all');
+  await site.start(['relay']);
   await untilParked(0);
   expect(handled).toEqual(new Set(['a', 'b', 'c']));
 }, 600_000);
