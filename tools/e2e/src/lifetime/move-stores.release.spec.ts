@@ -4,7 +4,14 @@ import { moveCases, MoveRig, type Place } from '@tidemark/lifetime/testing';
 import { FILLING, SEALED } from '@tidemark/op-store';
 import { anOp, someOps } from '@tidemark/op-store/testing';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
-import { FIRST_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SECOND_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
+import {
+  FIFTH_RELEASE,
+  FIRST_RELEASE,
+  FOURTH_RELEASE,
+  LAST_RELEASE,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+} from '@tidemark/tools-services';
 import { postgresAndDynamodbTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
 import { post } from '../testing/http.ts';
@@ -135,10 +142,11 @@ bothTest(
 );
 
 describe('relays', () => {
-  const builds = { current, last: '', fourth: '', third: '', second: '', first: '' };
+  const builds = { current, last: '', fifth: '', fourth: '', third: '', second: '', first: '' };
   beforeAll(async () => {
     await buildServices();
     [builds.last, builds.first] = [await buildRelease(LAST_RELEASE), await buildRelease(FIRST_RELEASE)];
+    builds.fifth = await buildRelease(FIFTH_RELEASE);
     builds.fourth = await buildRelease(FOURTH_RELEASE);
     builds.third = await buildRelease(THIRD_RELEASE);
     builds.second = await buildRelease(SECOND_RELEASE);

@@ -1,4 +1,4 @@
-import { FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
+import { FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
 import { connect } from 'nats';
 import { untilPasses } from '../testing/deployment.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
@@ -24,6 +24,7 @@ describe.each([
   [THIRD_RELEASE, 'postgres'],
   [THIRD_RELEASE, 'dynamodb'],
   [FOURTH_RELEASE, 'sqlite'],
+  [FIFTH_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'postgres'],
   [LAST_RELEASE, 'dynamodb'],

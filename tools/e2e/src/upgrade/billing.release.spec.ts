@@ -1,5 +1,5 @@
 /** Variations of the case in last-release.all.spec.ts: every store, mixed versions, a rollback and a backup. */
-import { FOURTH_RELEASE, LAST_RELEASE } from '@tidemark/tools-services';
+import { FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE } from '@tidemark/tools-services';
 import { STORES } from '../model/model.ts';
 import { CallsSite } from '../partitions/job.ts';
 import { SERVICES } from '../testing/fixture.ts';
@@ -8,6 +8,7 @@ import { type Servers, startServers } from '../testing/servers.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { copyStores } from '../testing/stores.ts';
 import { BilledTable } from './billing.ts';
+import { takeTurnsOnInvoices } from './invoices.ts';
 
 let servers: Servers;
 let released: string;
@@ -26,11 +27,14 @@ describe.each(STORES)('a split table with totals and an export on %s', (store) =
     await table.handOverTo(released);
   });
 
-  test('OPS-5: continues after an upgrade from 0.3.0 with a stop', async () => {
-    await using site = await CallsSite.on(store, servers, await buildRelease(FOURTH_RELEASE));
-    const table = await BilledTable.fill(site);
-    await table.handOverTo(current);
-  });
+  test.each([FOURTH_RELEASE, FIFTH_RELEASE] as const)(
+    'OPS-5: continues after an upgrade from %s with a stop',
+    async (release) => {
+      await using site = await CallsSite.on(store, servers, await buildRelease(release));
+      const table = await BilledTable.fill(site);
+      await table.handOverTo(current);
+    },
+  );
 
   test('LIF-12: is restored from a backup of the last release, without documents', async () => {
     await using site = await CallsSite.on(store, servers, released);
@@ -61,4 +65,9 @@ test('the last release continues the packs, partitions, totals and export that t
   await using site = await CallsSite.on('sqlite');
   const table = await BilledTable.fill(site);
   await table.handOverTo(released);
+});
+
+test('INV-3: the last release continues a folder of invoices that this build began', async () => {
+  await using site = await CallsSite.on('postgres', servers);
+  await takeTurnsOnInvoices(site, released);
 });

@@ -12,6 +12,7 @@ import { BilledTable } from './billing.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import { handOverFeatures } from './features.ts';
 import { type HandOver, handOverStores } from './hand-over.ts';
+import { takeTurnsOnInvoices } from './invoices.ts';
 
 const CASE_MS = 300_000;
 const postgresTest = serverTests('postgres');
@@ -35,6 +36,15 @@ test(
     await using site = await CallsSite.on('sqlite', undefined, released);
     const table = await BilledTable.fill(site);
     await table.handOverTo(current);
+  },
+  CASE_MS,
+);
+
+test(
+  'INV-3: the invoices of the last release continue, also after a rollback, and what they accepted stays accepted',
+  async () => {
+    await using site = await CallsSite.on('sqlite', undefined, released);
+    await takeTurnsOnInvoices(site, current);
   },
   CASE_MS,
 );
