@@ -20,7 +20,7 @@ const SCRIPT_TABLES = [
 ];
 const COMMAND = `"${process.execPath}" "${root}/tools/launcher/tidemark.mjs" "$@"`;
 const DAY_MS = 86_400_000;
-const REJECT = { id: 'r', time: '2026-04-05', customer: 'acme', price: '1,5' };
+const REJECT = { event_id: 'r', time: '2026-04-05', customer: 'acme', price: '1,5' };
 const CUSTOMERS = ['acme', ...'bcdefghij'];
 
 let site: Site;
@@ -63,7 +63,7 @@ async function addHistory(fromDaysAgo: number, toDaysAgo: number): Promise<void>
         ['u2', 3],
       ] as const) {
         const id = `${day}-${customer}-${user}`;
-        const value = JSON.stringify({ id, time: timeOf(day), customer, user, price: 1, seats: 2 });
+        const value = JSON.stringify({ event_id: id, time: timeOf(day), customer, user, price: 1, seats: 2 });
         ops.push({ ...event, op_id: id, target_kind: 'calls', target_id: id, value, wall_clock: timeOf(day - delay) });
       }
   while (ops.length > 0) await post(`${site.urls.relay}/streams/0.calls/ops`, { ops: ops.splice(0, 1000) });
@@ -157,7 +157,7 @@ test("QRY-3: the guide's queries read at most twice as many groups with ten time
   const young = await countGroupsRead();
   await addHistory(73, 730);
   const old = await countGroupsRead();
-  expect(young).toHaveLength(6);
+  expect(young).toHaveLength(7);
   for (const [nth, groups] of young.entries()) {
     expect(groups).toBeGreaterThan(0);
     expect(old[nth]).toBeLessThanOrEqual(2 * groups);
