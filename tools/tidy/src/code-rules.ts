@@ -24,6 +24,7 @@ const TAGS: readonly (readonly [RegExp, string])[] = [
   [/^libs\/service-kit$/, 'kit'],
   [/^libs\/stores$/, 'stores'],
   [/^libs\/driver$/, 'driver'],
+  [/^libs\/billing$/, 'billing'],
   [/^libs\/(op-store|tables|dedupe|broker|feed|views|archive)$/, 'port'],
   [/^libs\/[^/]+$/, 'flow'],
 ];

@@ -1,3 +1,5 @@
+import { waitForEvents } from '@tidemark/billing';
+import { someOf } from '@tidemark/kernel/shortened';
 import { highest, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
 import { streamName } from '@tidemark/wire';
@@ -7,11 +9,11 @@ import { type Api, segment, streamRoute } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { sayCsv } from '../reading/csv.ts';
-import { DocumentWarnings, kindsOf, sayWhatExists, someOf } from '../reading/notes.ts';
+import { DocumentWarnings, kindsOf, sayWhatExists } from '../reading/notes.ts';
 import { listRoute, type Page, pageOf, pageOfOne, seqOf, type Source, topicOf } from '../reading/pages.ts';
 import { printerOf } from '../reading/printer.ts';
 import { type Row, shownRowOf } from '../reading/rows.ts';
-import { waitApisOf, waitForEvents } from '../reading/wait.ts';
+import { connectServices, waitApisOf } from '../reading/services.ts';
 import { shellOption } from '../kit/shell.ts';
 import { complain, flush, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
@@ -47,7 +49,7 @@ export const documents: Command = {
     const api = target.api('fold');
     const stream = await resolveStream(api, target.tenant, name);
     const source = { api, stream, kind: given ?? topicOf(stream)?.table ?? (await askForKind(api, stream)) };
-    const waited = typed.flags.has('wait') ? await waitForEvents(waitApisOf(target), stream) : null;
+    const waited = typed.flags.has('wait') ? await waitForEvents(connectServices(waitApisOf(target)), stream) : null;
     for (const { message } of waited?.warnings ?? []) complain(`warning: ${message}`);
     const head = waited?.head ?? null;
     const call = { ...typed, values: { ...typed.values, ...(head !== null && { 'min-seq': String(head) }) } };

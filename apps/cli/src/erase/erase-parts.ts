@@ -1,3 +1,4 @@
+import { errorOfReject } from '@tidemark/billing';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { layoutName, parseLayoutName, parsePartitionName, parseStreamName, partitionNames } from '@tidemark/wire';
 import type {
@@ -12,7 +13,6 @@ import type {
 } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute } from '../kit/api.ts';
 import { Stall, waitForQueue } from '../kit/queue.ts';
-import { errorOfReject } from '../health/rejects.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 
 /** The services that hold parts of a stream. */

@@ -1,7 +1,7 @@
+import { someOf } from '@tidemark/kernel/shortened';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
 import { LENIENT_RULES, parseTenant, settingsFolder } from '@tidemark/tables/files';
 import { streamName } from '@tidemark/wire';
-import { someOf } from '../reading/notes.ts';
 import { findRisks } from '../table/risks.ts';
 import type { Finding } from './findings.ts';
 

@@ -1,3 +1,4 @@
+import { errorOfReject } from '@tidemark/billing';
 import { tableOfRejects } from '@tidemark/tables';
 import { parseStreamName } from '@tidemark/wire';
 import type { Rejects } from '@tidemark/wire/checks';
@@ -50,12 +51,6 @@ async function read(relay: Api, stream: string): Promise<Rejects[]> {
   if (op === undefined) return [{ stream, count, error: null }];
   const error = errorOfReject(op.value ?? '');
   return error === null ? [] : [{ stream, count, error }];
-}
-
-/** Returns why the record in this reject was refused, or null if the text is not a reject. */
-export function errorOfReject(record: string): string | null {
-  const error = /^\{"id":"[0-9a-f]{64}","error":("(?:[^"\\]|\\.)*"),"text":/.exec(record)?.[1];
-  return error === undefined ? null : (JSON.parse(error) as string);
 }
 
 function countOf({ head, floor }: Read<StreamEnds>): bigint | null {

@@ -1,23 +1,40 @@
 import type { Archive } from '@tidemark/archive';
+import {
+  collectFacts,
+  compareBounds,
+  decideInvoice,
+  describeSums,
+  fileNameOf,
+  findAdjustments,
+  findPosition,
+  guessNextPeriod,
+  type Invoice,
+  INVOICE_CAUSES,
+  type InvoiceQuery,
+  type Job,
+  labelOf,
+  parseAccepted,
+  parseBound,
+  parseFilter,
+  parsePeriod,
+  periodOptions,
+  readInvoice,
+  readLedger,
+  saveInvoice,
+  type Services,
+  writeRows,
+} from '@tidemark/billing';
 import { counted } from '@tidemark/kernel/counted';
-import { WARNING_CAUSES, parsePartitionName } from '@tidemark/wire';
+import { parsePartitionName } from '@tidemark/wire';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import type { Call, Command } from '../kit/command.ts';
 import { ENDPOINT_OPTION, hasConditionalWrites, withPlace } from '../kit/place.ts';
 import { shellOption, shellWord } from '../kit/shell.ts';
-import { complain, flush, Problem, usage } from '../kit/terminal.ts';
+import { asProblem, complain, flush, Problem, usage, withProgress } from '../kit/terminal.ts';
 import { printRows } from '../query/print.ts';
-import { type Accepted, judge, parseAccepted } from '../query/strict.ts';
+import { printVerdict } from '../query/verdict.ts';
 import { topicOf } from '../reading/pages.ts';
-import { waitApisOf } from '../reading/wait.ts';
-import { draftInvoice, type Job } from './draft.ts';
-import { fileNameOf, type Invoice, type InvoiceQuery } from './file.ts';
-import { parseFilter } from './filter.ts';
-import { readInvoice, readLedger, saveInvoice } from './folder.ts';
-import { compareBounds, guessNextPeriod, labelOf, parseBound, parsePeriod, periodOptions } from './period.ts';
-import { findAdjustments } from './review.ts';
-import { describeSums, periodOf } from './rows.ts';
-import { findPosition } from './sequence.ts';
+import { connectServices, waitApisOf } from '../reading/services.ts';
 
 export const invoice: Command = {
   summary: "save and print a period's usage, with adjustments for what has changed in earlier periods",
@@ -51,7 +68,7 @@ export const invoice: Command = {
 
 interface Request extends Job {
   readonly destination: string;
-  readonly accepted: Accepted;
+  readonly services: Services;
 }
 
 interface Outcome {
@@ -60,7 +77,6 @@ interface Outcome {
   readonly status: string;
 }
 
-const CAUSES = [...WARNING_CAUSES, 'empty', 'changed', 'misdated'];
 const AFTER_FAULT =
   'the invoice may or may not be saved: fix this, and run the same command again, which never bills a period twice';
 
@@ -70,14 +86,15 @@ async function run(call: Call): Promise<void> {
   const options = { endpoint, noun: 'folder', outcome: AFTER_FAULT };
   const { result, status } = await withPlace(request.destination, options, (place) =>
     bill(call, request, place).catch((error: unknown) => {
-      if (!(error instanceof Problem)) throw error;
-      throw new Problem([...error.lines, 'nothing was saved'], error.exitCode);
+      const problem = asProblem(error);
+      if (problem === null) throw error;
+      throw new Problem([...problem.lines, 'nothing was saved'], problem.exitCode);
     }),
   );
-  printRows(call, result.rows, result.header.columns);
+  printRows(call, writeRows(result), result.header.columns);
   await flush();
   const adjustments = findAdjustments(result);
-  for (const [period, rows] of Map.groupBy(adjustments, periodOf))
+  for (const [period, rows] of Map.groupBy(adjustments, (row) => row.period))
     complain(`${counted(rows.length, 'adjustment')} to ${period}: ${describeSums(rows)}`);
   const own = `${counted(result.rows.length - adjustments.length, 'row')} for ${labelOf(result.header.query)}`;
   complain(`${own} and ${counted(adjustments.length, 'adjustment')}: ${status}`);
@@ -105,12 +122,12 @@ function parseRequest(call: Call): Request {
   const topic = values.tenant === undefined ? topicOf(name) : null;
   const { tenant, table } = topic ?? { tenant: target.tenant, table: name };
   return {
-    apis: waitApisOf(target, 'invoice'),
+    services: connectServices(waitApisOf(target, 'invoice')),
     query: { tenant, table, total, ...period, by, where, distinct },
     destination,
     closeBefore,
     accept,
-    accepted: parseAccepted(accept, CAUSES),
+    accepted: parseAccepted(accept, INVOICE_CAUSES),
     isDryRun: flags.has('dry-run'),
   };
 }
@@ -118,7 +135,7 @@ function parseRequest(call: Call): Request {
 const isBucket = (destination: string): boolean => destination.startsWith('s3:');
 
 async function bill(call: Call, request: Request, place: Archive): Promise<Outcome> {
-  const ledger = await readLedger(place);
+  const ledger = await readLedger(place, withProgress);
   const position = findPosition(ledger.headers, request.query, call.flags.has('first'));
   if (position.kind === 'refused') {
     const command = formatCommand(call, request, position.due, ledger.headers.length === 0);
@@ -136,11 +153,12 @@ async function bill(call: Call, request: Request, place: Archive): Promise<Outco
     return { result, status: `${status}, so nothing was compared; for a draft of the next invoice, run ${command}` };
   }
 
-  const { invoice: result, warnings } = await draftInvoice(request, ledger);
-  const fix = judge(warnings, request.accepted, { call, query: { where: request.query.where } });
+  const { invoice: result, notes, verdict } = decideInvoice(await collectFacts(request.services, request, ledger));
+  for (const note of notes) complain(`note: ${note}`);
+  const fix = printVerdict(verdict, { call, query: { where: request.query.where } });
   if (request.isDryRun) {
-    const verdict = fix === null ? '' : `; without --dry-run this would fail: ${fix}`;
-    return { result, status: `a draft, which was not saved${verdict}` };
+    const outlook = fix === null ? '' : `; without --dry-run this would fail: ${fix}`;
+    return { result, status: `a draft, which was not saved${outlook}` };
   }
   if (fix !== null) throw new Problem(`this invoice may be wrong: ${fix}`);
   if (isBucket(request.destination) && !(await hasConditionalWrites(place))) {

@@ -1,4 +1,7 @@
 import { createInterface } from 'node:readline';
+import { BillingError, FailedWait } from '@tidemark/billing/error';
+
+export { shortened } from '@tidemark/kernel/shortened';
 
 export const EXIT = { ok: 0, failed: 1, usage: 2, unavailable: 3, denied: 4, notFound: 5 } as const;
 
@@ -12,6 +15,14 @@ export class Problem extends Error {
     this.lines = [lines].flat();
     this.exitCode = exitCode;
   }
+}
+
+/** Returns null for an error that is not meant for the user. */
+export function asProblem(error: unknown): Problem | null {
+  if (error instanceof Problem) return error;
+  if (error instanceof BillingError) return new Problem(error.lines, EXIT[error.kind]);
+  const cause = error instanceof FailedWait ? asProblem(error.cause) : null;
+  return cause && new Problem([...cause.lines, 'events may be missing, so nothing was printed'], cause.exitCode);
 }
 
 export const usage = (line: string): Problem => new Problem(line, EXIT.usage);
@@ -69,9 +80,6 @@ export function sayJson(value: object, indent = 0): void {
   const exact = (_: string, one: unknown) => (typeof one === 'bigint' ? rawJSON(String(one)) : one);
   sayAll(JSON.stringify(value, exact, indent).split('\n'));
 }
-
-export const shortened = (text: string, charsMax = 200): string =>
-  text.length <= charsMax ? text : `${text.slice(0, charsMax)}... (${text.length} characters)`;
 
 const COLUMN_CHARS_MAX = 48;
 

@@ -1,5 +1,6 @@
 // A total stores only the number of its flawed events. `query --events` finds them again in the log, which also has
 // the events of a table without documents, and those whose document was replaced.
+import { findColumns, parseFigures, RefusedQuery, type Result } from '@tidemark/billing';
 import { isAmount } from '@tidemark/fold/decimal';
 import { keyOf } from '@tidemark/fold/group-id';
 import { Periods } from '@tidemark/fold/periods';
@@ -9,13 +10,12 @@ import { parseRecord, readArrivalMs, Voids } from '@tidemark/fold/voids';
 import { counted } from '@tidemark/kernel/counted';
 import { mistypedInRecord, placeOf, recordMeets, type Where } from '@tidemark/views';
 import { findIn, type JsonValue, type QueryParameters, type QueryScope, writeJson, isEventOf } from '@tidemark/wire';
-import { findColumns, parseFigures } from '../invoice/rows.ts';
 import type { Api } from '../kit/api.ts';
 import { complain, EXIT, flush, Problem, sayAll, usage, withProgress } from '../kit/terminal.ts';
 import { type Source, topicOf } from '../reading/pages.ts';
 import { readTableLog } from '../reading/table-log.ts';
-import { fetchWatermark, RefusedQuery, requestTotal, type Result } from './request.ts';
-import { isEventSelector } from './strict.ts';
+import { fetchWatermark, requestTotal } from './request.ts';
+import { isEventSelector } from './verdict.ts';
 
 type Time = Pick<NonNullable<QueryScope['period']>, 'field' | 'zone'>;
 

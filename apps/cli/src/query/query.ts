@@ -1,3 +1,13 @@
+import {
+  countOf,
+  findHeldRebuild,
+  findUnchecked,
+  judge,
+  parseAccepted,
+  type Result,
+  waitAndQuery,
+  warningsIn,
+} from '@tidemark/billing';
 import { Concerns } from '@tidemark/fold/concerns';
 import { counted } from '@tidemark/kernel/counted';
 import { QUERY_PARAMETERS, type QueryParameters, parsePartitionName, readTime, streamName } from '@tidemark/wire';
@@ -7,10 +17,10 @@ import { retrying } from '../kit/retrying-api.ts';
 import { complain, EXIT, flush, usage } from '../kit/terminal.ts';
 import { DocumentWarnings } from '../reading/notes.ts';
 import { topicOf } from '../reading/pages.ts';
-import { waitApisOf } from '../reading/wait.ts';
+import { connectServices, waitApisOf } from '../reading/services.ts';
 import { printRows } from './print.ts';
-import { countOf, fetchWatermark, requestTotal, type Result, waitAndRequest, warningsIn } from './request.ts';
-import { findHeldRebuild, findUnchecked, judge, parseAccepted } from './strict.ts';
+import { fetchWatermark, requestTotal } from './request.ts';
+import { printVerdict } from './verdict.ts';
 
 export const query: Command = {
   summary: 'aggregate a total: over a range, by window or field, with top N and distinct counts',
@@ -77,9 +87,9 @@ async function run(call: Call): Promise<number> {
   const { result, unstored } =
     apis === null
       ? { result: await requestTotal(source, parameters), unstored: null }
-      : await waitAndRequest(apis, source, parameters, {
+      : await waitAndQuery(connectServices(apis), { stream, total }, parameters, {
           isStrict,
-          planWait: async ({ scope, cutoff }) => ({ cutoff, concerns: new Concerns(scope, cutoff, parameters.where) }),
+          planWait: ({ scope, cutoff }) => ({ cutoff, concerns: new Concerns(scope, cutoff, parameters.where) }),
         });
   await printResult(call, result);
   const { body } = result;
@@ -100,8 +110,8 @@ async function run(call: Call): Promise<number> {
   if (!isStrict) return EXIT.ok;
   const heldRebuild = findHeldRebuild(await fetchWatermark(source));
   noteOpenRange(body.scope?.period?.to ?? parameters.to);
-  const causes = [...warnings, ...findUnchecked(stream, result, unstored), ...heldRebuild];
-  const fix = judge(causes, accepted, { call, query: parameters });
+  const causes = [...warnings, ...findUnchecked(stream, body, unstored), ...heldRebuild];
+  const fix = printVerdict(judge(causes, accepted), { call, query: parameters });
   if (fix === null) return EXIT.ok;
   complain(`--strict: do not bill this result, which may be incomplete: ${fix}`);
   return EXIT.failed;

@@ -1,12 +1,11 @@
+import { someOf } from '@tidemark/kernel/shortened';
 import { JsonNumber, JsonObject, type JsonValue, parseStreamName } from '@tidemark/wire';
 import type { Kinds, Lag, Paged, StreamHead, Watermark } from '@tidemark/wire/responses';
 import { type Api, streamRoute, type Read, type Request } from '../kit/api.ts';
-import { complain, Problem, shortened } from '../kit/terminal.ts';
+import { complain, Problem } from '../kit/terminal.ts';
 import { type Document, type Source, totalOf } from './pages.ts';
 
 // Prints notes that the reader of a result should know. They go to standard error, and never fail the command.
-
-const NAMES_MAX = 10;
 
 /** Returns null if the token may not use the route, or the service is unreachable. */
 async function ifAnswered<T>(api: Api, route: string, request?: Request): Promise<Read<T> | null> {
@@ -18,11 +17,6 @@ async function ifAnswered<T>(api: Api, route: string, request?: Request): Promis
 
 export async function kindsOf(api: Api, stream: string): Promise<readonly string[] | null> {
   return (await ifAnswered<Kinds>(api, `${streamRoute(stream)}/documents`))?.kinds ?? null;
-}
-
-export function someOf(names: readonly string[]): string {
-  const shown = names.slice(0, NAMES_MAX).map((name) => shortened(name));
-  return `${shown.join(', ')}${names.length > NAMES_MAX ? ', ...' : ''}`;
 }
 
 /** Names streams that the fold-worker or the relay has, first those that are most like the one that was asked for. */

@@ -1,3 +1,4 @@
+import { waitForArrivals } from '@tidemark/billing';
 import { isDeepStrictEqual } from 'node:util';
 import { isSameVoid } from '@tidemark/fold/comparison';
 import { counted } from '@tidemark/kernel/counted';
@@ -10,6 +11,7 @@ import { targetOf } from '../context/contexts.ts';
 import { type Read, streamRoute } from '../kit/api.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
 import {
+  asProblem,
   complain,
   confirmByTyping,
   EXIT,
@@ -20,7 +22,7 @@ import {
   usage,
   withProgress,
 } from '../kit/terminal.ts';
-import { type WaitApis, fetchRelayTime, waitApisOf, waitForArrivals } from '../reading/wait.ts';
+import { connectServices, fetchRelayTime, type WaitApis, waitApisOf } from '../reading/services.ts';
 import { conditionsOf, folderOfTables, tenantOf } from './commands.ts';
 import { waitForDeployment } from './deployed.ts';
 import {
@@ -78,8 +80,9 @@ export async function voidEvents(call: Call): Promise<void> {
 
   const job = { call, place, before, stream: streamName(place.tenant, table), ...waitApisOf(targetOf(call), 'void') };
   const change = await (adds ? planEntry(job) : planUndo(job, Number(undone))).catch((error: unknown) => {
-    if (!(error instanceof Problem) || error.lines.includes(UNWRITTEN)) throw error;
-    throw new Problem([...error.lines, UNWRITTEN], error.exitCode);
+    const problem = asProblem(error);
+    if (problem === null || problem.lines.includes(UNWRITTEN)) throw error;
+    throw new Problem([...problem.lines, UNWRITTEN], problem.exitCode);
   });
   await apply(job, change);
 }
@@ -110,7 +113,7 @@ async function planEntry(job: Job): Promise<Change> {
 
   const matches = new Matches(rules.at(-1)!, rules.slice(0, -1));
   await withProgress(async (report) => {
-    await waitForArrivals(relay, place.tenant, entry.arrived_to, report);
+    await waitForArrivals(connectServices(job), place.tenant, entry.arrived_to, report);
     await matches.read(relay, place, report);
   });
   matches.describe().forEach(complain);

@@ -1,16 +1,13 @@
 // Compares a new invoice with the one before it.
 import { isDeepStrictEqual } from 'node:util';
 import { counted } from '@tidemark/kernel/counted';
-import { type JsonObject, writeJson } from '@tidemark/wire';
-import { shellOption } from '../kit/shell.ts';
-import { shortened } from '../kit/terminal.ts';
-import { countOf, type Result } from '../query/request.ts';
-import type { Warning } from '../query/strict.ts';
-import type { Header, Invoice } from './file.ts';
+import { shortened } from '@tidemark/kernel/shortened';
+import { writeJson } from '@tidemark/wire';
+import { findAdjustments, type Header, type Invoice, writeRows } from './file.ts';
 import { isSameFilter } from './filter.ts';
-import { isClosed, labelOf } from './period.ts';
-import { commonColumns, periodOf } from './rows.ts';
-import { countEvents } from './unbilled.ts';
+import { closingOption, isClosed, labelOf } from './period.ts';
+import type { Result, Warning } from './result.ts';
+import { commonColumns, countIn } from './rows.ts';
 
 export interface Review {
   /** They fail the invoice unless they are accepted. */
@@ -20,17 +17,14 @@ export interface Review {
 
 const ROWS_SHOWN = 3;
 
-export const findAdjustments = ({ header, rows }: Invoice): JsonObject[] =>
-  rows.filter((row) => periodOf(row) !== labelOf(header.query));
-
-/** `own` is the result for the invoice's own period, and `last` the previous invoice. */
-export function reviewInvoice(invoice: Invoice, own: Result, last: Header | undefined): Review {
+/** `own` is the response for the invoice's own period, and `last` the previous invoice. */
+export function reviewInvoice(invoice: Invoice, own: Result['body'], last: Header | undefined): Review {
   const { header } = invoice;
   const change = last ? describeChange(header, last) : null;
   const hasNewFilter = last !== undefined && !isSameFilter(header.query.where, last.query.where);
   const warnings = [...(last ? findLosses(header, last) : []), ...reviewAdjustments(invoice, change)];
   const notes: string[] = [];
-  if (countEvents(own) === 0n) {
+  if (countIn(invoice.rows.filter(({ period }) => period === labelOf(header.query))) === 0n) {
     const message = describeEmpty(header, own);
     // A query that has billed before may simply have met a quiet period.
     const isProven = last !== undefined && last.query.total === header.query.total && !hasNewFilter;
@@ -58,18 +52,18 @@ function findLosses({ columns, bounds, close_before: closeBefore }: Header, last
 }
 
 function reviewAdjustments(invoice: Invoice, change: string | null): Warning[] {
-  const { query } = invoice.header;
+  const { header } = invoice;
   // Late events can only raise a count.
-  const changed = findAdjustments(invoice).filter((row) => change !== null || countOf(row) <= 0n);
+  const changed = findAdjustments(invoice).filter((row) => change !== null || countIn([row]) <= 0n);
   if (changed.length === 0) return [];
   const why = change === null ? 'that late events do not explain, as after an erasure or a restore' : `after ${change}`;
-  const shown = changed.slice(0, ROWS_SHOWN).map((row) => shortened(writeJson(row)));
-  const fix = `--dry-run shows all; to leave earlier periods as billed, give ${shellOption('close-before', query.from)}`;
+  const shown = writeRows({ header, rows: changed.slice(0, ROWS_SHOWN) }).map((row) => shortened(writeJson(row)));
+  const fix = `--dry-run shows all; to leave earlier periods as billed, give ${closingOption(header.query.from)}`;
   const message = `${counted(changed.length, 'adjustment')} ${why}: ${shown.join(' ')}; ${fix}`;
   return [{ cause: 'changed', count: BigInt(changed.length), message }];
 }
 
-function describeEmpty({ query }: Header, { body }: Result): string {
+function describeEmpty({ query }: Header, body: Result['body']): string {
   const what = `${query.total} has no events in ${labelOf(query)}`;
   if (body.scope?.period) return `${what}: check the period${query.where ? ', --where' : ''} and the sender`;
   const fix = 'to bill imported events by their own time, define it with tidemark table total and --time FIELD';

@@ -1,7 +1,8 @@
 // The `--where` of an invoice, as JSON text. Undefined matches every event.
 import { isDeepStrictEqual } from 'node:util';
 import { type Key, conditionsOf } from '@tidemark/fold/plan';
-import { messageOf, usage } from '../kit/terminal.ts';
+import { asFault } from '@tidemark/kernel';
+import { BillingError } from './error.ts';
 
 export type Filter = string | undefined;
 
@@ -10,7 +11,7 @@ export function parseFilter(where: Filter): Map<string, Set<Key>> {
   try {
     return new Map(conditionsOf(where).map(([field, values]) => [field, new Set(values)]));
   } catch (error) {
-    throw usage(`--${messageOf(error)}`);
+    throw new BillingError('usage', `--${asFault(error).message}`);
   }
 }
 

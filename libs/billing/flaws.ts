@@ -1,7 +1,7 @@
 // Each run queries all open periods, so it finds the same flaws again. An invoice therefore saves their counts, and
 // only an increase fails the next one (INV-3).
 import type { QueryWarning, WarningCause } from '@tidemark/wire';
-import type { Warning } from '../query/strict.ts';
+import type { Warning } from './result.ts';
 
 /** The causes that count events in the range of a query. The others concern the whole table. */
 const OF_PERIOD: readonly WarningCause[] = ['missing', 'unreadable', 'ungrouped', 'spellings', 'shortened', 'ties'];

@@ -1,17 +1,27 @@
+// Says which records outside a table's log are searched for.
 import { Concerns } from '@tidemark/fold/concerns';
-import { EXIT, Problem } from '../kit/terminal.ts';
-import type { Result } from '../query/request.ts';
-import type { WaitPlan } from '../reading/wait.ts';
+import type { QueryWarning } from '@tidemark/wire';
 import type { Header, InvoiceQuery } from './file.ts';
-import type { Period } from './period.ts';
+import { boundsOf, type Result } from './result.ts';
+import type { Progress, RelayReader } from './services.ts';
 
-/** The instants at which the range of a query begins and ends. */
-export function boundsOf({ scope, cutoff }: Result['body']): Period {
-  const { from, to } = scope?.period ?? { from: scope?.arrived_from, to: cutoff };
-  if (from !== undefined && to !== undefined) return { from, to };
-  const needs = 'a token with the permissions read and observe, and services of 0.4.0 or newer';
-  throw new Problem(`an invoice needs ${needs}: tidemark doctor shows both`, EXIT.denied);
+export interface Search {
+  readonly relay: RelayReader;
+  readonly tenant: string;
+  readonly table: string;
+  readonly concerns: Pick<Concerns, 'sinceMs' | 'needsRecord' | 'includes'>;
+  /** What earlier searches have found, which is not reported again. */
+  readonly reviewed?: { readonly ids: ReadonlySet<string>; readonly rejectsThrough: bigint };
+  readonly report: Progress;
 }
+
+export interface UnstoredWarning extends QueryWarning {
+  /** Identifies each of the things that it counts, so that a later search can skip them. */
+  readonly ids?: readonly string[];
+}
+
+/** Ingest stamps an event before it queues it, and its clock may be behind. */
+export const ARRIVAL_LAG_MS = 60_000;
 
 /**
  * Plans one search outside the log for the new period and all `open` ones. It has no cutoff, so the next invoice can
@@ -21,7 +31,7 @@ export function planSearch(
   trial: Result['body'],
   query: InvoiceQuery,
   { open, all }: Record<'open' | 'all', readonly Header[]>,
-): Pick<WaitPlan, 'concerns' | 'reviewed'> {
+): Pick<Search, 'concerns' | 'reviewed'> {
   const { scope = {} } = trial;
   const periods = [...open, { query, bounds: boundsOf(trial) }];
   // A filter is searched from the earliest period that has it, whose entry comes last.

@@ -1,7 +1,6 @@
 // The bounds of a period stay as the user wrote them, so that a date follows a corrected zone of the total.
 import { type RecordTime, readTimeBound } from '@tidemark/wire';
-import type { Call } from '../kit/command.ts';
-import { usage } from '../kit/terminal.ts';
+import { BillingError } from './error.ts';
 
 /** `to` is exclusive. */
 export interface Period {
@@ -18,10 +17,10 @@ export const labelOf = ({ from, to }: Period): string => `${from}/${to}`;
 export const formatDate = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
 
 /** Reads `--month`, or `--from` and `--to`. */
-export function parsePeriod({ month, from, to }: Call['values'], nowMs: number): Period {
+export function parsePeriod({ month, from, to }: Readonly<Record<string, string | undefined>>, nowMs: number): Period {
   if (month !== undefined && from === undefined && to === undefined) return parseMonth(month, nowMs);
   if (month !== undefined || from === undefined || to === undefined)
-    throw usage('give either --month, such as 2026-04 or last, or both --from and --to');
+    throw new BillingError('usage', 'give either --month, such as 2026-04 or last, or both --from and --to');
   parseBound(from, '--from');
   parseBound(to, '--to');
   return { from, to };
@@ -29,7 +28,8 @@ export function parsePeriod({ month, from, to }: Call['values'], nowMs: number):
 
 export function parseBound(text: string, name = 'a bound'): RecordTime {
   const time = readTimeBound(text);
-  if (time === null) throw usage(`${name}: expected a date such as 2026-04-17, not ${JSON.stringify(text)}`);
+  if (time === null)
+    throw new BillingError('usage', `${name}: expected a date such as 2026-04-17, not ${JSON.stringify(text)}`);
   return time;
 }
 
@@ -72,6 +72,9 @@ export function periodOptions({ from, to }: Period): Record<string, string> {
   return from === `${month}-01` && to === startOfMonth(Date.parse(from), 1) ? { month } : { from, to };
 }
 
+/** The option that closes the periods that have ended by then, quoted for a shell. */
+export const closingOption = (bound: string): string => `--close-before ${bound.includes(' ') ? `'${bound}'` : bound}`;
+
 /** The first day of the month that lies `months` after that of the time, in UTC. */
 export function startOfMonth(ms: number, months: number): string {
   const date = new Date(ms);
@@ -84,7 +87,7 @@ export function startOfMonth(ms: number, months: number): string {
  */
 function parseMonth(month: string, nowMs: number): Period {
   if (month !== 'last' && !/^[12]\d{3}-(0[1-9]|1[0-2])$/.test(month))
-    throw usage(`--month: expected a month such as 2026-04, or last, not ${JSON.stringify(month)}`);
+    throw new BillingError('usage', `--month: expected a month such as 2026-04, or last, not ${JSON.stringify(month)}`);
   const from = month === 'last' ? startOfMonth(nowMs + EARLIEST_OFFSET_MS, -1) : `${month}-01`;
   return { from, to: startOfMonth(Date.parse(from), 1) };
 }

@@ -1,10 +1,11 @@
 // The stored format of an invoice: a JSON object with the header's fields, then `rows`, and then `sha256`. Counts and
 // seqs in the header are decimal strings.
 import { hash } from 'node:crypto';
-import { JsonObject, decodeUtf8, readJson, writeJson } from '@tidemark/wire';
+import { JsonObject, type QueryParameters, decodeUtf8, readJson, writeJson } from '@tidemark/wire';
 import type { Watermark } from '@tidemark/wire/responses';
 import type { Filter } from './filter.ts';
-import type { Period } from './period.ts';
+import { labelOf, type Period } from './period.ts';
+import { type Row, rowReader, rowWriter } from './rows.ts';
 
 export const FORMAT = 1;
 
@@ -58,7 +59,8 @@ export interface Unbilled {
 
 export interface Invoice {
   readonly header: Header;
-  readonly rows: readonly JsonObject[];
+  /** Those of its own period, and then the adjustments. */
+  readonly rows: readonly Row[];
 }
 
 /** A later release wrote the file. */
@@ -67,9 +69,22 @@ export class NewerFormat extends Error {}
 export const fileNameOf = (number: number): string => `${String(number).padStart(6, '0')}.json`;
 export const isInvoiceFile = (name: string): boolean => /^\d{6}\.json$/.test(name);
 
+export function parametersOf({ from, to, by, where, distinct }: InvoiceQuery): QueryParameters {
+  return { from, to, by, where, distinct };
+}
+
+export const findAdjustments = ({ header, rows }: Invoice): Row[] =>
+  rows.filter(({ period }) => period !== labelOf(header.query));
+
+/** Returns the rows as they are saved and printed. */
+export function writeRows({ header, rows }: Invoice): JsonObject[] {
+  return rows.map(rowWriter(header.columns, labelOf(header.query)));
+}
+
 /** Each row has its own line. */
-export function encodeInvoice({ header, rows }: Invoice): Buffer {
-  const texts = rows.map((row) => writeJson(row));
+export function encodeInvoice(invoice: Invoice): Buffer {
+  const { header } = invoice;
+  const texts = writeRows(invoice).map((row) => writeJson(row));
   const fields = JSON.stringify(header, null, 2).slice(0, -'\n}'.length);
   const lines = texts.map((text) => `\n    ${text}`).join();
   return Buffer.from(`${fields},\n  "rows": [${lines}\n  ],\n  "sha256": "${computeChecksum(header, texts)}"\n}\n`);
@@ -87,7 +102,7 @@ export function decodeInvoice(bytes: Uint8Array): Invoice & { readonly checksum:
   const texts = rows.map((row) => writeJson(row));
   const checksum = computeChecksum(header, texts);
   if (checksum !== file.members.get('sha256')) throw new Error('its content does not match its checksum');
-  return { header, rows, checksum };
+  return { header, rows: rows.map(rowReader(header.columns)), checksum };
 }
 
 const computeChecksum = (header: Header, rows: readonly string[]): string =>

@@ -1,8 +1,7 @@
 // The invoices of a folder are numbered from 1. A file is created only if its name is free, and never changes, so only
 // one of several jobs can add the next invoice (INV-2).
 import type { Archive } from '@tidemark/archive';
-import { writeJson } from '@tidemark/wire';
-import { EXIT, messageOf, Problem, withProgress } from '../kit/terminal.ts';
+import { BillingError } from './error.ts';
 import {
   decodeInvoice,
   encodeInvoice,
@@ -13,13 +12,14 @@ import {
   NewerFormat,
 } from './file.ts';
 import { isClosed, labelOf } from './period.ts';
-import { periodOf } from './rows.ts';
+import type { Row } from './rows.ts';
+import type { WithProgress } from './services.ts';
 
 /** What a folder has billed so far. */
 export interface Ledger {
   readonly headers: readonly Header[];
-  /** The rows of each open period, from all invoices. They are JSON text, which needs far less memory. */
-  readonly billed: ReadonlyMap<string, readonly string[]>;
+  /** The rows of each open period, from all invoices. */
+  readonly billed: ReadonlyMap<string, readonly Row[]>;
   /** That of the last invoice. */
   readonly checksum: string | null;
 }
@@ -28,11 +28,11 @@ const TOP = '.';
 const RESTORE = 'restore it from a backup, because every later invoice depends on it';
 
 /** Throws if a file is damaged, foreign, or missing before the last. */
-export async function readLedger(place: Archive): Promise<Ledger> {
+export async function readLedger(place: Archive, withProgress: WithProgress): Promise<Ledger> {
   const lastName = (await place.files(TOP)).findLast(isInvoiceFile);
   const count = Number.parseInt(lastName ?? '0', 10);
   const headers: Header[] = [];
-  const billed = new Map<string, string[]>();
+  const billed = new Map<string, Row[]>();
   let previous: string | null = null;
   await withProgress(async (report) => {
     for (let number = 1; number <= count; number++) {
@@ -40,10 +40,10 @@ export async function readLedger(place: Archive): Promise<Ledger> {
       const { header, rows, checksum } = await readInvoice(place, number);
       if (header.previous !== previous) {
         const what = `${fileNameOf(number)} in ${place.where} was written after another ${fileNameOf(number - 1)}`;
-        throw new Problem(`${what}: restore both files from the same backup`);
+        throw new BillingError('failed', `${what}: restore both files from the same backup`);
       }
       billed.set(labelOf(header.query), []);
-      for (const row of rows) billed.get(periodOf(row))?.push(writeJson(row));
+      for (const row of rows) billed.get(row.period)?.push(row);
       if (header.close_before !== headers.at(-1)?.close_before)
         for (const { query } of headers) if (isClosed(query, header.close_before)) billed.delete(labelOf(query));
       headers.push(header);
@@ -56,15 +56,15 @@ export async function readLedger(place: Archive): Promise<Ledger> {
 export async function readInvoice(place: Archive, number: number): Promise<Invoice & { readonly checksum: string }> {
   const file = `${fileNameOf(number)} in ${place.where}`;
   const bytes = await place.get(fileNameOf(number));
-  if (bytes === null) throw new Problem(`${file} is missing: ${RESTORE}`);
+  if (bytes === null) throw new BillingError('failed', `${file} is missing: ${RESTORE}`);
   try {
     const invoice = decodeInvoice(bytes);
     if (invoice.header.number !== number) throw new Error(`it is a copy of ${fileNameOf(invoice.header.number)}`);
     return invoice;
   } catch (error) {
     if (error instanceof NewerFormat)
-      throw new Problem(`${file} ${error.message}: use the newer tidemark that wrote it`);
-    throw new Problem(`${file} is damaged (${messageOf(error)}): ${RESTORE}`);
+      throw new BillingError('failed', `${file} ${error.message}: use the newer tidemark that wrote it`);
+    throw new BillingError('failed', `${file} is damaged (${(error as Error).message}): ${RESTORE}`);
   }
 }
 
@@ -82,7 +82,7 @@ export async function saveInvoice(place: Archive, invoice: Invoice): Promise<boo
     const saved = await place.get(name);
     if (saved !== null) return saved.equals(bytes);
   }
-  throw new Problem(`another job is writing ${name} in ${place.where}: run this again`, EXIT.unavailable);
+  throw new BillingError('unavailable', `another job is writing ${name} in ${place.where}: run this again`);
 }
 
 /** Removes the temporary files that killed jobs have left for invoices up to this one. */

@@ -1,0 +1,39 @@
+import type { Verdict, Warning } from '@tidemark/billing';
+import type { QueryParameters } from '@tidemark/wire';
+import type { Call } from '../kit/command.ts';
+import { shellCommand, shellOption } from '../kit/shell.ts';
+import { complain } from '../kit/terminal.ts';
+
+/** The command whose result was judged. */
+interface Origin {
+  readonly call: Call;
+  readonly query: QueryParameters;
+}
+
+/** Whether `query --events` takes this value. */
+export const isEventSelector = (text: string): boolean =>
+  /^(all|undated|mistyped|(ungrouped|missing|unreadable)\..+)$/s.test(text);
+
+/** Prints the warnings. Returns null if all are accepted, and otherwise what the user can do. */
+export function printVerdict({ warnings, failure }: Verdict, origin: Origin): string | null {
+  for (const warning of warnings) {
+    complain(`${warning.isAccepted ? 'accepted' : 'warning'}: ${warning.message}`);
+    const command = warning.isAccepted ? null : eventsCommand(warning, origin);
+    if (command !== null) complain(`  list them with: ${command}`);
+  }
+  if (failure === null) return null;
+  for (const note of failure.notes) complain(`note: ${note}`);
+  if (failure.accept === null) return 'fix the causes above';
+  return `fix the causes above, or review them and give ${shellOption('accept', failure.accept)}`;
+}
+
+/** The command that prints the events of a warning, or null if the warning is not about events in the log. */
+function eventsCommand({ cause = '', field = '', query }: Warning, origin: Origin): string | null {
+  const events = cause === 'misdated' ? 'all' : [cause, `${cause}.${field}`].find(isEventSelector);
+  if (events === undefined) return null;
+  const { args, values } = origin.call;
+  const { from, to, arrived_from, arrived_to, where } = query ?? origin.query;
+  const range = { from, to, 'arrived-from': arrived_from, 'arrived-to': arrived_to };
+  const target = ['tenant', 'context', 'fold', 'relay', 'token-file'].map((name) => [name, values[name]]);
+  return shellCommand(['query', ...args.slice(0, 2)], { ...range, where, events, ...Object.fromEntries(target) });
+}

@@ -1,0 +1,92 @@
+// The relay and the fold-worker over HTTP, as libs/billing uses them.
+import type { FoldReader, RelayReader, Services } from '@tidemark/billing';
+import { systemClock, systemSleeper } from '@tidemark/service-kit/system';
+import type { DeadLetter, StreamEnds, TableIntake } from '@tidemark/wire/responses';
+import type { Target } from '../context/contexts.ts';
+import { type Api, segment, streamRoute } from '../kit/api.ts';
+import { waitForQueue } from '../kit/queue.ts';
+import { retrying } from '../kit/retrying-api.ts';
+import { EXIT, Problem, usage, withProgress } from '../kit/terminal.ts';
+import { fetchWatermark, rebuildStall, requestTotal } from '../query/request.ts';
+import { readToHead } from './to-head.ts';
+import { waitForFold, waitForRebuild } from './wait.ts';
+
+/** The services that `--wait` asks. */
+export interface WaitApis {
+  readonly relay: Api;
+  readonly fold: Api;
+}
+
+export function waitApisOf({ api, named }: Target, what = '--wait'): WaitApis {
+  // The relay of another deployment would have nothing to wait for.
+  if (named.includes('fold') !== named.includes('relay')) throw usage(`${what}: give both --fold and --relay`);
+  return { relay: retrying(api('relay')), fold: retrying(api('fold')) };
+}
+
+export function connectServices({ relay, fold }: WaitApis): Services {
+  return {
+    relay: relayReader(relay),
+    fold: foldReader(fold),
+    clock: systemClock,
+    sleeper: systemSleeper,
+    withProgress,
+  };
+}
+
+/** Returns the relay's time in milliseconds, rounded down to a second. */
+export async function fetchRelayTime(relay: Api, tenant: string): Promise<number> {
+  const response = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
+  if (response.status !== 200 && response.status !== 404) throw relay.refusal(response);
+  const ms = Date.parse(response.headers.get('date') ?? '');
+  if (Number.isNaN(ms)) throw new Problem(`${relay.url} sends no Date header: let your gateway pass it on`);
+  return ms;
+}
+
+function relayReader(relay: Api): RelayReader {
+  const fetchEnds: RelayReader['fetchEnds'] = (stream) =>
+    relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const lettersRoute = (tenant: string): string => `/v1/dead-letters/${segment(tenant)}`;
+  return {
+    fetchTime: (tenant) => fetchRelayTime(relay, tenant),
+    async waitForQueue(tenant, report) {
+      if (!(await waitForQueue(relay, tenant, report)))
+        throw new Problem(`${relay.url} does not show its queue: give a relay with RELAY_INTAKE=on as --relay`);
+    },
+    fetchEnds,
+    fetchEndsIfAllowed: (stream) => unless(EXIT.denied, fetchEnds(stream)),
+    fetchIntake: (tenant, table) =>
+      unless(EXIT.notFound, relay.request<TableIntake>('GET', `/v1/intake/${segment(tenant)}/${segment(table)}`)),
+    async listDeadLetters(tenant) {
+      const letters = Array.fromAsync(relay.list<DeadLetter>(lettersRoute(tenant), 'dead_letters'));
+      return (await unless(EXIT.notFound, letters)) ?? [];
+    },
+    async fetchDeadLetter(tenant, id) {
+      const response = await relay.send('GET', `${lettersRoute(tenant)}/${segment(id)}`);
+      if (response.status === 403) return 'denied';
+      if (response.status === 404) return 'gone';
+      if (response.status !== 200) throw relay.refusal(response);
+      return relay.jsonOf<DeadLetter>(response);
+    },
+    readOps: (stream, range) => readToHead(relay, stream, range),
+  };
+}
+
+function foldReader(api: Api): FoldReader {
+  return {
+    query: ({ stream, total }, parameters, head) => requestTotal({ api, stream, kind: total }, parameters, { head }),
+    fetchWatermark: (stream) => fetchWatermark({ api, stream }),
+    waitForFold: (stream, through, report) => waitForFold(api, stream, through, report),
+    watchRebuild(stream) {
+      const stall = rebuildStall(stream);
+      return () => waitForRebuild(api, stream, stall);
+    },
+  };
+}
+
+/** Resolves to null if the request fails with this exit code. */
+function unless<T>(exitCode: number, request: Promise<T>): Promise<T | null> {
+  return request.catch((error: unknown) => {
+    if (error instanceof Problem && error.exitCode === exitCode) return null;
+    throw error;
+  });
+}

@@ -1,0 +1,119 @@
+// Collects the facts for the next invoice of a folder. It needs no snapshot: an event that arrives meanwhile is on this
+// invoice or the next. Only the total's definition must stay the same from the first query to the last.
+import { isDeepStrictEqual } from 'node:util';
+import { partitionNames, streamName } from '@tidemark/wire';
+import { countStrays } from './count-strays.ts';
+import { BillingError, RefusedQuery } from './error.ts';
+import type { Facts, Job, Usage } from './facts.ts';
+import { type Header, type InvoiceQuery, parametersOf } from './file.ts';
+import { isOfPeriod } from './flaws.ts';
+import type { Ledger } from './folder.ts';
+import { closingOption, compareBounds, isClosed, labelOf } from './period.ts';
+import { boundsOf, hasSameScope, type Result, type RunQuery, warningsIn } from './result.ts';
+import { findColumns, readQueryRows } from './rows.ts';
+import { planSearch } from './search.ts';
+import type { RelayReader, Services } from './services.ts';
+import { fetchEarlierTime, waitAndQuery } from './wait.ts';
+
+/** No event is expected in it. */
+const EMPTY_RANGE = { from: '9998-02-01', to: '9998-03-01' };
+
+/** Waits for queued events, and queries the new period and all open ones. It changes nothing. */
+export async function collectFacts(services: Services, job: Job, ledger: Ledger): Promise<Facts> {
+  const { relay, fold, clock } = services;
+  const { query } = job;
+  const { headers } = ledger;
+  const closeBefore = [headers.at(-1)?.close_before ?? [], job.closeBefore ?? []].flat().sort(compareBounds).at(-1);
+  const openHeaders = headers.filter((header) => !isClosed(header.query, closeBefore));
+  const stream = streamName(query.tenant, query.table);
+  const name = { stream, total: query.total };
+  const nowMs = await fetchEarlierTime(services, query.tenant);
+  const { result: settled, unstored } = await waitAndQuery(services, name, parametersOf(query), {
+    isStrict: true,
+    planWait(trial) {
+      const cutoff = checkEnded(job, trial, nowMs) ? trial.cutoff : undefined;
+      return { cutoff, ...planSearch(trial, query, { open: openHeaders, all: headers }) };
+    },
+  });
+
+  const run: RunQuery = (parameters) => fold.query(name, parameters, unstored.head);
+  const before = await fold.fetchWatermark(stream);
+  const result = await run(parametersOf(query));
+  const own = await readUsage(run, query, result);
+  const open = await readOpenPeriods(services, run, openHeaders);
+  const erasedThrough = String(await fetchErasedThrough(relay, stream));
+  const strays = await countStrays(run, query, headers, nowMs);
+  const watermark = await fold.fetchWatermark(stream);
+  const isSameDefinition = isDeepStrictEqual(
+    [before.epoch, before.revisions['(totals)'], before.void],
+    [watermark.epoch, watermark.revisions['(totals)'], watermark.void],
+  );
+  if (!isSameDefinition || !hasSameScope(settled, result))
+    throw new BillingError(
+      'failed',
+      `the totals of ${query.table} were changed or rebuilt during this run: run it again`,
+    );
+
+  return {
+    job,
+    ledger,
+    nowMs,
+    createdAt: new Date(clock.now()).toISOString(),
+    closeBefore,
+    response: result.body,
+    columns: findColumns(result),
+    own,
+    open,
+    strays,
+    unstored,
+    watermark,
+    erasedThrough,
+  };
+}
+
+/** Returns whether the period has ended. If not, only a dry run goes on. */
+function checkEnded({ query, isDryRun }: Job, trial: Result['body'], nowMs: number): boolean {
+  const { to } = boundsOf(trial);
+  if (Date.parse(to) <= nowMs) return true;
+  if (isDryRun) return false;
+  const fix = `run this after ${to}, or give --dry-run for a draft`;
+  throw new BillingError('usage', `the period ${labelOf(query)} has not ended: ${fix}`);
+}
+
+async function readUsage(run: RunQuery, query: InvoiceQuery, result: Result): Promise<Usage> {
+  const warnings = warningsIn(result);
+  // With a filter, these two causes also count undated events, in the query of every period.
+  const mayRepeat = query.where && warnings.some(({ cause }) => cause === 'ungrouped' || cause === 'spellings');
+  const timeless = mayRepeat ? warningsIn(await run({ where: query.where, ...EMPTY_RANGE })) : [];
+  return { rows: readQueryRows(labelOf(query), result), warnings, timeless: timeless.filter(isOfPeriod) };
+}
+
+function readOpenPeriods(
+  { withProgress }: Services,
+  run: RunQuery,
+  headers: readonly Header[],
+): Promise<Facts['open']> {
+  return withProgress(async (report) => {
+    const open: Facts['open'][number][] = [];
+    for (const [at, header] of headers.entries()) {
+      const { query } = header;
+      const period = labelOf(query);
+      report(`comparing ${period} with what was billed`, at / headers.length);
+      const result = await run(parametersOf(query)).catch((error: unknown) => {
+        if (!(error instanceof RefusedQuery)) throw error;
+        const fix = `use a total that can, or give ${closingOption(query.to)}`;
+        throw new BillingError(error.kind, [...error.lines, `this total cannot adjust the period ${period}: ${fix}`]);
+      });
+      open.push({ header, ...(await readUsage(run, query, result)) });
+    }
+    return open;
+  });
+}
+
+async function fetchErasedThrough(relay: RelayReader, table: string): Promise<bigint> {
+  const ends = await relay.fetchEnds(table);
+  let sum = BigInt(ends.erased_through ?? 0);
+  for (const partition of partitionNames(table, ends.partitions ?? 0))
+    sum += BigInt((await relay.fetchEnds(partition)).erased_through ?? 0);
+  return sum;
+}

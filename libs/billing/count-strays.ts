@@ -1,0 +1,62 @@
+// Counts the events that no invoice would bill, because their time is missing, before the first period, or far ahead.
+import { highest } from '@tidemark/kernel';
+import { unlessRefused } from './error.ts';
+import type { StrayCounts, Strays } from './facts.ts';
+import type { Header, InvoiceQuery } from './file.ts';
+import { type Filter, intersectFilters } from './filter.ts';
+import { compareBounds, formatDate, startOfMonth } from './period.ts';
+import { countEvents, type RunQuery } from './result.ts';
+
+/** Which events are counted: those of the filter without a time, before `pastTo`, or from `futureFrom` on. */
+interface Selection {
+  readonly where: Filter;
+  readonly pastTo: string;
+  readonly futureFrom: string;
+}
+
+/** Unset clocks and wrong units give earlier dates than this, such as the years 1, 1970, 2000 and 2001. */
+export const HISTORY_FROM = '2002-01-01';
+const YEAR_MS = 366 * 86_400_000;
+
+export async function countStrays(
+  run: RunQuery,
+  { where, from }: InvoiceQuery,
+  headers: readonly Header[],
+  nowMs: number,
+): Promise<Strays> {
+  const start = headers[0]?.query.from ?? from;
+  const hasHistory = compareBounds(start, HISTORY_FROM) > 0;
+  const pastTo = hasHistory ? HISTORY_FROM : start;
+  let selection: Selection = { where, pastTo, futureFrom: formatDate(nowMs + YEAR_MS) };
+  let found = await unlessRefused(countSelected(run, selection));
+  if (found === null) {
+    // A total by month takes only the first of a month as a bound.
+    selection = { ...selection, futureFrom: startOfMonth(nowMs + YEAR_MS, 1) };
+    found = await countSelected(run, selection);
+  }
+  const last = headers.at(-1);
+  const left = last ? await countLeft(run, last, selection) : null;
+  const history = hasHistory
+    ? await unlessRefused(run({ where, from: HISTORY_FROM, to: start }).then(countEvents))
+    : 0n;
+  return { found, left, history, start, pastTo, futureFrom: selection.futureFrom };
+}
+
+async function countSelected(run: RunQuery, { where, pastTo, futureFrom }: Selection): Promise<StrayCounts> {
+  const future = await run({ where, from: futureFrom });
+  const past = await run({ where, to: pastTo });
+  return { undated: BigInt(past.body.undated), before_2002: countEvents(past), future: countEvents(future) };
+}
+
+/** Counts the events that are in the last invoice's selection, but not in this one. */
+async function countLeft(run: RunQuery, { query, unbilled }: Header, selection: Selection): Promise<Strays['left']> {
+  const where = intersectFilters(query.where, selection.where);
+  const hasAny = [unbilled.undated, unbilled.before_2002, unbilled.future].some((count) => count !== '0');
+  if (!hasAny || where === null) return null;
+  const earlier = { ...selection, where: query.where, futureFrom: unbilled.future_from };
+  const inEarlier = await unlessRefused(countSelected(run, earlier));
+  if (inEarlier === null) return null;
+  const inBoth = await countSelected(run, { ...selection, where });
+  const left = (name: keyof StrayCounts): bigint => highest(0n, inEarlier[name] - inBoth[name]);
+  return { undated: left('undated'), before_2002: left('before_2002'), future: left('future') };
+}

@@ -1,0 +1,108 @@
+// Turns the collected facts into an invoice and a verdict, without any I/O.
+import { type QueryWarning, streamName, WARNING_CAUSES } from '@tidemark/wire';
+import { judge, type Verdict } from './accept.ts';
+import type { Facts, Usage } from './facts.ts';
+import { FORMAT, type Header, type Invoice, type InvoiceQuery, parametersOf } from './file.ts';
+import { Flaws } from './flaws.ts';
+import { labelOf } from './period.ts';
+import { boundsOf } from './result.ts';
+import { reviewInvoice } from './review.ts';
+import { buildAdjustments, commonColumns, parseFigures, type Row } from './rows.ts';
+import type { UnstoredWarning } from './search.ts';
+import { findHeldRebuild, findUnchecked } from './strict.ts';
+import { reviewUnbilled, writeUnbilled } from './unbilled.ts';
+
+export const INVOICE_CAUSES: readonly string[] = [...WARNING_CAUSES, 'empty', 'changed', 'misdated'];
+
+export interface Decision {
+  readonly invoice: Invoice;
+  /** The invoice may be saved only if this has no failure. */
+  readonly verdict: Verdict;
+  readonly notes: readonly string[];
+}
+
+export function decideInvoice(facts: Facts): Decision {
+  const { job, ledger, own, unstored } = facts;
+  const last = ledger.headers.at(-1);
+  const flaws = findFlaws(facts);
+  const header = buildHeader(facts, flaws);
+  const invoice = { header, rows: [...own.rows, ...adjustOpenPeriods(facts)] };
+  // An erasure removes the accepted events, whose counts would hide new ones.
+  const baseline = last?.accepted.erased_through === facts.erasedThrough ? last : undefined;
+  const unbilled = reviewUnbilled(facts, baseline);
+  const review = reviewInvoice(invoice, facts.response, last);
+  const warnings = [
+    ...unstored.warnings.filter(isOnlyNew),
+    ...flaws.findNew(baseline?.accepted.counts ?? {}),
+    ...unbilled.warnings,
+    ...review.warnings,
+  ];
+  const { to } = header.bounds;
+  const notEnded = `the period ${labelOf(job.query)} has not ended, and can be billed after ${to}`;
+  const notes = [...(Date.parse(to) > facts.nowMs ? [notEnded] : []), ...unbilled.notes, ...review.notes];
+  return { invoice, verdict: judge(warnings, job.accepted), notes };
+}
+
+function findFlaws({ job, columns, own, open, response, unstored, watermark }: Facts): Flaws {
+  const flaws = new Flaws();
+  addUsage(flaws, job.query, own);
+  for (const usage of open) {
+    // A period needs no amounts for figures that came later.
+    const common = commonColumns(columns, usage.header.columns);
+    const warnings = usage.warnings.filter((warning) => !isAbout(warning, columns) || isAbout(warning, common));
+    addUsage(flaws, usage.header.query, { ...usage, warnings });
+  }
+  const stream = streamName(job.query.tenant, job.query.table);
+  flaws.addOfTable([...findUnchecked(stream, response, unstored), ...findHeldRebuild(watermark)]);
+  flaws.addOfTable(unstored.warnings.filter((warning) => !isOnlyNew(warning)));
+  return flaws;
+}
+
+/** `reviewUnbilled` counts the undated events, so their warnings are left out here. */
+function addUsage(flaws: Flaws, query: InvoiceQuery, { warnings, timeless }: Usage): void {
+  const located = warnings
+    .filter(({ cause }) => cause !== 'undated')
+    .map((warning) => ({ ...warning, query: parametersOf(query) }));
+  flaws.addOfPeriod(labelOf(query), located, timeless);
+}
+
+/** Whether the warning is about a figure of these columns. */
+function isAbout({ cause, field }: QueryWarning, columns: readonly string[]): boolean {
+  const ids = parseFigures(columns).flatMap((figure) => (figure.field === field ? figure.id : []));
+  if (cause === 'missing') return ids.includes(`sum.${field}`);
+  if (cause === 'ties') return ids.includes(`latest.${field}`);
+  return cause === 'unreadable' && ids.length > 0;
+}
+
+/** Whether the search has itself left out what earlier invoices accepted. */
+const isOnlyNew = ({ ids, cause }: UnstoredWarning): boolean => ids !== undefined || cause === 'deleted-rejects';
+
+function buildHeader(facts: Facts, flaws: Flaws): Header {
+  const { job, ledger, watermark, unstored } = facts;
+  return {
+    format: FORMAT,
+    number: ledger.headers.length + 1,
+    previous: ledger.checksum,
+    created_at: facts.createdAt,
+    query: job.query,
+    bounds: boundsOf(facts.response),
+    close_before: facts.closeBefore,
+    definition: { revision: watermark.revisions['(totals)'] ?? null, void: watermark.void ?? [] },
+    columns: facts.columns,
+    accepted: {
+      option: job.accept,
+      counts: flaws.counts,
+      ids: unstored.warnings.flatMap(({ ids = [] }) => ids),
+      rejects_through: String(unstored.rejectsThrough),
+      erased_through: facts.erasedThrough,
+    },
+    unbilled: writeUnbilled(facts.strays),
+  };
+}
+
+function adjustOpenPeriods({ columns, open, ledger }: Facts): Row[] {
+  return open.flatMap(({ header, rows }) => {
+    const billed = ledger.billed.get(labelOf(header.query)) ?? [];
+    return buildAdjustments(commonColumns(columns, header.columns), rows, billed);
+  });
+}

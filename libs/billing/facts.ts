@@ -1,0 +1,67 @@
+// What `collectFacts` finds out, and `decideInvoice` turns into an invoice. It is plain data.
+import type { QueryWarning } from '@tidemark/wire';
+import type { Watermark } from '@tidemark/wire/responses';
+import type { Accepted } from './accept.ts';
+import type { Header, InvoiceQuery } from './file.ts';
+import type { Ledger } from './folder.ts';
+import type { Read, Result } from './result.ts';
+import type { Row } from './rows.ts';
+import type { Unstored } from './unstored.ts';
+
+/** What the user asks for. */
+export interface Job {
+  readonly query: InvoiceQuery;
+  readonly closeBefore: string | undefined;
+  /** The text of `--accept`, which is saved with the invoice. */
+  readonly accept: string | undefined;
+  readonly accepted: Accepted;
+  readonly isDryRun: boolean;
+}
+
+export interface Facts {
+  readonly job: Job;
+  readonly ledger: Ledger;
+  /** The time at which the run began, by the clock that is behind. */
+  readonly nowMs: number;
+  readonly createdAt: string;
+  /** The latest `--close-before` of the job and the folder. */
+  readonly closeBefore: string | undefined;
+  /** The response for the new period. */
+  readonly response: Result['body'];
+  readonly columns: readonly string[];
+  readonly own: Usage;
+  /** The earlier periods that are still adjusted, each queried with its own filter. */
+  readonly open: readonly (Usage & { readonly header: Header })[];
+  readonly strays: Strays;
+  readonly unstored: Unstored;
+  readonly watermark: Pick<Read<Watermark>, 'revisions' | 'void' | 'build'>;
+  /** The sum of the seqs through which the table's streams were erased. */
+  readonly erasedThrough: string;
+}
+
+/** What the total has for one period now. */
+export interface Usage {
+  readonly rows: readonly Row[];
+  readonly warnings: readonly QueryWarning[];
+  /** The part of the warnings that the query of any range would get. */
+  readonly timeless: readonly QueryWarning[];
+}
+
+/** The matching events that belong to no period, because their time is missing, too early or far ahead. */
+export interface Strays {
+  readonly found: StrayCounts;
+  /**
+   * How many of the events that the last invoice counted are no longer among `found`, because the filter has changed or
+   * time has passed. Null if none of them may be.
+   */
+  readonly left: StrayCounts | null;
+  /** From 2002 to the first period. Null if one query cannot count them. */
+  readonly history: bigint | null;
+  /** The start of the first period. */
+  readonly start: string;
+  /** The end of the range of `before_2002`, which is `start` if that is earlier. */
+  readonly pastTo: string;
+  readonly futureFrom: string;
+}
+
+export type StrayCounts = Readonly<Record<'undated' | 'before_2002' | 'future', bigint>>;

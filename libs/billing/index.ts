@@ -1,0 +1,16 @@
+export { judge, parseAccepted, type Verdict } from './accept.ts';
+export { collectFacts } from './collect.ts';
+export { decideInvoice, INVOICE_CAUSES } from './decide.ts';
+export { RefusedQuery } from './error.ts';
+export type { Job } from './facts.ts';
+export { fileNameOf, findAdjustments, type Invoice, type InvoiceQuery, writeRows } from './file.ts';
+export { parseFilter } from './filter.ts';
+export { readInvoice, readLedger, saveInvoice } from './folder.ts';
+export { compareBounds, guessNextPeriod, labelOf, parseBound, parsePeriod, periodOptions } from './period.ts';
+export { errorOfReject } from './rejects.ts';
+export { countOf, type Result, type Warning, warningsIn } from './result.ts';
+export { describeSums, findColumns, parseFigures } from './rows.ts';
+export { findPosition } from './sequence.ts';
+export type { FoldReader, RelayReader, Services } from './services.ts';
+export { findHeldRebuild, findUnchecked } from './strict.ts';
+export { waitAndQuery, waitForArrivals, waitForEvents } from './wait.ts';

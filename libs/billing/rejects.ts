@@ -1,0 +1,88 @@
+// Searches the records that a table has refused, and keeps in the stream of its rejects.
+import { hash } from 'node:crypto';
+import { highest } from '@tidemark/kernel';
+import { counted } from '@tidemark/kernel/counted';
+import { shortened } from '@tidemark/kernel/shortened';
+import { rejectsTable } from '@tidemark/tables';
+import { streamName } from '@tidemark/wire';
+import type { StreamEnds } from '@tidemark/wire/responses';
+import type { Read } from './result.ts';
+import { ARRIVAL_LAG_MS, type Search, type UnstoredWarning } from './search.ts';
+
+/** Returns why the record in this reject was refused, or null if the text is not a reject. */
+export function errorOfReject(record: string): string | null {
+  const error = /^\{"id":"[0-9a-f]{64}","error":("(?:[^"\\]|\\.)*"),"text":/.exec(record)?.[1];
+  return error === undefined ? null : (JSON.parse(error) as string);
+}
+
+/** Returns the text of the record that was refused. */
+export function parseRejectedText(reject: string): string | null {
+  try {
+    return String((JSON.parse(reject) as { text: unknown }).text);
+  } catch {
+    return null;
+  }
+}
+
+export async function findRejects(search: Search): Promise<{ warnings: UnstoredWarning[]; rejectsThrough: bigint }> {
+  const { relay, tenant, table, concerns, reviewed } = search;
+  const stream = streamName(tenant, rejectsTable(table));
+  const ends = await relay.fetchEndsIfAllowed(stream);
+  if (ends === null) {
+    const message = `the rejects of ${table} were not checked: this token needs the permission read on ${stream}`;
+    return { warnings: [{ message }], rejectsThrough: 0n };
+  }
+
+  const { ids, others, lastError, firstMs } = await scanRejects(search, stream, ends);
+  const count = BigInt(ids.length);
+  const warnings: UnstoredWarning[] = [];
+  // An erasure would also hide the rejects of other invoices.
+  const when = others > 0n ? `, but only when its ${others} other rejects are dealt with too` : '';
+  const fix = `clear them with tidemark erase ${stream}${when}`;
+  if (count > 0n) {
+    const subject = counted(count, `rejected record of ${table} is`, `rejected records of ${table} are`);
+    const what = `${subject} not included (the last: ${shortened(lastError)})`;
+    const message = `${what}: see tidemark documents ${stream}, send them again, and ${fix}`;
+    warnings.push({ cause: 'rejects', count, message, ids });
+  }
+  // Retention deletes the oldest ops, so the first that remains tells how recent the deleted ones can be.
+  const settledThrough = highest(BigInt(ends.erased_through ?? ends.floor), reviewed?.rejectsThrough ?? 0n);
+  const deleted = BigInt(ends.floor) - settledThrough;
+  if (deleted > 0n && !(firstMs < concerns.sinceMs - ARRIVAL_LAG_MS)) {
+    const what = `retention has deleted rejects of ${table} through seq ${ends.floor}, so their arrival is unknown`;
+    const message = `${what}: review them with tidemark documents ${stream}, and ${fix}`;
+    warnings.push({ cause: 'deleted-rejects', count: deleted, message });
+  }
+  return { warnings, rejectsThrough: BigInt(ends.head) };
+}
+
+/** Reads every reject, since a log is not sorted by arrival. */
+async function scanRejects(
+  { relay, concerns, reviewed, report }: Search,
+  stream: string,
+  { floor, head }: Read<StreamEnds>,
+): Promise<{ ids: string[]; others: bigint; lastError: string; firstMs: number }> {
+  const ids: string[] = [];
+  let all = 0n;
+  let lastError = '';
+  let firstMs: number | undefined;
+  for await (const { ops, next } of relay.readOps(stream, { since: BigInt(floor), head: BigInt(head) })) {
+    report(`checking the rejects: seq ${next} of ${head}`);
+    for (const { value, wall_clock } of ops) {
+      const arrivedMs = Date.parse(wall_clock);
+      firstMs ??= arrivedMs;
+      const error = errorOfReject(value ?? '');
+      if (error === null) continue;
+      all++;
+      if (!concerns.includes(arrivedMs, parseRejectedText(value ?? ''))) continue;
+      const id = identifyReject(value ?? '', wall_clock);
+      if (reviewed?.ids.has(id)) continue;
+      ids.push(id);
+      lastError = error;
+    }
+  }
+  return { ids, others: all - BigInt(ids.length), lastError, firstMs: firstMs ?? Infinity };
+}
+
+const identifyReject = (value: string, arrivedAt: string): string =>
+  `reject ${hash('sha256', arrivedAt + value).slice(0, 20)}`;

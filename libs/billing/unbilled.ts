@@ -1,0 +1,78 @@
+// Decides which of the events that belong to no period are new.
+import { highest } from '@tidemark/kernel';
+import { counted } from '@tidemark/kernel/counted';
+import { HISTORY_FROM } from './count-strays.ts';
+import type { Facts, StrayCounts, Strays } from './facts.ts';
+import type { Header, Unbilled } from './file.ts';
+import { isSameFilter } from './filter.ts';
+import { beyondKnown } from './flaws.ts';
+import type { Warning } from './result.ts';
+import type { Review } from './review.ts';
+
+const NONE: StrayCounts = { undated: 0n, before_2002: 0n, future: 0n };
+const FIX = 'correct the sender, and send such events again with the right time and a new id';
+const HISTORY_FIX = 'they may be late, or moved by a new zone; resend them with new ids only if their time is wrong';
+
+/** The counts that an invoice saves. */
+export function writeUnbilled({ found, history, futureFrom }: Strays): Unbilled {
+  return {
+    undated: String(found.undated),
+    before_2002: String(found.before_2002),
+    history: history === null ? null : String(history),
+    future: String(found.future),
+    future_from: futureFrom,
+  };
+}
+
+/** Warns of each count that has grown since `baseline`, the last invoice if its counts still hold. */
+export function reviewUnbilled(facts: Facts, baseline: Header | undefined): Review {
+  const { where } = facts.job.query;
+  const { found, pastTo, futureFrom } = facts.strays;
+  const known = findKnown(facts, baseline);
+  const history = reviewHistory(facts, baseline);
+  const warnOf = (name: keyof StrayCounts, cause: string, which: string, range = {}): Warning[] => {
+    const count = found[name];
+    return beyondKnown({ cause, count, message: describe(count, which, FIX), query: { where, ...range } }, known[name]);
+  };
+  const warnings = [
+    ...warnOf('undated', 'undated', 'without a readable time'),
+    ...warnOf('before_2002', 'misdated', `dated before ${pastTo}`, { to: pastTo }),
+    ...warnOf('future', 'misdated', `dated ${futureFrom} or later`, { from: futureFrom }),
+    ...history.warnings,
+  ];
+  return { warnings, notes: history.notes };
+}
+
+/** Events that have left the selection are subtracted from the saved counts, or they would hide as many new ones. */
+function findKnown({ ledger, strays, own, response }: Facts, baseline: Header | undefined): StrayCounts {
+  if (ledger.headers.length === 0) {
+    // The warning counts only the undated events that may have arrived since the period began. Earlier ones do not
+    // concern a first invoice.
+    const recent = own.warnings.find(({ cause }) => cause === 'undated')?.count ?? 0n;
+    return { ...NONE, undated: BigInt(response.undated) - recent };
+  }
+  const { left } = strays;
+  if (baseline === undefined || left === null) return NONE;
+  const remaining = (name: keyof StrayCounts): bigint => highest(0n, BigInt(baseline.unbilled[name]) - left[name]);
+  return { undated: remaining('undated'), before_2002: remaining('before_2002'), future: remaining('future') };
+}
+
+function reviewHistory({ job, strays }: Facts, baseline: Header | undefined): Review {
+  const { where } = job.query;
+  const { history, start } = strays;
+  if (history === null) {
+    const note = `one query cannot count the events before ${start}, so only those before 2002 count as misdated`;
+    return { warnings: [], notes: [note] };
+  }
+  const known = baseline && isSameFilter(baseline.query.where, where) ? baseline.unbilled.history : null;
+  if (known === null) {
+    const note = `billing begins on ${start}, and leaves out ${counted(history, 'earlier event')}`;
+    return { warnings: [], notes: history > 0n ? [note] : [] };
+  }
+  const message = describe(history, `dated before the first period on ${start}`, HISTORY_FIX);
+  const query = { where, from: HISTORY_FROM, to: start };
+  return { warnings: beyondKnown({ cause: 'misdated', count: history, message, query }, BigInt(known)), notes: [] };
+}
+
+const describe = (count: bigint, which: string, fix: string): string =>
+  `the invoices leave out ${counted(count, 'event')} ${which}: ${fix}`;

@@ -1,0 +1,101 @@
+import { counted } from '@tidemark/kernel/counted';
+import { someOf } from '@tidemark/kernel/shortened';
+import { rejectsTable } from '@tidemark/tables';
+import { decodeEvent } from '@tidemark/wire';
+import type { DeadLetter, TableIntake } from '@tidemark/wire/responses';
+import { findRejects, parseRejectedText } from './rejects.ts';
+import type { Read } from './result.ts';
+import { ARRIVAL_LAG_MS, type Search, type UnstoredWarning } from './search.ts';
+
+export interface Unstored {
+  readonly warnings: readonly UnstoredWarning[];
+  /** The seq through which the table's rejects were searched. */
+  readonly rejectsThrough: bigint;
+  /** A relay of 0.3.0 reports no losses of its queue, and its own clock can falsify the age of queued events. */
+  readonly isRelayOld: boolean;
+}
+
+export const NONE_UNSTORED: Unstored = { warnings: [], rejectsThrough: 0n, isRelayOld: false };
+
+/**
+ * Finds acknowledged events that concern a read, but are not in the table's log (QRY-8). Call it when the queue has
+ * drained, and before reading the table's head: a dead letter that is replayed meanwhile is then named or folded.
+ */
+export async function findUnstored(search: Search): Promise<Unstored> {
+  const { relay, tenant, table } = search;
+  const letters = await findDeadLetters(search);
+  const intake = await relay.fetchIntake(tenant, table);
+  const rejects = intake?.has_rejects === false ? NONE_UNSTORED : await findRejects(search);
+  const ofBroker = intake === null ? [] : brokerWarnings(search, intake);
+  const warnings = [...letters, ...rejects.warnings, ...ofBroker];
+  return { warnings, rejectsThrough: rejects.rejectsThrough, isRelayOld: intake === null };
+}
+
+/** A reject passes the queue like an event, so it can become a dead letter too. */
+async function findDeadLetters(search: Search): Promise<UnstoredWarning[]> {
+  const { relay, tenant, table, concerns, reviewed, report } = search;
+  const found: Read<DeadLetter>[] = [];
+  let isDenied = false;
+  for (const letter of await relay.listDeadLetters(tenant)) {
+    if (letter.table !== table && letter.table !== rejectsTable(table)) continue;
+    if (reviewed?.ids.has(identifyLetter(letter))) continue;
+    report(`checking the dead letter ${letter.id}`);
+    const arrivedMs = arrivalOf(letter, concerns);
+    let record: string | null = null;
+    if (!isDenied && concerns.needsRecord(arrivedMs)) {
+      const whole = await relay.fetchDeadLetter(tenant, String(letter.id));
+      isDenied = whole === 'denied';
+      if (typeof whole === 'object') record = parseLetter(whole, table);
+    }
+    if (concerns.includes(arrivedMs, record)) found.push(letter);
+  }
+  if (found.length === 0) return [];
+  const ids = found.map(({ id }) => String(id));
+  const verb = ids.length === 1 ? 'is' : 'are';
+  const what = `${counted(ids.length, 'dead letter')} of ${table} ${verb} not included (${someOf(ids)})`;
+  const unknown = isDenied ? ', and only a token with admin on the tenant can read whose they are' : '';
+  const fix = `a replay can change this result; see tidemark dlq list --tenant ${tenant}, and replay or drop them`;
+  const message = `${what}${unknown}: ${fix}`;
+  return [{ cause: 'dead-letters', count: BigInt(ids.length), message, ids: found.map(identifyLetter) }];
+}
+
+/** Includes the time, because a restored queue uses its ids again. */
+const identifyLetter = ({ id, parked_at }: Read<DeadLetter>): string => `dead letter ${id} ${parked_at}`;
+const identifyLoss = (time: string): string => `queue loss ${time}`;
+
+/** Returns NaN if it is unknown. An event arrives before it is parked, which is enough to rule out an old one. */
+function arrivalOf({ arrived_at, parked_at }: Read<DeadLetter>, { sinceMs }: Search['concerns']): number {
+  if (arrived_at !== undefined) return Date.parse(arrived_at);
+  return Date.parse(parked_at) < sinceMs - ARRIVAL_LAG_MS ? Date.parse(parked_at) : Number.NaN;
+}
+
+function parseLetter(letter: Read<DeadLetter>, table: string): string | null {
+  try {
+    const { data } = decodeEvent(Buffer.from(letter.body ?? ''));
+    return letter.table === table ? data : parseRejectedText(data);
+  } catch {
+    return null;
+  }
+}
+
+function brokerWarnings({ tenant, concerns, reviewed }: Search, intake: Read<TableIntake>): UnstoredWarning[] {
+  const losses = intake.queue_losses.filter(
+    (time) => Date.parse(time) >= concerns.sinceMs && !reviewed?.ids.has(identifyLoss(time)),
+  );
+  const warnings = losses.map((time): UnstoredWarning => {
+    const what = `the queue of tenant ${tenant} was replaced, purged or rolled back before ${time}`;
+    const fix = 'send the events of that time again; ranges that begin later get no warning';
+    const message = `${what}, and may have lost events: ${fix}`;
+    return { cause: 'queue-losses', count: 1n, message, ids: [identifyLoss(time)] };
+  });
+  const count = BigInt(intake.former_dead_letters);
+  if (count > 0n) {
+    const what = `the former broker holds ${count} dead letters of tenant ${tenant}, which cannot be checked`;
+    warnings.push({
+      cause: 'dead-letters',
+      count,
+      message: `${what}: set TIDEMARK_BROKER to it, and replay or drop them`,
+    });
+  }
+  return warnings;
+}
