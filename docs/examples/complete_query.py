@@ -59,7 +59,7 @@ class Tidemark:
     token: str | None = field(default=None, repr=False)
     # How long to wait for the queue, and then again for the fold.
     wait_seconds: int = FOLD_WAIT_SECONDS_MAX
-    # The times of the queue's losses whose events you have sent again, as the failure names them.
+    # The times of queue losses and restores whose events you have sent again, as the failure names them.
     resent_losses: Collection[str] = ()
 
     def query(self, table: str, total: str, parameters: Mapping[str, str]) -> list[JsonObject]:
@@ -113,10 +113,12 @@ class Tidemark:
             raise QueryFailed(f"{table} has rejects: send them again, and run tidemark erase {stream}_rejected")
         if intake["former_dead_letters"]:
             raise QueryFailed("the former broker has dead letters: set TIDEMARK_BROKER to it, and replay or drop them")
-        for loss in intake["queue_losses"]:
+        losses = [("the queue", loss) for loss in intake["queue_losses"]]
+        losses += [("a restore of the log", loss) for loss in intake.get("restores", [])]
+        for cause, loss in losses:
             if loss not in self.resent_losses:
                 raise QueryFailed(
-                    f"the queue may have lost events before {loss}: "
+                    f"{cause} may have lost events before {loss}: "
                     "send them again, and give that time as --resent-loss, or in resent_losses"
                 )
 

@@ -3,7 +3,7 @@ import { WARNING_CAUSES } from '@tidemark/wire';
 import { BillingError } from './error.ts';
 import type { Warning } from './result.ts';
 
-/** The highest count that the user has reviewed, by cause or by `missing.FIELD`. */
+/** The highest count that the user has reviewed, by cause or by an entry such as `missing.FIELD`. */
 export type Accepted = ReadonlyMap<string, bigint | 'any'>;
 
 export interface Verdict {
@@ -18,7 +18,13 @@ export interface Failure {
   readonly notes: readonly string[];
 }
 
-const isFieldEntry = (name: string): boolean => /^missing\../.test(name);
+/** The causes that can be accepted for one field without a count, and when that is right. */
+const DECLARABLE = {
+  missing: 'an amount is optional',
+  ungrouped: 'some usage belongs to nobody, such as that of a free tier',
+};
+
+const isFieldEntry = (name: string): boolean => Object.hasOwn(DECLARABLE, /^(\w+)\../.exec(name)?.[1] ?? '');
 
 /** Parses the value of `--accept`, such as `rejects=2,missing.discount`. */
 export function parseAccepted(list: string | undefined, causes: readonly string[] = WARNING_CAUSES): Accepted {
@@ -28,7 +34,7 @@ export function parseAccepted(list: string | undefined, causes: readonly string[
     if (name === undefined || (count === undefined && !isFieldEntry(name)))
       throw new BillingError(
         'usage',
-        `--accept: expected CAUSE=COUNT, such as rejects=2, or missing.FIELD, not ${JSON.stringify(entry)}`,
+        `--accept: expected CAUSE=COUNT, such as rejects=2, or missing.FIELD or ungrouped.FIELD, not ${JSON.stringify(entry)}`,
       );
     if (!isFieldEntry(name) && !causes.includes(name))
       throw new BillingError(
@@ -56,10 +62,10 @@ export function judge(warnings: readonly Warning[], accepted: Accepted): Verdict
   if (warnings.some(({ cause }) => cause === undefined))
     return { warnings: judged, failure: { accept: null, notes: [] } };
 
-  const optional = failed.find(isFieldEntry);
-  const notes = optional ? [`if an amount is optional, always accept it without a count, as in ${optional}`] : [];
-  if (failed.includes('missing') && [...accepted.keys()].some(isFieldEntry))
-    notes.push('this fold-worker does not report fields, so missing.FIELD has no effect until you upgrade it');
+  const notes = Object.entries(DECLARABLE).flatMap(([cause, condition]) => {
+    const entry = failed.find((name) => name.startsWith(`${cause}.`));
+    return entry === undefined ? [] : `if ${condition}, always accept it without a count, as in ${entry}`;
+  });
   const entries = Array.from(addUp(warnings, narrowestEntry), ([name, count]) =>
     accepted.get(name) === 'any' ? name : `${name}=${count}`,
   );
@@ -68,7 +74,8 @@ export function judge(warnings: readonly Warning[], accepted: Accepted): Verdict
 
 /** The name in `--accept` that covers as little else as possible. The list's own syntax is percent-encoded. */
 function narrowestEntry({ cause = '', field }: Warning): string {
-  return cause === 'missing' && field ? `missing.${field.replace(/[,=\p{Cc}]|\s$/gu, encodeURIComponent)}` : cause;
+  if (!field || !isFieldEntry(`${cause}.${field}`)) return cause;
+  return `${cause}.${field.replace(/[,=\p{Cc}]|\s$/gu, encodeURIComponent)}`;
 }
 
 function addUp(warnings: readonly Warning[], nameOf: (warning: Warning) => string): Map<string, bigint> {

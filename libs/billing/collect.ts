@@ -6,17 +6,17 @@ import { countStrays } from './count-strays.ts';
 import { BillingError, RefusedQuery } from './error.ts';
 import type { Facts, Job, Usage } from './facts.ts';
 import { type Header, type InvoiceQuery, parametersOf } from './file.ts';
+import type { Filter } from './filter.ts';
 import { isOfPeriod } from './flaws.ts';
 import type { Ledger } from './folder.ts';
-import { closingOption, compareBounds, isClosed, labelOf } from './period.ts';
-import { boundsOf, hasSameScope, type Result, type RunQuery, warningsIn } from './result.ts';
+import { countLeftOut } from './left-out.ts';
+import { closingOption, compareBounds, EMPTY_RANGE, isClosed, labelOf } from './period.ts';
+import { boundsOf, hasSameScope, type Result, type RunQuery } from './result.ts';
 import { findColumns, readQueryRows } from './rows.ts';
 import { planSearch } from './search.ts';
 import type { RelayReader, Services } from './services.ts';
+import { findWarnings } from './ungrouped.ts';
 import { fetchEarlierTime, waitAndQuery } from './wait.ts';
-
-/** No event is expected in it. */
-const EMPTY_RANGE = { from: '9998-02-01', to: '9998-03-01' };
 
 /** Waits for queued events, and queries the new period and all open ones. It changes nothing. */
 export async function collectFacts(services: Services, job: Job, ledger: Ledger): Promise<Facts> {
@@ -39,8 +39,9 @@ export async function collectFacts(services: Services, job: Job, ledger: Ledger)
   const run: RunQuery = (parameters) => fold.query(name, parameters, unstored.head);
   const before = await fold.fetchWatermark(stream);
   const result = await run(parametersOf(query));
-  const own = await readUsage(run, query, result);
-  const open = await readOpenPeriods(services, run, openHeaders);
+  const filters = [...headers.map((header) => header.query.where), query.where];
+  const own = await readUsage(run, query, result, filters.slice(-2));
+  const open = await readOpenPeriods(services, run, openHeaders, filters);
   const erasedThrough = String(await fetchErasedThrough(relay, stream));
   const strays = await countStrays(run, query, headers, nowMs);
   const watermark = await fold.fetchWatermark(stream);
@@ -80,18 +81,32 @@ function checkEnded({ query, isDryRun }: Job, trial: Result['body'], nowMs: numb
   throw new BillingError('usage', `the period ${labelOf(query)} has not ended: ${fix}`);
 }
 
-async function readUsage(run: RunQuery, query: InvoiceQuery, result: Result): Promise<Usage> {
-  const warnings = warningsIn(result);
+/** `otherFilters` are those whose usage in this period should be billed too. */
+async function readUsage(
+  run: RunQuery,
+  query: InvoiceQuery,
+  result: Result,
+  otherFilters: readonly Filter[],
+): Promise<Usage> {
+  const warnings = await findWarnings(run, query, result);
   // With a filter, these two causes also count undated events, in the query of every period.
   const mayRepeat = query.where && warnings.some(({ cause }) => cause === 'ungrouped' || cause === 'spellings');
-  const timeless = mayRepeat ? warningsIn(await run({ where: query.where, ...EMPTY_RANGE })) : [];
-  return { rows: readQueryRows(labelOf(query), result), warnings, timeless: timeless.filter(isOfPeriod) };
+  const noPeriod = { where: query.where, by: query.by, ...EMPTY_RANGE };
+  const timeless = mayRepeat ? await findWarnings(run, noPeriod, await run(noPeriod)) : [];
+  return {
+    rows: readQueryRows(labelOf(query), result),
+    warnings,
+    timeless: timeless.filter(isOfPeriod),
+    leftOut: await countLeftOut(run, query, otherFilters),
+  };
 }
 
+/** `filters` has those of all invoices in order, including the new one. */
 function readOpenPeriods(
   { withProgress }: Services,
   run: RunQuery,
   headers: readonly Header[],
+  filters: readonly Filter[],
 ): Promise<Facts['open']> {
   return withProgress(async (report) => {
     const open: Facts['open'][number][] = [];
@@ -104,7 +119,8 @@ function readOpenPeriods(
         const fix = `use a total that can, or give ${closingOption(query.to)}`;
         throw new BillingError(error.kind, [...error.lines, `this total cannot adjust the period ${period}: ${fix}`]);
       });
-      open.push({ header, ...(await readUsage(run, query, result)) });
+      const fromPreviousOn = filters.slice(Math.max(0, header.number - 2));
+      open.push({ header, ...(await readUsage(run, query, result, fromPreviousOn)) });
     }
     return open;
   });

@@ -3,7 +3,7 @@ import { highest } from '@tidemark/kernel';
 import { unlessRefused } from './error.ts';
 import type { StrayCounts, Strays } from './facts.ts';
 import type { Header, InvoiceQuery } from './file.ts';
-import { type Filter, intersectFilters } from './filter.ts';
+import { type Filter, intersectFilters, isSameFilter } from './filter.ts';
 import { compareBounds, formatDate, startOfMonth } from './period.ts';
 import { countEvents, type RunQuery } from './result.ts';
 
@@ -36,10 +36,11 @@ export async function countStrays(
   }
   const last = headers.at(-1);
   const left = last ? await countLeft(run, last, selection) : null;
-  const history = hasHistory
-    ? await unlessRefused(run({ where, from: HISTORY_FROM, to: start }).then(countEvents))
-    : 0n;
-  return { found, left, history, start, pastTo, futureFrom: selection.futureFrom };
+  const countHistory = async (filter: Filter): Promise<bigint | null> =>
+    hasHistory ? unlessRefused(run({ where: filter, from: HISTORY_FROM, to: start }).then(countEvents)) : 0n;
+  const history = await countHistory(where);
+  const historyOfLast = last && !isSameFilter(last.query.where, where) ? await countHistory(last.query.where) : history;
+  return { found, left, history, historyOfLast, start, pastTo, futureFrom: selection.futureFrom };
 }
 
 async function countSelected(run: RunQuery, { where, pastTo, futureFrom }: Selection): Promise<StrayCounts> {

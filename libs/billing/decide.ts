@@ -1,11 +1,13 @@
 // Turns the collected facts into an invoice and a verdict, without any I/O.
+import { counted } from '@tidemark/kernel/counted';
 import { type QueryWarning, streamName, WARNING_CAUSES } from '@tidemark/wire';
 import { judge, type Verdict } from './accept.ts';
+import { areCountsOutdated } from './changes.ts';
 import type { Facts, Usage } from './facts.ts';
 import { FORMAT, type Header, type Invoice, type InvoiceQuery, parametersOf } from './file.ts';
 import { Flaws } from './flaws.ts';
 import { labelOf } from './period.ts';
-import { boundsOf } from './result.ts';
+import { boundsOf, type Warning } from './result.ts';
 import { reviewInvoice } from './review.ts';
 import { buildAdjustments, commonColumns, parseFigures, type Row } from './rows.ts';
 import type { UnstoredWarning } from './search.ts';
@@ -27,20 +29,27 @@ export function decideInvoice(facts: Facts): Decision {
   const flaws = findFlaws(facts);
   const header = buildHeader(facts, flaws);
   const invoice = { header, rows: [...own.rows, ...adjustOpenPeriods(facts)] };
-  // An erasure removes the accepted events, whose counts would hide new ones.
-  const baseline = last?.accepted.erased_through === facts.erasedThrough ? last : undefined;
+  const baseline = last && !areCountsOutdated(header, last, unstored.warnings) ? last : undefined;
   const unbilled = reviewUnbilled(facts, baseline);
-  const review = reviewInvoice(invoice, facts.response, last);
+  const review = reviewInvoice(invoice, facts);
   const warnings = [
     ...unstored.warnings.filter(isOnlyNew),
     ...flaws.findNew(baseline?.accepted.counts ?? {}),
     ...unbilled.warnings,
     ...review.warnings,
   ];
-  const { to } = header.bounds;
-  const notEnded = `the period ${labelOf(job.query)} has not ended, and can be billed after ${to}`;
-  const notes = [...(Date.parse(to) > facts.nowMs ? [notEnded] : []), ...unbilled.notes, ...review.notes];
+  const notes = [...noteLimits(facts, header), ...unbilled.notes, ...review.notes];
   return { invoice, verdict: judge(warnings, job.accepted), notes };
+}
+
+/** Says what the verdict does not cover. */
+function noteLimits({ nowMs, unstored }: Facts, { query, bounds }: Header): string[] {
+  const notes: string[] = [];
+  if (Date.parse(bounds.to) > nowMs)
+    notes.push(`the period ${labelOf(query)} has not ended, and can be billed after ${bounds.to}`);
+  if (!unstored.knowsRestores)
+    notes.push('this relay does not report restores: the first invoice after its upgrade will check for them');
+  return notes;
 }
 
 function findFlaws({ job, columns, own, open, response, unstored, watermark }: Facts): Flaws {
@@ -59,11 +68,19 @@ function findFlaws({ job, columns, own, open, response, unstored, watermark }: F
 }
 
 /** `reviewUnbilled` counts the undated events, so their warnings are left out here. */
-function addUsage(flaws: Flaws, query: InvoiceQuery, { warnings, timeless }: Usage): void {
+function addUsage(flaws: Flaws, query: InvoiceQuery, { warnings, timeless, leftOut }: Usage): void {
   const located = warnings
     .filter(({ cause }) => cause !== 'undated')
     .map((warning) => ({ ...warning, query: parametersOf(query) }));
-  flaws.addOfPeriod(labelOf(query), located, timeless);
+  flaws.addOfPeriod(labelOf(query), [...located, ...warnOfLeftOut(leftOut)], timeless);
+}
+
+function warnOfLeftOut(count: bigint | null): Warning[] {
+  if (count === 0n) return [];
+  const events = count === null ? 'events that this total cannot count' : counted(count, 'event');
+  const what = `--where has changed, so no invoice of this folder bills ${events}`;
+  const fix = 'keep the earlier --where, or bill that usage in a folder of its own';
+  return [{ cause: 'changed', count: count ?? 1n, message: `${what}: ${fix}` }];
 }
 
 /** Whether the warning is about a figure of these columns. */
@@ -87,7 +104,11 @@ function buildHeader(facts: Facts, flaws: Flaws): Header {
     query: job.query,
     bounds: boundsOf(facts.response),
     close_before: facts.closeBefore,
-    definition: { revision: watermark.revisions['(totals)'] ?? null, void: watermark.void ?? [] },
+    definition: {
+      revision: watermark.revisions['(totals)'] ?? null,
+      void: watermark.void ?? [],
+      total: facts.response.definition,
+    },
     columns: facts.columns,
     accepted: {
       option: job.accept,

@@ -45,6 +45,11 @@ export interface Usage {
   readonly warnings: readonly QueryWarning[];
   /** The part of the warnings that the query of any range would get. */
   readonly timeless: readonly QueryWarning[];
+  /**
+   * The events that the period's filter leaves out, although the filter before it or a later one selects them. Null if
+   * the total cannot count them.
+   */
+  readonly leftOut: bigint | null;
 }
 
 /** The matching events that belong to no period, because their time is missing, too early or far ahead. */
@@ -57,6 +62,8 @@ export interface Strays {
   readonly left: StrayCounts | null;
   /** From 2002 to the first period. Null if one query cannot count them. */
   readonly history: bigint | null;
+  /** The same with the filter of the last invoice. */
+  readonly historyOfLast: bigint | null;
   /** The start of the first period. */
   readonly start: string;
   /** The end of the range of `before_2002`, which is `start` if that is earlier. */

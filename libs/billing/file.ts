@@ -30,7 +30,13 @@ export interface Header {
   readonly bounds: Period;
   /** Later invoices repeat it. */
   readonly close_before?: string | undefined;
-  readonly definition: { readonly revision: number | null; readonly void: NonNullable<Watermark['void']> };
+  readonly definition: {
+    /** That of the table's file. */
+    readonly revision: number | null;
+    readonly void: NonNullable<Watermark['void']>;
+    /** The definition of the billed total. Version 0.5.0 neither reports nor saves it. */
+    readonly total?: string | undefined;
+  };
   /** The period, the adjustment flag, the fields of `by`, `count`, and figures such as `sum.price`. */
   readonly columns: readonly string[];
   readonly accepted: {
@@ -38,7 +44,7 @@ export interface Header {
     readonly option?: string | undefined;
     /** The flaws that were found, including those that earlier invoices accepted. */
     readonly counts: Readonly<Record<string, string>>;
-    /** The rejects, dead letters and queue losses that this invoice was the first to accept. */
+    /** The rejects, dead letters, queue losses and restores that this invoice was the first to accept. */
     readonly ids: readonly string[];
     readonly rejects_through: string;
     /** The sum of the seqs through which the table's streams were erased. */

@@ -7,12 +7,33 @@ import { BillingError } from './error.ts';
 export type Filter = string | undefined;
 
 /** The allowed values of each field. */
+export type Conditions = ReadonlyMap<string, ReadonlySet<Key>>;
+
 export function parseFilter(where: Filter): Map<string, Set<Key>> {
   try {
     return new Map(conditionsOf(where).map(([field, values]) => [field, new Set(values)]));
   } catch (error) {
     throw new BillingError('usage', `--${asFault(error).message}`);
   }
+}
+
+export function writeFilter(conditions: Conditions): string {
+  return JSON.stringify(Object.fromEntries(Array.from(conditions, ([field, values]) => [field, [...values]])));
+}
+
+/** Whether every event that matches `inner` also matches `outer`. */
+export function covers(outer: Conditions, inner: Conditions): boolean {
+  return [...outer].every(([field, allowed]) => {
+    const values = inner.get(field);
+    return values !== undefined && [...values].every((value) => allowed.has(value));
+  });
+}
+
+/** Returns the narrowest filter that covers all of these. */
+export function widenFilters(filters: readonly Conditions[]): string {
+  const shared = [...(filters[0]?.keys() ?? [])].filter((field) => filters.every((filter) => filter.has(field)));
+  const valuesOf = (field: string): Set<Key> => new Set(filters.flatMap((filter) => [...(filter.get(field) ?? [])]));
+  return writeFilter(new Map(shared.map((field) => [field, valuesOf(field)])));
 }
 
 /** White space and the order of fields and values make no difference. */

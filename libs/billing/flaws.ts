@@ -1,14 +1,13 @@
 // Each run queries all open periods, so it finds the same flaws again. An invoice therefore saves their counts, and
 // only an increase fails the next one (INV-3).
-import type { QueryWarning, WarningCause } from '@tidemark/wire';
 import type { Warning } from './result.ts';
 
 /** The causes that count events in the range of a query. The others concern the whole table. */
-const OF_PERIOD: readonly WarningCause[] = ['missing', 'unreadable', 'ungrouped', 'spellings', 'shortened', 'ties'];
+const OF_PERIOD = ['missing', 'unreadable', 'ungrouped', 'spellings', 'shortened', 'ties', 'changed'];
 
 type Counted = Warning & { readonly count: bigint };
 
-export const isOfPeriod = ({ cause }: QueryWarning): boolean => cause !== undefined && OF_PERIOD.includes(cause);
+export const isOfPeriod = ({ cause }: Warning): boolean => cause !== undefined && OF_PERIOD.includes(cause);
 
 /** Collects the warnings of a run's queries. */
 export class Flaws {
@@ -23,14 +22,14 @@ export class Flaws {
   }
 
   /** Adds one response's warnings about the table. Every query repeats them, so the highest count stands. */
-  addOfTable(warnings: readonly QueryWarning[]): void {
+  addOfTable(warnings: readonly Warning[]): void {
     for (const { cause, message } of warnings) if (cause === undefined) this.#uncounted.add(message);
     for (const [key, warning] of mergeByKey(warnings))
       if (warning.count > (this.#counted.get(key)?.count ?? 0n)) this.#counted.set(key, warning);
   }
 
   /** Adds the warnings of a period's query. `timeless` is the part of them that a query of any range gets. */
-  addOfPeriod(period: string, warnings: readonly QueryWarning[], timeless: readonly QueryWarning[]): void {
+  addOfPeriod(period: string, warnings: readonly Warning[], timeless: readonly Warning[]): void {
     this.addOfTable([...warnings.filter((warning) => !isOfPeriod(warning)), ...timeless]);
     const ofTable = mergeByKey(timeless);
     for (const [key, warning] of mergeByKey(warnings.filter(isOfPeriod))) {
@@ -55,7 +54,7 @@ export function beyondKnown(warning: Counted, known: bigint): Warning[] {
 }
 
 /** Adds up the warnings with the same cause and field, such as those of several partitions. */
-function mergeByKey(warnings: readonly QueryWarning[]): Map<string, Counted> {
+function mergeByKey(warnings: readonly Warning[]): Map<string, Counted> {
   const merged = new Map<string, Counted>();
   for (const warning of warnings) {
     const { cause, field, count = 0n } = warning;

@@ -24,6 +24,8 @@ export interface Ledger {
   readonly checksum: string | null;
 }
 
+export const EMPTY_LEDGER: Ledger = { headers: [], billed: new Map(), checksum: null };
+
 const TOP = '.';
 const RESTORE = 'restore it from a backup, because every later invoice depends on it';
 

@@ -5,12 +5,21 @@ export { RefusedQuery } from './error.ts';
 export type { Job } from './facts.ts';
 export { fileNameOf, findAdjustments, type Invoice, type InvoiceQuery, writeRows } from './file.ts';
 export { parseFilter } from './filter.ts';
-export { readInvoice, readLedger, saveInvoice } from './folder.ts';
-export { compareBounds, guessNextPeriod, labelOf, parseBound, parsePeriod, periodOptions } from './period.ts';
+export { EMPTY_LEDGER, type Ledger, readInvoice, readLedger, saveInvoice } from './folder.ts';
+export {
+  compareBounds,
+  EMPTY_RANGE,
+  guessNextPeriod,
+  labelOf,
+  parseBound,
+  parsePeriod,
+  periodOptions,
+} from './period.ts';
+export { guessPayerField } from './payer.ts';
 export { errorOfReject } from './rejects.ts';
 export { countOf, type Result, type Warning, warningsIn } from './result.ts';
 export { describeSums, findColumns, parseFigures } from './rows.ts';
-export { findPosition } from './sequence.ts';
+export { completeQuery, findPosition } from './sequence.ts';
 export type { FoldReader, RelayReader, Services } from './services.ts';
 export { findHeldRebuild, findUnchecked } from './strict.ts';
 export { waitAndQuery, waitForArrivals, waitForEvents } from './wait.ts';

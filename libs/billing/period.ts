@@ -8,6 +8,9 @@ export interface Period {
   readonly to: string;
 }
 
+/** No event is expected in it, and it fits the periods of every total. */
+export const EMPTY_RANGE: Period = { from: '9998-02-01', to: '9998-03-01' };
+
 /** A month ends first at UTC+14. */
 const EARLIEST_OFFSET_MS = 14 * 3_600_000;
 

@@ -33,7 +33,7 @@ export async function findRejects(search: Search): Promise<{ warnings: UnstoredW
     return { warnings: [{ message }], rejectsThrough: 0n };
   }
 
-  const { ids, others, lastError, firstMs } = await scanRejects(search, stream, ends);
+  const { ids, others, lastError, firstMs, through } = await scanRejects(search, stream, ends);
   const count = BigInt(ids.length);
   const warnings: UnstoredWarning[] = [];
   // An erasure would also hide the rejects of other invoices.
@@ -53,7 +53,18 @@ export async function findRejects(search: Search): Promise<{ warnings: UnstoredW
     const message = `${what}: review them with tidemark documents ${stream}, and ${fix}`;
     warnings.push({ cause: 'deleted-rejects', count: deleted, message });
   }
-  return { warnings, rejectsThrough: BigInt(ends.head) };
+  return { warnings, rejectsThrough: through };
+}
+
+interface Scanned {
+  /** The rejects that concern the search, and are new. */
+  readonly ids: string[];
+  readonly others: bigint;
+  readonly lastError: string;
+  /** The arrival of the oldest reject. */
+  readonly firstMs: number;
+  /** It ends before the first reject that waits for a later period, so that the deletion of that one is noticed. */
+  readonly through: bigint;
 }
 
 /** Reads every reject, since a log is not sorted by arrival. */
@@ -61,27 +72,38 @@ async function scanRejects(
   { relay, concerns, reviewed, report }: Search,
   stream: string,
   { floor, head }: Read<StreamEnds>,
-): Promise<{ ids: string[]; others: bigint; lastError: string; firstMs: number }> {
+): Promise<Scanned> {
   const ids: string[] = [];
   let all = 0n;
   let lastError = '';
   let firstMs: number | undefined;
+  let through: bigint | undefined;
+  let cursor = BigInt(floor);
   for await (const { ops, next } of relay.readOps(stream, { since: BigInt(floor), head: BigInt(head) })) {
     report(`checking the rejects: seq ${next} of ${head}`);
-    for (const { value, wall_clock } of ops) {
+    for (const [at, { value, wall_clock }] of ops.entries()) {
       const arrivedMs = Date.parse(wall_clock);
       firstMs ??= arrivedMs;
       const error = errorOfReject(value ?? '');
       if (error === null) continue;
       all++;
-      if (!concerns.includes(arrivedMs, parseRejectedText(value ?? ''))) continue;
       const id = identifyReject(value ?? '', wall_clock);
       if (reviewed?.ids.has(id)) continue;
-      ids.push(id);
-      lastError = error;
+      const text = parseRejectedText(value ?? '');
+      if (concerns.includes(arrivedMs, text)) {
+        ids.push(id);
+        lastError = error;
+      } else if (through === undefined && concerns.isAhead(arrivedMs, text)) through = cursor + BigInt(at);
     }
+    cursor = next;
   }
-  return { ids, others: all - BigInt(ids.length), lastError, firstMs: firstMs ?? Infinity };
+  return {
+    ids,
+    others: all - BigInt(ids.length),
+    lastError,
+    firstMs: firstMs ?? Infinity,
+    through: through ?? BigInt(head),
+  };
 }
 
 const identifyReject = (value: string, arrivedAt: string): string =>

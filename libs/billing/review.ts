@@ -1,10 +1,11 @@
 // Compares a new invoice with the one before it.
-import { isDeepStrictEqual } from 'node:util';
 import { counted } from '@tidemark/kernel/counted';
 import { shortened } from '@tidemark/kernel/shortened';
 import { writeJson } from '@tidemark/wire';
+import { describeChange } from './changes.ts';
+import type { Facts } from './facts.ts';
 import { findAdjustments, type Header, type Invoice, writeRows } from './file.ts';
-import { isSameFilter } from './filter.ts';
+import { isSameFilter, parseFilter } from './filter.ts';
 import { closingOption, isClosed, labelOf } from './period.ts';
 import type { Result, Warning } from './result.ts';
 import { commonColumns, countIn } from './rows.ts';
@@ -17,23 +18,32 @@ export interface Review {
 
 const ROWS_SHOWN = 3;
 
-/** `own` is the response for the invoice's own period, and `last` the previous invoice. */
-export function reviewInvoice(invoice: Invoice, own: Result['body'], last: Header | undefined): Review {
+export function reviewInvoice(invoice: Invoice, facts: Facts): Review {
   const { header } = invoice;
+  const last = facts.ledger.headers.at(-1);
   const change = last ? describeChange(header, last) : null;
   const hasNewFilter = last !== undefined && !isSameFilter(header.query.where, last.query.where);
   const warnings = [...(last ? findLosses(header, last) : []), ...reviewAdjustments(invoice, change)];
   const notes: string[] = [];
-  if (countIn(invoice.rows.filter(({ period }) => period === labelOf(header.query))) === 0n) {
-    const message = describeEmpty(header, own);
-    // A query that has billed before may simply have met a quiet period.
-    const isProven = last !== undefined && last.query.total === header.query.total && !hasNewFilter;
-    if (isProven) notes.push(message);
+  if (countIn(facts.own.rows) === 0n) {
+    const message = describeEmpty(header, facts.response);
+    if (last && mayBeQuiet(facts, last)) notes.push(message);
     else warnings.push({ cause: 'empty', count: 1n, message });
   }
   if (change !== null) notes.push(`since the last invoice, ${change}`);
   if (hasNewFilter) notes.push('--where differs from that of the last invoice; earlier periods keep their own filters');
   return { warnings, notes };
+}
+
+/**
+ * Whether a period without events is plausible. A query that has billed before may select customers who were idle. But
+ * if the whole table falls silent, its sender has more likely stopped, or renamed a field of the total's `where`.
+ */
+function mayBeQuiet({ job: { query }, ledger, open }: Facts, last: Header): boolean {
+  if (last.query.total !== query.total || !isSameFilter(last.query.where, query.where)) return false;
+  if (parseFilter(query.where).size > 0) return true;
+  const billed = ledger.billed.get(labelOf(last.query)) ?? [];
+  return countIn(billed) === 0n && countIn(open.at(-1)?.rows ?? []) === 0n;
 }
 
 /** Finds the effects of a changed total that no later adjustment could put right. */
@@ -65,15 +75,12 @@ function reviewAdjustments(invoice: Invoice, change: string | null): Warning[] {
 
 function describeEmpty({ query }: Header, body: Result['body']): string {
   const what = `${query.total} has no events in ${labelOf(query)}`;
-  if (body.scope?.period) return `${what}: check the period${query.where ? ', --where' : ''} and the sender`;
+  const checked = [
+    'the period',
+    ...(query.where ? ['--where'] : []),
+    ...(body.scope?.where ? ["the total's where"] : []),
+  ];
+  if (body.scope?.period) return `${what}: check ${checked.join(', ')} and the sender`;
   const fix = 'to bill imported events by their own time, define it with tidemark table total and --time FIELD';
   return `${what}, and counts them by arrival: ${fix}`;
-}
-
-function describeChange({ query, definition }: Header, last: Header): string | null {
-  if (query.total !== last.query.total) return `the total changed from ${last.query.total} to ${query.total}`;
-  if (!isDeepStrictEqual(definition.void, last.definition.void)) return "the table's voids changed";
-  return definition.revision === last.definition.revision
-    ? null
-    : `the totals changed to revision ${definition.revision}`;
 }

@@ -9,7 +9,7 @@ export interface Search {
   readonly relay: RelayReader;
   readonly tenant: string;
   readonly table: string;
-  readonly concerns: Pick<Concerns, 'sinceMs' | 'needsRecord' | 'includes'>;
+  readonly concerns: Pick<Concerns, 'sinceMs' | 'needsRecord' | 'includes' | 'isAhead'>;
   /** What earlier searches have found, which is not reported again. */
   readonly reviewed?: { readonly ids: ReadonlySet<string>; readonly rejectsThrough: bigint };
   readonly report: Progress;
@@ -23,10 +23,7 @@ export interface UnstoredWarning extends QueryWarning {
 /** Ingest stamps an event before it queues it, and its clock may be behind. */
 export const ARRIVAL_LAG_MS = 60_000;
 
-/**
- * Plans one search outside the log for the new period and all `open` ones. It has no cutoff, so the next invoice can
- * skip whatever this search has passed.
- */
+/** Plans one search outside the log for the new period and all `open` ones. */
 export function planSearch(
   trial: Result['body'],
   query: InvoiceQuery,
@@ -38,13 +35,14 @@ export function planSearch(
   const starts = new Map(periods.toReversed().map((period) => [period.query.where, period.bounds.from]));
   const byFilter = Array.from(starts, ([where, from]) => {
     const range = scope.period ? { period: { ...scope.period, from } } : { arrived_from: from };
-    return new Concerns({ ...scope, ...range }, undefined, where);
+    return new Concerns({ ...scope, ...range }, trial.cutoff, where);
   });
   return {
     concerns: {
       sinceMs: Math.min(...byFilter.map(({ sinceMs }) => sinceMs)),
       needsRecord: (arrivedMs) => byFilter.some((concerns) => concerns.needsRecord(arrivedMs)),
       includes: (arrivedMs, text) => byFilter.some((concerns) => concerns.includes(arrivedMs, text)),
+      isAhead: (arrivedMs, text) => byFilter.some((concerns) => concerns.isAhead(arrivedMs, text)),
     },
     reviewed: {
       ids: new Set(all.flatMap(({ accepted }) => accepted.ids)),

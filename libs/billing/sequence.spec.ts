@@ -1,4 +1,4 @@
-import { findPosition } from './sequence.ts';
+import { completeQuery, findPosition } from './sequence.ts';
 
 const monthly = (month: number, more = {}) => ({
   tenant: '0',
@@ -37,8 +37,15 @@ test.each([
 });
 
 test('INV-2: an empty folder needs --first', () => {
-  expect(findPosition([], monthly(1), false)).toEqual(refused(/no invoice/, 1));
+  expect(findPosition([], monthly(1), false)).toEqual({ ...refused(/no invoice/, 1), isFirst: true });
   expect(findPosition([], monthly(1), true)).toEqual({ kind: 'next' });
+});
+
+test('by and distinct come from the folder, but where does not', () => {
+  const folder = [{ query: monthly(1, { distinct: 'user' }) }];
+  const query = monthly(2, { by: undefined, where: undefined });
+  expect(completeQuery(folder, query)).toEqual(monthly(2, { distinct: 'user', where: undefined }));
+  expect(completeQuery(folder, monthly(2, { by: 'model' })).by).toBe('model');
 });
 
 test('the command that is due keeps a new filter and total', () => {

@@ -6,12 +6,22 @@ export type Position =
   | { readonly kind: 'next' }
   | { readonly kind: 'saved'; readonly number: number }
   /** `why` ends by announcing the command for `due`. */
-  | { readonly kind: 'refused'; readonly why: string; readonly due: InvoiceQuery };
+  | { readonly kind: 'refused'; readonly why: string; readonly due: InvoiceQuery; readonly isFirst?: true };
 
 /** Rows can be subtracted from each other only if these stay the same. */
 const FIXED = { tenant: 'tenant', table: 'table', by: '--by', distinct: '--distinct' } as const;
 const NO_INVOICE =
   'it has no invoice. If you have billed before, check the path and its volume. Otherwise begin the folder with';
+
+const ONE_ROW =
+  'its invoices have no --by, so each has one row for everybody. If you have charged from them, bill the next period ' +
+  'in a new folder. Otherwise delete its files, and begin again with';
+
+/** Takes a missing `by` and `distinct` from the folder. Never `where`, since leaving that out means all customers. */
+export function completeQuery(headers: readonly Pick<Header, 'query'>[], query: InvoiceQuery): InvoiceQuery {
+  const last = headers.at(-1)?.query;
+  return { ...query, by: query.by ?? last?.by, distinct: query.distinct ?? last?.distinct };
+}
 
 /** Decides where the query stands among the saved invoices. `isFirst` is the flag `--first`. */
 export function findPosition(
@@ -20,7 +30,8 @@ export function findPosition(
   isFirst: boolean,
 ): Position {
   const last = headers.at(-1)?.query;
-  if (last === undefined) return isFirst ? { kind: 'next' } : { kind: 'refused', why: NO_INVOICE, due: query };
+  if (last === undefined)
+    return isFirst ? { kind: 'next' } : { kind: 'refused', why: NO_INVOICE, due: query, isFirst: true };
 
   const saved = headers.find((header) => isSamePeriod(header.query, query));
   const isNext = isSameBound(query.from, last.to);
@@ -36,8 +47,12 @@ export function findPosition(
 
   for (const [key, name] of Object.entries(FIXED) as [keyof typeof FIXED, string][]) {
     const has = last[key] === undefined ? `no ${name}` : `${name} ${last[key]}`;
-    if (query[key] !== last[key])
-      return refuse(`its invoices have ${has}, and others need a folder of their own`, last);
+    if (query[key] === last[key]) continue;
+    if (key === 'by' && last.by === undefined) {
+      const { from, to } = headers[0]?.query ?? last;
+      return { kind: 'refused', why: ONE_ROW, due: { ...query, from, to }, isFirst: true };
+    }
+    return refuse(`its invoices have ${has}, and others need a folder of their own`, last);
   }
   if (isFirst && saved?.number !== 1) return refuse('it has its first invoice, so leave out --first');
   if (saved !== undefined) {

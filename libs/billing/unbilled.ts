@@ -1,5 +1,5 @@
 // Decides which of the events that belong to no period are new.
-import { highest } from '@tidemark/kernel';
+import { highest, lowest } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
 import { HISTORY_FROM } from './count-strays.ts';
 import type { Facts, StrayCounts, Strays } from './facts.ts';
@@ -57,21 +57,29 @@ function findKnown({ ledger, strays, own, response }: Facts, baseline: Header | 
   return { undated: remaining('undated'), before_2002: remaining('before_2002'), future: remaining('future') };
 }
 
-function reviewHistory({ job, strays }: Facts, baseline: Header | undefined): Review {
-  const { where } = job.query;
-  const { history, start } = strays;
-  if (history === null) {
-    const note = `one query cannot count the events before ${start}, so only those before 2002 count as misdated`;
-    return { warnings: [], notes: [note] };
-  }
-  const known = baseline && isSameFilter(baseline.query.where, where) ? baseline.unbilled.history : null;
-  if (known === null) {
-    const note = `billing begins on ${start}, and leaves out ${counted(history, 'earlier event')}`;
-    return { warnings: [], notes: history > 0n ? [note] : [] };
-  }
-  const message = describe(history, `dated before the first period on ${start}`, HISTORY_FIX);
-  const query = { where, from: HISTORY_FROM, to: start };
-  return { warnings: beyondKnown({ cause: 'misdated', count: history, message, query }, BigInt(known)), notes: [] };
+/** Events before the first period are history, unless they have appeared since the last invoice. */
+function reviewHistory({ job, ledger, strays }: Facts, baseline: Header | undefined): Review {
+  const { history, historyOfLast, start } = strays;
+  const last = ledger.headers.at(-1);
+  const known = baseline ? baseline.unbilled.history : findLeastHistory(ledger.headers);
+  const notes: string[] = [];
+  if (history === null)
+    notes.push(`one query cannot count the events before ${start}, so only those before 2002 count as misdated`);
+  else if (history > 0n && (known === null || !isSameFilter(last?.query.where, job.query.where)))
+    notes.push(`billing begins on ${start}, and leaves out ${counted(history, 'earlier event')}`);
+  if (known === null || historyOfLast === null) return { warnings: [], notes };
+
+  const message = describe(historyOfLast, `dated before the first period on ${start}`, HISTORY_FIX);
+  const query = { where: last?.query.where, from: HISTORY_FROM, to: start };
+  return { warnings: beyondKnown({ cause: 'misdated', count: historyOfLast, message, query }, BigInt(known)), notes };
+}
+
+/** The lowest count that was saved with the last filter. It has the history, but not what was accepted later. */
+function findLeastHistory(headers: readonly Header[]): bigint | null {
+  const counts = headers
+    .filter(({ query }) => isSameFilter(query.where, headers.at(-1)?.query.where))
+    .flatMap(({ unbilled }) => (unbilled.history === null ? [] : BigInt(unbilled.history)));
+  return counts.length === 0 ? null : counts.reduce((a, b) => lowest(a, b));
 }
 
 const describe = (count: bigint, which: string, fix: string): string =>

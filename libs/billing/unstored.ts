@@ -9,13 +9,15 @@ import { ARRIVAL_LAG_MS, type Search, type UnstoredWarning } from './search.ts';
 
 export interface Unstored {
   readonly warnings: readonly UnstoredWarning[];
-  /** The seq through which the table's rejects were searched. */
+  /** The seq through which every reject was reported, or concerns no later period either. */
   readonly rejectsThrough: bigint;
   /** A relay of 0.3.0 reports no losses of its queue, and its own clock can falsify the age of queued events. */
   readonly isRelayOld: boolean;
+  /** False for a relay of 0.5.0. */
+  readonly knowsRestores: boolean;
 }
 
-export const NONE_UNSTORED: Unstored = { warnings: [], rejectsThrough: 0n, isRelayOld: false };
+export const NONE_UNSTORED: Unstored = { warnings: [], rejectsThrough: 0n, isRelayOld: false, knowsRestores: true };
 
 /**
  * Finds acknowledged events that concern a read, but are not in the table's log (QRY-8). Call it when the queue has
@@ -26,9 +28,14 @@ export async function findUnstored(search: Search): Promise<Unstored> {
   const letters = await findDeadLetters(search);
   const intake = await relay.fetchIntake(tenant, table);
   const rejects = intake?.has_rejects === false ? NONE_UNSTORED : await findRejects(search);
-  const ofBroker = intake === null ? [] : brokerWarnings(search, intake);
-  const warnings = [...letters, ...rejects.warnings, ...ofBroker];
-  return { warnings, rejectsThrough: rejects.rejectsThrough, isRelayOld: intake === null };
+  const losses = intake === null ? [] : [...brokerWarnings(search, intake), ...restoreWarnings(search, intake)];
+  const warnings = [...letters, ...rejects.warnings, ...losses];
+  return {
+    warnings,
+    rejectsThrough: rejects.rejectsThrough,
+    isRelayOld: intake === null,
+    knowsRestores: intake?.restores !== undefined,
+  };
 }
 
 /** A reject passes the queue like an event, so it can become a dead letter too. */
@@ -61,6 +68,7 @@ async function findDeadLetters(search: Search): Promise<UnstoredWarning[]> {
 
 /** Includes the time, because a restored queue uses its ids again. */
 const identifyLetter = ({ id, parked_at }: Read<DeadLetter>): string => `dead letter ${id} ${parked_at}`;
+const identifyRestore = (time: string): string => `restore ${time}`;
 const identifyLoss = (time: string): string => `queue loss ${time}`;
 
 /** Returns NaN if it is unknown. An event arrives before it is parked, which is enough to rule out an old one. */
@@ -98,4 +106,16 @@ function brokerWarnings({ tenant, concerns, reviewed }: Search, intake: Read<Tab
     });
   }
   return warnings;
+}
+
+/** A restore mostly loses the newest events, and nothing in the restored log shows that they ever existed. */
+function restoreWarnings({ concerns, reviewed }: Search, { restores = [] }: Read<TableIntake>): UnstoredWarning[] {
+  return restores
+    .filter((time) => Date.parse(time) >= concerns.sinceMs && !reviewed?.ids.has(identifyRestore(time)))
+    .map((time) => {
+      const what = `the log was restored or failed over at ${time}, and lacks the events that its copy did not have`;
+      const fix = 'send them again, and then accept this; a failover to a synchronous standby has lost none';
+      const message = `${what}: ${fix}; ranges that begin later get no warning`;
+      return { cause: 'restores', count: 1n, message, ids: [identifyRestore(time)] };
+    });
 }

@@ -34,6 +34,8 @@ export interface QueryResponse<Exact> {
   /** All warnings. The header `Tidemark-Warning` has only as many as fit. */
   readonly warnings?: readonly QueryWarning<Exact>[];
   readonly scope?: QueryScope;
+  /** The total's definition as JSON text. It stays the same until the total itself is changed. */
+  readonly definition?: string;
 }
 
 /** Why a result may be incomplete. The table in docs/queries.md explains each, and what its count means. */
@@ -42,6 +44,7 @@ export const WARNING_CAUSES = [
   'deleted-rejects',
   'dead-letters',
   'queue-losses',
+  'restores',
   'undated',
   'ungrouped',
   'missing',

@@ -1,6 +1,6 @@
 import { Controller, Get, Inject, Param } from '@nestjs/common';
 import { type Broker, mayHaveLost, restoresOf } from '@tidemark/broker';
-import type { OpStore } from '@tidemark/op-store';
+import type { LifetimeStore, OpStore } from '@tidemark/op-store';
 import { rejectsTable } from '@tidemark/tables';
 import { streamName } from '@tidemark/wire';
 import type { TableIntake } from '@tidemark/wire/responses';
@@ -10,6 +10,8 @@ export interface TableIntakeParts {
   /** Its floor is the end of the last erasure, whatever retention has removed. */
   readonly database: Pick<OpStore, 'head' | 'floor'>;
   readonly broker: Pick<Broker, 'leaseOwner'>;
+  /** Null if the store has no timelines. */
+  readonly lifetime: Pick<LifetimeStore, 'log'> | null;
   countFormerLetters(tenant: string): Promise<bigint>;
 }
 
@@ -24,14 +26,17 @@ export class TableIntakeController {
 
   @Get(':tenant/:table')
   async describe(@Param('tenant') tenant: string, @Param('table') table: string): Promise<TableIntake> {
-    const { database, broker, countFormerLetters } = this.#parts;
+    const { database, broker, lifetime, countFormerLetters } = this.#parts;
     const rejects = streamName(tenant, rejectsTable(table));
     const erasedThrough = await database.floor(rejects);
     const losses = (await restoresOf(broker)).filter((restore) => mayHaveLost(restore, tenant));
+    // The broker also has the latest restores, but may lose them, and learns of each only after some seconds.
+    const bases = (await lifetime?.log())?.bases ?? [];
     return {
       has_rejects: (await database.head(rejects)) > erasedThrough,
       former_dead_letters: await countFormerLetters(tenant),
       queue_losses: losses.map(({ atMs }) => new Date(atMs).toISOString()),
+      restores: bases.map((microseconds) => new Date(Number(microseconds / 1000n)).toISOString()),
     };
   }
 }

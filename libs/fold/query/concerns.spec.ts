@@ -43,3 +43,19 @@ test('QRY-8: arrived_from replaces the start of the range', () => {
   expect(late.includes(Date.parse('2026-03-05'), '{"time":"2026-03-05"}')).toBe(false);
   expect(late.includes(Date.parse(CUTOFF), null)).toBe(true);
 });
+
+test.each([
+  ['2026-12-05T00:00:00Z', '2026-12-05T00:00:00Z', false],
+  ['2026-12-05T00:00:00Z', period.to, false],
+  ['2026-12-05T00:00:00Z', '2026-12-06T00:00:00Z', false],
+  ['2026-12-05T00:00:00Z', '2026-12-06T00:00:01Z', true],
+  ['2026-12-05T00:00:00Z', '2026-03-31T21:59:59Z', true],
+  ['2026-12-05T00:00:00Z', 'yesterday', true],
+  ['2026-03-31T12:00:00Z', '2026-04-01T00:00:00Z', false],
+  ['unknown', '2026-12-05T00:00:00Z', true],
+])(
+  'QRY-8: without a cutoff, a record that arrived at %s with the time %s concerns March: %s',
+  (arrival, time, concerns) => {
+    expect(new Concerns({ period }).includes(Date.parse(arrival), JSON.stringify({ time }))).toBe(concerns);
+  },
+);

@@ -6,16 +6,20 @@ import { Periods } from '../totals/periods.ts';
 import { parseRecord } from '../totals/voids.ts';
 import { type Key, conditionsOf } from './plan.ts';
 
+/** An event time that is further ahead of the arrival is not trusted. */
+const AHEAD_MS_MAX = 86_400_000;
+
 /**
  * Decides whether a record that never reached the table's log, a reject or a dead letter, concerns a query (QRY-8).
  * Any part of such a record may be the reason why it was refused. So only a plain value that differs from the filter
- * rules it out; a missing field, another type or a wrong event time does not.
+ * rules it out, or a plausible time after the range. A missing field, another type or an earlier time does not.
  */
 export class Concerns {
   /** A record that arrived before this concerns the query only if its event time is in the range. */
   readonly sinceMs: number;
   readonly #arrivedFromMs: number;
   readonly #cutoffMs: number;
+  readonly #toMs: number;
   readonly #period: QueryScope['period'];
   readonly #periods: Periods;
   readonly #filter: readonly (readonly [string, readonly Key[]])[];
@@ -26,6 +30,7 @@ export class Concerns {
     this.sinceMs = parseBound(scope.arrived_from ?? scope.period?.from, -Infinity);
     this.#arrivedFromMs = parseBound(scope.arrived_from, -Infinity);
     this.#cutoffMs = parseBound(cutoff, Infinity);
+    this.#toMs = parseBound(scope.period?.to, Infinity);
     this.#period = scope.period;
     this.#periods = new Periods('day', scope.period?.zone ?? 'UTC');
     this.#filter = conditionsOf(where);
@@ -35,26 +40,34 @@ export class Concerns {
   /** Whether `includes` depends on the text of a record with this arrival. */
   needsRecord(arrivedMs: number): boolean {
     if (this.#isOutsideArrivals(arrivedMs)) return false;
-    return arrivedMs < this.sinceMs || this.#filter.length > 0 || this.#totalWhere.length > 0;
+    const mayBeLater = arrivedMs + AHEAD_MS_MAX >= this.#toMs;
+    return arrivedMs < this.sinceMs || mayBeLater || this.#filter.length > 0 || this.#totalWhere.length > 0;
   }
 
   /** `arrivedMs` is NaN and `text` null if they are unknown. */
   includes(arrivedMs: number, text: string | null): boolean {
     if (!this.needsRecord(arrivedMs)) return !this.#isOutsideArrivals(arrivedMs);
     const record = parseRecord(text);
-    if (arrivedMs < this.sinceMs && !this.#isInPeriod(record)) return false;
+    const timeMs = this.#readTime(record);
+    if (timeMs >= this.#toMs && timeMs <= arrivedMs + AHEAD_MS_MAX) return false;
+    const isInPeriod = timeMs >= parseBound(this.#period?.from, Infinity) && timeMs < this.#toMs;
+    if (arrivedMs < this.sinceMs && !isInPeriod) return false;
     return !this.#isOutsideFilter(record) && !this.#isOutsideTotal(record);
+  }
+
+  /** Whether the record arrived or is dated after the range, so that it may concern a later one. */
+  isAhead(arrivedMs: number, text: string | null): boolean {
+    return arrivedMs >= this.#cutoffMs || this.#readTime(parseRecord(text)) >= this.#toMs;
   }
 
   #isOutsideArrivals(arrivedMs: number): boolean {
     return arrivedMs < this.#arrivedFromMs || arrivedMs >= this.#cutoffMs;
   }
 
-  #isInPeriod(record: JsonValue): boolean {
-    if (this.#period === undefined) return false;
-    const { field, from, to } = this.#period;
-    const ms = this.#periods.instantOf(plainValueAt(record, field));
-    return ms !== null && ms >= Date.parse(from) && ms < parseBound(to, Infinity);
+  /** Returns NaN if the query has no range of event time, or the record no readable time. */
+  #readTime(record: JsonValue): number {
+    if (this.#period === undefined) return Number.NaN;
+    return this.#periods.instantOf(plainValueAt(record, this.#period.field)) ?? Number.NaN;
   }
 
   #isOutsideFilter(record: JsonValue): boolean {

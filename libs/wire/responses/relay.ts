@@ -20,7 +20,13 @@ export type Machines = { machines: readonly Machine[]; truncated: boolean };
 
 export type Intake = { pending: bigint };
 export type TenantIntake = Intake & { oldest_ms: number };
-export type TableIntake = { has_rejects: boolean; former_dead_letters: bigint; queue_losses: readonly string[] };
+export type TableIntake = {
+  has_rejects: boolean;
+  former_dead_letters: bigint;
+  queue_losses: readonly string[];
+  /** When each later timeline of the log began. A relay of 0.5.0 leaves this out. */
+  restores?: readonly string[];
+};
 
 export interface Queue {
   tenant: string;

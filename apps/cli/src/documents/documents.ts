@@ -50,7 +50,8 @@ export const documents: Command = {
     const stream = await resolveStream(api, target.tenant, name);
     const source = { api, stream, kind: given ?? topicOf(stream)?.table ?? (await askForKind(api, stream)) };
     const waited = typed.flags.has('wait') ? await waitForEvents(connectServices(waitApisOf(target)), stream) : null;
-    for (const { message } of waited?.warnings ?? []) complain(`warning: ${message}`);
+    // Documents have no range of time, so nothing would ever end the warning of a restore.
+    for (const { cause, message } of waited?.warnings ?? []) if (cause !== 'restores') complain(`warning: ${message}`);
     const head = waited?.head ?? null;
     const call = { ...typed, values: { ...typed.values, ...(head !== null && { 'min-seq': String(head) }) } };
     if (call.flags.has('follow')) return (await import('../reading/follow.ts')).follow(call, source, id, waitOf(call));

@@ -1,4 +1,4 @@
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { field } from '@tidemark/fold/testing';
 import { BillingSite, period, usageTotal } from '../testing/billing-site.ts';
@@ -9,6 +9,8 @@ const like = expect.stringMatching;
 const [JAN, FEB, MAR] = ['2025-01-01/2025-02-01', '2025-02-01/2025-03-01', '2025-03-01/2025-04-01'];
 const inJan = (more = {}) => ({ time: '2025-01-10', ...more });
 const inFeb = (more = {}) => ({ time: '2025-02-10', ...more });
+/** An event in each of these months of 2025, because a month without any needs a review. */
+const inMonths = (...months: number[]) => months.map((month) => ({ time: `2025-0${month}-10` }));
 const ACME = '--where {"customer":"acme"}';
 
 let site: BillingSite;
@@ -59,24 +61,29 @@ describe('INV-1: adjustments', () => {
       `${JAN},true,b,1,1,2,2,0`,
     ]);
     expect((await february).stderr).toContain(`2 adjustments to ${JAN}: count 2, sum.price 1.01\n`);
-    expect(await site.bill(3, '--distinct user')).toMatchObject({
+    await refused(site.bill(3), /no events in 2025-03[^]*--accept empty=1\n/);
+    await rowsOf(site.bill(3, '--accept empty=1'));
+    expect(await site.bill(4)).toMatchObject({
       stdout: 'period,adjustment,customer,count,sum.price,max.seats,latest.seats,distinct.user\r\n',
-      stderr: like(/^note: usage has no events in 2025-03/),
+      stderr: like(/^note: usage has no events in 2025-04/),
     });
   });
 
   test('need a review after a void, and can be declined for good', async () => {
-    await site.send(inJan({ customer: 'b' }));
+    await site.send(inJan({ customer: 'b' }), inFeb());
     await rowsOf(site.bill(1));
     const entry = { where: '{"customer":"b"}', arrivedFrom: null, arrivedTo: '2026-01-01T00:00:00.000Z' };
     await site.define([usageTotal()], { void: [entry] });
     await refused(site.bill(2), /voids changed: .*"b","count":-1.*--close-before 2025-02-01\n.*changed=1/);
     const draft = site.bill(2, '--dry-run');
-    expect(await rowsOf(draft)).toEqual([`${JAN},true,b,-1,-1`]);
+    expect(await rowsOf(draft)).toEqual([`${FEB},false,acme,1,1`, `${JAN},true,b,-1,-1`]);
     expect([(await draft).stderr, site.files.length]).toEqual([like(/not saved.*would fail.*changed=1/), 1]);
-    expect(await rowsOf(site.bill(2, '--close-before 2025-02-01'))).toEqual([]);
-    await site.send(inJan(), inFeb());
-    expect(await rowsOf(site.bill(3, '--close-before 2024-01-01'))).toEqual([`${FEB},true,acme,1,1`]);
+    expect(await rowsOf(site.bill(2, '--close-before 2025-02-01'))).toEqual([`${FEB},false,acme,1,1`]);
+    await site.send(inJan(), inFeb(), ...inMonths(3));
+    expect(await rowsOf(site.bill(3, '--close-before 2024-01-01'))).toEqual([
+      `${MAR},false,acme,1,1`,
+      `${FEB},true,acme,1,1`,
+    ]);
   });
 
   test('need a review if events are gone without a change of the definition', async () => {
@@ -121,14 +128,16 @@ describe('INV-1: adjustments', () => {
     await site.send(inJan({ customer: 'b' }), inFeb({ customer: 'b' }), inFeb(), { customer: 'b', time: '2024-05-01' });
     await rowsOf(site.bill(1, ACME));
     await site.send(inJan());
-    const february = site.bill(2, '--where {"customer":"b"}');
+    await refused(site.bill(2, '--where {"customer":"b"}'), /--where has changed[^]*changed=2\n/);
+    const february = site.bill(2, '--where {"customer":"b"} --accept changed=2');
     expect(await rowsOf(february)).toEqual([`${FEB},false,b,1,1`, `${JAN},true,acme,1,1`]);
     expect((await february).stderr).toMatch(/1 earlier event\n.*--where differs/);
   });
 
   test('keep fields apart that are named like their own', async () => {
     await site.define([usageTotal({ by: ['customer', period(), 'period', 'adjustment', 'missing'] })]);
-    const line = 'invoice events usage PLACE --by period,adjustment,missing --json --month';
+    const line =
+      'invoice events usage PLACE --by period,adjustment,missing --accept ungrouped.period,empty=1 --json --month';
     await site.send(inJan({ period: 'p', adjustment: true, missing: '' }));
     await rowsOf(site.run(`${line} 2025-01 --first`));
     await site.send(inJan({ period: 'p', adjustment: true }));
@@ -155,10 +164,28 @@ describe('INV-2: the folder', () => {
       await refused(run, /\n {2}tidemark invoice/);
       return rowsOf(site.run(/tidemark (.*)/.exec((await run).stderr)![1]!));
     };
-    expect(await follow('--month 2025-01')).toEqual([`${JAN},false,1,1`]);
-    await site.send(inJan());
-    expect(await follow('--month 2025-01 --by customer')).toEqual([`${JAN},false,1,1`]);
-    expect(await follow('--month 2025-04')).toEqual([`${FEB},false,0,`, `${JAN},true,1,1`]);
+    expect(await follow('--month 2025-01')).toEqual([`${JAN},false,acme,1,1`]);
+    await site.send(inJan(), inFeb());
+    expect(await follow('--month 2025-01 --by model')).toEqual([`${JAN},false,acme,1,1`]);
+    expect(await follow('--month 2025-04')).toEqual([`${FEB},false,acme,1,1`, `${JAN},true,acme,1,1`]);
+  });
+
+  test('a first invoice without --by says how to begin again, and so does the next with it', async () => {
+    await site.define([usageTotal({ by: ['model', 'customer_id', period()] })]);
+    const again = 'tidemark invoice events usage PLACE --by customer_id --month 2025-01 --first\n';
+    const first = await site.run('invoice events usage PLACE --month 2025-01 --first');
+    expect(first).toMatchObject({ code: 0, stderr: like(`one row for everybody\n.*delete 000001.json.* ${again}`) });
+    const next = site.run('invoice events usage PLACE --month 2025-02 --by customer_id');
+    await refused(next, new RegExp(`one row for everybody.*delete its files.*\n +${again}`));
+  });
+
+  test('a dry run needs no folder and no --first', async () => {
+    for (const place of ['', ' PLACE']) {
+      const run = site.run(`invoice events usage${place} --by customer --month 2025-01 --dry-run --csv`);
+      expect(await rowsOf(run)).toEqual([`${JAN},false,acme,1,1`]);
+    }
+    expect(existsSync(site.folder)).toBe(false);
+    expect(await site.run('invoice events usage --month 2025-01')).toMatchObject({ code: 2, stderr: like(/--by/) });
   });
 
   test('refuses a period that has not ended, and an empty first invoice', async () => {
@@ -181,6 +208,7 @@ describe('INV-2: the folder', () => {
   });
 
   test('names a file that is damaged, missing or replaced, and reads one with other line ends', async () => {
+    await site.send(...inMonths(2, 3));
     await rowsOf(site.bill(1));
     const replaced = readFileSync(fileOf(1), 'utf8');
     rmSync(fileOf(1));
@@ -200,7 +228,7 @@ describe('INV-2: the folder', () => {
     rmSync(fileOf(1));
     await refused(site.bill(3), /000001.json .* is missing/);
     writeFileSync(fileOf(1), `\ufeff${text.replaceAll('\n', '\r\n')}`);
-    expect(await rowsOf(site.bill(3))).toEqual([]);
+    expect(await rowsOf(site.bill(3))).toEqual([`${MAR},false,acme,1,1`]);
   });
 
   test("the loser of a race prints the winner's rows, unless its query differs", async () => {
@@ -227,6 +255,7 @@ describe('INV-2: the folder', () => {
 describe('INV-3: only a new flaw fails an invoice', () => {
   test('absurd dates, and new events before the first period', async () => {
     await site.send(...['1970-01-21', '0001-01-01T00:00:00Z', '2262-01-01', '2024-06-01'].map((time) => ({ time })));
+    await site.send(...inMonths(2, 3, 4));
     await reviewed(1, 'misdated=3');
     await rowsOf(site.bill(2));
     await site.send({ time: '2024-12-31' }, { time: '1970-01-21' });
@@ -246,7 +275,7 @@ describe('INV-3: only a new flaw fails an invoice', () => {
   });
 
   test('after an erasure, every flaw is new', async () => {
-    await site.send({}, inJan({ price: null }));
+    await site.send({}, inJan({ price: null }), inFeb());
     await reviewed(1, 'missing.price=1,undated=1');
     site.relay['events/head'] = { head: 0, erased_through: 3 };
     await reviewed(2, 'missing.price=1,undated=1');
@@ -254,22 +283,22 @@ describe('INV-3: only a new flaw fails an invoice', () => {
 
   test('an optional amount hides no missing price, also in a late event', async () => {
     await site.define([usageTotal({ sum: ['price', 'cached'] })]);
-    await site.send(inJan({ price: null, cached: 2 }), inFeb());
+    await site.send(inJan({ price: null, cached: 2 }), inFeb(), { time: '2025-03-10', cached: 1 });
     await refused(site.bill(1, '--accept missing.cached'), /--accept missing.cached,missing.price=1\n/);
     await rowsOf(site.bill(1, '--accept missing.cached,missing.price=1'));
     await rowsOf(site.bill(2, '--accept missing.cached'));
     await site.send(inJan({ price: null, cached: 2 }));
-    expect(await reviewed(3, 'missing.price=1')).toEqual([`${JAN},true,acme,1,0,2`]);
+    expect(await reviewed(3, 'missing.price=1')).toEqual([`${MAR},false,acme,1,1,1`, `${JAN},true,acme,1,0,2`]);
   });
 
   test('flaws of the whole table count once, however many periods are open', async () => {
     await site.define([usageTotal({ where: '{"status":200}' })]);
     const flawed = [inJan({ status: '200' }), { status: 200 }, { status: 200, customer: null }];
     await site.send(inJan({ status: 200 }), ...flawed);
-    await reviewed(1, 'mistyped=1,ungrouped=1,undated=1', ACME);
+    await reviewed(1, 'mistyped=1,ungrouped.customer=1,undated=1', ACME);
     await rowsOf(site.bill(2, ACME));
     await site.send(...flawed, { time: '2025-03-05', status: 200 });
-    expect(await reviewed(3, 'mistyped=1,ungrouped=1,undated=1', ACME)).toEqual([`${MAR},false,acme,1,1`]);
+    expect(await reviewed(3, 'mistyped=1,ungrouped.customer=1,undated=1', ACME)).toEqual([`${MAR},false,acme,1,1`]);
   });
 
   test('rejects, dead letters and losses are remembered one by one', async () => {
@@ -283,6 +312,7 @@ describe('INV-3: only a new flaw fails an invoice', () => {
         '/dead-letters/0': { dead_letters: [{ id: 7, table: 'events', parked_at: time }], next: null },
       });
     };
+    await site.send(...inMonths(2, 3, 4));
     replaceAll(1);
     await reviewed(1, 'dead-letters=1,rejects=1,queue-losses=1');
     await rowsOf(site.bill(2));
@@ -290,5 +320,53 @@ describe('INV-3: only a new flaw fails an invoice', () => {
     // Retention has deleted the accepted reject, and one that no invoice has seen.
     replaceAll(3);
     await reviewed(4, 'dead-letters=1,rejects=1,deleted-rejects=1,queue-losses=1');
+  });
+});
+
+describe('INV-3: usage that no invoice would bill', () => {
+  const only = (...customers: string[]) => `--where ${JSON.stringify({ customer: customers })}`;
+
+  test('an event without the customer, if that is not the first field of the total', async () => {
+    await site.define([usageTotal({ by: ['model', 'customer', period()] })]);
+    await site.send(inJan({ model: 'm', customer: null }), inJan({ customer: '' }), { customer: null });
+    const draft = async (options: string) =>
+      (await site.run(`invoice events usage --month 2025-01 --dry-run ${options}`)).stderr;
+    expect(await draft('--by customer')).toMatch(/--accept ungrouped.customer=2,undated=1\n/);
+    expect(await draft(ACME)).toMatch(/--accept ungrouped.customer=3\n/);
+    expect(await draft('--where {"customer":[null,"","acme"]}')).toMatch(/--accept undated=1\n/);
+    expect(await draft(`${ACME} --accept ungrouped.customer`)).toMatch(/not saved\n/);
+    const query = await site.run(`query events usage --from 2025-01-01 ${ACME} --strict`);
+    expect(query.code).toBe(0);
+  });
+
+  test('a filter that drops a customer with usage, or adds one with earlier usage', async () => {
+    await site.send(inFeb(), inFeb({ customer: 'b' }), inFeb({ customer: 'late' }));
+    await site.send(...inMonths(3, 4, 5));
+    await rowsOf(site.bill(1, only('acme', 'b', 'idle')));
+    await reviewed(2, 'changed=1', only('acme'));
+    await rowsOf(site.bill(3, only('acme', 'new')));
+    await reviewed(4, 'changed=1', only('acme', 'new', 'late'));
+    // These late events belong to periods whose filters lack their customers.
+    await site.send(inFeb({ customer: 'idle' }), inJan({ customer: 'new' }));
+    await reviewed(5, 'changed=2', only('acme', 'new', 'late'));
+  });
+
+  test('a restore fails one invoice, and a strict query of its time', async () => {
+    await site.send(inFeb(), { time: '2025-03-10' });
+    await rowsOf(site.bill(1));
+    const restores = ['2024-12-31T00:00:00.000Z', '2025-02-20T00:00:00.000Z'];
+    Object.assign(site.relay['/intake/0/events']!, { restores });
+    await refused(site.bill(2), /restored or failed over at 2025-02-20/);
+    await reviewed(2, 'restores=1');
+    await rowsOf(site.bill(3));
+    expect(await site.run('query events usage --from 2025-02-01 --strict')).toMatchObject({ code: 1 });
+    expect(await site.run('query events usage --from 2025-03-01 --strict')).toMatchObject({ code: 0 });
+  });
+
+  test('a second total makes no late event a change', async () => {
+    await rowsOf(site.bill(1));
+    await site.define([usageTotal(), { ...usageTotal({ by: ['model', period()] }), name: 'chart' }]);
+    await site.send(inJan(), inFeb());
+    expect(await rowsOf(site.bill(2))).toEqual([`${FEB},false,acme,1,1`, `${JAN},true,acme,1,1`]);
   });
 });

@@ -2,17 +2,22 @@ import type { Archive } from '@tidemark/archive';
 import {
   collectFacts,
   compareBounds,
+  completeQuery,
   decideInvoice,
+  EMPTY_LEDGER,
+  EMPTY_RANGE,
   describeSums,
   fileNameOf,
   findAdjustments,
   findPosition,
   guessNextPeriod,
+  guessPayerField,
   type Invoice,
   INVOICE_CAUSES,
   type InvoiceQuery,
   type Job,
   labelOf,
+  type Ledger,
   parseAccepted,
   parseBound,
   parseFilter,
@@ -25,7 +30,7 @@ import {
   writeRows,
 } from '@tidemark/billing';
 import { counted } from '@tidemark/kernel/counted';
-import { parsePartitionName } from '@tidemark/wire';
+import { parsePartitionName, streamName } from '@tidemark/wire';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import type { Call, Command } from '../kit/command.ts';
 import { ENDPOINT_OPTION, hasConditionalWrites, withPlace } from '../kit/place.ts';
@@ -44,13 +49,13 @@ export const invoice: Command = {
     'month MONTH': "the period, in the total's zone: a month such as 2026-04, or last",
     'from TIME': 'instead of --month: the start of the period, such as 2026-03-17',
     'to TIME': 'its end, exclusive',
-    'by LIST': 'group by these fields, spelled as in the table file',
-    'distinct LIST': 'count distinct values of these fields',
+    'by LIST': 'group by these fields, first the one that says who pays; default: as in the last invoice',
+    'distinct LIST': 'count distinct values of these fields; default: as in the last invoice',
     'where JSON': 'a value, null or a list for each field, such as {"customer":"acme"}',
     first: 'begin billing in a place without invoices; earlier events are not billed',
-    'accept LIST': 'reviewed causes up to a count, and optional amounts: rejects=2,missing.discount',
+    'accept LIST': 'reviewed causes up to a count, and optional fields: rejects=2,missing.discount,ungrouped.customer',
     'close-before DATE': 'never again adjust the periods that have ended by then',
-    'dry-run': 'print a draft and its warnings, also before the period ends, and save nothing',
+    'dry-run': 'print a draft and its warnings, also before the period ends or without PLACE, and save nothing',
     csv: 'print CSV',
     ...ENDPOINT_OPTION,
     ...TENANT_OPTION,
@@ -61,13 +66,14 @@ export const invoice: Command = {
     'If the usage may be incomplete, nothing is saved or printed. It needs read and observe. Examples:',
     '  tidemark invoice calls usage invoices --by customer --month 2026-04 --first',
     '  tidemark invoice calls usage s3://billing/invoices --by customer --month last --json',
-    '  tidemark invoice calls usage weekly --by customer --from 2026-04-06 --to 2026-04-13 --dry-run',
+    '  tidemark invoice calls usage --by customer --from 2026-04-06 --to 2026-04-13 --dry-run',
   ],
   run,
 };
 
 interface Request extends Job {
-  readonly destination: string;
+  /** Only a dry run may have none. */
+  readonly destination: string | undefined;
   readonly services: Services;
 }
 
@@ -77,20 +83,13 @@ interface Outcome {
   readonly status: string;
 }
 
+const EXAMPLE = 'tidemark invoice calls usage invoices --by customer --month last';
 const AFTER_FAULT =
   'the invoice may or may not be saved: fix this, and run the same command again, which never bills a period twice';
 
 async function run(call: Call): Promise<void> {
   const request = parseRequest(call);
-  const endpoint = call.values.endpoint ?? process.env.TIDEMARK_ARCHIVE_ENDPOINT;
-  const options = { endpoint, noun: 'folder', outcome: AFTER_FAULT };
-  const { result, status } = await withPlace(request.destination, options, (place) =>
-    bill(call, request, place).catch((error: unknown) => {
-      const problem = asProblem(error);
-      if (problem === null) throw error;
-      throw new Problem([...problem.lines, 'nothing was saved'], problem.exitCode);
-    }),
-  );
+  const { result, status } = await billOrDraft(call, request);
   printRows(call, writeRows(result), result.header.columns);
   await flush();
   const adjustments = findAdjustments(result);
@@ -104,8 +103,8 @@ function parseRequest(call: Call): Request {
   const [name, total, destination] = call.args;
   const { values, flags, host } = call;
   const { by, where, distinct, accept, 'close-before': closeBefore } = values;
-  if (!name || !total || !destination)
-    throw usage('give a table, its total and a folder, such as: tidemark invoice calls usage invoices --month last');
+  if (!name || !total || (!destination && !flags.has('dry-run')))
+    throw usage(`give a table, its total and a folder, such as: ${EXAMPLE}`);
   if (call.json && flags.has('csv')) throw usage('give --csv or --json, not both');
   if (host.image === 'ingest' && isBucket(destination))
     throw usage('this image cannot reach a bucket: use the image of the relay');
@@ -124,7 +123,7 @@ function parseRequest(call: Call): Request {
   return {
     services: connectServices(waitApisOf(target, 'invoice')),
     query: { tenant, table, total, ...period, by, where, distinct },
-    destination,
+    destination: destination || undefined,
     closeBefore,
     accept,
     accepted: parseAccepted(accept, INVOICE_CAUSES),
@@ -132,14 +131,33 @@ function parseRequest(call: Call): Request {
   };
 }
 
-const isBucket = (destination: string): boolean => destination.startsWith('s3:');
+const isBucket = (destination = ''): boolean => destination.startsWith('s3:');
 
-async function bill(call: Call, request: Request, place: Archive): Promise<Outcome> {
+function billOrDraft(call: Call, request: Request): Promise<Outcome> {
+  const sayUnsaved = (error: unknown): never => {
+    const problem = asProblem(error);
+    if (problem === null) throw error;
+    throw new Problem([...problem.lines, 'nothing was saved'], problem.exitCode);
+  };
+  if (request.destination === undefined) return draft(call, request, EMPTY_LEDGER).catch(sayUnsaved);
+  const endpoint = call.values.endpoint ?? process.env.TIDEMARK_ARCHIVE_ENDPOINT;
+  const options = { endpoint, noun: 'folder', outcome: AFTER_FAULT };
+  return withPlace(request.destination, options, (place) => bill(call, request, place).catch(sayUnsaved));
+}
+
+async function bill(call: Call, given: Request, place: Archive): Promise<Outcome> {
   const ledger = await readLedger(place, withProgress);
+  const request = { ...given, query: completeQuery(ledger.headers, given.query) };
+  const isEmpty = ledger.headers.length === 0;
+  if (isEmpty && request.isDryRun) {
+    if (!call.flags.has('first')) complain(`note: ${place.where} has no invoice, so this is a draft of its first`);
+    return draft(call, request, ledger);
+  }
   const position = findPosition(ledger.headers, request.query, call.flags.has('first'));
   if (position.kind === 'refused') {
-    const command = formatCommand(call, request, position.due, ledger.headers.length === 0);
-    throw new Problem([`${place.where}: ${position.why}:`, `  ${command}`]);
+    const { why, due, isFirst = false } = position;
+    const by = isFirst ? (due.by ?? (await suggestBy(request))) : due.by;
+    throw new Problem([`${place.where}: ${why}:`, `  ${formatCommand(call, request, { ...due, by }, isFirst)}`]);
   }
   if (position.kind === 'saved') {
     const result = await readInvoice(place, position.number);
@@ -153,21 +171,48 @@ async function bill(call: Call, request: Request, place: Archive): Promise<Outco
     return { result, status: `${status}, so nothing was compared; for a draft of the next invoice, run ${command}` };
   }
 
-  const { invoice: result, notes, verdict } = decideInvoice(await collectFacts(request.services, request, ledger));
-  for (const note of notes) complain(`note: ${note}`);
-  const fix = printVerdict(verdict, { call, query: { where: request.query.where } });
-  if (request.isDryRun) {
-    const outlook = fix === null ? '' : `; without --dry-run this would fail: ${fix}`;
-    return { result, status: `a draft, which was not saved${outlook}` };
-  }
+  if (request.isDryRun) return draft(call, request, ledger);
+  const { result, fix } = await decide(call, request, ledger);
   if (fix !== null) throw new Problem(`this invoice may be wrong: ${fix}`);
   if (isBucket(request.destination) && !(await hasConditionalWrites(place))) {
     const what = `${place.where} ignores conditional writes (If-None-Match), so two jobs could bill the same period`;
     throw new Problem(`${what}: use another server, or a folder on a disk`);
   }
-  if (await saveInvoice(place, result)) return { result, status: `saved as ${fileNameOf(result.header.number)}` };
-  // Another job was faster. Its invoice is either the one to print, or the reason to refuse this one.
-  return bill(call, request, place);
+  // If another job was faster, its invoice is either the one to print, or the reason to refuse this one.
+  if (!(await saveInvoice(place, result))) return bill(call, given, place);
+  if (isEmpty) await noteSingleRow(call, request);
+  return { result, status: `saved as ${fileNameOf(result.header.number)}` };
+}
+
+async function draft(call: Call, request: Request, ledger: Ledger): Promise<Outcome> {
+  const { result, fix } = await decide(call, request, ledger);
+  const outlook = fix === null ? '' : `; without --dry-run this would fail: ${fix}`;
+  return { result, status: `a draft, which was not saved${outlook}` };
+}
+
+/** Prints the notes and warnings. `fix` is null if the invoice may be saved. */
+async function decide(call: Call, request: Request, ledger: Ledger): Promise<{ result: Invoice; fix: string | null }> {
+  const { invoice: result, notes, verdict } = decideInvoice(await collectFacts(request.services, request, ledger));
+  for (const note of notes) complain(`note: ${note}`);
+  return { result, fix: printVerdict(verdict, { call, query: { where: request.query.where } }) };
+}
+
+/** The first invoice fixes `--by` for its folder, so a forgotten one is cheapest to repair now. */
+async function noteSingleRow(call: Call, request: Request): Promise<void> {
+  const { query } = request;
+  const by = query.by === undefined && query.where === undefined ? await suggestBy(request) : undefined;
+  if (by === undefined) return;
+  complain('note: without --by, this invoice and all later ones of its folder have one row for everybody');
+  complain(
+    `  to begin again, delete ${fileNameOf(1)}, and run: ${formatCommand(call, request, { ...query, by }, true)}`,
+  );
+}
+
+/** The suggestion is only a help, so it does not depend on the fold-worker's response. */
+async function suggestBy({ services, query }: Request): Promise<string | undefined> {
+  const name = { stream: streamName(query.tenant, query.table), total: query.total };
+  const result = await services.fold.query(name, EMPTY_RANGE, null).catch(() => null);
+  return guessPayerField(result?.body.definition);
 }
 
 /** The user's command with another query, and without options that were meant for the refused one. */
@@ -188,7 +233,7 @@ function formatCommand({ values, flags }: Call, request: Request, query: Invoice
   };
   return [
     'tidemark invoice',
-    ...[table, total, request.destination].map(shellWord),
+    ...[table, total, request.destination ?? 'invoices'].map(shellWord),
     ...Object.entries(options).flatMap(([name, value]) => (value === undefined ? [] : shellOption(name, value))),
     ...[...flags].filter((flag) => flag !== 'first').map((flag) => `--${flag}`),
     ...(isFirst ? ['--first'] : []),

@@ -193,10 +193,10 @@ describe('QRY-8: --strict', () => {
     expect(await strict(routes, `--accept ${list}`)).toMatchObject({ code, stderr: expect.stringContaining(text) });
   });
 
-  test('an optional amount covers no warning without a field, as 0.4.0 sends it', async () => {
+  test('an optional amount covers no warning without a field', async () => {
     expect(await strict(warned(missing), '--accept missing.cached')).toMatchObject({
       code: 1,
-      stderr: like(/upgrade/),
+      stderr: like(/--accept missing=2/),
     });
   });
 

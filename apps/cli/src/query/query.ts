@@ -39,7 +39,7 @@ export const query: Command = {
     'limit N': 'print only the first N rows',
     wait: 'first wait until the cutoff is a minute old and queued events are folded; needs read and observe',
     strict: 'exit with 1 if the result may be incomplete; implies --wait',
-    'accept LIST': 'with --strict: reviewed causes up to a count, and optional amounts: rejects=2,missing.discount',
+    'accept LIST': 'with --strict: reviewed causes up to a count, and optional fields: rejects=2,missing.discount',
     'events WHICH': 'print the events instead, from the log: all, or those of a warning, such as missing.price',
     csv: 'print CSV',
     ...TENANT_OPTION,

@@ -24,7 +24,7 @@ export class BillingSite {
   /** The relay's responses, by the end of their path. */
   readonly relay: Record<string, object> = {
     '/intake/0': { pending: 0 },
-    '/intake/0/events': { has_rejects: false, former_dead_letters: 0, queue_losses: [] },
+    '/intake/0/events': { has_rejects: false, former_dead_letters: 0, queue_losses: [], restores: [] },
     'events/head': { head: 0 },
   };
   /** Runs before each query, and may replace its response. */

@@ -128,7 +128,12 @@ export async function startRelay(options: SpecRelayOptions = {}) {
     events: {
       intake,
       deadLetters: new DeadLetters(broker, appends, router),
-      tableIntake: { database: lifetime?.database ?? opStore, broker, countFormerLetters: async () => 0n },
+      tableIntake: {
+        database: lifetime?.database ?? opStore,
+        broker,
+        lifetime: lifetime?.lifetime ?? null,
+        countFormerLetters: async () => 0n,
+      },
     },
     announceErasure,
     queues: broker,

@@ -1,0 +1,34 @@
+// What has happened to the billed total between two invoices.
+import { isDeepStrictEqual } from 'node:util';
+import type { Header } from './file.ts';
+import type { Warning } from './result.ts';
+
+/** Names a change that can alter earlier periods, or returns null. */
+export function describeChange(header: Header, last: Header): string | null {
+  const { query, definition } = header;
+  if (query.total !== last.query.total) return `the total changed from ${last.query.total} to ${query.total}`;
+  if (hasOtherVoids(header, last)) return "the table's voids changed";
+  // Without both definitions, only the revision of the whole table can tell.
+  const isChanged = hasOtherDefinition(header, last) ?? definition.revision !== last.definition.revision;
+  return isChanged ? `the totals changed to revision ${definition.revision}` : null;
+}
+
+/**
+ * Whether flawed events that the last invoice counted may have left the total. Their saved counts would then hide as
+ * many new ones. `unstored` has the warnings about what is new outside the log.
+ */
+export function areCountsOutdated(header: Header, last: Header, unstored: readonly Warning[]): boolean {
+  return (
+    header.accepted.erased_through !== last.accepted.erased_through ||
+    hasOtherVoids(header, last) ||
+    (hasOtherDefinition(header, last) ?? header.query.total !== last.query.total) ||
+    unstored.some(({ cause }) => cause === 'restores')
+  );
+}
+
+const hasOtherVoids = (a: Header, b: Header): boolean => !isDeepStrictEqual(a.definition.void, b.definition.void);
+
+/** Returns null if 0.5.0 saved one of the invoices, or served its queries. */
+function hasOtherDefinition({ definition: a }: Header, { definition: b }: Header): boolean | null {
+  return a.total === undefined || b.total === undefined ? null : a.total !== b.total;
+}

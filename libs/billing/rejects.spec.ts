@@ -1,0 +1,39 @@
+import { Concerns } from '@tidemark/fold/concerns';
+import { findRejects } from './rejects.ts';
+
+const JANUARY = { field: 'time', zone: 'UTC', from: '2025-01-01T00:00:00Z', to: '2025-02-01T00:00:00Z' };
+const BOTH = { ...JANUARY, to: '2025-03-01T00:00:00Z' };
+
+/** Each reject arrives at its own time. Pages have two ops. */
+function search(times: string[], period: typeof JANUARY, floor = 0, reviewed?: any) {
+  const ops = times.map((time) => {
+    const value = JSON.stringify({ id: '0'.repeat(64), error: 'wrong', text: JSON.stringify({ time }) });
+    return { value, wall_clock: time };
+  });
+  const relay: any = {
+    fetchEndsIfAllowed: async () => ({ head: ops.length, floor, erased_through: 0 }),
+    async *readOps() {
+      for (let at = floor; at < ops.length; at += 2)
+        yield { ops: ops.slice(at, at + 2), next: BigInt(Math.min(at + 2, ops.length)) };
+    },
+  };
+  return findRejects({ relay, tenant: '0', table: 'calls', concerns: new Concerns({ period }), reviewed, report() {} });
+}
+
+test('QRY-8: a reject of a later period waits for its own invoice, which also notices its deletion', async () => {
+  const times = ['2024-12-01', '2025-01-05', '2025-01-06', '2025-02-02', '2025-01-07'];
+  const january = await search(times, JANUARY);
+  expect(january).toMatchObject({ warnings: [{ cause: 'rejects', count: 3n }], rejectsThrough: 3n });
+
+  const reviewed = { ids: new Set(january.warnings[0]!.ids), rejectsThrough: january.rejectsThrough };
+  const once = { warnings: [{ cause: 'rejects', count: 1n }], rejectsThrough: 5n };
+  expect(await search(times, BOTH, 0, reviewed)).toMatchObject(once);
+  expect(await search(times, BOTH, 3, reviewed)).toMatchObject(once);
+  expect((await search(times, BOTH, 4, reviewed)).warnings).toMatchObject([{ cause: 'deleted-rejects', count: 1n }]);
+});
+
+test('the warning stays short for any number of rejects', async () => {
+  const times = Array.from({ length: 5000 }, (_, at) => new Date(Date.parse('2025-01-02') + at).toISOString());
+  const { warnings } = await search(times, JANUARY);
+  expect(warnings.map(({ count, message }) => [count, message.length < 300])).toEqual([[5000n, true]]);
+});

@@ -1,0 +1,43 @@
+// The fold-worker warns of events without the first field of the total. An invoice may be by a later one.
+import { counted } from '@tidemark/kernel/counted';
+import type { QueryParameters, QueryWarning } from '@tidemark/wire';
+import { parseFilter, writeFilter } from './filter.ts';
+import { countEvents, type Result, type RunQuery, warningsIn } from './result.ts';
+import { countIn, findColumns, keyColumnsOf, readQueryRows } from './rows.ts';
+
+/**
+ * Returns the warnings of a result. It adds one for events that do not say who pays: they lack the first field of `by`,
+ * or without `by` a field of the filter.
+ */
+export async function findWarnings(run: RunQuery, query: QueryParameters, result: Result): Promise<QueryWarning[]> {
+  const warnings = warningsIn(result);
+  for (const field of findPayerFields(query, result)) {
+    if (warnings.some((warning) => warning.cause === 'ungrouped' && warning.field === field)) continue;
+    const count = await countUngrouped(run, query, result, field);
+    const what = `${JSON.stringify(field)} is missing or empty in ${counted(count, 'event')} of this range`;
+    const fix = 'send such events again with that field and a new id, and do not bill the group that lacks it';
+    const message = `${what}, which may belong to any of its groups: ${fix}`;
+    if (count > 0n) warnings.push({ cause: 'ungrouped', count, field, message });
+  }
+  return warnings;
+}
+
+function findPayerFields({ by, where }: QueryParameters, result: Result): string[] {
+  if (by === undefined) return [...parseFilter(where).keys()];
+  // The name of a field may contain a comma. Its column has that name too, unless a figure such as `count` has it.
+  const [column = ''] = keyColumnsOf(findColumns(result));
+  return by.startsWith(column) ? [column] : by.split(',', 1);
+}
+
+async function countUngrouped(run: RunQuery, query: QueryParameters, result: Result, field: string): Promise<bigint> {
+  const conditions = parseFilter(query.where);
+  const selected = conditions.get(field);
+  if (selected === undefined) return countIn(readQueryRows('', result).filter(({ keys: [key] }) => !key));
+
+  // A filter that names null or the empty text bills those events on purpose.
+  const absent = new Set([null, ''].filter((key) => !selected.has(key)));
+  if (absent.size === 0) return 0n;
+  const other = await run({ from: query.from, to: query.to, where: writeFilter(conditions.set(field, absent)) });
+  const undated = warningsIn(other).find(({ cause }) => cause === 'undated')?.count ?? 0n;
+  return countEvents(other) + undated;
+}
