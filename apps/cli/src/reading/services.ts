@@ -17,6 +17,9 @@ export interface WaitApis {
   readonly fold: Api;
 }
 
+/** Larger pages of rejects take much more memory, and are no faster. */
+const PAGE_OPS = 1000;
+
 export function waitApisOf({ api, named }: Target, what = '--wait'): WaitApis {
   // The relay of another deployment would have nothing to wait for.
   if (named.includes('fold') !== named.includes('relay')) throw usage(`${what}: give both --fold and --relay`);
@@ -67,7 +70,7 @@ function relayReader(relay: Api): RelayReader {
       if (response.status !== 200) throw relay.refusal(response);
       return relay.jsonOf<DeadLetter>(response);
     },
-    readOps: (stream, range) => readToHead(relay, stream, range),
+    readOps: (stream, range) => readToHead(relay, stream, { ...range, limit: PAGE_OPS }),
   };
 }
 
