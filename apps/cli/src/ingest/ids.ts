@@ -10,14 +10,13 @@ import {
   writeJson,
 } from '@tidemark/wire';
 import type { HeaderOptions } from '../input/csv/header.ts';
-import type { Entry } from '../input/input.ts';
+import type { Entry, Readable } from '../input/input.ts';
 import { usage } from '../kit/terminal.ts';
+import { WHOLE_ROW } from './row-ids.ts';
 import type { Table } from './table.ts';
 
 /** A record that can be posted. `id` is the text of its id, or null if it has none. */
-export interface Identified {
-  readonly line: number;
-  readonly text: string;
+export interface Identified extends Readable {
   readonly id: string | null;
 }
 
@@ -27,6 +26,8 @@ export type Checked = Identified | { readonly line: number; readonly error: stri
 export class Ids {
   /** The columns by which the header of a CSV file is found. */
   readonly columns: HeaderOptions;
+  /** Whether the entries need a `rowId`. */
+  readonly isWholeRow: boolean;
   readonly #own: readonly Field[];
   /**
    * The value of `--id`, read both as one name and as a list. Null if there is none, or it names the table's own id.
@@ -42,7 +43,9 @@ export class Ids {
     this.#given = isOwn ? null : { whole: fieldOf(given), parts: parts.map(fieldOf) };
     this.#allowMissing = allowMissing;
     const idParts = (this.#given?.parts ?? this.#own).map(({ text, path }) => (path.length === 1 ? path[0]! : text));
-    this.columns = { idColumn: isOwn ? idParts.join() : given, idParts, allowMissingIds: allowMissing };
+    this.isWholeRow = parts.join() === WHOLE_ROW;
+    const allowMissingIds = allowMissing || this.isWholeRow;
+    this.columns = { idColumn: isOwn ? idParts.join() : given, idParts, allowMissingIds };
     if (isOwn) return;
     const setting = `"id_field": ${JSON.stringify(parts.length === 1 ? given : parts)}`;
     const cure = `leave it out, or set ${setting} in the file of the table ${table.name}`;
@@ -61,6 +64,8 @@ export class Ids {
     const { line, text } = entry;
     if (Buffer.byteLength(text) >= INGEST_BODY_BYTES_MAX) return { line, error: 'the record is longer than 16 MiB' };
     const record = readJson(text) as JsonObject;
+    if (entry.rowId !== undefined && !record.members.has(WHOLE_ROW))
+      return this.#withId(entry, record, entry.rowId, entry.rowId);
     const fields = this.#fieldsFor(record);
     const values = fields.map((field) =>
       this.#given === null ? valueAt(record, field) : unwrapped(valueAt(record, field)),
@@ -75,13 +80,7 @@ export class Ids {
     }
     const id = joined(texts);
     if (this.#given === null) return { line, text, id };
-    const name = this.#own[0]!.text;
-    if (record.members.has(name)) return { line, error: `--id would replace its ${name}` };
-    return {
-      line,
-      id,
-      text: `{${JSON.stringify(name)}:${writeJson(values.length > 1 ? id : values[0]!)},${text.slice(1)}`,
-    };
+    return this.#withId(entry, record, id, values.length > 1 ? id : values[0]!);
   }
 
   /** Returns the id of a record as the table stores it, or null if it has none. */
@@ -89,6 +88,14 @@ export class Ids {
     const parts = this.#own.map((field) => idText(valueAt(record, field)));
     const texts = parts.flatMap((part) => (part.kind === 'id' ? part.text : []));
     return texts.length === parts.length ? joined(texts) : null;
+  }
+
+  /** Puts the value into the table's id field. */
+  #withId(entry: Readable, record: JsonObject, id: string, value: JsonValue): Checked {
+    const name = this.#own[0]!.text;
+    if (record.members.has(name)) return { line: entry.line, error: `--id would replace its ${name}` };
+    const rest = record.members.size === 0 ? '}' : `,${entry.text.slice(1)}`;
+    return { ...entry, id, text: `{${JSON.stringify(name)}:${writeJson(value)}${rest}` };
   }
 
   /** The name of one member may contain a comma. */
@@ -153,5 +160,5 @@ function cureOfMissing(record: JsonObject, { text }: Field): string {
     return `a nested field is named by a JSON pointer: give --id '${pointerOf(path)}'`;
   const [list] = [...record.members].find(([, value]) => Array.isArray(value) && value[0] instanceof JsonObject) ?? [];
   const unwrap = list === undefined ? '' : `; if the records are in ${JSON.stringify(list)}, post only that array`;
-  return `name another field with --id, or give --allow-missing-ids${unwrap}`;
+  return `name another field with --id, or give --id whole-row or --allow-missing-ids${unwrap}`;
 }

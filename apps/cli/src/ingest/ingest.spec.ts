@@ -121,10 +121,14 @@ describe('--wait', () => {
 });
 
 describe('--dry-run', () => {
+  const validOf = (count: number) => ({
+    results: Array.from({ length: count }, (_, at) => ({ index: at + 1, valid: true })),
+  });
+  /** The three records with an unreadable `at` are first validated by themselves. */
   const dryRun = (usage: object) =>
     ingest('calls.json --dry-run', {
       tables: { tables: [{ name: 'events', id_field: 'event_id', totals: { usage } }] },
-      ingest: { results: CALLS.map((_, at) => ({ index: at + 1, valid: true })) },
+      ingest: JSON.stringify(usage).includes('"at"') ? [validOf(3), validOf(CALLS.length)] : validOf(CALLS.length),
     });
 
   test.each([

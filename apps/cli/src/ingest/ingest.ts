@@ -1,11 +1,13 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
+import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
 import { streamName } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import { Report } from './report.ts';
+import { JOIN_PARTS, WHOLE_ROW } from './row-ids.ts';
 import { isCsv, type Reading, Upload, type UploadOptions } from './upload.ts';
 import { waitForTotals, waitUntilFolded, warningsAbout } from './wait.ts';
 import { DATE_ORDERS } from '../input/dates.ts';
@@ -19,14 +21,15 @@ export const ingest: Command = {
   options: {
     'table NAME': 'default events',
     ...TENANT_OPTION,
-    'id LIST': "copy these columns, fields or JSON pointers to the table's id field",
+    'id LIST':
+      "copy these columns, fields or JSON pointers to the table's id field; whole-row makes ids for rows without any",
     'allow-missing-ids': 'also post records without an id; a second run stores them again',
     'format json|csv': 'default: csv for files named .csv or .tsv, otherwise json',
     'encoding NAME': 'such as windows-1252; default UTF-8, and UTF-16 is recognised',
     'numbers LIST': "numeric CSV columns, besides those in the table's schema",
     'decimal comma|point': 'the decimal mark of these numbers: 1.234,5 or 1,234.5',
     'dates mdy|dmy|ymd': "rewrite the totals' time fields in ISO form: mdy for 3/30/2025, dmy for 30.03.2025",
-    'allow-undated': 'import a file even if a total cannot read its times',
+    'allow-undated': 'also store records whose time is missing or unreadable',
     'from-line N': 'skip the records above this line of the first file',
     'dry-run': 'store nothing; show the columns, the first records, all refusals, and what totals would miss',
     wait: 'wait until the events are in the documents and totals',
@@ -41,6 +44,7 @@ export const ingest: Command = {
     '  tidemark ingest rides.csv --table rides --dry-run',
     '  tidemark ingest rides.csv --table rides --wait',
     '  tidemark ingest lines.csv --id order,sku --numbers qty,price --decimal comma',
+    '  tidemark ingest export.csv --id whole-row',
     '  tidemark ingest costs.csv --table costs --dates mdy',
     '  tidemark ingest orders.ndjson.gz --id /order/id',
   ],
@@ -58,12 +62,18 @@ async function run(call: Call): Promise<number> {
   const fromLine = Number(wholeOption(call, 'from-line', 1n) ?? 1n);
   const isDryRun = flags.has('dry-run');
   if (isDryRun && flags.has('wait')) throw usage('--wait: a dry run stores nothing to wait for');
-  const { api, tenant } = targetOf(call);
+  const { api, tenant, named } = targetOf(call);
   const readers = flags.has('wait') ? ([api('relay'), api('fold')] as const) : null;
   const [table, report, stop] = [values.table ?? 'events', new Report(json, isDryRun), new AbortController()];
   const options = { tenant, table, id: values.id, allowMissingIds: flags.has('allow-missing-ids'), isDryRun };
+  const folder = named.length === 0 ? tablesFolderOf(process.env)?.folder : undefined;
+  if (folder !== undefined) {
+    const { waitForReload } = await import('./reload.ts');
+    await waitForReload(api('ingest'), { folder, tenant, table });
+  }
   const upload = await Upload.open(api('ingest'), { ...options, stop: stop.signal, ...listeners(report, reading) });
   const stream = streamName(tenant, table);
+  if (values.id === WHOLE_ROW || (inputs.length > 1 && upload.isWholeRow)) complain(`note: ${JOIN_PARTS}`);
   if (dates !== undefined || Object.keys(upload.table.totals ?? {}).length > 0) {
     // These are loaded lazily, because the rules of totals need zod.
     const { fetchRules, Gaps } = await import('./gaps.ts');

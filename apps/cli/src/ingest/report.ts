@@ -50,7 +50,7 @@ export class Report {
     else if (this.#failures === FAILURES_SHOWN + 1) complain('more records fail: --json lists all of them');
   }
 
-  end(stream: string, { counts, repeats, withoutId }: Upload): void {
+  end(stream: string, { counts, repeats, withoutId, undated }: Upload): void {
     const { accepted, duplicates, failed } = counts;
     const { different, unchecked } = repeats;
     const summary = this.#isDryRun
@@ -63,13 +63,19 @@ export class Report {
     if (withoutId > 0) complain(`warning: ${withoutId} ${this.#isDryRun ? VALID_WITHOUT_ID : STORED_WITHOUT_ID}`);
     if (!this.#isDryRun) return;
     this.gaps?.report();
+    if (undated !== null) {
+      const { count, first, error } = undated;
+      const records = count === 1 ? 'this record' : `${count} records, from this one on`;
+      complain(`${first.file}:${first.line}: warning: an import would refuse ${records}: ${error}`);
+    }
     const among = accepted > FIRSTS_MAX ? `the first ${FIRSTS_MAX} ids of the files` : 'those of the files';
     complain(`dry run: nothing was stored; ids were compared with ${among}, not with those in the table`);
   }
 }
 
 const VALID_WITHOUT_ID =
-  'of the valid records had no id, so each import would store them again: give them ids before the first import';
+  'of the valid records had no id, so each import would store them again: ' +
+  'give them ids before the first import, as with --id whole-row';
 const STORED_WITHOUT_ID =
   'of the accepted records had no id, so another import counts them twice, even if you add ids: ' +
   'leave them out of later imports, and give future records an id';

@@ -66,8 +66,40 @@ test.each([
   expect((await ingest(csvOf(times), '--allow-undated')).stored).toHaveLength(times.length);
 });
 
-test.each([[['soon', '2025-03-30']], [['']], [[MICROSECONDS]]])('a file with the times %j is stored', async (times) => {
-  expect((await ingest(csvOf(times))).stored).toHaveLength(times.length);
+test('a time that only the timestamps of the table can read is stored', async () => {
+  expect(await ingest(csvOf([MICROSECONDS, '2025-03-30']))).toMatchObject({ code: 0, stored: { length: 2 } });
+});
+
+test.each([
+  ['2026-04-01 9:15:00', /give --dates ymd; --allow-undated/],
+  ['45746', /write times like/],
+  ['', /finds no time in "at": add the time; --allow-undated/],
+])('among readable times, a record with %j is stored only with --allow-undated', async (time, why) => {
+  const content = csvOf([time, '2025-03-30']);
+  expect(await ingest(content)).toMatchObject({ code: 1, stderr: like(why), stored: ['{"id":"1","at":"2025-03-30"}'] });
+  expect(await ingest(content, '--dry-run')).toMatchObject({ code: 0, stderr: like(/:2: .*would refuse this record/) });
+  expect(await ingest(content, '--allow-undated')).toMatchObject({ code: 0, stored: { length: 2 } });
+});
+
+test('an unreadable time fails also after the first batch', async () => {
+  const content = csvOf([...Array<string>(1100).fill('2025-03-30'), 'soon']);
+  expect(await ingest(content)).toMatchObject({ code: 1, stderr: like(/:1102: .*"soon"/), stored: { length: 1100 } });
+});
+
+test.each([
+  ['ID,AT,KIND', { kind: 'call' }, /rename "AT" to "at".*\nnothing was stored/],
+  ['id,when,kind', { kind: 'call' }, /finds no time in "at".*\nnothing was stored/],
+])('a file with the header %s is refused', async (header, where, why) => {
+  const totals = { usage: { ...dailyBy('at').usage, where } };
+  const printed = await ingest(`${header}\n1,2025-03-30,call\n`, '', { totals });
+  expect(printed).toMatchObject({ code: 1, stderr: like(why), stored: [] });
+});
+
+test.each([
+  [{ ...dailyBy('at'), refunds: dailyBy('refunded_at').usage }],
+  [{ refunds: { ...dailyBy('refunded_at').usage, where: { id: '7' } } }],
+])('a record needs no time for a second total, or for one that leaves it out: %j', async (totals) => {
+  expect(await ingest(csvOf(['2025-03-30']), '', { totals })).toMatchObject({ code: 0, stored: { length: 1 } });
 });
 
 test('--dates stores the same records and ids as the ISO copy, and warns once of a date in the id', async () => {

@@ -2,7 +2,17 @@ import { isDeepStrictEqual } from 'node:util';
 import { Total } from '@tidemark/fold/total';
 import type { TotalRule } from '@tidemark/tables';
 import { recordMeets, type Where } from '@tidemark/views';
-import { type Field, findIn, jsonSpan, type JsonValue, readJson, readTime, writeJson } from '@tidemark/wire';
+import {
+  type Field,
+  findIn,
+  JsonObject,
+  jsonSpan,
+  type JsonValue,
+  readJson,
+  readTime,
+  writeJson,
+} from '@tidemark/wire';
+import { loose } from '../input/csv/header.ts';
 import { DATE_ORDERS, type DateOrder, findFixedOrder, toIsoDate } from '../input/dates.ts';
 import type { Entry } from '../input/input.ts';
 import { complain, shortened, usage } from '../kit/terminal.ts';
@@ -18,11 +28,18 @@ interface Options {
   readonly allowUndated?: boolean;
 }
 
+/** A field in which a total expects a time. */
+interface Use {
+  readonly total: Total;
+  readonly field: Field;
+}
+
+const ALLOW_UNDATED = '--allow-undated stores such records outside every period';
 const ORDER_NAMES = { mdy: 'month', dmy: 'day', ymd: 'year' } as const;
 
 /** Checks and rewrites the fields in which the totals of a table expect a time. */
 export class Times {
-  readonly #uses: readonly { readonly total: Total; readonly field: Field }[];
+  readonly #uses: readonly Use[];
   readonly #options: Options;
   /** The fields of the id for which no warning was printed yet. */
   #ids: readonly Field[];
@@ -57,7 +74,7 @@ export class Times {
         return { line: entry.line, error: `${what}: correct it, or give --allow-undated` };
       }
     }
-    return { line: entry.line, text };
+    return text === entry.text ? entry : { ...entry, text, isRewritten: true };
   }
 
   /** Finds a date that exists only with day and month swapped. The file's other dates would then be misread. */
@@ -74,10 +91,40 @@ export class Times {
     return null;
   }
 
-  /** Finds a total that can read none of the times in these records. Empty values prove nothing. */
+  /** Returns the time of a record by the first total that can read one. A time without an offset counts as UTC. */
+  readMs(record: JsonValue): number | null {
+    for (const { field } of this.#uses) {
+      const time = readTime(valueAt(record, field));
+      if (time !== null) return time.wallMs - (time.offsetMs ?? 0);
+    }
+    return null;
+  }
+
+  /**
+   * Says why a record must not be stored, or returns null. A stored record keeps its id, so its time could never be
+   * corrected. One that has a time for some total may lack that of another, such as the time of a refund.
+   */
+  explainUndated(text: string): string | null {
+    if (this.#options.allowUndated || this.#uses.length === 0) return null;
+    const record = readJson(text);
+    const undated = this.#uses.filter(({ field }) => readTime(valueAt(record, field)) === null);
+    for (const use of undated) {
+      const { total, field } = use;
+      // The fields of the total's conditions may be misspelled too, so this comes before them.
+      if (findMisspelled(record, field) !== undefined) return describeMissing(use, record);
+      if (!recordMeets(record, otherConditions(total, field))) continue;
+      const value = valueAt(record, field);
+      if (value !== null && value !== '') return describeUnreadable(use, [value]);
+      if (undated.length === this.#uses.length) return describeMissing(use, record);
+    }
+    return null;
+  }
+
+  /** Finds a total that can read none of the times in these records, or a time field that none of them has. */
   findUndated(entries: readonly { readonly line: number; readonly text: string }[]): Objection | null {
     if (this.#options.allowUndated) return null;
-    for (const { total, field } of this.#uses) {
+    for (const use of this.#uses) {
+      const { total, field } = use;
       const where = otherConditions(total, field);
       const times = entries.flatMap(({ line, text }) => {
         const record = readJson(text);
@@ -86,11 +133,20 @@ export class Times {
       });
       const [first] = times;
       if (first === undefined || times.some(({ value }) => readTime(value) !== null)) continue;
-      const what = `${describe(field, first.value)}, which the total ${total.rule.name} cannot read as a time`;
-      const fix = suggestOrder(times.map(({ value }) => value));
-      return { line: first.line, message: `${what}: ${fix}; --allow-undated stores such records outside every period` };
+      const values = times.map(({ value }) => value);
+      return { line: first.line, message: describeUnreadable(use, values) };
     }
-    return null;
+    return this.#findMissingField(entries);
+  }
+
+  /** Empty values do not count as missing here, because later rows of the file may have a time. */
+  #findMissingField(entries: readonly { readonly line: number; readonly text: string }[]): Objection | null {
+    const [first] = entries;
+    const message = first && this.explainUndated(first.text);
+    if (!first || !message) return null;
+    const records = entries.map(({ text }) => readJson(text));
+    const isAbsent = ({ field }: Use) => records.every((record) => findIn(record, field).kind === 'absent');
+    return this.#uses.every(isAbsent) ? { line: first.line, message } : null;
   }
 
   /** Skips numbers, which the table's `timestamps` may turn into times. */
@@ -106,8 +162,8 @@ export class Times {
     if (!this.#ids.some(({ path }) => isDeepStrictEqual(path, field.path))) return;
     this.#ids = [];
     complain(
-      `warning: --dates rewrites ${JSON.stringify(field.text)}, which is part of the id, so records imported ` +
-        'without --dates are no duplicates, and count twice: if there are any, remove them with tidemark table void',
+      `warning: --dates rewrites ${JSON.stringify(field.text)}, which is part of the id, so records that ` +
+        'were stored with unreadable dates are no duplicates, and count twice: if there are any, remove them with tidemark table void',
     );
   }
 }
@@ -124,6 +180,26 @@ function valueAt(record: JsonValue, field: Field): JsonValue {
 
 const describe = (field: Field, value: JsonValue): string =>
   `${JSON.stringify(field.text)} is ${shortened(writeJson(value), 60)}`;
+
+function describeUnreadable({ total, field }: Use, values: readonly JsonValue[]): string {
+  const what = `${describe(field, values[0] ?? null)}, which the total ${total.rule.name} cannot read as a time`;
+  return `${what}: ${suggestOrder(values)}; ${ALLOW_UNDATED}`;
+}
+
+function describeMissing({ total, field }: Use, record: JsonValue): string {
+  const misspelled = findMisspelled(record, field);
+  const fix =
+    misspelled === undefined
+      ? 'add the time'
+      : `rename ${JSON.stringify(misspelled)} to ${JSON.stringify(field.path[0])}, and check the other names`;
+  return `the total ${total.rule.name} finds no time in ${JSON.stringify(field.text)}: ${fix}; ${ALLOW_UNDATED}`;
+}
+
+/** Finds a member such as `DATE` in a record that lacks the field `date`. */
+function findMisspelled(record: JsonValue, { path: [name = ''] }: Field): string | undefined {
+  if (!(record instanceof JsonObject) || record.members.has(name)) return undefined;
+  return [...record.members.keys()].find((other) => loose(other) === loose(name));
+}
 
 /** Names the orders that can read the most values. The choice among them is the user's. */
 function suggestOrder(values: readonly JsonValue[]): string {

@@ -7,6 +7,8 @@ import { type Entry, type Input, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import { Problem, type Progress, shortened } from '../kit/terminal.ts';
 import { type Checked, type Identified, Ids } from './ids.ts';
+import { Overlap } from './overlap.ts';
+import { RowIds } from './row-ids.ts';
 import { columnTypesOf, findTable, type Table } from './table.ts';
 import type { Objection, Times } from './times.ts';
 
@@ -58,6 +60,7 @@ const BATCH_RECORDS_MAX = 1024;
 export const FIRSTS_MAX = 500_000;
 /** A real run remembers ids only to name the line of the first record, so fewer will do. */
 const PLACES_MAX = 100_000;
+const AGAIN = 'run the command again, and records with ids are not stored twice';
 
 /** Posts records to one table in their order, one request at a time. */
 export class Upload {
@@ -69,6 +72,8 @@ export class Upload {
   readonly repeats = { different: 0, unchecked: 0 };
   /** Accepted records that have no id, and therefore cannot be recognised as duplicates. */
   withoutId = 0;
+  /** In a dry run, the records that an import would refuse for their time. */
+  undated: { count: number; readonly first: Place; readonly error: string } | null = null;
   /** The ops of the last new event and of the last duplicate, if they have ids. */
   readonly last: LastOps = { stored: null, duplicate: null };
   readonly table: Table;
@@ -82,6 +87,8 @@ export class Upload {
   readonly #client: IngestClient;
   readonly #options: UploadOptions;
   readonly #ids: Ids;
+  /** Belongs to the file that is being posted. Set if the ids are made from whole rows. */
+  #overlap: Overlap | null = null;
   /** The first record of each id, keyed by a hash of the id. */
   readonly #firsts = new Map<bigint, Place & { readonly fingerprint?: bigint }>();
 
@@ -106,6 +113,10 @@ export class Upload {
     return this.#ids.fields;
   }
 
+  get isWholeRow(): boolean {
+    return this.#ids.isWholeRow;
+  }
+
   /** Reads a file ahead of its import. If it is sorted, a wrong `--dates` shows only on the 13th of a month. */
   async checkDateOrder(input: Input, reading: Reading, report: Progress): Promise<void> {
     for await (const entries of this.#read(input, reading, {})) {
@@ -117,39 +128,71 @@ export class Upload {
   }
 
   async post(input: Input, reading: Reading, report: Progress): Promise<void> {
+    const { name: file } = input;
     const { fromLine = 1 } = reading;
-    let areTimesChecked = false;
-    for await (const all of this.#read(input, reading, this.#options)) {
-      const entries = all.filter(({ line }) => line >= fromLine);
-      for (let at = 0; at < entries.length; at += BATCH_RECORDS_MAX) {
-        this.reached = { file: input.name, line: entries[at]!.line };
-        this.#options.stop?.throwIfAborted();
-        report(`${this.records} records, reading ${input.name}`, input.share());
-        const raw = entries.slice(at, at + BATCH_RECORDS_MAX);
-        if (!input.isFile) this.#refuse(input.name, this.times?.findWrongOrder(raw));
-        const batch = raw.map((entry) => this.#ids.check(this.times?.rewrite(entry) ?? entry));
-        areTimesChecked ||= await this.#checkTimes(input.name, batch);
-        this.#options.stop?.throwIfAborted();
-        this.sending = this.#send(input.name, batch).finally(() => (this.sending = null));
-        await this.sending;
+    const rowIds = this.#ids.isWholeRow ? new RowIds() : null;
+    this.#overlap = rowIds && new Overlap(this.table, this.times);
+    let isFirstBatch = true;
+    try {
+      for await (const all of this.#read(input, reading, this.#options)) {
+        // The rows above --from-line count as occurrences too, so that the others get the ids of a whole import.
+        const entries = all.map((entry) => rowIds?.add(entry) ?? entry).filter(({ line }) => line >= fromLine);
+        for (let at = 0; at < entries.length; at += BATCH_RECORDS_MAX) {
+          this.reached = { file, line: entries[at]!.line };
+          this.#options.stop?.throwIfAborted();
+          report(`${this.records} records, reading ${file}`, input.share());
+          const raw = entries.slice(at, at + BATCH_RECORDS_MAX);
+          if (!input.isFile) this.#refuse(file, this.times?.findWrongOrder(raw));
+          const identified = raw.map((entry) => this.#ids.check(this.times?.rewrite(entry) ?? entry));
+          const batch = await this.#checkTimes(file, identified, isFirstBatch);
+          isFirstBatch &&= identified.every((entry) => 'error' in entry);
+          this.#options.stop?.throwIfAborted();
+          this.sending = this.#send(file, batch).finally(() => (this.sending = null));
+          await this.sending;
+        }
       }
+    } finally {
+      // The next run finds only duplicates among these rows, so an import that breaks off must warn too.
+      const warning = this.#overlap?.findWarning();
+      if (warning) this.#options.warn?.({ file, line: warning.line }, warning.message);
     }
   }
 
-  /** Refuses a batch that a total would count as undated. Returns false if the batch has no record to check. */
-  async #checkTimes(file: string, batch: readonly Checked[]): Promise<boolean> {
+  /** Fails the records that would be undated, and refuses a file whose first batch shows that all of them would. */
+  async #checkTimes(file: string, batch: readonly Checked[], isFirstBatch: boolean): Promise<readonly Checked[]> {
+    const { times } = this;
+    if (times === null) return batch;
     const records = batch.filter((entry) => 'text' in entry);
-    if (!this.times?.findUndated(records)) return records.length > 0;
-    // Only ingest knows what the table's `timestamps` make of these values.
+    const suspects = records.filter(({ text }) => times.explainUndated(text) !== null);
+    if (suspects.length === 0) return batch;
+    const stored = await this.#fetchStoredTexts(file, suspects);
+    if (isFirstBatch) {
+      const asStored = records.map((entry) => ({ line: entry.line, text: stored.get(entry) ?? entry.text }));
+      this.#refuse(file, times.findUndated(asStored));
+    }
+    return batch.map((entry) => {
+      const text = stored.get(entry);
+      const error = text === undefined ? null : times.explainUndated(text);
+      if (error === null) return entry;
+      if (!this.#options.isDryRun) return { line: entry.line, error };
+      this.undated ??= { count: 0, first: { file, line: entry.line }, error };
+      this.undated.count++;
+      return entry;
+    });
+  }
+
+  /** Only ingest knows what the table's `timestamps` make of a value. */
+  async #fetchStoredTexts(file: string, records: readonly Identified[]): Promise<ReadonlyMap<Checked, string>> {
     const texts = records.map(({ text }) => text);
     const { outcomes, error } = await this.#client.postDetailed(texts, { isDryRun: true });
-    if (error !== null) throw this.#api.failure(error, `nothing of ${file} was stored`);
-    const stored = records.map(({ line, text }, at) => {
-      const outcome = outcomes[at];
-      return { line, text: outcome?.kind === 'valid' ? (outcome.record ?? text) : text };
-    });
-    this.#refuse(file, this.times.findUndated(stored));
-    return true;
+    if (error !== null)
+      throw this.#api.failure(error, `of the records from ${file}:${this.reached?.line} on, none is stored: ${AGAIN}`);
+    return new Map(
+      records.map((entry, at) => {
+        const outcome = outcomes[at];
+        return [entry, outcome?.kind === 'valid' ? (outcome.record ?? entry.text) : entry.text];
+      }),
+    );
   }
 
   #refuse(file: string, objection: Objection | null = null): void {
@@ -177,7 +220,12 @@ export class Upload {
       numbers: reading.numbers ?? [],
       decimal: reading.decimal,
       types: columnTypesOf(this.table.schema),
-      found: (line, columns) => found?.({ file, line }, columns),
+      keepsCells: this.#ids.isWholeRow,
+      found: (line, columns) => {
+        const names = columns.map(({ name }) => name);
+        this.#overlap?.addHeader(line, names);
+        found?.({ file, line }, columns);
+      },
       warn: (line, text) => warn?.({ file, line }, text),
     });
   }
@@ -195,8 +243,7 @@ export class Upload {
       else if (answered < outcomes.length) this.#count(place, entry, outcomes[answered++]!);
       else if (error !== null) {
         const state = error.outcome === 'not-done' || isDryRun ? 'none is stored' : 'some may be stored';
-        const again = 'run the command again, and records with ids are not stored twice';
-        throw this.#api.failure(error, `of the records from ${file}:${entry.line} on, ${state}: ${again}`);
+        throw this.#api.failure(error, `of the records from ${file}:${entry.line} on, ${state}: ${AGAIN}`);
       }
     }
   }
@@ -206,9 +253,9 @@ export class Upload {
       case 'refused':
         return this.#fail(place, outcome.reason);
       case 'valid':
-        return this.#countValid(place, readJson(outcome.record ?? entry.text));
+        return this.#countValid(place, entry, readJson(outcome.record ?? entry.text));
       case 'stored':
-        this.counts.accepted++;
+        this.#countNew(entry);
         if (entry.id === null && outcome.op === null) this.withoutId++;
         this.last.stored = outcome.op;
         if (outcome.op !== null && this.#firsts.size < PLACES_MAX) this.#firsts.set(hashIn(outcome.op), place);
@@ -217,24 +264,34 @@ export class Upload {
         this.last.duplicate = outcome.op;
         if (outcome.content === 'different')
           return this.#failDifferent(place, entry.id, this.#firsts.get(hashIn(outcome.op ?? '0')));
-        this.counts.duplicates++;
+        this.#countDuplicate(entry);
         if (outcome.content === 'unknown') this.repeats.unchecked++;
     }
   }
 
   /** A dry run claims no ids, so the records of the run are compared here. */
-  #countValid(place: Place, record: JsonValue): void {
+  #countValid(place: Place, entry: Identified, record: JsonValue): void {
     const id = this.#ids.storedId(record);
     if (id !== null) {
       const [key, fingerprint] = [fingerprintOf(id), fingerprintOf(record)];
       const first = this.#firsts.get(key);
-      if (first?.fingerprint === fingerprint) return void this.counts.duplicates++;
+      if (first?.fingerprint === fingerprint) return this.#countDuplicate(entry);
       if (first !== undefined) return this.#failDifferent(place, id, first);
       if (this.#firsts.size < FIRSTS_MAX) this.#firsts.set(key, { file: place.file, line: place.line, fingerprint });
     }
     if (id === null) this.withoutId++;
-    this.counts.accepted++;
+    this.#countNew(entry);
     this.#options.valid?.(place, record);
+  }
+
+  #countNew(entry: Identified): void {
+    this.counts.accepted++;
+    if (entry.rowId !== undefined) this.#overlap?.addNew(entry);
+  }
+
+  #countDuplicate(entry: Identified): void {
+    this.counts.duplicates++;
+    if (entry.rowId !== undefined) this.#overlap?.addDuplicate(entry);
   }
 
   #failDifferent(place: Place, id: string | null, first: Place | undefined): void {

@@ -3,6 +3,7 @@ import { accessSync, constants, createReadStream, type ReadStream, statSync } fr
 import { pipeline } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { isUtf16 } from '@tidemark/kernel';
+import type { JsonObject } from '@tidemark/wire';
 import { messageOf, Problem, usage } from '../kit/terminal.ts';
 
 export type Chunks = AsyncIterable<Buffer>;
@@ -18,7 +19,18 @@ export interface Input {
 }
 
 /** A record of an input as JSON text, or why it cannot be read. `line` is where it begins. */
-export type Entry = { readonly line: number } & ({ readonly text: string } | { readonly error: string });
+export type Entry = Readable | { readonly line: number; readonly error: string };
+
+export interface Readable {
+  readonly line: number;
+  readonly text: string;
+  /** With `keepsCells`, the cells of a CSV row as they are written, by the names of their columns. */
+  readonly cells?: JsonObject;
+  /** The id that was made from the whole row. */
+  readonly rowId?: string;
+  /** Whether `--dates` has changed the text. */
+  readonly isRewritten?: boolean;
+}
 
 const CHUNK_BYTES = 256 * 1024;
 

@@ -2,6 +2,7 @@ import { statSync } from 'node:fs';
 import { type JsonObject, readJson } from '@tidemark/wire';
 import { csvRecords } from '../input/csv/records.ts';
 import type { Decimal } from '../input/csv/cells.ts';
+import { JOIN_PARTS, WHOLE_ROW } from '../ingest/row-ids.ts';
 import { isCsv } from '../ingest/upload.ts';
 import { type Entry, openInput, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
@@ -44,7 +45,7 @@ export async function proposeFromFile(file: string, options: Options): Promise<P
     const id = options.id.length > 0 ? options.id : await proposedId(sample, options, report);
     const [trial, draft] = [new IdTrial(id, options.allowMissingIds), new SchemaDraft()];
     for await (const { position, record } of sample.records(id, report)) {
-      if (id.length > 0) trial.add(position, record);
+      if (id.length > 0 && !isWholeRow(id)) trial.add(position, record);
       if (sample.isCsv) draft.addRow(record, id, sample.decimal);
       else draft.addJson(record);
     }
@@ -61,7 +62,10 @@ export async function proposeFromFile(file: string, options: Options): Promise<P
   });
 }
 
+const isWholeRow = (fields: readonly string[]): boolean => fields.join() === WHOLE_ROW;
+
 export function describeId(fields: readonly string[]): string {
+  if (isWholeRow(fields)) return `id: made by tidemark ingest from the whole row; ${JOIN_PARTS}`;
   if (fields.length === 0) return 'id: none, so a record that is posted twice is stored twice';
   return `id: ${fields.join(', ')} (events with the same ${fields.length > 1 ? 'values' : 'value'} count once)`;
 }
@@ -119,7 +123,8 @@ async function noId(sample: Sample, trials: readonly IdTrial[], report: Progress
   return new Problem([
     ...(reasons.length > 0 ? reasons : [`${file}: no field looks like an id`]),
     ...(unique.length > 0 ? [`${file}: unique in the records that were tried: ${names}`] : []),
-    'nothing was written: name the id with --id, which also takes several fields such as order,sku, or give --allow-missing-ids',
+    'nothing was written: name the id with --id, which also takes several fields such as order,sku',
+    `if the rows have no id, give --id ${WHOLE_ROW}; with --allow-missing-ids, each import stores them again`,
   ]);
 }
 
@@ -204,7 +209,7 @@ class Sample {
     return csvRecords(this.file, bytes, {
       idColumn: id?.join() || 'event_id',
       idParts: id ?? [],
-      allowMissingIds: id === null || this.#options.allowMissingIds,
+      allowMissingIds: id === null || isWholeRow(id) || this.#options.allowMissingIds,
       numbers: [],
       decimal: this.#givenDecimal,
       found: (_line, _columns, decimal) => (this.decimal = decimal),

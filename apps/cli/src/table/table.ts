@@ -14,6 +14,7 @@ export const table: Group = {
     '',
     'Examples:',
     '  tidemark table add rides --from rides.csv',
+    '  tidemark table add costs --from export.csv --id whole-row',
     '  tidemark table total rides per_customer --by customer --sum minutes,fare --max minutes',
     `  tidemark table total rides paid_per_day --every day --time started_at --where '{"paid":true}' --sum fare`,
     '  tidemark table total calls usage --first-by customer --every day --time time --arrival day --sum price',
@@ -30,7 +31,8 @@ export const table: Group = {
       options: {
         'from FILE': 'propose the id and a schema from this CSV, NDJSON or JSON file; nothing is imported',
         'sender FORMAT': `accept a sender's requests on /v1/in: ${SENDER_FORMATS.join(', ')}`,
-        'id LIST': 'the id field, or up to four for a composite id; default: proposed, or event_id',
+        'id LIST':
+          'the id field, up to four for a composite id, or whole-row for files without ids; default: proposed, or event_id',
         'allow-missing-ids': 'accept records without an id, which are never duplicates',
         'require LIST': 'with --from: refuse records in which one of these fields is absent or null',
         'partitions N': 'as for table partition',

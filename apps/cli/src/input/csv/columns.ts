@@ -1,3 +1,4 @@
+import { JsonObject } from '@tidemark/wire';
 import { type Entry, entryOf } from '../input.ts';
 import { Problem, shortened } from '../../kit/terminal.ts';
 import { type CellValue, type ColumnType, type Decimal, isAmbiguous, NUMBERS, TEXT, valueOf } from './cells.ts';
@@ -12,6 +13,8 @@ export interface ColumnOptions {
   readonly types?: ReadonlyMap<string, ColumnType>;
   /** The decimal mark of numbers. Without it, only numbers that have one meaning are read. */
   readonly decimal?: 'point' | 'comma' | undefined;
+  /** Whether each entry also gets its `cells`. */
+  readonly keepsCells?: boolean;
 }
 
 export interface Column {
@@ -39,8 +42,14 @@ export class Columns {
   readonly #keys: readonly string[];
   readonly decimal: Decimal;
   readonly #note: Note;
+  readonly #keepsCells: boolean;
 
-  constructor(file: string, header: Header, { numbers, types, decimal }: ColumnOptions, note: Note) {
+  constructor(
+    file: string,
+    header: Header,
+    { numbers, types, decimal, keepsCells = false }: ColumnOptions,
+    note: Note,
+  ) {
     const names = header.names.map((name, at) => header.ids.get(at) ?? textOf(name));
     const twice = names.find((name, at) => name !== '' && names.indexOf(name) < at);
     if (twice !== undefined) throw new Problem(`${file}: two columns are named ${twice}: rename one`);
@@ -55,6 +64,7 @@ export class Columns {
     this.#keys = header.names.map((name, at) => `${JSON.stringify(header.ids.has(at) ? bytesOf(names[at]!) : name)}:`);
     this.decimal = decimal ?? (header.delimiter === ';' ? 'unsure' : 'plain');
     this.#note = note;
+    this.#keepsCells = keepsCells;
   }
 
   /** Concatenated files repeat the header. */
@@ -81,7 +91,11 @@ export class Columns {
       if ('error' in value) return { line, error: `${quoted(cell)} ${value.error}` };
       if (value.json !== null) members.push(this.#keys[at] + value.json);
     }
-    return entryOf(line, `{${members.join()}}`);
+    const entry = entryOf(line, `{${members.join()}}`);
+    if (!this.#keepsCells || 'error' in entry) return entry;
+    const written = new Map<string, string>();
+    for (const [at, { name }] of this.all.entries()) if (name !== '') written.set(name, textOf(cells[at] ?? ''));
+    return { line, text: entry.text, cells: new JsonObject(written) };
   }
 
   #valueOf(line: number, { name, type, isId }: Column, given: string): CellValue {

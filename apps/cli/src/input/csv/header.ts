@@ -47,7 +47,7 @@ export function findHeader(
   if (options.allowMissingIds && mayGuess && lines.length > 0) return firstBelowTitles(lines.map(([best]) => best!));
   if (!isComplete) return null;
   const first = textOf(readings[0]?.names.join(', ') ?? '').slice(0, 200);
-  const cure = 'name the column of the ids with --id, or give --allow-missing-ids';
+  const cure = 'name the column of the ids with --id; if there is none, give --id whole-row or --allow-missing-ids';
   throw new Problem(`${file}: no header has the column ${options.idColumn} (the first row is: ${first}); ${cure}`);
 }
 
@@ -78,7 +78,7 @@ function idsIn(names: readonly string[], { idColumn, idParts = [] }: HeaderOptio
 }
 
 /** Normalises a name, so that `Event ID` matches `event_id`. */
-const loose = (name: string): string => name.toLowerCase().replace(/[\s_-]/g, '');
+export const loose = (name: string): string => name.toLowerCase().replace(/[\s_-]/g, '');
 
 const filledIn = ({ names }: Header): number => names.filter((name) => name !== '').length;
 
