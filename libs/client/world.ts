@@ -40,10 +40,65 @@ export function worldWith({ clock, sleeper, random, fetch }: Partial<World>): Wo
   };
 }
 
+/** The platform's sleeper, except that its sleeps do not keep a Node process alive. */
+export const backgroundSleeper: Sleeper = {
+  sleep: (ms, signal) =>
+    sleep({ setTimeout: setBackgroundTimeout, clearTimeout: (id) => clearTimeout(id) }, ms, signal),
+};
+
+function setBackgroundTimeout(wake: () => void, ms: number): ReturnType<typeof setTimeout> {
+  const timer = setTimeout(wake, ms);
+  // A browser's timer is a number.
+  (timer as { unref?(): void }).unref?.();
+  return timer;
+}
+
+export const printError = (...parts: unknown[]): void => console.error(...parts);
+
+export interface ExitHooks {
+  /** The process has nothing left to do. It goes on if this starts work. */
+  onIdle(): void;
+  /** The process is ending, so only synchronous code runs. */
+  onExit(): void;
+}
+
+/** The part of Node's `process` that the client uses. Browsers have none, and bundlers may supply an incomplete one. */
+interface Process {
+  exitCode?: unknown;
+  on?(event: string, listener: () => void): unknown;
+  off?(event: string, listener: () => void): unknown;
+}
+
+const processOf = (): Process => (globalThis as { process?: Process }).process ?? {};
+
+/** All hooks share two listeners, because Node warns of more than ten. */
+const exitHooks = new Set<ExitHooks>();
+const onIdle = (): void => exitHooks.forEach((hooks) => hooks.onIdle());
+const onExit = (): void => exitHooks.forEach((hooks) => hooks.onExit());
+
+/** Adds or removes the hooks. In a browser they are never called. */
+export function setExitHooks(hooks: ExitHooks, isActive: boolean): void {
+  const wasListening = exitHooks.size > 0;
+  if (isActive) exitHooks.add(hooks);
+  else exitHooks.delete(hooks);
+  const isListening = exitHooks.size > 0;
+  if (isListening === wasListening) return;
+  const method = isListening ? 'on' : 'off';
+  processOf()[method]?.('beforeExit', onIdle);
+  processOf()[method]?.('exit', onExit);
+}
+
+/** Makes the process end with the exit code 1, unless it has failed already. */
+export function failProcess(): void {
+  processOf().exitCode ||= 1;
+}
+
 /** The limit of a timer: 24 days. Callers of longer sleeps wake and sleep again. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-function sleep<Timer>(platform: Platform<Timer>, ms: number, signal: AbortSignal | undefined): Promise<void> {
+type Timers<Timer> = Pick<Platform<Timer>, 'setTimeout' | 'clearTimeout'>;
+
+function sleep<Timer>(platform: Timers<Timer>, ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve();
     const wake = () => {

@@ -16,6 +16,8 @@ export type { World } from '../world.ts';
 export * from './consumer.ts';
 export * from './fold.ts';
 export * from './ingest.ts';
+export * from './meter.ts';
+export { MeterError, type MeterErrorKind } from './meter-reports.ts';
 export { isLater, type NewOp, type Op, valueOf } from './op.ts';
 export * from './relay.ts';
 export type { Int64 } from './values.ts';

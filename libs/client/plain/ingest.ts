@@ -5,6 +5,7 @@ import {
   type PostOutcome,
   type RecordOutcome,
 } from '../ingest-client.ts';
+import { recordText } from './record-text.ts';
 import { CONNECT_OPTIONS, only } from './values.ts';
 
 /** Sends nothing: an unreachable service shows at the first call. */
@@ -20,15 +21,14 @@ export class IngestClient {
 
   /** Posts one record: an object, or its JSON text. Rejects with a ServiceError when it is not accepted. */
   async postOne(record: object | string, options: PostOptions = {}): Promise<RecordOutcome> {
-    return this.#exact.postOne(textOf(record), only(options, POST_OPTIONS));
+    return this.#exact.postOne(recordText(record), only(options, POST_OPTIONS));
   }
 
   /** Posts records in their order, in batches that fit into one request. */
   async post(records: readonly (object | string)[], options: PostOptions = {}): Promise<PostOutcome> {
-    return this.#exact.post(records.map(textOf), only(options, POST_OPTIONS));
+    const texts = records.map((record) => recordText(record));
+    return this.#exact.post(texts, only(options, POST_OPTIONS));
   }
 }
 
 const POST_OPTIONS = 'withoutIds signal';
-
-const textOf = (record: object | string) => (typeof record === 'string' ? record : JSON.stringify(record));

@@ -1,5 +1,5 @@
 import { Controller, Get, Headers, Param, UnauthorizedException } from '@nestjs/common';
-import { Meter } from './meter';
+import { Meter } from 'tidemark/client';
 
 @Controller('shout')
 export class ShoutController {

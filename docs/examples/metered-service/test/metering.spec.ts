@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import type { INestApplication } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
+import { Meter } from 'tidemark/client';
 import { AppModule } from '../src/app.module';
-import { Meter } from '../src/meter';
 import { readUsage } from './usage';
 
 let app: INestApplication;

@@ -204,9 +204,9 @@ describe('the metered service of the manual', () => {
   });
   afterAll(() => site.remove());
 
-  async function startTidemark(): Promise<void> {
+  async function startTidemark(env: NodeJS.ProcessEnv = {}): Promise<void> {
     const command = [process.execPath, 'node_modules/.bin/tidemark', 'start'] as const;
-    tidemark = begin(project, command, { ...site.env, TIDEMARK_TABLES_DIR: 'tables' });
+    tidemark = begin(project, command, { ...site.env, TIDEMARK_TABLES_DIR: 'tables', ...env });
     await tidemark.says(/Try:/);
   }
 
@@ -257,17 +257,55 @@ describe('the metered service of the manual', () => {
     expect(await run(project, ['npx', 'tsc', '--noEmit', '--module', 'node16'])).toBe('');
   });
 
-  test('loses no event while Tidemark is dead for 30 seconds', async () => {
-    const url = await startService();
-    await shout(url, 'outage', 10);
+  test('is invoiced for exactly the requests that it served, through a kill of ingest, an outage and SIGTERM', async () => {
+    const command = (args: string, env: NodeJS.ProcessEnv = {}) =>
+      run(project, [process.execPath, 'node_modules/.bin/tidemark', ...args.split(' ')], { ...site.env, ...env });
+    const addToken = async (name: string, actions: string) => {
+      const printed = await command(`token add --file tokens.json --name ${name} --actions ${actions} --tenants 0`);
+      return /shown only once: (\S+)/.exec(printed)?.[1];
+    };
+    const METER_TOKEN = await addToken('service', 'insert');
+    const TIDEMARK_TOKEN = await addToken('billing', 'read,observe');
+    const withTokens = { TIDEMARK_AUTH: 'tokens', TIDEMARK_TOKENS_FILE: 'tokens.json' };
+    await startTidemark(withTokens);
+    // Only a month that has ended can be billed, so the service's clock shows one.
+    writeFileSync(path.join(project, 'april.cjs'), 'Date.now = () => Date.UTC(2026, 3, 15) + performance.now();');
+    const env = { PORT: '0', METER_INGEST_URL: site.urls.ingest, METER_TOKEN };
+    service = begin(project, ['node', '--require', './april.cjs', 'dist/src/main.js'], env);
+    const [, url = ''] = await service.says(/listening at (\S+)\n/);
+
+    let served = 0;
+    const callUntilClosed = async (): Promise<void> => {
+      for await (const _ of setInterval(20)) {
+        const response = await fetch(`${url}/shout/abc`, { headers: { 'x-customer': 'acme' } }).catch(() => null);
+        if (response === null) return;
+        expect(await response.json()).toEqual({ text: 'ABC' });
+        served += 1;
+      }
+    };
+    const callers = Promise.all([callUntilClosed(), callUntilClosed()]);
+    const serveMore = async (): Promise<void> => {
+      const goal = served + 100;
+      await until(() => served >= goal);
+    };
+    await serveMore();
+    process.kill(servicePids(site).get('ingest') as number, 'SIGKILL');
+    await serveMore();
     await tidemark?.destroy(site);
-    await shout(url, 'outage', 300);
-    await startTidemark();
-    await shout(url, 'outage', 10);
-    service?.signal('SIGTERM');
-    // The meter would have logged it if the client had given up.
-    expect(await service?.ended).toMatchObject({ stderr: '' });
-    await expectBilled('outage', 320);
+    await service.complains(/events waiting in memory/);
+    await startTidemark(withTokens);
+    await serveMore();
+    // SIGTERM comes in a second outage, so the shutdown certainly has events to send.
+    await tidemark?.destroy(site);
+    await serveMore();
+    service.signal('SIGTERM');
+    await callers;
+    await startTidemark(withTokens);
+    expect((await service.ended).stderr).not.toContain('not confirmed');
+
+    const invoice = 'invoice requests usage invoices --by customer --month 2026-04 --first --json';
+    const row = JSON.parse(await command(invoice, { TIDEMARK_TOKEN }));
+    expect(row).toMatchObject({ customer: 'acme', count: served, sum: { characters: 3 * served } });
   });
 
   test('loses none of the events that are waiting at SIGTERM', async () => {
