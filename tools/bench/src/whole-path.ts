@@ -16,6 +16,7 @@ import {
   Baseline,
   type Build,
   lastRelease,
+  MeteredTidemark,
   type Store,
   type System,
   thisBuild,
@@ -32,7 +33,8 @@ Words select what is run. Where no word of a group is given, all of the group ar
   systems  totals (Tidemark without documents), documents, equal (a table with a total), bare (only the table)
   jobs     batches  4 writers post batches of 1,000: the first 300,000 events, and the last 300,000 of 1.5 million
            singly   64 writers post 30,000 single events
-           steady   single events arrive at 200 a second: what one costs, and its time to the total
+           steady   single events arrive at 200 a second: what one costs, and its time to the total; each is
+                    posted alone, and with one tenant they are also sent through the client's meter
            waiting  one sender, and then four, post 300 single events and wait for the total after each
            lone     the times of an idle tenant's single event
            push     the time from a push to its document, on idle services
@@ -220,6 +222,7 @@ async function steady(
   const warmUp = isSpread ? tenants + sizes.warmUp / 10 : sizes.warmUp;
   const ofBuilds = withoutDocuments(store, tenants);
   const systems = hasBaselines ? [...ofBuilds, new Baseline(store, 'random', true)] : ofBuilds.slice(0, 1);
+  if (hasBaselines && !isSpread) systems.push(new MeteredTidemark(builds[0]!, store));
   const columns: Figures[] = [];
   await withSingles(systems, async (all) => {
     await inTurns(systems, isSpread ? { ...SINGLY, writers: 2 } : SINGLY, warmUp, warmUp);

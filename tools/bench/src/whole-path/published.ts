@@ -87,9 +87,10 @@ async function measureSteady({ steady }: Jobs): Promise<Tables> {
   const cores: Rows = {};
   for (const store of ['embedded', 'postgres'] as const) {
     const name = STORE_NAMES[store];
-    const [ours, table] = await steady(store, STEADY_RATE, true);
+    const [ours, table, metered] = await steady(store, STEADY_RATE, true);
     const [atLowRate] = await steady(store, LOW_RATE, false);
     costs[`Tidemark on ${name}`] = steadyRow(ours!);
+    costs[`Tidemark on ${name}, through the meter`] = steadyRow(metered!);
     costs[`The ${name} table`] = steadyRow(table!);
     cores[`${name}, ${LOW_RATE}`] = coresRow(atLowRate!, LOW_RATE);
     cores[`${name}, ${STEADY_RATE}`] = coresRow(ours!, STEADY_RATE);

@@ -1,8 +1,9 @@
 import { strict as assert } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { connectMeter, type MeterError } from '@tidemark/libs-client/plain';
 import { Connection } from '../http/connection.ts';
 import { countSyncs } from '../peers/processes.ts';
-import type { System } from './systems.ts';
+import { MeteredTidemark, type System } from './systems.ts';
 import { postBody } from './turns.ts';
 import { postgresCounters, sqliteLogBytes, usageOf } from './usage.ts';
 
@@ -23,6 +24,12 @@ export interface WaitingLoad {
   readonly events: number;
   /** Before each event. */
   readonly pauseMs: number;
+}
+
+interface Sender {
+  /** Sends the next event, and resolves to its tenant when the application could go on. */
+  send(): Promise<number>;
+  close(): Promise<void>;
 }
 
 const CPU = 'CPU, µs';
@@ -109,18 +116,12 @@ export class Singles {
 
   /** Events arrive independently of each other and of the responses (a Poisson process). */
   async #flow(rate: number, timedFromMs: number, ended: AbortSignal): Promise<void> {
-    const { system } = this;
-    const idle: { readonly writer: number; readonly connection: Connection }[] = [];
-    let writers = 0;
+    const sender = this.system instanceof MeteredTidemark ? meterSender(this.system) : postSender(this.system, rate);
     const send = async (isTimed: boolean): Promise<void> => {
-      assert.ok(writers < OPEN_REQUESTS_MAX, `${system.name} does not keep up with ${rate} events a second`);
-      // The connections take turns, so that the server closes none for being idle.
-      const sender = idle.shift() ?? { writer: writers++, connection: await Connection.open(system.endpoint) };
       const postedAtMs = performance.now();
-      const tenant = await postBody(system, sender.connection, system.events.body(sender.writer, 1));
-      idle.push(sender);
+      const tenant = await sender.send();
       if (postedAtMs < timedFromMs) return;
-      this.#responseMs.push(performance.now() - postedAtMs);
+      if (!(this.system instanceof MeteredTidemark)) this.#responseMs.push(performance.now() - postedAtMs);
       if (isTimed) await this.#timeTotal(tenant, postedAtMs);
     };
     const requests: Promise<unknown>[] = [];
@@ -133,7 +134,7 @@ export class Singles {
       if (waitMs > 0) await sleep(waitMs);
     }
     await Promise.all(requests);
-    for (const { connection } of idle) connection.close();
+    await sender.close();
     if (failures.length > 0) throw failures[0];
   }
 
@@ -142,6 +143,41 @@ export class Singles {
     await this.system.finish([tenant]);
     this.#totalMs.push(performance.now() - postedAtMs);
   }
+}
+
+/** Posts each event in a request of its own. */
+function postSender(system: System, rate: number): Sender {
+  const idle: { readonly writer: number; readonly connection: Connection }[] = [];
+  let writers = 0;
+  return {
+    async send() {
+      assert.ok(writers < OPEN_REQUESTS_MAX, `${system.name} does not keep up with ${rate} events a second`);
+      // The connections take turns, so that the server closes none for being idle.
+      const sender = idle.shift() ?? { writer: writers++, connection: await Connection.open(system.endpoint) };
+      const tenant = await postBody(system, sender.connection, system.events.body(sender.writer, 1));
+      idle.push(sender);
+      return tenant;
+    },
+    async close() {
+      for (const { connection } of idle) connection.close();
+    },
+  };
+}
+
+/** Records each event with one meter, which has its defaults. */
+function meterSender({ endpoint, events, tenants }: System): Sender {
+  const errors: MeterError[] = [];
+  const meter = connectMeter({ url: endpoint, timeField: 'at', onError: (error) => errors.push(error) });
+  return {
+    async send() {
+      meter.record(events.body(0, 1).text);
+      return tenants.assign(1);
+    },
+    async close() {
+      await meter.close();
+      assert.deepEqual(errors, []);
+    },
+  };
 }
 
 async function readCounters({ servers }: System): Promise<Figures> {

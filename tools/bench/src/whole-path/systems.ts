@@ -192,6 +192,15 @@ export class Tidemark implements System {
   }
 }
 
+/** The same services without documents. At a steady rate, their events are sent through the client's meter. */
+export class MeteredTidemark extends Tidemark {
+  override readonly name: string = 'through the meter';
+
+  constructor(build: Build, store: Store) {
+    super(build, store, 'random', false);
+  }
+}
+
 /** Returns a new folder of tables. */
 function writeTables(tenants: Tenants, table: object): string {
   const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-tables-'));

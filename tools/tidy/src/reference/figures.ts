@@ -136,11 +136,12 @@ function summary(figures: Figures): string {
     `${format(read(figures['whole-path'], row, 'rate'))} events a second`,
     `${compareRate(read(figures['whole-path'], row, 'ofTable'))} than a plain table`,
   ];
-  const steady = (store: string): string[] => {
-    const cores = read(figures.cores, `${store}, 200`, 'all');
-    const ms = read(figures.steady, `Tidemark on ${store}`, 'totalP95Ms');
-    const cpuUs = (row: string): number => read(figures.steady, row, 'cpuUs');
-    const ratio = cpuUs(`Tidemark on ${store}`) / cpuUs(`The ${store} table`);
+  const steady = (store: string, sender = ''): string[] => {
+    const row = `Tidemark on ${store}${sender}`;
+    const cpuUs = read(figures.steady, row, 'cpuUs');
+    const cores = (200 * cpuUs) / 1e6;
+    const ms = read(figures.steady, row, 'totalP95Ms');
+    const ratio = cpuUs / read(figures.steady, `The ${store} table`, 'cpuUs');
     return [`${format(cores)} cores; p95 of ${format(ms)} ms`, `${format(ratio)} x the CPU of a plain table`];
   };
   const relay = read(figures.peers, 'Tidemark relay, SQLite', 'singles');
@@ -151,6 +152,8 @@ function summary(figures: Figures): string {
     ['Batches, Postgres', ...batches('Postgres')],
     ['200 single events a second, SQLite', ...steady('SQLite')],
     ['200 single events a second, Postgres', ...steady('Postgres')],
+    ['200 events a second through the meter, SQLite', ...steady('SQLite', ', through the meter')],
+    ['200 events a second through the meter, Postgres', ...steady('Postgres', ', through the meter')],
     [
       'The relay alone, 64 writers, SQLite',
       `${format(relay)} events a second`,
