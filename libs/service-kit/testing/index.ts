@@ -13,7 +13,7 @@ interface Operation {
 }
 
 /** Formats that are hints for people and code generators, and are not checked. */
-const FORMATS = { int64: true, 'date-time': true } as const;
+const FORMATS = { int64: true, double: true, 'date-time': true } as const;
 const METHODS = ['get', 'post', 'put', 'patch', 'delete', 'options'];
 /**
  * The documents leave responses open, so that generated clients survive an upgrade. The check closes these schemas, to
