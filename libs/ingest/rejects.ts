@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
-import { hasVendorIds, overridesId, rejectsTable } from '@tidemark/tables';
+import { SAME_ID } from '@tidemark/kernel';
+import { type Reject, hasVendorIds, overridesId, rejectsTable } from '@tidemark/tables';
 import { memberField, quoteJson, writeJson } from '@tidemark/wire';
 import type { RawRecord } from './decode.ts';
 import { type Permit, isRestricted } from './permission.ts';
@@ -139,7 +140,7 @@ export class Rejects {
     if (error !== undefined)
       return this.#keeping.failed ? { reason: record.rejected?.reason ?? 'too_large', error } : null;
     if (!this.#keeping.different) return null;
-    const what = `a record with other content has the same ${JSON.stringify(table.idField.text)}`;
+    const what = `${SAME_ID}${JSON.stringify(table.idField.text)}`;
     const fix = 'choose a unique id_field, or name the fields that retries change with tidemark table repeats';
     return { reason: 'different', error: `${what}: ${fix}` };
   }
@@ -153,7 +154,7 @@ export class Rejects {
     const whole = withoutWriteKey(typeof source === 'string' ? source : Buffer.from(source).toString());
     const text = cut(whole, Math.min(EVENT_BYTES_MAX, this.#options.eventBytesMax) - REST_BYTES);
     if (text !== whole) this.#truncated = error;
-    const reject = {
+    const reject: Reject = {
       id: this.#identify(source, text === whole ? text : ''),
       error: error.slice(0, ERROR_CHARS_MAX).toWellFormed(),
       text,

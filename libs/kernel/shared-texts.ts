@@ -11,6 +11,8 @@ export const FOLDER_PROBLEM = 'the folder: ';
 /** The token was valid when the request arrived, but no longer after its wait. */
 export const ENDED_IN_WAIT = 'the right to read this stream has ended';
 export const NO_RETENTION = 'this log has no retention and no archive';
+/** Begins the error of a reject whose id belongs to another record. The id field follows. */
+export const SAME_ID = 'a record with other content has the same ';
 
 // `tidemark start` reads these from services of its own build.
 export const ADDRESS_IN_USE = 'is already in use by another process';

@@ -1,4 +1,5 @@
 export * from './fold-rules.ts';
 export * from './ingest-rules.ts';
+export * from './reject.ts';
 export * from './report.ts';
 export * from './sender-rules.ts';

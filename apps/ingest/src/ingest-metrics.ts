@@ -22,7 +22,7 @@ export function ingestMetrics(metrics: Metrics): IngestMetrics {
   );
   const kept = metrics.counter(
     'tidemark_ingest_rejects_kept_total',
-    "Senders' records stored as rejects, by reason; repeats do not count.",
+    'Records stored as rejects, by reason; repeats do not count.',
     ['tenant', 'table', 'reason'],
   );
   const unsigned = metrics.counter(

@@ -1,14 +1,14 @@
 import { Controller, Get, Inject, Param } from '@nestjs/common';
 import { type Broker, mayHaveLost, restoresOf } from '@tidemark/broker';
 import type { LifetimeStore, OpStore } from '@tidemark/op-store';
-import { rejectsTable } from '@tidemark/tables';
+import { parseReject, rejectsTable } from '@tidemark/tables';
 import { streamName } from '@tidemark/wire';
 import type { TableIntake } from '@tidemark/wire/responses';
 import { TABLE_INTAKE } from './tokens.ts';
 
 export interface TableIntakeParts {
   /** Its floor is the end of the last erasure, whatever retention has removed. */
-  readonly database: Pick<OpStore, 'head' | 'floor'>;
+  readonly database: Pick<OpStore, 'head' | 'floor' | 'read'>;
   readonly broker: Pick<Broker, 'leaseOwner'>;
   /** Null if the store has no timelines. */
   readonly lifetime: Pick<LifetimeStore, 'log'> | null;
@@ -28,15 +28,31 @@ export class TableIntakeController {
   async describe(@Param('tenant') tenant: string, @Param('table') table: string): Promise<TableIntake> {
     const { database, broker, lifetime, countFormerLetters } = this.#parts;
     const rejects = streamName(tenant, rejectsTable(table));
-    const erasedThrough = await database.floor(rejects);
     const losses = (await restoresOf(broker)).filter((restore) => mayHaveLost(restore, tenant));
     // The broker also has the latest restores, but may lose them, and learns of each only after some seconds.
     const bases = (await lifetime?.log())?.bases ?? [];
     return {
-      has_rejects: (await database.head(rejects)) > erasedThrough,
+      has_rejects: await holdsRejects(database, rejects),
       former_dead_letters: await countFormerLetters(tenant),
       queue_losses: losses.map(({ atMs }) => new Date(atMs).toISOString()),
       restores: bases.map((microseconds) => new Date(Number(microseconds / 1000n)).toISOString()),
     };
   }
+}
+
+/**
+ * False if the stream has had no op since its last erasure, or if it belongs to a real table with the name of rejects.
+ * Such a table may have come or gone, so neither its first nor its last op may be a reject. An op that cannot be read
+ * counts as one.
+ */
+async function holdsRejects(database: TableIntakeParts['database'], stream: string): Promise<boolean> {
+  const erasedThrough = await database.floor(stream);
+  const head = await database.head(stream);
+  if (head <= erasedThrough) return false;
+  for (const seq of [head, erasedThrough + 1n]) {
+    const page = await database.read(stream, seq - 1n, 1).catch(() => null);
+    const op = page?.ops[0];
+    if (op?.seq !== seq || parseReject(op.op.value ?? '') !== null) return true;
+  }
+  return false;
 }

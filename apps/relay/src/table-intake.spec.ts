@@ -3,6 +3,9 @@ import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
 import { encodeEvent } from '@tidemark/wire';
 import { type SpecRelay, startRelay } from './testing/relay.ts';
 
+const REJECT = JSON.stringify({ id: 'f'.repeat(64), error: 'invalid json', text: 'x', bytes: 1 });
+const OWN = '{"id":"loan-1"}';
+
 const opStore = new MemoryOpStore();
 let relay: SpecRelay;
 const get = async (route: string) => (await fetch(`${relay.url}/v1/${route}`)).json();
@@ -13,11 +16,21 @@ beforeAll(async () => {
 afterAll(() => relay.close());
 
 test('QRY-8: a table has rejects until they are erased', async () => {
-  await opStore.append('0.api%2Ecalls_rejected', [anOp()]);
+  await opStore.append('0.api%2Ecalls_rejected', [anOp({ value: REJECT })]);
   expect(await get('intake/0/api.calls')).toMatchObject({ has_rejects: true });
   expect(await get('intake/other/api.calls')).toMatchObject({ has_rejects: false });
   await opStore.erase('0.api%2Ecalls_rejected');
   expect(await get('intake/0/api.calls')).toMatchObject({ has_rejects: false });
+});
+
+test.each([
+  ['own', [OWN, OWN], false],
+  ['later', [REJECT, OWN], true],
+  ['removed', [OWN, REJECT], true],
+])('QRY-8: the records of a real table with the name of rejects are none (%s)', async (table, values, expected) => {
+  const ops = values.map((value, nth) => anOp({ opId: `${nth}`, value }));
+  await opStore.append(`0.${table}_rejected`, ops);
+  expect(await get(`intake/0/${table}`)).toMatchObject({ has_rejects: expected });
 });
 
 test("QRY-8: a loss is reported to its tenants, or to all if it names only some, and a log's restore to none", async () => {

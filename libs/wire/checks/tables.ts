@@ -60,7 +60,7 @@ export function* keptRejects({ rejects }: Facts): Iterable<Trouble> {
   for (const { stream, count, error: reason } of rejects ?? []) {
     const last = reason === null ? '' : `; the last: ${reason.slice(0, REASON_CHARS_MAX)}`;
     const cure = `read them with tidemark documents ${quoted(stream)}, and erase that stream when they are dealt with`;
-    yield warning(`${stream} has ${counted(count ?? 'some', 'rejected record')} of a sender${last}`, cure);
+    yield warning(`${stream} has ${counted(count ?? 'some', 'rejected record')}${last}`, cure);
   }
 }
 
@@ -73,7 +73,7 @@ export function* differentDuplicates({ different_duplicates: count }: Facts): It
     );
 }
 
-/** Their senders were told, and the count never falls, so this is only a note. */
+/** Their senders were told, or they are kept as rejects. The count never falls, so this is only a note. */
 export function* rejectedRecords({ rejected_records: count }: Facts): Iterable<Trouble> {
   if (Number(count) > 0)
     yield note(

@@ -22,7 +22,7 @@ import {
   warning,
   unreadStreams,
 } from '../health/findings.ts';
-import { growthNotes } from '../health/growth.ts';
+import { growthNotes, leftRejectsNotes } from '../health/growth.ts';
 import { otherLog } from '../start/start-rules.ts';
 import { DAMAGE_FIXES, damageOf, type StoreFile, storeFiles } from '../kit/store-files.ts';
 import { serviceEnv } from '../start/supervisor.ts';
@@ -188,6 +188,7 @@ async function checkEnvironment(services: readonly Service[], host: Host): Promi
     ...(deleted === null ? [] : [warning('tables', deleted, KEEP_THE_OPS)]),
     ...forwardingFindings(env),
     ...(await growthNotes(env)),
+    ...(await leftRejectsNotes(env)),
     ...(await meteringNotes(env)),
     ...(stores.includes('embedded') || stores.includes('sqlite') ? [checkFolder(chosen.TIDEMARK_DATA)] : []),
     ...files,

@@ -1,7 +1,9 @@
-import { writtenIdField } from '@tidemark/tables';
+import { existsSync } from 'node:fs';
+import { rejectsTable, writtenIdField } from '@tidemark/tables';
 import type { TableFile } from '@tidemark/tables/files';
 import { parseWhere, placeOf } from '@tidemark/views';
 import { isRequired, type Schema } from '../ingest/table.ts';
+import { fileOf, type TablePlace } from './files.ts';
 
 /** A way in which a sender's change would falsify the totals of a table without any warning. */
 export interface Risk {
@@ -14,13 +16,25 @@ const OPTIONAL_ID: Risk = {
   fix: `set "require_id": true in the table's file`,
 };
 
-export function findRisks({ requireId, idField, fold, written }: TableFile<null>): Risk[] {
+export const NAME_TAKEN: Risk = {
+  what: 'it keeps no rejects, because another table has its name with _rejected, so invoices miss reused ids',
+  fix: 'give that table another name, or accept this with tidemark table rejects TABLE off',
+};
+
+export const hasTableNamedLikeRejects = (place: TablePlace): boolean =>
+  existsSync(fileOf({ ...place, table: rejectsTable(place.table) }));
+
+export function findRisks({ requireId, idField, fold, written, rejects }: TableFile<null>): Risk[] {
   if (fold.totals.length === 0) return [];
   const schema = JSON.parse(written.schema) as Schema | null;
   const requiredIds = requireId ? [writtenIdField(idField)].flat() : [];
   const filtered = new Set(fold.totals.flatMap(({ where }) => parseWhere(where ?? '{}').map(({ field }) => field)));
   const optional = [...filtered].filter((one) => !requiredIds.includes(one) && !isRequired(schema, placeOf(one).path));
-  return [...(requireId ? [] : [OPTIONAL_ID]), ...optional.map(describeOptionalFilter)];
+  return [
+    ...(requireId ? [] : [OPTIONAL_ID]),
+    ...(rejects === 'name_taken' ? [NAME_TAKEN] : []),
+    ...optional.map(describeOptionalFilter),
+  ];
 }
 
 /** Returns a copy of the schema that also refuses records in which the field is absent or null. */

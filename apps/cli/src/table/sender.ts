@@ -16,7 +16,7 @@ import { keysIn } from '@tidemark/tables/secrets';
 import { escapeToken, streamName } from '@tidemark/wire';
 import { localUrl, SERVICES } from '../kit/addresses.ts';
 import { fileOf, type Members, readTable, type TablePlace } from './files.ts';
-import { messageOf, Problem, usage } from '../kit/terminal.ts';
+import { complain, messageOf, Problem, usage } from '../kit/terminal.ts';
 
 /** What `table add --sender` sets up. */
 export interface NewSender {
@@ -66,6 +66,18 @@ export function refuseNameOfRejects(place: TablePlace, hasSender: boolean): void
     );
 }
 
+/** Call it for a new table. With the name of the rejects of a table with totals, it ends their keeping. */
+export function warnIfNamedLikeRejects(place: TablePlace): void {
+  const owner = { ...place, table: tableOfRejects(place.table) ?? '' };
+  if (!existsSync(fileOf(owner))) return;
+  const { totals, keep_rejects } = readTable(owner);
+  if (keep_rejects === false || Object.keys(totals ?? {}).length === 0) return;
+  complain(
+    `warning: from now on ${owner.table} keeps no rejects, and those that it has are records of ${place.table}: ` +
+      `to prevent that, remove ${fileOf(place)} and choose another name`,
+  );
+}
+
 /**
  * Writes a random secret unless there is one, because without it the settings of the whole tenant would be invalid.
  * Returns the files that it wrote.
@@ -106,8 +118,11 @@ export function nextSteps(sender: NewSender, { tenant, table }: TablePlace): str
     '  from outside, use your public host with the same path',
     PROOFS[sender.format](sender.secretFile === null ? '' : shown(sender.secretFile)),
     `records that the table refuses are kept in ${streamName(tenant, rejectsTable(table))}`,
+    ...(sender.format === 'cloudevents' ? [RETRY_TIMES] : []),
   ];
 }
+
+const RETRY_TIMES = 'if the sender gives each retry a new time, say so with tidemark table repeats TABLE time';
 
 const TOKEN = 'with authentication on, the sender needs a token with the permission insert (tidemark token)';
 

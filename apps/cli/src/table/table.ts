@@ -21,6 +21,7 @@ export const table: Group = {
     '  tidemark table total calls late --first-arrival day --every day --time time --by customer --sum price',
     '  tidemark table index rides customer',
     '  tidemark table documents calls off',
+    '  tidemark table repeats calls sent_at',
     '  tidemark table add payments --sender stripe',
     '  tidemark table partition calls 16',
   ],
@@ -87,6 +88,28 @@ export const table: Group = {
         ...targetOptions('relay', 'fold'),
       },
       run: async (call) => (await work()).documents(call),
+    },
+    rejects: {
+      summary: 'print the records that got a 200 but were not stored, or turn keeping them on or off',
+      args: 'TABLE print|on|off',
+      options: {
+        'new-ids': 'with print: give a new id to each record whose id is missing, or belongs to another record',
+        ...targetOptions('relay'),
+      },
+      notes: [
+        'A table with totals keeps such records in TABLE_rejected, where they fail its invoices.',
+        'print writes NDJSON for tidemark ingest, and needs the permission read on the rejects.',
+        'Examples:',
+        '  tidemark table rejects calls print --new-ids > recovered.ndjson',
+        '  tidemark table rejects calls off',
+      ],
+      run: async (call) => (await import('./rejects.ts')).rejects(call),
+    },
+    repeats: {
+      summary: 'let a retry differ from its record in these fields, so that it is no reject',
+      args: 'TABLE LIST',
+      options: { remove: 'compare these fields again' },
+      run: async (call) => (await import('./rejects.ts')).repeats(call),
     },
     void: {
       summary: 'take wrong events out of all totals; shows what matches, and asks',

@@ -1,0 +1,104 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { SAME_ID } from '@tidemark/kernel';
+import { json, listenPlainly } from '@tidemark/service-kit/plain';
+import { leftRejectsNotes } from '../health/growth.ts';
+import { meteringNotes } from '../health/metering.ts';
+import { type Printed, printedBy } from '../testing/printed.ts';
+import { readTable, type TablePlace, writeMembers, writeTable } from './files.ts';
+
+const TABLE = { id_field: 'id', require_id: true, totals: { usage: { by: ['customer'], sum: ['n'] } } };
+const like = expect.stringMatching;
+
+let root: string;
+let place: TablePlace;
+
+beforeEach(() => {
+  root = mkdtempSync(path.join(os.tmpdir(), 'tidemark-rejects-'));
+  place = { folder: path.join(root, 'tables'), tenant: '0', table: 'calls' };
+  const noServices = { RELAY_ADDR: '127.0.0.1:1', FOLD_ADDR: '127.0.0.1:1' };
+  jest.replaceProperty(process, 'env', { ...process.env, ...noServices, TIDEMARK_TABLES_DIR: place.folder });
+  writeTable(place, TABLE);
+});
+afterEach(() => {
+  jest.restoreAllMocks();
+  rmSync(root, { recursive: true });
+});
+
+const table = (line: string): Promise<Printed> => printedBy(['table', ...line.split(' ')]);
+
+function aReject(text: string, bytes = text.length): string {
+  return JSON.stringify({ id: 'f'.repeat(64), error: `${SAME_ID}"id"`, text, bytes });
+}
+
+async function print(values: readonly string[], options = '', ends: object = { floor: 0 }): Promise<Printed> {
+  const head = { head: 9, erased_through: 0, ...ends };
+  const page = { ops: values.map((value) => ({ value })), next: 9 };
+  const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async ({ url = '' }) =>
+    json(JSON.stringify(url.endsWith('0.calls_rejected/head') ? head : page)),
+  );
+  return table(`rejects calls print --relay ${server.url} ${options}`.trim()).finally(() => server.close());
+}
+
+test('turning rejects off says to upgrade first, and turning them on leaves a file that 0.5.0 reads', async () => {
+  expect(await table('rejects calls off')).toMatchObject({ code: 0, stdout: like(/upgrade all services/) });
+  expect(readTable(place)).toEqual({ ...TABLE, keep_rejects: false });
+  await table('rejects calls on');
+  expect(readTable(place)).toEqual(TABLE);
+});
+
+test('ignored fields are added at the end, and the member goes with the last one', async () => {
+  expect(await table('repeats calls sent_at')).toMatchObject({ code: 0, stdout: like(/upgrade all services/) });
+  await table('repeats calls /meta/try,sent_at');
+  expect(readTable(place).ignore_in_repeats).toEqual(['sent_at', '/meta/try']);
+  expect(await table('repeats calls other --remove')).toMatchObject({ code: 5 });
+  await table('repeats calls sent_at,/meta/try --remove');
+  expect(readTable(place)).toEqual(TABLE);
+});
+
+test('an amount cannot be ignored', async () => {
+  expect(await table('repeats calls n')).toMatchObject({ code: 2, stderr: like(/the total usage reads "n"/) });
+  expect(readTable(place)).toEqual(TABLE);
+});
+
+test('print gives each record as one line with all its digits, and skips what is no reject', async () => {
+  const values = [aReject('{"id":"a",\r\n"n":9007199254740993}'), '{"id":"own"}'];
+  expect(await print(values)).toMatchObject({ code: 0, stdout: '{"id":"a",  "n":9007199254740993}\n' });
+  expect((await print(values, '--new-ids')).stdout).toBe(`{"id":"a~${'f'.repeat(16)}",  "n":9007199254740993}\n`);
+});
+
+test('print fails after the other records if one is truncated or deleted', async () => {
+  const whole = aReject('{"writeKey":null}', 40);
+  const others = { code: 1, stdout: '{"writeKey":null}\n' };
+  expect(await print([aReject('{"s":"x', 400_000), whole])).toMatchObject({ ...others, stderr: like(/out 1 record/) });
+  expect(await print([whole], '', { floor: 3 })).toMatchObject({ ...others, stderr: like(/retention has deleted/) });
+});
+
+test('--new-ids is refused if it would move usage to another group', async () => {
+  writeTable(place, { ...TABLE, id_field: 'customer' });
+  expect(await print([], '--new-ids')).toMatchObject({ code: 2, stderr: like(/would change the usage/) });
+});
+
+test('ING-15: doctor and the commands say that a table keeps no rejects if another has their name', async () => {
+  expect(await meteringNotes(process.env)).toEqual([]);
+  const added = await table('add calls_rejected');
+  expect(added).toMatchObject({ code: 0, stderr: like(/calls keeps no rejects/) });
+  expect(await meteringNotes(process.env)).toMatchObject([{ what: like(/^0.calls: it keeps no rejects/) }]);
+  expect((await table('total calls all')).stdout).toMatch(/note: it keeps no rejects/);
+  await table('rejects calls off');
+  expect(await meteringNotes(process.env)).toEqual([]);
+});
+
+test.each([
+  [['0.calls'], TABLE, 1],
+  [['0.calls'], { sender: { format: 'json' } }, 1],
+  [['0.calls'], {}, 0],
+  [['0.calls'], { ...TABLE, keep_rejects: false }, 0],
+  [['0.calls', '0.calls_rejected'], TABLE, 0],
+  [['*'], TABLE, 0],
+])('doctor names rejects that outlive a rule that deletes %j, in the table %j', async (streams, members, count) => {
+  writeTable(place, members);
+  const file = writeMembers(path.join(root, 'retention.json'), { rules: [{ streams, age: '7d', then: 'delete' }] });
+  expect(await leftRejectsNotes({ ...process.env, RELAY_RETENTION_FILE: file })).toHaveLength(count);
+});

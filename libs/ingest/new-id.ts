@@ -1,0 +1,36 @@
+/** Gives the record of a reject an id under which its table stores it. No I/O. */
+import { SAME_ID } from '@tidemark/kernel';
+import type { FoldRules, IdField, Reject } from '@tidemark/tables';
+import { type Field, findIn, idText } from '@tidemark/wire';
+import { rewrite } from './field.ts';
+import { objectOrNull } from './senders/record-text.ts';
+
+const SUFFIX_CHARS = 16;
+
+/** The last field of the id that no total groups by or adds up, so that a new value changes no usage. */
+export function findSpareIdField(idField: IdField, { totals }: Pick<FoldRules, 'totals'>): Field | undefined {
+  const used = totals.flatMap(({ by, sum, min, max, latest = [] }) => {
+    const grouped = by.flatMap(({ field }) => field ?? []);
+    return [...grouped, ...sum, ...min, ...max, ...latest].map(({ path }) => JSON.stringify(path));
+  });
+  const fields = 'fields' in idField ? idField.fields : [idField];
+  return fields.findLast(({ path }) => !used.includes(JSON.stringify(path)));
+}
+
+/**
+ * Returns the record with a new value in `field`, if its id is missing or belongs to another record. The value depends
+ * only on the reject, so a second import stores nothing. Any other record keeps its id, because its sender may correct
+ * it and send it again.
+ */
+export function withNewId({ id, error, text }: Reject, field: Field): string {
+  const record = objectOrNull(text);
+  if (record === null) return text;
+  const suffix = id.slice(0, SUFFIX_CHARS);
+  const found = findIn(record, field);
+  if (found.kind === 'absent' && field.path.length === 1) return rewrite(text, [], [{ field, value: suffix }]);
+  if (found.kind !== 'value') return text;
+  const old = idText(found.value);
+  if (old.kind === 'none') return rewrite(text, [{ field, value: suffix }], []);
+  if (old.kind !== 'id' || !error.startsWith(SAME_ID)) return text;
+  return rewrite(text, [{ field, value: `${old.text}~${suffix}` }], []);
+}
