@@ -110,7 +110,10 @@ class Tidemark:
     def _check_rejects_and_losses(self, table: str, stream: str) -> None:
         intake = self._get(self.relay, ["intake", self.tenant, table])
         if intake["has_rejects"]:
-            raise QueryFailed(f"{table} has rejects: send them again, and run tidemark erase {stream}_rejected")
+            raise QueryFailed(
+                f"{table} has rejects: import what tidemark table rejects prints, "
+                f"and run tidemark erase {stream}_rejected"
+            )
         if intake["former_dead_letters"]:
             raise QueryFailed("the former broker has dead letters: set TIDEMARK_BROKER to it, and replay or drop them")
         losses = [("the queue", loss) for loss in intake["queue_losses"]]

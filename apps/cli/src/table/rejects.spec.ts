@@ -75,6 +75,10 @@ test('print fails after the other records if one is truncated or deleted', async
   expect(await print([whole], '', { floor: 3 })).toMatchObject({ ...others, stderr: like(/retention has deleted/) });
 });
 
+test('print fails for a mistyped table, whose empty output would look like success', async () => {
+  expect(await print([], '', { head: 0, floor: 0 })).toMatchObject({ code: 5, stdout: '' });
+});
+
 test('--new-ids is refused if it would move usage to another group', async () => {
   writeTable(place, { ...TABLE, id_field: 'customer' });
   expect(await print([], '--new-ids')).toMatchObject({ code: 2, stderr: like(/would change the usage/) });

@@ -53,6 +53,11 @@ async function print(call: Call, table: string): Promise<void> {
   const relay = targetOf(call).api('relay');
   const stream = streamName(tenant, rejectsTable(table));
   const ends = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  if (BigInt(ends.head) === 0n)
+    throw new Problem(
+      `there is no stream ${stream}: the table has never had rejects, or has another name`,
+      EXIT.notFound,
+    );
   let found = 0;
   let truncated = 0;
   for await (const { ops } of readToHead(relay, stream, { since: BigInt(ends.floor), head: BigInt(ends.head) })) {

@@ -61,7 +61,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Table {{ $labels.table }} of tenant {{ $labels.tenant }} has rejected records of its sender in the last hour (reason: {{ $labels.reason }}). The sender does not know.'
+          summary: 'Table {{ $labels.table }} of tenant {{ $labels.tenant }} has kept rejects in the last hour (reason: {{ $labels.reason }}). Their sender got a 200.'
           runbook_url: docs/operating/alerts.md#tidemarkrejectskept
 
       - alert: TidemarkSignaturesRefused

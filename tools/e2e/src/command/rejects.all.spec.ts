@@ -1,0 +1,73 @@
+// Reuses ids on the shared stores, through two replicas of ingest at once, and bills the usage from the rejects.
+import type { Store } from '../model/model.ts';
+import { Deployment, untilPasses } from '../testing/deployment.ts';
+import { post } from '../testing/http.ts';
+import { root } from '../testing/root.ts';
+import { type Servers, startServers } from '../testing/servers.ts';
+import { buildServices } from '../testing/service-process.ts';
+import { createStore, settingsOf } from '../testing/stores.ts';
+
+const TABLE = {
+  id_field: 'id',
+  require_id: true,
+  ignore_in_repeats: ['sent_at'],
+  revision: 1,
+  totals: { usage: { by: ['customer', { field: 'time', every: 'day' }], sum: ['n'] } },
+};
+const ROUNDS = 5;
+
+let servers: Servers;
+beforeAll(async () => {
+  await buildServices();
+  servers = await startServers();
+}, 300_000);
+afterAll(() => servers?.stop());
+
+/** One id twice with other amounts, a true repeat, and a record without an id. The amounts add up to 111. */
+function batchOf(round: number, customer: string, sentAt: number): object[] {
+  const common = { customer, time: '2026-01-05', sent_at: sentAt };
+  const reusing = [1, 10, 1].map((n) => ({ ...common, id: `r${round}`, n }));
+  return [...reusing, { ...common, round, n: 100 }];
+}
+
+test.each<[Store, object]>([
+  ['postgres', {}],
+  ['postgres', { partitions: 2 }],
+  ['dynamodb', {}],
+])(
+  'ING-15: on %s with %j, the invoice fails for reused ids, and is complete once the rejects are loaded',
+  async (store, members) => {
+    await using site = new Deployment(servers, root);
+    site.set({
+      ...settingsOf(store, servers),
+      TIDEMARK_DATA: site.path('data'),
+      TIDEMARK_TABLES_DIR: site.path('tables'),
+    });
+    site.set({ INGEST_QUEUE_BYTES: '100000000' });
+    site.saveTable('calls', { ...TABLE, ...members });
+    await createStore(site, store);
+    await site.start();
+    const urls = { acme: site.urls.ingest, globex: (await site.addReplica('ingest')).url };
+
+    for (const sentAt of [1, 2])
+      for (let round = 0; round < ROUNDS; round++) {
+        const sending = Object.entries(urls).map(([customer, url]) =>
+          untilPasses(async () => {
+            const body = JSON.stringify(batchOf(round, customer, sentAt));
+            expect((await post(`${url}/v1/ingest?table=calls`, body)).status).toBe(200);
+          }),
+        );
+        await Promise.all(sending);
+      }
+
+    // Of the six records of a round, one is stored.
+    const accept = `--accept rejects=${5 * ROUNDS}`;
+    const invoice = 'invoice calls usage invoices --by customer --month 2026-01 --first --csv';
+    expect(await site.run(...invoice.split(' '))).toMatchObject({ code: 1, stderr: expect.stringContaining(accept) });
+    const file = site.write('recovered.ndjson', await site.tidemark('table', 'rejects', 'calls', 'print', '--new-ids'));
+    await site.tidemark('ingest', file, '--table', 'calls');
+    const rows = await site.tidemark(...`${invoice} ${accept}`.split(' '));
+    for (const customer of ['acme', 'globex']) expect(rows).toContain(`${customer},${3 * ROUNDS},${111 * ROUNDS}`);
+  },
+  240_000,
+);
