@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
+import { someOf } from '@tidemark/kernel/shortened';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
 import { rejectsTable } from '@tidemark/tables';
 import type { TableFile } from '@tidemark/tables/files';
 import { streamName } from '@tidemark/wire';
-import { someOf } from '../reading/notes.ts';
 import type { Finding } from './findings.ts';
 
 const NAMED_MAX = 5;
