@@ -13,7 +13,7 @@ export const NOT_GUIDES: readonly string[] = [
   ...['README', 'commands', 'errors', 'glossary', 'guarantees', 'invoices', 'queries', 'reducers', 'when-to-use'].map(
     (name) => `docs/${name}.md`,
   ),
-  ...['alerts', 'configuration', 'high-availability', 'known-limits', 'metrics', 'performance', 'repair', 'sizing'].map(
+  ...['alerts', 'configuration', 'high-availability', 'known-limits', 'metrics', 'performance', 'sizing'].map(
     (name) => `docs/operating/${name}.md`,
   ),
 ];
