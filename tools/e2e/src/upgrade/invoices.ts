@@ -8,7 +8,7 @@ const TABLE = {
   totals: { usage: { by: ['customer', { field: 'time', every: 'day' }], sum: ['seconds'] } },
 };
 /** What `sendFlaws` causes. */
-const CAUSES = ['misdated', 'missing.seconds', 'rejects', 'undated', 'ungrouped'];
+const CAUSES = ['misdated', 'missing', 'rejects', 'undated', 'ungrouped'];
 const ACCEPT_ONE_OF_EACH = `--accept=${CAUSES.map((cause) => `${cause}=1`).join()}`;
 
 /** The site's build begins the folder. Each build continues after the other, and keeps what the other has accepted. */
@@ -70,7 +70,9 @@ const invoiceArgs = (month: string): string[] =>
 
 async function expectOneOfEachCause(site: CallsSite, month: string, ...flags: string[]): Promise<void> {
   const { code, stdout, stderr } = await site.run(...invoiceArgs(month), ...flags);
-  const suggested = /may be wrong: .*--accept (\S+)/.exec(stderr)?.[1]?.split(',').toSorted();
+  const option = /may be wrong: .*--accept (\S+)/.exec(stderr)?.[1] ?? '';
+  // The builds differ in the causes for which they name the field, as in ungrouped.customer=1.
+  const suggested = option.replaceAll(/\.\w+/g, '').split(',').toSorted();
   expect({ code, stdout, stderr, suggested }).toMatchObject({
     code: 1,
     stdout: '',
