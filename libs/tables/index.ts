@@ -2,4 +2,5 @@ export * from './fold-rules.ts';
 export * from './ingest-rules.ts';
 export * from './reject.ts';
 export * from './report.ts';
+export * from './rollups.ts';
 export * from './sender-rules.ts';
