@@ -1,10 +1,11 @@
-import { writeJson } from '@tidemark/wire';
+import { type WarningCause, writeJson } from '@tidemark/wire';
 import { decideInvoice } from './decide.ts';
 import { decodeInvoice, encodeInvoice, writeRows } from './file.ts';
+import type { UnstoredWarning } from './search.ts';
 import { COLUMNS, factsOf, type Month, NO_STRAYS } from './testing/facts.ts';
 
 const decide = (...months: Month[]) => decideInvoice(factsOf(...months));
-const flaw = (cause: any, count: number, field?: string) => ({
+const flaw = (cause: WarningCause, count: number, field?: string) => ({
   cause,
   count: BigInt(count),
   message: `${count} ${cause}`,
@@ -12,7 +13,7 @@ const flaw = (cause: any, count: number, field?: string) => ({
 });
 const undated = (count: number) => ({ strays: { found: { ...NO_STRAYS, undated: BigInt(count) } } });
 const history = (count: number) => ({ strays: { history: BigInt(count) } });
-const outside = (...warnings: any[]) => ({ unstored: { warnings } });
+const outside = (...warnings: UnstoredWarning[]) => ({ unstored: { warnings } });
 
 const HONEST = {};
 const LATE = { previous: { lines: [['acme', 2, '4.00']] } } as const;
@@ -21,7 +22,7 @@ const VOID = { watermark: { void: [{ where: '{"a":1}', arrived_from: null, arriv
 const RESTORE = outside({ ...flaw('restores', 1), ids: ['restore 2025-02-10'] });
 const REVISED = { watermark: { revisions: { '(totals)': 2 } } };
 const REDEFINED = { ...REVISED, response: { definition: '{"by":["customer"],"where":"{}"}' } };
-const OLD_WORKER = { response: { definition: undefined as any } };
+const OLD_WORKER = { response: { definition: undefined as never } };
 const ACME = { query: { where: '{"customer":"acme"}' } };
 const NO_PRICE = { warnings: [flaw('missing', 2, 'price')] };
 const FREE_TIER = { warnings: [flaw('ungrouped', 14, 'customer')] };
@@ -53,7 +54,10 @@ describe('INV-3: the verdict', () => {
       'earlier periods that lack a new figure',
       [
         HONEST,
-        { ...WITH_COST, previous: { warnings: ['missing', 'unreadable', 'ties'].map((c) => flaw(c, 1, 'cost')) } },
+        {
+          ...WITH_COST,
+          previous: { warnings: (['missing', 'unreadable', 'ties'] as const).map((c) => flaw(c, 1, 'cost')) },
+        },
       ],
     ],
   ])('needs nobody for %s', (_what, months) => {
@@ -111,7 +115,7 @@ describe('INV-3: the verdict', () => {
     ['one that replaces a voided one', [history(9), history(10), { ...history(10), ...VOID }], 'misdated=1'],
     ['one that comes with a new filter', [ACME, { strays: { history: 4n, historyOfLast: 1n } }], 'misdated=1'],
     ['absurd dates', [{ strays: { found: { ...NO_STRAYS, before_2002: 1n, future: 2n } } }], 'misdated=3'],
-    ['a held rebuild', [{ watermark: { build: { lacking_ops: 7 } as any } }], 'held-rebuild=7'],
+    ['a held rebuild', [{ watermark: { build: { lacking_ops: 7 } as never } }], 'held-rebuild=7'],
   ])('fails for %s', (_what, months, accept) => {
     expect(decide(...months).verdict.failure?.accept).toBe(accept);
     expect(decide(...months.slice(0, -1), { ...months.at(-1), accept }).verdict.failure).toBeNull();

@@ -1,22 +1,28 @@
 import { Concerns } from '@tidemark/fold/concerns';
 import { findRejects } from './rejects.ts';
+import type { Search } from './search.ts';
 
 const JANUARY = { field: 'time', zone: 'UTC', from: '2025-01-01T00:00:00Z', to: '2025-02-01T00:00:00Z' };
 const BOTH = { ...JANUARY, to: '2025-03-01T00:00:00Z' };
 
 /** Each reject arrives at its own time. Pages have two ops. */
-function search(times: string[], period: typeof JANUARY, floor = 0, reviewed?: any) {
+function search(
+  times: string[],
+  period: typeof JANUARY,
+  floor = 0,
+  reviewed: Search['reviewed'] = { ids: new Set(), rejectsThrough: 0n },
+) {
   const ops = times.map((time) => {
     const value = JSON.stringify({ id: '0'.repeat(64), error: 'wrong', text: JSON.stringify({ time }) });
     return { value, wall_clock: time };
   });
-  const relay: any = {
+  const relay = {
     fetchEndsIfAllowed: async () => ({ head: ops.length, floor, erased_through: 0 }),
     async *readOps() {
       for (let at = floor; at < ops.length; at += 2)
         yield { ops: ops.slice(at, at + 2), next: BigInt(Math.min(at + 2, ops.length)) };
     },
-  };
+  } as never;
   return findRejects({ relay, tenant: '0', table: 'calls', concerns: new Concerns({ period }), reviewed, report() {} });
 }
 
@@ -35,5 +41,5 @@ test('QRY-8: a reject of a later period waits for its own invoice, which also no
 test('the warning stays short for any number of rejects', async () => {
   const times = Array.from({ length: 5000 }, (_, at) => new Date(Date.parse('2025-01-02') + at).toISOString());
   const { warnings } = await search(times, JANUARY);
-  expect(warnings.map(({ count, message }) => [count, message.length < 300])).toEqual([[5000n, true]]);
+  expect(warnings.map(({ count, message }) => [count, message.length < 400])).toEqual([[5000n, true]]);
 });

@@ -3,26 +3,11 @@ import { hash } from 'node:crypto';
 import { highest } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
 import { shortened } from '@tidemark/kernel/shortened';
-import { rejectsTable } from '@tidemark/tables';
+import { parseReject, rejectsTable } from '@tidemark/tables';
 import { streamName } from '@tidemark/wire';
 import type { StreamEnds } from '@tidemark/wire/responses';
 import type { Read } from './result.ts';
 import { ARRIVAL_LAG_MS, type Search, type UnstoredWarning } from './search.ts';
-
-/** Returns why the record in this reject was refused, or null if the text is not a reject. */
-export function errorOfReject(record: string): string | null {
-  const error = /^\{"id":"[0-9a-f]{64}","error":("(?:[^"\\]|\\.)*"),"text":/.exec(record)?.[1];
-  return error === undefined ? null : (JSON.parse(error) as string);
-}
-
-/** Returns the text of the record that was refused. */
-export function parseRejectedText(reject: string): string | null {
-  try {
-    return String((JSON.parse(reject) as { text: unknown }).text);
-  } catch {
-    return null;
-  }
-}
 
 export async function findRejects(search: Search): Promise<{ warnings: UnstoredWarning[]; rejectsThrough: bigint }> {
   const { relay, tenant, table, concerns, reviewed } = search;
@@ -42,7 +27,8 @@ export async function findRejects(search: Search): Promise<{ warnings: UnstoredW
   if (count > 0n) {
     const subject = counted(count, `rejected record of ${table} is`, `rejected records of ${table} are`);
     const what = `${subject} not included (the last: ${shortened(lastError)})`;
-    const message = `${what}: see tidemark documents ${stream}, send them again, and ${fix}`;
+    const resend = 'send them again, with a new id if theirs was taken (see tidemark table rejects --help)';
+    const message = `${what}: see tidemark documents ${stream}, ${resend}, and ${fix}`;
     warnings.push({ cause: 'rejects', count, message, ids });
   }
   // Retention deletes the oldest ops, so the first that remains tells how recent the deleted ones can be.
@@ -84,12 +70,12 @@ async function scanRejects(
     for (const [at, { value, wall_clock }] of ops.entries()) {
       const arrivedMs = Date.parse(wall_clock);
       firstMs ??= arrivedMs;
-      const error = errorOfReject(value ?? '');
-      if (error === null) continue;
+      const reject = parseReject(value ?? '');
+      if (reject === null) continue;
       all++;
       const id = identifyReject(value ?? '', wall_clock);
       if (reviewed?.ids.has(id)) continue;
-      const text = parseRejectedText(value ?? '');
+      const { text, error } = reject;
       if (concerns.includes(arrivedMs, text)) {
         ids.push(id);
         lastError = error;

@@ -1,9 +1,9 @@
 import { counted } from '@tidemark/kernel/counted';
 import { someOf } from '@tidemark/kernel/shortened';
-import { rejectsTable } from '@tidemark/tables';
+import { parseReject, rejectsTable } from '@tidemark/tables';
 import { decodeEvent } from '@tidemark/wire';
 import type { DeadLetter, TableIntake } from '@tidemark/wire/responses';
-import { findRejects, parseRejectedText } from './rejects.ts';
+import { findRejects } from './rejects.ts';
 import type { Read } from './result.ts';
 import { ARRIVAL_LAG_MS, type Search, type UnstoredWarning } from './search.ts';
 
@@ -80,7 +80,7 @@ function arrivalOf({ arrived_at, parked_at }: Read<DeadLetter>, { sinceMs }: Sea
 function parseLetter(letter: Read<DeadLetter>, table: string): string | null {
   try {
     const { data } = decodeEvent(Buffer.from(letter.body ?? ''));
-    return letter.table === table ? data : parseRejectedText(data);
+    return letter.table === table ? data : (parseReject(data)?.text ?? null);
   } catch {
     return null;
   }

@@ -1,5 +1,5 @@
-import { errorOfReject } from '@tidemark/billing';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parseReject } from '@tidemark/tables';
 import { layoutName, parseLayoutName, parsePartitionName, parseStreamName, partitionNames } from '@tidemark/wire';
 import type {
   DeadLetter,
@@ -89,12 +89,12 @@ export async function hasOwnRecords({ relay, fold }: Holders, { stream, kinds }:
   if (isSplit) return true;
   const route = `/streams/${segment(stream)}/ops?since=${floor}&limit=1`;
   const [op] = (await relay.request<PulledOps>('GET', route)).ops;
-  if (op !== undefined) return errorOfReject(op.value ?? '') === null;
+  if (op !== undefined) return parseReject(op.value ?? '') === null;
   const kind = kinds.find((one) => one === parseStreamName(stream)?.table) ?? kinds[0];
   if (fold === null || kind === undefined) return false;
   const list = `${streamRoute(stream)}/documents/${segment(kind)}?limit=1`;
   const { documents } = await fold.request<Documents>('GET', list);
-  return documents.some(({ fields }) => errorOfReject(JSON.stringify(fields.body ?? null)) === null);
+  return documents.some(({ fields }) => parseReject(JSON.stringify(fields.body ?? null)) === null);
 }
 
 function noFold(error: unknown): never {

@@ -1,5 +1,4 @@
-import { errorOfReject } from '@tidemark/billing';
-import { tableOfRejects } from '@tidemark/tables';
+import { parseReject, tableOfRejects } from '@tidemark/tables';
 import { parseStreamName } from '@tidemark/wire';
 import type { Rejects } from '@tidemark/wire/checks';
 import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
@@ -49,8 +48,8 @@ async function read(relay: Api, stream: string): Promise<Rejects[]> {
   const route = `/streams/${segment(stream)}/ops?since=${BigInt(ends.head) - 1n}&limit=1`;
   const [op] = (await relay.request<PulledOps>('GET', route)).ops;
   if (op === undefined) return [{ stream, count, error: null }];
-  const error = errorOfReject(op.value ?? '');
-  return error === null ? [] : [{ stream, count, error }];
+  const reject = parseReject(op.value ?? '');
+  return reject === null ? [] : [{ stream, count, error: reject.error }];
 }
 
 function countOf({ head, floor }: Read<StreamEnds>): bigint | null {
