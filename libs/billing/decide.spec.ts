@@ -71,6 +71,7 @@ describe('INV-3: the verdict', () => {
     ['a sender that stops after late events', [SILENT, { ...SILENT, ...LATE }], 'empty=1'],
     ['a new filter without events', [HONEST, { ...ACME, ...SILENT }], 'empty=1'],
     ['a new total without events', [ACME, { ...SILENT, query: { ...ACME.query, total: 't' } }], 'empty=1'],
+    ['a month of nothing but the free tier', [HONEST, { lines: [[null, 3, '9']] }], 'empty=1'],
     ['a filter that drops usage', [HONEST, { ...ACME, leftOut: 3n }], 'changed=3'],
     ['a filter that adds earlier usage', [ACME, { previous: { leftOut: 2n } }], 'changed=2'],
     ['more usage outside the filter', [{ ...ACME, leftOut: 2n }, { previous: { leftOut: 3n } }], 'changed=1'],

@@ -41,5 +41,5 @@ test('QRY-8: a reject of a later period waits for its own invoice, which also no
 test('the warning stays short for any number of rejects', async () => {
   const times = Array.from({ length: 5000 }, (_, at) => new Date(Date.parse('2025-01-02') + at).toISOString());
   const { warnings } = await search(times, JANUARY);
-  expect(warnings.map(({ count, message }) => [count, message.length < 400])).toEqual([[5000n, true]]);
+  expect(warnings.map(({ count, message }) => [count, message.length < 500])).toEqual([[5000n, true]]);
 });

@@ -5,6 +5,7 @@ import { counted } from '@tidemark/kernel/counted';
 import { shortened } from '@tidemark/kernel/shortened';
 import { parseReject, rejectsTable } from '@tidemark/tables';
 import { streamName } from '@tidemark/wire';
+import { quoted } from '@tidemark/wire/checks';
 import type { StreamEnds } from '@tidemark/wire/responses';
 import type { Read } from './result.ts';
 import { ARRIVAL_LAG_MS, type Search, type UnstoredWarning } from './search.ts';
@@ -27,8 +28,9 @@ export async function findRejects(search: Search): Promise<{ warnings: UnstoredW
   if (count > 0n) {
     const subject = counted(count, `rejected record of ${table} is`, `rejected records of ${table} are`);
     const what = `${subject} not included (the last: ${shortened(lastError)})`;
-    const resend = 'send them again, with a new id if theirs was taken (see tidemark table rejects --help)';
-    const message = `${what}: see tidemark documents ${stream}, ${resend}, and ${fix}`;
+    const review = `review them with tidemark documents ${stream}`;
+    const recover = `to bill them, correct and import the output of tidemark table rejects ${quoted(table)} print --new-ids`;
+    const message = `${what}: ${review}; ${recover}; then accept them, or ${fix}`;
     warnings.push({ cause: 'rejects', count, message, ids });
   }
   // Retention deletes the oldest ops, so the first that remains tells how recent the deleted ones can be.

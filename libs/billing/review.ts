@@ -8,7 +8,7 @@ import { findAdjustments, type Header, type Invoice, writeRows } from './file.ts
 import { isSameFilter, parseFilter } from './filter.ts';
 import { closingOption, isClosed, labelOf } from './period.ts';
 import type { Result, Warning } from './result.ts';
-import { commonColumns, countIn } from './rows.ts';
+import { commonColumns, countIn, keyColumnsOf, type Row } from './rows.ts';
 
 export interface Review {
   /** They fail the invoice unless they are accepted. */
@@ -30,6 +30,7 @@ export function reviewInvoice(invoice: Invoice, facts: Facts): Review {
     if (last && mayBeQuiet(facts, last)) notes.push(message);
     else warnings.push({ cause: 'empty', count: 1n, message });
   }
+  if (last) warnings.push(...findLostPayers(facts, last));
   if (change !== null) notes.push(`since the last invoice, ${change}`);
   if (hasNewFilter) notes.push('--where differs from that of the last invoice; earlier periods keep their own filters');
   return { warnings, notes };
@@ -44,6 +45,15 @@ function mayBeQuiet({ job: { query }, ledger, open }: Facts, last: Header): bool
   if (parseFilter(query.where).size > 0) return true;
   const billed = ledger.billed.get(labelOf(last.query)) ?? [];
   return countIn(billed) === 0n && countIn(open.at(-1)?.rows ?? []) === 0n;
+}
+
+/** A declared free tier must not hide that the sender has renamed the field that says who pays. */
+function findLostPayers({ own, ledger, columns }: Facts, last: Header): Warning[] {
+  const hasPayer = ({ keys: [payer] }: Row): boolean => Boolean(payer);
+  const billed = ledger.billed.get(labelOf(last.query)) ?? [];
+  if (own.rows.length === 0 || own.rows.some(hasPayer) || !billed.some(hasPayer)) return [];
+  const what = `no event of this period has ${keyColumnsOf(columns)[0]}, although those of the last one did`;
+  return [{ cause: 'empty', count: 1n, message: `${what}: check whether the sender has renamed that field` }];
 }
 
 /** Finds the effects of a changed total that no later adjustment could put right. */

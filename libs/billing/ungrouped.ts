@@ -2,12 +2,13 @@
 import { counted } from '@tidemark/kernel/counted';
 import type { QueryParameters, QueryWarning } from '@tidemark/wire';
 import { parseFilter, writeFilter } from './filter.ts';
+import { namesCustomer } from './payer.ts';
 import { countEvents, type Result, type RunQuery, warningsIn } from './result.ts';
 import { countIn, findColumns, keyColumnsOf, readQueryRows } from './rows.ts';
 
 /**
  * Returns the warnings of a result. It adds one for events that do not say who pays: they lack the first field of `by`,
- * or without `by` a field of the filter.
+ * or a field of the filter.
  */
 export async function findWarnings(run: RunQuery, query: QueryParameters, result: Result): Promise<QueryWarning[]> {
   const warnings = warningsIn(result);
@@ -23,10 +24,13 @@ export async function findWarnings(run: RunQuery, query: QueryParameters, result
 }
 
 function findPayerFields({ by, where }: QueryParameters, result: Result): string[] {
-  if (by === undefined) return [...parseFilter(where).keys()];
+  const filtered = [...parseFilter(where).keys()];
+  if (by === undefined) return filtered;
   // The name of a field may contain a comma. Its column has that name too, unless a figure such as `count` has it.
   const [column = ''] = keyColumnsOf(findColumns(result));
-  return by.startsWith(column) ? [column] : by.split(',', 1);
+  const first = by.startsWith(column) ? column : by.replace(/,.*/s, '');
+  // If the rows are clearly by customer, the filter selects a kind of usage, and its fields may be optional.
+  return namesCustomer(first) ? [first] : [...new Set([first, ...filtered])];
 }
 
 async function countUngrouped(run: RunQuery, query: QueryParameters, result: Result, field: string): Promise<bigint> {

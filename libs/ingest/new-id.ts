@@ -1,18 +1,15 @@
 /** Gives the record of a reject an id under which its table stores it. No I/O. */
 import { SAME_ID } from '@tidemark/kernel';
-import type { FoldRules, IdField, Reject } from '@tidemark/tables';
-import { type Field, findIn, idText } from '@tidemark/wire';
+import { fieldsReadBy, type FoldRules, type IdField, type Reject } from '@tidemark/tables';
+import { type Field, findIn, fingerprintOf, idText } from '@tidemark/wire';
 import { rewrite } from './field.ts';
 import { objectOrNull } from './senders/record-text.ts';
 
 const SUFFIX_CHARS = 16;
 
-/** The last field of the id that no total groups by or adds up, so that a new value changes no usage. */
+/** The last field of the id that no total reads, so that a new value changes no usage. */
 export function findSpareIdField(idField: IdField, { totals }: Pick<FoldRules, 'totals'>): Field | undefined {
-  const used = totals.flatMap(({ by, sum, min, max, latest = [] }) => {
-    const grouped = by.flatMap(({ field }) => field ?? []);
-    return [...grouped, ...sum, ...min, ...max, ...latest].map(({ path }) => JSON.stringify(path));
-  });
+  const used = totals.flatMap(fieldsReadBy).map(({ path }) => JSON.stringify(path));
   const fields = 'fields' in idField ? idField.fields : [idField];
   return fields.findLast(({ path }) => !used.includes(JSON.stringify(path)));
 }
@@ -32,5 +29,7 @@ export function withNewId({ id, error, text }: Reject, field: Field): string {
   const old = idText(found.value);
   if (old.kind === 'none') return rewrite(text, [{ field, value: suffix }], []);
   if (old.kind !== 'id' || !error.startsWith(SAME_ID)) return text;
-  return rewrite(text, [{ field, value: `${old.text}~${suffix}` }], []);
+  // Retries that differ in white space or in the order of their fields are separate rejects, but the same usage.
+  const content = fingerprintOf(record).toString(16).padStart(SUFFIX_CHARS, '0');
+  return rewrite(text, [{ field, value: `${old.text}~${content}` }], []);
 }

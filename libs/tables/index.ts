@@ -1,6 +1,7 @@
 export * from './fold-rules.ts';
 export * from './ingest-rules.ts';
 export * from './reject.ts';
+export { fieldsReadBy } from './reject-members.ts';
 export * from './report.ts';
 export * from './rollups.ts';
 export * from './sender-rules.ts';

@@ -1,7 +1,9 @@
 import { LENIENT_RULES } from './table-file.ts';
 import { parseTenant, tableFileName } from './tenant-settings.ts';
 
-const totals = { usage: { by: ['customer', { field: 'time', every: 'day' }], sum: ['/data/tokens'] } };
+const totals = {
+  usage: { where: { status: 'ok' }, by: ['customer', { field: 'time', every: 'day' }], sum: ['/data/tokens'] },
+};
 
 function parse(tables: Record<string, object>) {
   const files = Object.entries(tables).map(
@@ -24,11 +26,19 @@ test.each(['sent_at', 'time', '/data/attempt'])('a repeat may differ in %s', (fi
   expect(parse({ calls: { totals, ignore_in_repeats: [field] } }).kind).toBe('good');
 });
 
-test.each(['customer', 'data', '/data/tokens'])('ING-15: a repeat may not differ in %s, which is usage', (field) => {
-  expect(parse({ calls: { totals, ignore_in_repeats: [field] } })).toEqual({
-    kind: 'bad',
-    problems: [expect.stringContaining('ignore_in_repeats: the total usage reads')],
-  });
+test.each(['customer', 'data', '/data/tokens', 'status'])(
+  'ING-15: a repeat may not differ in %s, which is usage',
+  (field) => {
+    expect(parse({ calls: { totals, ignore_in_repeats: [field] } })).toEqual({
+      kind: 'bad',
+      problems: [expect.stringContaining('ignore_in_repeats: the total usage reads')],
+    });
+  },
+);
+
+test('an invalid filter is reported beside ignored fields', () => {
+  const calls = { totals: { usage: { by: [], where: { a: { near: 1 } } } }, ignore_in_repeats: ['sent_at'] };
+  expect(parse({ calls })).toEqual({ kind: 'bad', problems: [expect.stringContaining('where')] });
 });
 
 test('an invalid field is reported, and not compared with the totals', () => {

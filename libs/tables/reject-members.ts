@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { parseWhere, placeOf } from '@tidemark/views';
 import type { Field } from '@tidemark/wire';
 import type { TotalRule } from './fold-rules.ts';
 import { field } from './members.ts';
@@ -14,18 +15,27 @@ export const rejectMembers = {
     .default([]),
 };
 
+/** The fields that decide what an event adds to the total. */
+export function fieldsReadBy({ where, by, sum, min, max, latest = [] }: TotalRule): Field[] {
+  const tested = parseWhere(where ?? '{}').map((condition) => placeOf(condition.field));
+  return [...tested, ...by.flatMap((grouping) => grouping.field ?? []), ...sum, ...min, ...max, ...latest];
+}
+
 /**
- * Reports each ignored field that is, or contains, an amount or a group of a total. Records that differ in it are other
- * usage, and would be dropped as repeats. The time of a period may be ignored, because some senders stamp each retry.
+ * Reports each ignored field that is, or contains, an amount, a group or a condition of a total. Records that differ
+ * in it are other usage, and would be dropped as repeats. The time of a period may be ignored, because some senders
+ * stamp each retry.
  */
 export function checkIgnoredFields(
   ignored: readonly Field[],
   totals: readonly TotalRule[],
   context: z.core.$RefinementCtx,
 ): void {
-  for (const { name, by, sum, min, max, latest = [] } of totals) {
-    const grouped = by.flatMap((grouping) => (grouping.kind === 'member' ? grouping.field : []));
-    for (const used of [...grouped, ...sum, ...min, ...max, ...latest]) {
+  if (ignored.length === 0) return;
+  for (const total of totals) {
+    const { name, by } = total;
+    const times = by.flatMap((grouping) => (grouping.kind === 'period' ? (grouping.field?.text ?? []) : []));
+    for (const used of fieldsReadBy(total).filter(({ text }) => !times.includes(text))) {
       if (!ignored.some(({ path }) => path.every((step, at) => step === used.path[at]))) continue;
       const message = `the total ${name} reads ${JSON.stringify(used.text)}, so a record that differs in it is no repeat`;
       context.addIssue({ code: 'custom', path: ['ignore_in_repeats'], message });

@@ -327,11 +327,13 @@ describe('INV-3: usage that no invoice would bill', () => {
   const only = (...customers: string[]) => `--where ${JSON.stringify({ customer: customers })}`;
 
   test('an event without the customer, if that is not the first field of the total', async () => {
-    await site.define([usageTotal({ by: ['model', 'customer', period()] })]);
+    await site.define([usageTotal({ by: ['model', 'customer', period(), 'plan'] })]);
     await site.send(inJan({ model: 'm', customer: null }), inJan({ customer: '' }), { customer: null });
     const draft = async (options: string) =>
       (await site.run(`invoice events usage --month 2025-01 --dry-run ${options}`)).stderr;
     expect(await draft('--by customer')).toMatch(/--accept ungrouped.customer=2,undated=1\n/);
+    expect(await draft(`--by model ${ACME}`)).toMatch(/ungrouped.customer=3/);
+    expect(await draft('--by customer --where {"plan":"pro"} --accept empty=1')).not.toMatch(/ungrouped.plan/);
     expect(await draft(ACME)).toMatch(/--accept ungrouped.customer=3\n/);
     expect(await draft('--where {"customer":[null,"","acme"]}')).toMatch(/--accept undated=1\n/);
     expect(await draft(`${ACME} --accept ungrouped.customer`)).toMatch(/not saved\n/);

@@ -65,7 +65,7 @@ test('an amount cannot be ignored', async () => {
 test('print gives each record as one line with all its digits, and skips what is no reject', async () => {
   const values = [aReject('{"id":"a",\r\n"n":9007199254740993}'), '{"id":"own"}'];
   expect(await print(values)).toMatchObject({ code: 0, stdout: '{"id":"a",  "n":9007199254740993}\n' });
-  expect((await print(values, '--new-ids')).stdout).toBe(`{"id":"a~${'f'.repeat(16)}",  "n":9007199254740993}\n`);
+  expect((await print(values, '--new-ids')).stdout).toBe('{"id":"a~003a4ba58eadf9d8",  "n":9007199254740993}\n');
 });
 
 test('print fails after the other records if one is truncated or deleted', async () => {
