@@ -493,7 +493,8 @@ async function move(model: Model, site: Deployment, pick: Pick): Promise<void> {
   await site.stop();
   // Postgres has only hashes, so it cannot name the id of an event that the log lacks.
   const lacksOps = STREAMS.some((name) => model.streams[name].erasures > 0 || has(model, name, 'deleted'));
-  const consent = lacksOps || model.wasRestored || model.hasDroppedLetter ? ['--forget-ids'] : [];
+  const lacksUsage = model.ledger.records.some(({ fate }) => fate === 'erased');
+  const consent = lacksOps || lacksUsage || model.wasRestored || model.hasDroppedLetter ? ['--forget-ids'] : [];
   const printed = await site.tidemark('log', 'move', store, '--finish', ...consent, '--json');
   site.set(JSON.parse(printed.trim().split('\n').at(-1)!).settings);
   model.stores.push(store);

@@ -1,5 +1,6 @@
 // What a user may expect, as plain data. It imports nothing of the product, so it cannot share a mistake with it.
 import { hash } from 'node:crypto';
+import { type Ledger, newLedger } from './ledger.ts';
 
 export const STORES = ['sqlite', 'postgres', 'dynamodb'] as const;
 export type Store = (typeof STORES)[number];
@@ -86,6 +87,23 @@ export interface Definition {
   readonly voids: readonly Void[];
 }
 
+/** The table of the billing sequences. */
+export interface Meter {
+  /** It has a `json` sender. Otherwise its records go to `/v1/ingest`. */
+  isSender: boolean;
+  /** The fields of its total, in their order. */
+  groups: readonly string[];
+  /** How many totals it has beside the billed one. */
+  charts: number;
+  readonly voids: { readonly digit: number; readonly arrivedTo: string }[];
+  isSplit: boolean;
+  /** The last period in which the sender was silent. */
+  silentPeriod: number | null;
+  /** The previous release has made the last invoice. */
+  isLastInvoiceOld: boolean;
+  readonly invoices: { passed: number; accepted: number };
+}
+
 export interface Stored {
   streams: Record<StreamName, Stream>;
   readers: Reader[];
@@ -110,6 +128,8 @@ export interface Model extends Stored {
   files: ExportedFile[];
   backup: Stored | null;
   serial: number;
+  readonly meter: Meter;
+  readonly ledger: Ledger;
 }
 
 const emptyStream = (erasures = 0): Stream => ({ entries: [], archived: 0, deleted: 0, erasures });
@@ -131,6 +151,17 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
     files: [],
     backup: null,
     serial: 0,
+    meter: {
+      isSender: false,
+      groups: ['model', 'customer'],
+      charts: 0,
+      voids: [],
+      isSplit: false,
+      silentPeriod: null,
+      isLastInvoiceOld: false,
+      invoices: { passed: 0, accepted: 0 },
+    },
+    ledger: newLedger(),
   };
 }
 

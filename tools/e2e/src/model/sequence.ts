@@ -1,13 +1,49 @@
 import fc from 'fast-check';
 import { root } from '../testing/root.ts';
-import { ACTIONS, type Pick, install } from './actions.ts';
+import { ACTIONS, type Action, type Pick, install } from './actions.ts';
+import { BILLING_ACTIONS, finishBilling } from './billing.ts';
 import { check, checkHealth } from './check.ts';
 import { Deployment } from '../testing/deployment.ts';
 import { checkInvoices } from './invoices.ts';
+import { settle, writeMeter } from './meter.ts';
 import { type Model, STORES, newModel } from './model.ts';
 import type { Servers } from '../testing/servers.ts';
 
+/** The actions that a sequence draws from, and what happens before, between and after them. */
+export interface Suite {
+  readonly actions: Readonly<Record<string, Action>>;
+  /** The most choices that one action makes. */
+  readonly picksMax: number;
+  prepare?(model: Model, site: Deployment, seed: number): void;
+  settle(model: Model, site: Deployment): Promise<void>;
+  finish(model: Model, site: Deployment): Promise<void>;
+}
+
+export const GENERAL: Suite = {
+  actions: ACTIONS,
+  picksMax: 5,
+  settle: check,
+  async finish(model, site) {
+    await check(model, site);
+    await checkInvoices(model, site);
+    await checkHealth(model, site);
+  },
+};
+
+export const BILLING: Suite = {
+  actions: BILLING_ACTIONS,
+  picksMax: 16,
+  prepare({ meter }, site, seed) {
+    meter.isSender = seed % 5 < 2;
+    if (seed % 7 < 2) meter.groups = meter.groups.toReversed();
+    writeMeter(meter, site);
+  },
+  settle,
+  finish: finishBilling,
+};
+
 export interface SequenceOptions {
+  readonly suite: Suite;
   readonly servers: Servers;
   /** The folder of the previous release's build. */
   readonly released: string;
@@ -20,6 +56,8 @@ export interface Sequence {
   readonly title: string;
   /** The actions that ran, in order. */
   readonly actions: readonly string[];
+  /** How many invoices passed at once, and how many were accepted after a failure. */
+  readonly invoices: Model['meter']['invoices'];
   /** The steps to repeat, and what was wrong after the last. */
   readonly failure: string | null;
 }
@@ -31,12 +69,12 @@ interface Run {
 }
 
 /** `isHurried` starts a concurrent action without waiting for the work of the step before it. */
-function commandOf([name, numbers, isHurried]: [string, number[], boolean]): fc.AsyncCommand<Model, Run> {
-  const action = ACTIONS[name]!;
+function commandOf(suite: Suite, [name, numbers, isHurried]: [string, number[], boolean]): fc.AsyncCommand<Model, Run> {
+  const action = suite.actions[name]!;
   return {
     check: (model) => action.isPossible?.(model) ?? true,
     async run(model, run) {
-      if (!run.isChecked && !(isHurried && action.isConcurrent)) await check(model, run.site);
+      if (!run.isChecked && !(isHurried && action.isConcurrent)) await suite.settle(model, run.site);
       run.site.steps.push(
         `\n# ${run.actions.push(name)}. ${name}${isHurried && action.isConcurrent ? ', at once' : ''}`,
       );
@@ -49,19 +87,23 @@ function commandOf([name, numbers, isHurried]: [string, number[], boolean]): fc.
   };
 }
 
-const NUMBERS = fc.array(fc.nat(59), { minLength: 5, maxLength: 5 });
-const COMMANDS = Object.entries(ACTIONS).flatMap(([name, { weight = 1 }]) =>
-  Array.from({ length: weight }, () => fc.noShrink(fc.tuple(fc.constant(name), NUMBERS, fc.boolean())).map(commandOf)),
-);
+function commandsOf(suite: Suite): fc.Arbitrary<fc.AsyncCommand<Model, Run>>[] {
+  const numbers = fc.array(fc.nat(59), { minLength: suite.picksMax, maxLength: suite.picksMax });
+  return Object.entries(suite.actions).flatMap(([name, { weight = 1 }]) => {
+    const drawn = fc.noShrink(fc.tuple(fc.constant(name), numbers, fc.boolean()));
+    return Array.from({ length: weight }, () => drawn.map((step) => commandOf(suite, step)));
+  });
+}
 
 /** Runs the sequence of a seed, which also decides the first store and whether it begins on the previous release. */
 export async function runSequence(seed: number, options: SequenceOptions): Promise<Sequence> {
+  const { suite } = options;
   const [store, isUpgraded] = [STORES[seed % STORES.length]!, seed % 2 === 1];
   const hasPacks = seed % 4 !== 0;
   const title = `seed ${seed}, from ${store}${isUpgraded ? '' : ' on the previous release'}`;
-  let result: Sequence = { title, actions: [], failure: null };
+  let result: Sequence = { title, actions: [], invoices: { passed: 0, accepted: 0 }, failure: null };
   const property = fc.asyncProperty(
-    fc.commands(COMMANDS, { maxCommands: options.stepsMax, size: 'max' }),
+    fc.commands(commandsOf(suite), { maxCommands: options.stepsMax, size: 'max' }),
     async (commands) => {
       const [model, site] = [
         newModel(store, isUpgraded),
@@ -69,15 +111,14 @@ export async function runSequence(seed: number, options: SequenceOptions): Promi
       ];
       const real: Run = { site, actions: [], isChecked: true };
       try {
+        suite.prepare?.(model, site, seed);
         await install(model, site, hasPacks);
         await fc.asyncModelRun(() => ({ model, real }), commands);
-        await check(model, site);
-        await checkInvoices(model, site);
-        await checkHealth(model, site);
-        if (result.failure === null) result = { ...result, actions: real.actions };
+        await suite.finish(model, site);
+        if (result.failure === null) result = { ...result, actions: real.actions, invoices: model.meter.invoices };
       } catch (error) {
         const failure = [...site.steps, '', ...site.warnings(), '', `WRONG: ${(error as Error).message}`].join('\n');
-        result = { title, actions: real.actions, failure };
+        result = { title, actions: real.actions, invoices: model.meter.invoices, failure };
         if (options.shrinks) options.report(`${title}: shrinking a failure after: ${real.actions.join(', ')}`);
         throw error;
       } finally {
