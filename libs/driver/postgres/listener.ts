@@ -16,10 +16,10 @@ export interface ListenOptions {
   onReconnect(): void;
 }
 
-/** A payload that begins with it is none of the caller's. */
-const PROOF = '?';
+/** Begins the payload with which older releases probe on the caller's channel. */
+const OLDER_PROBE = '?';
 /** How long a notification may take from the pool to the listening connection. */
-const PROOF_MS_MAX = 5000;
+const PROBE_MS_MAX = 5000;
 const RECONNECT = { baseMs: 100, ceilingMs: 10_000 };
 
 /** Listens to a channel on a connection outside the pool, and reconnects when it breaks. */
@@ -39,7 +39,7 @@ export class PostgresListener {
   async start(): Promise<boolean> {
     let isHeard = false;
     try {
-      isHeard = await this.#listen();
+      isHeard = await this.#listen((client) => this.#probe(client));
     } finally {
       if (!isHeard) await this.close();
     }
@@ -54,43 +54,56 @@ export class PostgresListener {
   }
 
   /**
-   * Connects, and returns whether a notification that is sent through the pool arrives. Leaves no connection when it
-   * throws.
+   * Connects, and listens to the channel if `mayListen` agrees. Returns whether it listens. Leaves no connection when
+   * it throws.
    */
-  async #listen(): Promise<boolean> {
-    const { channel, connection, random, onPayload } = this.#options;
+  async #listen(mayListen: (client: Client) => Promise<boolean>): Promise<boolean> {
+    const { channel, connection, onPayload } = this.#options;
     const client = new connection.pool.Client();
     this.#client = client;
-    const proof = `${PROOF}${Buffer.from(random.bytes(8)).toString('hex')}`;
-    const arrived = new Promise<void>((resolve) => {
-      client.on('notification', ({ payload = '' }) => {
-        if (payload === proof) resolve();
-        else if (!payload.startsWith(PROOF)) onPayload(payload);
-      });
+    client.on('notification', ({ channel: from, payload = '' }) => {
+      if (from === channel && !payload.startsWith(OLDER_PROBE)) onPayload(payload);
     });
     client.on('error', () => {});
     const ended = new Promise<void>((resolve) => client.once('end', resolve));
     try {
       await client.connect();
       await connection.pool.prepare(client);
+      if (!(await mayListen(client))) return false;
       await client.query(`LISTEN ${channel}`);
-      await connection.read({ text: 'SELECT pg_notify($1, $2)', values: [channel, proof] });
     } catch (thrown) {
       this.#client = undefined;
       // This is not awaited, because the server may not respond.
       void client.end().catch(() => {});
       throw mapFullServer(thrown, connection.where) ?? thrown;
+    } finally {
+      if (this.#closed.signal.aborted) void client.end().catch(() => {});
     }
-    const isHeard = await this.#inTime(arrived);
-    if (this.#closed.signal.aborted) void client.end().catch(() => {});
     // Reconnecting is only set up here, because the caller retries if anything above throws.
     void ended.then(() => void (this.#client === client && this.#reconnect()));
-    return isHeard;
+    return true;
+  }
+
+  /**
+   * Returns whether a notification that is sent through the pool reaches the client. The probe has a channel of its
+   * own, because a pooler leaves the LISTEN in one of its sessions, and logs a warning for each notification there.
+   */
+  async #probe(client: Client): Promise<boolean> {
+    const { connection, random } = this.#options;
+    const probeChannel = `tidemark_probe_${Buffer.from(random.bytes(8)).toString('hex')}`;
+    const arrived = new Promise<void>((resolve) => {
+      client.on('notification', ({ channel }) => {
+        if (channel === probeChannel) resolve();
+      });
+    });
+    await client.query(`LISTEN ${probeChannel}`);
+    await connection.read({ text: `SELECT pg_notify($1, '')`, values: [probeChannel] });
+    return this.#inTime(arrived);
   }
 
   async #inTime(arrived: Promise<void>): Promise<boolean> {
     const done = new AbortController();
-    const late = this.#options.sleeper.sleep(PROOF_MS_MAX, AbortSignal.any([done.signal, this.#closed.signal]));
+    const late = this.#options.sleeper.sleep(PROBE_MS_MAX, AbortSignal.any([done.signal, this.#closed.signal]));
     const result = await Promise.race([arrived.then(() => true), late.then(() => false)]);
     done.abort();
     return result;
@@ -103,7 +116,8 @@ export class PostgresListener {
       await sleeper.sleep(backoffMs(attempt, RECONNECT, random), signal);
       if (signal.aborted) return;
       try {
-        await this.#listen();
+        // The probe of the start has shown that notifications arrive.
+        await this.#listen(async () => true);
         return onReconnect();
       } catch {
         // The loop makes the next attempt.
