@@ -38,6 +38,14 @@ export const SPLIT_FOR_GOOD =
   'the table is split for good, even after an erasure, so "ordered" and "entity" cannot work; ' +
   'send the events to a table with a new name';
 
+/** The problem that a running ingest reports for a folder that has lost all its tenants. */
+export const FOLDER_EMPTY = `${FOLDER_PROBLEM}has no tenants any more, so the last tables stay in use`;
+
+/** The advice of ingest and `doctor` for a tables folder that is empty or no longer set. */
+export const TABLES_LOST_FIX =
+  'bring the folder back, and name it in TIDEMARK_TABLES_DIR; to remove all tables on purpose, ' +
+  "keep a tenant's folder without tables, such as 0/tenant.json with {}";
+
 /** Ends the 404 for a total that the view had, which the command tells from that for an unknown name. */
 export const TOTAL_REMOVED = 'it was removed';
 

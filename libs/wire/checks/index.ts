@@ -17,6 +17,7 @@ export {
   type StreamFacts,
 } from './check.ts';
 export { mayNameTable, MISSING_FIELD, tableOf } from './consumers.ts';
+export { isStoreCheck } from './services.ts';
 export { FIX_FILE, MIXED_RULES } from './tables.ts';
 
 interface Check {
@@ -30,6 +31,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'services', alert: 'TidemarkDown', find: services.outages },
   { area: 'stores', alert: 'TidemarkCheckFailing', find: services.failingStores },
   { area: 'settings', alert: 'TidemarkServiceWarning', find: services.warnings },
+  { area: 'tables', alert: 'TidemarkCheckFailing', find: tables.lostTables },
   { area: 'tables', alert: 'TidemarkSettingsRefused', find: tables.invalidFiles },
   { area: 'tables', alert: 'TidemarkTablesDiffer', find: tables.differentRules },
   { area: 'tables', alert: 'TidemarkSignaturesRefused', find: tables.refusedSignatures },

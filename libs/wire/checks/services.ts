@@ -7,10 +7,13 @@ export function* outages({ services }: Facts): Iterable<Trouble> {
   for (const { outage } of services) if (outage !== null) yield error(outage.what, outage.cure);
 }
 
+/** The other checks of `/readyz` have findings of their own. */
+export const isStoreCheck = (name: string): boolean => name !== 'queues' && name !== 'tables';
+
 export function* failingStores({ services }: Facts): Iterable<Trouble> {
   for (const { app, checks } of services)
     for (const [name, result] of Object.entries(checks))
-      if (result !== 'ok' && name !== 'queues') yield error(`${app}: ${name}: ${result}`, cureOf(app, name, result));
+      if (result !== 'ok' && isStoreCheck(name)) yield error(`${app}: ${name}: ${result}`, cureOf(app, name, result));
 }
 
 /** What a service has found by itself, such as a queue that lost events, or webhooks that are held after a restore. */

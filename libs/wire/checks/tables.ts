@@ -1,10 +1,16 @@
-import { FOLDER_PROBLEM } from '@tidemark/kernel/texts';
+import { FOLDER_EMPTY, FOLDER_PROBLEM, TABLES_LOST_FIX } from '@tidemark/kernel/texts';
 import { counted } from '@tidemark/kernel/counted';
 import { error, type Facts, note, quoted, type Trouble, warning } from './check.ts';
 
 export const FIX_FILE = 'fix the file; it is reloaded automatically, and until then its changes are ignored';
 /** Replaces the fingerprint of a table's rules if the replicas of one service differ in it. */
 export const MIXED_RULES = 'mixed';
+
+/** Only an ingest that has started without its tables has the check `tables`. */
+export function* lostTables({ services }: Facts): Iterable<Trouble> {
+  for (const { app, checks } of services)
+    if ((checks.tables ?? 'ok') !== 'ok') yield error(`${app} takes no events: ${checks.tables}`, TABLES_LOST_FIX);
+}
 
 export function* invalidFiles({ table_files: { ingest, fold } }: Facts): Iterable<Trouble> {
   const [ofIngest, ofFold] = [ingest?.problems ?? [], fold?.problems ?? []];
@@ -13,7 +19,8 @@ export function* invalidFiles({ table_files: { ingest, fold } }: Facts): Iterabl
   for (const problem of new Set([...ofIngest, ...ofFold])) {
     const who = [ofIngest.includes(problem) && 'ingest', ofFold.includes(problem) && 'fold-worker'].filter(Boolean);
     const what = `${who.join(' and ')}: ${problem}`;
-    if (!problem.startsWith(FOLDER_PROBLEM)) yield error(`${what} (tenant ${problem.split('/')[0]})`, FIX_FILE);
+    if (problem === FOLDER_EMPTY) yield error(what, TABLES_LOST_FIX);
+    else if (!problem.startsWith(FOLDER_PROBLEM)) yield error(`${what} (tenant ${problem.split('/')[0]})`, FIX_FILE);
     else if (hasRules || ofIngest.includes(problem))
       yield error(what, 'check TIDEMARK_TABLES_DIR, and that the service may read that folder');
   }

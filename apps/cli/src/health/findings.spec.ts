@@ -1,4 +1,4 @@
-import { DISK_FULL, INTERNAL_ERROR, LOGIN_REFUSED, TIMELINE_BLOCKED } from '@tidemark/kernel';
+import { DISK_FULL, FOLDER_EMPTY, INTERNAL_ERROR, LOGIN_REFUSED, TIMELINE_BLOCKED } from '@tidemark/kernel';
 import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import { type Finding, judge, judgeDatabase } from './findings.ts';
@@ -45,6 +45,14 @@ test.each<[RegExp, Partial<Survey>]>([
   [/^error services: ingest: refused -> .*--ingest/, service({ error: 'refused' })],
   [/^error stores: .*dedupe.* -> .*INGEST_DEDUPE/, service({ checks: { dedupe: 'temporarily unavailable' } })],
   [/^error queues: .* -> .*queue misconfigured/, service({ checks: { queues: 'internal error' } })],
+  [
+    /^error tables: ingest takes no events: it is not set -> bring the folder back.*folder without tables/,
+    service({ checks: { tables: 'it is not set' } }),
+  ],
+  [
+    /^error tables: ingest: the folder: has no tenants .* -> bring the folder back/,
+    tables({ problems: [FOLDER_EMPTY] }, { rules: {} }),
+  ],
   [/-> free space on the disk/, service({ checks: { dedupe: DISK_FULL } })],
   [/-> check that the tables/, service({ checks: { dedupe: INTERNAL_ERROR } })],
   [/password.* -> the log of ingest/, service({ checks: { dedupe: `Postgres ${LOGIN_REFUSED}` } })],

@@ -1,5 +1,5 @@
 import type { DatabaseFacts } from '@tidemark/stores/maintenance';
-import { checkFlow, type FlowFinding, type ServiceFacts } from '@tidemark/wire/checks';
+import { checkFlow, type FlowFinding, isStoreCheck, type ServiceFacts } from '@tidemark/wire/checks';
 import { SERVICES } from '../kit/addresses.ts';
 import { type Health, skewOf, type Survey } from './survey.ts';
 import { describeHeldVacuum } from './vacuum.ts';
@@ -86,7 +86,7 @@ function factsOf({ service, url, status, checks, warnings, error: failure }: Hea
 function judgeHealth({ service, url, status, checks, skew_ms, replicas }: Health): Finding[] {
   const reached = replicas === undefined ? '' : ` (${replicas} replicas)`;
   const { app } = SERVICES[service];
-  const passed = Object.keys(checks).filter((name) => checks[name] === 'ok' && name !== 'queues');
+  const passed = Object.keys(checks).filter((name) => checks[name] === 'ok' && isStoreCheck(name));
   return [
     ...(status === 'ok' ? [ok('services', `${app} is ready at ${url}${reached}`)] : []),
     ...(passed.length > 0 ? [ok('stores', `${app} reaches ${passed.join(', ')}`)] : []),

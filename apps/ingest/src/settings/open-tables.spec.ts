@@ -63,6 +63,24 @@ test('ING-9: with a folder its tenants have queues of their budgets, and the fol
   await background[0]!(stop.signal);
 });
 
+test.each<[start: string, entries: string[] | null, queues: string[], cause: RegExp | null]>([
+  ['a first start without the setting', null, [], null],
+  ['a later start that never had a folder', null, ['0'], null],
+  ['a first start with an empty folder', [], [], null],
+  ["a start with a tenant's folder without tables", ['0'], ['0', 'acme'], null],
+  ['a start without the setting after another tenant', null, ['0', 'acme'], /TIDEMARK_TABLES_DIR is not set/],
+  ['a start without the setting after partitions', null, ['0', '0.calls~1of2'], /TIDEMARK_TABLES_DIR is not set/],
+  ['a start with an empty folder after tenant 0', [], ['0'], /has no tenants/],
+  ['a start with an empty volume', ['lost+found'], ['acme'], /has no tenants/],
+])('ING-9: only an ingest that has lost its tables is not ready: %s', async (_start, entries, queues, cause) => {
+  for (const queue of queues) await broker.openQueue(queue, 1000n);
+  for (const entry of entries ?? []) mkdirSync(path.join(folder, entry));
+  const { lost, tables } = await open(entries === null ? {} : { TIDEMARK_TABLES_DIR: folder });
+  if (cause === null) return expect(lost).toBeNull();
+  await expect(lost?.check()).rejects.toThrow(cause);
+  expect([tables.tenant('0').kind, await broker.queues()]).toEqual(['unknown', queues]);
+});
+
 test('the check of the tables passes valid files, and names an invalid one or a missing folder', async () => {
   const check = (TIDEMARK_TABLES_DIR: string) =>
     checkTables(parseSettings(ingestSettings, 'INGEST_', { TIDEMARK_TABLES_DIR }));

@@ -49,6 +49,7 @@ const parts = (more: Partial<SettingsDirectoryParts> = {}): SettingsDirectoryPar
     postponed: (tenant, fault) => say(`postponed ${tenant}: ${fault.message}`),
     removed: (tenant) => say(`removed ${tenant}`),
     unreadable: () => say('unreadable'),
+    emptied: () => say('emptied'),
   },
   ...more,
 });
@@ -144,17 +145,45 @@ test('ING-9: unchanged files are not parsed again', async () => {
 test('ING-9: a removed tenant is unknown until its folder is back; the same for a table', async () => {
   write('a/tenant.json', {});
   write('a/tables/t.json', {});
+  write('b/tenant.json', {});
   const directory = await open();
   rmSync(path.join(root, 'a/tables/t.json'));
   await directory.look();
   expect(tablesOf(directory, 'a')).toEqual([]);
   renameSync(path.join(root, 'a'), path.join(root, '.a'));
   await directory.look();
-  expect([tablesOf(directory, 'a'), directory.tenants()]).toEqual(['unknown', []]);
+  expect([tablesOf(directory, 'a'), directory.tenants()]).toEqual(['unknown', ['b']]);
   renameSync(path.join(root, '.a'), path.join(root, 'a'));
   await directory.look();
   expect(tablesOf(directory, 'a')).toEqual([]);
-  expect(events).toEqual(['loaded a 1', 'loaded a 0', 'removed a', 'loaded a 0']);
+  expect(events).toEqual(['loaded a 1', 'loaded b 0', 'loaded a 0', 'removed a', 'loaded a 0']);
+});
+
+test("ING-9: an emptied folder keeps all tables and warns, until it has a tenant's folder again", async () => {
+  write('a/tables/t.json', {});
+  write('b/tables/u.json', {});
+  const directory = await open();
+  for (const tenant of ['a', 'b']) rmSync(path.join(root, tenant), { recursive: true });
+  mkdirSync(path.join(root, 'lost+found'));
+  await directory.look();
+  expect([tablesOf(directory, 'a'), tablesOf(directory, 'b'), events.at(-1)]).toEqual([['t'], ['u'], 'emptied']);
+  expect(directory.warnings()).toEqual([expect.stringMatching(/keeps the tables .* a tenant's folder without tables/)]);
+  expect(directory.report(root).problems).toEqual([expect.stringMatching(/^the folder: has no tenants/)]);
+
+  renameSync(path.join(root, 'lost+found'), path.join(root, 'a'));
+  await directory.look();
+  expect([tablesOf(directory, 'a'), tablesOf(directory, 'b')]).toEqual([[], 'unknown']);
+  expect([directory.warnings(), directory.report(root).problems]).toEqual([[], []]);
+});
+
+test('ING-9: a folder that is filled counts as empty until all its tenants are served', async () => {
+  const whileOpening: boolean[] = [];
+  const directory: SettingsDirectory = await open({
+    openQueues: async () => void whileOpening.push(directory.isEmpty),
+  });
+  for (const tenant of ['a', 'b']) write(`${tenant}/tables/t.json`, {});
+  await directory.look();
+  expect([whileOpening, directory.isEmpty]).toEqual([[true, true], false]);
 });
 
 test('ING-9: only a changed budget resizes the queue', async () => {
