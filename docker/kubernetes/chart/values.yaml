@@ -41,6 +41,10 @@ files: {}
 # Empty: tenant 0 with one open table, events.
 tenants: {}
 
+# An upgrade that would leave `tenants` without any table is refused, unless this is true. Give it with --set, for that
+# one upgrade.
+removeAllTables: false
+
 # The name of a Secret that already exists, with the signing secrets of senders (docs/senders.md). The `secret` of a
 # table is one of its keys. Only ingest gets it, and reloads it without a restart.
 senderSecrets: ''

@@ -1,7 +1,8 @@
-import { findProgram } from '@tidemark/tools-services';
+import path from 'node:path';
+import { findProgram, run } from '@tidemark/tools-services';
 import { kubernetesTests, skipped } from '@tidemark/tools-services/testing';
 import yaml from 'yaml';
-import { PRESETS, renderText } from './render.ts';
+import { PRESETS, kubernetesFolder, renderText } from './render.ts';
 
 const apiTest = kubernetesTests();
 
@@ -70,6 +71,35 @@ apiTest(
       expect.stringMatching(/^Warning: would violate PodSecurity "restricted:latest".*container "x"/),
     ]);
     expect(accepted).toHaveLength(objects.match(/^kind:/gm)?.length ?? 0);
+  },
+  120_000,
+);
+
+const ORDERS = ['--set-json', 'tenants={"0/tables/orders.json":{}}'];
+const ONLY_TENANT = ['--set-json', 'tenants={"0/tenant.json":{}}'];
+const OWN_FOLDER = ['--set', 'settings.TIDEMARK_TABLES_DIR=/tables'];
+
+const upgradeTitle = 'ING-9: an upgrade that would remove all tables is refused, unless it says that it means to';
+apiTest(
+  upgradeTitle,
+  async (api) => {
+    const helm = await findProgram('helm');
+    if ('kind' in helm) return skipped(upgradeTitle, helm.reason);
+    const command = ['upgrade', '--install', 'shop', path.join(kubernetesFolder, 'chart'), '--set', 'preset=dev'];
+    const upgrade = (...words: string[]) => run(helm.file, [...command, ...words], { env: api.helmEnv });
+    const files = async () => JSON.parse(await api.kubectl(['get', 'configmap/shop-tenants', '-o=jsonpath={.data}']));
+
+    await upgrade();
+    await upgrade(...ORDERS);
+    for (const forgetful of [[], ONLY_TENANT])
+      await expect(upgrade(...forgetful)).rejects.toThrow(/0\.tables\.orders\.json[^]*removeAllTables=true/);
+    expect(await files()).toEqual({ '0.tables.orders.json': '{}' });
+
+    await upgrade('--dry-run=server', '--reset-then-reuse-values');
+    await upgrade('--dry-run=server', ...OWN_FOLDER);
+    await upgrade('--set', 'removeAllTables=true', ...ONLY_TENANT);
+    expect(await files()).toEqual({ '0.tenant.json': '{}' });
+    await upgrade('--dry-run=server', ...ONLY_TENANT);
   },
   120_000,
 );

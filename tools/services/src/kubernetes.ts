@@ -34,6 +34,18 @@ export class KubernetesApi {
     return (await Promise.all([text(child.stdout), text(child.stderr)])).join('');
   }
 
+  /** The environment in which Helm uses this server, and no other. */
+  get helmEnv(): NodeJS.ProcessEnv {
+    const [api] = this.#servers as [Server];
+    return {
+      KUBECONFIG: '/dev/null',
+      KUBECACHEDIR: path.join(api.folder, 'kubectl'),
+      HELM_KUBEAPISERVER: api.endpoint,
+      HELM_KUBETOKEN: this.#token,
+      HELM_KUBEINSECURE_SKIP_TLS_VERIFY: 'true',
+    };
+  }
+
   async stop(): Promise<void> {
     for (const server of this.#servers) await server.stop();
   }

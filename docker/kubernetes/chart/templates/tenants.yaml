@@ -1,4 +1,5 @@
 {{- $model := include "tidemark.model" . | fromJson }}
+{{- include "tidemark.refuseLostTables" (dict "model" $model "release" .Release) }}
 {{- if $model.values.tenants }}
 apiVersion: v1
 kind: ConfigMap
