@@ -42,6 +42,8 @@ export const serverImages = Object.values(SERVERS).flatMap((servers) => servers.
 export class Installation {
   readonly cluster: Cluster;
   readonly #backing: Backing;
+  /** The values of the last `install`, as options of Helm. */
+  #values: readonly string[] = [];
 
   constructor(cluster: Cluster, preset: Preset) {
     this.cluster = cluster;
@@ -69,13 +71,18 @@ export class Installation {
    * new and ready.
    */
   async install(tag: string, ...more: readonly string[]): Promise<void> {
-    const { env, namespace } = this.cluster;
     const files = this.#backing.values.flatMap((file) => ['--values', backing(file)]);
-    const values = [...files, '--set', [`image.tag=${tag}`, ...more].join()];
+    this.#values = [...files, '--set', [`image.tag=${tag}`, ...more].join()];
+    await replaced(this.cluster, () => this.upgrade());
+  }
+
+  /** Runs `helm upgrade` with the values of the last `install` and further options. It does not wait for the pods. */
+  async upgrade(...options: readonly string[]): Promise<void> {
+    const { env, namespace } = this.cluster;
     const helm = await findProgram('helm', env);
     if ('kind' in helm) throw new Error(helm.reason);
-    const install = ['upgrade', '--install', 'tidemark', CHART, '--namespace', namespace, ...values];
-    await replaced(this.cluster, () => run(helm.file, install, { env }));
+    const install = ['upgrade', '--install', 'tidemark', CHART, '--namespace', namespace];
+    await run(helm.file, [...install, ...this.#values, ...options], { env });
   }
 
   /** Installs an overlay without Helm, as the documentation says. */

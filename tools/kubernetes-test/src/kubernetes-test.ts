@@ -28,6 +28,7 @@ import {
   postgresOutage,
   update,
 } from './faults.ts';
+import { forgottenTables } from './forgotten-tables.ts';
 import { followKubernetesGuide } from './guide.ts';
 import { Installation, type Preset, missing, serverImages } from './installation.ts';
 import { consoleProblems, doctorProblems } from './operator.ts';
@@ -73,7 +74,7 @@ function withFaults({ presets, updates, measure }: Arguments): Trial[] {
   const ofPods = [...Array.from({ length: updates }, () => update), drain, kill, outOfMemory];
   const faults = {
     dev: [{ ...update, name: 'update of the one pod', mayFail: 'cuts' } as const],
-    postgres: [...ofPods, postgresOutage, dnsAway],
+    postgres: [forgottenTables, ...ofPods, postgresOutage, dnsAway],
     aws: [...ofPods, natsLeaderGone, dnsAway],
   };
   return presets.map((preset) => ({
