@@ -81,6 +81,29 @@ const CASES: Readonly<Record<string, (views: Views) => Promise<void>>> = {
     expect(next).toBeNull();
   },
 
+  async 'QRY-3: a scan ends before the given text, and returns values with line breaks unchanged'(views) {
+    const ids = [1, 2, 3, 4].map((day) => `["a","2026-03-0${day}"]`);
+    await write(views, ids, '[\n1]');
+    for (const range of [undefined, MARCH]) {
+      expect(await readPages(views, { range, before: ids[3], limit: 2 })).toEqual([ids.slice(0, 2), [ids[2]]]);
+      const { rows } = await scan(views, { range });
+      expect(rows.map(([, value]) => value)).toEqual(ids.map(() => '[\n1]'));
+    }
+  },
+
+  async 'QRY-3: a scan jumps to one value behind each period'(views) {
+    const names = [...ODD_NAMES, 'acme', 'acme ', 'acme~', 'acm', ...Array.from({ length: 50 }, (_, nth) => `c${nth}`)];
+    const days = ['2026-03-01', '2026-03-02', null];
+    await write(
+      views,
+      days.flatMap((day) => names.map((name) => JSON.stringify([day, name]))),
+    );
+    const [ids = []] = await readPages(views, { range: { at: 1, low: 'acme"', high: 'acme"~' } });
+    const wanted = days.flatMap((day) => ['acme', null].map((name) => JSON.stringify([day, name])));
+    expect(ids.filter((id) => wanted.includes(id))).toEqual(wanted);
+    expect(ids.length).toBeLessThanOrEqual(4 * days.length);
+  },
+
   async 'QRY-3: a page of a scan ends at its limit, or with the value that reaches its bytes'(views) {
     const ids = [1, 2, 3, 4, 5].map((day) => `["a","2026-03-0${day}"]`);
     await write(views, ids, `"${'é'.repeat(49)}"`);
