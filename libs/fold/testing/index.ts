@@ -1,3 +1,3 @@
 export { anEvent } from './rig.ts';
 export { TABLE, TableRig } from './table-rig.ts';
-export { aTotal, field } from './totals.ts';
+export { MemoryTables, aTotal, field, replacing, rest } from './totals.ts';

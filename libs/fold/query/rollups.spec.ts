@@ -1,0 +1,134 @@
+import type { Period, TotalRule } from '@tidemark/tables';
+import type { Views } from '@tidemark/views';
+import type { QueryParameters } from '@tidemark/wire';
+import { anEvent } from '../testing/rig.ts';
+import { TABLE, TableRig } from '../testing/table-rig.ts';
+import { aTotal, field, replacing, rest } from '../testing/totals.ts';
+import { describeTotal, definitionText, withTotals, withoutTotals } from '../totals/revisions.ts';
+import { Queries, type QueriesOptions } from './queries.ts';
+
+const time = (every: Period, zone = 'UTC') => ({ kind: 'period', field: field('time'), every, zone }) as const;
+const arrival = (every: Period) => ({ ...time(every), field: null });
+const totalBy = (name: string, ...by: (string | TotalRule['by'][number])[]) => aTotal(name, { by, sum: ['units'] });
+
+const HOURLY = totalBy('usage', time('hour'), 'customer');
+const DAILY = totalBy('usage', time('day'), 'customer');
+const BY_DAY = totalBy('by_day', time('day'), 'customer');
+const BY_MONTH = totalBy('by_month', time('month'), 'customer');
+const MARCH = { from: '2026-03-01', to: '2026-04-01' };
+const ACME = { where: '{"customer":"acme"}' };
+
+/** Each stream gets these records. Their arrivals are on different days, and fall while their seqs rise. */
+async function createTable(totals: TotalRule[], partitions = 0, records: object[] = [{}, { time: '2026-03-18' }]) {
+  const rig = new TableRig();
+  rig.change(1, totals);
+  if (partitions > 0) await rig.split(partitions);
+  for (const stream of rig.streams) {
+    const events = records.map((record, nth) => {
+      const value = JSON.stringify({ customer: 'acme', time: '2026-03-17T12:00Z', units: nth + 1, ...record });
+      return anEvent(`e${nth}`, nth + 1, { value, wallClock: `2026-03-${20 - nth}T00:00:00Z` });
+    });
+    await rig.append(stream, ...events);
+    await rig.announce(stream);
+  }
+  const worker = rig.worker();
+  await rest(worker);
+
+  /** `read` is the total whose groups were added up. */
+  async function query(parameters: QueryParameters, options: Partial<QueriesOptions> = {}, claim?: string) {
+    const kinds: string[] = [];
+    const documents: Views['documents'] = (...request) => {
+      kinds.push(request[1]);
+      return rig.views.documents(...request);
+    };
+    const queries = new Queries({ views: replacing(rig.views, { documents }), totals: worker.totals, ...options });
+    const claimOf = claim === undefined ? undefined : () => claim;
+    const { text } = await queries.run({ stream: TABLE, name: 'usage', parameters, claimOf });
+    return { ...JSON.parse(text), read: kinds[0] };
+  }
+  return { rig, query };
+}
+
+test.each<[QueryParameters, string]>([
+  [{}, 'by_month'],
+  [{ ...MARCH, ...ACME, window: 'month' }, 'by_month'],
+  [{ ...MARCH, window: 'day' }, 'by_day'],
+  [{ from: '2026-03-17' }, 'by_day'],
+  [{ to: '2026-03-19' }, 'by_day'],
+  [{ ...MARCH, window: 'hour' }, 'usage'],
+  [{ from: '2026-03-01T01:00:00Z' }, 'usage'],
+])('QRY-9: the query %j reads the total %s', async (parameters, read) => {
+  const { query } = await createTable([HOURLY, BY_DAY, BY_MONTH]);
+  expect(await query(parameters)).toMatchObject({ read, definition: describeTotal(HOURLY) });
+});
+
+test.each<[string, Partial<TotalRule>]>([
+  ['zone', totalBy('', time('month', 'Africa/Abidjan'), 'customer')],
+  ['time field', totalBy('', { ...time('month'), field: field('sent') }, 'customer')],
+  ['field', totalBy('', time('month'), 'user')],
+  ['filter', { where: '{"units":1}' }],
+  ['figure', { max: [field('units')] }],
+])('QRY-9: a rollup with another %s is not used, whatever its name', async (_, edit) => {
+  const { query } = await createTable([DAILY, { ...BY_MONTH, ...edit, name: 'usage--rollup-month' }]);
+  expect(await query(MARCH)).toMatchObject({ read: 'usage', rows: [{ sum: { units: 3 } }] });
+});
+
+test("QRY-9: a total that begins with the customer serves one customer's days itself", async () => {
+  const { query } = await createTable([totalBy('usage', 'customer', time('day')), BY_MONTH]);
+  expect(await query({ ...MARCH, ...ACME })).toMatchObject({ read: 'usage' });
+  expect(await query({ ...MARCH, by: 'customer' })).toMatchObject({ read: 'by_month', rows: [{ customer: 'acme' }] });
+});
+
+test('QRY-9: own and the warnings are those of the total that was named', async () => {
+  const where = '{"units":{"gt":0}}';
+  const usage = { ...totalBy('usage', time('day'), 'model', 'customer'), where };
+  const rollup = { ...totalBy('by_month', time('month'), 'model', 'customer'), where };
+  const records = [{}, { customer: 'globex' }, { customer: null }, { units: '4' }];
+  const { query } = await createTable([{ ...usage, own: [{ field: 'customer', claim: 'org' }] }, rollup], 0, records);
+  expect(await query(MARCH, {}, 'globex')).toMatchObject({ read: 'by_month', rows: [{ sum: { units: 2 } }] });
+  expect(await query({ ...MARCH, ...ACME })).toMatchObject({
+    read: 'by_month',
+    warnings: [
+      { cause: 'mistyped', count: 1 },
+      { cause: 'ungrouped', count: 1, field: 'customer' },
+    ],
+  });
+});
+
+test('QRY-9: a longer period of arrival is not used if it would charge an invoice with earlier undated events', async () => {
+  const totals = [totalBy('usage', time('hour'), arrival('hour')), totalBy('by_day', time('day'), arrival('month'))];
+  const { query } = await createTable(totals, 0, [{ time: null }]);
+  expect(await query(MARCH)).toMatchObject({ read: 'by_day', warnings: [{ cause: 'undated' }] });
+  expect(await query({ from: '2026-03-21' })).toMatchObject({ read: 'usage', undated: 1, warnings: [] });
+});
+
+test('QRY-9: latest stays the same in a partition whose arrivals and seqs disagree', async () => {
+  const totals = [totalBy('usage', time('day'), arrival('day')), totalBy('by_month', time('month'), arrival('month'))];
+  const withLatest = totals.map((total) => ({ ...total, latest: [field('units')] }));
+  const split = await createTable(withLatest, 2, [{}, {}]);
+  expect(await split.query(MARCH)).toMatchObject({ read: 'usage', rows: [{ latest: { units: 1 } }] });
+  const whole = await createTable(withLatest, 0, [{}, {}]);
+  expect(await whole.query(MARCH)).toMatchObject({ read: 'by_month', rows: [{ latest: { units: 2 } }] });
+});
+
+test('QRY-9: a rollup is not used while a partition lacks it', async () => {
+  const { rig, query } = await createTable([DAILY, BY_MONTH], 2);
+  expect(await query(MARCH)).toMatchObject({ read: 'by_month', rows: [{ count: 6 }] });
+  const behind = rig.streams.at(-1)!;
+  const { epoch, watermark, version, revisions } = (await rig.views.mark(behind))!;
+  const entry = { definition: definitionText({ table: 'events', totals: [DAILY] }), revision: 0 };
+  await rig.views.saveMark(behind, epoch, watermark, version, withTotals(withoutTotals(revisions), entry));
+  expect(await query(MARCH)).toMatchObject({ read: 'usage', rows: [{ count: 6 }] });
+});
+
+test('QRY-2: the refusal of too many groups names the command for rollups only if one would serve the query', async () => {
+  const records = [{}, { time: '2026-03-18' }, { time: '2026-03-18', customer: 'globex' }];
+  const command = "add the total's rollups with tidemark table rollup events usage, or use a shorter range";
+  const other = 'use a total with fewer fields or longer periods';
+  const without = await createTable([DAILY], 0, records);
+  await expect(without.query(MARCH, { groupsMax: 2 })).rejects.toThrow(command);
+  await expect(without.query({ from: '2026-03-02' }, { groupsMax: 2 })).rejects.toThrow(other);
+  const { query } = await createTable([DAILY, BY_MONTH], 0, records);
+  expect(await query(MARCH, { groupsMax: 2 })).toMatchObject({ rows: [{ count: 3 }] });
+  await expect(query(MARCH, { groupsMax: 1 })).rejects.toThrow(other);
+});
