@@ -39,7 +39,7 @@ export class PostgresListener {
   async start(): Promise<boolean> {
     let isHeard = false;
     try {
-      isHeard = await this.#listen((client) => this.#probe(client));
+      isHeard = await this.#listen();
     } finally {
       if (!isHeard) await this.close();
     }
@@ -54,10 +54,10 @@ export class PostgresListener {
   }
 
   /**
-   * Connects, and listens to the channel if `mayListen` agrees. Returns whether it listens. Leaves no connection when
-   * it throws.
+   * Connects, and listens to the channel if the probe arrives. Returns whether it listens, and leaves no connection
+   * otherwise.
    */
-  async #listen(mayListen: (client: Client) => Promise<boolean>): Promise<boolean> {
+  async #listen(): Promise<boolean> {
     const { channel, connection, onPayload } = this.#options;
     const client = new connection.pool.Client();
     this.#client = client;
@@ -66,22 +66,25 @@ export class PostgresListener {
     });
     client.on('error', () => {});
     const ended = new Promise<void>((resolve) => client.once('end', resolve));
+    let isListening = false;
     try {
       await client.connect();
       await connection.pool.prepare(client);
-      if (!(await mayListen(client))) return false;
+      if (!(await this.#probe(client))) return false;
       await client.query(`LISTEN ${channel}`);
+      isListening = !this.#closed.signal.aborted;
     } catch (thrown) {
-      this.#client = undefined;
-      // This is not awaited, because the server may not respond.
-      void client.end().catch(() => {});
       throw mapFullServer(thrown, connection.where) ?? thrown;
     } finally {
-      if (this.#closed.signal.aborted) void client.end().catch(() => {});
+      if (!isListening) {
+        this.#client = undefined;
+        // This is not awaited, because the server may not respond.
+        void client.end().catch(() => {});
+      }
     }
     // Reconnecting is only set up here, because the caller retries if anything above throws.
     void ended.then(() => void (this.#client === client && this.#reconnect()));
-    return true;
+    return isListening;
   }
 
   /**
@@ -116,9 +119,7 @@ export class PostgresListener {
       await sleeper.sleep(backoffMs(attempt, RECONNECT, random), signal);
       if (signal.aborted) return;
       try {
-        // The probe of the start has shown that notifications arrive.
-        await this.#listen(async () => true);
-        return onReconnect();
+        if (await this.#listen()) return onReconnect();
       } catch {
         // The loop makes the next attempt.
       }
