@@ -44,7 +44,7 @@ for (const statistics of ['missing', 'of empty tables'])
     60_000,
   );
 
-/** Another kind before and behind the total's groups, more groups outside the range, and parked ops of other streams. */
+/** Adds kinds before and behind the total, groups outside the range, and parked ops of other streams. */
 const GROW_TOTALS = `
   INSERT INTO view_cells
   SELECT stream, epoch, added.kind, '["' || n + 3000 || '","acme"]', field, member, shape, rank, lamport, site, seq, value
