@@ -3,7 +3,15 @@ export { collectFacts } from './collect.ts';
 export { decideInvoice, INVOICE_CAUSES } from './decide.ts';
 export { RefusedQuery } from './error.ts';
 export type { Job } from './facts.ts';
-export { fileNameOf, findAdjustments, type Invoice, type InvoiceQuery, writeRows } from './file.ts';
+export {
+  decodeInvoice,
+  encodeInvoice,
+  fileNameOf,
+  findAdjustments,
+  type Invoice,
+  type InvoiceQuery,
+  writeRows,
+} from './file.ts';
 export { parseFilter } from './filter.ts';
 export { EMPTY_LEDGER, type Ledger, readInvoice, readLedger, saveInvoice } from './folder.ts';
 export {

@@ -10,6 +10,7 @@ import { DynamoDBClient, GetItemCommand } from '@aws-sdk/client-dynamodb';
 import { countReadUnits, type Server, startFaultProxy, startServices } from '@tidemark/tools-services';
 import { makeTables } from './fold/make-tables.ts';
 import { publish, readPublishMode, type Rows } from './measure/publish.ts';
+import { readmeTotal, withRollups } from './measure/readme-total.ts';
 import { getJson, nodeServer } from './peers/processes.ts';
 import { thisBuild } from './whole-path/systems.ts';
 
@@ -23,7 +24,7 @@ interface Cost {
 /** USD for a million, on demand in us-east-1. */
 const PRICES: Cost = { write: 0.625, read: 0.125, polls: 0.2 };
 const KINDS = ['write', 'read', 'polls'] as const;
-const TABLE = { revision: 1, totals: { per_customer: { by: ['customer'], sum: ['amount'] } } };
+const TABLE = { revision: 1, totals: withRollups(readmeTotal('time', 'amount')) };
 const IDLE_MS = process.argv.includes('--quick') ? 10_000 : 60_000;
 const STEADY = { rate: 100, leadEvents: 400, events: process.argv.includes('--quick') ? 1000 : 3000 };
 const LATE_MS_MAX = 1500;
@@ -75,7 +76,7 @@ try {
     'a million',
   );
   reportRow('an idle hour', idle, 730, 'a month');
-  await verify(fold);
+  for (const total of Object.keys(TABLE.totals)) await verify(fold, total);
 } finally {
   await Promise.all(servers.map((server) => server.stop()));
   direct.destroy();
@@ -158,10 +159,11 @@ async function untilFolded(): Promise<void> {
 }
 
 async function send(ingest: string, first: number, length: number, bytes: number) {
-  const text = 'x'.repeat(bytes - 60);
+  const text = 'x'.repeat(bytes - 90);
   const events = Array.from({ length }, (_, nth) => ({
     event_id: `e${first + nth}`,
     customer: `c${(first + nth) % 10}`,
+    time: '2026-03-17T12:00:00Z',
     amount: 1,
     text,
   }));
@@ -182,13 +184,13 @@ function reportRow(name: string, cost: Cost, times: number, per: string): void {
   console.log(`| ${name} | ${cells.join(' | ')} | ${usd.toFixed(2)} ${per} |`);
 }
 
-async function verify(fold: string): Promise<void> {
+async function verify(fold: string, total: string): Promise<void> {
   const { documents } = await getJson<{ documents: { fields: { body: { count: number } } }[] }>(
-    `${fold}/v1/streams/0.usage/documents/per_customer`,
+    `${fold}/v1/streams/0.usage/documents/${total}`,
   );
   assert.equal(
     documents.reduce((sum, { fields }) => sum + fields.body.count, 0),
     sent,
   );
-  console.log(`\nthe total counts all ${sent} events`);
+  console.log(`\nthe total ${total} counts all ${sent} events`);
 }

@@ -1,209 +1,222 @@
-// Queries over a total, beside the last release and beside GROUP BY on an indexed table of the events.
-//   node tools/bench/src/queries.ts [--quick] [sqlite] [postgres]
+// Queries over HTTP on the README's total with its rollup, beside the last release and beside GROUP BY on an indexed
+// table of the events. Linux only.
+//   node tools/bench/src/queries.ts [--quick] [sqlite] [postgres] [daily] [busy] [monthly]
 //   node tools/bench/src/queries.ts --publish
 import { strict as assert } from 'node:assert';
-import { realpathSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import path from 'node:path';
 import { parseArgs } from 'node:util';
-import { LAST_RELEASE, OwnFolder, checkOutRelease, startServices } from '@tidemark/tools-services';
-import type { QueryParameters } from '@tidemark/wire';
-import { sleeper } from './fold/world.ts';
+import type { Server } from '@tidemark/tools-services';
+import { Connection } from './http/connection.ts';
 import { median } from './measure/median.ts';
 import { publish, PUBLISH_OPTIONS, readPublishMode, type Row } from './measure/publish.ts';
+import { readmeTotal } from './measure/readme-total.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
-import { type Shape, type Site, createSite, customerOf } from './queries/site.ts';
-import { type Store, createPostgresStore, createSqliteStore, loadBuild } from './queries/stores.ts';
+import { type PlainTable, createPlainTable } from './queries/plain-table.ts';
+import { STREAM, Site, type Store, createCalls, customerOf, listTimes, loadCalls } from './queries/site.ts';
+import { lastRelease, thisBuild } from './whole-path/systems.ts';
+import { usageOf } from './whole-path/usage.ts';
+
+interface Shape {
+  readonly customers: number;
+  /** Each customer has events on each of these. */
+  readonly days: readonly string[];
+  readonly eventsPerDay: number;
+  readonly questions: readonly Question[];
+}
 
 interface Question {
   readonly name: string;
-  readonly parameters: QueryParameters;
-  readonly sql: string;
+  readonly from: string;
+  readonly to: string;
+  readonly selects: 'top ten' | 'everyone' | 'one customer';
 }
 
-/** The median CPU time of one query, with that of the database. */
-interface Result {
-  readonly name: string;
-  readonly ms: number;
-  readonly releasedMs: number;
-  readonly sqlMs: number;
+/** What answers a question, and the servers whose CPU time that takes. */
+interface Contender {
+  readonly servers: readonly Server[];
+  /** Whether the work of this process counts. It does for SQL, but not for a client of HTTP. */
+  readonly isInProcess: boolean;
+  run(): Promise<unknown>;
 }
 
-const STORES = ['sqlite', 'postgres'];
+/** The median CPU times of one query, with that of the database. */
+type Times = Record<'current' | 'released' | 'sql', number>;
+
+const STORES = ['sqlite', 'postgres'] as const;
+const SHAPES = ['daily', 'busy', 'monthly'] as const;
 const publishMode = readPublishMode('queries');
-const { values: flags, positionals } = parseArgs({
+const { values: flags, positionals: words } = parseArgs({
   options: { quick: { type: 'boolean' }, ...PUBLISH_OPTIONS },
   allowPositionals: true,
 });
 const ROUNDS = flags.quick ? 1 : 3;
 /** A turn repeats its query for this long, because the kernel reports a server's CPU time in steps of 10 ms. */
-const TURN_MS = 250;
+const TURN_MS = 400;
+/** The CPU time that a fold-worker spends on a query before it is measured, so that its code is compiled. */
+const WARM_UP_US = flags.quick ? 200_000 : 2_500_000;
 
-const JANUARY_TO_OCTOBER = Array.from({ length: 304 }, (_, nth) =>
-  new Date(Date.UTC(2026, 0, 1 + nth)).toISOString().slice(0, 10),
-);
-const isInMarch = (day: string): boolean => day.startsWith('2026-03');
-/**
- * Every day of March, which the queries for a month read, and every fourth day of nine other months. With these 100
- * days, 10,000 customers have the most groups and the most monthly rows that a query allows.
- */
-const DAYS = [
-  ...JANUARY_TO_OCTOBER.filter(isInMarch),
-  ...JANUARY_TO_OCTOBER.filter((day) => !isInMarch(day)).filter((_, nth) => nth % 4 === 0),
-].sort();
-const MARCH = { from: '2026-03-01', to: '2026-04-01', by: 'customer' };
-const SELECT = 'SELECT customer, count(*), sum(units) FROM events';
-const IN_MARCH = `${SELECT} WHERE day >= '${MARCH.from}' AND day < '${MARCH.to}'`;
-const oneMonth = (customer: string): Question => ({
-  name: "one customer's month",
-  parameters: { ...MARCH, where: JSON.stringify({ customer }) },
-  sql: `${IN_MARCH} AND customer = '${customer}' GROUP BY 1`,
-});
-const TOP_TEN: Question = {
-  name: "a month's top ten",
-  parameters: { ...MARCH, order: '-sum.units', limit: '10' },
-  sql: `${IN_MARCH} GROUP BY 1 ORDER BY 3 DESC, 1 LIMIT 10`,
-};
-const LARGEST: Question = {
-  name: "every customer's months",
-  parameters: { by: 'customer', window: 'month' },
-  sql: `${SELECT} GROUP BY substr(day, 1, 7), 1 ORDER BY substr(day, 1, 7), 1`,
-};
+const MARCH = { from: '2026-03-01', to: '2026-04-01' };
+const BILLING_CYCLE = { from: '2026-02-28', to: '2026-03-28' };
+const TOP_TEN: Question = { name: "a month's top ten", ...MARCH, selects: 'top ten' };
+const EVERYONE: Question = { name: "every customer's month", ...MARCH, selects: 'everyone' };
+const ONE_MONTH: Question = { name: "one customer's month", ...MARCH, selects: 'one customer' };
+const TOP_TEN_OF_CYCLE: Question = { name: 'the top ten, 28th to 28th', ...BILLING_CYCLE, selects: 'top ten' };
+const ONE_CYCLE: Question = { name: 'one customer, 28th to 28th', ...BILLING_CYCLE, selects: 'one customer' };
+const CUSTOMER = customerOf(7);
 
-function listShapes(store: string): Record<string, Shape> {
-  const customersMax = store === 'sqlite' ? 10_000 : 1000;
-  return {
-    small: { customers: 100, days: DAYS, eventsPerGroup: 1 },
-    large: { customers: flags.quick ? 200 : customersMax, days: DAYS, eventsPerGroup: 1 },
-    busy: { customers: 10, days: DAYS, eventsPerGroup: flags.quick ? 10 : 1000 },
-    // There is nothing to skip here.
-    young: { customers: 10_000, days: [MARCH.from], eventsPerGroup: 1 },
-  };
+function describeShape(name: (typeof SHAPES)[number], store: Store): Shape {
+  const days = listTimes('2026-02-28T12:00:00Z', 32, 24);
+  const scaled = (customers: number): number => (flags.quick ? customers / 10 : customers);
+  const customers = scaled(store === 'sqlite' ? 10_000 : 3000);
+  const questions = [TOP_TEN, EVERYONE, ONE_MONTH, TOP_TEN_OF_CYCLE, ONE_CYCLE];
+  switch (name) {
+    case 'daily':
+      return { customers, days, eventsPerDay: 1, questions };
+    case 'busy':
+      return { customers: scaled(100), days, eventsPerDay: 100, questions: [TOP_TEN, ONE_MONTH, TOP_TEN_OF_CYCLE] };
+    case 'monthly':
+      // A rollup saves nothing here.
+      return { customers, days: days.slice(1, 2), eventsPerDay: 1, questions: [TOP_TEN] };
+  }
+}
+
+async function measureShape(store: Store, shape: Shape): Promise<Times[]> {
+  const site = new Site();
+  try {
+    await site.start(store, readmeTotal('time', 'price'));
+    const calls = createCalls(shape.days, shape.customers, shape.eventsPerDay);
+    const relay = await site.startService(build, 'relay');
+    const current = await site.startService(build, 'fold-worker');
+    await loadCalls(relay, current, calls);
+    await relay.stop();
+    const table = await createPlainTable(site, calls);
+    const released = await site.startService(release, 'fold-worker');
+    const times: Times[] = [];
+    for (const question of shape.questions) times.push(await compare(site, { current, released }, table, question));
+    await table.close();
+    return times;
+  } finally {
+    await site.stop();
+  }
 }
 
 /** Measures the three in turns, and checks every response against SQL. */
-async function compare(site: Site, title: string, question: Question, rounds = ROUNDS): Promise<Result> {
-  const { store, current, released } = site;
-  const expected = await store.sql(question.sql);
-  const times: Record<'current' | 'released' | 'sql', number[]> = { current: [], released: [], sql: [] };
-  for (let round = 0; round < rounds; round++) {
+async function compare(
+  { postgres }: Site,
+  workers: Record<'current' | 'released', Server>,
+  table: PlainTable,
+  question: Question,
+): Promise<Times> {
+  const database = postgres ? [postgres] : [];
+  const sql = writeSql(question);
+  const expected = await table.sql(sql);
+  const measureWorker = async (worker: Server): Promise<number> => {
+    const connection = await Connection.open(worker.endpoint);
+    const url = writeUrl(question);
     const responses = new Set<string>();
-    times.current.push(await measureTurn(store, async () => responses.add(await current.query(question.parameters))));
-    times.released.push(await measureTurn(store, async () => responses.add(await released.query(question.parameters))));
-    times.sql.push(await measureTurn(store, () => store.sql(question.sql)));
+    const run = async () => responses.add((await connection.get(url)).body.toString());
+    const ms = await measureTurn({ servers: [worker, ...database], isInProcess: false, run });
+    connection.close();
     for (const text of responses) check(text, expected);
-  }
-  const name = `${question.name}, ${title}`;
-  return { name, ms: median(times.current), releasedMs: median(times.released), sqlMs: median(times.sql) };
+    return ms;
+  };
+  const warmAtUs = usageOf(workers.current).processorUs + WARM_UP_US;
+  while (usageOf(workers.current).processorUs < warmAtUs) await measureWorker(workers.current);
+  const rounds: Times[] = [];
+  for (let round = 0; round < ROUNDS; round++)
+    rounds.push({
+      current: await measureWorker(workers.current),
+      released: await measureWorker(workers.released),
+      sql: await measureTurn({ servers: database, isInProcess: true, run: () => table.sql(sql) }),
+    });
+  const medianOf = (name: keyof Times): number => median(rounds.map((round) => round[name]));
+  return { current: medianOf('current'), released: medianOf('released'), sql: medianOf('sql') };
 }
 
-async function measureTurn(store: Store, query: () => Promise<unknown>): Promise<number> {
-  const serverStartMs = store.serverCpuMs();
+function writeSql({ from, to, selects }: Question): string {
+  const customer = selects === 'one customer' ? `AND customer = '${CUSTOMER}'` : '';
+  const order = selects === 'top ten' ? '3 DESC, 1 LIMIT 10' : '1';
+  const where = `day >= '${from}' AND day < '${to}' ${customer}`;
+  return `SELECT customer, count(*), sum(cents) FROM events WHERE ${where} GROUP BY 1 ORDER BY ${order}`;
+}
+
+function writeUrl({ from, to, selects }: Question): string {
+  const parameters = new URLSearchParams({
+    from,
+    to,
+    by: 'customer',
+    ...(selects === 'top ten' && { order: '-sum.price', limit: '10' }),
+    ...(selects === 'one customer' && { where: JSON.stringify({ customer: CUSTOMER }) }),
+  });
+  return `/v1/streams/${STREAM}/totals/usage?${parameters}`;
+}
+
+/** Returns the milliseconds of CPU for one run. */
+async function measureTurn({ servers, isInProcess, run }: Contender): Promise<number> {
+  const readServersUs = (): number => servers.reduce((sum, server) => sum + usageOf(server).processorUs, 0);
+  const serversStartUs = readServersUs();
   const start = process.cpuUsage();
   const endMs = performance.now() + TURN_MS;
   let count = 0;
   do {
-    await query();
+    await run();
     count++;
   } while (performance.now() < endMs);
   const { user, system } = process.cpuUsage(start);
-  return ((user + system) / 1000 + store.serverCpuMs() - serverStartMs) / count;
+  return (readServersUs() - serversStartUs + (isInProcess ? user + system : 0)) / 1000 / count;
 }
 
 function check(text: string, expected: readonly unknown[][]): void {
-  const { rows } = JSON.parse(text) as { rows: { customer: string; count: number; sum: { units: number } }[] };
-  assert.notEqual(rows.length, 0);
+  const { rows } = JSON.parse(text) as { rows?: { customer: string; count: number; sum: { price: number } }[] };
+  assert.ok(rows?.length, text);
   assert.deepEqual(
-    rows.map(({ customer, count, sum }) => [customer, count, sum.units].join()),
+    rows.map(({ customer, count, sum }) => [customer, count, Math.round(100 * sum.price)].join()),
     expected.map((row) => row.join()),
   );
 }
 
-/** Runs the largest query while single events are folded and small queries are answered. */
-async function reportWaits({ store, current }: Site): Promise<void> {
-  const waits: number[] = [];
-  let isDone = false;
-  const running = current.query(LARGEST.parameters).finally(() => (isDone = true));
-  while (!isDone) {
-    const askedMs = performance.now();
-    await sleeper.sleep(0);
-    await Promise.all([current.fold('1.calls', waits.length + 1), current.query(oneMonth(customerOf(0)).parameters)]);
-    waits.push(performance.now() - askedMs);
-  }
-  const peak = `peak of the process ${figure(process.resourceUsage().maxRSS / 1024)} MB`;
-  const beside = `${waits.length} folds and reads beside it: median ${figure(median(waits))} ms`;
-  console.log(`largest query: ${peak}; ${beside}, longest ${figure(Math.max(...waits))} ms`);
-  check(await running, await store.sql(LARGEST.sql));
-}
-
-async function createStore(kind: string, name: string): Promise<Store> {
-  if (kind === 'sqlite') return createSqliteStore(scratch.path, name);
-  const { postgres } = services;
-  assert(postgres.kind !== 'given', 'unset DATABASE_URL: the benchmark measures the CPU of a server that it starts');
-  if (postgres.kind === 'absent')
-    throw new Error(`${postgres.reason}; to go without Postgres, add the argument sqlite`);
-  return createPostgresStore(postgres.server, name);
-}
-
-function publishedRow(question: Question, kind: string, shape: Shape, { ms, sqlMs }: Result): Row {
+function publishedRow({ name, from, to }: Question, store: Store, shape: Shape, { current, sql }: Times): Row {
   return {
-    query: question.name,
-    store: kind === 'sqlite' ? 'SQLite' : 'Postgres',
+    query: name,
+    store: store === 'sqlite' ? 'SQLite' : 'Postgres',
     customers: shape.customers,
-    days: shape.days.length,
-    daysRead: question === LARGEST ? shape.days.length : shape.days.filter(isInMarch).length,
-    events: shape.eventsPerGroup,
-    cpuMs: ms,
-    ofSql: ms / sqlMs,
+    daysRead: shape.days.filter((day) => day >= from && day < to).length,
+    events: shape.eventsPerDay,
+    cpuMs: current,
+    ofSql: current / sql,
   };
 }
 
-const kinds = positionals.length > 0 ? positionals : STORES;
-for (const kind of kinds) assert(STORES.includes(kind), `unknown store ${kind}; choose ${STORES.join(' or ')}`);
+function chosen<Name extends string>(names: readonly Name[]): readonly Name[] {
+  const named = names.filter((name) => words.includes(name));
+  return named.length > 0 ? named : names;
+}
+
+const WORDS: readonly string[] = [...STORES, ...SHAPES];
+for (const word of words) assert(WORDS.includes(word), `unknown word ${word}; choose from ${WORDS.join(', ')}`);
 console.log(machineLine());
-const scratch = await OwnFolder.make(realpathSync(tmpdir()), 'queries');
-const services = await startServices({ postgres: kinds.includes('postgres') });
-const results: Result[] = [];
-const published: [name: string, row: Row][] = [];
-try {
-  const build = await loadBuild(path.join(import.meta.dirname, '../../..'));
-  const release = await loadBuild(await checkOutRelease(LAST_RELEASE, scratch.path));
-  for (const kind of kinds) {
-    for (const [name, shape] of Object.entries(listShapes(kind))) {
-      const title = `${kind}, ${[shape.customers, shape.days.length, shape.eventsPerGroup].map(figure).join(' x ')}`;
-      console.log(`measuring ${title}`);
-      const site = await createSite(await createStore(kind, name), shape, build, release);
-      // The first site warms up the compiler.
-      if (name === 'small')
-        for (const question of [TOP_TEN, oneMonth(customerOf(0))]) await compare(site, title, question);
-      const measure = async (question: Question, rounds?: number): Promise<void> => {
-        const result = await compare(site, title, question, rounds);
-        results.push(result);
-        published.push([`${question.name}, ${kind}, ${name}`, publishedRow(question, kind, shape, result)]);
-      };
-      await measure(TOP_TEN);
-      await measure(oneMonth(customerOf(shape.customers / 2)));
-      if (name === 'large') {
-        await reportWaits(site);
-        await measure(LARGEST, 1);
-      }
-      await Promise.all([site.current.close(), site.released.close(), site.store.close()]);
+const build = await thisBuild();
+const release = await lastRelease();
+const results: { name: string; times: Times; row: Row }[] = [];
+for (const store of chosen(STORES))
+  for (const shapeName of chosen(SHAPES)) {
+    console.log(`measuring ${store}, ${shapeName}`);
+    const shape = describeShape(shapeName, store);
+    for (const [nth, times] of (await measureShape(store, shape)).entries()) {
+      const question = shape.questions[nth]!;
+      const name = `${question.name}, ${store}, ${shapeName}`;
+      results.push({ name, times, row: publishedRow(question, store, shape, times) });
     }
   }
-} finally {
-  await services.stop();
-  await scratch.remove();
-}
 printMarkdown(
-  ['Query, store, customers x days x events', 'CPU, ms', 'Last release', 'Ratio', 'GROUP BY', 'Ratio'],
-  results.map(({ name, ms, releasedMs, sqlMs }) => [
+  ['Query, store, shape', 'CPU, ms', 'Last release', 'Ratio', 'GROUP BY', 'Ratio'],
+  results.map(({ name, times: { current, released, sql } }) => [
     name,
-    ...[ms, releasedMs, ms / releasedMs, sqlMs, ms / sqlMs].map(figure),
+    ...[current, released, current / released, sql, current / sql].map(figure),
   ]),
 );
-printJson('queries', new Map(results.map(({ name, ms }) => [name, ms])), results[0]!.ms / results[0]!.releasedMs);
+const { current, released } = results[0]!.times;
+printJson('queries', new Map(results.map(({ name, times }) => [name, times.current])), current / released);
 if (publishMode !== null) {
-  const byQuery = Map.groupBy(published, ([, row]) => row['query']);
-  const rows = Object.fromEntries([...byQuery.values()].flat());
-  publish(publishMode, { queries: { rows } });
+  const byQuery = [...Map.groupBy(results, ({ row }) => row['query']).values()].flat();
+  publish(publishMode, { queries: { rows: Object.fromEntries(byQuery.map(({ name, row }) => [name, row])) } });
 }

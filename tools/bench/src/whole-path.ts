@@ -45,6 +45,7 @@ Ids and systems apply to batches and singly. Steady, waiting and lone run withou
 
   --release         also runs the last release; in batches and singly with documents, and for at most 300,000 events
   --against FOLDER  also runs the built services of another checkout
+  --no-rollups      also runs this build with the total alone, which shows what its rollup costs
   --events NUMBER   ends the batches after so many events, with one table below 600,000; also bounds singly and backlog
   --rate NUMBER     events a second in steady, from 10 to 9999
   --tenants NUMBER  spreads the events of steady at random over so many tenants, from 1 to 9999
@@ -121,6 +122,7 @@ const ratios = new Map<string, number>();
 console.log(machineLine());
 const checkouts = [await thisBuild(flags.profile)];
 if (flags.against !== undefined) checkouts.push({ name: 'other checkout', folder: path.resolve(flags.against) });
+if (flags['no-rollups']) checkouts.push({ ...checkouts[0]!, name: 'no rollups', lacksRollups: true });
 const release = flags.release ? [await lastRelease()] : [];
 const builds = [...checkouts, ...release];
 if (publishMode === null) {
@@ -141,6 +143,7 @@ function readArguments() {
   const [flag, text] = [{ type: 'boolean' }, { type: 'string' }] as const;
   const options = {
     release: flag,
+    'no-rollups': flag,
     quick: flag,
     help: flag,
     events: text,

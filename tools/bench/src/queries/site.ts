@@ -1,113 +1,119 @@
 import { strict as assert } from 'node:assert';
-import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
-import { SeededRandom } from '@tidemark/kernel/testing';
-import type { ReadPage } from '@tidemark/op-store';
-import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
-import type { FoldRules } from '@tidemark/tables';
-import { type QueryParameters, memberField } from '@tidemark/wire';
-import { clock, sleeper } from '../fold/world.ts';
-import type { Build, Store } from './stores.ts';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import type { WrittenTotal } from '@tidemark/tables';
+import type { Server } from '@tidemark/tools-services';
+import { Pusher } from '../http/relay-client.ts';
+import { withRollups } from '../measure/readme-total.ts';
+import { nodeServer, ownServer } from '../peers/processes.ts';
+import type { Build } from '../whole-path/systems.ts';
 
-export interface Shape {
-  readonly customers: number;
-  /** Each customer has a group on each of these. */
-  readonly days: readonly string[];
-  readonly eventsPerGroup: number;
+export type Store = 'sqlite' | 'postgres';
+
+export interface Call {
+  readonly customer: string;
+  readonly time: string;
+  readonly model?: string;
+  readonly cents: number;
 }
 
-/** A fold-worker's parts within this process. */
-export interface Worker {
-  fold(stream: string, head: number): Promise<void>;
-  /** Returns the text of the response. */
-  query(parameters: QueryParameters): Promise<string>;
-  close(): Promise<void>;
+/** Calls in the order of their times. They are computed, so that they take no memory. */
+export interface Calls {
+  readonly count: number;
+  at(nth: number): Call;
 }
 
-/** A total by customer and day, which both builds read, and the same events in the indexed table `events`. */
-export interface Site {
-  readonly store: Store;
-  readonly current: Worker;
-  readonly released: Worker;
-}
-
-const STREAM = '0.calls';
-const BY = [
-  { kind: 'member', field: memberField('customer') },
-  { kind: 'period', field: memberField('day'), every: 'day', zone: 'UTC' },
-] as const;
-const TOTAL = { name: 'usage', where: null, by: BY, sum: [memberField('units')], min: [], max: [] };
-const RULES: FoldRules = { table: 'calls', revision: 1, indexed: [], totals: [TOTAL] };
-const INSERT_ROWS = 10_000;
+export const STREAM = '0.calls';
+const PUSH_OPS = 1000;
+const ADDRESSES = { relay: 'RELAY_ADDR', 'fold-worker': 'FOLD_ADDR' };
 
 export const customerOf = (nth: number): string => `customer-${String(nth).padStart(5, '0')}`;
 
-export async function createSite(store: Store, shape: Shape, build: Build, release: Build): Promise<Site> {
-  const calls = new Calls(shape);
-  const count = shape.customers * shape.days.length * shape.eventsPerGroup;
-  const current = await openWorker(build, store, calls);
-  await current.fold(STREAM, count);
-  await store.sql('CREATE TABLE events (customer text, day text, units integer)');
-  for (let from = 0; from < count; from += INSERT_ROWS) {
-    const events = Array.from({ length: Math.min(INSERT_ROWS, count - from) }, (_, nth) => calls.eventAt(from + nth));
-    const rows = events.map(({ customer, day, units }) => `('${customer}', '${day}', ${units})`);
-    await store.sql(`INSERT INTO events VALUES ${rows.join()}`);
-  }
-  await store.sql('CREATE INDEX by_customer ON events (customer, day, units)');
-  await store.sql('VACUUM');
-  await store.sql('ANALYZE');
-  return { store, current, released: await openWorker(release, store, calls) };
-}
-
-async function openWorker(build: Build, store: Store, opStore: Calls): Promise<Worker> {
-  const views = await store.openViews(build);
-  const changes = new MemoryChangeLog();
-  const tables = { rulesOf: () => RULES, all: () => new Map(), watch: () => ({ close() {} }) };
-  const parts = { opStore, views, tables, clock, sleeper, random: new SeededRandom(1), sweepMs: 0 };
-  const worker = new build.FoldWorker({ ...parts, feed: new MemoryFeed(changes, sleeper), reducers: [] });
-  const queries = new build.Queries({ ...parts, totals: worker.totals });
-  const admission = new build.QueryAdmission(parts);
+/** At each of the times, every customer makes the same number of calls. With `models`, each has another model. */
+export function createCalls(times: readonly string[], customers: number, perTime: number, models = false): Calls {
   return {
-    async fold(stream, head) {
-      opStore.lengths.set(stream, head);
-      changes.announce(stream, BigInt(head));
-      while ((await worker.tick()).served === 0) assert.deepEqual(worker.status().stuck, []);
-    },
-    async query(parameters) {
-      const caller = { name: null, isCustomer: false };
-      const query = { stream: STREAM, name: TOTAL.name, parameters };
-      const found = await admission.run(caller, new AbortController().signal, (turn) => queries.run(query, turn));
-      return found.text;
-    },
-    close: () => views.close(),
+    count: times.length * customers * perTime,
+    at: (nth) => ({
+      customer: customerOf(nth % customers),
+      time: times[Math.floor(nth / (customers * perTime))]!,
+      ...(models && { model: `model-${Math.floor(nth / customers) % perTime}` }),
+      cents: (7919 * (nth % (customers * perTime))) % 4999,
+    }),
   };
 }
 
-/** A log that computes its events, so that they take no memory. */
-class Calls extends MemoryOpStore {
-  readonly lengths = new Map<string, number>();
-  readonly #shape: Shape;
+/** The times that follow `first` at this distance, beginning with it. */
+export function listTimes(first: string, count: number, hoursApart: number): string[] {
+  const timeAt = (nth: number): string => new Date(Date.parse(first) + nth * hoursApart * 3_600_000).toISOString();
+  return Array.from({ length: count }, (_, nth) => timeAt(nth));
+}
 
-  constructor(shape: Shape) {
-    super();
-    this.#shape = shape;
+/** Built services, with a table `calls` that has one total `usage`, its rollups and no documents. */
+export class Site {
+  readonly folder = mkdtempSync(path.join(tmpdir(), 'tidemark-bench-'));
+  /** Set once it is started, unless the store is SQLite. */
+  postgres: Server | undefined;
+  readonly #servers: Server[] = [];
+
+  async start(store: Store, usage: WrittenTotal): Promise<void> {
+    mkdirSync(path.join(this.folder, 'tables/0/tables'), { recursive: true });
+    const table = { documents: false, totals: withRollups(usage) };
+    writeFileSync(path.join(this.folder, 'tables/0/tables/calls.json'), JSON.stringify(table));
+    if (store === 'sqlite') return;
+    this.postgres = await ownServer('postgres');
+    this.#servers.push(this.postgres);
   }
 
-  eventAt(nth: number): { customer: string; day: string; units: number } {
-    const { days, eventsPerGroup } = this.#shape;
-    const group = Math.floor(nth / eventsPerGroup);
-    return { customer: customerOf(Math.floor(group / days.length)), day: days[group % days.length]!, units: nth % 997 };
+  async startService(build: Build, app: keyof typeof ADDRESSES): Promise<Server> {
+    const server = await nodeServer(path.join(build.folder, 'dist/apps', app, 'main.js'), (port) => ({
+      [ADDRESSES[app]]: `127.0.0.1:${port}`,
+      TIDEMARK_TABLES_DIR: path.join(this.folder, 'tables'),
+      TIDEMARK_DATA: path.join(this.folder, 'data'),
+      ...(this.postgres && { TIDEMARK_STORE: 'postgres', DATABASE_URL: this.postgres.endpoint }),
+    }));
+    this.#servers.push(server);
+    return server;
   }
 
-  override async read(stream: string, after: bigint, limit: number): Promise<ReadPage> {
-    const target = { domain: 'event', targetKind: 'calls', field: 'body', opType: 'set' };
-    const ops = Array.from({ length: Math.min(limit, Number(this.headOf(stream) - after)) }, (_, nth) => {
-      const value = JSON.stringify(this.eventAt(Number(after) + nth));
-      return { seq: after + BigInt(nth + 1), op: anOp({ ...target, value }) };
-    });
-    return { ops, next: after + BigInt(ops.length) };
+  async stop(): Promise<void> {
+    for (const server of this.#servers.toReversed()) await server.stop();
+    rmSync(this.folder, { recursive: true });
   }
+}
 
-  protected override headOf(stream: string): bigint {
-    return BigInt(this.lengths.get(stream) ?? 0);
+/** Pushes the calls to the relay as events, which is quicker than ingest, and waits until they are folded. */
+export async function loadCalls(relay: Server, fold: Server, calls: Calls): Promise<void> {
+  const pusher = new Pusher(relay.endpoint);
+  const arrival = new Date().toISOString();
+  for (let first = 0; first < calls.count; first += PUSH_OPS) {
+    const length = Math.min(PUSH_OPS, calls.count - first);
+    const ops = Array.from({ length }, (_, nth) => buildOp(calls.at(first + nth), first + nth, arrival));
+    await pusher.push(STREAM, JSON.stringify({ ops }));
   }
+  pusher.close();
+  for (;;) {
+    const response = await fetch(`${fold.endpoint}/v1/streams/${STREAM}/watermark?min_seq=${calls.count}&wait=55`);
+    const text = await response.text();
+    if (response.ok) return;
+    assert.equal(response.status, 504, text);
+  }
+}
+
+function buildOp({ cents, ...call }: Call, nth: number, arrival: string): object {
+  const id = String(nth).padStart(9, '0');
+  return {
+    envelope_version: 1,
+    op_id: id,
+    lamport: nth + 1,
+    site: 0,
+    domain: 'event',
+    target_kind: 'calls',
+    target_id: id,
+    field: 'body',
+    op_type: 'set',
+    value: JSON.stringify({ ...call, price: cents / 100 }),
+    author: 'bench',
+    wall_clock: arrival,
+  };
 }

@@ -5,6 +5,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { buildRelease } from '@tidemark/tools-e2e/release';
 import { LAST_RELEASE, type Server } from '@tidemark/tools-services';
+import { readmeTotal, withRollups } from '../measure/readme-total.ts';
 import { getJson, nodeServer, ownServer } from '../peers/processes.ts';
 import { Events, type Ids, type Totals } from './events.ts';
 import { Tenants } from './tenants.ts';
@@ -36,6 +37,8 @@ export interface Build {
   readonly folder: string;
   /** Where the services write their profiles when they stop. */
   readonly profiles?: string | undefined;
+  /** Its table has only the total itself. */
+  readonly lacksRollups?: boolean;
 }
 
 const streamOf = (tenant: number): string => `${tenant}.events`;
@@ -45,12 +48,12 @@ const root = path.resolve(import.meta.dirname, '../../../..');
 const ADDRESSES = { ingest: 'INGEST_ADDR', relay: 'RELAY_ADDR', 'fold-worker': 'FOLD_ADDR' };
 /** Room for a backlog of 10^6 events. */
 const QUEUE_BYTES = 2 ** 30;
-const TOTALS = { usage: { by: ['customer'], sum: ['amount'] } };
+const USAGE = readmeTotal('at', 'amount');
 const FOLDED_WITHIN_MS = 600_000;
 
-export async function thisBuild(profiles?: string): Promise<Build> {
+export async function thisBuild(profiles?: string, apps: readonly string[] = Object.keys(ADDRESSES)): Promise<Build> {
   const { bundle } = await import(path.join(root, 'tools/launcher/bundle.mjs'));
-  for (const app of Object.keys(ADDRESSES)) await bundle(`apps/${app}`);
+  for (const app of apps) await bundle(`apps/${app}`);
   return { name: 'Tidemark', folder: root, profiles };
 }
 
@@ -58,13 +61,14 @@ export async function lastRelease(): Promise<Build> {
   return { name: `release ${LAST_RELEASE}`, folder: await buildRelease(LAST_RELEASE) };
 }
 
-/** The three services with their defaults, but for the size of the queue. Each tenant has a table with one total. */
+/** The three services with their defaults, but for the size of the queue. Each tenant has the README's total. */
 export class Tidemark implements System {
   readonly name: string;
   readonly servers = new Map<string, Server>();
   readonly events: Events;
   readonly tenants: Tenants;
   readonly #hasDocuments: boolean;
+  readonly #totals: object;
   #tables: string | undefined;
   readonly #build: Build;
   readonly #store: Store;
@@ -74,6 +78,7 @@ export class Tidemark implements System {
     this.events = new Events(ids);
     this.tenants = new Tenants(tenants);
     this.#hasDocuments = hasDocuments;
+    this.#totals = build.lacksRollups ? { usage: USAGE } : withRollups(USAGE);
     this.#build = build;
     this.#store = store;
   }
@@ -87,7 +92,10 @@ export class Tidemark implements System {
   }
 
   async start(apps: readonly App[] = ['ingest', 'relay', 'fold-worker']): Promise<void> {
-    this.#tables ??= writeTables(this.tenants, { totals: TOTALS, ...(!this.#hasDocuments && { documents: false }) });
+    this.#tables ??= writeTables(this.tenants, {
+      totals: this.#totals,
+      ...(!this.#hasDocuments && { documents: false }),
+    });
     if (this.#store === 'postgres' && this.servers.size === 0)
       this.servers.set('Postgres', await ownServer('postgres'));
     for (const app of apps) this.servers.set(app, await this.#startService(app));
@@ -122,8 +130,12 @@ export class Tidemark implements System {
       this.events.verify(`${this.name}, log`, this.#logs()),
       this.#hasDocuments && this.events.verify(`${this.name}, documents`, this.#documents('events')),
     ]);
+    for (const name of Object.keys(this.#totals)) await this.#verifyTotal(name);
+  }
+
+  async #verifyTotal(name: string): Promise<void> {
     const totals: Totals = new Map();
-    for await (const page of this.#documents('usage'))
+    for await (const page of this.#documents(name))
       for (const text of page) {
         const { customer, count, sum } = JSON.parse(text) as {
           customer: string;
@@ -133,7 +145,7 @@ export class Tidemark implements System {
         const [countBefore, centsBefore] = totals.get(customer) ?? [0, 0];
         totals.set(customer, [countBefore + count, centsBefore + Math.round(100 * sum.amount)]);
       }
-    assert.deepEqual(totals, this.events.totals, `${this.name}: the totals are wrong`);
+    assert.deepEqual(totals, this.events.totals, `${this.name}: the total ${name} is wrong`);
   }
 
   async stop(): Promise<void> {

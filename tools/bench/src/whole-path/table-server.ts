@@ -1,6 +1,6 @@
 // The least that the job costs: a server that stores posted events in one synced table with a unique id, and answers.
 // Requests that arrive during a transaction share the next one. With DATABASE_URL the table is in Postgres. With
-// TOTAL the same transaction adds each new event to the total of its customer.
+// TOTAL the same transaction adds each new event to the total of its day and customer.
 import { mkdirSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -16,9 +16,12 @@ interface Table {
 }
 
 const PAGE = 'SELECT seq, body FROM events WHERE seq > $1 ORDER BY seq LIMIT 10000';
-const TOTALS = 'CREATE TABLE totals (customer text PRIMARY KEY, count bigint, cents bigint)';
+const TOTALS = 'CREATE TABLE totals (day text, customer text, count bigint, cents bigint, PRIMARY KEY (day, customer))';
+const BY_CUSTOMER = 'SELECT customer, sum(count) AS count, sum(cents) AS cents FROM totals GROUP BY 1';
 
-const parse = (event: string) => JSON.parse(event) as { event_id: string; customer: string; amount: number };
+const parse = (event: string) =>
+  JSON.parse(event) as { event_id: string; customer: string; amount: number; at: string };
+const dayOf = (time: string): string => time.slice(0, 10);
 
 function sqliteTable(): Table {
   mkdirSync('data');
@@ -28,14 +31,14 @@ function sqliteTable(): Table {
   db.exec('CREATE TABLE events (seq INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, body TEXT NOT NULL)');
   db.exec(`${TOTALS} WITHOUT ROWID`);
   const add = db.prepare(
-    'INSERT INTO totals VALUES (?, 1, ?) ON CONFLICT DO UPDATE SET count = count + 1, cents = cents + excluded.cents',
+    'INSERT INTO totals VALUES (?, ?, 1, ?) ON CONFLICT DO UPDATE SET count = count + 1, cents = cents + excluded.cents',
   );
   const insert = db.prepare('INSERT INTO events (id, body) VALUES (?, ?) ON CONFLICT DO NOTHING');
   const page = db.prepare<[number], { seq: number; body: string }>(PAGE.replace('$1', '?'));
   const insertAll = db.transaction((events: readonly string[]) => {
     for (const event of events) {
-      const { event_id: id, customer, amount } = parse(event);
-      if (insert.run(id, event).changes > 0 && TOTAL) add.run(customer, Math.round(100 * amount));
+      const { event_id: id, customer, amount, at } = parse(event);
+      if (insert.run(id, event).changes > 0 && TOTAL) add.run(dayOf(at), customer, Math.round(100 * amount));
     }
   });
   const waiting: (readonly string[])[] = [];
@@ -50,7 +53,7 @@ function sqliteTable(): Table {
       return (committed ??= nextTurn().then(commit));
     },
     page: async (after) => page.all(after),
-    totals: async () => db.prepare('SELECT * FROM totals').all(),
+    totals: async () => db.prepare(BY_CUSTOMER).all(),
   };
 }
 
@@ -61,10 +64,10 @@ async function postgresTable(connectionString: string): Promise<Table> {
   await pool.query(TOTALS);
   // IS TRUE makes the planner hash the new ids, and the order avoids deadlocks.
   const withTotal = `WITH new AS (${text} RETURNING id)
-    INSERT INTO totals SELECT customer, count(*), sum(cents)
-    FROM unnest($1::text[], $3::text[], $4::bigint[]) AS given (id, customer, cents)
-    WHERE (id IN (SELECT id FROM new)) IS TRUE GROUP BY 1 ORDER BY 1
-    ON CONFLICT (customer) DO UPDATE SET count = totals.count + excluded.count, cents = totals.cents + excluded.cents`;
+    INSERT INTO totals SELECT day, customer, count(*), sum(cents)
+    FROM unnest($1::text[], $3::text[], $4::bigint[], $5::text[]) AS given (id, customer, cents, day)
+    WHERE (id IN (SELECT id FROM new)) IS TRUE GROUP BY 1, 2 ORDER BY 1, 2
+    ON CONFLICT (day, customer) DO UPDATE SET count = totals.count + excluded.count, cents = totals.cents + excluded.cents`;
   return {
     insert(events) {
       const all = events.map(parse);
@@ -73,10 +76,11 @@ async function postgresTable(connectionString: string): Promise<Table> {
         values.push(
           all.map((one) => one.customer),
           all.map((one) => Math.round(100 * one.amount)),
+          all.map((one) => dayOf(one.at)),
         );
       return pool.query({ name: 'insert', text: TOTAL ? withTotal : text, values });
     },
-    totals: async () => (await pool.query('SELECT * FROM totals')).rows,
+    totals: async () => (await pool.query(BY_CUSTOMER)).rows,
     page: async (after) => (await pool.query(PAGE, [after])).rows,
   };
 }
