@@ -290,6 +290,17 @@ describe('flushing and closing', () => {
     await expect(service.ended(meter.flush({ timeoutMs: 1000 }))).rejects.toMatchObject({ kind: 'delayed' });
   });
 
+  test('flushes add no listener each to one signal, and end when the meter does', async () => {
+    const { meter, service, recordMany } = createMeter(() => null);
+    const listen = jest.spyOn(AbortSignal.prototype, 'addEventListener');
+    recordMany(1);
+    const flushes = Array.from({ length: 20 }, () => meter.flush().catch(({ kind }: MeterError) => kind));
+    const listeners = Map.groupBy(listen.mock.contexts, (signal) => signal);
+    expect(Math.max(...Array.from(listeners.values(), ({ length }) => length))).toBeLessThan(10);
+    const [kinds] = await service.ended(Promise.all([Promise.all(flushes), meter.close({ timeoutMs: 1000 })]));
+    expect([kinds, service.time.monotonic()]).toEqual([Array(20).fill('closed'), 1000]);
+  });
+
   test('close ends a hanging request at its deadline, and what it returns counts once', async () => {
     const { meter, service, stored, errors, recordMany } = createMeter((_, nth, store) =>
       nth === 1 ? (store(), null) : undefined,

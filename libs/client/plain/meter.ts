@@ -234,7 +234,7 @@ export class Meter {
     this.#flushes++;
     this.#pause.wakeAll();
     while (!isDrained() && !signal.aborted && clock.monotonic() < endsAtMs)
-      await this.#progress.wait(sleeper, endsAtMs - clock.monotonic(), signal);
+      await this.#progress.wait(sleeper, endsAtMs - clock.monotonic());
     this.#flushes--;
     return isDrained();
   }
@@ -265,6 +265,8 @@ export class Meter {
     const unsent = this.#waiting.map(({ text }) => text);
     if (this.#ended.signal.aborted) return unsent;
     this.#ended.abort();
+    // Flushes do not listen to the signal, because Node 20 warns of more than ten listeners.
+    this.#progress.wakeAll();
     this.#reports.finish(unsent);
     this.#updateExitHooks();
     return unsent;
