@@ -81,6 +81,11 @@ async function run(call: Call): Promise<number> {
     const rules = await fetchRules(api('ingest'), tenant, table);
     upload.times = new Times(rules, upload.idFields, { dates, allowUndated: flags.has('allow-undated') });
     if (isDryRun) report.gaps = new Gaps(rules);
+    else if (upload.isWholeRow && (named.length === 0 || named.includes('fold'))) {
+      const { StoredGroups } = await import('./stored-groups.ts');
+      const { totals } = upload.times;
+      upload.createStoredGroups = () => StoredGroups.create(api('fold'), stream, totals);
+    }
   }
   let posted = 0;
   async function work(progress: Progress): Promise<void> {

@@ -2,6 +2,7 @@ import { type JsonObject, readJson } from '@tidemark/wire';
 import { shortened } from '../kit/terminal.ts';
 import type { Identified } from './ids.ts';
 import { WHOLE_ROW } from './row-ids.ts';
+import type { StoredGroups } from './stored-groups.ts';
 import { propertiesOf, type Table } from './table.ts';
 import type { Objection, Times } from './times.ts';
 
@@ -17,6 +18,7 @@ interface NewRows {
  */
 export class Overlap {
   readonly #times: Times | null;
+  readonly #storedGroups: StoredGroups | null;
   /** The columns from which the table was made. Empty if they are unknown. */
   readonly #known: ReadonlySet<string>;
   readonly #asWritten: NewRows = { lines: [], timesMs: [] };
@@ -26,8 +28,9 @@ export class Overlap {
   #hasHeader = false;
   #hasNewRows = false;
 
-  constructor(table: Table, times: Times | null) {
+  constructor(table: Table, times: Times | null, storedGroups: StoredGroups | null) {
     this.#times = times;
+    this.#storedGroups = storedGroups;
     this.#known = new Set(table.id_field === WHOLE_ROW ? propertiesOf(table.schema).keys() : []);
   }
 
@@ -38,9 +41,14 @@ export class Overlap {
     this.#hasHeader = true;
   }
 
+  async beforePost(rows: readonly Identified[]): Promise<void> {
+    await this.#storedGroups?.sample(rows);
+  }
+
   addNew({ line, text, isRewritten }: Identified): void {
     const record = readJson(text) as JsonObject;
     this.#hasNewRows = true;
+    this.#storedGroups?.addNew(line, record);
     if (!this.#hasHeader) this.#changedColumns ??= this.#compareColumns(line, [...record.members.keys()], []);
     const timeMs = this.#times?.readMs(record) ?? null;
     if (timeMs === null) return;
@@ -50,10 +58,12 @@ export class Overlap {
   }
 
   addDuplicate({ text, isRewritten }: Identified): void {
+    const record = readJson(text);
+    this.#storedGroups?.addDuplicate(record);
     const duplicates = this.#duplicates;
     duplicates.count++;
     if (isRewritten) duplicates.rewritten++;
-    const timeMs = this.#times?.readMs(readJson(text)) ?? null;
+    const timeMs = this.#times?.readMs(record) ?? null;
     if (timeMs === null) return;
     duplicates.firstMs = Math.min(duplicates.firstMs, timeMs);
     duplicates.lastMs = Math.max(duplicates.lastMs, timeMs);
@@ -61,6 +71,10 @@ export class Overlap {
 
   /** Call this after the last row. */
   findWarning(): Objection | null {
+    return this.#findWarningInFile() ?? this.#storedGroups?.findWarning() ?? null;
+  }
+
+  #findWarningInFile(): Objection | null {
     const { count, rewritten, firstMs, lastMs } = this.#duplicates;
     if (count === 0) return this.#hasNewRows ? this.#changedColumns : null;
     // If no duplicate needed --dates, the earlier import has refused the rows that do, and this one completes it.

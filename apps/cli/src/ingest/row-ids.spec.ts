@@ -18,10 +18,17 @@ const TABLE = {
   name: 'events',
   id_field: 'whole-row',
   schema: { properties: { at: { type: 'string' }, n: { type: 'number' } } },
-  totals: { usage: { by: [{ field: 'at', every: 'day' }] } },
+  totals: { usage: { by: [{ field: 'at', every: 'day' }], sum: ['n'] } },
 };
 let stored: Set<string>;
-beforeEach(() => void (stored = new Set()));
+/** The bodies of the total's groups, by the day with which their id begins. */
+let groups: Record<string, object>;
+let foldStatus: number;
+beforeEach(() => {
+  stored = new Set();
+  groups = {};
+  foldStatus = 200;
+});
 
 /** Acts as ingest, and remembers the ids for the rest of the test. */
 function store(record: string, idField: string): object {
@@ -43,13 +50,18 @@ async function respond(request: IncomingMessage, table: typeof TABLE): Promise<o
 async function ingest(content: string, options = '', table = TABLE) {
   const server = createServer((request, response) => {
     response.setHeader('content-type', 'application/json');
+    const [, day] = /documents\/usage\/([\d-]{10})/.exec(request.url!) ?? [];
+    if (day !== undefined)
+      return void response
+        .writeHead(groups[day] ? foldStatus : 404)
+        .end(JSON.stringify({ fields: { body: groups[day] } }));
     void respond(request, table).then((body) => response.end(JSON.stringify(body)));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const file = path.join(folder, /^[[{]/.test(content) ? 'export.json' : 'export.csv');
   writeFileSync(file, content);
-  const args = ['ingest', file, '--ingest', url, ...options.split(' ').filter(Boolean)];
+  const args = ['ingest', file, '--ingest', url, '--fold', url, ...options.split(' ').filter(Boolean)];
   return printedBy(args).finally(() => server.close());
 }
 
@@ -110,6 +122,29 @@ test.each([
 ])('after an earlier export, %j is reported as %s', async (content, stderr) => {
   await ingest('at,n\n2026-04-01,1\n2026-04-02,2\n2026-04-03,3\n');
   expect(await ingest(content)).toMatchObject({ code: 0, stderr: like(stderr) });
+});
+
+describe('after an export of two days, whose total can be read', () => {
+  const RESAVED = 'at,n\n2026-04-01,0.8\n2026-04-02,1.500\n2026-04-03,7\n';
+  beforeEach(async () => {
+    await ingest('at,n\n2026-04-01,0.80\n2026-04-02,1.50\n');
+    groups = { '2026-04-01': { count: 1, sum: { n: 0.8 } }, '2026-04-02': { count: 1, sum: { n: 1.5 } } };
+  });
+
+  test.each([
+    ['a copy with other digits', RESAVED, /^\S+:2: warning: no row is a duplicate, .* in 2 of 2 compared groups.*\n$/],
+    ['a finished last day', 'at,n\n2026-04-01,0.80\n2026-04-02,4.00\n', /^\S+:3: warning: .* does not repeat.*\n$/],
+    ['a longer export', 'at,n\n2026-04-01,0.80\n2026-04-02,1.50\n2026-04-03,4.00\n', /^$/],
+    ['the next export, which begins within a day', 'at,n\n2026-04-02,0.25\n2026-04-03,1.50\n', /^$/],
+    ['the export of another source', 'at,n\n2026-04-01,0.8\n2026-04-02,3\n', /^$/],
+  ])('%s', async (_, content, stderr) => {
+    expect(await ingest(content)).toMatchObject({ code: 0, stderr: like(stderr) });
+  });
+
+  test.each([403, 503])('a %i of the fold-worker does not disturb the import', async (status) => {
+    foldStatus = status;
+    expect(await ingest(RESAVED)).toMatchObject({ code: 0, stdout: like(/accepted +3/), stderr: '' });
+  });
 });
 
 test('--dates completes an import without a warning', async () => {

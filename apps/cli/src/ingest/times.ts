@@ -39,14 +39,15 @@ const ORDER_NAMES = { mdy: 'month', dmy: 'day', ymd: 'year' } as const;
 
 /** Checks and rewrites the fields in which the totals of a table expect a time. */
 export class Times {
+  readonly totals: readonly Total[];
   readonly #uses: readonly Use[];
   readonly #options: Options;
   /** The fields of the id for which no warning was printed yet. */
   #ids: readonly Field[];
 
   constructor(rules: readonly TotalRule[], ids: readonly Field[], options: Options) {
-    const totals = rules.map((rule) => new Total(rule));
-    this.#uses = totals.flatMap((total) =>
+    this.totals = rules.map((rule) => new Total(rule));
+    this.#uses = this.totals.flatMap((total) =>
       total.by.flatMap(({ field, periods }) => (field && periods ? { total, field } : [])),
     );
     this.#ids = ids;

@@ -9,6 +9,7 @@ import { Problem, type Progress, shortened } from '../kit/terminal.ts';
 import { type Checked, type Identified, Ids } from './ids.ts';
 import { Overlap } from './overlap.ts';
 import { RowIds } from './row-ids.ts';
+import type { StoredGroups } from './stored-groups.ts';
 import { columnTypesOf, findTable, type Table } from './table.ts';
 import type { Objection, Times } from './times.ts';
 
@@ -83,6 +84,8 @@ export class Upload {
   sending: Promise<void> | null = null;
   /** Set if the table has totals. */
   times: Times | null = null;
+  /** Set if the import can read the totals. Each file needs its own result. */
+  createStoredGroups: (() => StoredGroups | null) | null = null;
   readonly #api: Api;
   readonly #client: IngestClient;
   readonly #options: UploadOptions;
@@ -131,7 +134,9 @@ export class Upload {
     const { name: file } = input;
     const { fromLine = 1 } = reading;
     const rowIds = this.#ids.isWholeRow ? new RowIds() : null;
-    this.#overlap = rowIds && new Overlap(this.table, this.times);
+    // The rows above --from-line are stored already, and would look like those of another file.
+    const storedGroups = fromLine === 1 ? this.createStoredGroups?.() : null;
+    this.#overlap = rowIds && new Overlap(this.table, this.times, storedGroups ?? null);
     let isFirstBatch = true;
     try {
       for await (const all of this.#read(input, reading, this.#options)) {
@@ -146,6 +151,7 @@ export class Upload {
           const identified = raw.map((entry) => this.#ids.check(this.times?.rewrite(entry) ?? entry));
           const batch = await this.#checkTimes(file, identified, isFirstBatch);
           isFirstBatch &&= identified.every((entry) => 'error' in entry);
+          await this.#overlap?.beforePost(batch.filter((entry) => 'text' in entry));
           this.#options.stop?.throwIfAborted();
           this.sending = this.#send(file, batch).finally(() => (this.sending = null));
           await this.sending;
