@@ -47,6 +47,11 @@ export class Ids {
     const allowMissingIds = allowMissing || this.isWholeRow;
     this.columns = { idColumn: isOwn ? idParts.join() : given, idParts, allowMissingIds };
     if (isOwn) return;
+    if (table.id_field === WHOLE_ROW)
+      throw usage(
+        `--id: the table ${table.name} makes its ids from whole rows, so other ids would store its rows again; ` +
+          'nothing was stored: leave it out, or give these records a table of their own',
+      );
     const setting = `"id_field": ${JSON.stringify(parts.length === 1 ? given : parts)}`;
     const cure = `leave it out, or set ${setting} in the file of the table ${table.name}`;
     if (own.length > 1) throw usage(`--id: the id of this table is made of ${own.join(', ')}; ${cure}`);

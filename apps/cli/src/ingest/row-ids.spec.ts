@@ -147,6 +147,11 @@ describe('after an export of two days, whose total can be read', () => {
   });
 });
 
+test('a table of whole rows refuses other ids, with which its rows would count twice', async () => {
+  expect(await ingest(TWICE, '--id at,n')).toMatchObject({ code: 2, stderr: like(/from whole rows.*leave it out/) });
+  expect(stored.size).toBe(0);
+});
+
 test('--dates completes an import without a warning', async () => {
   const content = 'at,n\n2026-04-01 10:15:00,1\n2026-04-02 9:15:00,2\n2026-04-02 10:15:00,3\n';
   expect(await ingest(content)).toMatchObject({ code: 1, stdout: like(/accepted +2/) });
