@@ -3,6 +3,7 @@ import { parseWhere, placeOf } from '@tidemark/views';
 import type { Field } from '@tidemark/wire';
 import type { TotalRule } from './fold-rules.ts';
 import { field } from './members.ts';
+import { rulesWithoutRollups } from './rollup-rules.ts';
 
 const IGNORED_MAX = 16;
 
@@ -32,7 +33,7 @@ export function checkIgnoredFields(
   context: z.core.$RefinementCtx,
 ): void {
   if (ignored.length === 0) return;
-  for (const total of totals) {
+  for (const total of rulesWithoutRollups(totals)) {
     const { name, by } = total;
     const times = by.flatMap((grouping) => (grouping.kind === 'period' ? (grouping.field?.text ?? []) : []));
     for (const used of fieldsReadBy(total).filter(({ text }) => !times.includes(text))) {

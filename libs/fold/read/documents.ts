@@ -174,11 +174,16 @@ export function renderField({ shape, members }: Field): { readonly value: string
   }
 }
 
-/** The kinds that the shown epoch has written, in UTF-8 order; also those whose documents are all deleted. */
+/**
+ * The kinds that the shown epoch has written, in UTF-8 order; also those whose documents are all deleted. Rollups are
+ * left out.
+ */
 export async function listKinds(views: Views, ...streams: readonly string[]): Promise<Kinds> {
   const readMarks = () => TableMarks.read(views, streams);
-  const kinds = await (await readMarks()).inOneEpoch(views, readMarks, (table) => table.kinds(views));
-  return { kinds: [...kinds].filter((kind) => kind !== GAPS.rule.name).sort(compareUtf8) };
+  return (await readMarks()).inOneEpoch(views, readMarks, async (table) => {
+    const unlisted = [GAPS.rule.name, ...table.findRollups()];
+    return { kinds: [...(await table.kinds(views))].filter((kind) => !unlisted.includes(kind)).sort(compareUtf8) };
+  });
 }
 
 /** `streams` is a stream, followed by its partitions. */

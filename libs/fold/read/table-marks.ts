@@ -1,8 +1,9 @@
 import { Fault } from '@tidemark/kernel';
+import { findRollupsInRules } from '@tidemark/tables';
 import type { StoredMark, StreamMark, Views } from '@tidemark/views';
 import type { FoldedThrough } from '@tidemark/wire/responses';
 import { obsoleteKinds } from '../epochs/removed-rows.ts';
-import { removedIn } from '../totals/revisions.ts';
+import { definitionIn, removedIn } from '../totals/revisions.ts';
 
 const ATTEMPTS_MAX = 3;
 
@@ -35,6 +36,12 @@ export class TableMarks {
   /** The number of a partition, or 0 for the stream itself. */
   nthOf(stream: string): number {
     return this.partitions.indexOf(stream) + 1;
+  }
+
+  /** The totals that are rollups of another total in every stream. Lists and reports leave them out. */
+  findRollups(): string[] {
+    const [first = [], ...others] = this.marks.map(({ mark }) => findRollupsInRules(definitionIn(mark)?.totals ?? []));
+    return first.filter((name) => others.every((rollups) => rollups.includes(name)));
   }
 
   async kinds(views: Pick<Views, 'kinds'>): Promise<Set<string>> {

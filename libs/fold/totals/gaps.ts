@@ -36,6 +36,13 @@ export function isGapOf(totals: readonly string[], { kind, id }: Pick<Document, 
   return kind === GAPS.rule.name && totals.some((total) => id.startsWith(`[${JSON.stringify(total)},`));
 }
 
+/** Like `readGaps`, for a report on the whole table. It leaves out the gaps that rollups repeat. */
+export async function readReportedGaps(stored: Views, table: TableMarks): Promise<TotalGap[] | null> {
+  const gaps = await readGaps(stored, table);
+  const rollups = table.findRollups();
+  return gaps && gaps.filter(({ total }) => !rollups.includes(total));
+}
+
 /** Returns null if an epoch does not count its gaps. */
 export async function readGaps(stored: Views, table: TableMarks): Promise<TotalGap[] | null> {
   if (table.marks.some(({ mark }) => isFirstFormat(entryIn(mark.revisions)?.definition ?? ''))) return null;

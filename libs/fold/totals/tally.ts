@@ -23,7 +23,7 @@ export interface TallyOptions {
  */
 export class Tally {
   readonly groups: Groups;
-  /** How many gaps the added events have. */
+  /** How many gaps the added events have, without those that rollups repeat. */
   readonly gaps = new Map<GapReason, number>();
   readonly #options: TallyOptions;
   /** The groups of each total that are ahead of the store. */
@@ -54,7 +54,8 @@ export class Tally {
       const kept = totals.kept.get(total.rule.name);
       if (kept) await this.#addTo(GAPS, events, Array<Placed>(events.length).fill(kept));
       const gaps = gapEvents(total, events, places);
-      for (const { reason } of gaps) this.gaps.set(reason, (this.gaps.get(reason) ?? 0) + 1);
+      if (!totals.rollups.has(total.rule.name))
+        for (const { reason } of gaps) this.gaps.set(reason, (this.gaps.get(reason) ?? 0) + 1);
       if (gaps.length > 0)
         await this.#addTo(
           GAPS,

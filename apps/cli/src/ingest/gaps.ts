@@ -1,5 +1,5 @@
 import { type Event, Total } from '@tidemark/fold/total';
-import type { TotalRule } from '@tidemark/tables';
+import { rulesWithoutRollups, type TotalRule } from '@tidemark/tables';
 import { LENIENT_RULES, parseTenant, tableFileName } from '@tidemark/tables/files';
 import { placeOf } from '@tidemark/views';
 import { type GapReason, type JsonValue, findIn } from '@tidemark/wire';
@@ -57,7 +57,7 @@ export async function fetchRules(ingest: Api, tenant: string, table: string): Pr
   const { tables } = await ingest.verbatim<TableList>('/v1/tables', { headers: { 'x-tenant-id': tenant } });
   const text = JSON.stringify({ totals: tables.find(({ name }) => name === table)?.totals });
   const parsed = parseTenant(tenant, new Map([[tableFileName(table), { kind: 'text', text }]]), LENIENT_RULES);
-  if (parsed.kind === 'good') return parsed.settings.tables.get(table)?.fold.totals ?? [];
+  if (parsed.kind === 'good') return rulesWithoutRollups(parsed.settings.tables.get(table)?.fold.totals ?? []);
   complain(`warning: the totals are not checked (${parsed.problems.join('; ')}): use the same version as ingest`);
   return [];
 }

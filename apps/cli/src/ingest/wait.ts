@@ -1,4 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
+import { withoutRollups } from '@tidemark/tables/rollups';
 import type { FoldedThrough, Intake, ParkedOps, StreamEnds, Watermark } from '@tidemark/wire/responses';
 import { readWarningHeader } from '@tidemark/wire/warning-header';
 import { sum } from '../health/survey.ts';
@@ -112,7 +113,7 @@ export async function warningsAbout(fold: Api, stream: string, table: Table, has
 /** Fails if a total cannot be read. */
 async function doubtsOfTotals(fold: Api, stream: string, { totals }: Table): Promise<string[]> {
   const doubts: string[] = [];
-  for (const name of Object.keys(totals ?? {})) {
+  for (const name of Object.keys(withoutRollups(totals ?? {}))) {
     const answer = await fold.send('GET', `${streamRoute(stream)}/documents/${segment(name)}?limit=${PAGE}`);
     if (answer.status !== 200) {
       const { message, exitCode } = fold.refusal(answer);

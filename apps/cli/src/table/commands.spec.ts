@@ -86,11 +86,10 @@ test.each([
 
 /** The fold-worker has the total `fine`, and has removed `gone`. */
 async function confirmRemoval(name: string): Promise<Printed> {
-  const responses = [
-    json('{"kinds":["calls","fine"]}'),
-    { ...json(`{"error":"no total: ${name === 'gone' ? 'it was removed' : 'its totals are fine'}"}`), status: 404 },
-  ];
-  const fold = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => responses.shift()!);
+  const responses = [json('{"kinds":["calls","fine"]}')];
+  const why = name === 'gone' ? 'it was removed' : 'its totals are fine';
+  const notFound = { ...json(`{"error":"no total: ${why}"}`), status: 404 };
+  const fold = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => responses.shift() ?? notFound);
   return table(`total calls ${name} --remove --yes --fold ${fold.url}`).finally(() => fold.close());
 }
 

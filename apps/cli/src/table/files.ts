@@ -28,6 +28,8 @@ export interface TablePlace {
 export const fileOf = ({ folder, tenant, table }: TablePlace): string =>
   path.join(folder, tenant, tableFileName(table));
 
+export const totalsIn = (members: Members): Members => (members.totals ?? {}) as Members;
+
 export function parseExactly(text: string): unknown {
   const exact = (_: string, value: unknown, at?: { source: string }) =>
     typeof value === 'number' && at ? rawJSON(at.source) : value;
@@ -62,6 +64,9 @@ export const UNWRITTEN = 'nothing was written';
 export function refuseInvalid(place: TablePlace, members: Members): void {
   parseRules(place, members);
 }
+
+export const isValid = (place: TablePlace, members: Members): boolean =>
+  parseFile(place, laidOut(members)).kind === 'good';
 
 /** What a fold-worker makes of these members. Throws like `refuseInvalid`. */
 export function parseRules(place: TablePlace, members: Members): FoldRules {

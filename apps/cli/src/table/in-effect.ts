@@ -19,12 +19,13 @@ const BRIEFLY = { timeoutMs: 5000 };
 /**
  * Call it before a command writes `after` with a higher revision. It refuses an outdated file, and a recount that a
  * deletion has made impossible. Without running services or a permission, it lets every change pass.
+ * Returns true if it lets a change pass although ops were deleted.
  */
 export async function checkNextRevision(
   call: Call,
   place: TablePlace,
   { before, after, recounts }: { readonly before: Members; readonly after: Members; readonly recounts: boolean },
-): Promise<void> {
+): Promise<boolean> {
   const rules = parseRules(place, after);
   const stream = streamName(place.tenant, place.table);
   const request = optionalRequests(call);
@@ -34,7 +35,8 @@ export async function checkNextRevision(
   const problems = mark ? findOutdated(place, { revision: revisionOf(before), void: rules.void }, mark) : [];
 
   const needsOps = recounts && changesDefinition(place, before, after);
-  if (needsOps && (await request('relay', (relay) => hasDeletedOps(relay, stream, BRIEFLY)))) {
+  const lacksOps = needsOps && (await request('relay', (relay) => hasDeletedOps(relay, stream, BRIEFLY))) === true;
+  if (lacksOps) {
     const what = `ops of ${stream} were deleted, so it cannot be recounted`;
     // The file may have a change that never took effect, which this one takes back.
     const mayUndo = mark === null || revisionOf(before) > shownRevisionOf(mark);
@@ -45,6 +47,7 @@ export async function checkNextRevision(
   if (problems.length > 0 && !call.flags.has('force'))
     throw new Problem([...problems, `${UNWRITTEN}; --force writes the file anyway`]);
   for (const problem of problems) complain(`warning: ${problem}`);
+  return lacksOps;
 }
 
 /**

@@ -1,3 +1,4 @@
+import { withoutRollups } from '@tidemark/tables';
 import { layoutName, partitionNames, streamName } from '@tidemark/wire';
 import type { ConsumerStatus, StreamEnds } from '@tidemark/wire/responses';
 import { targetOf } from '../context/contexts.ts';
@@ -5,7 +6,7 @@ import { type Api, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { complain, confirmByTyping, Problem, say, sayJson, usage } from '../kit/terminal.ts';
 import { folderOfTables, tenantOf, warnOfLatest } from './commands.ts';
-import { type Members, readTable, refuseInvalid, replaceTable } from './files.ts';
+import { type Members, readTable, refuseInvalid, replaceTable, totalsIn } from './files.ts';
 
 /** What the relay knows of a table. */
 interface Stored {
@@ -31,7 +32,7 @@ export async function partition(call: Call): Promise<void> {
     complain(`the streams and consumers of ${stream} were not checked: ${problem.message}`);
     return { partitions: Number(JSON.stringify(before.partitions)) || undefined, inUse: [], consumers: [] };
   });
-  for (const [name, rule] of Object.entries(before.totals ?? {})) warnOfLatest(name, rule as Members);
+  for (const [name, rule] of Object.entries(withoutRollups(totalsIn(before)))) warnOfLatest(name, rule as Members);
   if (stored.partitions === undefined) await confirm(call, stream, partitions, stored);
   else if (stored.partitions !== partitions)
     throw unchanged(`${stream} has ${stored.partitions} partitions, which is final: import it into a new table`);

@@ -24,7 +24,7 @@ export async function planRemoval(
   call: Call,
   place: TablePlace,
   before: Members,
-  { kind, revision }: { readonly kind: string; readonly revision: number },
+  { kind, rollups = [], revision }: { readonly kind: string; readonly rollups?: string[]; readonly revision: number },
 ): Promise<PlannedRemoval> {
   // The fold-worker may not have applied the previous removal yet.
   const kinds = new Set(confirmedIn(before));
@@ -42,7 +42,7 @@ export async function planRemoval(
       return plan(`the fold-worker keeps ${kind} until you repeat this with --yes`);
     await confirmByTyping(kind);
   }
-  kinds.add(kind);
+  for (const confirmed of [kind, ...rollups]) kinds.add(confirmed);
   return plan(`${DELETES}, even if they are the last copy`);
 }
 
@@ -65,9 +65,24 @@ export async function wasTotal(call: Call, place: TablePlace, members: Members, 
   }
 }
 
+/** Returns those of these rollups that the fold-worker counts, whatever the table's file says. */
+export async function fetchCountedRollups(call: Call, place: TablePlace, names: readonly string[]): Promise<string[]> {
+  const fold = targetOf(call).api('fold');
+  const route = streamRoute(streamName(place.tenant, place.table));
+  const counted: string[] = [];
+  for (const name of names) {
+    const response = await fold.send('GET', `${route}/totals/${encodeURIComponent(name)}?${EMPTY_MONTH}`);
+    // A 409 is for a total that only the file has.
+    if (response.status < 300) counted.push(name);
+    else if (response.status !== 404 && response.status !== 409) throw fold.refusal(response);
+  }
+  return counted;
+}
+
+const EMPTY_MONTH = 'from=1980-02-01&to=1980-03-01';
 const DELETES = 'the fold-worker deletes the rows in the background';
 
-function confirmedIn(members: Members): string[] {
+export function confirmedIn(members: Members): string[] {
   const discard = (members.discard ?? {}) as Members;
   return revisionOf(discard) === revisionOf(members) && Array.isArray(discard.kinds) ? discard.kinds : [];
 }
@@ -79,7 +94,7 @@ export async function hasDeletedOps(relay: Api, table: string, request?: Request
   return [first, ...others].some(({ floor, erased_through = 0 }) => BigInt(floor) > BigInt(erased_through));
 }
 
-function nullIfProblem(thrown: unknown): null {
+export function nullIfProblem(thrown: unknown): null {
   if (thrown instanceof Problem) return null;
   throw thrown;
 }

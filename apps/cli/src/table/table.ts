@@ -61,11 +61,26 @@ export const table: Group = {
         'own FIELD=CLAIM': 'let a token with the permission query see the groups whose field equals its claim',
         'where JSON': 'count only matching records; syntax as in tidemark documents',
         force: 'accept fields outside the schema, an outdated file, or a change that cannot apply',
-        remove: 'remove it instead',
+        remove: 'remove it instead, with its rollups',
         yes: 'with --remove: delete it even if ops were deleted, so that it can never be computed again',
         ...targetOptions('relay', 'fold'),
       },
       run: async (call) => (await work()).total(call),
+    },
+    rollup: {
+      summary: 'give an existing total the rollups that make whole months fast; this rebuilds the table',
+      args: 'TABLE TOTAL',
+      options: {
+        force: "replace a total that has a rollup's name; accept an outdated file, or a change that cannot apply",
+        ...targetOptions('relay', 'fold'),
+      },
+      notes: [
+        'A rollup repeats a total by month or by day. Queries and invoices use it without being told.',
+        'tidemark table total writes the rollups of a new or changed total itself.',
+        'Example:',
+        '  tidemark table rollup calls usage',
+      ],
+      run: async (call) => (await import('./add-rollups.ts')).addRollups(call),
     },
     index: {
       summary: 'index these fields for filters; totals use no index',

@@ -54,6 +54,8 @@ export async function beginHistory(site: CountedSite): Promise<void> {
   const daily = '--first-by customer --every day --time time --sum price';
   await site.command('table add calls');
   await site.command(`table total calls usage ${daily} --by user --arrival day`);
+  // The history is written with SQL, which fills only the totals themselves.
+  await site.command('table total calls usage--rollup-month --remove');
   await site.command(`table total calls late --first-arrival day ${daily}`);
   await site.command('table index calls customer');
   await site.command('table add faulty');

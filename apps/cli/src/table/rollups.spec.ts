@@ -1,0 +1,123 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { EXIT } from '../kit/terminal.ts';
+import { type Printed, printedBy } from '../testing/printed.ts';
+import { readTable, type TablePlace, totalsIn, writeTable } from './files.ts';
+
+/** The commands must not find the services of a developer's `npm start`. */
+const NO_SERVICES = { RELAY_ADDR: '127.0.0.1:1', FOLD_ADDR: '127.0.0.1:1' };
+const [MONTH, DAY] = ['usage--rollup-month', 'usage--rollup-day'];
+const BY_DAY = 'total calls usage --every day --time at --by customer';
+const BY_HOUR = 'total calls usage --every hour --time at --by customer';
+const usageBy = (every: string) => ({ by: [{ field: 'at', every }, 'customer'] });
+
+let place: TablePlace;
+
+beforeEach(() => {
+  place = { folder: mkdtempSync(path.join(os.tmpdir(), 'tidemark-rollups-')), tenant: '0', table: 'calls' };
+  jest.replaceProperty(process, 'env', { ...process.env, ...NO_SERVICES, TIDEMARK_TABLES_DIR: place.folder });
+  writeTable(place, {});
+});
+afterEach(() => {
+  jest.restoreAllMocks();
+  rmSync(place.folder, { recursive: true });
+});
+
+const table = (line: string): Promise<Printed> => printedBy(['table', ...line.split(' ')]);
+const totals = () => totalsIn(readTable(place));
+const discard = (): unknown => JSON.parse(JSON.stringify(readTable(place).discard));
+const has = expect.stringContaining;
+const plainTotals = (length: number) => Object.fromEntries(Array.from({ length }, (_, nth) => [`t${nth}`, { by: [] }]));
+
+test('a new total gets its rollups, and a change replaces them', async () => {
+  expect(await table(BY_HOUR)).toMatchObject({ code: 0, stdout: has(`${MONTH} and ${DAY}`) });
+  expect(totals()).toEqual({ usage: usageBy('hour'), [DAY]: usageBy('day'), [MONTH]: usageBy('month') });
+  await table(`${BY_DAY} --sum price`);
+  const sum = ['price'];
+  expect(totals()).toEqual({ usage: { ...usageBy('day'), sum }, [MONTH]: { ...usageBy('month'), sum } });
+  expect(discard()).toEqual({ revision: 2, kinds: [DAY] });
+});
+
+test('a removal takes the rollups along and confirms them, but no total that only looks like one', async () => {
+  writeTable(place, { totals: { monthly: usageBy('month') } });
+  await table(BY_HOUR);
+  expect(await table('total calls usage --remove --yes')).toMatchObject({ code: 0, stdout: has(MONTH) });
+  expect(Object.keys(totals())).toEqual(['monthly']);
+  expect(discard()).toEqual({ revision: 2, kinds: ['usage', MONTH, DAY] });
+});
+
+test('a total with the name of a rollup is kept, unless table rollup is forced', async () => {
+  const own = { by: ['model'] };
+  writeTable(place, { totals: { [MONTH]: own } });
+  expect((await table(BY_DAY)).stdout).toContain(`${MONTH} has another definition`);
+  await table(`${BY_DAY} --sum price`);
+  expect((await table('total calls usage --remove')).stdout).toContain(`${MONTH} stays`);
+  await table(BY_DAY);
+  expect(await table('rollup calls usage')).toMatchObject({ code: EXIT.failed, stderr: has('nothing was written') });
+  expect(totals()[MONTH]).toEqual(own);
+  await table('rollup calls usage --force');
+  expect(totals()[MONTH]).toEqual(usageBy('month'));
+});
+
+test.each([
+  ['the same options', ''],
+  ['another own', ' --own customer=org'],
+  ['its default zone', ' --zone UTC'],
+])('an existing total gets no rollup from %s, which need no rebuild', async (_, more) => {
+  writeTable(place, { totals: { usage: usageBy('day') } });
+  expect((await table(BY_DAY + more)).stdout).toContain('tidemark table rollup calls usage adds it');
+  expect(Object.keys(totals())).toEqual(['usage']);
+});
+
+test('table rollup adds the rollups once, with all digits of a condition', async () => {
+  await table(`${BY_HOUR} --where {"account":9007199254740993}`);
+  const written = JSON.stringify(totals());
+  expect(written.match(/9007199254740993/g)).toHaveLength(3);
+  await table(`total calls ${MONTH} --remove`);
+  await table(`total calls ${DAY} --remove`);
+  const added = JSON.parse((await table('rollup calls usage --json')).stdout) as unknown;
+  expect(added).toMatchObject({ total: 'usage', rollups: [MONTH, DAY], revision: 4, notes: [] });
+  expect(await table('rollup calls usage')).toMatchObject({ code: 0, stdout: has('already') });
+  expect(JSON.stringify([readTable(place).revision, totals()])).toBe(`[4,${written}]`);
+});
+
+test.each([
+  ['plain', EXIT.usage, 'plain can have no rollups'],
+  [DAY, EXIT.notFound, 'it has: plain, usage\n'],
+])('table rollup refuses the total %s', async (name, code, why) => {
+  await table('total calls plain');
+  await table(BY_HOUR);
+  expect(await table(`rollup calls ${name}`)).toMatchObject({ code, stderr: has(why) });
+});
+
+test('a table holds 16 totals of its user, which displace the rollups by day first', async () => {
+  writeTable(place, { totals: plainTotals(13) });
+  await table(BY_HOUR);
+  expect((await table('total calls a')).stdout).toContain(`${DAY} was removed to make room`);
+  expect((await table('total calls b --every day')).stdout).toContain('no room for b--rollup-month');
+  expect(Object.keys(totals())).toEqual([...Object.keys(plainTotals(13)), 'usage', 'a', 'b']);
+  expect(await table('total calls c')).toMatchObject({ code: EXIT.usage, stderr: has('at most 16 totals') });
+});
+
+test('rollups give way to the limit of 16 KiB too', async () => {
+  const where = `--where {"note":"${'x'.repeat(900)}"}`;
+  const long = { by: [], where: { note: 'x'.repeat(900) } };
+  const filler = { by: [], sum: Array.from({ length: 16 }, (_, nth) => `${nth}`.padEnd(200, 'x')) };
+  writeTable(place, { totals: { a: filler, b: filler, c: filler, d: filler, long } });
+  expect((await table(`${BY_HOUR} ${where}`)).stdout).toContain(`no room for ${DAY}`);
+  expect(totals()).toHaveProperty([MONTH]);
+  expect(await table(`total calls more ${where} --sum ${'y'.repeat(200)}`)).toMatchObject({ code: 0 });
+  expect(Object.keys(totals())).toEqual(['a', 'b', 'c', 'd', 'long', 'usage', 'more']);
+});
+
+test('a name of 64 characters is still accepted, without a rollup', async () => {
+  const name = 'n'.repeat(64);
+  expect(await table(`total calls ${name} --every day`)).toMatchObject({ code: 0, stdout: has('too long') });
+  expect(Object.keys(totals())).toEqual([name]);
+});
+
+test('table list names a total once', async () => {
+  await table(BY_HOUR);
+  expect(JSON.parse((await table('list --json')).stdout)).toMatchObject({ totals: ['usage'] });
+});
