@@ -1,10 +1,19 @@
 import { COLUMNS_MAX, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
 import { ZERO, decimalOf, decimalText, shareOf, ticksOf } from './decimal.ts';
-import { type Row, amountOf, combineRows, csvOf, keysOf } from './groups.ts';
+import { type Row, amountOf, combineRows, csvOf, keysOf, monthRange } from './groups.ts';
 import { isRejectText, streamOf, topicOf } from './names.ts';
 import { jsonText, parseJson } from './text.ts';
 
 const parsed = <Value = object[]>(text: string) => parseJson(text) as Value;
+
+test.each([
+  ['UTC', 0, '2025-12-01', '2026-01-01'],
+  ['Europe/Berlin', 0, '2026-01-01', '2026-02-01'],
+  ['Europe/Berlin', 1, '2025-12-01', '2026-01-01'],
+  ['America/New_York', 1, '2025-11-01', '2025-12-01'],
+])('just before the new year of UTC, the month in %s that is %i ago is %s to %s', (zone, monthsAgo, from, to) => {
+  expect(monthRange(zone, Date.parse('2025-12-31T23:30:00Z'), monthsAgo)).toEqual({ from, to });
+});
 
 describe('the grid', () => {
   test('has a column for each member of any record, and for those of an object', () => {

@@ -1,17 +1,16 @@
 import { useState } from 'preact/hooks';
 import { describeEscapedCells } from '@tidemark/wire/csv';
-import type { QueryParameters } from '@tidemark/wire/responses';
+import { AllGroups } from './all-groups.tsx';
 import type { Refusal } from './api.ts';
-import { PERIODS, type PeriodRule, csvOf, fieldsOf, keysOf, measuresOf, periodOf } from './groups.ts';
+import { PERIODS, type PeriodRule, csvOf, fieldsOf, measuresOf, monthRange, periodOf } from './groups.ts';
 import { here, route } from './state.ts';
 import { Bars, Headline, OverTime } from './total-charts.tsx';
-import { Choice, type NamedTotal, Rows, queryTotal, useQuery } from './totals.tsx';
-import { Card, Warning } from './widgets.tsx';
+import { Choice, type NamedTotal, type Part, Rows, type Search, queryTotal, useQuery, useRanking } from './totals.tsx';
+import { Card, PageLink, Warning } from './widgets.tsx';
 
 const WHOLE = 'whole range';
 const BARS_MAX = 10;
-
-type Part = { total: NamedTotal; asked: QueryParameters; measure: string };
+const MONTHS = ['This month', 'Last month'];
 
 /** Queries one total. All its state is in the URL. */
 export function Explorer({ total }: { total: NamedTotal }) {
@@ -19,6 +18,7 @@ export function Explorer({ total }: { total: NamedTotal }) {
   const windows = period ? [...Object.keys(PERIODS).slice(Object.keys(PERIODS).indexOf(period.every)), WHOLE] : [];
   const state: Partial<Record<string, string>> = Object.fromEntries(route().query);
   const { from, to, q, field = fields[0], by = fields[0], window = windows[0], measure = measures[0]! } = state;
+  const isListing = state.page !== undefined && by !== undefined;
   const asked = {
     from,
     to,
@@ -26,11 +26,13 @@ export function Explorer({ total }: { total: NamedTotal }) {
     window: window === WHOLE ? undefined : window,
     where: q && field ? JSON.stringify({ [field]: q }) : undefined,
   };
+  /** Another query has other rows, so their list begins again. */
+  const linkTo = (changes: Record<string, string>) => here({ ...changes, page: isListing ? '1' : null });
   const choice = (label: string, name: string, of: readonly string[], chosen: string | undefined) =>
     of.length > 1 && (
       <label>
         {label}
-        <Choice label={label} of={of} chosen={chosen} choose={(one) => (location.hash = here({ [name]: one }))} />
+        <Choice label={label} of={of} chosen={chosen} choose={(one) => (location.hash = linkTo({ [name]: one }))} />
       </label>
     );
   const input = (label: string, name: string, type: 'date' | 'search') => (
@@ -39,14 +41,23 @@ export function Explorer({ total }: { total: NamedTotal }) {
       <input form="filters" name={name} type={type as 'date'} defaultValue={state[name] ?? ''} autocomplete="off" />
     </label>
   );
+  const month = (label: string, monthsAgo: number) => {
+    const range = monthRange(period?.zone ?? 'UTC', Date.now(), monthsAgo);
+    return (
+      <a class="button" href={linkTo(range)} aria-current={range.from === from && range.to === to}>
+        {label}
+      </a>
+    );
+  };
   const apply = (event: SubmitEvent) => {
     event.preventDefault();
-    location.hash = here(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>);
+    location.hash = linkTo(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>);
   };
   return (
     <>
       <div class="card filters">
         {period && [input('From', 'from', 'date'), input('To (excluded)', 'to', 'date')]}
+        {period && <div class="months">{MONTHS.map(month)}</div>}
         {choice('Search in', 'field', fields, field)}
         {field && input('Search', 'q', 'search')}
         <form id="filters" onSubmit={apply}>
@@ -58,10 +69,14 @@ export function Explorer({ total }: { total: NamedTotal }) {
         {choice('Measure', 'measure', measures, measure)}
         <Download key={location.hash} total={total} asked={asked} />
       </div>
-      <div class="pair totals">
-        {(asked.window || (period && by)) && <Timeline total={total} asked={asked} measure={measure} />}
-        <TopTen total={total} asked={asked} measure={measure} field={field} q={field && q} />
-      </div>
+      {isListing ? (
+        <AllGroups total={total} asked={asked} measure={measure} field={field} q={field && q} />
+      ) : (
+        <div class="pair totals">
+          {(asked.window || (period && by)) && <Timeline total={total} asked={asked} measure={measure} />}
+          <TopTen total={total} asked={asked} measure={measure} field={field} q={field && q} />
+        </div>
+      )}
     </>
   );
 }
@@ -82,23 +97,20 @@ const Timeline = ({ total, asked, measure }: Part) => (
   </Card>
 );
 
-/** If no event has exactly the searched value, this shows the values that contain it. */
-function TopTen({ total, asked, measure, field, q }: Part & { field: string | undefined; q: string | undefined }) {
-  const ranked = { ...asked, window: undefined, order: `-${measure}` };
-  const found = useQuery(
-    total,
-    { ...ranked, limit: `${BARS_MAX}` },
-    q ? { ...ranked, by: field, where: undefined } : undefined,
-  );
-  const { by, where } = found.value?.asked ?? asked;
-  const part = q && !where ? q.toLowerCase() : null;
+function TopTen(props: Part & Search) {
+  const { measure, q } = props;
+  const { found, by, isPartial, rows } = useRanking(props, BARS_MAX);
+  const linkOf = (key: string | null) => here({ field: by, q: key });
+  const hasMore = found.value?.more || rows.length > BARS_MAX;
   return (
-    <Card title={part ? `${by} contains "${q}"` : by ? `Top ten: ${by}` : measure}>
+    <Card
+      title={isPartial ? `${by} contains "${q}"` : by ? `Top ten: ${by}` : measure}
+      aside={hasMore && <PageLink to={{ page: '1' }} text="List all" />}
+    >
       <Rows of={found}>
-        {({ rows }) => {
-          const shown = rows.filter((row) => !part || keysOf(row)[0]?.toLowerCase().includes(part)).slice(0, BARS_MAX);
-          if (shown.length === 0) return <p class="empty">Nothing matches.</p>;
-          return <Bars rows={shown} measure={measure} linkOf={(key) => here({ field: by, q: key })} />;
+        {() => {
+          if (rows.length === 0) return <p class="empty">Nothing matches.</p>;
+          return <Bars rows={rows.slice(0, BARS_MAX)} measure={measure} linkOf={linkOf} />;
         }}
       </Rows>
     </Card>

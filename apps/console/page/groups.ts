@@ -43,6 +43,15 @@ export function recentFrom({ every }: PeriodRule, nowMs: number): string {
   return every === 'month' ? `${date.slice(0, 7)}-01` : date.slice(0, 10);
 }
 
+/** The range of the current month in a zone, or of one that is `monthsAgo` earlier. Its end is excluded. */
+export function monthRange(timeZone: string, nowMs: number, monthsAgo: number): { from: string; to: string } {
+  const now = (part: 'year' | 'month') =>
+    Number(new Date(nowMs).toLocaleString('en-US', { timeZone, [part]: 'numeric' }));
+  const firstDay = (month: number) => new Date(Date.UTC(now('year'), month - 1)).toISOString().slice(0, 10);
+  const month = now('month') - monthsAgo;
+  return { from: firstDay(month), to: firstDay(month + 1) };
+}
+
 /** The results of a total as `order` names them, the sums first. */
 export function measuresOf(rule: TotalRule): string[] {
   const results = OPERATIONS.flatMap((operation) => (rule[operation] ?? []).map((field) => `${operation}.${field}`));

@@ -1,4 +1,5 @@
 import { useContext, useState } from 'preact/hooks';
+import { withoutRollups } from '@tidemark/tables/rollups';
 import type { Ingested, ListedTable, TableList } from '@tidemark/wire/responses';
 import { type Refusal, exchange, path, withQuery, type Read } from './api.ts';
 import { valueAt } from './columns.ts';
@@ -51,7 +52,7 @@ export function Tables({ chosen }: { chosen: string | undefined }) {
   const columns: Column<TableFile>[] = [
     ['Table', ({ name }) => <Link to={path`#/tables/${tenant}/${name}`} text={name} />],
     ['Id', (table) => <Text of={idOf(table)} />],
-    ['Totals', ({ totals }) => <Text of={Object.keys(totals ?? {}).join(', ') || 'none'} />],
+    ['Totals', ({ totals }) => <Text of={Object.keys(withoutRollups(totals ?? {})).join(', ') || 'none'} />],
     ['Rejects', ({ name }) => <RejectsBadge tenant={tenant} table={name} />],
   ];
   return (
@@ -139,7 +140,7 @@ export function OneTotal({ tenant, table, name }: { tenant: string; table: strin
 }
 
 function Totals({ tenant, table }: { tenant: string; table: TableFile }) {
-  const totals = Object.entries(table.totals ?? {});
+  const totals = Object.entries(withoutRollups(table.totals ?? {}));
   if (totals.length === 0)
     return (
       <Card>

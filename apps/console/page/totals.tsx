@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import type { QueryParameters, QueryResponse } from '@tidemark/wire/responses';
 import { exchange, path, withQuery } from './api.ts';
 import { stampOf } from './folded.ts';
-import { type TotalRule, fieldsOf, measuresOf, periodOf, recentFrom } from './groups.ts';
+import { type TotalRule, fieldsOf, keysOf, measuresOf, periodOf, recentFrom } from './groups.ts';
 import { type Loading, paced, useChanging } from './state.ts';
 import { jsonText, visible } from './text.ts';
 import { Bars, OverTime } from './total-charts.tsx';
@@ -14,6 +14,10 @@ export interface NamedTotal {
   readonly name: string;
   readonly rule: TotalRule;
 }
+
+/** What a card of the explorer shows. */
+export type Part = { total: NamedTotal; asked: QueryParameters; measure: string };
+export type Search = { field: string | undefined; q: string | undefined };
 
 type Queried = QueryResponse<unknown> & { readonly asked: QueryParameters; readonly warning: string | null };
 
@@ -35,6 +39,20 @@ export function useQuery(total: NamedTotal, asked: QueryParameters, otherwise?: 
     jsonText(asked),
     ({ groups_read }) => paced(Number(groups_read) / 10),
   );
+}
+
+/**
+ * Queries the groups with the highest measure. If no event has exactly the searched value, `rows` has all values that
+ * contain it, whatever the limit, and `isPartial` is true.
+ */
+export function useRanking({ total, asked, measure, field, q }: Part & Search, limit?: number) {
+  const ranked = { ...asked, window: undefined, order: `-${measure}` };
+  const unfiltered = q ? { ...ranked, by: field, where: undefined } : undefined;
+  const found = useQuery(total, { ...ranked, limit: limit?.toString() }, unfiltered);
+  const { by, where } = found.value?.asked ?? asked;
+  const part = q && !where ? q.toLowerCase() : null;
+  const rows = found.value?.rows.filter((row) => !part || keysOf(row)[0]?.toLowerCase().includes(part)) ?? [];
+  return { found, by, isPartial: part !== null, rows };
 }
 
 export const Rows = ({ of, children }: { of: Loading<Queried>; children: (found: Queried) => Children }) => (
