@@ -24,6 +24,8 @@ async function bundleClient() {
   const build = await rolldown({
     ...input('tools/launcher'),
     input: path.join(import.meta.dirname, 'cluster-client.mjs'),
+    // The pod has no node_modules, so packages of the registry are bundled too.
+    external: [],
   });
   const { output } = await build.generate({ format: 'esm', codeSplitting: false });
   await build.close();
