@@ -5,8 +5,8 @@ import { type SourceFile, type Violation, at, isCode, nodesOf, parse, production
 
 const LINK = /\[[^\]]*\]\(([^)\s]+)\)/g;
 
-/** History: its paths may be outdated. */
-const CHANGELOG = 'CHANGELOG.md';
+/** The paths in these pages may be outdated. */
+const HISTORY = /^(CHANGELOG\.md$|docs\/upgrades\/)/;
 
 /** No broken links, no paths of files that do not exist, and every document can be reached from the README. */
 export function markdownRules(files: readonly SourceFile[], exists: (name: string) => boolean): Violation[] {
@@ -30,7 +30,7 @@ export function markdownRules(files: readonly SourceFile[], exists: (name: strin
  * folder of the path before it in the same paragraph or table row.
  */
 function pathsOf(file: SourceFile): { readonly target: string; readonly position: number }[] {
-  if (file.path === CHANGELOG) return [];
+  if (HISTORY.test(file.path)) return [];
   let folder: string | null = null;
   return [...file.text.matchAll(/\n(?=[\n|])|`([\w./-]+)`/g)].flatMap(({ 1: name, index }) => {
     if (name === undefined) folder = null;

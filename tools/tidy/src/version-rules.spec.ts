@@ -23,6 +23,8 @@ test.each([
   ['docs/a.md', '<!-- generated: x -->\n0.1.0\n<!-- end -->\n0.1.0', [4]],
   ['docs/a.md', 'tidemark-relay:0.2.0, tidemark-0.2.0.tgz, NATS 2.10.27, 10.0.1.0 and 0.1.0.7', []],
   ['docs/operating/upgrading.md', '0.1.0', []],
+  ['docs/a.md', '[the notes](upgrades/0.2.0.md#steps)\n[0.2.0](upgrades/0.2.0.md)', [2]],
+  ['docs/upgrades/0.2.0.md', '0.1.0', []],
   ['docs/internals/a.md', '0.1.0', []],
 ])('in %s, %j names a release in the lines %j', (path, text, lines) => {
   const changelog = { path: 'CHANGELOG.md', text: '## 0.2.0-dev\n\n## 0.1.0\n' };

@@ -2,8 +2,9 @@ import { type SourceFile, type Violation, at } from './source.ts';
 
 const IN_TAG_OR_FILE_NAME = /(?<=tidemark-[\w$-]+:|tidemark-(?:client-)?(?=\S+\.tgz))\d+\.\d+\.\d+(?:-\w+(?:\.\d+)?)?/g;
 const MANUAL_PAGE = /^(README|(docs|docker)\/.*)\.md$/;
-const MAY_NAME_RELEASES = /^docs\/(internals\/|operating\/upgrading\.md$)/;
+const MAY_NAME_RELEASES = /^docs\/(internals\/|upgrades\/|operating\/upgrading\.md$)/;
 const GENERATED_BLOCK = /<!-- generated\b[^]*?<!-- end -->/g;
+const PATH_OF_UPGRADE_NOTES = /upgrades\/[\d.]+\.md/g;
 /** Three numbers that are not part of an IP address. */
 const VERSION = /(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)/g;
 const UNNUMBERED_RELEASE = /\b(?:earlier|interim|older|previous)\s+releases?\b/gi;
@@ -43,10 +44,13 @@ export function releaseNameRules(files: readonly SourceFile[]): Violation[] {
   if (releases.size === 0) return ['CHANGELOG.md: no heading names a version'];
   const pages = files.filter(({ path }) => MANUAL_PAGE.test(path) && !MAY_NAME_RELEASES.test(path));
   return pages.flatMap((page) => {
-    const text = page.text.replace(GENERATED_BLOCK, toSpaces).replace(IN_TAG_OR_FILE_NAME, toSpaces);
+    const text = page.text
+      .replace(GENERATED_BLOCK, toSpaces)
+      .replace(IN_TAG_OR_FILE_NAME, toSpaces)
+      .replace(PATH_OF_UPGRADE_NOTES, toSpaces);
     const numbered = [...text.matchAll(VERSION)].filter(([version]) => releases.has(version));
     return [...numbered, ...text.matchAll(UNNUMBERED_RELEASE)].map(({ index }) =>
-      at(page, index, 'names a release; move the remark to the changelog or upgrading.md'),
+      at(page, index, 'names a release; move the remark to docs/upgrades or upgrading.md'),
     );
   });
 }
