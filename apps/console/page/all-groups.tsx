@@ -5,7 +5,7 @@ import { count, visible } from './text.ts';
 import { type Part, Rows, type Search, useRanking } from './totals.tsx';
 import { Card, type Column, Link, PageLink, Table } from './widgets.tsx';
 
-const PAGE_ROWS = 50;
+const PAGE_ROWS = 20;
 
 /** Lists all groups by rank. The pages are cut from one response, so turning a page needs no query. */
 export function AllGroups(props: Part & Search) {
@@ -22,7 +22,7 @@ export function AllGroups(props: Part & Search) {
   };
   const columns: Column<Row>[] = [
     ['Rank', (row) => count(skipped + shown.indexOf(row) + 1), 'short'],
-    [visible(by), linkOf, 'wide'],
+    [visible(by), linkOf],
     ...measuresOf(total.rule).map(amountColumn),
   ];
   const turn = (to: number, text: string) => <PageLink to={{ page: `${to}` }} text={text} />;

@@ -54,9 +54,9 @@ export async function listMonths(browser: Browser, customers: number): Promise<v
     await checkLayout(page, 'month');
 
     await page.click('text=List all');
-    await shows('[role=status]', `1 to 50 of ${count}`);
+    await shows('[role=status]', `1 to 20 of ${count}`);
     await page.click('text=Next page');
-    await shows('tbody tr:first-child', `51customer-50${shown(10 * (customers - 50))}1`);
+    await shows('tbody tr:first-child', `21customer-20${shown(10 * (customers - 20))}1`);
     await checkLayout(page, 'list');
     await page.click('text=Last page');
     await shows('tbody tr:last-child', `${count}customer-${customers - 1}0.101`);
