@@ -150,8 +150,9 @@ function summary(figures: Figures): string {
   const rows = [
     ['Batches, SQLite', ...batches('SQLite')],
     ['Batches, Postgres', ...batches('Postgres')],
-    ['200 single events a second, SQLite', ...steady('SQLite')],
-    ['200 single events a second, Postgres', ...steady('Postgres')],
+    ['200 single events a second of one tenant, SQLite', ...steady('SQLite')],
+    ['200 single events a second of one tenant, Postgres', ...steady('Postgres')],
+    quietTenants(figures),
     ['200 events a second through the meter, SQLite', ...steady('SQLite', ', through the meter')],
     ['200 events a second through the meter, Postgres', ...steady('Postgres', ', through the meter')],
     [
@@ -165,8 +166,18 @@ function summary(figures: Figures): string {
       `${topTen('ofSql')} x the CPU of \`GROUP BY\`, at one event per customer on each of ${topTen('daysRead')} days`,
     ],
   ];
-  const sources = [figures['whole-path'], figures.steady, figures.peers, figures.queries];
+  const sources = [figures['whole-path'], figures.steady, figures.spread, figures.peers, figures.queries];
   return `${table(['Load', 'Tidemark', 'In comparison'], rows)}\n\n${caption(sources)}`;
+}
+
+/** Compares transactions, because they depend less than CPU time on the machine of each measurement. */
+function quietTenants({ spread, steady }: Figures): string[] {
+  const ratio = read(spread, 'Postgres, 25', 'transactions') / read(steady, 'Tidemark on Postgres', 'transactions');
+  return [
+    '25 single events a second of 500 tenants, Postgres',
+    `${format(read(spread, 'Postgres, 25', 'cores'))} cores`,
+    `${format(ratio)} x the transactions per event of the row above`,
+  ];
 }
 
 function steadyUnits({ 'dynamodb-costs': costs }: Figures): string {
