@@ -1,7 +1,7 @@
 // One configuration for every project: TypeScript through swc to CommonJS, run with --experimental-vm-modules so that
 // Jest can require the ESM-only packages (docs/internals/adr/0004-jest.md). The ending of a file's name says to which
 // suite it belongs (CONTRIBUTING.md). Without a suite, both steps of the gate run.
-const { existsSync } = require('node:fs');
+const { existsSync, readdirSync } = require('node:fs');
 const path = require('node:path');
 const nest = require('./tools/launcher/bundled-nest.cjs');
 
@@ -13,6 +13,31 @@ const named = process.argv
   .filter((arg) => arg.endsWith('.spec.ts') && existsSync(arg))
   .map((file) => path.resolve(file));
 const isLight = suite === 'quick' && !process.argv.includes('--coverage');
+
+/** The least line coverage of a package in percent, with both steps of the gate. */
+const COVERAGE_FLOOR = 97;
+const OTHER_FLOORS = {
+  'apps/cli': 73,
+  'apps/console': 84,
+  'apps/fold-worker': 91,
+  'apps/ingest': 83,
+  'apps/relay': 77,
+  'libs/archive': 98,
+  'libs/billing': 95,
+  'libs/client': 98,
+  'libs/fold': 98,
+  'libs/ingest': 98,
+  'libs/kernel': 99,
+  'libs/relay': 98,
+  'libs/service-kit': 92,
+  'libs/stores': 92,
+  'libs/views': 98,
+  'libs/wire': 98,
+};
+const packages = ['apps', 'libs']
+  .flatMap((parent) => readdirSync(path.join(__dirname, parent)).map((name) => `${parent}/${name}`))
+  .filter((folder) => existsSync(path.join(__dirname, folder, 'package.json')));
+const floors = packages.map((folder) => [`./${folder}/`, { lines: OTHER_FLOORS[folder] ?? COVERAGE_FLOOR }]);
 
 module.exports = {
   rootDir: __dirname,
@@ -55,7 +80,8 @@ module.exports = {
     // These declare only types, so nothing loads them, and V8 would count every line as missed.
     '!libs/wire/responses/*.ts',
   ],
-  coverageReporters: ['json'],
+  coverageReporters: ['json-summary', 'html'],
+  ...(suite === 'all' && { coverageThreshold: Object.fromEntries(floors) }),
   // On two cores a third worker uses the time in which the others wait for servers. Coverage and whole services leave
   // none.
   maxWorkers: isLight ? 3 : 2,

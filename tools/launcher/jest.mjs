@@ -24,7 +24,7 @@ const NO_DATA = ' [no sample data]';
 export async function runJest({ suite, args, coverage = false }) {
   const scratch = mkdtempSync(path.join(os.tmpdir(), 'tidemark-test-'));
   const resultFile = path.join(scratch, 'result.json');
-  const recorded = coverage ? ['--coverage', `--coverageDirectory=coverage/${suite}`] : [];
+  const recorded = coverage ? ['--coverage'] : [];
   const inspect = args.filter((arg) => arg.startsWith('--inspect'));
   const forJest = [...(inspect.length > 0 ? DEBUGGING : []), ...args.filter((arg) => !inspect.includes(arg))];
   const options = ['--json', `--outputFile=${resultFile}`, ...recorded, ...forJest];

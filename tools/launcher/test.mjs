@@ -1,7 +1,6 @@
 // npm test, npm run test:all and npm run test:long. CONTRIBUTING.md says which test belongs where.
 import { fileURLToPath } from 'node:url';
 import { checkPromises, runChecks } from './checks.mjs';
-import { compareCoverage } from './coverage.mjs';
 import { onDemandFolder } from './install.mjs';
 import { runJest } from './jest.mjs';
 import { testMutants } from './mutants.mjs';
@@ -13,7 +12,7 @@ import { Problem, duration, say } from './terminal.mjs';
 const USAGE = `npm test                          build, types, format, lint and quick tests: the first step of the gate
 npm run test:all -- --rest        the second step: process kills, every backend, restores, the command, simulations
 npm run test:all                  both steps
-npm run test:all -- --coverage    both steps with line coverage, compared with its floors
+npm run test:all -- --coverage    both steps with line coverage, and its floors in jest.config.cjs
 npm test -- PATTERN...            only the tests of the gate whose path matches; other options are passed to Jest
 npm test -- --quick PATTERN...    the same among the quick tests
 npm test -- --release PATTERN...  the same among the tests of npm run test:release
@@ -37,9 +36,7 @@ async function runGate(suite, coverage) {
   if (suite !== 'quick') failedChecks.push(...(await checkPromises()));
   const tests = await runJest({ suite, args: [], coverage });
   sayWhatIsLeft(suite);
-  const isCompared = coverage && suite !== 'quick' && tests.failed === 0;
-  const lowered = isCompared ? compareCoverage(suite === 'rest' ? ['quick', 'rest'] : ['all']) : [];
-  return close(tests, [...failedChecks, ...lowered]);
+  return close(tests, failedChecks);
 }
 
 /** Fetches the servers and tools of a suite. One that cannot be had is a problem where CI is set. */

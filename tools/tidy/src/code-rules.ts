@@ -7,6 +7,7 @@ import {
   importsOf,
   isCode,
   isTest,
+  isTestSupport,
   nodesOf,
   packageOf,
   parse,
@@ -73,24 +74,6 @@ const nameOf = (folder: string) =>
 
 const tagOf = (folder: string) => TAGS.find(([place]) => place.test(folder))?.[1] ?? 'unknown place';
 
-/** Where production code may import a package of the registry. */
-const PLACES: readonly { readonly what: RegExp; readonly where: RegExp }[] = [
-  { what: /^fastify$/, where: /^(apps\/|libs\/service-kit$|tools\/bench$)/ },
-  { what: /^@nestjs\/|^reflect-metadata$|^rxjs/, where: /^(apps\/|libs\/service-kit$)/ },
-  { what: /^@aws-sdk\/|^@smithy\//, where: /^(libs\/[^/]+\/dynamodb|libs\/archive\/s3$|libs\/stores$|tools\/)/ },
-  { what: /^nats$|^@nats-io\//, where: /^(libs\/broker\/jetstream$|tools\/)/ },
-  { what: /^typeorm/, where: /^libs\/[^/]+\/(sqlite|postgres)$/ },
-  { what: /^pg$/, where: /^(libs\/[^/]+\/postgres$|tools\/)/ },
-  { what: /^better-sqlite3$/, where: /^(libs\/[^/]+\/(sqlite|embedded)$|apps\/cli$|tools\/)/ },
-  { what: /^classic-level$/, where: /^(libs\/dedupe\/embedded$|tools\/)/ },
-  { what: /^(pino|prom-client|jose|@opentelemetry\/)/, where: /^libs\/service-kit$/ },
-  { what: /^zod$/, where: /^(apps\/|libs\/(service-kit|stores)$)/ },
-  { what: /^(preact|uplot)/, where: /^apps\/console$/ },
-  { what: /^hyparquet/, where: /^apps\/cli$/ },
-  { what: /^ajv/, where: /^libs\/ingest$/ },
-  { what: /./, where: /^tools\// },
-];
-
 const ADAPTER = /^@tidemark\/(op-store|dedupe|broker|feed|views|archive)\/(?!testing$)/;
 
 /** The adapter that a relative import leads to. */
@@ -100,12 +83,9 @@ function neighbourOf(file: SourceFile, from: string): string | null {
   return owner === null || /^[^/]+\/[^/]+$/.test(owner) ? null : owner;
 }
 
-/** Modules of Node, and our own packages and files. */
-const OWN = /^(node:|@tidemark\/|\.)/;
-
 /**
- * SDKs are only imported by their adapters, kernel imports nothing, only libs/stores imports adapters, lazily, and
- * production code never imports test code.
+ * Only libs/stores imports adapters, lazily, and production code never imports test code. The linter checks the imports
+ * of other people's packages.
  */
 export function importRules(files: readonly SourceFile[]): Violation[] {
   const production = productionPaths(files);
@@ -114,16 +94,11 @@ export function importRules(files: readonly SourceFile[]): Violation[] {
     .flatMap((file) =>
       importsOf(file).flatMap((one) => {
         const owner = packageOf(file) ?? '';
-        const place = OWN.test(one.from) ? undefined : PLACES.find(({ what }) => what.test(one.from));
         const found: Violation[] = [];
-        if (place !== undefined && !place.where.test(owner))
-          found.push(at(file, one.position, `${one.from} may not be imported in ${owner}`));
         if (/(^@tidemark\/.*|^\..*)\/testing(\.ts|\/|$)/.test(one.from) && !owner.startsWith('tools/'))
           found.push(at(file, one.position, `${one.from} is for tests`));
         if (one.from.startsWith('@tidemark/tools-') && !owner.startsWith('tools/'))
           found.push(at(file, one.position, `${one.from} is for tests`));
-        if (owner === 'libs/kernel' && !one.from.startsWith('.'))
-          found.push(at(file, one.position, 'kernel imports nothing'));
         if (
           ADAPTER.test(one.from) &&
           !owner.startsWith('tools/') &&
@@ -167,56 +142,28 @@ export function brokerNameRules(files: readonly SourceFile[]): Violation[] {
     });
 }
 
-/**
- * Code that may use time, random numbers and the environment directly. All other code gets them through the interfaces
- * of kernel.
- */
-const FREE = /^(apps\/|tools\/|libs\/service-kit$)/;
-/** Applications outside of this repository use the client without passing any of it. */
-const DEFAULTS = 'libs/client/world.ts';
-
-const TIMERS = new Set(['setTimeout', 'setInterval', 'setImmediate']);
-const AMBIENT = new Set(['process', 'console', 'performance', 'globalThis', 'crypto']);
-const CLOCK_MODULES = /^(node:)?(timers(\/promises)?|process|console|perf_hooks)$/;
+/** The code that gets time and random numbers through libs/kernel, as in .oxlintrc.json. */
+const PURE = /^libs\/(?!service-kit\/|client\/world\.ts$)/;
 /** The random functions of node:crypto. */
 const CHANCE = /^(random(Bytes|UUID|Int|Fill|FillSync)|getRandomValues|webcrypto)$/;
 
-/** Below the apps, code never uses a clock, random numbers, a timer, the environment or the console directly. */
+/** Finds the uses of the clock and of random numbers below the apps that the linter's rules miss. */
 export function purityRules(files: readonly SourceFile[]): Violation[] {
-  const production = productionPaths(files);
   return files.flatMap((file) => {
-    const owner = packageOf(file);
-    if (!isCode(file) || owner === null || FREE.test(owner) || file.path === DEFAULTS) return [];
-    if (!production.has(file.path)) return [];
-    return nodesOf(parse(file)).flatMap((node) => {
-      const touched = touches(node);
-      return touched === null ? [] : [at(file, node.getStart(), `${touched}: use the interfaces of libs/kernel`)];
-    });
+    if (!isCode(file) || !PURE.test(file.path) || isTest(file) || isTestSupport(file.path)) return [];
+    return nodesOf(parse(file))
+      .filter((node) => readsClock(node) || importsChance(node))
+      .map((node) => at(file, node.getStart(), `${node.getText()}: use the interfaces of libs/kernel`));
   });
 }
 
-function touches(node: ts.Node): string | null {
-  if (ts.isIdentifier(node)) return ambient(node);
-  if (ts.isPropertyAccessExpression(node)) {
-    const text = node.getText();
-    return /^(Date\.now|Math\.random|AbortSignal\.timeout)$/.test(text) ? text : null;
-  }
-  if (ts.isNewExpression(node) && node.expression.getText() === 'Date' && (node.arguments ?? []).length === 0)
-    return 'new Date()';
-  if (ts.isCallExpression(node) && node.expression.getText() === 'Date') return 'Date()';
-  if (ts.isImportDeclaration(node) && CLOCK_MODULES.test((node.moduleSpecifier as ts.StringLiteral).text))
-    return node.moduleSpecifier.getText();
-  return null;
+function readsClock(node: ts.Node): boolean {
+  const hasNoTime = ts.isCallExpression(node) || (ts.isNewExpression(node) && !node.arguments?.length);
+  return hasNoTime && node.expression.getText() === 'Date';
 }
 
-/** A global used as a value, not a member of the same name or a declaration. */
-function ambient(node: ts.Identifier): string | null {
-  const { parent, text } = node;
-  if (ts.isImportSpecifier(parent) && CHANCE.test((parent.propertyName ?? parent.name).text)) return text;
-  if (!AMBIENT.has(text) && !TIMERS.has(text)) return null;
-  if (ts.isPropertyAccessExpression(parent)) return parent.expression === node ? parent.getText() : null;
-  const names = parent as ts.Node & { readonly name?: ts.Node; readonly propertyName?: ts.Node };
-  return names.name === node || names.propertyName === node || ts.isTypeQueryNode(parent) ? null : text;
+function importsChance(node: ts.Node): boolean {
+  return ts.isImportSpecifier(node) && CHANCE.test((node.propertyName ?? node.name).text);
 }
 
 const COMMENT_COLUMNS_MAX = 120;

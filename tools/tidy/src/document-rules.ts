@@ -169,7 +169,7 @@ const NEVER: readonly (readonly [RegExp, string])[] = [
 
 /** The files that may name the folder of the shared test data. */
 const SHARED = /\.\.\/shared\//;
-const SHARED_HOME = /^(libs\/kernel\/testing\/index\.ts|\.ci\/\w+|tools\/tidy\/src\/document-rules\.ts)$/;
+const SHARED_HOME = /^(libs\/kernel\/testing\/index\.ts|tools\/tidy\/src\/document-rules\.ts)$/;
 
 export function wordRules(files: readonly SourceFile[]): Violation[] {
   return files.flatMap((file) => {

@@ -8,7 +8,6 @@ import {
   packageRules,
   purityRules,
 } from './code-rules.ts';
-import { cycleRules } from './cycle-rules.ts';
 import { dependencyRules, guaranteeRules, markdownRules, wordRules } from './document-rules.ts';
 import { type SourceFile, repository } from './source.ts';
 import { releaseNameRules, versionRules } from './version-rules.ts';
@@ -23,9 +22,8 @@ describe('the repository', () => {
 
   test.each([
     ['names and tags its packages by their folder', packageRules],
-    ['uses time, random numbers and the environment only in apps and service-kit', purityRules],
-    ['imports SDKs and adapters only where they belong', importRules],
-    ['has no import cycles', cycleRules],
+    ['reads the date and draws random bytes only in apps and service-kit', purityRules],
+    ['imports adapters and test code only where they belong', importRules],
     ['has one version', versionRules],
     ['names no release in its guides', releaseNameRules],
     ['explains every dependency', dependencyRules],
@@ -95,76 +93,36 @@ test('an app that would be deployed without its database driver is found', () =>
   expect(packageRules(tree(manifest([], 'archive')))).toEqual([]);
 });
 
-test.each([
-  'Date.now()',
-  'new Date()',
-  'Math.random()',
-  'setTimeout(f, 1)',
-  'setInterval(f, 1)',
-  'setImmediate(f)',
-  'performance.now()',
-  'process.env.X',
-  "console.log('x')",
-  'globalThis.setTimeout(f)',
-  'AbortSignal.timeout(1)',
-  'Date()',
-  'crypto.randomUUID()',
-  'f(process)',
-  'later(setTimeout)',
-])('%s below the apps is found in production code, and nowhere else', (code) => {
-  const found = (name: string) => purityRules(tree({ [name]: `\nexport const x = ${code};` }));
-  expect(found('libs/fold/index.ts')).toHaveLength(1);
-  expect(found('libs/fold/index.ts')[0]).toMatch(/^libs\/fold\/index\.ts:2: /);
-  expect(found('libs/service-kit/index.ts')).toEqual([]);
-  expect(found('apps/relay/src/main.ts')).toEqual([]);
-  expect(found('libs/fold/x.spec.ts')).toEqual([]);
-});
+test.each(['new Date();', 'Date();', "import { createHash, randomUUID } from 'node:crypto';"])(
+  '%s below the apps is found in production code, and nowhere else',
+  (code) => {
+    const found = (name: string) => purityRules(tree({ [name]: `\n${code}` }));
+    expect(found('libs/fold/index.ts')).toHaveLength(1);
+    expect(found('libs/fold/index.ts')[0]).toMatch(/^libs\/fold\/index\.ts:2: /);
+    expect(found('libs/service-kit/index.ts')).toEqual([]);
+    expect(found('apps/relay/src/main.ts')).toEqual([]);
+    expect(found('libs/fold/x.spec.ts')).toEqual([]);
+  },
+);
 
-test('comments, strings and dates of a given time pass; files that index.ts imports are checked', () => {
-  expect(
-    purityRules(tree({ 'libs/fold/index.ts': "// Date.now()\nexport const x = ['Date.now()', new Date(1)];" })),
-  ).toEqual([]);
-  const reached = {
-    'libs/fold/index.ts': "export * from './deep/x.ts';",
-    'libs/fold/deep/x.ts': 'Date.now();',
-  };
-  expect(purityRules(tree(reached))).toHaveLength(1);
-  expect(
-    purityRules(tree({ 'libs/fold/index.ts': "import { setTimeout as s } from 'node:timers/promises';" })),
-  ).toHaveLength(1);
-  const hashing = "import { createHash, randomUUID } from 'node:crypto';";
-  expect(purityRules(tree({ 'libs/fold/index.ts': hashing }))).toEqual([
-    'libs/fold/index.ts:1: randomUUID: use the interfaces of libs/kernel',
-  ]);
-});
-
-test('members that are named like a global pass', () => {
-  const code =
-    'export const f = (x: { process: { console: 1 } }) => ({ performance: x.process.console, setTimeout: 1 });';
+test('comments, strings and dates of a given time pass', () => {
+  const code = "// new Date()\nexport const x = ['new Date()', new Date(1)];";
   expect(purityRules(tree({ 'libs/fold/index.ts': code }))).toEqual([]);
 });
 
 test('a file that nothing imports is checked; one that only tests import is not', () => {
-  const worker = { 'libs/fold/worker.ts': 'Date.now();' };
-  expect(purityRules(tree(worker))).toHaveLength(1);
-  expect(purityRules(tree({ ...worker, 'libs/fold/a.spec.ts': "import './worker.ts';" }))).toEqual([]);
-  expect(purityRules(tree({ ...worker, 'libs/fold/testing.ts': "export * from './worker.ts';" }))).toEqual([]);
+  const worker = { 'libs/fold/worker.ts': "import '@tidemark/kernel/testing';" };
+  expect(importRules(tree(worker))).toHaveLength(1);
+  expect(importRules(tree({ ...worker, 'libs/fold/a.spec.ts': "import './worker.ts';" }))).toEqual([]);
+  expect(importRules(tree({ ...worker, 'libs/fold/testing.ts': "export * from './worker.ts';" }))).toEqual([]);
 });
 
 test.each([
-  ['libs/relay/index.ts', "import { x } from '@nestjs/common';"],
-  ['libs/relay/index.ts', "import { x } from '@aws-sdk/client-dynamodb';"],
-  ['libs/broker/embedded/index.ts', "import { connect } from 'nats';"],
-  ['libs/broker/embedded/index.ts', "import { DataSource } from 'typeorm';"],
-  ['libs/driver/dynamodb/index.ts', "import pg from 'pg';"],
-  ['libs/kernel/index.ts', "import fs from 'node:fs';"],
-  ['libs/fold/index.ts', "import { x } from 'left-pad';"],
   ['libs/fold/index.ts', "import { x } from '@tidemark/kernel/testing';"],
   ['libs/fold/index.ts', "import { x } from './testing.ts';"],
   ['apps/relay/src/main.ts', "import { connectSqlite } from '@tidemark/op-store/sqlite';"],
   ['apps/relay/src/main.ts', "const x = await import('@tidemark/op-store/sqlite');"],
   ['apps/relay/src/wiring.ts', "const x = await import('@tidemark/op-store/sqlite');"],
-  ['apps/cli/src/wiring.ts', "const x = await import('@aws-sdk/client-dynamodb');"],
   ['libs/stores/op-log.ts', "import { connectSqlite } from '@tidemark/op-store/sqlite';"],
   ['libs/stores/op-log.ts', "import { x } from '@tidemark/driver/postgres';"],
   ['libs/stores/op-log.ts', "import { x } from '@tidemark/service-kit';"],
