@@ -27,9 +27,11 @@ const column = (cases: readonly { readonly name: string; readonly about: string 
 
 const help = `Runs the relay's DynamoDB store, with its cuts and restores, on a simulated DynamoDB that promises what AWS documents and no more, ingest on stores that lose calls and answers, fold workers on a simulated DynamoDB Streams, and webhooks, consumers and relays in a split that are killed and paused.
 
-usage: npm run sim -- [--seeds N] [--seed S] [--case NAME]... [--schedules N] [--trace LINES] [--path CHOICES]
+usage: npm run sim -- [--seeds N | --minutes N] [--seed S] [--case NAME]... [--schedules N] [--trace LINES]
+                      [--path CHOICES]
 
   --seeds N       seeds of each random case (default 20)
+  --minutes N     shares this time among the random cases, which each run at least one seed; no small cases
   --seed S        the first seed (default 1); with --trace: this seed alone
   --case NAME     this case alone; may be given again; the beginning of a name stands for all that begin so
   --schedules N   schedules of each small case at most (default 20000)
@@ -53,11 +55,31 @@ interface Totals {
   readonly failures: Failure[];
 }
 
+/** A random case, of any part of the system. */
+interface Simulation {
+  readonly name: string;
+  readonly run: (seed: number) => Promise<SeedResult>;
+}
+
+interface SeedResult {
+  readonly events: number;
+  readonly anomalies: object;
+  readonly failures: readonly Failure[];
+}
+
+/** A case runs consecutive seeds until it reaches one of the limits. */
+interface Budget {
+  readonly firstSeed: number;
+  readonly seedsMax: number;
+  readonly durationMsMax: number;
+}
+
 async function main(): Promise<void> {
   const { values } = parseArgs({
     options: {
       help: { type: 'boolean', short: 'h' },
       seeds: { type: 'string' },
+      minutes: { type: 'string' },
       seed: { type: 'string' },
       case: { type: 'string', multiple: true },
       schedules: { type: 'string' },
@@ -86,14 +108,20 @@ async function main(): Promise<void> {
   const lines = integer(values.trace, 0);
   if (lines > 0) return showSeed(chosen, from, lines);
   const totals: Totals = { schedules: 0, failures: [] };
-  await exploreAll(chosen.small, integer(values.schedules, 20_000), totals);
-  const count = integer(values.seeds, values.seed === undefined ? 20 : 1);
-  await seedAll(chosen.random, from, count, totals);
-  await runAll(chosen.lifetime, from, count, totals, (one, seeds, onRun) => runLifetimeSeeds([one], seeds, onRun));
-  await runAll(chosen.ingest, from, count, totals, (one, seeds, onRun) => runIngestSeeds(one, seeds, { onRun }));
-  await foldAll(chosen.fold, from, count, totals);
-  await runAll(chosen.consumers, from, count, totals, runConsumerSeeds);
-  await runAll(chosen.partitions, from, count, totals, runPartitionSeeds);
+  const simulations = simulationsOf(chosen);
+  let budget: Budget;
+  if (values.minutes === undefined) {
+    await exploreAll(chosen.small, integer(values.schedules, 20_000), totals);
+    const seedsMax = integer(values.seeds, values.seed === undefined ? 20 : 1);
+    budget = { firstSeed: from, seedsMax, durationMsMax: Infinity };
+  } else {
+    const minutes = Number(values.minutes);
+    if (!Number.isFinite(minutes) || minutes <= 0) throw new Error('--minutes: expected a number above 0');
+    if (values.seeds !== undefined) throw new Error('give either --minutes or --seeds');
+    if (simulations.length === 0) throw new Error('--minutes runs only random cases, and --case names none');
+    budget = { firstSeed: from, seedsMax: Infinity, durationMsMax: (minutes * 60_000) / simulations.length };
+  }
+  for (const simulation of simulations) await simulate(simulation, budget, totals);
   for (const { what, replay: command } of totals.failures.slice(0, 50)) say(`VIOLATION ${what}\n  ${command}`);
   say(`${totals.schedules} schedules and runs, ${totals.failures.length} violations`);
   process.exitCode = totals.failures.length === 0 ? 0 : 1;
@@ -122,70 +150,46 @@ async function exploreAll(cases: readonly SmallCase[], schedulesMax: number, tot
 
 const STEPS_MAX = 1000;
 
-async function seedAll(cases: readonly RandomCase[], from: number, count: number, totals: Totals): Promise<void> {
-  const seeds = Array.from({ length: count }, (_, i) => from + i);
-  for (const one of cases) {
-    let runs = 0;
-    const result = await runSeeds([one], seeds, {
-      onRun: () => {
-        if (++runs % 50 === 0) say(`${one.name.padEnd(22)} ${runs} of ${count} seeds`);
-      },
+function simulationsOf(chosen: Chosen): Simulation[] {
+  const each = <Case extends { readonly name: string }>(
+    cases: readonly Case[],
+    run: (one: Case, seeds: readonly number[]) => Promise<SeedResult>,
+  ): Simulation[] => cases.map((one) => ({ name: one.name, run: (seed) => run(one, [seed]) }));
+  return [
+    ...each(chosen.random, async (one, seeds) => {
+      const result = await runSeeds([one], seeds);
+      return { ...result, events: result.steps };
+    }),
+    ...each(chosen.lifetime, (one, seeds) => runLifetimeSeeds([one], seeds)),
+    ...each(chosen.ingest, runIngestSeeds),
+    ...each(chosen.fold, (one, seeds) => runFoldSeeds(one, seeds, { twice: true })),
+    ...each(chosen.consumers, runConsumerSeeds),
+    ...each(chosen.partitions, runPartitionSeeds),
+  ];
+}
+
+async function simulate({ name, run }: Simulation, budget: Budget, totals: Totals): Promise<void> {
+  const { firstSeed, seedsMax, durationMsMax } = budget;
+  const endMs = performance.now() + durationMsMax;
+  const label = name.padEnd(22);
+  const anomalies = new Map<string, number>();
+  const sum = { runs: 0, events: 0, violations: 0 };
+  do {
+    const seed = firstSeed + sum.runs;
+    const result = await run(seed).catch((cause: unknown) => {
+      throw new Error(`${name} crashed on seed ${seed}`, { cause });
     });
-    totals.schedules += result.runs;
+    sum.runs++;
+    sum.events += result.events;
+    sum.violations += result.failures.length;
     totals.failures.push(...result.failures);
-    const injected = Object.entries(result.anomalies).map(([name, n]) => `${name} ${n}`);
-    say(
-      `${one.name.padEnd(22)} ${result.runs} seeds, ${result.steps} events, ${result.ops} ops, ${result.failures.length} violations`,
-    );
-    say(`${' '.repeat(22)} ${injected.join(', ')}`);
-  }
-}
-
-interface SeedsResult {
-  readonly runs: number;
-  readonly events: number;
-  readonly anomalies: object;
-  readonly failures: readonly Failure[];
-}
-
-async function runAll<Case extends { readonly name: string }>(
-  cases: readonly Case[],
-  from: number,
-  count: number,
-  totals: Totals,
-  run: (one: Case, seeds: readonly number[], onRun: () => void) => Promise<SeedsResult>,
-): Promise<void> {
-  const seeds = Array.from({ length: count }, (_, i) => from + i);
-  for (const one of cases) {
-    let runs = 0;
-    const onRun = () => {
-      if (++runs % 50 === 0) say(`${one.name.padEnd(22)} ${runs} of ${count} seeds`);
-    };
-    const result = await run(one, seeds, onRun);
-    totals.schedules += result.runs;
-    totals.failures.push(...result.failures);
-    const injected = Object.entries(result.anomalies).map(([name, n]) => `${name} ${n}`);
-    say(`${one.name.padEnd(22)} ${result.runs} seeds, ${result.events} events, ${result.failures.length} violations`);
-    say(`${' '.repeat(22)} ${injected.join(', ')}`);
-  }
-}
-
-async function foldAll(cases: readonly FoldCase[], from: number, count: number, totals: Totals): Promise<void> {
-  const seeds = Array.from({ length: count }, (_, i) => from + i);
-  for (const one of cases) {
-    let runs = 0;
-    const onRun = () => {
-      if (++runs % 50 === 0) say(`${one.name.padEnd(22)} ${runs} of ${count} seeds`);
-    };
-    const { failures, ...result } = await runFoldSeeds(one, seeds, { twice: true, onRun });
-    totals.schedules += result.runs;
-    totals.failures.push(...failures);
-    const injected = Object.entries(result.anomalies).map(([name, n]) => `${name} ${n}`);
-    say(
-      `${one.name.padEnd(22)} ${result.runs} seeds, twice, ${result.events} events, ${result.ops} ops, ${failures.length} violations`,
-    );
-    say(`${' '.repeat(22)} ${injected.join(', ')}`);
-  }
+    for (const [kind, count] of Object.entries(result.anomalies))
+      anomalies.set(kind, (anomalies.get(kind) ?? 0) + count);
+    if (sum.runs % 50 === 0 && seedsMax !== Infinity) say(`${label} ${sum.runs} of ${seedsMax} seeds`);
+  } while (sum.runs < seedsMax && performance.now() < endMs);
+  totals.schedules += sum.runs;
+  say(`${label} seeds ${firstSeed} to ${firstSeed + sum.runs - 1}, ${sum.events} events, ${sum.violations} violations`);
+  say(`${' '.repeat(22)} ${[...anomalies].map(([kind, count]) => `${kind} ${count}`).join(', ')}`);
 }
 
 async function showPath(cases: readonly SmallCase[], path: readonly number[]): Promise<void> {

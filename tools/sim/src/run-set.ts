@@ -1,4 +1,4 @@
-import { type RandomCase, type RunResult, runSeed } from './cases/random-case.ts';
+import { type RandomCase, runSeed } from './cases/random-case.ts';
 import { type SmallCase, smallRun } from './cases/small-case.ts';
 import { type Anomalies, addAnomalies, noAnomalies } from './dynamo/anomalies.ts';
 import { type Exploration, type ExploreBounds, explore } from './scheduler/explore.ts';
@@ -22,14 +22,13 @@ export interface SeedsOptions {
   readonly wrap?: Wrap;
   /** Runs each seed once more and compares what happened. */
   readonly twice?: boolean;
-  readonly onRun?: (result: RunResult) => void;
 }
 
 /** Runs each case with each seed. */
 export async function runSeeds(
   cases: readonly RandomCase[],
   seeds: readonly number[],
-  { wrap, twice = false, onRun }: SeedsOptions = {},
+  { wrap, twice = false }: SeedsOptions = {},
 ): Promise<SeedsResult> {
   const anomalies = noAnomalies();
   const failures: Failure[] = [];
@@ -38,7 +37,6 @@ export async function runSeeds(
     for (const random of cases) {
       const options = wrap === undefined ? {} : { wrap };
       const result = await runSeed(random, seed, options);
-      onRun?.(result);
       runs++;
       steps += result.steps;
       ops += result.ops;

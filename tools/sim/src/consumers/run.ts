@@ -131,13 +131,12 @@ export const runConsumerSeeds = seedRunner(runConsumers);
 export function seedRunner<Case extends { readonly name: string }>(
   runOne: (one: Case, seed: number) => Promise<ConsumerRun>,
 ) {
-  return async (one: Case, seeds: readonly number[], onRun?: () => void) => {
+  return async (one: Case, seeds: readonly number[]) => {
     const anomalies = noAnomalies();
     const failures: Failure[] = [];
     let events = 0;
     for (const seed of seeds) {
       const run = await runOne(one, seed);
-      onRun?.();
       events += run.events;
       for (const name of Object.keys(anomalies) as (keyof ConsumerAnomalies)[]) anomalies[name] += run.anomalies[name];
       const replay = `npm run sim -- --case ${one.name} --seed ${seed} --trace 200`;

@@ -20,7 +20,6 @@ export interface FoldSeedsOptions {
   readonly mutant?: FoldMutant;
   /** Runs each seed once more and compares what happened. */
   readonly twice?: boolean;
-  readonly onRun?: () => void;
 }
 
 export const noFoldCounts = (): FoldCounts => ({ ...noStreamsAnomalies(), ...noWorkerAnomalies() });
@@ -33,7 +32,7 @@ export function addFoldCounts(to: FoldCounts, from: FoldCounts): void {
 export async function runFoldSeeds(
   one: FoldCase,
   seeds: readonly number[],
-  { mutant, twice = false, onRun }: FoldSeedsOptions = {},
+  { mutant, twice = false }: FoldSeedsOptions = {},
 ): Promise<FoldSeedsResult> {
   const anomalies = noFoldCounts();
   const failures: Failure[] = [];
@@ -41,7 +40,6 @@ export async function runFoldSeeds(
   let [events, ops] = [0, 0];
   for (const seed of seeds) {
     const run = await runFold(one, seed, options);
-    onRun?.();
     events += run.steps;
     ops += run.ops;
     addFoldCounts(anomalies, run.anomalies);

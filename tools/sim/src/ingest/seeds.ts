@@ -13,14 +13,13 @@ export interface IngestSeedsResult {
 export async function runIngestSeeds(
   one: IngestCase,
   seeds: readonly number[],
-  options: RunOptions & { readonly onRun?: () => void } = {},
+  options: RunOptions = {},
 ): Promise<IngestSeedsResult> {
   const anomalies = noAnomalies();
   const failures: Failure[] = [];
   let events = 0;
   for (const seed of seeds) {
     const run = await runIngest(one, seed, options);
-    options.onRun?.();
     events += run.events;
     for (const name of Object.keys(anomalies) as (keyof IngestAnomalies)[]) anomalies[name] += run.anomalies[name];
     const replay = `npm run sim -- --case ${one.name} --seed ${seed} --trace 200`;
