@@ -1,5 +1,5 @@
-# The release check, one job for each step, and then the files of a release as artifacts of the run. Nothing is
-# published. CONTRIBUTING.md says what the steps check.
+# The checks beyond the gate, one job for each step: on a tag the release list, and otherwise all of them. Then the
+# files of a release become artifacts of the run. Nothing is published. CONTRIBUTING.md says what the steps check.
 name: Release
 
 on:
@@ -25,7 +25,13 @@ jobs:
           node-version: 24
       - id: list
         run: |
-          steps=$(npm run --silent test:release -- --matrix)
+          names=()
+          if [ "$GITHUB_REF_TYPE" = tag ]; then
+            # The jobs at the end of this file build the packages.
+            list=$(npm run --silent release -- --list)
+            mapfile -t names < <(grep -vx packages <<<"$list")
+          fi
+          steps=$(npm run --silent test:release -- --matrix "${names[@]}")
           echo "steps=$steps" >>"$GITHUB_OUTPUT"
 
   debian:
@@ -35,7 +41,7 @@ jobs:
       matrix:
         step: ${{ fromJSON(needs.plan.outputs.steps).debian }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     container:
       image: node:20.20.2-bookworm
       # Tests attach strace to servers, and mount small disks to fill them.

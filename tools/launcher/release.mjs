@@ -1,4 +1,4 @@
-// npm run release: all checks, the figures and the packages, in steps that a later run continues.
+// npm run release: the checks of the release list, and the packages.
 import { fileURLToPath } from 'node:url';
 import { underNode24 } from './node24.mjs';
 import { runSteps } from './steps.mjs';

@@ -11,7 +11,8 @@ import { Problem, say } from './terminal.mjs';
  */
 export async function runSteps(script, args) {
   const { releaseCommand, testCommand } = await import('../release/src/commands.ts');
-  const terminal = { root, env: toolEnvironment(), stop: stopSignal(), say };
+  const { checkMachine } = await import('../release/src/prerequisites.ts');
+  const terminal = { root, env: toolEnvironment(), stop: stopSignal(), say, checkMachine };
   try {
     return await (script === 'release' ? releaseCommand(args, terminal) : testCommand(script, args, terminal));
   } catch (error) {

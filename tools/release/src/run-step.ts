@@ -22,8 +22,6 @@ export interface Outcome {
   /** Whether it ran no test, or left out one that this machine cannot run. */
   readonly hasSkipped: boolean;
   readonly seconds: number;
-  /** Those that the step has printed, each in a line such as `NATS 2.10.27`. */
-  readonly versions: Record<string, string>;
 }
 
 /** This only ends a hang. */
@@ -32,34 +30,32 @@ const STEP_MS_MAX = 2 * 3_600_000;
 const OUTPUT_MS_MAX = 1000;
 /** Jest's number of skipped tests cannot serve, because it includes those that `-t` leaves to other steps. */
 const SKIP_LINE = /\bSKIPPED[ :]|^skipped: \d+ tests whose sample data|^0 passed, 0 failed/m;
-const VERSION_LINE = /(^NATS|^Postgres|^DynamoDB Local|Docker engine) (\d+\.[\w.+-]+)/gm;
 
 export const logFileOf = ({ name }: Step): string => `dist/release-logs/${name.replaceAll('/', '-')}.log`;
-export const failureLogOf = (step: Step): string => logFileOf(step).replace(/log$/, 'failed.log');
+const failureLogOf = (step: Step): string => logFileOf(step).replace(/log$/, 'failed.log');
 
 /** The step ends with this process, also after `kill -9`. Its log is replaced, but that of its last failure stays. */
 export async function runStep(step: Step, options: StepOptions): Promise<Outcome> {
   const logFile = path.join(options.root, logFileOf(step));
   const command = commandOf(step, options);
   mkdirSync(path.dirname(logFile), { recursive: true });
-  writeFileSync(logFile, `$ ${command.join(' ')}\n`);
-  const startedMs = performance.now();
-  const passed = await succeeds(command, options, (output) => {
+  writeFileSync(logFile, '');
+  const write = (output: string | Buffer): void => {
     appendFileSync(logFile, output);
     if (options.echoes) process.stdout.write(output);
-  });
+  };
+  write(`$ ${command.join(' ')}\n`);
+  const startedMs = performance.now();
+  const passed = await succeeds(command, options, write);
   if (!passed && !options.stop.aborted) copyFileSync(logFile, path.join(options.root, failureLogOf(step)));
   const log = readFileSync(logFile, 'utf8');
-  const versions = [...log.matchAll(VERSION_LINE)].map((match) => match.slice(1));
   return {
     passed,
     hasSkipped: !step.maySkip && SKIP_LINE.test(log),
     seconds: Math.ceil((performance.now() - startedMs) / 1000),
-    versions: Object.fromEntries(versions),
   };
 }
 
-/** How the machine gets its cluster is no part of the step's key. */
 function commandOf({ command, needs }: Step, { loadImage, ownCluster }: StepOptions): readonly string[] {
   if (!needs?.includes('cluster')) return command;
   if (ownCluster) return ['.ci/kubernetes', ...command.slice(command.indexOf('--') + 1)];
@@ -107,17 +103,5 @@ function signalGroup(pid: number | undefined, signal: NodeJS.Signals): void {
     if (pid !== undefined) process.kill(-pid, signal);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-  }
-}
-
-/** Calls `run` for each step in order. Neighbours that allow it run in up to `lanes` calls at a time. */
-export async function inTurn(steps: readonly Step[], lanes: number, run: (step: Step) => Promise<void>): Promise<void> {
-  const waiting = [...steps];
-  const runLane = async (): Promise<void> => {
-    while (waiting[0]?.isParallel) await run(waiting.shift()!);
-  };
-  while (waiting.length > 0) {
-    if (waiting[0]!.isParallel) await Promise.all(Array.from({ length: lanes }, runLane));
-    else await run(waiting.shift()!);
   }
 }

@@ -1,24 +1,39 @@
 import path from 'node:path';
+import { LAST_RELEASE } from '@tidemark/tools-services';
 import { Checkout } from './checkout.ts';
-import { Keys } from './keys.ts';
-import { allSteps, isNamed, SUITES } from './steps.ts';
+import { allSteps, RELEASE_LIST, select, SUITES } from './steps.ts';
 
-const checkout = new Checkout(path.resolve(import.meta.dirname, '../../..'));
-const files = checkout.files();
-const steps = allSteps(files);
+const files = new Checkout(path.resolve(import.meta.dirname, '../../..')).files();
+const steps = allSteps(files, '00000ff'.padEnd(40, 'a'));
+const specsOf = (command: readonly string[]) => command.filter((word) => word.endsWith('.spec.ts'));
 
-test.each(['release', 'workflow'] as const)('every .release and .long spec belongs to a step of the %s', (suite) => {
-  const chosen = steps.filter((step) => SUITES[suite].some((part) => isNamed(step, part)));
-  for (const kind of ['release', 'long']) {
-    const run = chosen.flatMap(({ command }) => (command.includes(`--${kind}`) ? command : []));
-    const specs = files.filter((file) => file.endsWith(`.${kind}.spec.ts`));
-    expect(new Set(run.filter((word) => word.endsWith('.spec.ts')))).toEqual(new Set(specs));
-  }
+test.each(['release', 'long'])('every .%s spec belongs to a step of the workflow', (kind) => {
+  const commands = select(steps, SUITES.workflow).map(({ command }) => command);
+  const run = commands.filter((command) => command.includes(`--${kind}`)).flatMap(specsOf);
+  expect(new Set(run)).toEqual(new Set(files.filter((file) => file.endsWith(`.${kind}.spec.ts`))));
 });
 
 test('each step has a name of its own, and none has an empty list of specs', () => {
   expect(new Set(steps.map(({ name }) => name)).size).toBe(steps.length);
-  expect(steps.filter(({ inputs }) => typeof inputs === 'object' && inputs.specs?.length === 0)).toEqual([]);
+  const ofSpecs = steps.filter(({ command }) => command.some((word) => /^test$|test-(nats|post|dynamo)/.test(word)));
+  expect(ofSpecs.filter(({ command }) => specsOf(command).length === 0)).toEqual([]);
+});
+
+test('the release runs the variations in one step, and a folder of them can be run by name', () => {
+  const variations = select(steps, RELEASE_LIST).filter(({ name }) => name.startsWith('variations'));
+  expect(variations).toMatchObject([{ name: 'variations' }]);
+  const [folder] = select(steps, ['variations/export']);
+  expect(specsOf(variations[0]!.command)).toEqual(expect.arrayContaining(specsOf(folder!.command)));
+  expect(() => select(steps, ['variation'])).toThrow('unknown part or step variation');
+});
+
+test.each([
+  ['0000000', '--seed=1'],
+  ['00000ff', '--seed=256'],
+  ['fffffff', '--seed=268435456'],
+])('on the commit %s the simulator and the model begin with %s', (commit, seed) => {
+  const newSeeds = select(allSteps(files, commit.padEnd(40, 'a')), ['new-seeds']);
+  expect(newSeeds.map(({ command }) => command.includes(seed))).toEqual([true, true, true]);
 });
 
 test.each([
@@ -30,40 +45,11 @@ test.each([
   expect(ofFile.filter(({ command }) => new RegExp(command.at(-1)!).test(title))).toMatchObject([{ name }]);
 });
 
-describe('a change outdates', () => {
-  const SOME = [
-    'long/op-store-postgres',
-    'simulator/ingest',
-    'variations/export',
-    'installs',
-    'kubernetes/guide',
-    'gate',
-  ];
-
-  function keysWith(changed: string, edit = (text: string) => `${text}more`): string[] {
-    const keys = new Keys({
-      version: '1.0.0',
-      tree: () => new Map([...files, changed].filter(Boolean).map((file) => [file, String(file === changed)])),
-      read: (file) => (file === changed ? edit(checkout.read(file)) : checkout.read(file)),
-    });
-    return SOME.map((name) => keys.of(steps.find((step) => step.name === name)!));
-  }
-
-  const before = keysWith('');
-  const outdated = (keys: string[]) => SOME.filter((_, at) => keys[at] !== before[at]);
-
-  test.each([
-    ['libs/wire/keys.ts', SOME],
-    ['a/new/folder', SOME],
-    ['libs/driver/postgres/connection.ts', SOME.filter((name) => name !== 'simulator/ingest')],
-    ['libs/op-store/dynamodb/read.ts', SOME.slice(1)],
-    ['tools/sim/src/world.ts', ['simulator/ingest', 'gate']],
-    ['tools/kubernetes-test/src/faults.ts', ['kubernetes/guide', 'gate']],
-    ['tools/e2e/src/export/bucket.release.spec.ts', ['variations/export', 'gate']],
-    ['docs/export.md', ['variations/export', 'installs', 'gate']],
-    ['docs/operating/kubernetes.md', ['installs', 'kubernetes/guide', 'gate']],
-    ['docs/operating/console.png', ['installs', 'gate']],
-    ['docker/kubernetes/chart/values.yaml', SOME.slice(2)],
-    ['docs/operating/figures.json', ['gate']],
-  ])('the steps that use %s', (file, expected) => expect(outdated(keysWith(file))).toEqual(expected));
+test.each([
+  [`release ${LAST_RELEASE} LIF-12: its backup is restored`, 'every-release/short'],
+  ['release 994bad1 OPS-5: its stores open with their queued events', 'every-release/short'],
+  ['release 994bad1 RLY-24: its client pushes to this relay', 'every-release/rest'],
+])('"%s" runs in exactly one step of every-release', (title, name) => {
+  const ofFile = select(steps, ['every-release']);
+  expect(ofFile.filter(({ command }) => new RegExp(command.at(-1)!).test(title))).toMatchObject([{ name }]);
 });

@@ -1,39 +1,39 @@
-/** The steps of a release. Those that find faults in the product come first, because a fix outdates the others. */
+/** The checks beyond the gate, as named parts and their steps, and the list of those that a release runs. */
 import path from 'node:path';
-import { CONTAINER_GUIDES, DEBIAN_SUITES, LAST_RELEASE, POSTGRES_VERSIONS } from '@tidemark/tools-services';
+import { DEBIAN_SUITES, LAST_RELEASE, POSTGRES_VERSIONS } from '@tidemark/tools-services';
 import { FOLD_CASES, LIFETIME_CASES, randomCases } from '@tidemark/tools-sim';
 
 export interface Step {
   /** The name of its part, followed by a slash and more if the part has several steps. */
   readonly name: string;
-  /** It should take at most 20 minutes on two cores. */
   readonly command: readonly string[];
-  /** The changes that outdate its result: of any file, of the minor version, or of the product and these files. */
-  readonly inputs: 'all files' | 'minor version' | Inputs;
   readonly needs?: readonly Prerequisite[];
-  /** It uses one core, and does not depend on timing. */
-  readonly isParallel?: boolean;
   /** It skips tests on purpose. */
   readonly maySkip?: boolean;
-  /** The step runs again if this file is missing, or was built from other files. */
-  readonly output?: string;
 }
 
-export interface Inputs {
-  readonly specs?: readonly string[];
-  /** Folders in `tools`, besides those of the specs. */
-  readonly tools?: readonly string[];
-  /** Pages of the manual, besides those that the specs name. */
-  readonly pages?: readonly string[] | 'all';
-}
-
-export type Prerequisite = 'docker' | 'cluster' | 'ports';
+export type Prerequisite = 'docker' | 'cluster';
 
 interface Part {
   readonly about: string;
   /** `specs` has the paths of all spec files. The names of the steps lack that of the part. */
-  readonly steps: (specs: readonly string[]) => Step[];
+  readonly steps: (specs: readonly string[], commit: string) => Step[];
 }
+
+/** What `npm run release` runs, in this order. It should take about 90 minutes on two cores. */
+export const RELEASE_LIST = [
+  'new-seeds',
+  'long/crash',
+  'long/storage',
+  'clusters',
+  'dynamodb-local',
+  'installs',
+  'compose/dynamodb',
+  'every-release/short',
+  'kubernetes/postgres-upgrade',
+  'variations',
+  'packages',
+];
 
 /** All other `*.release.spec.ts` belong to `variations`, so that none is forgotten. */
 const RELEASE_SPECS = {
@@ -43,11 +43,13 @@ const RELEASE_SPECS = {
   installs: /\/e2e\/src\/packaging\/.*\.release\./,
   moto: /\/moto\.release\./,
   nats: /\/lost-nats\.release\./,
+  growth: /\/e2e\/src\/growth\/.*\.release\./,
+  everyRelease: /\/every-release\.release\./,
 };
 /** All other `*.long.spec.ts` belong to `long`. */
 const LONG_SPECS = { simulator: /^tools\/sim\/.*\.long\./, model: /\/e2e\/src\/model\/.*\.long\./ };
 /** These take a step each, instead of sharing one with their folder. */
-const SLOW_SPECS = /\/(every-release\.release|crash\.long)\./;
+const SLOW_SPECS = /\/crash\.long\./;
 /** The adapter, and the services from ingest to documents and totals. */
 const ON_EVERY_NATS = /\/broker\/jetstream\/|\/queue\/(nats|lost-queue)|\/whole-way\./;
 /** The conformance cases of all ports, and the tests of SQL that differs between versions. */
@@ -62,81 +64,79 @@ export const PARTS: Readonly<Record<string, Part>> = {
     steps: (specs) => byFolder(remaining(specs, 'long', LONG_SPECS)),
   },
   simulator: {
-    about: 'hundreds of seeds of each simulation',
+    about: 'hundreds of fixed seeds of each simulation',
     steps: (specs) => matching(specs, LONG_SPECS.simulator).flatMap(simulatorSteps),
   },
   model: {
-    about: 'random actions on real services, compared with a model',
+    about: 'fixed sequences of actions on real services, compared with a model',
     steps: (specs) => matching(specs, LONG_SPECS.model).map((file) => specStep(stemOf(file), [file])),
   },
+  'new-seeds': { about: 'the simulator and the model, 5 minutes each, on seeds of this commit', steps: newSeedSteps },
   mutants: {
     about: 'small changes to the deciding code, which its specs must notice',
-    steps: (specs) => [{ name: '', command: npm('test:mutants'), inputs: { specs: ofGate(specs, /^libs\//) } }],
+    steps: () => [{ name: '', command: npm('test:mutants') }],
   },
-  growth: { about: 'the benchmarks of a growing log, id store and queue', steps: growthSteps },
+  growth: {
+    about: 'the rows that Postgres reads, and benchmarks of a growing log, id store and queue',
+    steps: growthSteps,
+  },
   postgres: { about: 'the conformance cases on the oldest and the newest Postgres', steps: postgresSteps },
   'dynamodb-local': {
     about: 'the conformance cases on DynamoDB Local and a Postgres that sorts as English; needs root',
-    steps: (all) => {
-      const specs = ofGate(all, DATABASE_CONFORMANCE);
-      return [{ name: '', command: script('test-dynamodb-local', ...specs), inputs: { specs } }];
-    },
+    steps: (specs) => [{ name: '', command: script('test-dynamodb-local', ...ofGate(specs, DATABASE_CONFORMANCE)) }],
   },
   nats: { about: 'the services, with lost and older disks, on the oldest and the newest NATS', steps: natsSteps },
   clusters: specPart('three NATS servers that are killed in turn', RELEASE_SPECS.clusters),
   takeover: specPart('two replicas of each service, with every link to a store cut in turn', RELEASE_SPECS.takeover),
   moto: specPart('the whole product on a second DynamoDB, with the policies of docker/aws', RELEASE_SPECS.moto),
   alerts: specPart('every alert and its runbook on a live Prometheus', RELEASE_SPECS.alerts),
-  variations: {
-    about: 'further variations of cases that the gate has',
-    steps: (specs) => byFolder(remaining(specs, 'release', RELEASE_SPECS)),
-  },
+  variations: { about: 'further variations of cases that the gate has, and tests of the tools', steps: variationSteps },
+  'every-release': { about: 'the data and the programs of every release with this build', steps: everyReleaseSteps },
   installs: specPart('the package and the client from a packed file or git; generated clients', RELEASE_SPECS.installs),
   anywhere: {
     about: 'npm test in a private clone of HEAD, beside npm start; needs the ports 8787 to 8790',
-    steps: (specs) => {
-      const inputs = { specs: ofGate(specs, /(?<!\.all)\.spec\./), pages: 'all' } as const;
-      return [{ name: '', command: script('test-anywhere'), inputs, needs: ['ports'], maySkip: true }];
-    },
+    steps: () => [{ name: '', command: script('test-anywhere'), maySkip: true }],
   },
   compose: { about: 'the images under load and kills; needs a Docker engine', steps: composeSteps },
   kubernetes: { about: 'the chart under load and faults; needs a cluster', steps: kubernetesSteps },
   figures: { about: 'measures the published figures; needs an idle machine', steps: figureSteps },
   coverage: {
     about: 'the tests of the gate with line coverage and its floors',
-    steps: () => [{ name: '', command: npm('test:all', '--coverage'), inputs: 'all files' }],
+    steps: () => [{ name: '', command: npm('test:all', '--coverage') }],
   },
-  gate: { about: 'what CI runs', steps: () => [{ name: '', command: ['.ci/run'], inputs: 'all files' }] },
   packages: {
     about: 'the package, the client, the chart and their checksums in dist/release',
-    steps: () => [{ name: '', command: script('pack'), inputs: 'all files', output: 'dist/release/SHA256SUMS' }],
+    steps: () => [{ name: '', command: script('pack') }],
   },
 };
 
-const LONG_PARTS = ['long', 'simulator', 'model', 'mutants'];
-const LAST_PARTS = ['figures', 'gate', 'packages'];
+const LONG_PARTS = ['long', 'simulator', 'model', 'new-seeds', 'mutants'];
+/** These write files instead of checking something. */
+const WRITING_PARTS = ['figures', 'packages'];
 
-/**
- * The parts that each command runs by default. A release leaves two to the workflow: coverage repeats the gate, and the
- * benchmarks of growth pass at any slowdown.
- */
+/** The parts that the weekly workflow runs, and those that each command runs without a name. */
 export const SUITES = {
-  release: partsExcept('coverage', 'growth'),
-  workflow: partsExcept(...LAST_PARTS),
-  'test:release': partsExcept(...LONG_PARTS, 'growth', ...LAST_PARTS),
+  workflow: partsExcept(...WRITING_PARTS),
+  'test:release': partsExcept(...LONG_PARTS, 'growth', ...WRITING_PARTS),
   'test:long': LONG_PARTS,
 };
 
-export function allSteps(files: readonly string[]): Step[] {
+export function allSteps(files: readonly string[], commit: string): Step[] {
   const specs = matching(files, /^(apps|libs|tools)\/.*\.spec\.ts$/);
   return Object.entries(PARTS).flatMap(([part, { steps }]) =>
-    steps(specs).map((step) => ({ ...step, name: path.posix.join(part, step.name) })),
+    steps(specs, commit).map((step) => ({ ...step, name: path.posix.join(part, step.name) })),
   );
 }
 
-/** Whether `name` is that of the step or of its part. */
-export function isNamed(step: Step, name: string): boolean {
-  return step.name === name || step.name.startsWith(`${name}/`);
+/** Returns the steps in the order of the names. A name selects the step that has it, or else all steps of that part. */
+export function select(steps: readonly Step[], names: readonly string[]): Step[] {
+  const selected = names.flatMap((name) => {
+    const exact = steps.find((step) => step.name === name);
+    const named = exact ? [exact] : steps.filter((step) => step.name.startsWith(`${name}/`));
+    if (named.length === 0) throw new Error(`unknown part or step ${name}; see npm run test:release -- --help`);
+    return named;
+  });
+  return [...new Set(selected)];
 }
 
 function specPart(about: string, pattern: RegExp): Part {
@@ -145,8 +145,7 @@ function specPart(about: string, pattern: RegExp): Part {
 
 function specStep(name: string, specs: readonly string[], ...options: string[]): Step {
   const suite = specs.some((file) => file.includes('.long.')) ? '--long' : '--release';
-  const runsManual = specs.some((file) => /\/(first-steps|packaging)\//.test(file));
-  return { name, command: npm('test', suite, ...specs, ...options), inputs: { specs, pages: runsManual ? 'all' : [] } };
+  return { name, command: npm('test', suite, ...specs, ...options) };
 }
 
 function byFolder(specs: readonly string[]): Step[] {
@@ -164,38 +163,54 @@ function simulatorSteps(file: string): Step[] {
   const cases = Object.entries(SIMULATOR_CASES).find(([name]) => name === stem)?.[1] ?? [];
   const titles = cases.slice(0, -1).map(({ name }) => ` ${name}: `);
   const steps = cases.map(({ name }, at) => specStep(name, [file], '-t', titles[at] ?? `^(?!.*(${titles.join('|')}))`));
-  return (steps.length > 0 ? steps : [specStep(stem, [file])]).map((step) => ({ ...step, isParallel: true }));
+  return steps.length > 0 ? steps : [specStep(stem, [file])];
 }
 
-function growthSteps(): Step[] {
-  return Object.entries({ log: 'growth', ids: 'dedupe-growth', queue: 'queue-growth' }).map(([name, benchmark]) => ({
-    name,
-    command: npm('bench', benchmark),
-    inputs: { tools: ['bench'] },
-  }));
+/** Each command starts at the commit's seed, and takes the following seeds until its minutes are over. */
+function newSeedSteps(_specs: readonly string[], commit: string): Step[] {
+  // Seven hexadecimal digits fit the nine decimal ones that the simulator accepts. The model has no seed 0.
+  const seed = `--seed=${Number.parseInt(commit.slice(0, 7), 16) + 1}`;
+  return [
+    { name: 'simulator', command: npm('sim', seed, '--minutes=5') },
+    { name: 'model', command: npm('test:model', seed, '--minutes=3', '--no-shrink') },
+    { name: 'billing', command: npm('test:model', '--billing', seed, '--minutes=2', '--no-shrink') },
+  ];
+}
+
+function growthSteps(specs: readonly string[]): Step[] {
+  return [
+    specStep('rows', matching(specs, RELEASE_SPECS.growth)),
+    { name: 'log', command: npm('bench', 'growth') },
+    { name: 'ids', command: npm('bench', 'dedupe-growth') },
+    { name: 'queue', command: npm('bench', 'queue-growth') },
+  ];
 }
 
 function postgresSteps(all: readonly string[]): Step[] {
   const specs = ofGate(all, ON_EVERY_POSTGRES);
-  return POSTGRES_VERSIONS.map((name) => ({
-    name,
-    command: script('test-postgres', name, ...specs),
-    inputs: { specs },
-  }));
+  return POSTGRES_VERSIONS.map((name) => ({ name, command: script('test-postgres', name, ...specs) }));
 }
 
 function natsSteps(all: readonly string[]): Step[] {
   const specs = ofGate(all, ON_EVERY_NATS);
   const lost = matching(all, RELEASE_SPECS.nats);
-  const pages = ['docs/operating/nats.md'];
   return DEBIAN_SUITES.flatMap((suite) => [
-    { name: suite, command: script('test-nats', suite, ...specs), inputs: { specs, pages } },
-    {
-      name: `${suite}-disks`,
-      command: script('test-nats', suite, '--release', ...lost),
-      inputs: { specs: lost, pages },
-    },
+    { name: suite, command: script('test-nats', suite, ...specs) },
+    { name: `${suite}-disks`, command: script('test-nats', suite, '--release', ...lost) },
   ]);
+}
+
+/** The whole part is one run of Jest, which keeps both workers busy. The steps of its folders repeat some of it. */
+function variationSteps(all: readonly string[]): Step[] {
+  const specs = remaining(all, 'release', RELEASE_SPECS);
+  return [specStep('', specs), ...byFolder(specs)];
+}
+
+/** The short step has all cases of the previous release, and opens the stores of the older ones. */
+function everyReleaseSteps(all: readonly string[]): Step[] {
+  const specs = matching(all, RELEASE_SPECS.everyRelease);
+  const titles = `release ${LAST_RELEASE} |its stores open`;
+  return [specStep('short', specs, '-t', titles), specStep('rest', specs, '-t', `^(?!.*(${titles}))`)];
 }
 
 function composeSteps(): Step[] {
@@ -206,12 +221,10 @@ function composeSteps(): Step[] {
     postgres: ['--postgres'],
     upgrade: ['--postgres', '--release', LAST_RELEASE],
   };
-  const pages: Record<string, string[]> = { guide: [CONTAINER_GUIDES.compose], example: [CONTAINER_GUIDES.example] };
   return Object.entries(variants).map(([name, args]) => ({
     name,
     command: npm('test:compose', ...args),
-    inputs: { tools: ['compose-test'], pages: pages[name] ?? [] },
-    needs: name === 'guide' ? ['docker', 'ports'] : ['docker'],
+    needs: ['docker'],
   }));
 }
 
@@ -219,8 +232,7 @@ function kubernetesSteps(): Step[] {
   const step = (name: string, ...args: string[]): Step => ({
     name,
     command: npm('test:kubernetes', ...args),
-    inputs: { tools: ['kubernetes-test'], pages: name === 'guide' ? [CONTAINER_GUIDES.kubernetes] : [] },
-    needs: name === 'guide' ? ['docker', 'cluster', 'ports'] : ['docker', 'cluster'],
+    needs: ['docker', 'cluster'],
   });
   const ofPresets = ['dev', 'postgres', 'aws'].flatMap((preset) => [
     step(`${preset}-faults`, '--preset', preset, '--only', 'faults', '--updates', '2'),
@@ -233,7 +245,6 @@ function figureSteps(): Step[] {
   return PUBLISHED_BENCHMARKS.map((args) => ({
     name: args.join('-'),
     command: npm('bench', ...args, '--publish'),
-    inputs: 'minor version',
   }));
 }
 

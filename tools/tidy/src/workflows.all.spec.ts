@@ -23,7 +23,7 @@ test('the workflow of the release check has a job for each list of steps', async
     await run(process.execPath, ['tools/launcher/test-release.mjs', '--matrix'], { cwd: root }),
   );
   expect(read('.github/workflows/release.yml').match(/(?<=outputs\.steps\)\.)\w+/g)).toEqual(Object.keys(matrix));
-  expect(matrix.debian).toEqual(expect.arrayContaining(['model/pairs', 'mutants', 'coverage']));
+  expect(matrix.debian).toEqual(expect.arrayContaining(['model/pairs', 'new-seeds/model', 'mutants', 'coverage']));
   expect(matrix.docker).toEqual(expect.arrayContaining(['compose/guide', 'kubernetes/guide']));
 });
 
