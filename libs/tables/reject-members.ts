@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import { parseWhere, placeOf } from '@tidemark/views';
 import type { Field } from '@tidemark/wire';
+import { fieldsReadBy } from './fields-read.ts';
 import type { TotalRule } from './fold-rules.ts';
 import { field } from './members.ts';
 import { rulesWithoutRollups } from './rollup-rules.ts';
@@ -15,12 +15,6 @@ export const rejectMembers = {
     .max(IGNORED_MAX, `can have at most ${IGNORED_MAX} fields`)
     .default([]),
 };
-
-/** The fields that decide what an event adds to the total. */
-export function fieldsReadBy({ where, by, sum, min, max, latest = [] }: TotalRule): Field[] {
-  const tested = parseWhere(where ?? '{}').map((condition) => placeOf(condition.field));
-  return [...tested, ...by.flatMap((grouping) => grouping.field ?? []), ...sum, ...min, ...max, ...latest];
-}
 
 /**
  * Reports each ignored field that is, or contains, an amount, a group or a condition of a total. Records that differ

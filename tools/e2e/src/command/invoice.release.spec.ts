@@ -56,7 +56,15 @@ test.each([
   delete site.env.NODE_OPTIONS;
   await post();
   expect(JSON.parse((await bill('invoices')).stdout)).toMatchObject({ count });
-  const next = await site.tidemark('invoice', 'calls', 'usage', 'invoices', '--month=2025-02', '--json');
+  const next = await site.tidemark(
+    'invoice',
+    'calls',
+    'usage',
+    'invoices',
+    '--month=2025-02',
+    '--accept=empty=1',
+    '--json',
+  );
   expect(next.includes('"adjustment":true,"count":1')).toBe(count === 1);
   expect(readdirSync(site.path('invoices'))).toEqual(['000001.json', '000002.json']);
 });
