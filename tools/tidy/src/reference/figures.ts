@@ -71,8 +71,7 @@ const COLUMNS = {
     Query: '{query}',
     Store: '{store}',
     Customers: '{customers}',
-    'Days of each': '{days}',
-    'Days in the range': '{daysRead}',
+    'Days with events': '{daysRead}',
     'Events a day': '{events}',
     'CPU, ms': '{cpuMs}',
     'Of `GROUP BY`': '{ofSql} x',
@@ -146,7 +145,14 @@ function summary(figures: Figures): string {
   };
   const relay = read(figures.peers, 'Tidemark relay, SQLite', 'singles');
   const against = (peer: string): string => `${compareRate(relay / read(figures.peers, peer, 'singles'))} than ${peer}`;
-  const topTen = (field: string): string => format(read(figures.queries, "a month's top ten, sqlite, large", field));
+  const topTen = (shape: string, events: string): string[] => {
+    const cell = (field: string): string => format(read(figures.queries, `a month's top ten, sqlite, ${shape}`, field));
+    return [
+      `A month's top ten of ${cell('customers')} customers with ${events} a day each, SQLite`,
+      `${cell('cpuMs')} ms of CPU`,
+      `${cell('ofSql')} x the CPU of \`GROUP BY\``,
+    ];
+  };
   const rows = [
     ['Batches, SQLite', ...batches('SQLite')],
     ['Batches, Postgres', ...batches('Postgres')],
@@ -160,11 +166,8 @@ function summary(figures: Figures): string {
       `${format(relay)} events a second`,
       `${against('Redis streams')}; ${against('Durable Streams')}' development server`,
     ],
-    [
-      `A month's top ten of ${topTen('customers')} customers, SQLite`,
-      `${topTen('cpuMs')} ms of CPU`,
-      `${topTen('ofSql')} x the CPU of \`GROUP BY\`, at one event per customer on each of ${topTen('daysRead')} days`,
-    ],
+    topTen('daily', 'one event'),
+    topTen('busy', '100 events'),
   ];
   const sources = [figures['whole-path'], figures.steady, figures.spread, figures.peers, figures.queries];
   return `${table(['Load', 'Tidemark', 'In comparison'], rows)}\n\n${caption(sources)}`;
