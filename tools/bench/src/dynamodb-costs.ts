@@ -47,7 +47,7 @@ proxy.add(countReadUnits((units) => (readUnits += units)));
 try {
   await makeTables(dynamodb.endpoint);
   mkdirSync(path.join(folder, 'tables/0/tables'), { recursive: true });
-  writeFileSync(path.join(folder, 'tables/0/tables/usage.json'), JSON.stringify(TABLE));
+  writeFileSync(path.join(folder, 'tables/0/tables/calls.json'), JSON.stringify(TABLE));
   const ingest = await start('ingest', 'INGEST_ADDR');
   await start('relay', 'RELAY_ADDR');
   const fold = await start('fold-worker', 'FOLD_ADDR');
@@ -152,7 +152,7 @@ async function post(ingest: string, batches: number, events: number, bytes: numb
 
 async function untilFolded(): Promise<void> {
   // A read through the services would be counted.
-  const mark = { TableName: 'tidemark_views', Key: { stream_id: { S: '0.usage' }, sk: { S: '.mark' } } };
+  const mark = { TableName: 'tidemark_views', Key: { stream_id: { S: '0.calls' }, sk: { S: '.mark' } } };
   const folded = async () => (await direct.send(new GetItemCommand(mark))).Item?.['shown']?.M?.['folded_through']?.N;
   const signal = AbortSignal.timeout(120_000);
   while ((await folded()) !== `${sent}`) await sleep(50, undefined, { signal });
@@ -168,7 +168,7 @@ async function send(ingest: string, first: number, length: number, bytes: number
     text,
   }));
   const headers = { 'content-type': 'application/json' };
-  const response = await fetch(`${ingest}/v1/ingest?table=usage`, {
+  const response = await fetch(`${ingest}/v1/ingest?table=calls`, {
     method: 'POST',
     headers,
     body: JSON.stringify(events),
@@ -186,7 +186,7 @@ function reportRow(name: string, cost: Cost, times: number, per: string): void {
 
 async function verify(fold: string, total: string): Promise<void> {
   const { documents } = await getJson<{ documents: { fields: { body: { count: number } } }[] }>(
-    `${fold}/v1/streams/0.usage/documents/${total}`,
+    `${fold}/v1/streams/0.calls/documents/${total}`,
   );
   assert.equal(
     documents.reduce((sum, { fields }) => sum + fields.body.count, 0),
