@@ -1,11 +1,15 @@
 import type { Period, TotalRule } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
-import type { QueryParameters } from '@tidemark/wire';
+import { type QueryParameters, streamName } from '@tidemark/wire';
+import { TableMarks } from '../read/table-marks.ts';
 import { anEvent } from '../testing/rig.ts';
 import { TABLE, TableRig } from '../testing/table-rig.ts';
 import { aTotal, field, replacing, rest } from '../testing/totals.ts';
 import { describeTotal, definitionText, withTotals, withoutTotals } from '../totals/revisions.ts';
+import { Total } from '../totals/total.ts';
+import { planQuery } from './plan.ts';
 import { Queries, type QueriesOptions } from './queries.ts';
+import { findRollupCommand } from './rollups.ts';
 
 const time = (every: Period, zone = 'UTC') => ({ kind: 'period', field: field('time'), every, zone }) as const;
 const arrival = (every: Period) => ({ ...time(every), field: null });
@@ -132,3 +136,30 @@ test('QRY-2: the refusal of too many groups names the command for rollups only i
   expect(await query(MARCH, { groupsMax: 2 })).toMatchObject({ rows: [{ count: 3 }] });
   await expect(query(MARCH, { groupsMax: 1 })).rejects.toThrow(other);
 });
+
+test.each([
+  ['0', "Ann's $calls", `tidemark table rollup 'Ann'\\''s $calls' usage`],
+  ['-eu', 'calls', 'tidemark table rollup calls usage --tenant=-eu'],
+])('the command for the rollups of tenant %s and table %s can be pasted', async (tenant, table, command) => {
+  const marks = await TableMarks.read(new TableRig().views, [streamName(tenant, table)]);
+  expect(findRollupCommand(planQuery(new Total(DAILY), MARCH), marks)).toBe(command);
+});
+
+test('no command is named for a total that is a rollup itself', async () => {
+  const rollup = { ...BY_DAY, name: 'usage--rollup-day' };
+  const { rig } = await createTable([HOURLY, rollup]);
+  const marks = await TableMarks.read(rig.views, [TABLE]);
+  expect(findRollupCommand(planQuery(new Total(HOURLY), MARCH), marks)).not.toBeNull();
+  expect(findRollupCommand(planQuery(new Total(rollup), MARCH), marks)).toBeNull();
+});
+
+test.each<QueryParameters>([{ by: 'customer' }, { distinct: 'customer' }, { where: '{"customer":42}' }])(
+  'QRY-9: the query %j names the same spellings of a number with a rollup',
+  async (parameters) => {
+    const records = ['42.00', '42.000', '42.0'].map((customer, nth) => ({ customer, time: `2026-03-1${nth}` }));
+    const [plain, rolled] = [await createTable([DAILY], 0, records), await createTable([DAILY, BY_MONTH], 0, records)];
+    const { warnings } = await plain.query({ ...MARCH, ...parameters });
+    expect(warnings).toMatchObject([{ cause: 'spellings' }]);
+    expect(await rolled.query({ ...MARCH, ...parameters })).toMatchObject({ read: 'by_month', warnings });
+  },
+);

@@ -121,15 +121,20 @@ function gapWarnings(gaps: readonly TotalGap[]): QueryWarning[] {
   });
 }
 
-/** Yields the pairs of values that are the same number, such as 42 and 42.0. */
+/** The start of a number that may have a shorter spelling, as 42.0 has. */
+export const LONG_NUMBER = /^-?\d+[.eE]/;
+
+/** Yields the pairs of values that are the same number, such as 42 and 42.0, whatever the order of the set. */
 export function* equalNumbersIn(values: ReadonlySet<string | null>): Generator<readonly [string, string]> {
   const longer = new Map<string, string>();
-  for (const value of values) {
-    const shortest = value !== null && /[.eE]/.test(value) ? shortestSpelling(value) : null;
+  const candidates: string[] = [];
+  for (const value of values) if (value !== null && LONG_NUMBER.test(value)) candidates.push(value);
+  for (const value of candidates.sort()) {
+    const shortest = shortestSpelling(value);
     if (shortest === null || shortest === value) continue;
     const other = values.has(shortest) ? shortest : longer.get(shortest);
-    if (other !== undefined) yield [other, value!];
-    longer.set(shortest, value!);
+    if (other !== undefined) yield [other, value];
+    longer.set(shortest, value);
   }
 }
 
