@@ -18,6 +18,21 @@ export function notesOnTotal(table: TableFile<null>, rule: TotalRule): string[] 
   return mainPeriod(rule)?.field === null ? [BY_ARRIVAL, ...risks] : risks;
 }
 
+/**
+ * Says what the rollups of a new total are good for. A query reads one only if its range begins with one of the
+ * rollup's periods of arrival, and those are in UTC.
+ */
+export function describeRollups(rule: TotalRule, rollups: readonly string[]): string {
+  const names = rollups.join(' and ');
+  const zone = mainPeriod(rule)?.zone;
+  const hasOtherZone = rule.by.some((one) => one.kind === 'period' && one.every !== 'month' && one.zone !== zone);
+  if (!hasOtherZone) return `queries of whole months will use ${names}, written with it`;
+  return (
+    `wrote ${names} too, but with --zone and --arrival, whole months may still be read from ${rule.name} itself: ` +
+    'to make them fast, give --arrival month or leave it out'
+  );
+}
+
 export function warnIfGroupedById({ idField }: TableFile<null>, rule: TotalRule): void {
   const ids = [writtenIdField(idField)].flat().map(placeOf);
   if (!ids.every((id) => groupedFields(rule).some(({ path }) => isDeepStrictEqual(path, id.path)))) return;

@@ -39,6 +39,14 @@ test('a new total gets its rollups, and a change replaces them', async () => {
   expect(discard()).toEqual({ revision: 2, kinds: [DAY] });
 });
 
+test.each([
+  ['--arrival day', 'whole months will use'],
+  ['--zone Europe/Berlin --arrival month', 'whole months will use'],
+  ['--zone Europe/Berlin --arrival day', 'may still be read from usage itself'],
+])('with %s, the command promises only what the rollup can do', async (options, promise) => {
+  expect((await table(`${BY_DAY} ${options}`)).stdout).toContain(promise);
+});
+
 test('a removal takes the rollups along and confirms them, but no total that only looks like one', async () => {
   writeTable(place, { totals: { monthly: usageBy('month') } });
   await table(BY_HOUR);
