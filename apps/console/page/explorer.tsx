@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { describeEscapedCells } from '@tidemark/wire/csv';
 import { AllGroups } from './all-groups.tsx';
 import type { Refusal } from './api.ts';
@@ -26,6 +26,9 @@ export function Explorer({ total }: { total: NamedTotal }) {
     window: window === WHOLE ? undefined : window,
     where: q && field ? JSON.stringify({ [field]: q }) : undefined,
   };
+  // An input that was typed in ignores its default. After a link, it would show another range than the charts have.
+  const form = useRef<HTMLFormElement>(null);
+  useLayoutEffect(() => form.current?.reset(), [from, to, q]);
   /** Another query has other rows, so their list begins again. */
   const linkTo = (changes: Record<string, string>) => here({ ...changes, page: isListing ? '1' : null });
   const choice = (label: string, name: string, of: readonly string[], chosen: string | undefined) =>
@@ -60,7 +63,7 @@ export function Explorer({ total }: { total: NamedTotal }) {
         {period && <div class="months">{MONTHS.map(month)}</div>}
         {choice('Search in', 'field', fields, field)}
         {field && input('Search', 'q', 'search')}
-        <form id="filters" onSubmit={apply}>
+        <form id="filters" ref={form} onSubmit={apply}>
           <button class="primary">Apply</button>
         </form>
         <hr />
