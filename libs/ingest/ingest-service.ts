@@ -13,6 +13,7 @@ import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admi
 import { type EndedRecord, type IngestResponse, Tally, refuse } from './response.ts';
 import { type Decoded, type RawRecord, type Records, decode } from './decode.ts';
 import { Erasures } from './erasures.ts';
+import { Load } from './load.ts';
 import { misreading } from './misread.ts';
 import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
 import { EVERYTHING } from './permission.ts';
@@ -31,7 +32,7 @@ import { checkBodyTime, verify } from './senders/signatures.ts';
 import { respondToChallenge } from './senders/slack.ts';
 import type { Failure } from './settle.ts';
 import type { Tables } from './tables.ts';
-import { type OpenedWindow, RequestWindows, mayStore } from './window.ts';
+import { type OpenedWindow, RequestWindows, haveStoresResponded, mayStore } from './window.ts';
 
 export interface IngestParts {
   readonly deduplicator: Pick<Deduplicator, 'reserve' | 'commit' | 'release'>;
@@ -63,6 +64,12 @@ export type SenderRequest = SenderHead & Arrival;
 /** Where the records of an admitted request go. */
 type Target = Pick<Admitted, 'tenant' | 'table' | 'permit'>;
 
+interface Post {
+  readonly tenant: string;
+  readonly body: Uint8Array;
+  readonly records: Records;
+}
+
 interface Arrival {
   readonly body: Uint8Array;
   /** Wall clock: when the request arrived. All its records get this time. */
@@ -80,6 +87,8 @@ interface Arrival {
  */
 export class IngestService {
   readonly signatures: RefusedSignatures;
+  /** Knows the posts in progress. Ask it before the body of another is read. */
+  readonly load: Load;
   readonly #parts: Required<IngestParts>;
   readonly #log: LimitedLog;
   readonly #erasures: Erasures;
@@ -98,6 +107,7 @@ export class IngestService {
     };
     this.#log = new LimitedLog(this.#parts.log, parts.clock);
     this.signatures = new RefusedSignatures(parts.tables, parts.clock);
+    this.load = new Load(parts.clock);
     this.#erasures = new Erasures(parts.broker, parts.clock);
   }
 
@@ -148,7 +158,12 @@ export class IngestService {
     if (decoded.kind === 'refused') return refuse(decoded.status, decoded.error);
     const tally = new Tally(request);
     const rejects = this.#rejectsOf(admission, request, request.hasDetails ? 'details' : decoded.kind);
-    const failure = await this.#store(decoded, tally, this.#windowsOf(admission, request), rejects);
+    const failure = await this.#store(
+      { tenant: admission.tenant, body: request.body, records: decoded },
+      tally,
+      this.#windowsOf(admission, request),
+      rejects,
+    );
     if (failure !== null) return refuse(failure.status, failure.error, failure);
     return decoded.kind === 'single' ? tally.single() : tally.batch();
   }
@@ -185,19 +200,21 @@ export class IngestService {
     const windows = this.#windowsOf(admission, request);
     const rejects = this.#rejectsOf(admission, request, 'sender');
     const tally = new Tally();
-    const failure = await this.#store(decoded, tally, windows, rejects);
+    const failure = await this.#store({ tenant: admission.tenant, body, records: decoded }, tally, windows, rejects);
     if (failure !== null) return refuse(failure.status, failure.error, failure);
     if (rejects.refusal === null) return tally.batch();
     return refuse(413, rejects.refusal, { outcome: windows.hasQueued ? 'partly' : 'not-done' });
   }
 
   /** Adds the end of each record to the tally. Null if no window has failed. */
-  async #store(records: Records, tally: Tally, windows: RequestWindows, rejects: Rejects): Promise<Failure | null> {
-    const raw = windowsOf(records, this.#parts.windowRecordsMax, this.#parts.pause);
+  async #store(post: Post, tally: Tally, windows: RequestWindows, rejects: Rejects): Promise<Failure | null> {
+    const raw = windowsOf(post.records, this.#parts.windowRecordsMax, this.#parts.pause);
+    const progress = this.load.track(post.tenant);
     const opened: (readonly RawRecord[])[] = [];
     const openNext = async () => {
       const next = await raw.next();
       if (next.done === true) return null;
+      if (!progress.hasBegun) progress.begin(estimateRecords(post.body, next.value));
       opened.push(next.value);
       return windows.open(next.value);
     };
@@ -205,22 +222,27 @@ export class IngestService {
     const openLater = async () => (await Promise.all([openNext(), this.#parts.pause()]))[0];
     const close = async (window: OpenedWindow): Promise<Failure | null> => {
       const end = await windows.close(window);
-      if (end.kind === 'failed') return end.failure;
       const ofWindow = opened.shift() ?? [];
+      if (haveStoresResponded(window, end)) progress.advance(ofWindow.length);
+      if (end.kind === 'failed') return end.failure;
       tally.add(end.records, ofWindow);
       return rejects.keep(end.records, ofWindow);
     };
-    for (let window = await openNext(); window !== null;) {
-      const [ofWindow, next] = await Promise.all([close(window), mayStore(window) ? openLater() : null]);
-      const failure = ofWindow ?? (next === null ? null : this.#tooManyFailures(tally, windows));
-      if (failure !== null) {
-        if (next !== null) await windows.drop(next);
-        const isPartly = failure.outcome === 'not-done' && (windows.hasQueued || rejects.hasQueued);
-        return isPartly ? { ...failure, outcome: 'partly' } : failure;
+    try {
+      for (let window = await openNext(); window !== null;) {
+        const [ofWindow, next] = await Promise.all([close(window), mayStore(window) ? openLater() : null]);
+        const failure = ofWindow ?? (next === null ? null : this.#tooManyFailures(tally, windows));
+        if (failure !== null) {
+          if (next !== null) await windows.drop(next);
+          const isPartly = failure.outcome === 'not-done' && (windows.hasQueued || rejects.hasQueued);
+          return isPartly ? { ...failure, outcome: 'partly' } : failure;
+        }
+        window = next;
       }
-      window = next;
+      return null;
+    } finally {
+      progress.end();
     }
-    return null;
   }
 
   #tooManyFailures(tally: Tally, { hasQueued }: RequestWindows): Failure | null {
@@ -302,6 +324,14 @@ async function* windowsOf(
     isPauseDue = pauseCounter();
   }
   if (window.length > 0) yield window;
+}
+
+/** The records of a body are cut out on demand. So those of its first window stand for the rest. */
+function estimateRecords(body: Uint8Array, first: readonly RawRecord[]): number {
+  if (first.length < WINDOW_RECORDS_MAX) return first.length;
+  // Each record is followed by a separator.
+  const length = first.reduce((sum, raw) => sum + (raw.kind === 'text' ? raw.text : raw.bytes).length + 1, 0);
+  return Math.max(first.length, Math.round((first.length * body.length) / length));
 }
 
 function endDryRun(prepared: Prepared, { hasDetails }: IngestRequest): EndedRecord {

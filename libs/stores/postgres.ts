@@ -26,5 +26,5 @@ export function postgresOptions(
 ): PostgresOptions & PostgresConfig {
   const { url, poolMaxSetting, busyTimeoutMs } = config;
   if (url === undefined) throw new Fault('misconfigured', 'DATABASE_URL is not set');
-  return { ...config, url, clock, sleeper, random, warn, queueing: { clock, sleeper, poolMaxSetting, busyTimeoutMs } };
+  return { ...config, url, clock, sleeper, random, warn, queueing: { sleeper, poolMaxSetting, busyTimeoutMs } };
 }

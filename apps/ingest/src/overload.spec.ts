@@ -1,11 +1,11 @@
 import { deliveryOf, startVendors } from './testing/vendors.ts';
 
-test('OPS-4: an overloaded pool refuses the posts of all routes, and causes a warning for a minute', async () => {
+test('OPS-4: an overload refuses the posts of all routes, and causes a warning for a minute', async () => {
   const ingest = await startVendors();
   const deliver = () => ingest.deliver('shopify', deliveryOf('shopify', 'a', ingest.time.now()));
   try {
     expect(ingest.overload.warnings()).toEqual([]);
-    ingest.pool.isOverloaded = true;
+    const refuses = jest.spyOn(ingest.service.load, 'refuses').mockReturnValue(true);
     const { status, headers } = await ingest.post('{"id":"a"}', {}, '?table=plain');
     expect([status, headers.get('retry-after'), headers.get('tidemark-outcome')]).toEqual([503, '1', 'not-done']);
     expect(await deliver()).toMatch(/^503 .*too many requests are waiting for the database/);
@@ -13,11 +13,30 @@ test('OPS-4: an overloaded pool refuses the posts of all routes, and causes a wa
     const metrics = await (await fetch(`${ingest.url}/metrics`)).text();
     expect(metrics).toMatch(/^tidemark_http_refused_total\{bound="store".* 2$/m);
 
-    ingest.pool.isOverloaded = false;
+    refuses.mockRestore();
     expect(await deliver()).toMatch(/^200/);
     expect(ingest.overload.warnings()).toEqual([expect.stringContaining('raise INGEST_PG_POOL_MAX')]);
     ingest.time.advance(60_000);
     expect(ingest.overload.warnings()).toEqual([]);
+  } finally {
+    await ingest.close();
+  }
+});
+
+test('OPS-4: a post is judged by the tenant of its route or header, and by whether its body may be large', async () => {
+  const ingest = await startVendors();
+  try {
+    const refuses = jest.spyOn(ingest.service.load, 'refuses').mockReturnValue(true);
+    await ingest.post('{}');
+    await ingest.post('{}'.padEnd(10_000), { 'x-tenant-id': 'acme' });
+    await ingest.post('{}', { 'content-encoding': 'gzip' });
+    await fetch(`${ingest.url}/v1/in/globex/orders`, { method: 'POST', body: '{}', headers: { 'x-tenant-id': 'a' } });
+    expect(refuses.mock.calls).toEqual([
+      ['0', false],
+      ['acme', true],
+      ['0', true],
+      ['globex', false],
+    ]);
   } finally {
     await ingest.close();
   }

@@ -1,32 +1,47 @@
 import type { FastifyRequest } from 'fastify';
+import { type Load, readTenant } from '@tidemark/ingest';
 import type { Clock } from '@tidemark/kernel';
 
 const WARNING_MS = 60_000;
-const WARNING =
-  'posts get a 503, because more arrive than the connections to Postgres can store: raise INGEST_PG_POOL_MAX, add ' +
-  'replicas, send batches, or find out why the database is slow. This ends a minute after the last refusal';
 
-/** Only stores on Postgres have a pool. */
-type Pool = { readonly isOverloaded: boolean } | undefined;
+/** A smaller body hardly has more records than one window. */
+const LARGE_BODY_BYTES_MIN = 8192;
 
-/** Refuses posts while too many calls wait for Postgres, so that those already admitted end in time (OPS-4). */
+type Request = Pick<FastifyRequest, 'method' | 'headers' | 'params'>;
+
+/** Refuses posts while ingest is beyond its capacity, so that those already admitted end in time (OPS-4). */
 export class Overload {
-  readonly #pool: Pool;
+  readonly #load: Pick<Load, 'refuses'>;
   readonly #clock: Clock;
+  readonly #fixes: readonly string[];
   #refusedAtMs = -Infinity;
 
-  constructor(pool: Pool, clock: Clock) {
-    this.#pool = pool;
+  /** `settings` are those that limit the calls to the stores in use. */
+  constructor(load: Pick<Load, 'refuses'>, clock: Clock, settings: readonly string[]) {
+    this.#load = load;
     this.#clock = clock;
+    this.#fixes = [...settings.map((setting) => `raise ${setting}`), 'send batches'];
   }
 
-  refuses({ method }: Pick<FastifyRequest, 'method'>): boolean {
-    if (method !== 'POST' || !this.#pool?.isOverloaded) return false;
+  refuses(request: Request): boolean {
+    if (request.method !== 'POST') return false;
+    const params = request.params as { readonly tenant?: string };
+    const tenant = readTenant(params.tenant ?? request.headers['x-tenant-id']);
+    if (typeof tenant !== 'string' || !this.#load.refuses(tenant, mayBeLarge(request))) return false;
     this.#refusedAtMs = this.#clock.monotonic();
     return true;
   }
 
   warnings(): string[] {
-    return this.#clock.monotonic() - this.#refusedAtMs < WARNING_MS ? [WARNING] : [];
+    if (this.#clock.monotonic() - this.#refusedAtMs >= WARNING_MS) return [];
+    return [
+      `posts get a 503, because more arrive than ingest can store: ${this.#fixes.join(', ')}, or find out why the ` +
+        'queue or the store of ids is slow. This ends a minute after the last refusal',
+    ];
   }
+}
+
+/** The size of a chunked or compressed body is not known before it is read. */
+function mayBeLarge({ headers }: Request): boolean {
+  return 'content-encoding' in headers || Number(headers['content-length'] ?? Infinity) >= LARGE_BODY_BYTES_MIN;
 }

@@ -42,6 +42,20 @@ const refuse = (error: Error) => () => {
 
 const never = () => new Promise(() => {});
 
+test('OPS-4: a last attempt with a longer timeout outlasts a pause of the table', async () => {
+  const pause = time.sleep(3000);
+  const calls = callsOf([() => pause.then(() => ({}))], { sleeper: time });
+  const sent = Promise.allSettled([
+    calls.send('put_item', PUT, 'not-done'),
+    calls.send('put_item', PUT, 'not-done', 4000),
+  ]);
+  for (let step = 0; step < 60; step++) {
+    await new Promise((resolve) => setImmediate(resolve));
+    time.advance(50);
+  }
+  expect((await sent).map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
+});
+
 test('DDP-6: what passes is tried three times, and the throttle is the cause', async () => {
   const thrown = throttle();
   await expect(callsOf([refuse(thrown)]).send('put_item', PUT, 'not-done')).rejects.toMatchObject({

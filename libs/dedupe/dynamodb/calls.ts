@@ -70,17 +70,21 @@ export class TableCalls {
     this.#options = options;
   }
 
-  /** `outcome`: that of the fault, since a call without an answer may have been executed. */
+  /**
+   * `outcome`: that of the fault, since a call without an answer may have been executed. The last attempt waits at least
+   * `lastTimeoutMs`.
+   */
   async send<Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
     operation: TableOperation,
     command: DynamoCommand<Input, Output>,
     outcome: Outcome,
+    lastTimeoutMs = 0,
   ): Promise<TableResult<Output>> {
     const { clock, metrics } = this.#options;
     const startMs = clock.monotonic();
     const ended = (how: RequestOutcome) => metrics.request(operation, how, clock.monotonic() - startMs);
     try {
-      const answer = await this.#attempts(command);
+      const answer = await this.#attempts(command, lastTimeoutMs);
       ended(answer.kind === 'done' ? 'ok' : answer.kind);
       return answer;
     } catch (thrown) {
@@ -92,6 +96,7 @@ export class TableCalls {
 
   async #attempts<Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
     command: DynamoCommand<Input, Output>,
+    lastTimeoutMs: number,
   ): Promise<TableResult<Output>> {
     const { client, sleeper, random, timeoutMs, attemptsMax } = this.#options;
     const backoff = { baseMs: BACKOFF_BASE_MS, ceilingMs: timeoutMs / (2 * (attemptsMax - 1)) };
@@ -107,8 +112,13 @@ export class TableCalls {
         throw thrown;
       }
     };
+    let attempts = 0;
+    const attemptInTime = () => {
+      attempts++;
+      return withinTimeout(sleeper, attempts < attemptsMax ? timeoutMs : Math.max(timeoutMs, lastTimeoutMs), attempt);
+    };
     try {
-      return await withRetries(rules, undefined, () => withinTimeout(sleeper, timeoutMs, attempt));
+      return await withRetries(rules, undefined, attemptInTime);
     } catch (thrown) {
       throw thrown instanceof DeadlinePassed ? (lastError ?? thrown) : thrown;
     }

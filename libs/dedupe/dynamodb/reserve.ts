@@ -2,7 +2,7 @@ import { PutItemCommand } from '@aws-sdk/client-dynamodb';
 import { asFault, type Clock, Fault, type Random, type Semaphore } from '@tidemark/kernel';
 import { type Claim, duplicateOf, occurrenceAt, type StoredId } from '../index.ts';
 import type { ReserveTerms } from '../port.ts';
-import { gravestOf, type TableCalls } from './calls.ts';
+import { gravestOf } from './calls.ts';
 import { type Held, releaseAll, type ReleaseParts } from './commit.ts';
 import {
   claimItem,
@@ -20,6 +20,7 @@ export interface ReserveParts extends ReleaseParts {
   readonly breaker: ReserveBreaker;
   /** The slots that the puts of all reserves share. */
   readonly putSlots: Semaphore;
+  readonly pauseMsMax?: number;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -79,7 +80,7 @@ async function putOne(parts: ReserveParts, id: StoredId, { leaseMs, retentionMs 
   const token = Buffer.from(parts.random.bytes(TOKEN_BYTES)).toString('hex');
   const nowMs = parts.clock.now();
   const put = (occurrence: number, condition: string, values: Item) =>
-    putClaim(parts.calls, id, { stored: id.stored, token, occurrence }, nowMs + leaseMs, condition, values);
+    putClaim(parts, id, { stored: id.stored, token, occurrence }, nowMs + leaseMs, condition, values);
   const now: Item = { ':now': { N: `${secondsDown(nowMs)}` } };
   const next = occurrenceAt(nowMs, retentionMs);
   if (next === 0) return put(0, 'attribute_not_exists(pk) OR ex <= :now', now);
@@ -92,7 +93,7 @@ async function putOne(parts: ReserveParts, id: StoredId, { leaseMs, retentionMs 
 }
 
 async function putClaim(
-  calls: TableCalls,
+  { calls, pauseMsMax }: ReserveParts,
   { key, stored }: StoredId,
   held: Held,
   endMs: number,
@@ -108,7 +109,7 @@ async function putClaim(
     ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
   });
   try {
-    const answer = await calls.send('put_item', command, 'not-done');
+    const answer = await calls.send('put_item', command, 'not-done', pauseMsMax);
     const inTheWay = answer.kind === 'done' ? undefined : answer.held;
     const status = answer.kind === 'done' ? 'claimed' : statusOf(inTheWay, token);
     const answered = { kind: 'answered', held, inTheWay } as const;

@@ -1,7 +1,6 @@
 import {
   type DatabaseOptions,
   type KeyedRows,
-  type PostgresPool,
   type PostgresUse,
   migrate,
   openPostgres,
@@ -33,7 +32,6 @@ export interface PostgresDedupeOptions extends DatabaseOptions, Runtime {
 }
 
 export interface PostgresIds extends MovableDeduplicator {
-  readonly pool: PostgresPool;
   /** Lets a queue in the same database commit ids together with its publishes. */
   readonly committedIds: KeyedRows<JointKey>;
 }
@@ -88,10 +86,6 @@ class PostgresDeduplicator implements PostgresIds {
     this.#reserves = new JoinedReserves((ids, terms) => reserveDistinct(parts, ids, terms));
     this.#parts = parts;
     this.#swept = sweepForEver(parts, this.#stopping.signal);
-  }
-
-  get pool(): PostgresPool {
-    return this.#parts.connection.pool;
   }
 
   reserve(keys: readonly DedupeKey[], leaseMs: number, retentionMs = 0): Promise<readonly Claim[]> {

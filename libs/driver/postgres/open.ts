@@ -22,7 +22,7 @@ export interface DatabaseOptions {
   readonly poolMax?: number | undefined;
   /** How long a call waits for a connection before it is `unavailable`. Default 30,000. */
   readonly acquireTimeoutMs?: number | undefined;
-  /** Without it, calls get connections strictly in their order, and the pool never counts as overloaded. */
+  /** Without it, calls get connections strictly in their order. */
   readonly queueing?: Queueing | undefined;
   /** How long a write waits for the lock of another before it is `unavailable`. Default 10,000. */
   readonly lockTimeoutMs?: number | undefined;

@@ -6,7 +6,6 @@ function createPool(connect = async (_time: ManualTime) => {}) {
   const time = new ManualTime();
   const client = { release: (): void => queue.recordRelease(client, true) };
   const queue = new PoolQueue<{ release(): void }>({
-    clock: time,
     sleeper: time,
     where: 'Postgres',
     poolMax: 1,
@@ -23,7 +22,6 @@ function createPool(connect = async (_time: ManualTime) => {}) {
     outcomes.push(isUrgent ? 'urgent' : 'ok');
   };
   return {
-    queue,
     time,
     outcomes,
     start(count: number, ms: number, isUrgent = false): void {
@@ -77,28 +75,4 @@ test('a connection that fails, or is made after its call has timed out, frees it
   start(1, 0);
   await pass(1500);
   expect(outcomes).toEqual(['refused', expect.stringContaining('has not responded'), 'ok']);
-});
-
-test('OPS-4: on a slow database, a long queue is an overload at once, until it has shrunk', async () => {
-  const { start, pass, queue } = createPool();
-  start(10, 200);
-  await pass(200);
-  expect(queue.isOverloaded).toBe(false);
-  start(5, 200);
-  expect(queue.isOverloaded).toBe(true);
-  await pass(1000);
-  expect(queue.isOverloaded).toBe(false);
-});
-
-test('OPS-4: on a fast database and a busy machine, each burst is an overload only after five seconds', async () => {
-  const { start, pass, queue } = createPool();
-  for (let burst = 0; burst < 2; burst++) {
-    start(1, 0);
-    start(80, 100);
-    await pass(4500);
-    expect(queue.isOverloaded).toBe(false);
-    await pass(1000);
-    expect(queue.isOverloaded).toBe(true);
-    await pass(3000);
-  }
 });

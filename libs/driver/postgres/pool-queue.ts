@@ -1,8 +1,7 @@
-import { type Clock, Fault, type Sleeper } from '@tidemark/kernel';
+import { Fault, type Sleeper } from '@tidemark/kernel';
 
 /** How the calls of a service wait for a connection. */
 export interface Queueing {
-  readonly clock: Clock;
   readonly sleeper: Sleeper;
   /** The setting for the size of the pool, for messages. */
   readonly poolMaxSetting: string;
@@ -24,19 +23,10 @@ interface Call<Client> extends PromiseWithResolvers<Client> {
 
 /** Timeouts count ticks, so that a pause of this process is not taken for silence of the database. */
 const TICK_MS = 100;
-/** How many of the last calls show the speed of the database. */
-const SAMPLES = 64;
-/** A burst may fill the queue for this long. After that it is a lasting load. */
-const BURST_MS = 5000;
-/** The expected waits above which the pool is overloaded. A request makes several calls, and waits for each. */
-const BURST_WAIT_MS_MAX = 2000;
-const LASTING_WAIT_MS_MAX = 1000;
-/** A load has ended when the expected wait is below this. */
-const SHORT_WAIT_MS = 250;
 
 /**
- * The calls that wait for a connection of a pool. Unlike the queue of pg, it lets probes go first, tells a busy pool
- * from a silent database, and knows when a service should refuse new work (OPS-4).
+ * The calls that wait for a connection of a pool. Unlike the queue of pg, it lets probes go first, and tells a busy
+ * pool from a silent database.
  */
 export class PoolQueue<Client extends { release(): void }> {
   readonly #options: PoolQueueOptions<Client>;
@@ -44,29 +34,16 @@ export class PoolQueue<Client extends { release(): void }> {
   readonly #urgent = new Set<Call<Client>>();
   /** Calls that have waited, and whose connection is being made. */
   readonly #connecting = new Set<Call<Client>>();
-  readonly #lentAtMs = new Map<Client, number>();
-  /** How long the last calls kept their connections. */
-  readonly #durationsMs: number[] = [];
+  readonly #lent = new Set<Client>();
   /** Connections that are lent or being made. */
   #used = 0;
   #wasUrgent = false;
   #isTicking = false;
   #tick = 0;
   #lastResponseTick = -Infinity;
-  #lastShortTick = 0;
 
   constructor(options: PoolQueueOptions<Client>) {
     this.#options = options;
-  }
-
-  /**
-   * True while new work would wait too long. A burst is judged by the fastest recent call, because reading its requests
-   * keeps this process busy, which makes the other calls seem slow.
-   */
-  get isOverloaded(): boolean {
-    if (this.#waiting.size <= this.#options.poolMax || this.#durationsMs.length === 0) return false;
-    if (this.#msSince(this.#lastShortTick) >= BURST_MS) return this.#expectedWaitMs() > LASTING_WAIT_MS_MAX;
-    return this.#expectedWaitMs(Math.min(...this.#durationsMs)) > BURST_WAIT_MS_MAX;
   }
 
   /** Throws what `connect` throws, or `unavailable` after a timeout. */
@@ -80,14 +57,8 @@ export class PoolQueue<Client extends { release(): void }> {
 
   /** Call this whenever a client is released. A client that is still usable has had a response. */
   recordRelease(client: Client, isUsable: boolean): void {
-    const lentAtMs = this.#lentAtMs.get(client);
-    if (lentAtMs === undefined) return;
-    this.#lentAtMs.delete(client);
-    if (isUsable) {
-      this.#lastResponseTick = this.#tick;
-      this.#durationsMs.push(this.#options.clock.monotonic() - lentAtMs);
-      if (this.#durationsMs.length > SAMPLES) this.#durationsMs.shift();
-    }
+    if (!this.#lent.delete(client)) return;
+    if (isUsable) this.#lastResponseTick = this.#tick;
     this.#passOn();
   }
 
@@ -95,7 +66,7 @@ export class PoolQueue<Client extends { release(): void }> {
     this.#used++;
     try {
       const client = await this.#options.connect();
-      this.#lentAtMs.set(client, this.#options.clock.monotonic());
+      this.#lent.add(client);
       return client;
     } catch (thrown) {
       this.#passOn();
@@ -134,7 +105,6 @@ export class PoolQueue<Client extends { release(): void }> {
       await this.#options.sleeper.sleep(TICK_MS);
       this.#tick++;
       for (const calls of all) this.#rejectOverdue(calls);
-      if (this.#expectedWaitMs() < SHORT_WAIT_MS) this.#lastShortTick = this.#tick;
     }
     this.#isTicking = false;
   }
@@ -154,15 +124,7 @@ export class PoolQueue<Client extends { release(): void }> {
     }
   }
 
-  #expectedWaitMs(callMs = meanOf(this.#durationsMs)): number {
-    return (this.#waiting.size * callMs) / this.#options.poolMax;
-  }
-
   #msSince(tick: number): number {
     return (this.#tick - tick) * TICK_MS;
   }
-}
-
-function meanOf(values: readonly number[]): number {
-  return values.reduce((sum, value) => sum + value, 0) / Math.max(1, values.length);
 }

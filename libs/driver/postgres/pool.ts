@@ -69,11 +69,6 @@ export class PostgresPool {
     this.#pool.on('release', (isBroken, client) => this.#queue?.recordRelease(client, !isBroken));
   }
 
-  /** True while so many calls wait for a connection that new work should be refused. */
-  get isOverloaded(): boolean {
-    return this.#queue?.isOverloaded ?? false;
-  }
-
   /** Every adapter calls this once, and `leave` when it closes. */
   join(): void {
     this.#adapters++;

@@ -83,7 +83,7 @@ export class HttpLoad {
     this.#refused = metrics.counter(
       'tidemark_http_refused_total',
       'Requests refused at a limit: `bodies`, `answers`, `connections`, ' +
-        '`requests`, `pipelined`, `store` for a busy database, or `pace` (408) for a slow body.',
+        '`requests`, `pipelined`, `store` for an ingest beyond its capacity, or `pace` (408) for a slow body.',
       ['bound'],
     );
     // The counters start at 0, so that `increase` counts the first refusal too.

@@ -29,8 +29,7 @@ export async function startIngest(tables: Tables = defaultTables, more: Partial<
     ...json(await metrics.registry.metrics()),
     contentType: metrics.registry.contentType,
   });
-  const pool = { isOverloaded: false };
-  const overload = new Overload(pool, time);
+  const overload = new Overload(service.load, time, ['INGEST_PG_POOL_MAX']);
   const app = await createHttp(
     ProbesModule.around(AppModule.create({ service, clock: time, metrics }), probes, exposition),
     {
@@ -48,7 +47,6 @@ export async function startIngest(tables: Tables = defaultTables, more: Partial<
     service,
     broker,
     deduplicator,
-    pool,
     overload,
     time,
     url,

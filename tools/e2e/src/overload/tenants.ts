@@ -4,12 +4,15 @@ import { LAST_RELEASE } from '@tidemark/tools-services';
 
 export const TENANTS = Array.from({ length: 200 }, (_, nth) => `t${nth}`);
 
-const TABLE = { id_field: 'event_id', revision: 1, totals: { usage: { by: [], sum: ['amount'] } } };
+export const TABLE = { id_field: 'event_id', revision: 1, totals: { usage: { by: [], sum: ['amount'] } } };
+
+export async function buildUnderTest(): Promise<string> {
+  return process.env.TIDEMARK_LAST_RELEASE === '1' ? buildRelease(LAST_RELEASE) : current;
+}
 
 /** A deployment with the pools of the chart's preset, in which each tenant has the table `calls`. Nothing runs yet. */
 export async function deployTenants(databaseUrl: string): Promise<Deployment> {
-  const build = process.env.TIDEMARK_LAST_RELEASE === '1' ? await buildRelease(LAST_RELEASE) : current;
-  const site = new Deployment(null, build);
+  const site = new Deployment(null, await buildUnderTest());
   for (const tenant of TENANTS) site.saveTable('calls', TABLE, tenant);
   site.set({
     TIDEMARK_STORE: 'postgres',

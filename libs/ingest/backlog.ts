@@ -1,0 +1,264 @@
+import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
+
+/** One tenant's part of a backlog. */
+interface Share {
+  readonly tenant: string;
+  /** Oldest first. */
+  readonly works: Set<Work>;
+  records: number;
+}
+
+/** Records of one tenant that wait for the stores. */
+export interface Work {
+  readonly share: Share;
+  readonly records: number;
+  readonly sinceMs: number;
+  left: number;
+}
+
+/** How soon a backlog takes growth for an overload. */
+export interface Sensitivity {
+  /** Work that has been in progress for this long is slow. */
+  readonly slowMs: number;
+  /** The load is lasting when the backlog has grown in this many steps. */
+  readonly steps: number;
+}
+
+interface Size {
+  readonly works: number;
+  readonly records: number;
+}
+
+const NOTHING: Size = { works: 0, records: 0 };
+
+interface Period {
+  readonly records: number;
+  readonly ms: number;
+}
+
+/** The backlog is too long if it would take longer than this. Senders commonly wait for 10 seconds. */
+const WAIT_MS_MAX = 2500;
+/** Where even the quickest work takes long, the limit is this multiple of its duration instead. */
+const QUICKEST_FACTOR = 1.5;
+/** A window that has taken longer than this has waited, however far away the stores are. */
+const WINDOW_MS_MAX = 5000;
+/** So much work is always admitted, so that the stores are not idle between two posts. */
+const WORKS_MIN = 2;
+
+/** The rate is measured over this many periods. Each ends with the first slow response after `PERIOD_MS`. */
+const PERIODS = 8;
+const PERIOD_MS = 500;
+
+/** A step of growth multiplies the number of works by this factor, and adds this much to the wait. */
+const STEP_FACTOR = 1.1;
+const STEP_WAIT_MS = 400;
+/** All growth within this time is one step. */
+const STEP_MS = 500;
+
+/** Growth and measurements that are older than this belong to an earlier load. */
+const MEMORY_MS = 10_000;
+/** An overload has ended when no post has been refused for this long. */
+const CALM_MS = 5000;
+/** If more tenants than this have slow work, they wait for something that all tenants share. */
+const SLOW_TENANTS_MAX = 2;
+/** For this long after a quick response, a tenant is known not to wait behind the backlog. */
+const QUICK_MEMORY_MS = 2000;
+
+/**
+ * The work that waits for the stores, and whether more of it should be refused (OPS-4). A long backlog alone is no
+ * overload: it must also keep growing while the stores respond. That rules out a burst, which grows it once; a pause, in
+ * which nothing responds; and senders that wait for each response, whose number limits it.
+ *
+ * Only the responses to slow work count. So the quick responses to other tenants do not hide one tenant's slow queue,
+ * and do not make the pause of one queue look like an overload.
+ */
+export class Backlog {
+  readonly #clock: Clock;
+  readonly #sensitivity: Sensitivity;
+  /** Only the tenants that have work. */
+  readonly #shares = new Map<string, Share>();
+  /** When each tenant last had a quick response. It is recorded only during an overload. */
+  readonly #quickAtMs = new Map<string, number>();
+  readonly #size = { works: 0, records: 0 };
+  #speed: Speed | null = null;
+  #growth = new Growth(this.#size);
+  #refusedAtMs = -Infinity;
+
+  constructor(clock: Clock, sensitivity: Sensitivity) {
+    this.#clock = clock;
+    this.#sensitivity = sensitivity;
+  }
+
+  add(tenant: string, records: number): Work {
+    const nowMs = this.#clock.monotonic();
+    const share = this.#shares.get(tenant) ?? { tenant, works: new Set(), records: 0 };
+    const work = { share, records, sinceMs: nowMs, left: records };
+    this.#shares.set(tenant, share);
+    share.works.add(work);
+    share.records += records;
+    this.#size.works++;
+    this.#size.records += records;
+    this.#growth.recordSize(this.#size, this.#speed?.recordsPerMs ?? 0, nowMs);
+    return work;
+  }
+
+  /** The stores have responded to so many records of the work. */
+  advance(work: Work, records: number): void {
+    const nowMs = this.#clock.monotonic();
+    const done = Math.min(records, work.left);
+    if (done === 0) return;
+    work.left -= done;
+    work.share.records -= done;
+    this.#size.records -= done;
+    const elapsedMs = nowMs - work.sinceMs;
+    if (elapsedMs < this.#sensitivity.slowMs) {
+      if (this.#isOverloaded(nowMs)) this.#quickAtMs.set(work.share.tenant, nowMs);
+      return;
+    }
+    if (this.#speed === null || !this.#speed.isCurrent(nowMs)) {
+      this.#speed = new Speed(nowMs);
+      this.#quickAtMs.clear();
+    }
+    this.#speed.recordResponse(work, done, nowMs);
+    this.#growth.recordResponse(nowMs);
+  }
+
+  /** Call it once for each work, also if records are left. */
+  remove(work: Work): void {
+    const { share } = work;
+    share.works.delete(work);
+    share.records -= work.left;
+    if (share.works.size === 0) this.#shares.delete(share.tenant);
+    this.#size.works--;
+    this.#size.records -= work.left;
+    if (this.#growth.hasReceded(this.#size)) this.#growth = new Growth(this.#size);
+  }
+
+  /** True if a new post of the tenant must be refused. Each refusal prolongs the overload. */
+  refuses(tenant: string): boolean {
+    const nowMs = this.#clock.monotonic();
+    if (!this.#isOverloaded(nowMs) || !this.#isTooLong(this.#size, nowMs)) return false;
+    if (!this.#isTooLong(this.#sizeAhead(tenant, nowMs), nowMs)) return false;
+    this.#refusedAtMs = nowMs;
+    return true;
+  }
+
+  #isOverloaded(nowMs: number): boolean {
+    return nowMs - this.#refusedAtMs < CALM_MS || this.#growth.recentSteps(nowMs) >= this.#sensitivity.steps;
+  }
+
+  #isTooLong({ works, records }: Size, nowMs: number): boolean {
+    return (
+      works > WORKS_MIN && this.#speed !== null && this.#speed.isCurrent(nowMs) && records > this.#speed.recordsMax
+    );
+  }
+
+  /** The part of the backlog that a new post of the tenant would wait for. */
+  #sizeAhead(tenant: string, nowMs: number): Size {
+    const own = this.#shares.get(tenant);
+    const isSlow = own !== undefined && this.#hasSlowWork(own, nowMs);
+    if (!isSlow && nowMs - (this.#quickAtMs.get(tenant) ?? -Infinity) < QUICK_MEMORY_MS) return NOTHING;
+    const slow = { tenants: 0, works: 0, records: 0 };
+    for (const share of this.#shares.values()) {
+      if (!this.#hasSlowWork(share, nowMs)) continue;
+      slow.tenants++;
+      slow.works += share.works.size;
+      slow.records += share.records;
+      if (slow.tenants > SLOW_TENANTS_MAX) return this.#size;
+    }
+    return isSlow ? slow : NOTHING;
+  }
+
+  #hasSlowWork({ works }: Share, nowMs: number): boolean {
+    const [oldest] = works;
+    return oldest !== undefined && nowMs - oldest.sinceMs >= this.#sensitivity.slowMs;
+  }
+}
+
+/** How fast the stores complete slow work. */
+class Speed {
+  /** The backlog that the stores complete within the longest acceptable wait. Unlimited until the rate is known. */
+  recordsMax = Infinity;
+  recordsPerMs = 0;
+  readonly #periods: Period[] = [];
+  #periodSinceMs: number;
+  #periodRecords = 0;
+  /** How long works take as a whole, at their pace so far. */
+  #quickestMs = Infinity;
+  #slowestMs = 0;
+
+  constructor(nowMs: number) {
+    this.#periodSinceMs = nowMs;
+  }
+
+  isCurrent(nowMs: number): boolean {
+    return nowMs - this.#periodSinceMs < MEMORY_MS;
+  }
+
+  recordResponse(work: Work, records: number, nowMs: number): void {
+    const wholeMs = ((nowMs - work.sinceMs) * work.records) / (work.records - work.left);
+    const windows = Math.ceil(work.records / WINDOW_RECORDS_MAX);
+    this.#quickestMs = Math.min(this.#quickestMs, wholeMs, windows * WINDOW_MS_MAX);
+    this.#slowestMs = Math.max(this.#slowestMs, wholeMs);
+    this.#periodRecords += records;
+    const ms = nowMs - this.#periodSinceMs;
+    if (ms < PERIOD_MS) return;
+    this.#periods.push({ records: this.#periodRecords, ms });
+    if (this.#periods.length > PERIODS) this.#periods.shift();
+    this.#periodSinceMs = nowMs;
+    this.#periodRecords = 0;
+    this.recordsPerMs = rateOf(this.#periods);
+    // If all work takes about the same time, the stores are far away, and nothing shows that it waits for them.
+    const unqueuedMs = QUICKEST_FACTOR * this.#quickestMs;
+    if (this.#slowestMs > unqueuedMs) this.recordsMax = this.recordsPerMs * Math.max(WAIT_MS_MAX, unqueuedMs);
+  }
+}
+
+/** Leaves out the longest of several periods, because it may contain a pause. */
+function rateOf(periods: readonly Period[]): number {
+  const counted = periods.length === 1 ? periods : periods.toSorted((a, b) => b.ms - a.ms).slice(1);
+  const records = counted.reduce((sum, period) => sum + period.records, 0);
+  const ms = counted.reduce((sum, period) => sum + period.ms, 0);
+  return records / ms;
+}
+
+/**
+ * Counts the steps in which a backlog has grown. Each step needs a slow response since the step before. Works and
+ * records must both grow, because a few more single events beside a batch, or a larger batch, are no new load.
+ */
+class Growth {
+  /** The largest size up to the end of the last step. */
+  readonly #high: { works: number; records: number };
+  #steps = 0;
+  #stepAtMs = -Infinity;
+  #responseAtMs = -Infinity;
+
+  constructor({ works, records }: Size) {
+    this.#high = { works, records };
+  }
+
+  recentSteps(nowMs: number): number {
+    return nowMs - this.#stepAtMs < MEMORY_MS ? this.#steps : 0;
+  }
+
+  /** True if the backlog has shrunk so far that its growth is over. */
+  hasReceded({ works }: Size): boolean {
+    return works < this.#high.works / 2;
+  }
+
+  recordResponse(nowMs: number): void {
+    this.#responseAtMs = nowMs;
+  }
+
+  recordSize({ works, records }: Size, recordsPerMs: number, nowMs: number): void {
+    const high = this.#high;
+    const mayStep = this.#responseAtMs > this.#stepAtMs && nowMs - this.#stepAtMs >= STEP_MS;
+    if (mayStep) {
+      if (works <= STEP_FACTOR * high.works || records <= high.records + recordsPerMs * STEP_WAIT_MS) return;
+      this.#steps = this.recentSteps(nowMs) + 1;
+      this.#stepAtMs = nowMs;
+    }
+    high.works = Math.max(high.works, works);
+    high.records = Math.max(high.records, records);
+  }
+}

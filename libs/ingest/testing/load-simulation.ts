@@ -1,0 +1,159 @@
+import { WINDOW_RECORDS_MAX, backoffMs } from '@tidemark/kernel';
+import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
+import { Load } from '../load.ts';
+
+const TICK_MS = 10;
+
+/** A store that serves its calls in their order. */
+export class SimulatedStore {
+  recordsPerSec: number;
+  /** Added to each call, without taking any capacity. */
+  latencyMs = 0;
+  isPaused = false;
+  readonly #calls: { left: number; readonly respond: (afterMs: number) => void }[] = [];
+
+  constructor(recordsPerSec: number) {
+    this.recordsPerSec = recordsPerSec;
+  }
+
+  call(records: number, respond: (afterMs: number) => void): void {
+    this.#calls.push({ left: records, respond });
+  }
+
+  tick(): void {
+    let budget = this.isPaused ? 0 : (this.recordsPerSec * TICK_MS) / 1000;
+    for (let [call] = this.#calls; call !== undefined; [call] = this.#calls) {
+      const served = Math.min(budget, call.left);
+      budget -= served;
+      call.left -= served;
+      if (call.left > 0) return;
+      this.#calls.shift();
+      call.respond(this.latencyMs);
+    }
+  }
+}
+
+export interface SimulatedPost {
+  readonly tenant: string;
+  readonly records: number;
+  /** How long its sender waits for a response. The default is 10 seconds. */
+  readonly timeoutMs?: number;
+  readonly onAccepted?: () => void;
+}
+
+/**
+ * Senders, `Load` and stores in simulated time. Each window passes the store of ids and then its tenant's queue. A
+ * sender retries a refusal or a timeout with backoff. The work of a sender that has left goes on, and counts for nothing.
+ */
+export class LoadSimulation {
+  readonly ids = new SimulatedStore(100_000);
+  readonly refused: SimulatedPost[] = [];
+  readonly accepted: SimulatedPost[] = [];
+  timeouts = 0;
+  /** Posts that have not been accepted yet. */
+  open = 0;
+  /** False shows what happens without the rule. */
+  obeysRule = true;
+  readonly #time = new ManualTime();
+  readonly #load = new Load(this.#time);
+  readonly #random: SeededRandom;
+  readonly #queues = new Map<string, SimulatedStore>();
+  readonly #dueByTick = new Map<number, (() => void)[]>();
+  #tick = 0;
+
+  constructor(seed: number) {
+    this.#random = new SeededRandom(seed);
+  }
+
+  queue(tenant: string): SimulatedStore {
+    const queue = this.#queues.get(tenant) ?? new SimulatedStore(100_000);
+    this.#queues.set(tenant, queue);
+    return queue;
+  }
+
+  send(post: SimulatedPost): void {
+    this.open++;
+    this.#attempt(post, 0);
+  }
+
+  /** Sends posts at random moments during the next `secs`, for the tenants in turn. */
+  sendAtRate(recordsPerSec: number, secs: number, tenants: readonly string[], records = 1): void {
+    const gapMs = () => ((1000 * records) / recordsPerSec) * -Math.log(1 - this.#random.fraction());
+    for (let atMs = gapMs(), nth = 0; atMs < 1000 * secs; atMs += gapMs(), nth++)
+      this.after(atMs, () => this.send({ tenant: tenants[nth % tenants.length]!, records }));
+  }
+
+  /** Sends the next post as soon as the one before is accepted. */
+  sendBackToBack(tenant: string, records: number): void {
+    const onAccepted = () => this.after(20 * this.#random.fraction(), () => this.sendBackToBack(tenant, records));
+    this.send({ tenant, records, timeoutMs: 600_000, onAccepted });
+  }
+
+  after(ms: number, action: () => void): void {
+    const tick = this.#tick + Math.max(1, Math.round(ms / TICK_MS));
+    const due = this.#dueByTick.get(tick) ?? [];
+    due.push(action);
+    this.#dueByTick.set(tick, due);
+  }
+
+  /** Returns the records a second that were accepted while their senders still waited. */
+  run(secs: number): number {
+    const before = this.accepted.length;
+    for (let passedMs = 0; passedMs < 1000 * secs; passedMs += TICK_MS) {
+      this.#time.advance(TICK_MS);
+      this.#tick++;
+      for (const action of this.#dueByTick.get(this.#tick) ?? []) action();
+      this.#dueByTick.delete(this.#tick);
+      this.ids.tick();
+      for (const queue of this.#queues.values()) queue.tick();
+    }
+    return this.accepted.slice(before).reduce((sum, { records }) => sum + records, 0) / secs;
+  }
+
+  #attempt(post: SimulatedPost, attempt: number): void {
+    const retry = (retryAfterMs: number) => {
+      const waitMs = retryAfterMs + backoffMs(attempt, { baseMs: 1000, ceilingMs: 8000 }, this.#random);
+      this.after(waitMs, () => this.#attempt(post, attempt + 1));
+    };
+    if (this.obeysRule && this.#load.refuses(post.tenant, post.records > WINDOW_RECORDS_MAX)) {
+      this.refused.push(post);
+      return retry(1000);
+    }
+    let isWaiting = true;
+    this.after(post.timeoutMs ?? 10_000, () => {
+      if (!isWaiting) return;
+      isWaiting = false;
+      this.timeouts++;
+      retry(0);
+    });
+    this.#store(post, () => {
+      if (!isWaiting) return;
+      isWaiting = false;
+      this.open--;
+      this.accepted.push(post);
+      post.onAccepted?.();
+    });
+  }
+
+  #store({ tenant, records }: SimulatedPost, respond: () => void): void {
+    const progress = this.#load.track(tenant);
+    progress.begin(records);
+    const storeNext = (left: number): void => {
+      if (left === 0) {
+        progress.end();
+        return respond();
+      }
+      const window = Math.min(left, WINDOW_RECORDS_MAX);
+      const onPublished = () => {
+        progress.advance(window);
+        storeNext(left - window);
+      };
+      this.#call(this.ids, window, () => this.#call(this.queue(tenant), window, onPublished));
+    };
+    storeNext(records);
+  }
+
+  #call(store: SimulatedStore, records: number, then: () => void): void {
+    store.call(records, (afterMs) => (afterMs === 0 ? then() : this.after(afterMs, then)));
+  }
+}
