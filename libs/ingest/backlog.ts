@@ -22,6 +22,8 @@ export interface Sensitivity {
   readonly slowMs: number;
   /** The load is lasting when the backlog has grown in this many steps. */
   readonly steps: number;
+  /** Which part of a work is left, on average, while it is in progress. */
+  readonly partLeft: number;
 }
 
 interface Size {
@@ -66,8 +68,8 @@ const QUICK_MEMORY_MS = 2000;
 
 /**
  * The work that waits for the stores, and whether more of it should be refused (OPS-4). A long backlog alone is no
- * overload: it must also keep growing while the stores respond. That rules out a burst, which grows it once; a pause, in
- * which nothing responds; and senders that wait for each response, whose number limits it.
+ * overload: it must also keep growing while the stores respond. That rules out a burst, which grows it once; a pause,
+ * in which nothing responds; and senders that wait for each response, whose number limits it.
  *
  * Only the responses to slow work count. So the quick responses to other tenants do not hide one tenant's slow queue,
  * and do not make the pause of one queue look like an overload.
@@ -83,6 +85,8 @@ export class Backlog {
   #speed: Speed | null = null;
   #growth = new Growth(this.#size);
   #refusedAtMs = -Infinity;
+  /** Many tenants have had slow work at once, and no response has been quick since. */
+  #isShared = false;
 
   constructor(clock: Clock, sensitivity: Sensitivity) {
     this.#clock = clock;
@@ -112,11 +116,12 @@ export class Backlog {
     this.#size.records -= done;
     const elapsedMs = nowMs - work.sinceMs;
     if (elapsedMs < this.#sensitivity.slowMs) {
+      this.#isShared = false;
       if (this.#isOverloaded(nowMs)) this.#quickAtMs.set(work.share.tenant, nowMs);
       return;
     }
     if (this.#speed === null || !this.#speed.isCurrent(nowMs)) {
-      this.#speed = new Speed(nowMs);
+      this.#speed = new Speed(this.#sensitivity.partLeft, nowMs);
       this.#quickAtMs.clear();
     }
     this.#speed.recordResponse(work, done, nowMs);
@@ -158,13 +163,15 @@ export class Backlog {
     const own = this.#shares.get(tenant);
     const isSlow = own !== undefined && this.#hasSlowWork(own, nowMs);
     if (!isSlow && nowMs - (this.#quickAtMs.get(tenant) ?? -Infinity) < QUICK_MEMORY_MS) return NOTHING;
+    if (this.#isShared) return this.#size;
     const slow = { tenants: 0, works: 0, records: 0 };
     for (const share of this.#shares.values()) {
       if (!this.#hasSlowWork(share, nowMs)) continue;
       slow.tenants++;
       slow.works += share.works.size;
       slow.records += share.records;
-      if (slow.tenants > SLOW_TENANTS_MAX) return this.#size;
+      this.#isShared = slow.tenants > SLOW_TENANTS_MAX;
+      if (this.#isShared) return this.#size;
     }
     return isSlow ? slow : NOTHING;
   }
@@ -180,6 +187,7 @@ class Speed {
   /** The backlog that the stores complete within the longest acceptable wait. Unlimited until the rate is known. */
   recordsMax = Infinity;
   recordsPerMs = 0;
+  readonly #partLeft: number;
   readonly #periods: Period[] = [];
   #periodSinceMs: number;
   #periodRecords = 0;
@@ -187,7 +195,8 @@ class Speed {
   #quickestMs = Infinity;
   #slowestMs = 0;
 
-  constructor(nowMs: number) {
+  constructor(partLeft: number, nowMs: number) {
+    this.#partLeft = partLeft;
     this.#periodSinceMs = nowMs;
   }
 
@@ -210,7 +219,8 @@ class Speed {
     this.recordsPerMs = rateOf(this.#periods);
     // If all work takes about the same time, the stores are far away, and nothing shows that it waits for them.
     const unqueuedMs = QUICKEST_FACTOR * this.#quickestMs;
-    if (this.#slowestMs > unqueuedMs) this.recordsMax = this.recordsPerMs * Math.max(WAIT_MS_MAX, unqueuedMs);
+    if (this.#slowestMs <= unqueuedMs) return;
+    this.recordsMax = this.recordsPerMs * Math.max(WAIT_MS_MAX, this.#partLeft * unqueuedMs);
   }
 }
 

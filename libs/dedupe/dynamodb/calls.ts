@@ -71,8 +71,8 @@ export class TableCalls {
   }
 
   /**
-   * `outcome`: that of the fault, since a call without an answer may have been executed. The last attempt waits at least
-   * `lastTimeoutMs`.
+   * `outcome`: that of the fault, since a call without an answer may have been executed. The last attempt waits at
+   * least `lastTimeoutMs`.
    */
   async send<Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
     operation: TableOperation,

@@ -43,7 +43,7 @@ export interface SimulatedPost {
 
 /**
  * Senders, `Load` and stores in simulated time. Each window passes the store of ids and then its tenant's queue. A
- * sender retries a refusal or a timeout with backoff. The work of a sender that has left goes on, and counts for nothing.
+ * sender retries a refusal or a timeout with backoff. The work of a sender that has left goes on, in vain.
  */
 export class LoadSimulation {
   readonly ids = new SimulatedStore(100_000);
