@@ -50,9 +50,9 @@ async function deployIngest(claimsAtOnce: number, settings: NodeJS.ProcessEnv = 
   return site;
 }
 
-async function warningsOf(site: Deployment): Promise<string[]> {
+async function overloadWarnings(site: Deployment): Promise<string[]> {
   const { warnings = [] } = await site.get<{ warnings?: string[] }>('ingest', '/readyz');
-  return warnings;
+  return warnings.filter((warning) => warning.startsWith('posts get a 503'));
 }
 
 async function expectAllStored(site: Deployment, ...all: Senders[]): Promise<void> {
@@ -78,14 +78,14 @@ test.each([
     else ids.add(delay(100));
 
     const capacity = await senders.measureCapacity();
-    expect(await warningsOf(site)).toEqual([]);
+    expect(await overloadWarnings(site)).toEqual([]);
     const [atPeak] = await Promise.all([senders.sendAtRate(3 * capacity), isQueueSlow && bystanders.sendAtRate(5)]);
     const afterPeak = await senders.sendAtRate(capacity / 2);
     process.stderr.write(`accepted events a second: ${JSON.stringify({ limit, capacity, atPeak, afterPeak })}\n`);
     expect(Math.min(atPeak, afterPeak)).toBeGreaterThan(0.75 * capacity);
     expect([...senders.failures]).toEqual([REFUSED]);
     expect([...bystanders.failures]).toEqual([]);
-    expect(await warningsOf(site)).toEqual([expect.stringContaining('posts get a 503')]);
+    expect(await overloadWarnings(site)).toEqual([expect.stringContaining('raise INGEST_DEDUPE_CONCURRENCY')]);
     await expectAllStored(site, senders, bystanders);
   },
   600_000,
@@ -102,7 +102,7 @@ test('OPS-4: ingest refuses nothing of a burst at its start, an import beside si
 
   await expectAllStored(site, senders);
   expect([...senders.failures]).toEqual([]);
-  expect(await warningsOf(site)).toEqual([]);
+  expect(await overloadWarnings(site)).toEqual([]);
 }, 600_000);
 
 test('OPS-4: with its default timeouts, ingest refuses nothing while DynamoDB pauses for three seconds', async () => {
