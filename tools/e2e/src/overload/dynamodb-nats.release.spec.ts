@@ -81,7 +81,8 @@ test.each([
     expect(await overloadWarnings(site)).toEqual([]);
     const [atPeak] = await Promise.all([senders.sendAtRate(3 * capacity), isQueueSlow && bystanders.sendAtRate(5)]);
     const afterPeak = await senders.sendAtRate(capacity / 2);
-    process.stderr.write(`accepted events a second: ${JSON.stringify({ limit, capacity, atPeak, afterPeak })}\n`);
+    const figures = { limit, capacity, atPeak, afterPeak, failures: [...senders.failures] };
+    process.stderr.write(`accepted events a second: ${JSON.stringify(figures)}\n`);
     expect(Math.min(atPeak, afterPeak)).toBeGreaterThan(0.75 * capacity);
     expect([...senders.failures]).toEqual([REFUSED]);
     expect([...bystanders.failures]).toEqual([]);

@@ -6,6 +6,7 @@ export class SlowQueues {
   /** How long the queue of a tenant takes for each event. Other tenants are not delayed. */
   readonly msPerEvent = new Map<string, number>();
   readonly #freeAtMs = new Map<string, number>();
+  readonly #messageIds = new Set<string | undefined>();
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
 
@@ -45,17 +46,20 @@ export class SlowQueues {
       for (let frame = firstFrame(unread); frame !== null; frame = firstFrame(unread)) {
         const { bytes: whole, tenant } = frame;
         unread = unread.subarray(whole.length);
-        const delayMs = tenant === undefined ? 0 : this.#takeTurn(tenant);
+        const delayMs = tenant === undefined ? 0 : this.#takeTurn(tenant, whole);
         if (delayMs === 0) nats.write(whole);
         else setTimeout(() => nats.write(whole), delayMs).unref();
       }
     });
   }
 
-  /** Returns how long it takes until the queue has stored one more event. */
-  #takeTurn(tenant: string): number {
+  /** Returns how long it takes until the queue has stored one more event. A repeat waits, but costs nothing. */
+  #takeTurn(tenant: string, frame: Buffer): number {
+    const id = /Nats-Msg-Id: (.*)/.exec(frame.toString('latin1'))?.[1];
+    const costMs = this.#messageIds.has(id) ? 0 : (this.msPerEvent.get(tenant) ?? 0);
+    this.#messageIds.add(id);
     const nowMs = performance.now();
-    const storedAtMs = Math.max(nowMs, this.#freeAtMs.get(tenant) ?? 0) + (this.msPerEvent.get(tenant) ?? 0);
+    const storedAtMs = Math.max(nowMs, this.#freeAtMs.get(tenant) ?? 0) + costMs;
     this.#freeAtMs.set(tenant, storedAtMs);
     return storedAtMs - nowMs;
   }
