@@ -81,6 +81,8 @@ export class Backlog {
   readonly #shares = new Map<string, Share>();
   /** When each tenant last had a quick response. It is recorded only during an overload. */
   readonly #quickAtMs = new Map<string, number>();
+  /** The tenants that have been refused while they had work. */
+  readonly #refusedTenants = new Set<string>();
   readonly #size = { works: 0, records: 0 };
   #speed: Speed | null = null;
   #growth = new Growth(this.#size);
@@ -123,8 +125,9 @@ export class Backlog {
     if (this.#speed === null || !this.#speed.isCurrent(nowMs)) {
       this.#speed = new Speed(this.#sensitivity.partLeft, nowMs);
       this.#quickAtMs.clear();
+      this.#refusedTenants.clear();
     }
-    this.#speed.recordResponse(work, done, nowMs);
+    this.#speed.recordResponse(work, done, nowMs - this.#refusedAtMs < CALM_MS, nowMs);
     this.#growth.recordResponse(nowMs);
   }
 
@@ -143,7 +146,12 @@ export class Backlog {
   refuses(tenant: string): boolean {
     const nowMs = this.#clock.monotonic();
     if (!this.#isOverloaded(nowMs) || !this.#isTooLong(this.#size, nowMs)) return false;
-    if (!this.#isTooLong(this.#sizeAhead(tenant, nowMs), nowMs)) return false;
+    const own = this.#shares.get(tenant);
+    // A slow queue that has just emptied responds quickly. Its retries must not all be admitted at once.
+    const isLimited = own !== undefined && this.#refusedTenants.has(tenant);
+    const isOwnTooLong = isLimited && this.#isTooLong({ works: own.works.size, records: own.records }, nowMs);
+    if (!isOwnTooLong && !this.#isTooLong(this.#sizeAhead(tenant, nowMs), nowMs)) return false;
+    if (own !== undefined) this.#refusedTenants.add(tenant);
     this.#refusedAtMs = nowMs;
     return true;
   }
@@ -204,7 +212,7 @@ class Speed {
     return nowMs - this.#periodSinceMs < MEMORY_MS;
   }
 
-  recordResponse(work: Work, records: number, nowMs: number): void {
+  recordResponse(work: Work, records: number, isRefusing: boolean, nowMs: number): void {
     const wholeMs = ((nowMs - work.sinceMs) * work.records) / (work.records - work.left);
     const windows = Math.ceil(work.records / WINDOW_RECORDS_MAX);
     this.#quickestMs = Math.min(this.#quickestMs, wholeMs, windows * WINDOW_MS_MAX);
@@ -216,7 +224,7 @@ class Speed {
     if (this.#periods.length > PERIODS) this.#periods.shift();
     this.#periodSinceMs = nowMs;
     this.#periodRecords = 0;
-    this.recordsPerMs = rateOf(this.#periods);
+    this.recordsPerMs = rateOf(isRefusing ? this.#periods : withoutPause(this.#periods));
     // If all work takes about the same time, the stores are far away, and nothing shows that it waits for them.
     const unqueuedMs = QUICKEST_FACTOR * this.#quickestMs;
     if (this.#slowestMs <= unqueuedMs) return;
@@ -225,10 +233,13 @@ class Speed {
 }
 
 /** Leaves out the longest of several periods, because it may contain a pause. */
+function withoutPause(periods: readonly Period[]): readonly Period[] {
+  return periods.length === 1 ? periods : periods.toSorted((a, b) => b.ms - a.ms).slice(1);
+}
+
 function rateOf(periods: readonly Period[]): number {
-  const counted = periods.length === 1 ? periods : periods.toSorted((a, b) => b.ms - a.ms).slice(1);
-  const records = counted.reduce((sum, period) => sum + period.records, 0);
-  const ms = counted.reduce((sum, period) => sum + period.ms, 0);
+  const records = periods.reduce((sum, period) => sum + period.records, 0);
+  const ms = periods.reduce((sum, period) => sum + period.ms, 0);
   return records / ms;
 }
 
