@@ -88,13 +88,14 @@ export class QueryAdmission {
     const ended = new AbortController();
     const late = new AbortController();
     // The sleep also ends when the caller leaves. An abort has no effect once the work has begun.
-    void this.#sleeper
-      .sleep(WAIT_MS_MAX, AbortSignal.any([signal, ended.signal]))
-      .then(() => late.abort(overloaded(`the query has waited ${WAIT_MS_MAX / 1000} s behind others`)));
+    void this.#sleeper.sleep(WAIT_MS_MAX, AbortSignal.any([signal, ended.signal])).then(() => {
+      if (!ended.signal.aborted) late.abort(overloaded(`the query has waited ${WAIT_MS_MAX / 1000} s behind others`));
+    });
     try {
       return await own.slots.run(() => all.slots.run(work, late.signal), late.signal);
     } finally {
-      ended.abort();
+      // Without a reason, the abort would build an exception with a stack trace for every query.
+      ended.abort('ended');
     }
   }
 
