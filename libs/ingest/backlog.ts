@@ -54,6 +54,9 @@ const PERIOD_MS = 500;
 /** A step of growth multiplies the number of works by this factor, and adds this much to the wait. */
 const STEP_FACTOR = 1.1;
 const STEP_WAIT_MS = 400;
+/** A few records also come together by chance, so they must add a longer wait. */
+const FEW_RECORDS = 10;
+const FEW_RECORDS_WAIT_MS = 1500;
 /** All growth within this time is one step. */
 const STEP_MS = 500;
 
@@ -63,7 +66,7 @@ const MEMORY_MS = 10_000;
 const CALM_MS = 5000;
 /** If more tenants than this have slow work, they wait for something that all tenants share. */
 const SLOW_TENANTS_MAX = 2;
-/** For this long after a quick response, a tenant is known not to wait behind the backlog. */
+/** For this long after it has overtaken slow work, a tenant is known not to wait behind the backlog. */
 const QUICK_MEMORY_MS = 2000;
 
 /**
@@ -79,7 +82,9 @@ export class Backlog {
   readonly #sensitivity: Sensitivity;
   /** Only the tenants that have work. */
   readonly #shares = new Map<string, Share>();
-  /** When each tenant last had a quick response. It is recorded only during an overload. */
+  /** Oldest first. */
+  readonly #works = new Set<Work>();
+  /** When each tenant's work last overtook slow work. It is recorded only during an overload. */
   readonly #quickAtMs = new Map<string, number>();
   /** The tenants that have been refused while they had work. */
   readonly #refusedTenants = new Set<string>();
@@ -87,7 +92,7 @@ export class Backlog {
   #speed: Speed | null = null;
   #growth = new Growth(this.#size);
   #refusedAtMs = -Infinity;
-  /** Many tenants have had slow work at once, and no response has been quick since. */
+  /** Many tenants have had slow work at once, and nothing has overtaken slow work since. */
   #isShared = false;
 
   constructor(clock: Clock, sensitivity: Sensitivity) {
@@ -100,6 +105,7 @@ export class Backlog {
     const share = this.#shares.get(tenant) ?? { tenant, works: new Set(), records: 0 };
     const work = { share, records, sinceMs: nowMs, left: records };
     this.#shares.set(tenant, share);
+    this.#works.add(work);
     share.works.add(work);
     share.records += records;
     this.#size.works++;
@@ -118,8 +124,11 @@ export class Backlog {
     this.#size.records -= done;
     const elapsedMs = nowMs - work.sinceMs;
     if (elapsedMs < this.#sensitivity.slowMs) {
+      // A store that has just caught up responds quickly to everybody. So a response shows that its tenant does not
+      // wait behind the backlog only if it has overtaken work that was already slow when it began.
+      if (!this.#isOverloaded(nowMs) || !this.#hasSlowWork(this.#works, work.sinceMs)) return;
       this.#isShared = false;
-      if (this.#isOverloaded(nowMs)) this.#quickAtMs.set(work.share.tenant, nowMs);
+      this.#quickAtMs.set(work.share.tenant, nowMs);
       return;
     }
     if (this.#speed === null || !this.#speed.isCurrent(nowMs)) {
@@ -134,6 +143,7 @@ export class Backlog {
   /** Call it once for each work, also if records are left. */
   remove(work: Work): void {
     const { share } = work;
+    this.#works.delete(work);
     share.works.delete(work);
     share.records -= work.left;
     if (share.works.size === 0) this.#shares.delete(share.tenant);
@@ -145,7 +155,9 @@ export class Backlog {
   /** True if a new post of the tenant must be refused. Each refusal prolongs the overload. */
   refuses(tenant: string): boolean {
     const nowMs = this.#clock.monotonic();
-    if (!this.#isOverloaded(nowMs) || !this.#isTooLong(this.#size, nowMs)) return false;
+    const isOverloaded = this.#isOverloaded(nowMs);
+    this.#isShared &&= isOverloaded;
+    if (!isOverloaded || !this.#isTooLong(this.#size, nowMs)) return false;
     const own = this.#shares.get(tenant);
     // A slow queue that has just emptied responds quickly. Its retries must not all be admitted at once.
     const isLimited = own !== undefined && this.#refusedTenants.has(tenant);
@@ -169,12 +181,12 @@ export class Backlog {
   /** The part of the backlog that a new post of the tenant would wait for. */
   #sizeAhead(tenant: string, nowMs: number): Size {
     const own = this.#shares.get(tenant);
-    const isSlow = own !== undefined && this.#hasSlowWork(own, nowMs);
+    const isSlow = own !== undefined && this.#hasSlowWork(own.works, nowMs);
     if (!isSlow && nowMs - (this.#quickAtMs.get(tenant) ?? -Infinity) < QUICK_MEMORY_MS) return NOTHING;
     if (this.#isShared) return this.#size;
     const slow = { tenants: 0, works: 0, records: 0 };
     for (const share of this.#shares.values()) {
-      if (!this.#hasSlowWork(share, nowMs)) continue;
+      if (!this.#hasSlowWork(share.works, nowMs)) continue;
       slow.tenants++;
       slow.works += share.works.size;
       slow.records += share.records;
@@ -184,9 +196,9 @@ export class Backlog {
     return isSlow ? slow : NOTHING;
   }
 
-  #hasSlowWork({ works }: Share, nowMs: number): boolean {
+  #hasSlowWork(works: ReadonlySet<Work>, atMs: number): boolean {
     const [oldest] = works;
-    return oldest !== undefined && nowMs - oldest.sinceMs >= this.#sensitivity.slowMs;
+    return oldest !== undefined && atMs - oldest.sinceMs >= this.#sensitivity.slowMs;
   }
 }
 
@@ -275,7 +287,8 @@ class Growth {
     const high = this.#high;
     const mayStep = this.#responseAtMs > this.#stepAtMs && nowMs - this.#stepAtMs >= STEP_MS;
     if (mayStep) {
-      if (works <= STEP_FACTOR * high.works || records <= high.records + recordsPerMs * STEP_WAIT_MS) return;
+      const waitMs = records - high.records < FEW_RECORDS ? FEW_RECORDS_WAIT_MS : STEP_WAIT_MS;
+      if (works <= STEP_FACTOR * high.works || records <= high.records + recordsPerMs * waitMs) return;
       this.#steps = this.recentSteps(nowMs) + 1;
       this.#stepAtMs = nowMs;
     }

@@ -4,7 +4,9 @@ import { Fault } from '@tidemark/kernel';
 import { LoadSimulation, type SimulatedStore } from './testing/load-simulation.ts';
 import { IngestWorld, NDJSON, ndjson } from './testing/world.ts';
 
-const SEEDS = Array.from({ length: 3 }, (_, nth) => nth + 1);
+const SEEDS = 3;
+/** Chance matters most where posts are few, and those runs are cheap. */
+const MANY_SEEDS = 30;
 
 const tenantsOf = (count: number): string[] => Array.from({ length: count }, (_, nth) => `t${nth}`);
 const TEN = tenantsOf(10);
@@ -14,8 +16,8 @@ const STORES = {
   queue: (site: LoadSimulation): SimulatedStore => site.queue('t0'),
 };
 
-function forEachSeed(check: (site: LoadSimulation) => void): void {
-  for (const seed of SEEDS) check(new LoadSimulation(seed));
+function forEachSeed(check: (site: LoadSimulation) => void, seeds = SEEDS): void {
+  for (let seed = 1; seed <= seeds; seed++) check(new LoadSimulation(seed));
 }
 
 /** Half of the capacity, 20 seconds at three times the capacity, and half of it again. Returns shares of it. */
@@ -54,6 +56,21 @@ describe('OPS-4: ingest keeps three quarters of its rate during and after a peak
     });
   });
 
+  test.each([
+    ['ids', 5, 10, 1],
+    ['ids', 24, 10, 8],
+    ['queue', 8, 1, 1],
+  ] as const)(
+    'of few posts, with %s of %i records a second, %i tenants and posts of %i',
+    (store, capacity, tenants, records) => {
+      forEachSeed((site) => {
+        STORES[store](site).recordsPerSec = capacity;
+        const { during, after } = runPeak(site, capacity, tenantsOf(tenants), records);
+        expect(Math.min(during, after)).toBeGreaterThan(0.75);
+      }, MANY_SEEDS);
+    },
+  );
+
   test('which it does not without the rule, because it works for senders that have left', () => {
     const site = new LoadSimulation(1);
     site.obeysRule = false;
@@ -69,6 +86,24 @@ describe('OPS-4: ingest keeps three quarters of its rate during and after a peak
       expect(Math.min(during, after)).toBeGreaterThan(0.75);
     });
   });
+});
+
+test.each([
+  ['queue', 1],
+  ['ids', 10],
+  ['ids', 200],
+] as const)('OPS-4: with slow %s and %i tenants, a moment of speed does not admit all retries', (store, tenants) => {
+  forEachSeed((site) => {
+    const slow = STORES[store](site);
+    slow.recordsPerSec = 25;
+    site.sendAtRate(75, 30, tenantsOf(tenants));
+    site.run(29);
+    const { timeouts } = site;
+    slow.recordsPerSec = 500;
+    site.after(300, () => (slow.recordsPerSec = 25));
+    site.run(20);
+    expect(site.timeouts).toBe(timeouts);
+  }, 10);
 });
 
 test('OPS-4: a load that is only a little too high is refused before senders leave', () => {
@@ -117,13 +152,13 @@ test('OPS-4: too many large imports get no single event refused', () => {
 });
 
 describe('OPS-4: ingest refuses nothing of', () => {
-  function expectNoRefusal(arrange: (site: LoadSimulation) => void): void {
+  function expectNoRefusal(arrange: (site: LoadSimulation) => void, seeds = SEEDS): void {
     forEachSeed((site) => {
       arrange(site);
       site.run(40);
       expect(site.refused).toHaveLength(0);
       expect(site.accepted.length).toBeGreaterThan(0);
-    });
+    }, seeds);
   }
 
   function pause(site: LoadSimulation, store: SimulatedStore, fromMs: number, ms: number): void {
@@ -175,13 +210,16 @@ describe('OPS-4: ingest refuses nothing of', () => {
     });
   });
 
-  test.each([20, 200])('a load of 70 %% of %i records a second, while the store pauses for 3 seconds', (capacity) => {
-    expectNoRefusal((site) => {
-      site.ids.recordsPerSec = capacity;
-      site.sendAtRate(0.7 * capacity, 40, TEN);
-      pause(site, site.ids, 10_000, 3000);
-    });
-  });
+  test.each([5, 10, 20, 200])(
+    'a load of 70 %% of %i records a second, while the store pauses for 3 seconds',
+    (capacity) => {
+      expectNoRefusal((site) => {
+        site.ids.recordsPerSec = capacity;
+        site.sendAtRate(0.7 * capacity, 40, TEN);
+        pause(site, site.ids, 10_000, 3000);
+      }, MANY_SEEDS);
+    },
+  );
 
   test.each([1, 3, 10])('an election of 8 seconds for %i of 10 queues', (queues) => {
     expectNoRefusal((site) => {
