@@ -20,6 +20,8 @@ test('ING-9: without settings there is tenant 0 with one open table events, whos
     tenant: '0',
     table: {
       name: 'events',
+      ignoredInRepeats: [],
+      rejects: 'no_totals',
       idField: { text: 'event_id', path: ['event_id'] },
       entity: null,
       requireId: false,

@@ -71,6 +71,7 @@ test("PAR-6: reads on the table's name cover all its streams, and those on a par
     warnings: [],
     undated: 0,
     groups_read: 2,
+    definition: '{"by":[],"sum":["n"]}',
     ...MARKS,
   });
   expect(await ask(`${STREAM}/watermark`)).toMatchObject({ ...MARKS, revisions: { '(totals)': 1 } });
