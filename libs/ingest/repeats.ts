@@ -23,9 +23,11 @@ export function fingerprintsOf(record: JsonValue, table: TableSettings): Fingerp
   return { fingerprint, earlierFingerprints };
 }
 
-/** The fields that come from the headers of a webhook's delivery, and are not content. */
+/** The fields that come from the headers of a delivery, and are not content. */
 function deliveryFields(record: JsonValue, table: TableSettings): Field[] {
   const format = table.sender?.format;
+  // The binary mode always adds it, so a repeat in the structured mode may lack it.
+  if (format === 'cloudevents') return [memberField('datacontenttype')];
   if (format === undefined || !WRAPPED_FORMATS.includes(format) || !(record instanceof JsonObject)) return [];
   // A record without `body` came through /v1/ingest, and a field such as `name` is its content.
   const isFromShopify = format === 'shopify' && record.members.has('body');

@@ -47,7 +47,9 @@ export async function checkInvoices(model: Model, site: Deployment): Promise<voi
     await checkInvoice(model, site, { customer: 'c1', arrivals });
   const rows = totalOf(model);
   const warns = isRevenueOutdated(model) || (rows.length === 0 && countedSales(model).length > 0);
-  const { code, stdout, stderr } = await site.run('query', 'sales', 'revenue', '--by=customer', '--strict', '--json');
+  const accept = model.isUpgraded && model.restores > 0 ? [`--accept=restores=${model.restores}`] : [];
+  const command = ['query', 'sales', 'revenue', '--by=customer', '--strict', '--json', ...accept];
+  const { code, stdout, stderr } = await site.run(...command);
   const lines = rows.map((row) => `${JSON.stringify(row)}\n`);
   same([code, stdout], [warns ? 1 : 0, lines.join('')], `the invoice of the sales: ${stderr}`);
   if (model.strays.splice(0).length > 0) await site.tidemark('erase', 'calls', '--yes');

@@ -109,6 +109,8 @@ export interface Stored {
   readers: Reader[];
   revision: number;
   strays: Stray[];
+  /** The restores that this log has been through. */
+  restores: number;
 }
 
 export interface Model extends Stored {
@@ -136,7 +138,7 @@ const emptyStream = (erasures = 0): Stream => ({ entries: [], archived: 0, delet
 
 export function newModel(store: Store, isUpgraded: boolean): Model {
   const streams = perStream(() => emptyStream());
-  const stored = { streams, readers: [], revision: 1, strays: [] };
+  const stored = { streams, readers: [], revision: 1, strays: [], restores: 0 };
   return {
     ...stored,
     stores: [store],
@@ -217,8 +219,8 @@ export function erase(model: Model, source: Source): void {
 }
 
 export function backUp(model: Model): void {
-  const { streams, readers, revision, strays } = model;
-  model.backup = structuredClone({ streams, readers, revision, strays });
+  const { streams, readers, revision, strays, restores } = model;
+  model.backup = structuredClone({ streams, readers, revision, strays, restores });
 }
 
 /** A restore keeps the backup, the archive and all erasures. It returns the entries that are lost. */
@@ -239,6 +241,7 @@ export function restore(model: Model, backup: Stored): Record<StreamName, Entry[
   for (const file of model.files)
     if (file.state === 'valid' && file.end > saved(file.stream).entries.length) file.state = 'lost';
   model.wasRestored = true;
+  model.restores = backup.restores + 1;
   model.revision = backup.revision;
   model.strays = [...backup.strays];
   applyTableFile(model);
@@ -281,11 +284,17 @@ export function totalOf(model: Model): object[] {
 }
 
 /** What `--strict` must ask to accept, sorted. */
-export function causesOf({ strays }: Model, { customer, arrivals }: Invoice): string[] {
+export function causesOf({ strays, restores, isUpgraded }: Model, { customer, arrivals }: Invoice): string[] {
   const concerning = strays.filter(
     (stray) => arrivals === 'now' && (customer === null || stray.customer === null || stray.customer === customer),
   );
-  return [...Map.groupBy(concerning, ({ cause }) => cause)].map(([cause, { length }]) => `${cause}=${length}`).sort();
+  const causes = Array.from(
+    Map.groupBy(concerning, ({ cause }) => cause),
+    ([cause, { length }]) => `${cause}=${length}`,
+  );
+  // A restore may have lost any earlier event. The previous release does not report it.
+  if (restores > 0 && isUpgraded && arrivals !== 'later') causes.push(`restores=${restores}`);
+  return causes.sort();
 }
 
 export const wantedBy = ({ customer }: Reader, entries: Entry[]): Entry[] =>

@@ -40,6 +40,8 @@ test('SND-2, TOT-1: usage events that are sent twice become an exact total for e
   await runProgram(site, 'CloudEvents');
   expect(site.proxy.statuses).toEqual(Array(9).fill(200));
   expect(await site.ops('0.usage')).toHaveLength(4);
+  // A repeat in the other mode of CloudEvents is a true repeat.
+  expect(await site.ops('0.usage_rejected')).toEqual([]);
   await ask(`${site.urls.fold}/v1/streams/0.usage/watermark?min_seq=4&wait=20`);
   const table = await shell(site, codeOf('CloudEvents', 'sh')[1]!);
   expect(table.replaceAll('\r', '')).toBe(codeOf('CloudEvents', 'csv')[0]?.trim());
