@@ -55,7 +55,7 @@ const PERIOD_MS = 500;
 const STEP_FACTOR = 1.1;
 const STEP_WAIT_MS = 400;
 /** A few records also come together by chance, so they must add a longer wait. */
-const FEW_RECORDS = 10;
+const FEW_RECORDS = 12;
 const FEW_RECORDS_WAIT_MS = 1500;
 /** All growth within this time is one step. */
 const STEP_MS = 500;
@@ -264,6 +264,8 @@ class Growth {
   readonly #high: { works: number; records: number };
   #steps = 0;
   #stepAtMs = -Infinity;
+  /** The records at the start of the last step. */
+  #stepRecords = 0;
   #responseAtMs = -Infinity;
 
   constructor({ works, records }: Size) {
@@ -287,10 +289,11 @@ class Growth {
     const high = this.#high;
     const mayStep = this.#responseAtMs > this.#stepAtMs && nowMs - this.#stepAtMs >= STEP_MS;
     if (mayStep) {
-      const waitMs = records - high.records < FEW_RECORDS ? FEW_RECORDS_WAIT_MS : STEP_WAIT_MS;
+      const waitMs = records - this.#stepRecords < FEW_RECORDS ? FEW_RECORDS_WAIT_MS : STEP_WAIT_MS;
       if (works <= STEP_FACTOR * high.works || records <= high.records + recordsPerMs * waitMs) return;
       this.#steps = this.recentSteps(nowMs) + 1;
       this.#stepAtMs = nowMs;
+      this.#stepRecords = records;
     }
     high.works = Math.max(high.works, works);
     high.records = Math.max(high.records, records);

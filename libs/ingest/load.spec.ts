@@ -106,6 +106,15 @@ test.each([
   }, 10);
 });
 
+test('OPS-4: a steady peak on a small queue is refused before a post waits for 7 seconds', () => {
+  const site = new LoadSimulation(1);
+  site.queue('t0').recordsPerSec = 8;
+  const send = () => site.send({ tenant: 't0', records: 1, timeoutMs: 7000 });
+  for (let nth = 0; nth < 24 * 20; nth++) site.after((1000 * nth) / 24, send);
+  expect(site.run(20)).toBeGreaterThan(0.75 * 8);
+  expect(site.timeouts).toBe(0);
+});
+
 test('OPS-4: a load that is only a little too high is refused before senders leave', () => {
   forEachSeed((site) => {
     site.ids.recordsPerSec = 50;
