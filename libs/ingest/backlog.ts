@@ -24,6 +24,10 @@ export interface Sensitivity {
   readonly steps: number;
   /** Which part of a work is left, on average, while it is in progress. */
   readonly partLeft: number;
+  /** Chance explains a backlog of few works that would take up to this long. */
+  readonly chanceWaitMs: number;
+  /** A recent pause of the stores explains any backlog that would take up to this long. */
+  readonly pauseWaitMs: number;
 }
 
 interface Size {
@@ -60,8 +64,18 @@ const FEW_RECORDS_WAIT_MS = 1500;
 /** All growth within this time is one step. */
 const STEP_MS = 500;
 
+/** Up to this many works also come together by chance, in stores that are busy but keep up. */
+const FEW_WORKS = 24;
+/** The stores have paused if work has waited for this long without any response. */
+const PAUSE_MS = 2000;
+/** Busy stores need this long to catch up after a pause. */
+const CATCH_UP_MS = 30_000;
+
 /** Growth and measurements that are older than this belong to an earlier load. */
 const MEMORY_MS = 10_000;
+/** Lasting growth is remembered longer, because a slow rise needs time to exceed what chance or a pause explains. */
+const LASTING_MEMORY_MS = 20_000;
+const LASTING_STEPS = 3;
 /** An overload has ended when no post has been refused for this long. */
 const CALM_MS = 5000;
 /** If more tenants than this have slow work, they wait for something that all tenants share. */
@@ -92,6 +106,8 @@ export class Backlog {
   #speed: Speed | null = null;
   #growth = new Growth(this.#size);
   #refusedAtMs = -Infinity;
+  #respondedAtMs = -Infinity;
+  #pauseEndedAtMs = -Infinity;
   /** Many tenants have had slow work at once, and nothing has overtaken slow work since. */
   #isShared = false;
 
@@ -123,6 +139,8 @@ export class Backlog {
     work.share.records -= done;
     this.#size.records -= done;
     const elapsedMs = nowMs - work.sinceMs;
+    if (Math.min(elapsedMs, nowMs - this.#respondedAtMs) >= PAUSE_MS) this.#pauseEndedAtMs = nowMs;
+    this.#respondedAtMs = nowMs;
     if (elapsedMs < this.#sensitivity.slowMs) {
       // A store that has just caught up responds quickly to everybody. So a response shows that its tenant does not
       // wait behind the backlog only if it has overtaken work that was already slow when it began.
@@ -136,7 +154,7 @@ export class Backlog {
       this.#quickAtMs.clear();
       this.#refusedTenants.clear();
     }
-    this.#speed.recordResponse(work, done, nowMs - this.#refusedAtMs < CALM_MS, nowMs);
+    this.#speed.recordResponse(work, done, this.#isRefusing(nowMs), nowMs);
     this.#growth.recordResponse(nowMs);
   }
 
@@ -158,6 +176,7 @@ export class Backlog {
     const isOverloaded = this.#isOverloaded(nowMs);
     this.#isShared &&= isOverloaded;
     if (!isOverloaded || !this.#isTooLong(this.#size, nowMs)) return false;
+    if (!this.#isRefusing(nowMs) && this.#mayCatchUp(nowMs)) return false;
     const own = this.#shares.get(tenant);
     // A slow queue that has just emptied responds quickly. Its retries must not all be admitted at once.
     const isLimited = own !== undefined && this.#refusedTenants.has(tenant);
@@ -168,8 +187,20 @@ export class Backlog {
     return true;
   }
 
+  #isRefusing(nowMs: number): boolean {
+    return nowMs - this.#refusedAtMs < CALM_MS;
+  }
+
   #isOverloaded(nowMs: number): boolean {
-    return nowMs - this.#refusedAtMs < CALM_MS || this.#growth.recentSteps(nowMs) >= this.#sensitivity.steps;
+    return this.#isRefusing(nowMs) || this.#growth.recentSteps(nowMs) >= this.#sensitivity.steps;
+  }
+
+  /** True if chance or a pause explains the backlog, although it has grown. */
+  #mayCatchUp(nowMs: number): boolean {
+    const { chanceWaitMs, pauseWaitMs } = this.#sensitivity;
+    const waitMs = this.#size.records / (this.#speed?.recordsPerMs ?? 0);
+    if (nowMs - this.#pauseEndedAtMs < CATCH_UP_MS && waitMs <= pauseWaitMs) return true;
+    return this.#size.works <= FEW_WORKS && waitMs <= chanceWaitMs;
   }
 
   #isTooLong({ works, records }: Size, nowMs: number): boolean {
@@ -273,7 +304,8 @@ class Growth {
   }
 
   recentSteps(nowMs: number): number {
-    return nowMs - this.#stepAtMs < MEMORY_MS ? this.#steps : 0;
+    const memoryMs = this.#steps >= LASTING_STEPS ? LASTING_MEMORY_MS : MEMORY_MS;
+    return nowMs - this.#stepAtMs < memoryMs ? this.#steps : 0;
   }
 
   /** True if the backlog has shrunk so far that its growth is over. */

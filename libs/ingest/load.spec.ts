@@ -7,6 +7,8 @@ import { IngestWorld, NDJSON, ndjson } from './testing/world.ts';
 const SEEDS = 3;
 /** Chance matters most where posts are few, and those runs are cheap. */
 const MANY_SEEDS = 30;
+/** For what happens in one of a hundred runs. */
+const MOST_SEEDS = 150;
 
 const tenantsOf = (count: number): string[] => Array.from({ length: count }, (_, nth) => `t${nth}`);
 const TEN = tenantsOf(10);
@@ -18,6 +20,11 @@ const STORES = {
 
 function forEachSeed(check: (site: LoadSimulation) => void, seeds = SEEDS): void {
   for (let seed = 1; seed <= seeds; seed++) check(new LoadSimulation(seed));
+}
+
+function pause(site: LoadSimulation, store: SimulatedStore, fromMs: number, ms: number): void {
+  site.after(fromMs, () => (store.isPaused = true));
+  site.after(fromMs + ms, () => (store.isPaused = false));
 }
 
 /** Half of the capacity, 20 seconds at three times the capacity, and half of it again. Returns shares of it. */
@@ -124,6 +131,33 @@ test('OPS-4: a load that is only a little too high is refused before senders lea
   });
 });
 
+test('OPS-4: so is such a load on a small store that has just paused', () => {
+  forEachSeed((site) => {
+    site.ids.recordsPerSec = 10;
+    pause(site, site.ids, 2000, 3000);
+    site.sendAtRate(5, 10, TEN);
+    site.run(10);
+    site.sendAtRate(13, 60, TEN);
+    expect(site.run(60)).toBeGreaterThan(0.75 * 10);
+    expect(site.timeouts).toBe(0);
+  }, MOST_SEEDS);
+});
+
+test.each([0, 3000])(
+  'OPS-4: three batches a second at 90 %% load rarely get a refusal, with a pause of %i ms',
+  (ms) => {
+    let runsWithRefusal = 0;
+    forEachSeed((site) => {
+      site.ids.recordsPerSec = 24;
+      site.sendAtRate(0.9 * 24, 35, TEN, 8);
+      pause(site, site.ids, 10_000, ms);
+      site.run(35);
+      if (site.refused.length > 0) runsWithRefusal++;
+    }, MOST_SEEDS);
+    expect(runsWithRefusal / MOST_SEEDS).toBeLessThan(0.1);
+  },
+);
+
 test('OPS-4: when a store becomes slow, ingest keeps its new rate, and refuses nothing after it has recovered', () => {
   forEachSeed((site) => {
     site.sendAtRate(150, 60, TEN);
@@ -168,11 +202,6 @@ describe('OPS-4: ingest refuses nothing of', () => {
       expect(site.refused).toHaveLength(0);
       expect(site.accepted.length).toBeGreaterThan(0);
     }, seeds);
-  }
-
-  function pause(site: LoadSimulation, store: SimulatedStore, fromMs: number, ms: number): void {
-    site.after(fromMs, () => (store.isPaused = true));
-    site.after(fromMs + ms, () => (store.isPaused = false));
   }
 
   test.each([
@@ -229,6 +258,14 @@ describe('OPS-4: ingest refuses nothing of', () => {
       }, MANY_SEEDS);
     },
   );
+
+  test('a load of 70 % of three batches a second, while the store pauses for 3 seconds', () => {
+    expectNoRefusal((site) => {
+      site.ids.recordsPerSec = 24;
+      site.sendAtRate(0.7 * 24, 40, TEN, 8);
+      pause(site, site.ids, 10_000, 3000);
+    }, MOST_SEEDS);
+  });
 
   test.each([1, 3, 10])('an election of 8 seconds for %i of 10 queues', (queues) => {
     expectNoRefusal((site) => {

@@ -2,9 +2,9 @@ import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { Backlog, type Sensitivity, type Work } from './backlog.ts';
 
 /** A busy process needs up to two seconds to read a burst of small posts. */
-const WINDOWS: Sensitivity = { slowMs: 1000, steps: 3, partLeft: 1 };
+const WINDOWS: Sensitivity = { slowMs: 1000, steps: 3, partLeft: 1, chanceWaitMs: 6500, pauseWaitMs: 8000 };
 /** Large posts all end late if too many were admitted, because they take turns. So they are judged sooner. */
-const LARGE_POSTS: Sensitivity = { slowMs: 400, steps: 2, partLeft: 0.5 };
+const LARGE_POSTS: Sensitivity = { slowMs: 400, steps: 2, partLeft: 0.5, chanceWaitMs: 0, pauseWaitMs: 0 };
 
 /**
  * Decides when ingest is beyond its capacity, whatever the stores are (OPS-4). Posts take turns window by window. So a
