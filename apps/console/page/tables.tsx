@@ -205,7 +205,8 @@ async function post(tenant: string, table: string, text: string): Promise<Result
   if (record === undefined || typeOf(record) !== 'object')
     return { tone: 'bad', text: 'Not sent: an event is one JSON object.' };
   try {
-    const place = withQuery('/v1/ingest', { table });
+    // With details, a reused id is not kept as a reject. The user sees the result, and it should fail no invoice.
+    const place = withQuery('/v1/ingest', { table, details: '1' });
     const { body } = await exchange<Ingested>('POST', 'ingest', place, { tenant, body: text });
     if (body.duplicate) return { tone: 'warn', text: 'Not stored: the table already has an event with this id.' };
     return { tone: 'good', text: 'The event is stored.' };
