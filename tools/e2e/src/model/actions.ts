@@ -50,12 +50,12 @@ const sending = (stream: Source, weight: number): Action => ({
   run: (model, site, pick) => send(site, stream, rules.addEntries(model, stream, pick([2, 1, 5]))),
 });
 
-const repeating = (change: Partial<Entry>): Action => ({
+const repeating = (change: Partial<Entry>, query = ''): Action => ({
   isConcurrent: true,
   isPossible: hasEntries,
   run(model, site, pick) {
     const stream = pick(usedStreams(model));
-    return send(site, stream, [{ ...pick(byId(entriesOf(model, stream))), ...change }]);
+    return send(site, stream, [{ ...pick(byId(entriesOf(model, stream))), ...change }], query);
   },
 });
 
@@ -151,7 +151,8 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
   'send a signed webhook': sending('0.hooks', 1),
   push: sending('notes', 1),
   repeat: repeating({}),
-  'post other content': repeating({ amount: 1_000_000 }),
+  // With details the sender is told, so the table keeps no reject. The billing actions cover those.
+  'post other content': repeating({ amount: 1_000_000 }, '&details=1'),
   'change the total': {
     isConcurrent: true,
     async run(model, site, pick) {
@@ -335,9 +336,9 @@ function writeWebhooks({ readers, serial }: Model, site: Deployment): void {
   site.write('webhooks.json', { webhooks });
 }
 
-async function send(site: Deployment, stream: Source, entries: readonly Entry[]): Promise<void> {
+async function send(site: Deployment, stream: Source, entries: readonly Entry[], query = ''): Promise<void> {
   if (entries.length === 0) return;
-  if (stream === '0.sales') return site.post('ingest', '/v1/ingest?table=sales', { body: entries });
+  if (stream === '0.sales') return site.post('ingest', `/v1/ingest?table=sales${query}`, { body: entries });
   if (stream === 'notes') return site.post('relay', '/streams/notes/ops', { body: { ops: entries.map(opOf) } });
   for (const body of entries) {
     const [id, now] = [body.event_id, new Date()];
