@@ -1,28 +1,19 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { json, listenPlainly } from '@tidemark/service-kit/plain';
 import { meteringNotes } from '../health/metering.ts';
 import { EXIT } from '../kit/terminal.ts';
 import { pastedArgs, type Printed, printedBy } from '../testing/printed.ts';
+import { createTableFolder, removeTableFolder, table } from '../testing/table-folder.ts';
 import { readTable, type TablePlace, writeTable } from './files.ts';
-
-/** The commands must not find the services of a developer's `npm start`. */
-const NO_SERVICES = { RELAY_ADDR: '127.0.0.1:1', FOLD_ADDR: '127.0.0.1:1' };
 
 let place: TablePlace;
 
 beforeEach(() => {
-  place = { folder: mkdtempSync(path.join(os.tmpdir(), 'tidemark-table-')), tenant: '0', table: 'calls' };
-  jest.replaceProperty(process, 'env', { ...process.env, ...NO_SERVICES, TIDEMARK_TABLES_DIR: place.folder });
-  writeTable(place, {});
+  place = createTableFolder();
 });
-afterEach(() => {
-  jest.restoreAllMocks();
-  rmSync(place.folder, { recursive: true });
-});
+afterEach(() => removeTableFolder(place));
 
-const table = (line: string): Promise<Printed> => printedBy(['table', ...line.split(' ')]);
 const like = expect.stringMatching;
 
 test('--first-arrival groups by the period of arrival before everything else', async () => {

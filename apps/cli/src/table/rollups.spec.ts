@@ -1,12 +1,7 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
 import { EXIT } from '../kit/terminal.ts';
-import { type Printed, printedBy } from '../testing/printed.ts';
+import { createTableFolder, removeTableFolder, table } from '../testing/table-folder.ts';
 import { readTable, type TablePlace, totalsIn, writeTable } from './files.ts';
 
-/** The commands must not find the services of a developer's `npm start`. */
-const NO_SERVICES = { RELAY_ADDR: '127.0.0.1:1', FOLD_ADDR: '127.0.0.1:1' };
 const [MONTH, DAY] = ['usage--rollup-month', 'usage--rollup-day'];
 const BY_DAY = 'total calls usage --every day --time at --by customer';
 const BY_HOUR = 'total calls usage --every hour --time at --by customer';
@@ -15,16 +10,10 @@ const usageBy = (every: string) => ({ by: [{ field: 'at', every }, 'customer'] }
 let place: TablePlace;
 
 beforeEach(() => {
-  place = { folder: mkdtempSync(path.join(os.tmpdir(), 'tidemark-rollups-')), tenant: '0', table: 'calls' };
-  jest.replaceProperty(process, 'env', { ...process.env, ...NO_SERVICES, TIDEMARK_TABLES_DIR: place.folder });
-  writeTable(place, {});
+  place = createTableFolder();
 });
-afterEach(() => {
-  jest.restoreAllMocks();
-  rmSync(place.folder, { recursive: true });
-});
+afterEach(() => removeTableFolder(place));
 
-const table = (line: string): Promise<Printed> => printedBy(['table', ...line.split(' ')]);
 const totals = () => totalsIn(readTable(place));
 const discard = (): unknown => JSON.parse(JSON.stringify(readTable(place).discard));
 const has = expect.stringContaining;
