@@ -135,16 +135,14 @@ function summary(figures: Figures): string {
     `${format(read(figures['whole-path'], row, 'rate'))} events a second`,
     `${compareRate(read(figures['whole-path'], row, 'ofTable'))} than a plain table`,
   ];
-  const steady = (store: string, sender = ''): string[] => {
-    const row = `Tidemark on ${store}${sender}`;
+  const steady = (store: string): string[] => {
+    const row = `Tidemark on ${store}`;
     const cpuUs = read(figures.steady, row, 'cpuUs');
     const cores = (200 * cpuUs) / 1e6;
     const ms = read(figures.steady, row, 'totalP95Ms');
     const ratio = cpuUs / read(figures.steady, `The ${store} table`, 'cpuUs');
     return [`${format(cores)} cores; p95 of ${format(ms)} ms`, `${format(ratio)} x the CPU of a plain table`];
   };
-  const relay = read(figures.peers, 'Tidemark relay, SQLite', 'singles');
-  const against = (peer: string): string => `${compareRate(relay / read(figures.peers, peer, 'singles'))} than ${peer}`;
   const topTen = (shape: string, events: string): string[] => {
     const cell = (field: string): string => format(read(figures.queries, `a month's top ten, sqlite, ${shape}`, field));
     return [
@@ -159,17 +157,10 @@ function summary(figures: Figures): string {
     ['200 single events a second of one tenant, SQLite', ...steady('SQLite')],
     ['200 single events a second of one tenant, Postgres', ...steady('Postgres')],
     quietTenants(figures),
-    ['200 events a second through the meter, SQLite', ...steady('SQLite', ', through the meter')],
-    ['200 events a second through the meter, Postgres', ...steady('Postgres', ', through the meter')],
-    [
-      'The relay alone, 64 writers, SQLite',
-      `${format(relay)} events a second`,
-      `${against('Redis streams')}; ${against('Durable Streams')}' development server`,
-    ],
     topTen('daily', 'one event'),
     topTen('busy', '100 events'),
   ];
-  const sources = [figures['whole-path'], figures.steady, figures.spread, figures.peers, figures.queries];
+  const sources = [figures['whole-path'], figures.steady, figures.spread, figures.queries];
   return `${table(['Load', 'Tidemark', 'In comparison'], rows)}\n\n${caption(sources)}`;
 }
 
