@@ -1,15 +1,17 @@
 import { Fault, INGEST_BODY_BYTES_MAX, utf8End } from '@tidemark/kernel';
-import { decodeUtf8, placeIn, splitJsonArray } from '@tidemark/wire';
+import { type ReusedId, decodeUtf8, placeIn, splitJsonArray } from '@tidemark/wire';
 import { LF, SEVERAL_DOCUMENTS, binaryError, endOfLine, holdsSeveral, isBlank, markBytes } from './misread.ts';
 
 /** `json`: one object or an array of objects. `ndjson`: one object per line. */
 export type BodyFormat = 'json' | 'ndjson';
 
 /** The text of one record, not parsed yet. In NDJSON it has the number of its line, from 1. */
-export type RawRecord = { readonly line?: number } & (
-  | { readonly kind: 'text'; readonly text: string }
-  | { readonly kind: 'unreadable'; readonly error: string; readonly bytes: Uint8Array }
-);
+export type RawRecord = { readonly line?: number } &
+  /** Only the record of a reject has `reuses`, which goes into its envelope. */
+  (
+    | { readonly kind: 'text'; readonly text: string; readonly reuses?: ReusedId | undefined }
+    | { readonly kind: 'unreadable'; readonly error: string; readonly bytes: Uint8Array }
+  );
 
 export type Records =
   | { readonly kind: 'single'; readonly record: RawRecord }

@@ -437,7 +437,7 @@ test('OPS-4: other requests run while large records are searched for an id that 
       return ['id'];
     },
   };
-  const tables = fixedTables({ '0': [{ ...senderTable('t', 'json'), idField }] });
+  const tables = fixedTables({ '0': [{ ...senderTable('t', 'json'), idField, rejects: 'kept' }] });
   const world = new IngestWorld({ tables, pause: async () => void steps.push('pause') });
   const body = JSON.stringify(['a', 'b', 'c'].map((id) => ({ id, text: 'x'.repeat(300_000) })));
   const response = await world.receive('t', body, { 'content-type': 'application/json', 'idempotency-key': 'k' });

@@ -18,7 +18,7 @@ import { misreading } from './misread.ts';
 import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
 import { EVERYTHING } from './permission.ts';
 import { type PrepareContext, type Prepared, pauseCounter, prepareAll } from './prepare.ts';
-import { Rejects, type ResponseKind, rejectsOf } from './rejects.ts';
+import { Rejects, type ResponseKind, keepsForgottenIds, rejectsOf } from './rejects.ts';
 import {
   type AdmittedSender,
   type SenderHead,
@@ -62,7 +62,7 @@ export type IngestRequest = RequestHead & Arrival;
 export type SenderRequest = SenderHead & Arrival;
 
 /** Where the records of an admitted request go. */
-type Target = Pick<Admitted, 'tenant' | 'table' | 'permit'>;
+type Target = Pick<Admitted, 'tenant' | 'table' | 'permit'> | AdmittedSender;
 
 interface Post {
   readonly tenant: string;
@@ -300,10 +300,12 @@ export class IngestService {
     return new RequestWindows(parts, this.#contextOf(admitted, request));
   }
 
-  #contextOf({ tenant, table, permit }: Target, { receivedMs, traceparent }: Arrival): PrepareContext {
+  #contextOf(target: Target, { receivedMs, traceparent }: Arrival): PrepareContext {
+    const { tenant, table, permit } = target;
+    const isComparedInLog = keepsForgottenIds(table, permit, 'sender' in target);
     const receivedTimestamp = new Date(receivedMs).toISOString();
     const { bodyBytesMax, bodyLimitCause } = this.#parts.broker;
-    return { tenant, table, permit, receivedTimestamp, traceparent, bodyBytesMax, bodyLimitCause };
+    return { tenant, table, permit, isComparedInLog, receivedTimestamp, traceparent, bodyBytesMax, bodyLimitCause };
   }
 }
 

@@ -1,5 +1,5 @@
 import type { InsertGrant, SenderFormat } from '@tidemark/tables';
-import { memberField, parseField } from '@tidemark/wire';
+import { memberField, opIdOf, parseField } from '@tidemark/wire';
 import { EVERYTHING, type Permit } from './permission.ts';
 import { type ResponseKind, keepingOf } from './rejects.ts';
 import { type TableSettings, fixedTables, openTable } from './tables.ts';
@@ -65,6 +65,24 @@ test('ING-15: another record under a stored id gets the response of a retry, and
     { text: JSON.stringify(GLOBEX), error: expect.stringMatching(/same "event_id".*tidemark table repeats/) },
   ]);
   expect(world.details.filter((line) => line.includes('kept'))).toEqual(['0/events kept: different']);
+});
+
+test('ING-15: the relay gets to compare a record whose id ingest has forgotten, also if the queue has not', async () => {
+  table = ignoring('sent_at');
+  jest.spyOn(world.dedupe, 'commit').mockRejectedValue(new Error('the store is gone'));
+  for (const record of [ACME, { ...ACME, sent_at: 2 }, GLOBEX]) {
+    expect((await world.post(JSON.stringify(record), { hasDetails: true })).status).toBe(200);
+    await world.time.advance(LEASE_MS + 1);
+  }
+  const mayDiffer = table.ignoredInRepeats;
+  expect(await world.queued()).toMatchObject([ACME, GLOBEX].map((data) => ({ data: JSON.stringify(data), mayDiffer })));
+  expect(new Set((await world.queuedKeys()).map((queued) => opIdOf(queued!))).size).toBe(1);
+});
+
+test('ING-15: only the events of a table that keeps reused ids ask the relay to compare them', async () => {
+  table = { ...BILLED, rejects: 'off' };
+  await post(ACME);
+  expect((await world.queued())[0]).not.toHaveProperty('mayDiffer');
 });
 
 test('ING-15: a batch keeps its refused records and reused ids, in any window, and its retry adds none', async () => {

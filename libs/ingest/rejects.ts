@@ -1,11 +1,9 @@
 import { hash } from 'node:crypto';
-import { SAME_ID } from '@tidemark/kernel';
-import { type Reject, hasVendorIds, overridesId, rejectsTable } from '@tidemark/tables';
-import { memberField, quoteJson, writeJson } from '@tidemark/wire';
+import { type Reject, hasVendorIds, overridesId, rejectsTable, sameIdError, truncateForReject } from '@tidemark/tables';
+import { memberField, withoutFields, writeJson } from '@tidemark/wire';
 import type { RawRecord } from './decode.ts';
 import { type Permit, isRestricted } from './permission.ts';
 import { type RejectReason, hasId } from './prepare.ts';
-import { withoutFields } from './repeats.ts';
 import { type EndedRecord, errorOf } from './response.ts';
 import { objectOrNull } from './senders/record-text.ts';
 import { withoutWriteKey } from './senders/segment.ts';
@@ -54,6 +52,14 @@ export function keepingOf(table: TableSettings, permit: Permit, response: Respon
   }
 }
 
+/**
+ * Whether the relay keeps a record under an id that ingest has forgotten, but the log has not. The caller gets `ok` for
+ * such a record, so even one that asks for details is not told.
+ */
+export function keepsForgottenIds(table: TableSettings, permit: Permit, isFromSender: boolean): boolean {
+  return keepingOf(table, permit, isFromSender ? 'sender' : 'batch').different;
+}
+
 interface RejectsOptions {
   readonly table: TableSettings;
   readonly permit: Permit;
@@ -79,9 +85,6 @@ const NOT_KEPT: Failure = {
   outcome: 'unknown',
 };
 
-const EVENT_BYTES_MAX = 300_000;
-/** Room for the rest of the event: its envelope, the id twice, and the error with each character escaped. */
-const REST_BYTES = 10_000;
 const ERROR_CHARS_MAX = 1000;
 const DAY_MS = 86_400_000;
 
@@ -120,7 +123,7 @@ export class Rejects {
       const problem = this.#problemOf(record);
       if (problem === null) return;
       reasons.push(problem.reason);
-      rejects.push(this.#buildReject(raw[at]!, problem.error));
+      rejects.push({ kind: 'text', text: this.#buildReject(raw[at]!, problem.error), reuses: record.reuses });
     });
     if (rejects.length === 0) return null;
     this.#windows ??= this.#options.openWindows();
@@ -140,19 +143,17 @@ export class Rejects {
     if (error !== undefined)
       return this.#keeping.failed ? { reason: record.rejected?.reason ?? 'too_large', error } : null;
     if (!this.#keeping.different) return null;
-    const what = `${SAME_ID}${JSON.stringify(table.idField.text)}`;
-    const fix = 'choose a unique id_field, or name the fields that retries change with tidemark table repeats';
-    return { reason: 'different', error: `${what}: ${fix}` };
+    return { reason: 'different', error: sameIdError(JSON.stringify(table.idField.text)) };
   }
 
   /**
    * The record that keeps a refused one. `bytes` is the size of the refused text; `text` is cut so that the event stays
    * below 300 KB, and below the limit of the queue.
    */
-  #buildReject(refused: RawRecord, error: string): RawRecord {
+  #buildReject(refused: RawRecord, error: string): string {
     const source = refused.kind === 'text' ? refused.text.trim() : refused.bytes;
     const whole = withoutWriteKey(typeof source === 'string' ? source : Buffer.from(source).toString());
-    const text = cut(whole, Math.min(EVENT_BYTES_MAX, this.#options.eventBytesMax) - REST_BYTES);
+    const text = truncateForReject(whole, this.#options.eventBytesMax);
     if (text !== whole) this.#truncated = error;
     const reject: Reject = {
       id: this.#identify(source, text === whole ? text : ''),
@@ -160,7 +161,7 @@ export class Rejects {
       text,
       bytes: Buffer.byteLength(source),
     };
-    return { kind: 'text', text: JSON.stringify(reject) };
+    return JSON.stringify(reject);
   }
 
   /**
@@ -178,16 +179,5 @@ export class Rejects {
     const occurrence = (this.#occurrences.get(digest) ?? 0) + 1;
     this.#occurrences.set(digest, occurrence);
     return hash('sha256', `${digest} ${Math.floor(receivedMs / DAY_MS)} ${occurrence}`);
-  }
-}
-
-/** A beginning of the text that has at most so many bytes as a JSON string. It never ends within a character. */
-function cut(text: string, bytesMax: number): string {
-  let length = Math.max(0, Math.min(text.length, bytesMax));
-  for (;;) {
-    const part = text.slice(0, length).replace(/[\ud800-\udbff]$/, '');
-    const bytes = Buffer.byteLength(quoteJson(part));
-    if (bytes <= bytesMax || part === '') return part;
-    length = Math.floor((part.length * bytesMax) / bytes);
   }
 }

@@ -1,6 +1,6 @@
 /** Which parts of a record count when it is compared with another that has its id (ING-13). No I/O. */
 import { WRAPPED_FORMATS, overridesId } from '@tidemark/tables';
-import { type Field, JsonObject, type JsonValue, fingerprintOf, memberField } from '@tidemark/wire';
+import { type Field, JsonObject, type JsonValue, fingerprintOf, memberField, withoutFields } from '@tidemark/wire';
 import { SHOPIFY_OPTIONAL_FIELDS } from '@tidemark/wire/vendors';
 import type { TableSettings } from './tables.ts';
 
@@ -23,6 +23,11 @@ export function fingerprintsOf(record: JsonValue, table: TableSettings): Fingerp
   return { fingerprint, earlierFingerprints };
 }
 
+/** All fields in which a repeat of the record may differ. */
+export function fieldsIgnoredIn(record: JsonValue, table: TableSettings): Field[] {
+  return [...deliveryFields(record, table), ...table.ignoredInRepeats];
+}
+
 /** The fields that come from the headers of a delivery, and are not content. */
 function deliveryFields(record: JsonValue, table: TableSettings): Field[] {
   const format = table.sender?.format;
@@ -36,22 +41,4 @@ function deliveryFields(record: JsonValue, table: TableSettings): Field[] {
   // Tables override the id of senders that repeat an event under a new one. Such a repeat has the same content too.
   if (overridesId(table)) names.push('id');
   return names.map(memberField);
-}
-
-/** Returns the value itself if it has none of the fields. */
-export function withoutFields(value: JsonValue, fields: readonly Field[]): JsonValue {
-  return fields.reduce((rest: JsonValue, { path }) => withoutPath(rest, path), value);
-}
-
-function withoutPath(value: JsonValue, [step, ...deeper]: readonly string[]): JsonValue {
-  if (step === undefined) return null;
-  if (Array.isArray(value))
-    return value.map((element, index) => (String(index) === step ? withoutPath(element, deeper) : element));
-  if (!(value instanceof JsonObject)) return value;
-  const child = value.members.get(step);
-  if (child === undefined) return value;
-  const members = new Map(value.members);
-  if (deeper.length === 0) members.delete(step);
-  else members.set(step, withoutPath(child, deeper));
-  return new JsonObject(members);
 }

@@ -1,4 +1,5 @@
 import { type Outcome, RESULTS_MAX, assert } from '@tidemark/kernel';
+import type { ReusedId } from '@tidemark/wire';
 import type { RawRecord } from './decode.ts';
 import type { RejectReason } from './prepare.ts';
 import { ENDS, type RecordEnd, type RecordError } from './settle.ts';
@@ -40,6 +41,8 @@ export interface EndedRecord {
   readonly rejected?: RecordError & { readonly reason?: RejectReason };
   /** Counts only for a duplicate. */
   readonly content?: Content;
+  /** Set if the content is different, and the relay may check that against the log. */
+  readonly reuses?: ReusedId | undefined;
   /** The record's text as it would be stored. It is only set in a dry run with details. */
   readonly record?: string;
 }

@@ -4,6 +4,7 @@ import type { AppendOutcome, OpStore } from '@tidemark/op-store';
 import { decodeMarker, tenantOfQueue } from '@tidemark/wire';
 import { eventOp } from './event-op.ts';
 import type { Router } from './partitions/router.ts';
+import { keepReusedIds } from './reused-ids.ts';
 
 export interface Replayed {
   readonly stream: string;
@@ -12,6 +13,7 @@ export interface Replayed {
 }
 
 type Letters = Pick<Broker, 'queues' | 'deadLetters' | 'removeDeadLetter'>;
+type Log = Pick<OpStore, 'append' | 'readAhead' | 'refusal'>;
 
 const OLDER_RELAY = 'a relay before 0.3.0 does not know partitions: upgrade all relays';
 /** What those relays say of the envelope in a partition's queue. */
@@ -24,10 +26,10 @@ const MARKER = `${OLDER_RELAY}, then drop this letter, which is a request for a 
  */
 export class DeadLetters {
   readonly #broker: Letters;
-  readonly #opStore: Pick<OpStore, 'append' | 'refusal'>;
+  readonly #opStore: Log;
   readonly #router: Router;
 
-  constructor(broker: Letters, opStore: Pick<OpStore, 'append' | 'refusal'>, router: Router) {
+  constructor(broker: Letters, opStore: Log, router: Router) {
     this.#broker = broker;
     this.#opStore = opStore;
     this.#router = router;
@@ -59,7 +61,11 @@ export class DeadLetters {
    * the store and the broker.
    */
   async replay(queue: string, id: bigint): Promise<Replayed> {
-    const replayed = await this.#store(await this.find(queue, id));
+    const letter = await this.find(queue, id);
+    const replayed = await this.#store(letter);
+    const { kind, seq } = replayed.outcome;
+    if (kind === 'existing')
+      await keepReusedIds(this.#opStore, replayed.stream, [{ delivery: letter, op: eventOp(letter).op, seq }]);
     await this.#broker.removeDeadLetter(queue, id);
     return replayed;
   }

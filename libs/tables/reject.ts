@@ -1,3 +1,6 @@
+import { SAME_ID } from '@tidemark/kernel';
+import { quoteJson } from '@tidemark/wire';
+
 /** An event of a table of rejects. */
 export interface Reject {
   /** 64 hex digits, which the retries of the record share. */
@@ -12,11 +15,36 @@ export interface Reject {
 
 const REJECT = /^\{"id":"[0-9a-f]{64}","error":"(?:[^"\\]|\\.)*","text":"/;
 
+const EVENT_BYTES_MAX = 300_000;
+/** Room for the rest of the event: its envelope, the id twice, and the error with each character escaped. */
+const REST_BYTES = 10_000;
+
 /** Returns null for any other record, as of a real table that has the name of rejects. */
 export function parseReject(record: string): Reject | null {
   try {
     return REJECT.test(record) ? (JSON.parse(record) as Reject) : null;
   } catch {
     return null;
+  }
+}
+
+/** The error of a record that has the id of another one. `id` names the id's field, or is just "id". */
+export function sameIdError(id: string): string {
+  const fix = 'choose a unique id_field, or name the fields that retries change with tidemark table repeats';
+  return `${SAME_ID}${id}: ${fix}`;
+}
+
+/**
+ * Returns the beginning of a record with which its reject stays below 300 KB, and below `eventBytesMax`. It never ends
+ * within a character.
+ */
+export function truncateForReject(text: string, eventBytesMax = Infinity): string {
+  const bytesMax = Math.min(EVENT_BYTES_MAX, eventBytesMax) - REST_BYTES;
+  let length = Math.max(0, Math.min(text.length, bytesMax));
+  for (;;) {
+    const part = text.slice(0, length).replace(/[\ud800-\udbff]$/, '');
+    const bytes = Buffer.byteLength(quoteJson(part));
+    if (bytes <= bytesMax || part === '') return part;
+    length = Math.floor((part.length * bytesMax) / bytes);
   }
 }

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { decodeEvent, encodeEvent } from './event.ts';
 import { JsonNumber, JsonObject, readJson } from './json-read.ts';
 import { idText } from './keys.ts';
+import { parseField } from './record-field.ts';
 import { anyBlanks, anyJson, anyKey, anyText, bytesOf, refusal, spaced } from './testing/values.ts';
 
 const anyRecord = fc.tuple(anyKey, anyJson, anyBlanks).map(([key, value, blanks]) => {
@@ -37,9 +38,17 @@ describe('event envelope', () => {
     fc.assert(fc.property(anyEvent, (event) => expect(decodeEvent(encodeEvent(event))).toEqual(event)));
   });
 
+  test('ING-15: what the relay needs to compare records comes back', () => {
+    const mayDiffer = ['sent_at', '/a/"b"'].map((text) => parseField(text)!);
+    const event = { table: 't', receivedTimestamp: 'r', id: 'i', entity: null, data: '{}' };
+    const reuses = { key: 'k', opId: 'o', fingerprint: 2n ** 56n - 1n, mayDiffer };
+    for (const more of [{ mayDiffer: [] }, { mayDiffer: mayDiffer.slice(0, 1) }, { mayDiffer }, { reuses }])
+      expect(decodeEvent(encodeEvent({ ...event, ...more }))).toEqual({ ...event, ...more });
+  });
+
   test('RLY-2: the fast path accepts and returns what the scanner does, after any small edit of an event', () => {
     const data = '{"a":"x","b":-10.5,"c":0,"d":null}';
-    const text = `{"table_name":"t","received_timestamp":"r","id":"i","entity":"e","data":${data}}`;
+    const text = `{"table_name":"t","received_timestamp":"r","id":"i","entity":"e","may_differ":["x","y"],"data":${data}}`;
     const outcome = (body: string) =>
       refusal(() => decodeEvent(bytesOf(body))) === 'accepted' && decodeEvent(bytesOf(body));
     for (const piece of ['', ...'"\\{},:0-.e \n\0é😀', '\\ud800', ',"data":{}', ',"more":{}'])

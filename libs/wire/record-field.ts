@@ -43,3 +43,21 @@ function childOf(value: JsonValue, step: string): JsonValue | undefined {
   if (value instanceof JsonObject) return value.members.get(step);
   return Array.isArray(value) && /^(0|[1-9]\d*)$/.test(step) ? value[Number(step)] : undefined;
 }
+
+/** Returns the value itself if it has none of the fields. */
+export function withoutFields(value: JsonValue, fields: readonly Field[]): JsonValue {
+  return fields.reduce((rest: JsonValue, { path }) => withoutPath(rest, path), value);
+}
+
+function withoutPath(value: JsonValue, [step, ...deeper]: readonly string[]): JsonValue {
+  if (step === undefined) return null;
+  if (Array.isArray(value))
+    return value.map((element, index) => (String(index) === step ? withoutPath(element, deeper) : element));
+  if (!(value instanceof JsonObject)) return value;
+  const child = value.members.get(step);
+  if (child === undefined) return value;
+  const members = new Map(value.members);
+  if (deeper.length === 0) members.delete(step);
+  else members.set(step, withoutPath(child, deeper));
+  return new JsonObject(members);
+}

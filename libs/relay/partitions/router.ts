@@ -5,6 +5,7 @@ import {
   type EventEnvelope,
   type Layout,
   type Op,
+  type ReusedId,
   decodeEvent,
   idempotencyKey,
   layoutName,
@@ -92,6 +93,18 @@ export class Router {
     return highest(through, end!.head) > end!.erasedThrough ? opStore.seqsOfEvents(table, ops) : ops.map(() => null);
   }
 
+  /** Returns the table's op with this id, from whichever stream has it. Null if there is none, or it cannot be read. */
+  async findEvent(table: string, { key, opId }: Pick<ReusedId, 'key' | 'opId'>): Promise<Op | null> {
+    const { opStore } = this.#options;
+    const layout = await this.layoutOf(table);
+    for (const stream of layout === null ? [table] : [partitionOfKey(table, key, layout.partitions), table]) {
+      const seq = await opStore.seqOf(stream, opId);
+      const [found] = seq === null ? [] : await opStore.readAhead(stream, seq - 1n, 1);
+      if (found?.op?.opId === opId) return found.op;
+    }
+    return null;
+  }
+
   /**
    * Does nothing if the table has a layout or an obstacle. The caller must have stored all events that any relay may
    * still append to the old stream. Idempotent.
@@ -136,7 +149,7 @@ export class Router {
 }
 
 /** Null for a body that is no event. It becomes a dead letter in whichever partition. */
-function eventIn(body: Uint8Array): EventEnvelope | null {
+export function eventIn(body: Uint8Array): EventEnvelope | null {
   try {
     return decodeEvent(body);
   } catch {

@@ -1,8 +1,10 @@
 import type { Broker, Consumer, Delivery, Topic } from '@tidemark/broker';
 import { type BackoffShape, type Clock, asFault, backoffMs } from '@tidemark/kernel';
 import type { AppendOutcome } from '@tidemark/op-store';
+import { tableOfRejects } from '@tidemark/tables';
 import { type Layout, type Op, decodeMarker, encodeMarker, parsePartitionName, tenantOfQueue } from '@tidemark/wire';
 import { tableStreamOf } from '../event-op.ts';
+import { type Repeat, findFalseRejects, keepReusedIds } from '../reused-ids.ts';
 import { StreamIntake, type StreamIntakeOptions, withAppend } from '../stream-intake.ts';
 import type { Router } from './router.ts';
 
@@ -16,6 +18,8 @@ type Term = readonly [mayGoOn: () => Promise<boolean>, signal: AbortSignal];
 
 const RETRY: BackoffShape = { baseMs: 50, ceilingMs: 2000 };
 const MARKER_EVERY_MS = 10_000;
+/** Stands for the seq of a repeat that is in the table's old stream, and so has none in its partition. */
+const IN_OLD_STREAM = 0n;
 
 /**
  * Stores the events that one queue has of one table, for one term of the lease. Without partitions they all go to the
@@ -56,6 +60,17 @@ export class TableIntake {
   }
 
   async #storeEvents(events: readonly Delivery[], term: Term): Promise<readonly Delivery[] | null> {
+    const table = tableOfRejects(this.#topic.table);
+    if (table === null) return this.#route(events, term);
+    const stream = tableStreamOf({ ...this.#topic, table });
+    const dropped = await this.#retry(() => findFalseRejects(this.#options.router, stream, events), term);
+    if (dropped === null) return null;
+    const kept = events.filter((event) => !dropped.has(event));
+    const stored = await this.#route(kept, term);
+    return stored && [...stored, ...dropped];
+  }
+
+  async #route(events: readonly Delivery[], term: Term): Promise<readonly Delivery[] | null> {
     if (events.length === 0) return events;
     // Read after the fetch: another relay may have handled a marker that came before these events.
     const layout = await this.#retry(() => this.#readLayout(), term);
@@ -116,16 +131,32 @@ export class TableIntake {
       opStore: layout === null ? opStore : withAppend(opStore, (_, ops) => this.#appendNew(stream, ops, layout)),
       // They describe the numbers of the stream's own queue.
       streamEnds: layout === null || stream === this.#topic.queueName ? streamEnds : undefined,
+      checkRepeats: (repeats) => this.#checkRepeats(stream, repeats, layout),
     });
     this.#streams.set(stream, intake);
     return intake;
   }
 
-  /** Appends the ops that the old stream lacks. The others have no seq in the partition. */
+  async #checkRepeats(stream: string, repeats: readonly Repeat[], layout: Layout | null): Promise<void> {
+    const { opStore, router, log } = this.#options;
+    const own = repeats.filter(({ seq }) => seq !== IN_OLD_STREAM);
+    let rejects = await keepReusedIds(opStore, stream, own);
+    const others = repeats.filter(({ seq }) => seq === IN_OLD_STREAM);
+    if (layout !== null && others.length > 0) {
+      const ops = others.map(({ op }) => op);
+      const seqs = await router.oldSeqsOf(this.#table, layout, ops);
+      const old = others.flatMap((repeat, at) => (seqs[at] == null ? [] : { ...repeat, seq: seqs[at] }));
+      rejects += await keepReusedIds(opStore, this.#table, old);
+    }
+    if (rejects > 0)
+      log.warn({ stream: this.#table, rejects }, 'records reuse the ids of stored records: they are kept as rejects');
+  }
+
+  /** Appends the ops that the old stream lacks. */
   async #appendNew(partition: string, ops: readonly Op[], layout: Layout): Promise<AppendOutcome[]> {
     const oldSeqs = await this.#options.router.oldSeqsOf(this.#table, layout, ops);
     const fresh = ops.filter((_, at) => oldSeqs[at] === null);
     const outcomes = (fresh.length === 0 ? [] : await this.#options.opStore.append(partition, fresh)).values();
-    return oldSeqs.map((seq) => (seq === null ? outcomes.next().value! : { kind: 'existing', seq: 0n }));
+    return oldSeqs.map((seq) => (seq === null ? outcomes.next().value! : { kind: 'existing', seq: IN_OLD_STREAM }));
   }
 }

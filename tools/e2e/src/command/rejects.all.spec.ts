@@ -1,4 +1,5 @@
-// Reuses ids on the shared stores, through two replicas of ingest at once, and bills the usage from the rejects.
+// Reuses ids, through two replicas of ingest at once or after ingest has forgotten them, and bills the rejects.
+import { rmSync } from 'node:fs';
 import type { Store } from '../model/model.ts';
 import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { post } from '../testing/http.ts';
@@ -68,6 +69,45 @@ test.each<[Store, object]>([
     await site.tidemark('ingest', file, '--table', 'calls');
     const rows = await site.tidemark(...`${invoice} ${accept}`.split(' '));
     for (const customer of ['acme', 'globex']) expect(rows).toContain(`${customer},${3 * ROUNDS},${111 * ROUNDS}`);
+  },
+  240_000,
+);
+
+test.each<Store>(['sqlite', 'postgres', 'dynamodb'])(
+  'ING-15: on %s, an id that ingest has forgotten makes a reject of another record, and none of a retry',
+  async (store) => {
+    await using site = new Deployment(servers, root);
+    site.set({
+      ...settingsOf(store, servers),
+      TIDEMARK_DATA: site.path('data'),
+      TIDEMARK_TABLES_DIR: site.path('tables'),
+    });
+    site.set({ INGEST_QUEUE_BYTES: '100000000', INGEST_DEDUPE: 'embedded' });
+    site.saveTable('calls', TABLE);
+    await createStore(site, store);
+    await site.start();
+    const send = async (record: object) => {
+      const body = JSON.stringify({ id: 'r1', time: '2026-01-05', ...record });
+      const response = await post(`${site.urls.ingest}/v1/ingest?table=calls`, body);
+      expect(response.status).toBe(200);
+      return response.text();
+    };
+    await send({ customer: 'acme', n: 100, sent_at: 1 });
+    await site.tidemark('query', 'calls', 'usage', '--wait');
+
+    await site.stop(['ingest']);
+    rmSync(site.path('data/dedupe'), { recursive: true });
+    await site.start(['ingest']);
+    expect(await send({ customer: 'globex', n: 900 })).not.toContain('duplicate');
+    await send({ customer: 'acme', n: 100, sent_at: 2 });
+
+    const invoice = 'invoice calls usage invoices --by customer --month 2026-01 --first --csv';
+    const accept = '--accept rejects=1';
+    expect(await site.run(...invoice.split(' '))).toMatchObject({ code: 1, stderr: expect.stringContaining(accept) });
+    const file = site.write('recovered.ndjson', await site.tidemark('table', 'rejects', 'calls', 'print', '--new-ids'));
+    await site.tidemark('ingest', file, '--table', 'calls');
+    const rows = await site.tidemark(...`${invoice} ${accept}`.split(' '));
+    for (const row of ['acme,1,100', 'globex,1,900']) expect(rows).toContain(row);
   },
   240_000,
 );

@@ -55,7 +55,7 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
     isConcurrent: true,
     isPossible: ({ ledger }) => keptOf(ledger).length > 0,
     run(model, site, pick) {
-      const records = keptOf(model.ledger).filter((record) => !rules.reusesRestoredId(model.ledger, record));
+      const records = keptOf(model.ledger);
       return send(model, site, records.slice(-pick([1, 4, Infinity])));
     },
   },
@@ -180,7 +180,7 @@ function sendFlawed(model: Model, site: Deployment, pick: Pick, flaw: Flaw): Pro
   const shift = pick([0, 0, -1, 1]);
   const period = Math.max(0, currentPeriod(ledger) + (hasTime ? shift : 0));
   const sound = addRecord(ledger, { customer: pick(customersOf(ledger)) });
-  const known = keptOf(ledger).filter((record) => isStored(record) && !record.hasMetRestore);
+  const known = keptOf(ledger).filter(isStored);
   const { id } = pick([sound, pick(known)]);
   const customer = flaw === 'no customer' ? null : pick(customersOf(ledger));
   const flawed = addRecord(ledger, { customer, period, flaw, ...(flaw === 'reused id' && { id }) });

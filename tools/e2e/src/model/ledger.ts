@@ -33,8 +33,6 @@ export interface Usage {
   /** A `lost` record was taken by a restore, and can be sent again. */
   fate: 'kept' | 'lost' | 'voided' | 'erased';
   isBackedUp: boolean;
-  /** It was stored before a restore. The guarantees do not cover another record under such an id. */
-  hasMetRestore: boolean;
   /** The operator has accepted an invoice that failed when this record was already in trouble. */
   isExcused: boolean;
 }
@@ -89,7 +87,6 @@ export function addRecord(ledger: Ledger, fields: Partial<Usage> & Pick<Usage, '
     flaw: null,
     fate: 'kept',
     isBackedUp: false,
-    hasMetRestore: false,
     isExcused: false,
     ...fields,
   };
@@ -103,20 +100,12 @@ export function backUp({ records }: Ledger): void {
 
 export function restore({ records, incidents }: Ledger): void {
   incidents.push('a restore');
-  for (const record of records) {
-    record.hasMetRestore = record.isBackedUp;
-    if (record.fate === 'kept' && !record.isBackedUp) record.fate = 'lost';
-  }
-}
-
-/** Whether the record reuses an id from before a restore. The sender does not send such a record again. */
-export function reusesRestoredId({ records }: Ledger, { flaw, id }: Usage): boolean {
-  return flaw === 'reused id' && records.some((record) => record.id === id && record.hasMetRestore);
+  for (const record of records) if (record.fate === 'kept' && !record.isBackedUp) record.fate = 'lost';
 }
 
 /** Returns the lost records. Once they are sent again, no earlier failure excuses them. */
 export function resendLost(ledger: Ledger): Usage[] {
-  const lost = ledger.records.filter((record) => record.fate === 'lost' && !reusesRestoredId(ledger, record));
+  const lost = ledger.records.filter((record) => record.fate === 'lost');
   for (const record of lost) Object.assign(record, { fate: 'kept', isExcused: false });
   return lost;
 }

@@ -1,0 +1,170 @@
+import { MemoryBroker, passManualTime } from '@tidemark/broker/testing';
+import { Fault } from '@tidemark/kernel';
+import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
+import { MemoryOpStore, anOp, readAll } from '@tidemark/op-store/testing';
+import { parseReject } from '@tidemark/tables';
+import {
+  type EventEnvelope,
+  encodeEvent,
+  encodeMarker,
+  fingerprintOf,
+  idempotencyKey,
+  memberField,
+  readJson,
+} from '@tidemark/wire';
+import { DeadLetters } from './dead-letters.ts';
+import { Intake } from './intake.ts';
+import { routerOf } from './testing/router.ts';
+
+const FIRST = '{"id":"a","n":1}';
+const OTHER = '{"id":"a","n":2}';
+const SENT_AT = [memberField('sent_at')];
+const keyOf = (id: string) => idempotencyKey('0', 'calls', id);
+
+class World {
+  readonly time = new ManualTime();
+  readonly broker = new MemoryBroker({ clock: this.time, sleeper: this.time });
+  readonly log = new MemoryOpStore();
+  readonly router = routerOf(this.log, { clock: this.time });
+  readonly stop = new AbortController();
+  #published = 0;
+
+  start(): void {
+    const { time, broker, router } = this;
+    const metrics = { appended() {}, repeated() {}, parked() {} };
+    const parts = { clock: time, sleeper: time, random: new SeededRandom(1), log: { warn() {} }, metrics };
+    void new Intake({ ...parts, broker, router, opStore: this.log, owner: 'relay' }).run(this.stop.signal);
+  }
+
+  /** Publishes as an ingest that has forgotten the id. */
+  post(data: string, more: Partial<EventEnvelope> = { mayDiffer: SENT_AT }) {
+    const { id } = JSON.parse(data);
+    return this.#publish({ table: 'calls', id, data, ...more }, `${keyOf(id)}@${++this.#published}`);
+  }
+
+  /** Publishes as an ingest that knows the id with other content. */
+  reject(text: string) {
+    const key = keyOf(JSON.parse(text).id);
+    const id = String(++this.#published).padStart(64, '0');
+    const reuses = { key, opId: key, fingerprint: fingerprintOf(readJson(text)), mayDiffer: SENT_AT };
+    const data = JSON.stringify({ id, error: 'reused', text, bytes: text.length });
+    return this.#publish({ table: 'calls_rejected', id, data, reuses }, id);
+  }
+
+  split() {
+    return this.broker.publish({ queueName: '0', table: 'calls' }, encodeMarker(2));
+  }
+
+  async rejects(): Promise<(string | undefined)[]> {
+    await passManualTime(this.time, 3000);
+    const ops = await readAll(this.log, '0.calls_rejected', 1000);
+    return ops.map(({ op }) => parseReject(op.value ?? '')?.text);
+  }
+
+  async pending(): Promise<unknown> {
+    return (await this.broker.statsOf(['0'])).get('0')?.messages;
+  }
+
+  #publish(event: Pick<EventEnvelope, 'table' | 'id' | 'data'> & Partial<EventEnvelope>, idempotencyKey: string) {
+    const body = encodeEvent({ receivedTimestamp: '2026-01-05T00:00:00.000Z', entity: null, ...event });
+    return this.broker.publish({ queueName: '0', table: event.table }, body, { idempotencyKey });
+  }
+}
+
+let world: World;
+beforeEach(async () => {
+  world = new World();
+  await world.broker.openQueue('0', 1n << 24n);
+});
+afterEach(() => world.stop.abort());
+
+const LAYOUTS: [string, (first: () => Promise<unknown>) => Promise<unknown>][] = [
+  ['a table', (first) => first()],
+  ['a partition', (first) => world.split().then(first)],
+  ['the old stream of a split table', (first) => first().then(() => world.split())],
+];
+
+test.each(LAYOUTS)('ING-15: another record under an id in %s is one reject, and a repeat is none', async (_, place) => {
+  await place(() => world.post(FIRST));
+  world.start();
+  expect(await world.rejects()).toEqual([]);
+  for (const record of [FIRST, '{ "n": 1.0, "id": "a", "sent_at": 5 }', OTHER, OTHER]) await world.post(record);
+  expect(await world.rejects()).toEqual([OTHER]);
+  await world.post(OTHER);
+  expect(await world.rejects()).toEqual([OTHER]);
+});
+
+test.each(LAYOUTS)('ING-15: the reject of a record that %s has is dropped, and no other', async (_, place) => {
+  await place(() => world.post('{"id":"a","n":1,"sent_at":5}'));
+  world.start();
+  await world.rejects();
+  const unknown = '{"id":"b","n":1}';
+  for (const record of [FIRST, OTHER, unknown]) await world.reject(record);
+  expect(await world.rejects()).toEqual([OTHER, unknown]);
+  expect(await world.pending()).toBe(0n);
+});
+
+test('ING-15: of two records with one id in one batch, the second is a reject', async () => {
+  for (const record of [FIRST, OTHER]) await world.post(record);
+  world.start();
+  expect(await world.rejects()).toEqual([OTHER]);
+});
+
+test('ING-15: nothing is kept for an event that does not ask for it', async () => {
+  await world.post(FIRST);
+  await world.post(OTHER, {});
+  await world.post(FIRST);
+  world.start();
+  expect(await world.rejects()).toEqual([]);
+});
+
+test('ING-15: a record is a reject if a client has pushed something else under its op id', async () => {
+  await world.log.append('0.calls', [anOp({ opId: keyOf('a'), value: 'not json' })]);
+  await world.post(FIRST);
+  world.start();
+  expect(await world.rejects()).toEqual([FIRST]);
+});
+
+test('ING-15: an event stays in the queue until its reject is stored', async () => {
+  const append = world.log.append.bind(world.log);
+  const failing = jest.spyOn(world.log, 'append').mockImplementation(async (stream, ops) => {
+    if (stream === '0.calls_rejected') throw new Fault('unavailable', 'throttled');
+    return append(stream, ops);
+  });
+  for (const record of [FIRST, OTHER]) await world.post(record);
+  world.start();
+  expect(await world.rejects()).toEqual([]);
+  expect(await world.pending()).toBe(2n);
+  failing.mockRestore();
+  await world.rejects();
+  expect(await world.rejects()).toEqual([OTHER]);
+  expect(await world.pending()).toBe(0n);
+});
+
+test('ING-15: a sender that sends everything again is compared in pages, however short they are', async () => {
+  const recordOf = (id: number, n = 1) => JSON.stringify({ id: String(id), n });
+  const ids = Array.from({ length: 1200 }, (_, id) => id);
+  for (const id of ids) await world.post(recordOf(id));
+  world.start();
+  await world.rejects();
+  const readAhead = world.log.readAhead.bind(world.log);
+  const reads = jest
+    .spyOn(world.log, 'readAhead')
+    .mockImplementation((stream, after, limit) => readAhead(stream, after, Math.min(limit, 100)));
+  const changed = [0, 99, 100, 1199];
+  for (const id of ids) await world.post(recordOf(id, changed.includes(id) ? 2 : 1));
+  expect(await world.rejects()).toEqual(changed.map((id) => recordOf(id, 2)));
+  expect(reads.mock.calls.length).toBeLessThan(ids.length / 10);
+});
+
+test('ING-15: a replayed dead letter becomes a reject if another record has taken its id', async () => {
+  const refusal = jest.spyOn(world.log, 'refusal').mockReturnValueOnce(new Fault('too_large', 'too large'));
+  for (const record of [OTHER, FIRST]) await world.post(record);
+  world.start();
+  expect(await world.rejects()).toEqual([]);
+  refusal.mockRestore();
+  const letters = new DeadLetters(world.broker, world.log, world.router);
+  const [letter] = await letters.list('0', 0n, 1);
+  expect(await letters.replay('0', letter!.id)).toMatchObject({ outcome: { kind: 'existing' } });
+  expect(await world.rejects()).toEqual([OTHER]);
+});
