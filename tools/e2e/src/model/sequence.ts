@@ -14,6 +14,8 @@ export interface Suite {
   readonly actions: Readonly<Record<string, Action>>;
   /** The most choices that one action makes. */
   readonly picksMax: number;
+  /** A sequence draws at least this part of the most steps. */
+  readonly stepsPartMin: number;
   prepare?(model: Model, site: Deployment, seed: number): void;
   settle(model: Model, site: Deployment): Promise<void>;
   finish(model: Model, site: Deployment): Promise<void>;
@@ -22,6 +24,7 @@ export interface Suite {
 export const GENERAL: Suite = {
   actions: ACTIONS,
   picksMax: 5,
+  stepsPartMin: 0,
   settle: check,
   async finish(model, site) {
     await check(model, site);
@@ -33,6 +36,7 @@ export const GENERAL: Suite = {
 export const BILLING: Suite = {
   actions: BILLING_ACTIONS,
   picksMax: 16,
+  stepsPartMin: 0.5,
   prepare({ meter }, site, seed) {
     meter.isSender = seed % 5 < 2;
     if (seed % 7 < 2) meter.groups = meter.groups.toReversed();
@@ -95,6 +99,14 @@ function commandsOf(suite: Suite): fc.Arbitrary<fc.AsyncCommand<Model, Run>>[] {
   });
 }
 
+const SEED_STRIDE = 1_000_003;
+
+/** Returns the first seed from this one that draws enough steps. A filter would also keep failures from shrinking. */
+function findLongSeed(sequences: fc.Arbitrary<Iterable<unknown>>, seed: number, stepsMin: number): number {
+  const [steps] = fc.sample(sequences, { seed, numRuns: 1, unbiased: true });
+  return [...steps!].length >= stepsMin ? seed : findLongSeed(sequences, seed + SEED_STRIDE, stepsMin);
+}
+
 /** Runs the sequence of a seed, which also decides the first store and whether it begins on the previous release. */
 export async function runSequence(seed: number, options: SequenceOptions): Promise<Sequence> {
   const { suite } = options;
@@ -102,32 +114,30 @@ export async function runSequence(seed: number, options: SequenceOptions): Promi
   const hasPacks = seed % 4 !== 0;
   const title = `seed ${seed}, from ${store}${isUpgraded ? '' : ' on the previous release'}`;
   let result: Sequence = { title, actions: [], invoices: { passed: 0, accepted: 0 }, failure: null };
-  const property = fc.asyncProperty(
-    fc.commands(commandsOf(suite), { maxCommands: options.stepsMax, size: 'max' }),
-    async (commands) => {
-      const [model, site] = [
-        newModel(store, isUpgraded),
-        new Deployment(options.servers, isUpgraded ? root : options.released),
-      ];
-      const real: Run = { site, actions: [], isChecked: true };
-      try {
-        suite.prepare?.(model, site, seed);
-        await install(model, site, hasPacks);
-        await fc.asyncModelRun(() => ({ model, real }), commands);
-        await suite.finish(model, site);
-        if (result.failure === null) result = { ...result, actions: real.actions, invoices: model.meter.invoices };
-      } catch (error) {
-        const failure = [...site.steps, '', ...site.warnings(), '', `WRONG: ${(error as Error).message}`].join('\n');
-        result = { title, actions: real.actions, invoices: model.meter.invoices, failure };
-        if (options.shrinks) options.report(`${title}: shrinking a failure after: ${real.actions.join(', ')}`);
-        throw error;
-      } finally {
-        await site.remove();
-      }
-    },
-  );
+  const sequences = fc.commands(commandsOf(suite), { maxCommands: options.stepsMax, size: 'max' });
+  const property = fc.asyncProperty(sequences, async (commands) => {
+    const [model, site] = [
+      newModel(store, isUpgraded),
+      new Deployment(options.servers, isUpgraded ? root : options.released),
+    ];
+    const real: Run = { site, actions: [], isChecked: true };
+    try {
+      suite.prepare?.(model, site, seed);
+      await install(model, site, hasPacks);
+      await fc.asyncModelRun(() => ({ model, real }), commands);
+      await suite.finish(model, site);
+      if (result.failure === null) result = { ...result, actions: real.actions, invoices: model.meter.invoices };
+    } catch (error) {
+      const failure = [...site.steps, '', ...site.warnings(), '', `WRONG: ${(error as Error).message}`].join('\n');
+      result = { title, actions: real.actions, invoices: model.meter.invoices, failure };
+      if (options.shrinks) options.report(`${title}: shrinking a failure after: ${real.actions.join(', ')}`);
+      throw error;
+    } finally {
+      await site.remove();
+    }
+  });
   const { failed, errorInstance } = await fc.check(property, {
-    seed,
+    seed: findLongSeed(sequences, seed, suite.stepsPartMin * options.stepsMax),
     numRuns: 1,
     unbiased: true,
     endOnFailure: !options.shrinks,
