@@ -1,10 +1,11 @@
 import { type Broker, type DeadLetter, queuesOf } from '@tidemark/broker';
 import { Fault, compareUtf8 } from '@tidemark/kernel';
-import type { AppendOutcome, OpStore } from '@tidemark/op-store';
+import type { AppendOutcome } from '@tidemark/op-store';
 import { decodeMarker, tenantOfQueue } from '@tidemark/wire';
 import { eventOp } from './event-op.ts';
 import type { Router } from './partitions/router.ts';
 import { keepReusedIds } from './reused-ids.ts';
+import type { EventLog } from './stream-intake.ts';
 
 export interface Replayed {
   readonly stream: string;
@@ -13,7 +14,7 @@ export interface Replayed {
 }
 
 type Letters = Pick<Broker, 'queues' | 'deadLetters' | 'removeDeadLetter'>;
-type Log = Pick<OpStore, 'append' | 'readAhead' | 'refusal'>;
+type Log = Pick<EventLog, 'append' | 'readAhead' | 'readOriginals' | 'refusal'>;
 
 const OLDER_RELAY = 'a relay before 0.3.0 does not know partitions: upgrade all relays';
 /** What those relays say of the envelope in a partition's queue. */

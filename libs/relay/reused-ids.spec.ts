@@ -14,6 +14,7 @@ import {
 } from '@tidemark/wire';
 import { DeadLetters } from './dead-letters.ts';
 import { Intake } from './intake.ts';
+import { type EventLog, withAppend } from './stream-intake.ts';
 import { routerOf } from './testing/router.ts';
 
 const FIRST = '{"id":"a","n":1}';
@@ -29,11 +30,11 @@ class World {
   readonly stop = new AbortController();
   #published = 0;
 
-  start(): void {
+  start(opStore: EventLog = this.log): void {
     const { time, broker, router } = this;
     const metrics = { appended() {}, repeated() {}, parked() {} };
     const parts = { clock: time, sleeper: time, random: new SeededRandom(1), log: { warn() {} }, metrics };
-    void new Intake({ ...parts, broker, router, opStore: this.log, owner: 'relay' }).run(this.stop.signal);
+    void new Intake({ ...parts, broker, router, opStore, owner: 'relay' }).run(this.stop.signal);
   }
 
   /** Publishes as an ingest that has forgotten the id. */
@@ -139,6 +140,20 @@ test('ING-15: an event stays in the queue until its reject is stored', async () 
   await world.rejects();
   expect(await world.rejects()).toEqual([OTHER]);
   expect(await world.pending()).toBe(0n);
+});
+
+test.each(LAYOUTS)('ING-15: an event waits while the archived record in %s cannot be read', async (_, place) => {
+  const { log } = world;
+  const readOriginals = jest.fn().mockRejectedValue(new Fault('unavailable', 'the archive is unreachable'));
+  await place(() => world.post(FIRST));
+  world.start({ ...withAppend(log, (stream, ops) => log.append(stream, ops)), readOriginals });
+  await world.rejects();
+  await world.post(OTHER);
+  expect(await world.rejects()).toEqual([]);
+  expect(await world.pending()).toBe(1n);
+  readOriginals.mockImplementation((stream, after, limit) => log.readAhead(stream, after, limit));
+  await world.rejects();
+  expect(await world.rejects()).toEqual([OTHER]);
 });
 
 test('ING-15: a sender that sends everything again is compared in pages, however short they are', async () => {

@@ -35,19 +35,19 @@ interface Candidate extends Repeat {
   readonly mayDiffer: readonly Field[];
 }
 
+interface Log extends Pick<OpStore, 'append' | 'readAhead'> {
+  readonly readOriginals?: OpStore['readAhead'] | undefined;
+}
+
 const PAGE_OPS_MAX = 500n;
 const LOOKUPS_MAX = 8;
 
 /**
  * Compares events of one table with the ops that `stream` has, and appends a reject for each that differs. Returns how
  * many rejects are new. It is idempotent, so call it before the events are acknowledged. An op that retention has
- * deleted, or that is damaged, cannot be compared.
+ * deleted, or that is damaged or in cold storage, cannot be compared. It throws while the archive is unreachable.
  */
-export async function keepReusedIds(
-  log: Pick<OpStore, 'append' | 'readAhead'>,
-  stream: string,
-  repeats: readonly Repeat[],
-): Promise<number> {
+export async function keepReusedIds(log: Log, stream: string, repeats: readonly Repeat[]): Promise<number> {
   const candidates = repeats.flatMap((repeat): Candidate | [] => {
     const { mayDiffer } = decodeEvent(repeat.delivery.body);
     return mayDiffer === undefined ? [] : { ...repeat, mayDiffer };
@@ -80,19 +80,15 @@ export async function findFalseRejects(
 }
 
 /** Reads in pages, because a sender that sends everything again repeats long runs of ops. */
-async function findDifferent(
-  log: Pick<OpStore, 'readAhead'>,
-  stream: string,
-  candidates: readonly Candidate[],
-): Promise<Candidate[]> {
+async function findDifferent(log: Log, stream: string, candidates: readonly Candidate[]): Promise<Candidate[]> {
   const different: Candidate[] = [];
   let left = candidates.toSorted((a, b) => Number(a.seq - b.seq));
   while (left.length > 0) {
     const after = left[0]!.seq - 1n;
     const last = left.findLast(({ seq }) => seq <= after + PAGE_OPS_MAX)!.seq;
-    const page = await log.readAhead(stream, after, Number(last - after));
-    const through = page.at(-1)?.seq;
-    if (through === undefined) break;
+    const limit = Number(last - after);
+    const page = await (log.readOriginals?.(stream, after, limit) ?? log.readAhead(stream, after, limit));
+    const through = page.at(-1)?.seq ?? last;
     const stored = new Map(page.map(({ seq, op }) => [seq, op]));
     different.push(...left.filter((candidate) => differs(candidate, stored.get(candidate.seq))));
     left = left.filter(({ seq }) => seq > through);

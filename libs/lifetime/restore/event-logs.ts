@@ -1,4 +1,6 @@
-import type { OpStore } from '@tidemark/op-store';
+import { ColdFile } from '@tidemark/archive';
+import { asFault } from '@tidemark/kernel';
+import type { LifetimeStore, OpStore, SeenOp } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
 import type { LifetimeParts } from '../parts.ts';
 import { appendEvents, appendQueued, appendRestored, seqsOfEvents } from './restored-events.ts';
@@ -9,6 +11,8 @@ export interface RestorableLog extends OpStore {
   /** The base of the current timeline, or 0 if the log was never restored. */
   readonly base: () => bigint;
   seqsOfEvents(stream: string, ops: readonly Op[]): Promise<(bigint | null)[]>;
+  /** Like `readAhead`, but fails while the archive is unreachable. It leaves out damaged and cold segments. */
+  readonly readOriginals: OpStore['readAhead'];
   /** True if the log is a restored copy that has not taken over its archive yet. */
   awaitsRecovery(): Promise<boolean>;
 }
@@ -37,6 +41,7 @@ export function eventLogs(parts: LifetimeParts, log: OpStore, timelines: Timelin
     },
     // The intake only looks for the newest events, and must not wait for an unreachable archive.
     readAhead: (...asked) => log.readAhead(...asked).catch(() => database.readAhead(...asked)),
+    readOriginals: (...asked) => readOriginals(log, lifetime, ...asked),
     floor: async (stream) => (await database.floor(stream)) || (await lifetime.stream(stream)).floor,
   };
   const replayLog: RestorableLog = {
@@ -45,4 +50,24 @@ export function eventLogs(parts: LifetimeParts, log: OpStore, timelines: Timelin
       timelines.base > 0n ? appendRestored(log, lifetime, stream, ops) : appendEvents(log, lifetime, stream, ops),
   };
   return { eventLog, replayLog };
+}
+
+/** Waiting does not bring back a damaged or cold segment, so it must not stop the table's queue. */
+async function readOriginals(
+  log: OpStore,
+  lifetime: LifetimeStore,
+  ...[stream, after, limit, bytesMax]: Parameters<OpStore['readAhead']>
+): Promise<readonly SeenOp[]> {
+  const last = after + BigInt(limit);
+  for (let from = after; from < last;) {
+    try {
+      return await log.readAhead(stream, from, Number(last - from), bytesMax);
+    } catch (thrown) {
+      const isLasting = thrown instanceof ColdFile || asFault(thrown).code === 'corrupt';
+      const segment = isLasting ? await lifetime.segmentAbove(stream, from) : null;
+      if (segment === null) throw thrown;
+      from = segment.last;
+    }
+  }
+  return [];
 }
