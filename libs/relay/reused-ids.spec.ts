@@ -105,6 +105,13 @@ test.each(LAYOUTS)('ING-15: the reject of a record that %s has is dropped, and n
   expect(await world.pending()).toBe(0n);
 });
 
+test('ING-15: retries of another record are one reject, also if they differ in an ignored field', async () => {
+  const [other, retried] = [1, 2].map((sentAt) => `{"id":"a","n":2,"sent_at":${sentAt}}`);
+  for (const record of [FIRST, other!, retried!]) await world.post(record);
+  world.start();
+  expect(await world.rejects()).toEqual([other]);
+});
+
 test('ING-15: of two records with one id in one batch, the second is a reject', async () => {
   for (const record of [FIRST, OTHER]) await world.post(record);
   world.start();

@@ -21,6 +21,7 @@ import {
   streamName,
   tenantOfQueue,
   withoutFields,
+  writeJson,
 } from '@tidemark/wire';
 import { type Router, eventIn } from './partitions/router.ts';
 
@@ -56,7 +57,7 @@ export async function keepReusedIds(log: Log, stream: string, repeats: readonly 
   if (different.length === 0) return 0;
   const { queueName, table } = different[0]!.delivery.topic;
   const tenant = tenantOfQueue(queueName);
-  const rejects = different.map(({ op }) => rejectOp(tenant, rejectsTable(table), op));
+  const rejects = different.map((candidate) => rejectOp(tenant, rejectsTable(table), candidate));
   const outcomes = await log.append(streamName(tenant, rejectsTable(table)), rejects);
   return outcomes.filter(({ kind }) => kind === 'stored').length;
 }
@@ -110,15 +111,22 @@ function contentOf({ value }: Op, mayDiffer: readonly Field[]): bigint | null {
   }
 }
 
-/** Its ids are made like those of the rejects that ingest queues, so that both keep the same text once. */
-function rejectOp(tenant: string, table: string, event: Op): Op {
+/** Its ids are made like those of the rejects that ingest queues, so that the retries of a record are kept once. */
+function rejectOp(tenant: string, table: string, { op: event, mayDiffer }: Candidate): Op {
   const record = event.value ?? '';
   const reject: Reject = {
-    id: hash('sha256', record),
+    id: hash('sha256', textWithout(record, mayDiffer)),
     error: sameIdError('id'),
     text: truncateForReject(record),
     bytes: Buffer.byteLength(record),
   };
   const opId = idempotencyKey(tenant, table, reject.id);
   return { ...event, opId, targetKind: table, targetId: reject.id, value: JSON.stringify(reject) };
+}
+
+/** Returns the text itself if the record has none of the fields. */
+function textWithout(text: string, fields: readonly Field[]): string {
+  const record = readJson(text);
+  const content = withoutFields(record, fields);
+  return content === record ? text : writeJson(content);
 }
