@@ -8,7 +8,7 @@ interface Share {
   records: number;
 }
 
-/** Records of one tenant that wait for the stores. */
+/** Records of one tenant that are in the stores. */
 export interface Work {
   readonly share: Share;
   readonly records: number;
@@ -22,12 +22,6 @@ export interface Sensitivity {
   readonly slowMs: number;
   /** The load is lasting when the backlog has grown in this many steps. */
   readonly steps: number;
-  /** Which part of a work is left, on average, while it is in progress. */
-  readonly partLeft: number;
-  /** Chance explains a backlog of few works that would take up to this long. */
-  readonly chanceWaitMs: number;
-  /** A recent pause of the stores explains any backlog that would take up to this long. */
-  readonly pauseWaitMs: number;
 }
 
 interface Size {
@@ -37,19 +31,29 @@ interface Size {
 
 const NOTHING: Size = { works: 0, records: 0 };
 
+interface Pause {
+  readonly seenAtMs: number;
+  /** The limit of the work in the stores while their speed is not known. Each quick response raises it. */
+  records: number;
+}
+
 interface Period {
   readonly records: number;
   readonly ms: number;
 }
 
-/** The backlog is too long if it would take longer than this. Senders commonly wait for 10 seconds. */
+/** Senders commonly wait for 10 seconds. A lasting load is refused once a new post would take longer than this. */
+const RESPONSE_MS_MAX = 9000;
+/** The rate of the stores is certain enough for a first refusal when a post has been held for this long. */
+const HELD_MS_MIN = 4000;
+/** The stores are full if their work would take longer than this. */
 const WAIT_MS_MAX = 2500;
-/** Where even the quickest work takes long, the limit is this multiple of its duration instead. */
+/** A window has waited for others if it takes more than this multiple of the quickest one's time. */
 const QUICKEST_FACTOR = 1.5;
 /** A window that has taken longer than this has waited, however far away the stores are. */
 const WINDOW_MS_MAX = 5000;
 /** So much work is always admitted, so that the stores are not idle between two posts. */
-const WORKS_MIN = 2;
+const WORKS_MIN = 1;
 
 /** The rate is measured over this many periods. Each ends with the first slow response after `PERIOD_MS`. */
 const PERIODS = 8;
@@ -64,12 +68,8 @@ const FEW_RECORDS_WAIT_MS = 1500;
 /** All growth within this time is one step. */
 const STEP_MS = 500;
 
-/** Up to this many works also come together by chance, in stores that are busy but keep up. */
-const FEW_WORKS = 24;
-/** The stores have paused if work has waited for this long without any response. */
-const PAUSE_MS = 2000;
-/** Busy stores need this long to catch up after a pause. */
-const CATCH_UP_MS = 30_000;
+/** The stores have paused if they respond to nothing for this long, and are slower than before. */
+const PAUSE_MS = 1000;
 
 /** Growth and measurements that are older than this belong to an earlier load. */
 const MEMORY_MS = 10_000;
@@ -84,9 +84,12 @@ const SLOW_TENANTS_MAX = 2;
 const QUICK_MEMORY_MS = 2000;
 
 /**
- * The work that waits for the stores, and whether more of it should be refused (OPS-4). A long backlog alone is no
- * overload: it must also keep growing while the stores respond. That rules out a burst, which grows it once; a pause,
- * in which nothing responds; and senders that wait for each response, whose number limits it.
+ * The work in the stores and in the line before them, and what happens to more of it (OPS-4). Posts wait in the line
+ * while the stores are full or have paused, because work that has begun cannot be taken back.
+ *
+ * A long backlog alone is no overload: it must also keep growing while the stores respond. That rules out a burst,
+ * which grows it once; a pause, in which nothing responds; and senders that wait for each response, whose number limits
+ * it.
  *
  * Only the responses to slow work count. So the quick responses to other tenants do not hide one tenant's slow queue,
  * and do not make the pause of one queue look like an overload.
@@ -98,16 +101,21 @@ export class Backlog {
   readonly #shares = new Map<string, Share>();
   /** Oldest first. */
   readonly #works = new Set<Work>();
-  /** When each tenant's work last overtook slow work. It is recorded only during an overload. */
+  /** When each tenant's work last overtook slow work. It is recorded only while work is limited. */
   readonly #quickAtMs = new Map<string, number>();
-  /** The tenants that have been refused while they had work. */
-  readonly #refusedTenants = new Set<string>();
+  /** The tenants that have found the stores full while they had work. */
+  readonly #limitedTenants = new Set<string>();
   readonly #size = { works: 0, records: 0 };
+  /** The posts in the line. */
+  readonly #waiting = { works: 0, records: 0 };
   #speed: Speed | null = null;
-  #growth = new Growth(this.#size);
+  #growth = new Growth(NOTHING);
   #refusedAtMs = -Infinity;
   #respondedAtMs = -Infinity;
-  #pauseEndedAtMs = -Infinity;
+  /** How long the last window took. Infinity before the first response, and after a failure. */
+  #lastWindowMs = Infinity;
+  /** The last pause, until the line is empty. */
+  #pause: Pause | null = null;
   /** Many tenants have had slow work at once, and nothing has overtaken slow work since. */
   #isShared = false;
 
@@ -126,8 +134,20 @@ export class Backlog {
     share.records += records;
     this.#size.works++;
     this.#size.records += records;
-    this.#growth.recordSize(this.#size, this.#speed?.recordsPerMs ?? 0, nowMs);
+    this.#recordSize(nowMs);
     return work;
+  }
+
+  joinLine(records: number): void {
+    this.#waiting.works++;
+    this.#waiting.records += records;
+    this.#recordSize(this.#clock.monotonic());
+  }
+
+  leaveLine(records: number): void {
+    this.#waiting.works--;
+    this.#waiting.records -= records;
+    if (this.#waiting.works === 0) this.#pause = null;
   }
 
   /** The stores have responded to so many records of the work. */
@@ -139,23 +159,32 @@ export class Backlog {
     work.share.records -= done;
     this.#size.records -= done;
     const elapsedMs = nowMs - work.sinceMs;
-    if (Math.min(elapsedMs, nowMs - this.#respondedAtMs) >= PAUSE_MS) this.#pauseEndedAtMs = nowMs;
+    this.#lastWindowMs = (elapsedMs * Math.min(work.records, WINDOW_RECORDS_MAX)) / (work.records - work.left);
     this.#respondedAtMs = nowMs;
     if (elapsedMs < this.#sensitivity.slowMs) {
+      if (this.#pause !== null) this.#pause.records += done;
       // A store that has just caught up responds quickly to everybody. So a response shows that its tenant does not
       // wait behind the backlog only if it has overtaken work that was already slow when it began.
-      if (!this.#isOverloaded(nowMs) || !this.#hasSlowWork(this.#works, work.sinceMs)) return;
+      if (work.left > 0 || !this.#isLimiting(nowMs) || !this.#hasSlowWork(this.#works, work.sinceMs)) return;
       this.#isShared = false;
       this.#quickAtMs.set(work.share.tenant, nowMs);
       return;
     }
     if (this.#speed === null || !this.#speed.isCurrent(nowMs)) {
-      this.#speed = new Speed(this.#sensitivity.partLeft, nowMs);
+      this.#speed = new Speed(nowMs);
       this.#quickAtMs.clear();
-      this.#refusedTenants.clear();
+      this.#limitedTenants.clear();
     }
-    this.#speed.recordResponse(work, done, this.#isRefusing(nowMs), nowMs);
+    // Work that has waited through a pause does not show how far away the stores are.
+    if (this.#pause === null || work.sinceMs > this.#pause.seenAtMs) this.#speed.recordWindow(this.#lastWindowMs);
+    this.#speed.recordResponse(done, this.#isRefusing(nowMs), nowMs);
     this.#growth.recordResponse(nowMs);
+  }
+
+  /** A store that fails has not paused, and the posts in the line should learn that soon. */
+  recordFailure(): void {
+    this.#lastWindowMs = Infinity;
+    this.#pause = null;
   }
 
   /** Call it once for each work, also if records are left. */
@@ -167,46 +196,75 @@ export class Backlog {
     if (share.works.size === 0) this.#shares.delete(share.tenant);
     this.#size.works--;
     this.#size.records -= work.left;
-    if (this.#growth.hasReceded(this.#size)) this.#growth = new Growth(this.#size);
+    if (this.#growth.hasReceded(this.#total)) this.#growth = new Growth(this.#total);
   }
 
-  /** True if a new post of the tenant must be refused. Each refusal prolongs the overload. */
-  refuses(tenant: string): boolean {
+  /** True if a post of the tenant, with so many records, must not begin now. */
+  holds(tenant: string, records: number): boolean {
     const nowMs = this.#clock.monotonic();
-    const isOverloaded = this.#isOverloaded(nowMs);
-    this.#isShared &&= isOverloaded;
-    if (!isOverloaded || !this.#isTooLong(this.#size, nowMs)) return false;
-    if (!this.#isRefusing(nowMs) && this.#mayCatchUp(nowMs)) return false;
+    if (this.#pause !== null && nowMs - this.#pause.seenAtMs >= MEMORY_MS) this.#pause = null;
+    const isPaused = this.#isPaused(nowMs);
+    const isLimiting = isPaused || this.#isLimiting(nowMs);
+    this.#isShared &&= isLimiting;
+    if (!isLimiting) return false;
+    const isFull = (size: Size) => size.works > WORKS_MIN && (isPaused || this.#exceedsLimit(size, records, nowMs));
+    if (!isFull(this.#size)) return false;
     const own = this.#shares.get(tenant);
-    // A slow queue that has just emptied responds quickly. Its retries must not all be admitted at once.
-    const isLimited = own !== undefined && this.#refusedTenants.has(tenant);
-    const isOwnTooLong = isLimited && this.#isTooLong({ works: own.works.size, records: own.records }, nowMs);
-    if (!isOwnTooLong && !this.#isTooLong(this.#sizeAhead(tenant, nowMs), nowMs)) return false;
-    if (own !== undefined) this.#refusedTenants.add(tenant);
-    this.#refusedAtMs = nowMs;
+    const ownSize = own && this.#limitedTenants.has(tenant) ? { works: own.works.size, records: own.records } : NOTHING;
+    // A slow queue that has just emptied responds quickly. Its waiting posts and retries must not all begin at once.
+    const ahead = isFull(ownSize) ? ownSize : this.#sizeAhead(tenant, nowMs);
+    if (!isFull(ahead)) return false;
+    if (own !== undefined) this.#limitedTenants.add(tenant);
+    if (isPaused) this.#pause = { records: this.#size.records, seenAtMs: nowMs };
     return true;
+  }
+
+  /** True if a post that has been held for so long must be refused. */
+  isOverloaded(waitedMs: number): boolean {
+    const nowMs = this.#clock.monotonic();
+    if (this.#isRefusing(nowMs)) return true;
+    if (waitedMs < HELD_MS_MIN || this.#growth.recentSteps(nowMs) < this.#sensitivity.steps) return false;
+    const recordsPerMs = this.#speed?.recordsPerMs ?? 0;
+    return recordsPerMs > 0 && this.#total.records > recordsPerMs * RESPONSE_MS_MAX;
+  }
+
+  /** Each refusal prolongs the overload. */
+  recordRefusal(): void {
+    this.#refusedAtMs = this.#clock.monotonic();
+  }
+
+  get #total(): Size {
+    return { works: this.#size.works + this.#waiting.works, records: this.#size.records + this.#waiting.records };
+  }
+
+  #recordSize(nowMs: number): void {
+    this.#growth.recordSize(this.#total, this.#speed?.recordsPerMs ?? 0, nowMs);
+  }
+
+  #isPaused(nowMs: number): boolean {
+    if (nowMs - this.#respondedAtMs < PAUSE_MS) return false;
+    const [oldest] = this.#works;
+    return oldest !== undefined && nowMs - oldest.sinceMs >= Math.max(PAUSE_MS, QUICKEST_FACTOR * this.#lastWindowMs);
   }
 
   #isRefusing(nowMs: number): boolean {
     return nowMs - this.#refusedAtMs < CALM_MS;
   }
 
-  #isOverloaded(nowMs: number): boolean {
-    return this.#isRefusing(nowMs) || this.#growth.recentSteps(nowMs) >= this.#sensitivity.steps;
+  #isLimiting(nowMs: number): boolean {
+    return this.#pause !== null || this.#isRefusing(nowMs) || this.#growth.recentSteps(nowMs) > 0;
   }
 
-  /** True if chance or a pause explains the backlog, although it has grown. */
-  #mayCatchUp(nowMs: number): boolean {
-    const { chanceWaitMs, pauseWaitMs } = this.#sensitivity;
-    const waitMs = this.#size.records / (this.#speed?.recordsPerMs ?? 0);
-    if (nowMs - this.#pauseEndedAtMs < CATCH_UP_MS && waitMs <= pauseWaitMs) return true;
-    return this.#size.works <= FEW_WORKS && waitMs <= chanceWaitMs;
-  }
-
-  #isTooLong({ works, records }: Size, nowMs: number): boolean {
-    return (
-      works > WORKS_MIN && this.#speed !== null && this.#speed.isCurrent(nowMs) && records > this.#speed.recordsMax
-    );
+  #exceedsLimit({ works, records }: Size, postRecords: number, nowMs: number): boolean {
+    const speed = this.#speed;
+    if (speed === null || !speed.isCurrent(nowMs) || speed.recordsPerMs === 0)
+      return records > (this.#pause?.records ?? Infinity);
+    // After a pause and during an overload, windows take the same time because they are limited.
+    if (speed.isUniform && this.#pause === null && !this.#isRefusing(nowMs)) return false;
+    // Posts take turns, so a post waits for no more of each larger one than its own size.
+    const msBeside = (size: number) =>
+      Math.min(records, works * Math.max(size, WINDOW_RECORDS_MAX)) / speed.recordsPerMs;
+    return msBeside(postRecords) > WAIT_MS_MAX && msBeside(WINDOW_RECORDS_MAX) > speed.unqueuedMs;
   }
 
   /** The part of the backlog that a new post of the tenant would wait for. */
@@ -235,19 +293,15 @@ export class Backlog {
 
 /** How fast the stores complete slow work. */
 class Speed {
-  /** The backlog that the stores complete within the longest acceptable wait. Unlimited until the rate is known. */
-  recordsMax = Infinity;
   recordsPerMs = 0;
-  readonly #partLeft: number;
   readonly #periods: Period[] = [];
   #periodSinceMs: number;
   #periodRecords = 0;
-  /** How long works take as a whole, at their pace so far. */
+  /** How long windows take. */
   #quickestMs = Infinity;
   #slowestMs = 0;
 
-  constructor(partLeft: number, nowMs: number) {
-    this.#partLeft = partLeft;
+  constructor(nowMs: number) {
     this.#periodSinceMs = nowMs;
   }
 
@@ -255,11 +309,22 @@ class Speed {
     return nowMs - this.#periodSinceMs < MEMORY_MS;
   }
 
-  recordResponse(work: Work, records: number, isRefusing: boolean, nowMs: number): void {
-    const wholeMs = ((nowMs - work.sinceMs) * work.records) / (work.records - work.left);
-    const windows = Math.ceil(work.records / WINDOW_RECORDS_MAX);
-    this.#quickestMs = Math.min(this.#quickestMs, wholeMs, windows * WINDOW_MS_MAX);
-    this.#slowestMs = Math.max(this.#slowestMs, wholeMs);
+  /** A window that takes up to this long has not waited for others. */
+  get unqueuedMs(): number {
+    return this.#quickestMs === Infinity ? 0 : QUICKEST_FACTOR * this.#quickestMs;
+  }
+
+  /** If all windows take about the same time, the stores are far away, and nothing shows that work waits for them. */
+  get isUniform(): boolean {
+    return this.#slowestMs <= this.unqueuedMs;
+  }
+
+  recordWindow(ms: number): void {
+    this.#quickestMs = Math.min(this.#quickestMs, ms, WINDOW_MS_MAX);
+    this.#slowestMs = Math.max(this.#slowestMs, ms);
+  }
+
+  recordResponse(records: number, isRefusing: boolean, nowMs: number): void {
     this.#periodRecords += records;
     const ms = nowMs - this.#periodSinceMs;
     if (ms < PERIOD_MS) return;
@@ -268,10 +333,6 @@ class Speed {
     this.#periodSinceMs = nowMs;
     this.#periodRecords = 0;
     this.recordsPerMs = rateOf(isRefusing ? this.#periods : withoutPause(this.#periods));
-    // If all work takes about the same time, the stores are far away, and nothing shows that it waits for them.
-    const unqueuedMs = QUICKEST_FACTOR * this.#quickestMs;
-    if (this.#slowestMs <= unqueuedMs) return;
-    this.recordsMax = this.recordsPerMs * Math.max(WAIT_MS_MAX, this.#partLeft * unqueuedMs);
   }
 }
 

@@ -13,7 +13,7 @@ import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admi
 import { type EndedRecord, type IngestResponse, Tally, refuse } from './response.ts';
 import { type Decoded, type RawRecord, type Records, decode } from './decode.ts';
 import { Erasures } from './erasures.ts';
-import { Load } from './load.ts';
+import { Load, OVERLOADED, type PostProgress } from './load.ts';
 import { misreading } from './misread.ts';
 import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
 import { EVERYTHING } from './permission.ts';
@@ -209,14 +209,19 @@ export class IngestService {
   /** Adds the end of each record to the tally. Null if no window has failed. */
   async #store(post: Post, tally: Tally, windows: RequestWindows, rejects: Rejects): Promise<Failure | null> {
     const raw = windowsOf(post.records, this.#parts.windowRecordsMax, this.#parts.pause);
-    const progress = this.load.track(post.tenant);
+    const first = await raw.next();
+    if (first.done === true) return null;
+    const size = estimateRecords(post.body, first.value);
+    const progress = await new Promise<PostProgress | null>((resolve) => this.load.enter(post.tenant, size, resolve));
+    if (progress === null) return OVERLOADED;
     const opened: (readonly RawRecord[])[] = [];
+    const open = (records: readonly RawRecord[]) => {
+      opened.push(records);
+      return windows.open(records);
+    };
     const openNext = async () => {
       const next = await raw.next();
-      if (next.done === true) return null;
-      if (!progress.hasBegun) progress.begin(estimateRecords(post.body, next.value));
-      opened.push(next.value);
-      return windows.open(next.value);
+      return next.done === true ? null : open(next.value);
     };
     // Windows with only rejected records do no I/O. The pause lets other requests run between them.
     const openLater = async () => (await Promise.all([openNext(), this.#parts.pause()]))[0];
@@ -224,13 +229,17 @@ export class IngestService {
       const end = await windows.close(window);
       const ofWindow = opened.shift() ?? [];
       if (haveStoresResponded(window, end)) progress.advance(ofWindow.length);
+      else progress.fail();
       if (end.kind === 'failed') return end.failure;
       tally.add(end.records, ofWindow);
       return rejects.keep(end.records, ofWindow);
     };
     try {
-      for (let window = await openNext(); window !== null;) {
-        const [ofWindow, next] = await Promise.all([close(window), mayStore(window) ? openLater() : null]);
+      for (let window: OpenedWindow | null = await open(first.value); window !== null;) {
+        const [ofWindow, next]: [Failure | null, OpenedWindow | null] = await Promise.all([
+          close(window),
+          mayStore(window) ? openLater() : null,
+        ]);
         const failure = ofWindow ?? (next === null ? null : this.#tooManyFailures(tally, windows));
         if (failure !== null) {
           if (next !== null) await windows.drop(next);

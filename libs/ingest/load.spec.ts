@@ -1,8 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import type { Deduplicator } from '@tidemark/dedupe';
 import { Fault } from '@tidemark/kernel';
+import { isOverloaded } from './load.ts';
+import type { IngestResponse } from './response.ts';
 import { LoadSimulation, type SimulatedStore } from './testing/load-simulation.ts';
-import { IngestWorld, NDJSON, ndjson } from './testing/world.ts';
+import { IngestWorld, NDJSON } from './testing/world.ts';
 
 const SEEDS = 3;
 /** Chance matters most where posts are few, and those runs are cheap. */
@@ -67,6 +69,8 @@ describe('OPS-4: ingest keeps three quarters of its rate during and after a peak
     ['ids', 5, 10, 1],
     ['ids', 24, 10, 8],
     ['queue', 8, 1, 1],
+    ['ids', 500, 10, 256],
+    ['ids', 2000, 10, 1024],
   ] as const)(
     'of few posts, with %s of %i records a second, %i tenants and posts of %i',
     (store, capacity, tenants, records) => {
@@ -75,6 +79,23 @@ describe('OPS-4: ingest keeps three quarters of its rate during and after a peak
         const { during, after } = runPeak(site, capacity, tenantsOf(tenants), records);
         expect(Math.min(during, after)).toBeGreaterThan(0.75);
       }, MANY_SEEDS);
+    },
+  );
+
+  test.each([
+    ['ids', 5, 10, 1],
+    ['ids', 25, 10, 1],
+    ['queue', 25, 1, 1],
+    ['ids', 2000, 10, 1024],
+  ] as const)(
+    'in the time that a pause at its start leaves, with %s of %i records a second, %i tenants and posts of %i',
+    (store, capacity, tenants, records) => {
+      forEachSeed((site) => {
+        STORES[store](site).recordsPerSec = capacity;
+        pause(site, STORES[store](site), 10_000, 3000);
+        const { during, after } = runPeak(site, capacity, tenantsOf(tenants), records);
+        expect(Math.min((during * 20) / 17, after)).toBeGreaterThan(0.75);
+      }, 10);
     },
   );
 
@@ -143,20 +164,40 @@ test('OPS-4: so is such a load on a small store that has just paused', () => {
   }, MOST_SEEDS);
 });
 
-test.each([0, 3000])(
-  'OPS-4: three batches a second at 90 %% load rarely get a refusal, with a pause of %i ms',
-  (ms) => {
-    let runsWithRefusal = 0;
-    forEachSeed((site) => {
-      site.ids.recordsPerSec = 24;
-      site.sendAtRate(0.9 * 24, 35, TEN, 8);
-      pause(site, site.ids, 10_000, ms);
-      site.run(35);
-      if (site.refused.length > 0) runsWithRefusal++;
-    }, MOST_SEEDS);
-    expect(runsWithRefusal / MOST_SEEDS).toBeLessThan(0.1);
+test.each([
+  [90, 24, 8, 0],
+  [90, 24, 8, 3000],
+  [90, 10, 1, 3000],
+  [70, 2000, 1024, 0],
+  [70, 2000, 1024, 3000],
+])(
+  'OPS-4: %i %% of %i records a second in posts of %i, paused for %i ms, is refused only to avoid a wait of 8 s',
+  (percent, capacity, records, pauseMs) => {
+    const run = (seed: number, obeysRule: boolean) => {
+      const site = new LoadSimulation(seed);
+      site.obeysRule = obeysRule;
+      site.ids.recordsPerSec = capacity;
+      site.sendAtRate((percent / 100) * capacity, 35, TEN, records);
+      pause(site, site.ids, 10_000, pauseMs);
+      site.run(obeysRule ? 35 : 55);
+      return site;
+    };
+    const seeds = Array.from({ length: MOST_SEEDS }, (_, nth) => nth + 1);
+    const withRefusal = seeds.filter((seed) => run(seed, true).refused.length > 0);
+    expect(withRefusal.filter((seed) => run(seed, false).slowestMs < 8000)).toEqual([]);
   },
 );
+
+test('OPS-4: a burst during a short pause is not limited to the few posts that the pause has caught', () => {
+  const site = new LoadSimulation(1);
+  site.ids.latencyMs = 100;
+  const send = () => site.send({ tenant: 't0', records: 1 });
+  for (const atMs of [0, 1000, 1010]) site.after(atMs, send);
+  pause(site, site.ids, 900, 1500);
+  for (let nth = 0; nth < 500; nth++) site.after(2200, send);
+  site.run(4);
+  expect(site.accepted).toHaveLength(503);
+});
 
 test('OPS-4: when a store becomes slow, ingest keeps its new rate, and refuses nothing after it has recovered', () => {
   forEachSeed((site) => {
@@ -277,6 +318,14 @@ describe('OPS-4: ingest refuses nothing of', () => {
     });
   });
 
+  test.each([1200, 2000, 3000])('a store that suddenly takes %i ms for each call, but has capacity', (latencyMs) => {
+    expectNoRefusal((site) => {
+      site.sendAtRate(50, 40, TEN);
+      site.after(10_000, () => (site.ids.latencyMs = latencyMs));
+      site.after(25_000, () => site.sendAtRate(100, 15, TEN));
+    });
+  });
+
   test('a rising load on a store that is far away, but has capacity', () => {
     expectNoRefusal((site) => {
       site.ids.latencyMs = 3000;
@@ -286,50 +335,83 @@ describe('OPS-4: ingest refuses nothing of', () => {
 });
 
 describe('OPS-4: the service', () => {
-  const POSTS = 24;
-
-  /** Every half second three posts arrive, and the store of ids ends `reserves` of its calls. Returns the refusals. */
-  async function overload(records: number, reserves: number, failure?: Fault) {
-    const waiting: (() => void)[] = [];
+  /** A service whose store of ids responds only when `step` lets it. Each post has its own ids. */
+  function slowService() {
+    const waiting: ((failure?: Fault) => void)[] = [];
+    const reserved = new Set<string>();
     const reserve: Deduplicator['reserve'] = async (keys) => {
-      await new Promise<void>((resolve) => waiting.push(resolve));
+      for (const { id } of keys) reserved.add(id);
+      const failure = await new Promise<Fault | undefined>((resolve) => waiting.push(resolve));
       if (failure !== undefined) throw failure;
       return keys.map((key) => ({ status: 'duplicate', key, occurrence: 0 }));
     };
-    const world = new IngestWorld({
-      deduplicator: { reserve, commit: async () => {}, release: async () => {} },
-    });
+    const world = new IngestWorld({ deduplicator: { reserve, commit: async () => {}, release: async () => {} } });
+    const responses: IngestResponse[] = [];
+    let posts = 0;
+    /** Sends posts, lets half a second pass, and ends so many calls. */
+    const step = async (newPosts: number, records: number, calls: number, failure?: Fault) => {
+      for (let nth = 0; nth < newPosts; nth++, posts++) {
+        const body = Array.from({ length: records }, (_, at) => `{"event_id":"${posts}-${1000 + at}"}`).join('\n');
+        void world.post(body, NDJSON).then((response) => responses.push(response));
+      }
+      await setImmediate();
+      world.time.advance(500);
+      for (const resume of waiting.splice(0, calls)) resume(failure);
+      await setImmediate();
+    };
+    const finish = async () => {
+      while (responses.length < posts) await step(0, 0, Infinity);
+    };
     const refuses = () => ({
       small: world.service.load.refuses('0', false),
       large: world.service.load.refuses('0', true),
     });
-    let ended = 0;
-    const step = async (calls: number) => {
-      await setImmediate();
-      world.time.advance(500);
-      for (const resume of waiting.splice(0, calls)) resume();
-      await setImmediate();
-    };
-    for (let nth = 0; nth < POSTS; nth++) {
-      void world.post(ndjson(records), NDJSON).then(() => ended++);
-      if (nth % 3 === 2) await step(reserves);
-    }
-    const atPeak = refuses();
-    while (ended < POSTS) await step(Infinity);
-    return { atPeak, afterwards: refuses() };
+    return { step, finish, refuses, responses, reserved, waiting };
   }
 
   const NONE = { small: false, large: false };
 
-  test('counts its posts until they have ended', async () => {
-    expect(await overload(1, 1)).toEqual({ atPeak: { small: true, large: true }, afterwards: NONE });
+  test.each([
+    [1, 1, { small: true, large: true }],
+    [1024, 6, { small: false, large: true }],
+  ])(
+    'refuses a lasting load of posts of %i records, and claims no id of a refused post',
+    async (records, calls, atPeak) => {
+      const { step, finish, refuses, responses, reserved } = slowService();
+      for (let nth = 0; nth < 20; nth++) await step(3, records, calls);
+      await step(3, records, 0);
+      expect(refuses()).toEqual(atPeak);
+      await finish();
+      expect(refuses()).toEqual(NONE);
+      const refused = responses.filter(({ status }) => status !== 200);
+      expect(refused.length).toBeGreaterThan(0);
+      for (const { headers } of refused)
+        expect(headers).toEqual({ 'Retry-After': '1', 'Tidemark-Outcome': 'not-done' });
+      expect(reserved.size).toBe((responses.length - refused.length) * records);
+    },
+  );
+
+  test('keeps posts out of a store that has paused, and then stores them all', async () => {
+    const { step, finish, responses, waiting } = slowService();
+    await step(1, 1, 1);
+    for (let nth = 0; nth < 6; nth++) await step(3, 1, 0);
+    expect(waiting).toHaveLength(6);
+    await finish();
+    expect(responses.map(({ status }) => status)).toEqual(Array(19).fill(200));
   });
 
-  test('counts the windows of a large post that are not open yet', async () => {
-    expect(await overload(1024, 6)).toEqual({ atPeak: { small: false, large: true }, afterwards: NONE });
+  test('holds no post back once the store fails', async () => {
+    const { step, waiting } = slowService();
+    await step(1, 1, 1);
+    for (let nth = 0; nth < 6; nth++) await step(3, 1, 0);
+    await step(0, 0, 1, new Fault('unavailable', 'no response'));
+    expect(waiting).toHaveLength(17);
   });
 
   test('does not take the failures of a store for its speed', async () => {
-    expect(await overload(1, 1, new Fault('unavailable', 'no response'))).toEqual({ atPeak: NONE, afterwards: NONE });
+    const { step, refuses, responses } = slowService();
+    for (let nth = 0; nth < 20; nth++) await step(3, 1, 1, new Fault('unavailable', 'no response'));
+    expect(refuses()).toEqual(NONE);
+    expect(responses.filter(isOverloaded)).toEqual([]);
   });
 });

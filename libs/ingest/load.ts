@@ -1,73 +1,151 @@
 import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { Backlog, type Sensitivity, type Work } from './backlog.ts';
+import type { IngestResponse } from './response.ts';
+import type { Failure } from './settle.ts';
 
 /** A busy process needs up to two seconds to read a burst of small posts. */
-const WINDOWS: Sensitivity = { slowMs: 1000, steps: 3, partLeft: 1, chanceWaitMs: 6500, pauseWaitMs: 8000 };
+const WINDOWS: Sensitivity = { slowMs: 1000, steps: 3 };
 /** Large posts all end late if too many were admitted, because they take turns. So they are judged sooner. */
-const LARGE_POSTS: Sensitivity = { slowMs: 400, steps: 2, partLeft: 0.5, chanceWaitMs: 0, pauseWaitMs: 0 };
+const LARGE_POSTS: Sensitivity = { slowMs: 400, steps: 2 };
+
+/** A post that has waited for this long without an overload begins, however full the stores are. */
+const LINE_MS_MAX = 8000;
+
+/** The end of a post that is refused in the line. */
+export const OVERLOADED: Failure = {
+  status: 503,
+  error: 'too many requests are waiting for the database',
+  retryAfterMs: 1000,
+  outcome: 'not-done',
+};
+
+export function isOverloaded({ status, body }: IngestResponse): boolean {
+  return status === OVERLOADED.status && body === JSON.stringify({ error: OVERLOADED.error });
+}
+
+/** A post whose records are being stored. */
+export interface PostProgress {
+  /** The stores have responded to the next window, which had so many records. */
+  advance(records: number): void;
+  /** A store has failed to respond to the next window. */
+  fail(): void;
+  /** Call it once, however the post has ended. */
+  end(): void;
+}
+
+type Verdict = 'begin' | 'wait' | 'refuse';
+
+interface WaitingPost {
+  readonly tenant: string;
+  readonly records: number;
+  readonly sinceMs: number;
+  readonly onTurn: (progress: PostProgress | null) => void;
+}
 
 /**
- * Decides when ingest is beyond its capacity, whatever the stores are (OPS-4). Posts take turns window by window. So a
- * small post waits for one window of each other post, and a large import does not get it refused. A large post also
- * waits for the rest of the other large ones.
+ * Decides when a post begins, and when ingest is beyond its capacity, whatever the stores are (OPS-4). Posts that have
+ * begun take turns window by window. So a small post waits for one window of each other post, and a large import does
+ * not get it refused. A large post also waits for the rest of the other large ones.
  */
 export class Load {
+  readonly #clock: Clock;
   readonly #windows: Backlog;
   readonly #largePosts: Backlog;
+  /** The waiting posts, oldest first. Each tenant has a lane for its small posts and one for its large ones. */
+  readonly #lanes = new Map<string, Set<WaitingPost>>();
 
   constructor(clock: Clock) {
+    this.#clock = clock;
     this.#windows = new Backlog(clock, WINDOWS);
     this.#largePosts = new Backlog(clock, LARGE_POSTS);
   }
 
-  /** `mayBeLarge`: the post may have more than one window. */
+  /** For a post whose body has not been read. `mayBeLarge`: it may have more than one window. */
   refuses(tenant: string, mayBeLarge: boolean): boolean {
-    return this.#windows.refuses(tenant) || (mayBeLarge && this.#largePosts.refuses(tenant));
+    return this.#verdict(tenant, mayBeLarge ? Infinity : 1, 0) === 'refuse';
   }
 
-  track(tenant: string): PostProgress {
-    return new PostProgress(tenant, this.#windows, this.#largePosts);
+  /**
+   * Calls `onTurn` once: with null if the post is refused, and otherwise when it may begin, which is usually at once.
+   * `records` may be an estimate if the post has more than one window.
+   */
+  enter(tenant: string, records: number, onTurn: WaitingPost['onTurn']): void {
+    const post = { tenant, records, sinceMs: this.#clock.monotonic(), onTurn };
+    if (this.#lanes.size === 0 && this.#judge(post) === 'begin') return this.#begin(post);
+    const lane = this.#lanes.get(laneOf(post)) ?? new Set();
+    this.#lanes.set(laneOf(post), lane.add(post));
+    this.#windows.joinLine(Math.min(records, WINDOW_RECORDS_MAX));
+    if (isLarge(post)) this.#largePosts.joinLine(records);
+    this.#moveLine();
+  }
+
+  #judge({ tenant, records, sinceMs }: WaitingPost): Verdict {
+    return this.#verdict(tenant, records, this.#clock.monotonic() - sinceMs);
+  }
+
+  #verdict(tenant: string, records: number, waitedMs: number): Verdict {
+    const backlogs = records > WINDOW_RECORDS_MAX ? [this.#windows, this.#largePosts] : [this.#windows];
+    // Each backlog is asked, so that each notices a pause.
+    if (!backlogs.map((backlog) => backlog.holds(tenant, records)).includes(true)) return 'begin';
+    const first = backlogs.findIndex((backlog) => backlog.isOverloaded(waitedMs));
+    if (first === -1) return waitedMs < LINE_MS_MAX ? 'wait' : 'begin';
+    // Too many windows are also too many large posts, but not the other way round.
+    for (const backlog of backlogs.slice(first)) backlog.recordRefusal();
+    return 'refuse';
+  }
+
+  #moveLine(): void {
+    for (let next = this.#nextInLine(); next !== null; next = this.#nextInLine()) {
+      const { post, verdict } = next;
+      const lane = this.#lanes.get(laneOf(post))!;
+      lane.delete(post);
+      if (lane.size === 0) this.#lanes.delete(laneOf(post));
+      this.#windows.leaveLine(Math.min(post.records, WINDOW_RECORDS_MAX));
+      if (isLarge(post)) this.#largePosts.leaveLine(post.records);
+      if (verdict === 'begin') this.#begin(post);
+      else post.onTurn(null);
+    }
+  }
+
+  /** The oldest post that need not wait any longer. */
+  #nextInLine(): { readonly post: WaitingPost; readonly verdict: Verdict } | null {
+    let next = null;
+    for (const [post] of this.#lanes.values()) {
+      if (post === undefined || (next !== null && next.post.sinceMs <= post.sinceMs)) continue;
+      const verdict = this.#judge(post);
+      if (verdict !== 'wait') next = { post, verdict };
+    }
+    return next;
+  }
+
+  #begin(post: WaitingPost): void {
+    const { tenant, records } = post;
+    const windowOf = (left: number) =>
+      left === 0 ? null : this.#windows.add(tenant, Math.min(left, WINDOW_RECORDS_MAX));
+    const whole = isLarge(post) ? this.#largePosts.add(tenant, records) : null;
+    let window: Work | null = windowOf(records);
+    post.onTurn({
+      advance: (done) => {
+        if (window === null) return;
+        this.#windows.advance(window, done);
+        this.#windows.remove(window);
+        if (whole !== null) this.#largePosts.advance(whole, done);
+        window = windowOf(whole?.left ?? 0);
+        this.#moveLine();
+      },
+      fail: () => {
+        this.#windows.recordFailure();
+        this.#largePosts.recordFailure();
+      },
+      end: () => {
+        if (window !== null) this.#windows.remove(window);
+        if (whole !== null) this.#largePosts.remove(whole);
+        this.#moveLine();
+      },
+    });
   }
 }
 
-/** Keeps one post in the backlogs while its records are being stored. */
-class PostProgress {
-  hasBegun = false;
-  readonly #tenant: string;
-  readonly #windows: Backlog;
-  readonly #largePosts: Backlog;
-  #window: Work | null = null;
-  #whole: Work | null = null;
+const isLarge = ({ records }: WaitingPost): boolean => records > WINDOW_RECORDS_MAX;
 
-  constructor(tenant: string, windows: Backlog, largePosts: Backlog) {
-    this.#tenant = tenant;
-    this.#windows = windows;
-    this.#largePosts = largePosts;
-  }
-
-  /** `records` may be an estimate if the post has more than one window. */
-  begin(records: number): void {
-    this.hasBegun = true;
-    if (records > WINDOW_RECORDS_MAX) this.#whole = this.#largePosts.add(this.#tenant, records);
-    this.#addWindow(records);
-  }
-
-  /** The stores have responded to the next window, which had so many records. */
-  advance(records: number): void {
-    if (this.#window === null) return;
-    this.#windows.advance(this.#window, records);
-    this.#windows.remove(this.#window);
-    if (this.#whole !== null) this.#largePosts.advance(this.#whole, records);
-    this.#addWindow(this.#whole?.left ?? 0);
-  }
-
-  /** Call it once, however the post has ended. */
-  end(): void {
-    if (this.#window !== null) this.#windows.remove(this.#window);
-    if (this.#whole !== null) this.#largePosts.remove(this.#whole);
-  }
-
-  #addWindow(left: number): void {
-    this.#window = left === 0 ? null : this.#windows.add(this.#tenant, Math.min(left, WINDOW_RECORDS_MAX));
-  }
-}
+const laneOf = (post: WaitingPost): string => `${isLarge(post) ? 'large' : 'small'} ${post.tenant}`;

@@ -10,11 +10,13 @@ import {
 } from '@tidemark/service-kit';
 import { type TablesReport, WITHOUT_FOLDER } from '@tidemark/tables';
 import openApi from '../../../docs/protocol/ingest.openapi.json' with { type: 'json' };
-import { CLOCK, EventsController, HealthController, INGEST, TablesController } from './ingest.controller.ts';
+import { CLOCK, EventsController, HealthController, INGEST, OVERLOAD, TablesController } from './ingest.controller.ts';
+import type { Overload } from './overload.ts';
 import { SendersController } from './senders.controller.ts';
 
 export interface IngestServices {
   readonly service: IngestService;
+  readonly overload: Overload;
   readonly clock: Clock;
   readonly metrics: Metrics;
   readonly tableFiles?: () => TablesReport;
@@ -33,7 +35,7 @@ const COUNTERS = {
 
 @Module({})
 export class AppModule {
-  static create({ service, clock, metrics, tableFiles }: IngestServices): DynamicModule {
+  static create({ service, overload, clock, metrics, tableFiles }: IngestServices): DynamicModule {
     metrics.gaugeOf(
       'tidemark_ingest_tables_refusing_signatures',
       'Signed tables that refused their last 3 or more requests; `tidemark status` names them.',
@@ -57,6 +59,7 @@ export class AppModule {
       ],
       providers: [
         { provide: INGEST, useValue: service },
+        { provide: OVERLOAD, useValue: overload },
         { provide: CLOCK, useValue: clock },
       ],
     };

@@ -4,17 +4,25 @@ import type { IngestService, RequestHead, Sender } from '@tidemark/ingest';
 import { type Clock, Fault } from '@tidemark/kernel';
 import { type HttpResponse, bodyOf, identityOf, mayDo, once, send, traceparentFor } from '@tidemark/service-kit';
 import { listedAction, toInsert } from './access.ts';
+import type { Overload } from './overload.ts';
 
 export const INGEST = Symbol('IngestService');
 export const CLOCK = Symbol('Clock');
+export const OVERLOAD = Symbol('Overload');
 
 @Controller('v1/ingest')
 export class EventsController {
   readonly #ingest: IngestService;
   readonly #clock: Clock;
+  readonly #overload: Overload;
 
-  constructor(@Inject(INGEST) ingest: IngestService, @Inject(CLOCK) clock: Clock) {
+  constructor(
+    @Inject(INGEST) ingest: IngestService,
+    @Inject(CLOCK) clock: Clock,
+    @Inject(OVERLOAD) overload: Overload,
+  ) {
     this.#ingest = ingest;
+    this.#overload = overload;
     this.#clock = clock;
   }
 
@@ -27,7 +35,8 @@ export class EventsController {
       traceparent: traceparentFor(request),
       hasDetails: isSet(request, 'details'),
     };
-    return send(reply, await (isSet(request, 'validate') ? this.#ingest.dryRun(events) : this.#ingest.ingest(events)));
+    const response = isSet(request, 'validate') ? this.#ingest.dryRun(events) : this.#ingest.ingest(events);
+    return send(reply, this.#overload.checked(request, await response));
   }
 }
 

@@ -23,6 +23,23 @@ test('OPS-4: an overload refuses the posts of all routes, and causes a warning f
   }
 });
 
+test('OPS-4: a post that is refused in the line gets the same response, metric and warning', async () => {
+  const ingest = await startVendors();
+  try {
+    jest.spyOn(ingest.service.load, 'enter').mockImplementation((_tenant, _records, onTurn) => onTurn(null));
+    const { status, headers } = await ingest.post('{"id":"a"}', {}, '?table=plain');
+    expect([status, headers.get('retry-after'), headers.get('tidemark-outcome')]).toEqual([503, '1', 'not-done']);
+    const delivered = await ingest.deliver('shopify', deliveryOf('shopify', 'a', ingest.time.now()));
+    expect(delivered).toMatch(/^503 .*too many requests are waiting for the database/);
+    expect(ingest.events()).toEqual([]);
+    const metrics = await (await fetch(`${ingest.url}/metrics`)).text();
+    expect(metrics).toMatch(/^tidemark_http_refused_total\{bound="store".* 2$/m);
+    expect(ingest.overload.warnings()).toHaveLength(1);
+  } finally {
+    await ingest.close();
+  }
+});
+
 test('OPS-4: a post is judged by the tenant of its route or header, and by whether its body may be large', async () => {
   const ingest = await startVendors();
   try {

@@ -1,6 +1,7 @@
 import type { FastifyRequest } from 'fastify';
-import { type Load, readTenant } from '@tidemark/ingest';
+import { type IngestResponse, type Load, isOverloaded, readTenant } from '@tidemark/ingest';
 import type { Clock } from '@tidemark/kernel';
+import { refuseForStore } from '@tidemark/service-kit';
 
 const WARNING_MS = 60_000;
 
@@ -30,6 +31,13 @@ export class Overload {
     if (typeof tenant !== 'string' || !this.#load.refuses(tenant, mayBeLarge(request))) return false;
     this.#refusedAtMs = this.#clock.monotonic();
     return true;
+  }
+
+  /** Returns the response, unless the service has refused the post in its line. That counts like any other refusal. */
+  checked(request: FastifyRequest, response: IngestResponse): IngestResponse {
+    if (!isOverloaded(response)) return response;
+    this.#refusedAtMs = this.#clock.monotonic();
+    return refuseForStore(request);
   }
 
   warnings(): string[] {

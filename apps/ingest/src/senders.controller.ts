@@ -21,7 +21,8 @@ import {
   withheldRefusal,
 } from '@tidemark/service-kit';
 import { SENDER_ROUTES } from './access.ts';
-import { CLOCK, INGEST } from './ingest.controller.ts';
+import { CLOCK, INGEST, OVERLOAD } from './ingest.controller.ts';
+import type { Overload } from './overload.ts';
 
 const CONSENT: HttpResponse = {
   status: 200,
@@ -36,9 +37,15 @@ const DNS_NAME = /^[\w-]+(\.[\w-]+)+$/;
 export class SendersController {
   readonly #ingest: IngestService;
   readonly #clock: Clock;
+  readonly #overload: Overload;
 
-  constructor(@Inject(INGEST) ingest: IngestService, @Inject(CLOCK) clock: Clock) {
+  constructor(
+    @Inject(INGEST) ingest: IngestService,
+    @Inject(CLOCK) clock: Clock,
+    @Inject(OVERLOAD) overload: Overload,
+  ) {
     this.#ingest = ingest;
+    this.#overload = overload;
     this.#clock = clock;
   }
 
@@ -46,7 +53,8 @@ export class SendersController {
   async receive(@Req() request: FastifyRequest, @Res() reply: FastifyReply) {
     const events = { ...headOf(request, this.#clock), body: bodyOf(request), traceparent: traceparentFor(request) };
     if (events.hasQueryToken) reply.header('cache-control', 'private');
-    return send(reply, await this.#ingest.receive(events));
+    const response = this.#ingest.receive(events);
+    return send(reply, this.#overload.checked(request, await response));
   }
 
   /** The validation handshake of CloudEvents webhooks. It grants no permission, and never calls a callback URL. */

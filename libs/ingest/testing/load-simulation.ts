@@ -1,6 +1,6 @@
 import { WINDOW_RECORDS_MAX, backoffMs } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { Load } from '../load.ts';
+import { Load, type PostProgress } from '../load.ts';
 
 const TICK_MS = 10;
 
@@ -43,13 +43,15 @@ export interface SimulatedPost {
 
 /**
  * Senders, `Load` and stores in simulated time. Each window passes the store of ids and then its tenant's queue. A
- * sender retries a refusal or a timeout with backoff. The work of a sender that has left goes on, in vain.
+ * sender retries a refusal or a timeout with backoff. Work that has begun goes on in vain if its sender leaves.
  */
 export class LoadSimulation {
   readonly ids = new SimulatedStore(100_000);
   readonly refused: SimulatedPost[] = [];
   readonly accepted: SimulatedPost[] = [];
   timeouts = 0;
+  /** The longest time that a post has taken to be stored. */
+  slowestMs = 0;
   /** Posts that have not been accepted yet. */
   open = 0;
   /** False shows what happens without the rule. */
@@ -115,37 +117,43 @@ export class LoadSimulation {
       const waitMs = retryAfterMs + backoffMs(attempt, { baseMs: 1000, ceilingMs: 8000 }, this.#random);
       this.after(waitMs, () => this.#attempt(post, attempt + 1));
     };
-    if (this.obeysRule && this.#load.refuses(post.tenant, post.records > WINDOW_RECORDS_MAX)) {
-      this.refused.push(post);
-      return retry(1000);
-    }
     let isWaiting = true;
+    const refuse = () => {
+      this.refused.push(post);
+      if (isWaiting) retry(1000);
+      isWaiting = false;
+    };
+    if (this.obeysRule && this.#load.refuses(post.tenant, post.records > WINDOW_RECORDS_MAX)) return refuse();
     this.after(post.timeoutMs ?? 10_000, () => {
       if (!isWaiting) return;
       isWaiting = false;
       this.timeouts++;
       retry(0);
     });
-    this.#store(post, () => {
+    const sinceMs = this.#time.monotonic();
+    const respond = () => {
+      this.slowestMs = Math.max(this.slowestMs, this.#time.monotonic() - sinceMs);
       if (!isWaiting) return;
       isWaiting = false;
       this.open--;
       this.accepted.push(post);
       post.onAccepted?.();
-    });
+    };
+    if (!this.obeysRule) return this.#store(post, null, respond);
+    this.#load.enter(post.tenant, post.records, (progress) =>
+      progress === null ? refuse() : this.#store(post, progress, respond),
+    );
   }
 
-  #store({ tenant, records }: SimulatedPost, respond: () => void): void {
-    const progress = this.#load.track(tenant);
-    progress.begin(records);
+  #store({ tenant, records }: SimulatedPost, progress: PostProgress | null, respond: () => void): void {
     const storeNext = (left: number): void => {
       if (left === 0) {
-        progress.end();
+        progress?.end();
         return respond();
       }
       const window = Math.min(left, WINDOW_RECORDS_MAX);
       const onPublished = () => {
-        progress.advance(window);
+        progress?.advance(window);
         storeNext(left - window);
       };
       this.#call(this.ids, window, () => this.#call(this.queue(tenant), window, onPublished));

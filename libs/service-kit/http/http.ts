@@ -60,6 +60,7 @@ declare module 'fastify' {
   }
   interface FastifyInstance {
     endPart: typeof endPart;
+    refuseForStore: () => never;
   }
 }
 
@@ -164,6 +165,11 @@ export function endPart(request: FastifyRequest, route: string, fault: Fault | n
   request.server.endPart(request, route, fault);
 }
 
+/** Counts and throws the same refusal as `isStoreBusy`, for a request whose body has been read. */
+export function refuseForStore(request: FastifyRequest): never {
+  return request.server.refuseForStore();
+}
+
 function serverOptions(layer: HttpLayer) {
   const { options, load } = layer;
   return {
@@ -231,6 +237,7 @@ function addHooks(fastify: FastifyInstance, layer: HttpLayer): void {
     observe(request, request.routeOptions.url ?? 'none', request.countedStatus ?? reply.statusCode);
     done();
   });
+  fastify.decorate('refuseForStore', () => load.refuseForStore());
   fastify.decorate('endPart', (request: FastifyRequest, route: string, fault: Fault | null) => {
     if (fault !== null && isWithheld(fault)) logFault(parts.log, request, fault);
     observe(request, route, fault === null ? 200 : layer.toResponse(fault, request).status);

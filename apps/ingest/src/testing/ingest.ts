@@ -31,7 +31,7 @@ export async function startIngest(tables: Tables = defaultTables, more: Partial<
   });
   const overload = new Overload(service.load, time, ['INGEST_PG_POOL_MAX']);
   const app = await createHttp(
-    ProbesModule.around(AppModule.create({ service, clock: time, metrics }), probes, exposition),
+    ProbesModule.around(AppModule.create({ service, overload, clock: time, metrics }), probes, exposition),
     {
       ...ingest.http,
       bounds,
