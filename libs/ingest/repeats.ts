@@ -24,7 +24,8 @@ export function fingerprintsOf(record: JsonValue, table: TableSettings): Fingerp
 }
 
 /** All fields in which a repeat of the record may differ. */
-export function fieldsIgnoredIn(record: JsonValue, table: TableSettings): Field[] {
+export function fieldsIgnoredIn(record: JsonValue, table: TableSettings): readonly Field[] {
+  if (table.sender === null) return table.ignoredInRepeats;
   return [...deliveryFields(record, table), ...table.ignoredInRepeats];
 }
 
