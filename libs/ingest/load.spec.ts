@@ -1,7 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import type { Deduplicator } from '@tidemark/dedupe';
 import { Fault } from '@tidemark/kernel';
-import { isOverloaded } from './load.ts';
 import type { IngestResponse } from './response.ts';
 import { LoadSimulation, type SimulatedStore } from './testing/load-simulation.ts';
 import { IngestWorld, NDJSON } from './testing/world.ts';
@@ -412,6 +411,6 @@ describe('OPS-4: the service', () => {
     const { step, refuses, responses } = slowService();
     for (let nth = 0; nth < 20; nth++) await step(3, 1, 1, new Fault('unavailable', 'no response'));
     expect(refuses()).toEqual(NONE);
-    expect(responses.filter(isOverloaded)).toEqual([]);
+    expect(responses.filter(({ isOverloaded }) => isOverloaded)).toEqual([]);
   });
 });

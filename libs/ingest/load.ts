@@ -1,6 +1,5 @@
 import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { Backlog, type Sensitivity, type Work } from './backlog.ts';
-import type { IngestResponse } from './response.ts';
 import type { Failure } from './settle.ts';
 
 /** A busy process needs up to two seconds to read a burst of small posts. */
@@ -17,11 +16,8 @@ export const OVERLOADED: Failure = {
   error: 'too many requests are waiting for the database',
   retryAfterMs: 1000,
   outcome: 'not-done',
+  isOverloaded: true,
 };
-
-export function isOverloaded({ status, body }: IngestResponse): boolean {
-  return status === OVERLOADED.status && body === JSON.stringify({ error: OVERLOADED.error });
-}
 
 /** A post whose records are being stored. */
 export interface PostProgress {

@@ -10,9 +10,11 @@ export interface IngestResponse {
   /** JSON text. */
   readonly body: string;
   readonly headers: Readonly<Record<string, string>>;
+  /** The post was refused in the line before the stores. */
+  readonly isOverloaded?: true;
 }
 
-export interface RefusalDetail {
+export interface RefusalDetail extends Pick<IngestResponse, 'isOverloaded'> {
   readonly retryAfterMs?: number | null;
   /** Default: `not-done`. */
   readonly outcome?: Outcome;
@@ -23,7 +25,7 @@ export function refuse(status: number, error: string, detail: RefusalDetail = {}
   const headers: Record<string, string> = { 'Tidemark-Outcome': detail.outcome ?? 'not-done' };
   const retryAfterMs = detail.retryAfterMs ?? null;
   if (retryAfterMs !== null) headers['Retry-After'] = String(Math.ceil(retryAfterMs / 1000));
-  return { status, body: JSON.stringify({ error }), headers };
+  return { status, body: JSON.stringify({ error }), headers, ...(detail.isOverloaded && { isOverloaded: true }) };
 }
 
 /**

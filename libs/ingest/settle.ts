@@ -88,6 +88,7 @@ export interface Settled {
 export interface Failure extends RecordError {
   readonly retryAfterMs: number | null;
   readonly outcome: Outcome;
+  readonly isOverloaded?: true;
 }
 
 type Claimed<R extends Settled> = R & { readonly claim: NonNullable<R['claim']> };

@@ -18,7 +18,7 @@ export { bodyOf } from './http/bodies.ts';
 export { brokerNote, brokerRule, natsSettings, noteBroker, queuePlace } from './settings/broker-settings.ts';
 export { type CorsOrigins, isAllowedOrigin } from './http/cors.ts';
 export { lastEventId, sendEvents, wantsEvents } from './http/events.ts';
-export { createHttp, endPart, refuseForStore, loadOf, routesOf } from './http/http.ts';
+export { createHttp, endPart, loadOf, refuseForStore, routesOf } from './http/http.ts';
 export { limitUnproven } from './http/http-load.ts';
 export { createLog, type Logger } from './telemetry/log.ts';
 export { Metrics } from './telemetry/metrics.ts';

@@ -1,5 +1,5 @@
 import type { FastifyRequest } from 'fastify';
-import { type IngestResponse, type Load, isOverloaded, readTenant } from '@tidemark/ingest';
+import { type IngestResponse, type Load, readTenant } from '@tidemark/ingest';
 import type { Clock } from '@tidemark/kernel';
 import { refuseForStore } from '@tidemark/service-kit';
 
@@ -35,7 +35,7 @@ export class Overload {
 
   /** Returns the response, unless the service has refused the post in its line. That counts like any other refusal. */
   checked(request: FastifyRequest, response: IngestResponse): IngestResponse {
-    if (!isOverloaded(response)) return response;
+    if (!response.isOverloaded) return response;
     this.#refusedAtMs = this.#clock.monotonic();
     return refuseForStore(request);
   }
