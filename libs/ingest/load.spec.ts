@@ -1,6 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import type { Deduplicator } from '@tidemark/dedupe';
 import { Fault } from '@tidemark/kernel';
+import { ManualTime } from '@tidemark/kernel/testing';
+import { Load, type PostProgress } from './load.ts';
 import type { IngestResponse } from './response.ts';
 import { LoadSimulation, type SimulatedStore } from './testing/load-simulation.ts';
 import { IngestWorld, NDJSON } from './testing/world.ts';
@@ -331,6 +333,20 @@ describe('OPS-4: ingest refuses nothing of', () => {
       for (let step = 0; step < 8; step++) site.after(5000 * step, () => site.sendAtRate(10, 40, TEN));
     });
   });
+});
+
+test('OPS-4: a window that responds after its post has thrown leaves no work behind', () => {
+  const time = new ManualTime();
+  const load = new Load(time);
+  const begun: PostProgress[] = [];
+  const enter = (records: number) => load.enter('t0', records, (progress) => begun.push(progress!));
+  enter(1024);
+  begun[0]!.end();
+  begun[0]!.advance(256);
+  time.advance(60_000);
+  // Work that was left behind would make the stores look paused.
+  for (let nth = 0; nth < 10; nth++) enter(1);
+  expect(begun).toHaveLength(11);
 });
 
 describe('OPS-4: the service', () => {

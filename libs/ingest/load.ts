@@ -25,7 +25,7 @@ export interface PostProgress {
   advance(records: number): void;
   /** A store has failed to respond to the next window. */
   fail(): void;
-  /** Call it once, however the post has ended. */
+  /** Call it once, however the post has ended. A window that responds later is ignored. */
   end(): void;
 }
 
@@ -135,6 +135,7 @@ export class Load {
       },
       end: () => {
         if (window !== null) this.#windows.remove(window);
+        window = null;
         if (whole !== null) this.#largePosts.remove(whole);
         this.#moveLine();
       },
