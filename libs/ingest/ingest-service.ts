@@ -4,6 +4,7 @@ import {
   type Clock,
   FAILED_RECORDS_MAX,
   type Logger,
+  type Sleeper,
   type Tracer,
   WINDOW_RECORDS_MAX,
   untraced,
@@ -41,6 +42,8 @@ export interface IngestParts {
   readonly publishJointly?: PublishJointly<JointKey> | null;
   readonly tables: Tables;
   readonly clock: Clock;
+  /** Limits the wait in the line while nothing else happens. */
+  readonly sleeper?: Sleeper | null;
   /**
    * How long a claim is held. The duplicate window of the broker must be at least twice this time and a second (ING-6).
    */
@@ -96,6 +99,7 @@ export class IngestService {
   constructor(parts: IngestParts) {
     this.#parts = {
       publishJointly: null,
+      sleeper: null,
       publishesInFlightMax: WINDOW_RECORDS_MAX,
       windowRecordsMax: WINDOW_RECORDS_MAX,
       failedRecordsMax: FAILED_RECORDS_MAX,
@@ -107,7 +111,7 @@ export class IngestService {
     };
     this.#log = new LimitedLog(this.#parts.log, parts.clock);
     this.signatures = new RefusedSignatures(parts.tables, parts.clock);
-    this.load = new Load(parts.clock);
+    this.load = new Load(parts.clock, this.#parts.sleeper);
     this.#erasures = new Erasures(parts.broker, parts.clock);
   }
 

@@ -415,6 +415,18 @@ describe('OPS-4: the service', () => {
     expect(responses.map(({ status }) => status)).toEqual(Array(19).fill(200));
   });
 
+  test('holds a post for 8 seconds at most, also if nothing else happens', async () => {
+    const { step, waiting } = slowService();
+    await step(1, 1, 1);
+    for (let nth = 0; nth < 4; nth++) await step(3, 1, 0);
+    const inStore: number[] = [];
+    for (let nth = 0; nth < 15; nth++) {
+      await step(0, 0, 0);
+      inStore.push(waiting.length);
+    }
+    expect(inStore.slice(-3)).toEqual([6, 9, 12]);
+  });
+
   test('holds no post back once the store fails', async () => {
     const { step, waiting } = slowService();
     await step(1, 1, 1);

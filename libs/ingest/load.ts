@@ -1,4 +1,4 @@
-import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
+import { type Clock, type Sleeper, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { Backlog, type Sensitivity, type Work } from './backlog.ts';
 import type { Failure } from './settle.ts';
 
@@ -45,13 +45,18 @@ interface WaitingPost {
  */
 export class Load {
   readonly #clock: Clock;
+  readonly #sleeper: Sleeper | null;
   readonly #windows: Backlog;
   readonly #largePosts: Backlog;
   /** The waiting posts, oldest first. Each tenant has a lane for its small posts and one for its large ones. */
   readonly #lanes = new Map<string, Set<WaitingPost>>();
+  /** Ends the timer of the line. Null while the line is empty. */
+  #timer: AbortController | null = null;
 
-  constructor(clock: Clock) {
+  /** Without a `sleeper`, the line moves only when a post arrives, advances or ends. */
+  constructor(clock: Clock, sleeper: Sleeper | null = null) {
     this.#clock = clock;
+    this.#sleeper = sleeper;
     this.#windows = new Backlog(clock, WINDOWS);
     this.#largePosts = new Backlog(clock, LARGE_POSTS);
   }
@@ -73,6 +78,19 @@ export class Load {
     this.#windows.joinLine(Math.min(records, WINDOW_RECORDS_MAX));
     if (isLarge(post)) this.#largePosts.joinLine(records);
     this.#moveLine();
+    if (this.#sleeper !== null && this.#timer === null && this.#lanes.size > 0) void this.#limitWaits(this.#sleeper);
+  }
+
+  /** While the stores are silent and no post arrives, nothing else moves the line. */
+  async #limitWaits(sleeper: Sleeper): Promise<void> {
+    this.#timer = new AbortController();
+    const { signal } = this.#timer;
+    while (!signal.aborted) {
+      let sinceMs = Infinity;
+      for (const [oldest] of this.#lanes.values()) sinceMs = Math.min(sinceMs, oldest!.sinceMs);
+      await sleeper.sleep(Math.max(1, Math.ceil(sinceMs + LINE_MS_MAX - this.#clock.monotonic())), signal);
+      this.#moveLine();
+    }
   }
 
   #judge({ tenant, records, sinceMs }: WaitingPost): Verdict {
@@ -101,6 +119,9 @@ export class Load {
       if (verdict === 'begin') this.#begin(post);
       else post.onTurn(null);
     }
+    if (this.#lanes.size > 0) return;
+    this.#timer?.abort();
+    this.#timer = null;
   }
 
   /** The oldest post that need not wait any longer. */

@@ -53,6 +53,7 @@ export class IngestWorld {
       broker: this.broker,
       tables,
       clock: this.time,
+      sleeper: this.time,
       leaseMs: LEASE_MS,
       log: { info: line('info'), warn: line('warn'), error: line('error') },
       metrics: {
