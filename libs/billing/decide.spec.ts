@@ -60,6 +60,10 @@ describe('INV-3: the verdict', () => {
         },
       ],
     ],
+    [
+      'an earlier period that cannot be read for a new maximum',
+      [HONEST, { columns: [...COLUMNS, 'max.cost'], previous: { warnings: [flaw('unreadable', 1, 'cost')] } }],
+    ],
   ])('needs nobody for %s', (_what, months) => {
     expect(decide(...months).verdict.failure).toBeNull();
   });
@@ -101,6 +105,12 @@ describe('INV-3: the verdict', () => {
       'unreadable=1',
     ],
     ['a late event without a customer', [HONEST, { ...WITH_COST, previous: FREE_TIER }], 'ungrouped.customer=14'],
+    [
+      'a late event without a group that is also a new figure',
+      [HONEST, { ...WITH_COST, previous: { warnings: [flaw('ungrouped', 1, 'cost')] } }],
+      'ungrouped.cost=1',
+    ],
+    ['a flaw outside the log', [outside(flaw('dead-letters', 2))], 'dead-letters=2'],
     ['a new undated event', [undated(5), undated(6)], 'undated=1'],
     [
       'undated events of the period, once',
@@ -165,6 +175,10 @@ describe('INV-1: the invoice', () => {
       '{"period":"2025-01-01/2025-02-01","adjustment":true,"customer":null,"count":1,"sum":{"price":0}}',
     ]);
     expect(decide(HONEST, { previous }, HONEST).invoice.rows).toHaveLength(1);
+  });
+
+  test('saves no count for an honest month', () => {
+    expect(decide(HONEST, HONEST).invoice.header.accepted.counts).toEqual({});
   });
 
   test('is read back as it was written, and saves what the next one needs', () => {

@@ -10,7 +10,7 @@ import { say } from './terminal.mjs';
  * `npm run test:mutants -- FILE`.
  */
 const DECIDERS = {
-  'libs/billing/decide.ts': 0,
+  'libs/billing/decide.ts': 1,
   'libs/fold/epochs/epoch-step.ts': 0,
   'libs/fold/epochs/table-step.ts': 1,
   'libs/fold/project/watermark.ts': 11,
