@@ -49,7 +49,9 @@ test('LIF-28: a backlog does not hide a lost -wal file, and the advice ends with
   await site.start();
   await site.send(range(0, 450));
   await untilPasses(async () => expect(await site.usage()).toEqual(usageOf(range(0, 450))));
-  for (const command of [INVOICE, ['doctor', '--strict'], ['log', 'verify', '--views']])
+  expect(await site.run(...INVOICE)).toMatchObject({ code: 1, stderr: expect.stringContaining('--accept restores=1') });
+  const accepting = [...INVOICE, '--accept', 'restores=1'];
+  for (const command of [accepting, ['doctor', '--strict'], ['log', 'verify', '--views']])
     await site.tidemark(...command);
 });
 
@@ -93,7 +95,7 @@ test('LIF-28: after a deletion the advice names the loss, which an invoice must 
   const warning = expect.stringMatching(/may lack up to 20 events.*tidemark erase/);
   await untilPasses(async () => expect(await site.usage()).toMatchObject({ count: 130, warning }));
   expect((await site.run(...INVOICE)).code).not.toBe(0);
-  await site.tidemark(...INVOICE, '--accept', 'lost-ops=20');
+  await site.tidemark(...INVOICE, '--accept', 'restores=1,lost-ops=20');
 
   await site.tidemark('erase', 'calls', '--yes');
   await site.send(range(0, 150));
