@@ -1,6 +1,14 @@
 import { hash } from 'node:crypto';
-import { type Reject, hasVendorIds, overridesId, rejectsTable, sameIdError, truncateForReject } from '@tidemark/tables';
-import { memberField, withoutFields, writeJson } from '@tidemark/wire';
+import {
+  type Reject,
+  digestForReject,
+  hasVendorIds,
+  overridesId,
+  rejectsTable,
+  sameIdError,
+  truncateForReject,
+} from '@tidemark/tables';
+import { memberField } from '@tidemark/wire';
 import type { RawRecord } from './decode.ts';
 import { type Permit, isRestricted } from './permission.ts';
 import { type RejectReason, hasId } from './prepare.ts';
@@ -172,8 +180,7 @@ export class Rejects {
     const { table, receivedMs } = this.#options;
     const record = objectOrNull(text);
     if (record === null) return hash('sha256', source);
-    const content = withoutFields(record, table.ignoredInRepeats);
-    const digest = hash('sha256', content === record ? source : writeJson(content));
+    const digest = digestForReject(source, record, table.ignoredInRepeats);
     if (table.rejects !== 'kept' || hasId(record, table)) return digest;
     // Equal records without an id can be separate usage. So each one of a request is kept, and again on each day.
     const occurrence = (this.#occurrences.get(digest) ?? 0) + 1;

@@ -3,13 +3,12 @@
  * that it remembers, and it forgets records at a restore, at the loss of a store, or if it fails to commit an id:
  *
  *     log has A    ingest forgets    B arrives: published as new ─▶ keepReusedIds makes it a reject
- *                                    A is retried: a reject of B ─▶ findFalseRejects drops it
+ *                                    A is retried: rejected, as unlike B ─▶ findFalseRejects drops it
  */
-import { hash } from 'node:crypto';
 import type { Delivery } from '@tidemark/broker';
 import { mapConcurrent } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
-import { type Reject, rejectsTable, sameIdError, truncateForReject } from '@tidemark/tables';
+import { type Reject, digestForReject, rejectsTable, sameIdError, truncateForReject } from '@tidemark/tables';
 import {
   type Field,
   type Op,
@@ -21,7 +20,6 @@ import {
   streamName,
   tenantOfQueue,
   withoutFields,
-  writeJson,
 } from '@tidemark/wire';
 import { type Router, eventIn } from './partitions/router.ts';
 
@@ -115,18 +113,11 @@ function contentOf({ value }: Op, mayDiffer: readonly Field[]): bigint | null {
 function rejectOp(tenant: string, table: string, { op: event, mayDiffer }: Candidate): Op {
   const record = event.value ?? '';
   const reject: Reject = {
-    id: hash('sha256', textWithout(record, mayDiffer)),
+    id: digestForReject(record, readJson(record), mayDiffer),
     error: sameIdError('id'),
     text: truncateForReject(record),
     bytes: Buffer.byteLength(record),
   };
   const opId = idempotencyKey(tenant, table, reject.id);
   return { ...event, opId, targetKind: table, targetId: reject.id, value: JSON.stringify(reject) };
-}
-
-/** Returns the text itself if the record has none of the fields. */
-function textWithout(text: string, fields: readonly Field[]): string {
-  const record = readJson(text);
-  const content = withoutFields(record, fields);
-  return content === record ? text : writeJson(content);
 }

@@ -1,5 +1,6 @@
+import { hash } from 'node:crypto';
 import { SAME_ID } from '@tidemark/kernel';
-import { quoteJson } from '@tidemark/wire';
+import { type Field, type JsonValue, quoteJson, withoutFields, writeJson } from '@tidemark/wire';
 
 /** An event of a table of rejects. */
 export interface Reject {
@@ -26,6 +27,12 @@ export function parseReject(record: string): Reject | null {
   } catch {
     return null;
   }
+}
+
+/** The SHA-256 that the retries of a rejected record share: of its source, or of it without the `ignored` fields. */
+export function digestForReject(source: string | Uint8Array, record: JsonValue, ignored: readonly Field[]): string {
+  const content = withoutFields(record, ignored);
+  return hash('sha256', content === record ? source : writeJson(content));
 }
 
 /** The error of a record that has the id of another one. `id` names the id's field, or is just "id". */
