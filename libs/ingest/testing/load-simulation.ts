@@ -1,6 +1,6 @@
 import { WINDOW_RECORDS_MAX, backoffMs } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { Load, type PostProgress } from '../load.ts';
+import { Load, type PostProgress } from '../load/load.ts';
 
 const TICK_MS = 10;
 

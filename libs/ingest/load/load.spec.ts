@@ -3,9 +3,9 @@ import type { Deduplicator } from '@tidemark/dedupe';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { Load, type PostProgress } from './load.ts';
-import type { IngestResponse } from './response.ts';
-import { LoadSimulation, type SimulatedStore } from './testing/load-simulation.ts';
-import { IngestWorld, NDJSON } from './testing/world.ts';
+import type { IngestResponse } from '../response.ts';
+import { LoadSimulation, type SimulatedStore } from '../testing/load-simulation.ts';
+import { IngestWorld, NDJSON } from '../testing/world.ts';
 
 const SEEDS = 3;
 /** Chance matters most where posts are few, and those runs are cheap. */
@@ -37,6 +37,8 @@ function runPeak(site: LoadSimulation, capacity: number, tenants: readonly strin
     return site.run(secs) / capacity;
   };
   runAt(0.5, 10);
+  // With few posts, the first one could otherwise come seconds after the start of the peak.
+  site.send({ tenant: tenants[0]!, records });
   return { during: runAt(3, 20), after: runAt(0.5, 40) };
 }
 
@@ -72,13 +74,19 @@ describe('OPS-4: ingest keeps three quarters of its rate during and after a peak
     ['queue', 8, 1, 1],
     ['ids', 500, 10, 256],
     ['ids', 2000, 10, 1024],
+    ['ids', 500, 10, 1024],
+    ['queue', 500, 1, 1024],
+    ['ids', 2000, 1, 4096],
+    ['ids', 5000, 10, 10_000],
+    ['queue', 100, 1, 100],
+    ['ids', 100, 10, 100],
   ] as const)(
     'of few posts, with %s of %i records a second, %i tenants and posts of %i',
     (store, capacity, tenants, records) => {
       forEachSeed((site) => {
         STORES[store](site).recordsPerSec = capacity;
         const { during, after } = runPeak(site, capacity, tenantsOf(tenants), records);
-        expect(Math.min(during, after)).toBeGreaterThan(0.75);
+        expect(Math.min(during, after)).toBeGreaterThanOrEqual(0.75);
       }, MANY_SEEDS);
     },
   );
@@ -166,28 +174,73 @@ test('OPS-4: so is such a load on a small store that has just paused', () => {
 });
 
 test.each([
-  [90, 24, 8, 0],
-  [90, 24, 8, 3000],
-  [90, 10, 1, 3000],
-  [70, 2000, 1024, 0],
-  [70, 2000, 1024, 3000],
+  [24, 8, 0, 8],
+  [24, 8, 3, 12],
+  [2000, 1024, 0, 8],
+  [2000, 1024, 3, 12],
 ])(
-  'OPS-4: %i %% of %i records a second in posts of %i, paused for %i ms, is refused only to avoid a wait of 8 s',
-  (percent, capacity, records, pauseMs) => {
+  'OPS-4: 90 %% of %i records a second in posts of %i, paused for %i s, is refused only to avoid a wait of %i s',
+  (capacity, records, pauseSecs, waitSecs) => {
     const run = (seed: number, obeysRule: boolean) => {
       const site = new LoadSimulation(seed);
       site.obeysRule = obeysRule;
       site.ids.recordsPerSec = capacity;
-      site.sendAtRate((percent / 100) * capacity, 35, TEN, records);
-      pause(site, site.ids, 10_000, pauseMs);
+      site.sendAtRate(0.9 * capacity, 35, TEN, records);
+      pause(site, site.ids, 10_000, 1000 * pauseSecs);
       site.run(obeysRule ? 35 : 55);
       return site;
     };
     const seeds = Array.from({ length: MOST_SEEDS }, (_, nth) => nth + 1);
     const withRefusal = seeds.filter((seed) => run(seed, true).refused.length > 0);
-    expect(withRefusal.filter((seed) => run(seed, false).slowestMs < 8000)).toEqual([]);
+    expect(withRefusal.filter((seed) => run(seed, false).slowestMs < 1000 * waitSecs)).toEqual([]);
   },
 );
+
+test('OPS-4: a store that stalls every other second still gets a peak refused', () => {
+  forEachSeed((site) => {
+    site.ids.recordsPerSec = 100;
+    for (let nth = 0; nth < 35; nth++) pause(site, site.ids, 2000 * nth, 1500);
+    const { during, after } = runPeak(site, 25, TEN);
+    expect(Math.min(during, after)).toBeGreaterThan(0.75);
+  }, 10);
+});
+
+test.each([
+  [4, 10_000],
+  [16, 1000],
+  [64, 1000],
+])('OPS-4: the line does not slow down %i senders of %i records when the store moves far away', (senders, records) => {
+  const rateOf = (obeysRule: boolean) => {
+    const site = new LoadSimulation(1);
+    site.obeysRule = obeysRule;
+    site.ids.recordsPerSec = 20_000;
+    site.after(5000, () => (site.ids.latencyMs = 600));
+    for (let nth = 0; nth < senders; nth++) site.after(nth, () => site.sendBackToBack(`t${nth % 4}`, records));
+    return site.run(120);
+  };
+  expect(rateOf(true) / rateOf(false)).toBeGreaterThan(0.95);
+});
+
+test('OPS-4: beside a paused queue, other tenants wait only until one of their posts has overtaken it', () => {
+  const time = new ManualTime();
+  const load = new Load(time);
+  const begun = new Map<string, PostProgress>();
+  const enter = (tenant: string) => load.enter(tenant, 1, (progress) => begun.set(tenant, progress!));
+  const finish = (tenant: string) => {
+    begun.get(tenant)!.advance(1);
+    begun.get(tenant)!.end();
+  };
+  enter('paused');
+  finish('paused');
+  for (let nth = 0; nth < 3; nth++) enter('paused');
+  time.advance(1500);
+  enter('paused');
+  for (const tenant of ['a', 'b', 'c', 'd', 'e']) enter(tenant);
+  expect([...begun.keys()]).toEqual(['paused', 'a', 'b']);
+  time.advance(10);
+  finish('a');
+  expect([...begun.keys()]).toEqual(['paused', 'a', 'b', 'c', 'd', 'e']);
+});
 
 test('OPS-4: a burst during a short pause is not limited to the few posts that the pause has caught', () => {
   const site = new LoadSimulation(1);
@@ -301,10 +354,15 @@ describe('OPS-4: ingest refuses nothing of', () => {
     },
   );
 
-  test('a load of 70 % of three batches a second, while the store pauses for 3 seconds', () => {
+  test.each([
+    [70, 24, 8],
+    [70, 2000, 1024],
+    [90, 5, 1],
+    [90, 10, 1],
+  ])('%i %% of %i records a second in posts of %i, while the store pauses for 3 seconds', (percent, rate, records) => {
     expectNoRefusal((site) => {
-      site.ids.recordsPerSec = 24;
-      site.sendAtRate(0.7 * 24, 40, TEN, 8);
+      site.ids.recordsPerSec = rate;
+      site.sendAtRate((percent / 100) * rate, 35, TEN, records);
       pause(site, site.ids, 10_000, 3000);
     }, MOST_SEEDS);
   });

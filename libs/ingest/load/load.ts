@@ -1,11 +1,11 @@
 import { type Clock, type Sleeper, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { Backlog, type Sensitivity, type Work } from './backlog.ts';
-import type { Failure } from './settle.ts';
+import type { Failure } from '../settle.ts';
 
 /** A busy process needs up to two seconds to read a burst of small posts. */
-const WINDOWS: Sensitivity = { slowMs: 1000, steps: 3 };
+const WINDOWS: Sensitivity = { slowMs: 1000, fullMs: 2500, steps: 3 };
 /** Large posts all end late if too many were admitted, because they take turns. So they are judged sooner. */
-const LARGE_POSTS: Sensitivity = { slowMs: 400, steps: 2 };
+const LARGE_POSTS: Sensitivity = { slowMs: 400, fullMs: 1000, steps: 2 };
 
 /** A post that has waited for this long without an overload begins, however full the stores are. */
 const LINE_MS_MAX = 8000;
@@ -100,8 +100,9 @@ export class Load {
   #verdict(tenant: string, records: number, waitedMs: number): Verdict {
     const backlogs = records > WINDOW_RECORDS_MAX ? [this.#windows, this.#largePosts] : [this.#windows];
     // Each backlog is asked, so that each notices a pause.
-    if (!backlogs.map((backlog) => backlog.holds(tenant, records)).includes(true)) return 'begin';
-    const first = backlogs.findIndex((backlog) => backlog.isOverloaded(waitedMs));
+    const rooms = backlogs.map((backlog) => backlog.roomFor(tenant, records, waitedMs));
+    if (rooms.every((room) => room === 'free')) return 'begin';
+    const first = rooms.includes('full') ? backlogs.findIndex((backlog) => backlog.isOverloaded(waitedMs)) : -1;
     if (first === -1) return waitedMs < LINE_MS_MAX ? 'wait' : 'begin';
     // Too many windows are also too many large posts, but not the other way round.
     for (const backlog of backlogs.slice(first)) backlog.recordRefusal();
