@@ -1,6 +1,6 @@
 import type { CheckClause, InsertGrant } from '@tidemark/tables';
 import { JsonObject, readJson } from '@tidemark/wire';
-import { EVERYTHING, additions, denial, permitOf } from './permission.ts';
+import { EVERYTHING, additions, denial, isRestricted, permitOf } from './permission.ts';
 
 const record = (text: string) => readJson(text) as JsonObject;
 const grant = (role: string, more: Partial<InsertGrant> = {}): InsertGrant => ({
@@ -34,6 +34,14 @@ test('ING-9: a table without grants accepts everything, and so does a service th
   expect(permitOf(null, { roles: [], claims: {} })).toBe(EVERYTHING);
   expect(permitOf([grant('w')], null)).toBe(EVERYTHING);
   expect(denial(record('{"a":1}'), EVERYTHING)).toBeNull();
+});
+
+test.each([
+  ['neither', {}, false],
+  ['columns', { columns: ['c'] }, true],
+  ['a check', { checks: [literal(1)] }, true],
+])('only columns or a check restrict a sender: a grant with %s', (_, more, expected) => {
+  expect(isRestricted(permitOf([grant('w', more)], { roles: ['w'], claims: {} })!)).toBe(expected);
 });
 
 test('ING-9: a sender without any of the roles may insert nothing', () => {
