@@ -80,12 +80,14 @@ export class Backlog {
   readonly #sensitivity: Sensitivity;
   /** Only the tenants that have work. */
   readonly #shares = new Map<string, Share>();
-  /** Oldest first. */
+  /** Oldest first, except for adopted work. */
   readonly #works = new Set<Work>();
   /** When each tenant's work last overtook slow work. It is recorded only while work is limited. */
   readonly #quickAtMs = new Map<string, number>();
   /** The tenants that have found the stores full while they had work. */
   readonly #limitedTenants = new Set<string>();
+  /** The first tenants that this overload has refused. Until they are many, a post of any other has to wait first. */
+  readonly #refusedTenants = new Set<string>();
   readonly #size = { works: 0, records: 0 };
   /** The posts in the line. */
   readonly #waiting = { works: 0, records: 0 };
@@ -109,17 +111,12 @@ export class Backlog {
   }
 
   add(tenant: string, records: number): Work {
-    const nowMs = this.#clock.monotonic();
-    const share = this.#shares.get(tenant) ?? { tenant, works: new Set(), records: 0 };
-    const work = { share, records, sinceMs: nowMs, left: records, counted: 0 };
-    this.#shares.set(tenant, share);
-    this.#works.add(work);
-    share.works.add(work);
-    share.records += records;
-    this.#size.works++;
-    this.#size.records += records;
-    this.#recordSize(nowMs);
-    return work;
+    return this.#insert(tenant, { records, sinceMs: this.#clock.monotonic(), left: records, counted: 0 });
+  }
+
+  /** Continues work that was removed from another backlog. */
+  adopt(work: Work): Work {
+    return this.#insert(work.share.tenant, work);
   }
 
   joinLine(records: number): void {
@@ -213,10 +210,11 @@ export class Backlog {
     return 'full';
   }
 
-  /** True if a post that has been held for so long must be refused. */
-  isOverloaded(waitedMs: number): boolean {
+  /** True if the tenant's post, which has been held for so long, must be refused. */
+  isOverloaded(tenant: string, waitedMs: number): boolean {
     const nowMs = this.#clock.monotonic();
-    if (this.#isRefusing(nowMs)) return true;
+    const isRefused = this.#refusedTenants.has(tenant) || this.#refusedTenants.size > SLOW_TENANTS_MAX;
+    if (isRefused && this.#isRefusing(nowMs)) return true;
     if (waitedMs < HELD_MS_MIN || this.#growth.recentSteps(nowMs) < this.#sensitivity.steps) return false;
     const recordsPerMs = this.#speed?.recordsPerMs ?? 0;
     if (recordsPerMs === 0 || this.#allowance.isRecovering(nowMs)) return false;
@@ -224,8 +222,46 @@ export class Backlog {
   }
 
   /** Each refusal prolongs the overload. */
-  recordRefusal(): void {
-    this.#refusedAtMs = this.#clock.monotonic();
+  recordRefusal(tenant: string): void {
+    const nowMs = this.#clock.monotonic();
+    if (!this.#isRefusing(nowMs)) this.#refusedTenants.clear();
+    if (this.#refusedTenants.size <= SLOW_TENANTS_MAX) this.#refusedTenants.add(tenant);
+    this.#refusedAtMs = nowMs;
+  }
+
+  /** Some of the work has waited through a pause of its queue. */
+  recordResumption(): void {
+    this.#allowance.recordResumption(this.#clock.monotonic());
+  }
+
+  /** If only this tenant was refused, and it has left, the measurements say nothing about the other tenants. */
+  endOverloadOf(tenant: string): void {
+    if (!this.#isRefusing(this.#clock.monotonic())) return;
+    if (this.#refusedTenants.size > 1 || !this.#refusedTenants.has(tenant)) return;
+    this.#speed = null;
+    this.#growth = new Growth(this.#total);
+    this.#refusedAtMs = -Infinity;
+    this.#isShared = false;
+    this.holdUntilMeasured();
+  }
+
+  /** Keeps the line from entering stores whose speed is not known, as after a pause. */
+  holdUntilMeasured(): void {
+    if (this.#waiting.works === 0) return;
+    this.#pause ??= { records: this.#size.records - 1, seenAtMs: this.#clock.monotonic() };
+  }
+
+  #insert(tenant: string, progress: Omit<Work, 'share'>): Work {
+    const share = this.#shares.get(tenant) ?? { tenant, works: new Set(), records: 0 };
+    const work = { ...progress, share };
+    this.#shares.set(tenant, share);
+    this.#works.add(work);
+    share.works.add(work);
+    share.records += work.left;
+    this.#size.works++;
+    this.#size.records += work.left;
+    this.#recordSize(this.#clock.monotonic());
+    return work;
   }
 
   get #total(): Size {
@@ -267,14 +303,17 @@ export class Backlog {
 
   #exceedsLimit({ works, records }: Size, postRecords: number, nowMs: number): boolean {
     const speed = this.#speed;
-    if (speed === null || !speed.isCurrent(nowMs) || speed.recordsPerMs === 0)
-      return records > (this.#pause?.records ?? Infinity);
+    if (speed === null || !speed.isCurrent(nowMs)) return records > (this.#pause?.records ?? Infinity);
+    if (speed.recordsPerMs === 0) {
+      // The rate will be known in half a second. A peak would add a second of work until then.
+      return this.#hasSlowWork(this.#works, nowMs) || records > (this.#pause?.records ?? Infinity);
+    }
     // After a pause and during an overload, windows take the same time because they are limited.
     const isFarAway = speed.isFarAway(Math.min(records / works, WINDOW_RECORDS_MAX));
     if (isFarAway && this.#pause === null && !this.#isRefusing(nowMs)) return false;
     // Posts take turns, so a post waits for no more of each larger one than its own size.
-    const msBeside = (size: number) =>
-      Math.min(records, works * Math.max(size, WINDOW_RECORDS_MAX)) / speed.recordsPerMs;
+    const recordsPerMs = speed.rateAfter(this.#lastWindowMs);
+    const msBeside = (size: number) => Math.min(records, works * Math.max(size, WINDOW_RECORDS_MAX)) / recordsPerMs;
     return msBeside(postRecords) > this.#sensitivity.fullMs && msBeside(WINDOW_RECORDS_MAX) > speed.unqueuedMs;
   }
 

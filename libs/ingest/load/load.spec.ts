@@ -279,6 +279,53 @@ test.each([0, 0.2, 500])("OPS-4: one tenant's slow queue gets no other refused, 
   });
 });
 
+describe.each([50, 200])('OPS-4: with %i ms to the stores, the batches of other tenants are not refused', (ms) => {
+  function expectOnlySlowRefused(arrange: (site: LoadSimulation) => void): void {
+    forEachSeed((site) => {
+      site.ids.latencyMs = ms;
+      arrange(site);
+      site.run(40);
+      expect(site.refused.filter(({ tenant }) => tenant !== 'slow')).toEqual([]);
+    }, 10);
+  }
+
+  test.each([
+    [5, 1],
+    [500, 1024],
+  ])('beside an overloaded queue of %i records a second, with posts of %i', (capacity, records) => {
+    expectOnlySlowRefused((site) => {
+      site.queue('slow').recordsPerSec = capacity;
+      site.sendAtRate(3 * capacity, 35, ['slow'], records);
+      site.sendAtRate(2048, 35, TEN, 1024);
+    });
+  });
+
+  test('if they begin while ingest refuses the batches of an overloaded queue', () => {
+    expectOnlySlowRefused((site) => {
+      site.queue('slow').recordsPerSec = 500;
+      site.sendAtRate(1500, 40, ['slow'], 1024);
+      for (const tenant of tenantsOf(5)) site.after(20_000, () => site.send({ tenant, records: 4096 }));
+      site.after(20_000, () => site.sendAtRate(3 * 4096, 10, TEN, 4096));
+    });
+  });
+
+  test.each([[['slow']], [tenantsOf(3)], [TEN]])('in an election for the queues of %j', (tenants) => {
+    expectOnlySlowRefused((site) => {
+      site.ids.recordsPerSec = 20_000;
+      site.sendAtRate(10_000, 35, [...TEN, 'slow'], 1024);
+      for (const [nth, tenant] of tenants.entries()) pause(site, site.queue(tenant), 10_000, 8000 - 400 * nth);
+    });
+  });
+});
+
+test('OPS-4: in a sudden peak, no publish to a small queue waits for the 5 seconds after which NATS gives up', () => {
+  const site = new LoadSimulation(1);
+  site.queue('t0').recordsPerSec = 8;
+  for (let nth = 0; nth < 24 * 20; nth++) site.after((1000 * nth) / 24, () => site.send({ tenant: 't0', records: 1 }));
+  site.run(20);
+  expect(site.queue('t0').callsMax / 8).toBeLessThan(4);
+});
+
 test('OPS-4: too many large imports get no single event refused', () => {
   forEachSeed((site) => {
     site.ids.recordsPerSec = 2000;

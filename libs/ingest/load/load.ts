@@ -1,11 +1,10 @@
 import { type Clock, type Sleeper, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { Backlog, type Sensitivity, type Work } from './backlog.ts';
+import { type LargePost, LargePosts } from './large-posts.ts';
 import type { Failure } from '../settle.ts';
 
 /** A busy process needs up to two seconds to read a burst of small posts. */
 const WINDOWS: Sensitivity = { slowMs: 1000, fullMs: 2500, steps: 3 };
-/** Large posts all end late if too many were admitted, because they take turns. So they are judged sooner. */
-const LARGE_POSTS: Sensitivity = { slowMs: 400, fullMs: 1000, steps: 2 };
 
 /** A post that has waited for this long without an overload begins, however full the stores are. */
 const LINE_MS_MAX = 8000;
@@ -35,6 +34,8 @@ interface WaitingPost {
   readonly tenant: string;
   readonly records: number;
   readonly sinceMs: number;
+  /** Null if the post has one window. */
+  readonly large: LargePost | null;
   readonly onTurn: (progress: PostProgress | null) => void;
 }
 
@@ -47,7 +48,7 @@ export class Load {
   readonly #clock: Clock;
   readonly #sleeper: Sleeper | null;
   readonly #windows: Backlog;
-  readonly #largePosts: Backlog;
+  readonly #largePosts: LargePosts;
   /** The waiting posts, oldest first. Each tenant has a lane for its small posts and one for its large ones. */
   readonly #lanes = new Map<string, Set<WaitingPost>>();
   /** Ends the timer of the line. Null while the line is empty. */
@@ -58,7 +59,7 @@ export class Load {
     this.#clock = clock;
     this.#sleeper = sleeper;
     this.#windows = new Backlog(clock, WINDOWS);
-    this.#largePosts = new Backlog(clock, LARGE_POSTS);
+    this.#largePosts = new LargePosts(clock);
   }
 
   /** For a post whose body has not been read. `mayBeLarge`: it may have more than one window. */
@@ -71,12 +72,13 @@ export class Load {
    * `records` may be an estimate if the post has more than one window.
    */
   enter(tenant: string, records: number, onTurn: WaitingPost['onTurn']): void {
-    const post = { tenant, records, sinceMs: this.#clock.monotonic(), onTurn };
-    if (this.#lanes.size === 0 && this.#judge(post) === 'begin') return this.#begin(post);
+    const mayBegin = this.#lanes.size === 0 && this.#verdict(tenant, records, 0) === 'begin';
+    const large = records > WINDOW_RECORDS_MAX ? this.#largePosts.add(tenant, records) : null;
+    const post = { tenant, records, sinceMs: this.#clock.monotonic(), large, onTurn };
+    if (mayBegin) return this.#begin(post);
     const lane = this.#lanes.get(laneOf(post)) ?? new Set();
     this.#lanes.set(laneOf(post), lane.add(post));
     this.#windows.joinLine(Math.min(records, WINDOW_RECORDS_MAX));
-    if (isLarge(post)) this.#largePosts.joinLine(records);
     this.#moveLine();
     if (this.#sleeper !== null && this.#timer === null && this.#lanes.size > 0) void this.#limitWaits(this.#sleeper);
   }
@@ -98,14 +100,17 @@ export class Load {
   }
 
   #verdict(tenant: string, records: number, waitedMs: number): Verdict {
-    const backlogs = records > WINDOW_RECORDS_MAX ? [this.#windows, this.#largePosts] : [this.#windows];
+    const backlogs =
+      records > WINDOW_RECORDS_MAX ? [this.#windows, this.#largePosts.backlogOf(tenant)] : [this.#windows];
     // Each backlog is asked, so that each notices a pause.
     const rooms = backlogs.map((backlog) => backlog.roomFor(tenant, records, waitedMs));
     if (rooms.every((room) => room === 'free')) return 'begin';
-    const first = rooms.includes('full') ? backlogs.findIndex((backlog) => backlog.isOverloaded(waitedMs)) : -1;
+    // An overload that the tenant does not wait behind is no reason to refuse its post.
+    const refuses = (backlog: Backlog, nth: number) => rooms[nth] !== 'free' && backlog.isOverloaded(tenant, waitedMs);
+    const first = rooms.includes('full') ? backlogs.findIndex(refuses) : -1;
     if (first === -1) return waitedMs < LINE_MS_MAX ? 'wait' : 'begin';
     // Too many windows are also too many large posts, but not the other way round.
-    for (const backlog of backlogs.slice(first)) backlog.recordRefusal();
+    for (const backlog of backlogs.slice(first)) backlog.recordRefusal(tenant);
     return 'refuse';
   }
 
@@ -116,7 +121,7 @@ export class Load {
       lane.delete(post);
       if (lane.size === 0) this.#lanes.delete(laneOf(post));
       this.#windows.leaveLine(Math.min(post.records, WINDOW_RECORDS_MAX));
-      if (isLarge(post)) this.#largePosts.leaveLine(post.records);
+      if (verdict === 'refuse' && post.large !== null) this.#largePosts.remove(post.large);
       if (verdict === 'begin') this.#begin(post);
       else post.onTurn(null);
     }
@@ -137,18 +142,18 @@ export class Load {
   }
 
   #begin(post: WaitingPost): void {
-    const { tenant, records } = post;
+    const { tenant, records, large } = post;
     const windowOf = (left: number) =>
       left === 0 ? null : this.#windows.add(tenant, Math.min(left, WINDOW_RECORDS_MAX));
-    const whole = isLarge(post) ? this.#largePosts.add(tenant, records) : null;
+    if (large !== null) this.#largePosts.begin(large);
     let window: Work | null = windowOf(records);
     post.onTurn({
       advance: (done) => {
         if (window === null) return;
         this.#windows.advance(window, done);
         this.#windows.remove(window);
-        if (whole !== null) this.#largePosts.advance(whole, done);
-        window = windowOf(whole?.left ?? 0);
+        if (large !== null) this.#largePosts.advance(large, done);
+        window = windowOf(large?.work?.left ?? 0);
         this.#moveLine();
       },
       fail: () => {
@@ -158,13 +163,11 @@ export class Load {
       end: () => {
         if (window !== null) this.#windows.remove(window);
         window = null;
-        if (whole !== null) this.#largePosts.remove(whole);
+        if (large !== null) this.#largePosts.remove(large);
         this.#moveLine();
       },
     });
   }
 }
 
-const isLarge = ({ records }: WaitingPost): boolean => records > WINDOW_RECORDS_MAX;
-
-const laneOf = (post: WaitingPost): string => `${isLarge(post) ? 'large' : 'small'} ${post.tenant}`;
+const laneOf = ({ large, tenant }: WaitingPost): string => `${large === null ? 'small' : 'large'} ${tenant}`;

@@ -4,11 +4,14 @@ const ALLOWANCE_MS_MAX = 3000;
 const MEMORY_MS = 30_000;
 /** For this long after a pause, the measured rate of the stores is too low. */
 const RECOVERY_MS = 2000;
+/** It is too low for longer if the queues resume one after the other. */
+const RESUMPTION_RECOVERY_MS = 4000;
 
 /** The backlog that a pause of the stores leaves behind is no overload. So a refusal then needs a longer wait. */
 export class PauseAllowance {
   #ms = 0;
   #sinceMs = -Infinity;
+  #recoveredAtMs = -Infinity;
 
   /** The time to add to the wait that causes a refusal. */
   ms(nowMs: number): number {
@@ -16,7 +19,14 @@ export class PauseAllowance {
   }
 
   isRecovering(nowMs: number): boolean {
-    return nowMs - this.#sinceMs < RECOVERY_MS;
+    return nowMs < this.#recoveredAtMs;
+  }
+
+  /** One of several queues has resumed after a long pause. */
+  recordResumption(nowMs: number): void {
+    this.#ms = ALLOWANCE_MS_MAX;
+    this.#sinceMs = nowMs;
+    this.#recoveredAtMs = nowMs + RESUMPTION_RECOVERY_MS;
   }
 
   /** Only a longer pause renews the allowance. Otherwise a store that keeps stalling would always be recovering. */
@@ -25,5 +35,6 @@ export class PauseAllowance {
     if (ms <= this.ms(nowMs)) return;
     this.#ms = ms;
     this.#sinceMs = nowMs;
+    this.#recoveredAtMs = nowMs + RECOVERY_MS;
   }
 }

@@ -5,6 +5,8 @@ interface Period {
 
 /** A window has waited for others if it takes more than this multiple of the quickest one's time. */
 export const QUICKEST_FACTOR = 1.5;
+/** One that takes no more than this multiple has found the stores with room. */
+const IDLE_FACTOR = 1.1;
 /** A window that has taken longer than this has waited, however far away the stores are. */
 const WINDOW_MS_MAX = 5000;
 /** Stores that are far away show it by completing at least this many windows within the time of one. */
@@ -41,8 +43,15 @@ export class Speed {
 
   /** If many windows at once take about the same time, nothing shows that work waits for the stores. */
   isFarAway(windowRecords: number): boolean {
-    if (this.#slowestMs > this.unqueuedMs) return false;
+    // In the first period, the windows of a growing queue still take about the same time.
+    if (this.#periods.length < 2 || this.#slowestMs > this.unqueuedMs) return false;
     return this.recordsPerMs * this.#quickestMs >= PARALLEL_WINDOWS_MIN * windowRecords;
+  }
+
+  /** If the last window has not waited, the stores may have room for more, and the average lags behind their rate. */
+  rateAfter(lastWindowMs: number): number {
+    if (this.#quickestMs === Infinity || lastWindowMs > IDLE_FACTOR * this.#quickestMs) return this.recordsPerMs;
+    return Math.max(this.recordsPerMs, rateOf(this.#periods.slice(-1)));
   }
 
   recordWindow(ms: number): void {

@@ -10,6 +10,8 @@ export class SimulatedStore {
   /** Added to each call, without taking any capacity. */
   latencyMs = 0;
   isPaused = false;
+  /** The most calls that have waited at once. */
+  callsMax = 0;
   readonly #calls: { left: number; readonly respond: (afterMs: number) => void }[] = [];
 
   constructor(recordsPerSec: number) {
@@ -18,6 +20,7 @@ export class SimulatedStore {
 
   call(records: number, respond: (afterMs: number) => void): void {
     this.#calls.push({ left: records, respond });
+    this.callsMax = Math.max(this.callsMax, this.#calls.length);
   }
 
   tick(): void {
