@@ -38,7 +38,7 @@ test('ING-9: a table without grants accepts everything, and so does a service th
 
 test.each([
   ['neither', {}, false],
-  ['columns', { columns: ['c'] }, true],
+  ['columns', { columns: new Set(['c']) }, true],
   ['a check', { checks: [literal(1)] }, true],
 ])('only columns or a check restrict a sender: a grant with %s', (_, more, expected) => {
   expect(isRestricted(permitOf([grant('w', more)], { roles: ['w'], claims: {} })!)).toBe(expected);
