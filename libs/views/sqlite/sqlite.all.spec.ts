@@ -202,7 +202,7 @@ describe('processes that share a file of views', () => {
         for (let seq = 1n; ; seq++) {
           await views.apply('s', 1, [change(String(seq), seq)]);
           await views.saveMark('s', 1, { foldedThrough: seq, ahead: [], holes: [], skipped: [], floor: 0n }, Number(seq) - 1, new Map());
-          writeSync(1, seq + '\\n');
+          await new Promise((resolve) => process.stdout.write(seq + '\\n', resolve));
         }`),
       { stdio: ['ignore', 'pipe', 'inherit'] },
     );
@@ -211,7 +211,7 @@ describe('processes that share a file of views', () => {
       acknowledged += chunk.toString();
       if (acknowledged.length > 1000) child.kill('SIGKILL');
     });
-    await new Promise((resolve) => child.on('close', resolve));
+    expect(await new Promise((resolve) => child.on('close', (_code, signal) => resolve(signal)))).toBe('SIGKILL');
     const last = BigInt(acknowledged.slice(0, acknowledged.lastIndexOf('\n')).split('\n').at(-1)!);
     const views = await open();
     const foldedThrough = (await views.mark('s'))!.watermark.foldedThrough;
@@ -226,7 +226,6 @@ describe('processes that share a file of views', () => {
 function program(work: string): string[] {
   const entry = pathToFileURL(path.join(import.meta.dirname, 'index.ts')).href;
   const source = `
-    import { writeSync } from 'node:fs';
     import { connectSqliteViews } from ${JSON.stringify(entry)};
     const views = await connectSqliteViews({ file: ${JSON.stringify(file)} });
     const change = ${change.toString()};
