@@ -14,7 +14,8 @@ import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admi
 import { type EndedRecord, type IngestResponse, Tally, refuse } from './response.ts';
 import { type Decoded, type RawRecord, type Records, decode } from './decode.ts';
 import { Erasures } from './erasures.ts';
-import { Load, OVERLOADED, type PostProgress } from './load/load.ts';
+import type { PostProgress } from './load/line.ts';
+import { Load, OVERLOADED } from './load/load.ts';
 import { misreading } from './misread.ts';
 import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
 import { EVERYTHING } from './permission.ts';

@@ -1,46 +1,14 @@
-import { setImmediate } from 'node:timers/promises';
-import type { Deduplicator } from '@tidemark/dedupe';
-import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
-import { Load, type PostProgress } from './load.ts';
-import type { IngestResponse } from '../response.ts';
-import { LoadSimulation, type SimulatedStore } from '../testing/load-simulation.ts';
-import { IngestWorld, NDJSON } from '../testing/world.ts';
+import type { PostProgress } from './line.ts';
+import { Load } from './load.ts';
+import { STORES, TEN, forEachSeed, pause, runPeak, tenantsOf } from '../testing/load-cases.ts';
+import { LoadSimulation } from '../testing/load-simulation.ts';
 
 const SEEDS = 3;
 /** Chance matters most where posts are few, and those runs are cheap. */
 const MANY_SEEDS = 30;
 /** For what happens in one of a hundred runs. */
 const MOST_SEEDS = 150;
-
-const tenantsOf = (count: number): string[] => Array.from({ length: count }, (_, nth) => `t${nth}`);
-const TEN = tenantsOf(10);
-
-const STORES = {
-  ids: (site: LoadSimulation): SimulatedStore => site.ids,
-  queue: (site: LoadSimulation): SimulatedStore => site.queue('t0'),
-};
-
-function forEachSeed(check: (site: LoadSimulation) => void, seeds = SEEDS): void {
-  for (let seed = 1; seed <= seeds; seed++) check(new LoadSimulation(seed));
-}
-
-function pause(site: LoadSimulation, store: SimulatedStore, fromMs: number, ms: number): void {
-  site.after(fromMs, () => (store.isPaused = true));
-  site.after(fromMs + ms, () => (store.isPaused = false));
-}
-
-/** Half of the capacity, 20 seconds at three times the capacity, and half of it again. Returns shares of it. */
-function runPeak(site: LoadSimulation, capacity: number, tenants: readonly string[], records = 1) {
-  const runAt = (share: number, secs: number) => {
-    site.sendAtRate(share * capacity, secs, tenants, records);
-    return site.run(secs) / capacity;
-  };
-  runAt(0.5, 10);
-  // With few posts, the first one could otherwise come seconds after the start of the peak.
-  site.send({ tenant: tenants[0]!, records });
-  return { during: runAt(3, 20), after: runAt(0.5, 40) };
-}
 
 describe('OPS-4: ingest keeps three quarters of its rate during and after a peak', () => {
   test.each([
@@ -221,25 +189,30 @@ test.each([
   expect(rateOf(true) / rateOf(false)).toBeGreaterThan(0.95);
 });
 
-test('OPS-4: beside a paused queue, other tenants wait only until one of their posts has overtaken it', () => {
+test('OPS-4: beside a paused queue whose posts wait, those of other tenants begin at once', () => {
   const time = new ManualTime();
   const load = new Load(time);
   const begun = new Map<string, PostProgress>();
-  const enter = (tenant: string) => load.enter(tenant, 1, (progress) => begun.set(tenant, progress!));
-  const finish = (tenant: string) => {
-    begun.get(tenant)!.advance(1);
-    begun.get(tenant)!.end();
-  };
+  const enter = (tenant: string, name = tenant) => load.enter(tenant, 1, (progress) => begun.set(name, progress!));
   enter('paused');
-  finish('paused');
-  for (let nth = 0; nth < 3; nth++) enter('paused');
+  time.advance(500);
+  begun.get('paused')!.advance(1);
+  begun.get('paused')!.end();
+  begun.clear();
+  for (let nth = 0; nth < 20; nth++) enter('paused', `paused ${nth}`);
   time.advance(1500);
-  enter('paused');
-  for (const tenant of ['a', 'b', 'c', 'd', 'e']) enter(tenant);
-  expect([...begun.keys()]).toEqual(['paused', 'a', 'b']);
-  time.advance(10);
-  finish('a');
-  expect([...begun.keys()]).toEqual(['paused', 'a', 'b', 'c', 'd', 'e']);
+  expect(begun.size).toBe(5);
+  for (const tenant of ['a', 'b', 'c']) enter(tenant);
+  expect([...begun.keys()].slice(5)).toEqual(['a', 'b', 'c']);
+});
+
+test('OPS-4: a tenant whose posts overtake all others does not hide that the store of ids is overloaded', () => {
+  forEachSeed((site) => {
+    site.ids.recordsPerSec = 25;
+    for (let atMs = 0; atMs < 70_000; atMs += 20) site.after(atMs, () => site.sendQuick('without-ids'));
+    const { during, after } = runPeak(site, 25, tenantsOf(200));
+    expect(Math.min(during, after)).toBeGreaterThan(0.75);
+  });
 });
 
 test('OPS-4: a burst during a short pause is not limited to the few posts that the pause has caught', () => {
@@ -440,6 +413,21 @@ describe('OPS-4: ingest refuses nothing of', () => {
   });
 });
 
+test('OPS-4: a post that is larger than its estimate still occupies the stores', () => {
+  const time = new ManualTime();
+  const load = new Load(time);
+  const begun: PostProgress[] = [];
+  const enter = () => load.enter('t0', 512, (progress) => begun.push(progress!));
+  enter();
+  for (let nth = 0; nth < 4; nth++) {
+    time.advance(1000);
+    begun[0]!.advance(256);
+  }
+  for (let nth = 0; nth < 5; nth++) enter();
+  // Two windows fit, and the first post has one of them.
+  expect(begun).toHaveLength(2);
+});
+
 test('OPS-4: a window that responds after its post has thrown leaves no work behind', () => {
   const time = new ManualTime();
   const load = new Load(time);
@@ -449,101 +437,7 @@ test('OPS-4: a window that responds after its post has thrown leaves no work beh
   begun[0]!.end();
   begun[0]!.advance(256);
   time.advance(60_000);
-  // Work that was left behind would make the stores look paused.
-  for (let nth = 0; nth < 10; nth++) enter(1);
-  expect(begun).toHaveLength(11);
-});
-
-describe('OPS-4: the service', () => {
-  /** A service whose store of ids responds only when `step` lets it. Each post has its own ids. */
-  function slowService() {
-    const waiting: ((failure?: Fault) => void)[] = [];
-    const reserved = new Set<string>();
-    const reserve: Deduplicator['reserve'] = async (keys) => {
-      for (const { id } of keys) reserved.add(id);
-      const failure = await new Promise<Fault | undefined>((resolve) => waiting.push(resolve));
-      if (failure !== undefined) throw failure;
-      return keys.map((key) => ({ status: 'duplicate', key, occurrence: 0 }));
-    };
-    const world = new IngestWorld({ deduplicator: { reserve, commit: async () => {}, release: async () => {} } });
-    const responses: IngestResponse[] = [];
-    let posts = 0;
-    /** Sends posts, lets half a second pass, and ends so many calls. */
-    const step = async (newPosts: number, records: number, calls: number, failure?: Fault) => {
-      for (let nth = 0; nth < newPosts; nth++, posts++) {
-        const body = Array.from({ length: records }, (_, at) => `{"event_id":"${posts}-${1000 + at}"}`).join('\n');
-        void world.post(body, NDJSON).then((response) => responses.push(response));
-      }
-      await setImmediate();
-      world.time.advance(500);
-      for (const resume of waiting.splice(0, calls)) resume(failure);
-      await setImmediate();
-    };
-    const finish = async () => {
-      while (responses.length < posts) await step(0, 0, Infinity);
-    };
-    const refuses = () => ({
-      small: world.service.load.refuses('0', false),
-      large: world.service.load.refuses('0', true),
-    });
-    return { step, finish, refuses, responses, reserved, waiting };
-  }
-
-  const NONE = { small: false, large: false };
-
-  test.each([
-    [1, 1, { small: true, large: true }],
-    [1024, 6, { small: false, large: true }],
-  ])(
-    'refuses a lasting load of posts of %i records, and claims no id of a refused post',
-    async (records, calls, atPeak) => {
-      const { step, finish, refuses, responses, reserved } = slowService();
-      for (let nth = 0; nth < 20; nth++) await step(3, records, calls);
-      await step(3, records, 0);
-      expect(refuses()).toEqual(atPeak);
-      await finish();
-      expect(refuses()).toEqual(NONE);
-      const refused = responses.filter(({ status }) => status !== 200);
-      expect(refused.length).toBeGreaterThan(0);
-      for (const { headers } of refused)
-        expect(headers).toEqual({ 'Retry-After': '1', 'Tidemark-Outcome': 'not-done' });
-      expect(reserved.size).toBe((responses.length - refused.length) * records);
-    },
-  );
-
-  test('keeps posts out of a store that has paused, and then stores them all', async () => {
-    const { step, finish, responses, waiting } = slowService();
-    await step(1, 1, 1);
-    for (let nth = 0; nth < 6; nth++) await step(3, 1, 0);
-    expect(waiting).toHaveLength(6);
-    await finish();
-    expect(responses.map(({ status }) => status)).toEqual(Array(19).fill(200));
-  });
-
-  test('holds a post for 8 seconds at most, also if nothing else happens', async () => {
-    const { step, waiting } = slowService();
-    await step(1, 1, 1);
-    for (let nth = 0; nth < 4; nth++) await step(3, 1, 0);
-    const inStore: number[] = [];
-    for (let nth = 0; nth < 15; nth++) {
-      await step(0, 0, 0);
-      inStore.push(waiting.length);
-    }
-    expect(inStore.slice(-3)).toEqual([6, 9, 12]);
-  });
-
-  test('holds no post back once the store fails', async () => {
-    const { step, waiting } = slowService();
-    await step(1, 1, 1);
-    for (let nth = 0; nth < 6; nth++) await step(3, 1, 0);
-    await step(0, 0, 1, new Fault('unavailable', 'no response'));
-    expect(waiting).toHaveLength(17);
-  });
-
-  test('does not take the failures of a store for its speed', async () => {
-    const { step, refuses, responses } = slowService();
-    for (let nth = 0; nth < 20; nth++) await step(3, 1, 1, new Fault('unavailable', 'no response'));
-    expect(refuses()).toEqual(NONE);
-    expect(responses.filter(({ isOverloaded }) => isOverloaded)).toEqual([]);
-  });
+  // Work that was left behind would keep the next post out of stores whose speed is not known.
+  enter(1024);
+  expect(begun).toHaveLength(2);
 });

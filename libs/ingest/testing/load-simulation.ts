@@ -1,6 +1,7 @@
 import { WINDOW_RECORDS_MAX, backoffMs } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { Load, type PostProgress } from '../load/load.ts';
+import type { PostProgress } from '../load/line.ts';
+import { Load, TICK_MS as LOAD_TICK_MS } from '../load/load.ts';
 
 const TICK_MS = 10;
 
@@ -9,6 +10,8 @@ export class SimulatedStore {
   recordsPerSec: number;
   /** Added to each call, without taking any capacity. */
   latencyMs = 0;
+  /** Added to that, for each call anew. */
+  extraMs = (): number => 0;
   isPaused = false;
   /** The most calls that have waited at once. */
   callsMax = 0;
@@ -31,7 +34,7 @@ export class SimulatedStore {
       call.left -= served;
       if (call.left > 0) return;
       this.#calls.shift();
-      call.respond(this.latencyMs);
+      call.respond(this.latencyMs + this.extraMs());
     }
   }
 }
@@ -39,9 +42,14 @@ export class SimulatedStore {
 export interface SimulatedPost {
   readonly tenant: string;
   readonly records: number;
-  /** How long its sender waits for a response. The default is 10 seconds. */
+  /** How long its sender waits for a response. The default is that of the simulation. */
   readonly timeoutMs?: number;
   readonly onAccepted?: () => void;
+}
+
+interface StoredWindow {
+  readonly atMs: number;
+  readonly records: number;
 }
 
 /**
@@ -49,9 +57,11 @@ export interface SimulatedPost {
  * sender retries a refusal or a timeout with backoff. Work that has begun goes on in vain if its sender leaves.
  */
 export class LoadSimulation {
+  readonly random: SeededRandom;
   readonly ids = new SimulatedStore(100_000);
   readonly refused: SimulatedPost[] = [];
   readonly accepted: SimulatedPost[] = [];
+  timeoutMs = 10_000;
   timeouts = 0;
   /** The longest time that a post has taken to be stored. */
   slowestMs = 0;
@@ -61,13 +71,14 @@ export class LoadSimulation {
   obeysRule = true;
   readonly #time = new ManualTime();
   readonly #load = new Load(this.#time);
-  readonly #random: SeededRandom;
+  /** Those of the accepted posts. */
+  readonly #usefulWindows: StoredWindow[] = [];
   readonly #queues = new Map<string, SimulatedStore>();
   readonly #dueByTick = new Map<number, (() => void)[]>();
   #tick = 0;
 
   constructor(seed: number) {
-    this.#random = new SeededRandom(seed);
+    this.random = new SeededRandom(seed);
   }
 
   queue(tenant: string): SimulatedStore {
@@ -83,14 +94,14 @@ export class LoadSimulation {
 
   /** Sends posts at random moments during the next `secs`, for the tenants in turn. */
   sendAtRate(recordsPerSec: number, secs: number, tenants: readonly string[], records = 1): void {
-    const gapMs = () => ((1000 * records) / recordsPerSec) * -Math.log(1 - this.#random.fraction());
+    const gapMs = () => ((1000 * records) / recordsPerSec) * -Math.log(1 - this.random.fraction());
     for (let atMs = gapMs(), nth = 0; atMs < 1000 * secs; atMs += gapMs(), nth++)
       this.after(atMs, () => this.send({ tenant: tenants[nth % tenants.length]!, records }));
   }
 
   /** Sends the next post as soon as the one before is accepted. */
   sendBackToBack(tenant: string, records: number): void {
-    const onAccepted = () => this.after(20 * this.#random.fraction(), () => this.sendBackToBack(tenant, records));
+    const onAccepted = () => this.after(20 * this.random.fraction(), () => this.sendBackToBack(tenant, records));
     this.send({ tenant, records, timeoutMs: 600_000, onAccepted });
   }
 
@@ -109,15 +120,35 @@ export class LoadSimulation {
       this.#tick++;
       for (const action of this.#dueByTick.get(this.#tick) ?? []) action();
       this.#dueByTick.delete(this.#tick);
+      if ((this.#tick * TICK_MS) % LOAD_TICK_MS === 0) this.#load.tick();
       this.ids.tick();
       for (const queue of this.#queues.values()) queue.tick();
     }
     return this.accepted.slice(before).reduce((sum, { records }) => sum + records, 0) / secs;
   }
 
+  /**
+   * The records a second that were stored in that time for posts that have been accepted. Unlike `run`, it does not
+   * count a slow post only at its end.
+   */
+  usefulRate(fromSecs: number, toSecs: number): number {
+    const windows = this.#usefulWindows.filter(({ atMs }) => atMs > 1000 * fromSecs && atMs <= 1000 * toSecs);
+    return windows.reduce((sum, { records }) => sum + records, 0) / (toSecs - fromSecs);
+  }
+
+  /** A post that needs neither ids nor a queue with any load, and so overtakes all others. */
+  sendQuick(tenant: string): void {
+    this.#load.enter(tenant, 1, (progress) =>
+      this.after(TICK_MS, () => {
+        progress?.advance(1);
+        progress?.end();
+      }),
+    );
+  }
+
   #attempt(post: SimulatedPost, attempt: number): void {
     const retry = (retryAfterMs: number) => {
-      const waitMs = retryAfterMs + backoffMs(attempt, { baseMs: 1000, ceilingMs: 8000 }, this.#random);
+      const waitMs = retryAfterMs + backoffMs(attempt, { baseMs: 1000, ceilingMs: 8000 }, this.random);
       this.after(waitMs, () => this.#attempt(post, attempt + 1));
     };
     let isWaiting = true;
@@ -127,19 +158,20 @@ export class LoadSimulation {
       isWaiting = false;
     };
     if (this.obeysRule && this.#load.refuses(post.tenant, post.records > WINDOW_RECORDS_MAX)) return refuse();
-    this.after(post.timeoutMs ?? 10_000, () => {
+    this.after(post.timeoutMs ?? this.timeoutMs, () => {
       if (!isWaiting) return;
       isWaiting = false;
       this.timeouts++;
       retry(0);
     });
     const sinceMs = this.#time.monotonic();
-    const respond = () => {
+    const respond = (windows: readonly StoredWindow[]) => {
       this.slowestMs = Math.max(this.slowestMs, this.#time.monotonic() - sinceMs);
       if (!isWaiting) return;
       isWaiting = false;
       this.open--;
       this.accepted.push(post);
+      this.#usefulWindows.push(...windows);
       post.onAccepted?.();
     };
     if (!this.obeysRule) return this.#store(post, null, respond);
@@ -148,14 +180,20 @@ export class LoadSimulation {
     );
   }
 
-  #store({ tenant, records }: SimulatedPost, progress: PostProgress | null, respond: () => void): void {
+  #store(
+    { tenant, records }: SimulatedPost,
+    progress: PostProgress | null,
+    respond: (windows: readonly StoredWindow[]) => void,
+  ): void {
+    const windows: StoredWindow[] = [];
     const storeNext = (left: number): void => {
       if (left === 0) {
         progress?.end();
-        return respond();
+        return respond(windows);
       }
       const window = Math.min(left, WINDOW_RECORDS_MAX);
       const onPublished = () => {
+        windows.push({ atMs: this.#tick * TICK_MS, records: window });
         progress?.advance(window);
         storeNext(left - window);
       };

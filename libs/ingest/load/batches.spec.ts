@@ -1,0 +1,172 @@
+/** Posts that take seconds each. Only a few of them fit into the time for which a sender waits. */
+import { STORES, TEN, forEachSeed, pause, runPeak, tenantsOf } from '../testing/load-cases.ts';
+import type { LoadSimulation } from '../testing/load-simulation.ts';
+
+const PATIENT_MS = 600_000;
+
+const LATENCIES = {
+  none: () => 0,
+  '50 ms': () => 50,
+  '100 ms': () => 100,
+  '200 ms': () => 200,
+  '300 ms': () => 300,
+  /** 80 ms on average. */
+  varying: (site: LoadSimulation) => 20 - 60 * Math.log(1 - site.random.fraction()),
+  stalling: (site: LoadSimulation) => (site.random.fraction() < 0.05 ? 800 : 10),
+};
+
+function setIds(site: LoadSimulation, recordsPerSec: number, latency: keyof typeof LATENCIES): void {
+  site.ids.recordsPerSec = recordsPerSec;
+  site.ids.extraMs = () => LATENCIES[latency](site);
+}
+
+/** For a peak from second 10 to second 30. It first lets the last posts end. */
+function expectRateKept(site: LoadSimulation, capacity: number): void {
+  site.run(10);
+  expect(Math.min(site.usefulRate(10, 30), site.usefulRate(30, 70)) / capacity).toBeGreaterThanOrEqual(0.75);
+}
+
+describe('OPS-4: ingest keeps three quarters of its rate during and after a peak', () => {
+  test.each(['ids', 'queue'] as const)('of posts that occupy the %s for two seconds with one window', (store) => {
+    forEachSeed((site) => {
+      STORES[store](site).recordsPerSec = 50;
+      const { during, after } = runPeak(site, 50, store === 'ids' ? TEN : ['t0'], 100);
+      expect(Math.min(during, after)).toBeGreaterThanOrEqual(0.75);
+    }, 50);
+  });
+
+  test.each([
+    [1024, 500, '300 ms'],
+    [1024, 2000, 'stalling'],
+    [4096, 2000, '200 ms'],
+    [4096, 2000, 'varying'],
+    [10_000, 5000, '50 ms'],
+    [10_000, 5000, '100 ms'],
+    [10_000, 20_000, 'stalling'],
+    [50_000, 50_000, 'none'],
+  ] as const)('of posts of %i records, at %i a second and with latency: %s', (records, capacity, latency) => {
+    for (const tenants of [1, 2, 10])
+      forEachSeed((site) => {
+        setIds(site, capacity, latency);
+        runPeak(site, capacity, tenantsOf(tenants), records);
+        expectRateKept(site, capacity);
+      }, 10);
+  });
+
+  test.each([[[100, 1000, 4000]], [[200, 800, 1500, 3000, 6000]], [[1024, 10_000]]])(
+    'of posts of %j records, each size with the same share',
+    (sizes) => {
+      forEachSeed((site) => {
+        setIds(site, 5000, '50 ms');
+        for (const [share, secs] of [
+          [0.5, 10],
+          [3, 20],
+          [0.5, 40],
+        ] as const) {
+          for (const records of sizes) site.sendAtRate((share * 5000) / sizes.length, secs, TEN, records);
+          site.run(secs);
+        }
+        expectRateKept(site, 5000);
+      }, 10);
+    },
+  );
+});
+
+describe.each([1, 2, 10])('OPS-4: under a lasting overload by %i tenants, ingest regains its rate', (count) => {
+  const tenants = tenantsOf(count);
+
+  test.each([2000, 8000])('if its first call has taken %i ms', (ms) => {
+    forEachSeed((site) => {
+      setIds(site, 2000, '50 ms');
+      pause(site, site.ids, 0, ms);
+      site.sendAtRate(6000, 60, tenants, 1024);
+      site.run(20);
+      expect(site.run(40)).toBeGreaterThan(0.75 * 2000);
+    });
+  });
+
+  test('if a peak of small posts has made the first batches slow', () => {
+    forEachSeed((site) => {
+      setIds(site, 5000, '50 ms');
+      site.sendAtRate(10_000, 15, tenants, 200);
+      site.sendAtRate(1500, 30, tenants, 10_000);
+      site.run(30);
+      site.sendAtRate(15_000, 70, tenants, 10_000);
+      site.run(20);
+      expect(site.run(50)).toBeGreaterThan(0.75 * 5000);
+    });
+  });
+
+  test('if the store was so far away that no batch was on time, and has come closer', () => {
+    forEachSeed((site) => {
+      site.ids.recordsPerSec = 2000;
+      site.ids.latencyMs = 800;
+      site.after(40_000, () => (site.ids.latencyMs = 10));
+      site.sendAtRate(3000, 140, tenants, 4096);
+      site.run(100);
+      expect(site.run(40)).toBeGreaterThan(0.75 * 2000);
+    });
+  });
+});
+
+describe.each(['50 ms', 'varying'] as const)('OPS-4: imports of over ten seconds, with latency: %s,', (latency) => {
+  test('are not refused below the capacity', () => {
+    forEachSeed((site) => {
+      site.timeoutMs = PATIENT_MS;
+      setIds(site, 20_000, latency);
+      site.sendAtRate(8000, 120, TEN, 50_000);
+      site.run(120);
+      expect(site.refused).toEqual([]);
+    }, 10);
+  });
+
+  test('keep the stores busy beyond it', () => {
+    forEachSeed((site) => {
+      site.timeoutMs = PATIENT_MS;
+      setIds(site, 20_000, latency);
+      site.sendAtRate(60_000, 90, TEN, 50_000);
+      site.run(130);
+      expect(site.usefulRate(10, 90)).toBeGreaterThan(0.75 * 20_000);
+      expect(site.refused.length).toBeGreaterThan(0);
+    });
+  });
+});
+
+describe('OPS-4: ingest refuses no batch that takes 8 seconds on idle stores', () => {
+  test.each([1, 3, 10])('in an election for %i of 10 queues, if senders wait for it', (queues) => {
+    forEachSeed((site) => {
+      site.timeoutMs = PATIENT_MS;
+      setIds(site, 20_000, '200 ms');
+      site.sendAtRate(10_000, 35, TEN, 10_000);
+      for (const [nth, tenant] of tenantsOf(queues).entries())
+        pause(site, site.queue(tenant), 10_000, 8000 - 400 * nth);
+      site.run(40);
+      expect(site.refused).toEqual([]);
+    }, 10);
+  });
+
+  test.each([
+    [5, 1],
+    [500, 1024],
+    [5000, 10_000],
+  ])('beside an overloaded queue of %i records a second, with posts of %i', (capacity, records) => {
+    forEachSeed((site) => {
+      site.ids.latencyMs = 200;
+      site.queue('slow').recordsPerSec = capacity;
+      site.sendAtRate(3 * capacity, 35, ['slow'], records);
+      site.sendAtRate(10_000, 35, TEN, 10_000);
+      site.run(40);
+      expect(site.refused.filter(({ tenant }) => tenant !== 'slow')).toEqual([]);
+    }, 10);
+  });
+});
+
+test.each([10_000, 50_000])('OPS-4: an import of %i records gets no slow batch refused', (records) => {
+  forEachSeed((site) => {
+    setIds(site, 2000, '100 ms');
+    site.sendAtRate(500, 40, ['t0', 't1'], 4096);
+    site.after(3000, () => site.sendBackToBack('t0', records));
+    site.run(40);
+    expect(site.refused).toEqual([]);
+  }, 10);
+});

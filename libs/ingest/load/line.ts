@@ -1,0 +1,193 @@
+import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
+import type { Backlog } from './backlog.ts';
+import type { Window } from './in-stores.ts';
+import { type Lane, Lanes } from './lanes.ts';
+import { Plateau } from './plateau.ts';
+import { PostCount, windowsOf } from './post-count.ts';
+import { DEADLINE_MS } from './room.ts';
+
+/** Windows wait for each other if they take twice their unqueued time, and this much more. */
+const CROWDED_MS = 100;
+
+/** A post whose records are being stored. */
+export interface PostProgress {
+  /** The stores have responded to the next window, which had so many records. */
+  advance(records: number): void;
+  /** A store has failed to respond to the next window. */
+  fail(): void;
+  /** Call it once, however the post has ended. A window that responds later is ignored. */
+  end(): void;
+}
+
+/** Gets null if the post is refused. */
+export type OnTurn = (progress: PostProgress | null) => void;
+
+interface WaitingPost {
+  readonly count: PostCount;
+  readonly sinceMs: number;
+  readonly onTurn: OnTurn;
+}
+
+/** A post that can leave the line. The one with the lowest rank does so first. */
+interface Turn {
+  readonly lane: Lane;
+  readonly post: WaitingPost;
+  readonly rank: number;
+  /** Null if the post may begin. */
+  readonly refusedBy: Backlog | null;
+}
+
+/**
+ * The posts of one size class that have not begun (OPS-4). They begin oldest first while the stores have room. A late
+ * post lets newer ones pass for a limited time. So ingest keeps its rate even before it can tell a peak from a burst,
+ * and refuses the late post only if it was a peak.
+ */
+export class Line {
+  readonly #clock: Clock;
+  readonly #smaller: Line | null;
+  #larger: Line | null = null;
+  readonly #plateau = new Plateau();
+  readonly #lanes = new Lanes({ plateau: this.#plateau, imposedMs: () => this.#imposedMs() });
+  /** Oldest first. Only lanes with waiting posts are listed. */
+  readonly #waiting = new Map<Lane, WaitingPost[]>();
+
+  /** `smaller` is the line of the next smaller size class. */
+  constructor(clock: Clock, smaller: Line | null) {
+    this.#clock = clock;
+    this.#smaller = smaller;
+    if (smaller !== null) smaller.#larger = this;
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  isUsedBy(tenant: string): boolean {
+    return this.#lanes.isUsedBy(tenant, this.#clock.monotonic());
+  }
+
+  /** True if a post of this class would only push another one out of the line. */
+  refuses(tenant: string): boolean {
+    const nowMs = this.#clock.monotonic();
+    const refusing = this.#lanes.refusingFor(tenant, { records: Infinity, waitedMs: 0 }, nowMs);
+    const backlog = refusing.find((full) => full.hasReserve(0, nowMs));
+    if (backlog !== undefined) this.#lanes.recordRefusal(backlog, nowMs);
+    return backlog !== undefined;
+  }
+
+  enter(tenant: string, records: number, onTurn: OnTurn): void {
+    const post = { count: PostCount.of(records), sinceMs: this.#clock.monotonic(), onTurn };
+    const lane = this.#lanes.add(tenant, post.count, post.sinceMs);
+    this.#plateau.recordArrival(this.#lanes.openPosts, post.sinceMs);
+    const posts = this.#waiting.get(lane) ?? [];
+    posts.push(post);
+    this.#waiting.set(lane, posts);
+    this.move();
+  }
+
+  /** Begins or refuses each post whose turn has come. */
+  move(): void {
+    for (let turn = this.#nextTurn(); turn !== null; turn = this.#nextTurn()) {
+      const { lane, post, refusedBy } = turn;
+      const posts = this.#waiting.get(lane)!;
+      posts.splice(posts.indexOf(post), 1);
+      if (posts.length === 0) this.#waiting.delete(lane);
+      for (const { waiting } of lane.backlogs) waiting.subtract(post.count);
+      if (refusedBy === null) {
+        post.onTurn(this.#begin(lane, post.count));
+        continue;
+      }
+      this.#lanes.recordRefusal(refusedBy, this.#clock.monotonic());
+      for (const { open } of lane.backlogs) open.subtract(post.count);
+      post.onTurn(null);
+    }
+  }
+
+  #nextTurn(): Turn | null {
+    const nowMs = this.#clock.monotonic();
+    let next: Turn | null = null;
+    for (const [lane, posts] of this.#waiting) {
+      // No post of the lane ranks before the arrival of its oldest one.
+      if (next !== null && next.rank <= posts[0]!.sinceMs) continue;
+      const turn = this.#turnIn(lane, posts, nowMs);
+      if (turn !== null && (next === null || turn.rank < next.rank)) next = turn;
+    }
+    return next;
+  }
+
+  #turnIn(lane: Lane, posts: readonly WaitingPost[], nowMs: number): Turn | null {
+    const oldest = posts[0]!;
+    const { records } = oldest.count;
+    const waitedMs = nowMs - oldest.sinceMs;
+    const windowMs = Math.max(lane.inStores.speed?.windowMs ?? 0, lane.pool.expectedWindowMs());
+    const isLate = ({ sinceMs, count }: WaitingPost) =>
+      nowMs - sinceMs + windowMs * windowsOf(count.records) > DEADLINE_MS;
+
+    const full = this.#lanes.fullFor(lane, { records, waitedMs }, nowMs);
+    const mustWait = full.length > 0;
+    const refuses = (backlog: Backlog) =>
+      mustWait
+        ? backlog.isOverloaded(waitedMs, nowMs) && (isLate(oldest) || backlog.hasReserve(records, nowMs))
+        : isLate(oldest) && backlog.hasBetterUse(records, nowMs);
+    const refusedBy = (mustWait ? full : lane.backlogs).findLast(refuses);
+    if (refusedBy !== undefined) return { lane, post: oldest, rank: oldest.sinceMs, refusedBy };
+    if (mustWait) return null;
+
+    // A late post ranks as if it had arrived at its deadline.
+    const lateRank = oldest.sinceMs + DEADLINE_MS;
+    const timely = posts.find((post) => !isLate(post));
+    if (timely === undefined || timely.sinceMs >= lateRank)
+      return { lane, post: oldest, rank: lateRank, refusedBy: null };
+    return { lane, post: timely, rank: timely.sinceMs, refusedBy: null };
+  }
+
+  #begin(lane: Lane, post: PostCount): PostProgress {
+    let left = post.records;
+    const beginWindow = (): Window => {
+      const records = left > 0 ? Math.min(left, WINDOW_RECORDS_MAX) : WINDOW_RECORDS_MAX;
+      const window = { records, postRecords: post.records, sinceMs: this.#clock.monotonic() };
+      this.#lanes.beginWindow(lane, window);
+      return window;
+    };
+    let window: Window | null = beginWindow();
+    return {
+      advance: (records) => {
+        if (window === null) return;
+        const nowMs = this.#clock.monotonic();
+        const isOwnWait = !this.#isCrowdedBySmaller(window, nowMs);
+        this.#lanes.completeWindow(lane, window, { nowMs, records, isOwnWait });
+        left -= records;
+        // The size is an estimate, so another window can follow any full one.
+        window = left > 0 || records === WINDOW_RECORDS_MAX ? beginWindow() : null;
+        this.move();
+      },
+      fail: () => {
+        if (window === null) return;
+        for (const { inStores } of lane.backlogs) inStores.fail(window);
+      },
+      end: () => {
+        if (window !== null) this.#lanes.removeWindow(lane, window);
+        window = null;
+        for (const { open } of lane.backlogs) open.subtract(post);
+        this.move();
+      },
+    };
+  }
+
+  #imposedMs(): number {
+    if (this.#larger === null) return 0;
+    const { speed, count } = this.#larger.#lanes.common.inStores;
+    const imposedMs = speed === null ? 0 : Math.min(speed.windowMs, count * speed.unqueuedMs);
+    return Math.max(imposedMs, this.#larger.#imposedMs());
+  }
+
+  /** True if smaller posts have filled the stores, and used more of them than the window. */
+  #isCrowdedBySmaller(window: Window, nowMs: number): boolean {
+    if (this.#smaller === null) return false;
+    if (this.#smaller.#isCrowdedBySmaller(window, nowMs)) return true;
+    const { speed, respondedAtMs } = this.#smaller.#lanes.common.inStores;
+    if (speed === null || respondedAtMs < window.sinceMs) return false;
+    if (speed.recordsPerMs * (nowMs - window.sinceMs) <= WINDOW_RECORDS_MAX) return false;
+    return speed.windowMs > 2 * speed.unqueuedMs + CROWDED_MS;
+  }
+}
