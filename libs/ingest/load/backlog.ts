@@ -54,7 +54,9 @@ export class Backlog {
   readonly #drain = new Drain();
   #growth = new Growth(0);
   #refusedAtMs = -Infinity;
-  #refusedRecordsPerMs = 0;
+  /** When one of its posts was last refused, which may be due to the overload of only that post's lane. */
+  #strainedAtMs = -Infinity;
+  #strainedRecordsPerMs = 0;
 
   constructor(surroundings: Surroundings) {
     this.#surroundings = surroundings;
@@ -76,29 +78,27 @@ export class Backlog {
     this.#growth.recordArrival(this.open.posts);
   }
 
-  /** The `pool` of a lane must have got the response before. */
-  complete(window: Window, response: Response, pool: Backlog = this): void {
+  complete(window: Window, response: Response): void {
     const { nowMs } = response;
     const { windowsPerPost } = this.open;
     const speed = this.inStores.complete(window, response, this.unqueuedMs, windowsPerPost);
-    const poolRecordsPerMs = pool.inStores.speed!.recordsPerMs;
     this.#growth.recordResponse(this.open.posts, nowMs);
-    this.#drain.update({ speed, windowsPerPost, poolRecordsPerMs, isRefusing: this.isRefusing(nowMs) }, nowMs);
+    this.#drain.update(speed, windowsPerPost, this.#isStrained(nowMs), nowMs);
   }
 
-  /** True if the post has to wait. So many records in the stores are known not to delay it. */
-  isFull({ records, waitedMs }: Candidate, nowMs: number, unrelatedRecords = 0): boolean {
+  /** True if the post has to wait. */
+  isFull({ records, waitedMs }: Candidate, nowMs: number): boolean {
     const { inStores } = this;
     const [oldest] = inStores.windows();
     if (oldest === undefined || inStores.isFailing) return false;
     if (Math.min(waitedMs, inStores.silentMs(nowMs)) >= SILENCE_MS_MAX) return false;
     const windowRecords = Math.min(records, WINDOW_RECORDS_MAX);
     // A rate that was measured with single events says little about one large window.
-    const aheadRecords = inStores.records - Math.max(unrelatedRecords, oldest.records - windowRecords);
+    const aheadRecords = inStores.records - Math.max(0, oldest.records - windowRecords);
     if (inStores.speed === null) return aheadRecords >= WINDOW_RECORDS_MAX;
-    if (this.#drain.isActive && aheadRecords > 0) return true;
-    if (!this.isRefusing(nowMs) && this.#hasOnlyLargerPosts(records)) return false;
-    const isOnPlateau = nowMs - Math.max(this.#surroundings.plateau.sinceMs, this.#refusedAtMs) >= PLATEAU.ms;
+    if (this.#drain.isActive && this.#isStrained(nowMs)) return true;
+    if (!this.#isStrained(nowMs) && this.#hasOnlyLargerPosts(records)) return false;
+    const isOnPlateau = nowMs - Math.max(this.#surroundings.plateau.sinceMs, this.#strainedAtMs) >= PLATEAU.ms;
     return !hasRoom({
       aheadRecords,
       windowRecords,
@@ -154,14 +154,28 @@ export class Backlog {
 
   /** Each refusal prolongs the overload. */
   recordRefusal(nowMs: number): void {
-    const measured = this.inStores.speed?.recordsPerMs ?? Infinity;
-    this.#refusedRecordsPerMs = Math.min(measured, this.#recordsPerMsMax(nowMs) / RISE.factor);
+    this.recordStrain(nowMs);
     this.#refusedAtMs = nowMs;
   }
 
+  recordStrain(nowMs: number): void {
+    const measured = this.inStores.speed?.recordsPerMs ?? Infinity;
+    this.#strainedRecordsPerMs = Math.min(measured, this.#recordsPerMsMax(nowMs) / RISE.factor);
+    this.#strainedAtMs = nowMs;
+  }
+
+  /** The overloaded lane has left. */
+  endStrainByLane(): void {
+    this.#strainedAtMs = this.#refusedAtMs;
+  }
+
+  #isStrained(nowMs: number): boolean {
+    return nowMs - this.#strainedAtMs < CALM_MS;
+  }
+
   #recordsPerMsMax(nowMs: number): number {
-    if (!this.isRefusing(nowMs)) return Infinity;
-    return RISE.factor * this.#refusedRecordsPerMs * 2 ** ((nowMs - this.#refusedAtMs) / RISE.doublingMs);
+    if (!this.#isStrained(nowMs)) return Infinity;
+    return RISE.factor * this.#strainedRecordsPerMs * 2 ** ((nowMs - this.#strainedAtMs) / RISE.doublingMs);
   }
 
   #isSaturated(): boolean {

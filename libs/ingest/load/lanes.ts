@@ -1,19 +1,16 @@
 import { Backlog, type Candidate, MEMORY_MS, type Surroundings } from './backlog.ts';
 import type { Response, Window } from './in-stores.ts';
+import { Lag } from './lag.ts';
 import type { PostCount } from './post-count.ts';
 
-/** A window is overtaken if one of another tenant ends first, although it began this much later. */
-const OVERTAKING_MS_MIN = 50;
-/** Its tenant lags if the window is still in the stores after this long. */
-const LAG_MS = 1000;
-/** A tenant has caught up if its window takes less than this multiple of the common time. */
-const CAUGHT_UP_FACTOR = 1.5;
+/** One window is clearly slower than another if it takes this multiple of its time, and this much more. */
+const CLEARLY_SLOWER = { factor: 1.5, ms: 50 };
 /** So many waiting posts can be one tenant's by chance. */
 const CHANCE_POSTS = 2;
 
 /** The backlog of several tenants. */
 class Pool extends Backlog {
-  /** About the lane with the most posts. */
+  /** The lane that had the most posts when it last got one. */
   heaviest: Lane | null = null;
 }
 
@@ -29,14 +26,22 @@ export class Lane extends Backlog {
   get backlogs(): readonly Backlog[] {
     return [this, this.pool];
   }
+
+  override recordRefusal(nowMs: number): void {
+    super.recordRefusal(nowMs);
+    this.pool.recordStrain(nowMs);
+  }
+
+  /** True if most of the pool's line is this tenant's. */
+  get fillsLine(): boolean {
+    return this.waiting.posts > CHANCE_POSTS && 2 * this.waiting.posts > this.pool.waiting.posts;
+  }
 }
 
 /**
  * Knows which backlog a tenant's posts wait behind (OPS-4). All tenants share the store of ids, but each has its own
- * queue, and ingest sees only how long a whole window takes. So it tells them apart in two ways:
- *
- * - A tenant whose window others have overtaken moves to the pool of the lagging ones.
- * - Within a pool, one tenant that has most of the backlog is judged by itself, and the others without it.
+ * queue, and ingest sees only how long a whole window takes. So tenants share one limit until some of them lag. Those
+ * move to a second pool, where each also has its own limit.
  */
 export class Lanes {
   readonly common: Pool;
@@ -44,10 +49,7 @@ export class Lanes {
   readonly #surroundings: Surroundings;
   /** Only tenants that exist get this far, so the lanes can stay. */
   readonly #lanes = new Map<string, Lane>();
-  /** The windows in the stores that have not been overtaken, oldest first. */
-  readonly #inOrder = new Map<Window, Lane>();
-  /** Those that have, until their tenant lags. */
-  readonly #overtaken = new Map<Window, { readonly lane: Lane; readonly atMs: number }>();
+  readonly #lag = new Lag<Lane>();
 
   constructor(surroundings: Surroundings) {
     this.#surroundings = surroundings;
@@ -69,97 +71,78 @@ export class Lanes {
     const lane = this.#lanes.get(tenant) ?? new Lane(this.#surroundings, this.common);
     this.#lanes.set(tenant, lane);
     for (const backlog of lane.backlogs) backlog.add(post, post, nowMs);
-    weigh(lane, nowMs);
+    weigh(lane);
     return lane;
   }
 
-  /** The backlogs that a post of the tenant would have to wait for, and that refuse posts. */
+  /** The backlogs of the tenant that refuse posts. None if this post could begin. */
   refusingFor(tenant: string, post: Candidate, nowMs: number): Backlog[] {
-    const lane = this.#lanes.get(tenant);
-    if (!(lane?.backlogs ?? [this.common]).some((backlog) => backlog.isRefusing(nowMs))) return [];
-    const full = this.fullFor(lane ?? new Lane(this.#surroundings, this.common), post, nowMs);
-    return full.filter((backlog) => backlog.isRefusing(nowMs));
+    const known = this.#lanes.get(tenant);
+    const refusing = (known?.backlogs ?? [this.common]).filter((backlog) => backlog.isRefusing(nowMs));
+    if (refusing.length === 0) return [];
+    return this.mustWait(known ?? new Lane(this.#surroundings, this.common), post, nowMs) ? refusing : [];
   }
 
-  /** The backlogs that the post has to wait for. The pool comes last. */
-  fullFor(lane: Lane, post: Candidate, nowMs: number): Backlog[] {
+  mustWait(lane: Lane, post: Candidate, nowMs: number): boolean {
     const { pool } = lane;
-    const apart = laneApart(pool, nowMs);
-    // Otherwise a tenant with few posts would get only one of them at a time into stores that others have filled.
-    const hasOwnLimit =
-      pool === this.#lagging ||
-      lane === apart ||
-      (apart !== null && 3 * lane.inStores.records >= pool.inStores.records);
-    const hasPoolLimit = lane !== apart || pool.isRefusing(nowMs);
-    const full: Backlog[] = [];
-    if (hasOwnLimit && lane.isFull(post, nowMs)) full.push(lane);
-    if (hasPoolLimit && pool.isFull(post, nowMs, apart?.inStores.records)) full.push(pool);
-    return full;
+    if (pool === this.#lagging && lane.isFull(post, nowMs)) return true;
+    return pool.isFull(post, nowMs) && !mayOvertake(lane, nowMs);
   }
 
-  recordRefusal(backlog: Backlog, nowMs: number): void {
-    backlog.recordRefusal(nowMs);
-    if (backlog instanceof Lane) backlog.pool.heaviest = backlog;
+  /** The backlogs whose overload gets a post of the lane refused. One tenant's line starts no overload of its pool. */
+  judgesOf(lane: Lane, nowMs: number): Backlog[] {
+    const { pool } = lane;
+    const judges: Backlog[] = [];
+    if (lane.isRefusing(nowMs) || lane.fillsLine || pool === this.#lagging) judges.push(lane);
+    if (pool.isRefusing(nowMs) || !pool.heaviest?.fillsLine) judges.push(pool);
+    return judges;
   }
 
   beginWindow(lane: Lane, window: Window): void {
     for (const { inStores } of lane.backlogs) inStores.add(window, window.sinceMs);
-    this.#inOrder.set(window, lane);
+    this.#lag.add(lane, window);
   }
 
   completeWindow(lane: Lane, window: Window, response: Response): void {
-    const { nowMs } = response;
-    const wasOvertaken = !this.#inOrder.has(window);
+    const { nowMs, records } = response;
+    const wasOvertaken = this.#lag.isOvertaken(window);
     const isOwnWait = response.isOwnWait && (wasOvertaken || lane.inStores.count === lane.pool.inStores.count);
     lane.pool.complete(window, response);
-    lane.complete(window, { ...response, isOwnWait }, lane.pool);
-    this.#findLagging(lane, window, nowMs);
-    this.removeWindow(lane, window);
+    lane.complete(window, { ...response, isOwnWait });
+    for (const lagging of this.#lag.complete(lane, window, records, nowMs)) move(lagging, this.#lagging, nowMs);
     if (!wasOvertaken && this.#hasCaughtUp(lane, nowMs - window.sinceMs, nowMs)) move(lane, this.common, nowMs);
   }
 
+  /** For a window that gets no response. */
   removeWindow(lane: Lane, window: Window): void {
     for (const { inStores } of lane.backlogs) inStores.remove(window);
-    this.#inOrder.delete(window);
-    this.#overtaken.delete(window);
-  }
-
-  #findLagging(lane: Lane, completed: Window, nowMs: number): void {
-    for (const [window, other] of this.#inOrder) {
-      if (window.sinceMs + OVERTAKING_MS_MIN >= completed.sinceMs) break;
-      if (other === lane) continue;
-      this.#inOrder.delete(window);
-      this.#overtaken.set(window, { lane: other, atMs: nowMs });
-    }
-    for (const [window, overtaken] of this.#overtaken) {
-      if (nowMs - overtaken.atMs < LAG_MS) break;
-      this.#overtaken.delete(window);
-      move(overtaken.lane, this.#lagging, nowMs);
-    }
+    this.#lag.remove(window);
   }
 
   #hasCaughtUp(lane: Lane, windowMs: number, nowMs: number): boolean {
-    if (lane.pool === this.common || lane.isRefusing(nowMs)) return false;
+    if (lane.pool === this.common || lane.isRefusing(nowMs) || this.#lag.wasSlower(lane)) return false;
     const [oldest] = lane.inStores.windows();
-    if (oldest !== undefined && !this.#inOrder.has(oldest)) return false;
-    return windowMs < CAUGHT_UP_FACTOR * (this.common.inStores.speed?.windowMs ?? 0) + OVERTAKING_MS_MIN;
+    if (oldest !== undefined && this.#lag.isOvertaken(oldest)) return false;
+    return !isClearlySlower(windowMs, this.common.inStores.speed?.windowMs ?? 0);
   }
 }
 
-/** The lane that has so much of the pool's backlog that it may be waiting for its own queue. */
-function laneApart(pool: Pool, nowMs: number): Lane | null {
-  const lane = pool.heaviest;
-  if (lane === null || lane.isRefusing(nowMs)) return lane;
-  const { waiting, inStores } = lane;
-  const fillsLine = waiting.posts > CHANCE_POSTS && 2 * waiting.posts > pool.waiting.posts;
-  const fillsStores = waiting.posts > 0 && inStores.count > 1 && 2 * inStores.records > pool.inStores.records;
-  return fillsLine || fillsStores ? lane : null;
+/** True if one other tenant has all the pool's windows, and nothing shows that the lane would wait behind them. */
+function mayOvertake(lane: Lane, nowMs: number): boolean {
+  const { heaviest, inStores } = lane.pool;
+  if (heaviest === null || heaviest === lane || heaviest.inStores.count < inStores.count) return false;
+  const { speed, respondedAtMs } = lane.inStores;
+  if (speed === null || nowMs - respondedAtMs > MEMORY_MS) return true;
+  const [oldest] = inStores.windows();
+  return isClearlySlower(Math.max(heaviest.inStores.speed?.windowMs ?? 0, nowMs - oldest!.sinceMs), speed.windowMs);
 }
 
-function weigh(lane: Lane, nowMs: number): void {
-  const { heaviest } = lane.pool;
-  if (heaviest === null || (lane.open.posts > heaviest.open.posts && !heaviest.isRefusing(nowMs)))
-    lane.pool.heaviest = lane;
+function isClearlySlower(ms: number, thanMs: number): boolean {
+  return ms > CLEARLY_SLOWER.factor * thanMs + CLEARLY_SLOWER.ms;
+}
+
+function weigh(lane: Lane): void {
+  if (lane.open.posts > (lane.pool.heaviest?.open.posts ?? 0)) lane.pool.heaviest = lane;
 }
 
 function move(lane: Lane, to: Pool, nowMs: number): void {
@@ -168,9 +151,10 @@ function move(lane: Lane, to: Pool, nowMs: number): void {
   from.open.subtract(lane.open);
   from.waiting.subtract(lane.waiting);
   if (from.heaviest === lane) from.heaviest = null;
+  if (lane.isRefusing(nowMs)) from.endStrainByLane();
   lane.pool = to;
   to.add(lane.open, lane.waiting, nowMs);
-  weigh(lane, nowMs);
+  weigh(lane);
   for (const window of lane.inStores.windows()) {
     from.inStores.remove(window);
     to.inStores.add(window, nowMs);

@@ -71,7 +71,7 @@ export class Line {
     const nowMs = this.#clock.monotonic();
     const refusing = this.#lanes.refusingFor(tenant, { records: Infinity, waitedMs: 0 }, nowMs);
     const backlog = refusing.find((full) => full.hasReserve(0, nowMs));
-    if (backlog !== undefined) this.#lanes.recordRefusal(backlog, nowMs);
+    if (backlog !== undefined) backlog.recordRefusal(nowMs);
     return backlog !== undefined;
   }
 
@@ -97,7 +97,7 @@ export class Line {
         post.onTurn(this.#begin(lane, post.count));
         continue;
       }
-      this.#lanes.recordRefusal(refusedBy, this.#clock.monotonic());
+      refusedBy.recordRefusal(this.#clock.monotonic());
       for (const { open } of lane.backlogs) open.subtract(post.count);
       post.onTurn(null);
     }
@@ -123,13 +123,12 @@ export class Line {
     const isLate = ({ sinceMs, count }: WaitingPost) =>
       nowMs - sinceMs + windowMs * windowsOf(count.records) > DEADLINE_MS;
 
-    const full = this.#lanes.fullFor(lane, { records, waitedMs }, nowMs);
-    const mustWait = full.length > 0;
+    const mustWait = this.#lanes.mustWait(lane, { records, waitedMs }, nowMs);
     const refuses = (backlog: Backlog) =>
       mustWait
         ? backlog.isOverloaded(waitedMs, nowMs) && (isLate(oldest) || backlog.hasReserve(records, nowMs))
         : isLate(oldest) && backlog.hasBetterUse(records, nowMs);
-    const refusedBy = (mustWait ? full : lane.backlogs).findLast(refuses);
+    const refusedBy = this.#lanes.judgesOf(lane, nowMs).findLast(refuses);
     if (refusedBy !== undefined) return { lane, post: oldest, rank: oldest.sinceMs, refusedBy };
     if (mustWait) return null;
 

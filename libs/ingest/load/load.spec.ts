@@ -189,21 +189,28 @@ test.each([
   expect(rateOf(true) / rateOf(false)).toBeGreaterThan(0.95);
 });
 
-test('OPS-4: beside a paused queue whose posts wait, those of other tenants begin at once', () => {
+test('OPS-4: beside a paused queue, other tenants take turns only until it has stayed behind for a second', () => {
   const time = new ManualTime();
   const load = new Load(time);
   const begun = new Map<string, PostProgress>();
   const enter = (tenant: string, name = tenant) => load.enter(tenant, 1, (progress) => begun.set(name, progress!));
+  const finishAfter = (ms: number, name: string) => {
+    time.advance(ms);
+    begun.get(name)!.advance(1);
+    begun.get(name)!.end();
+  };
+  const others = () => [...begun.keys()].filter((name) => !name.startsWith('paused'));
   enter('paused');
-  time.advance(500);
-  begun.get('paused')!.advance(1);
-  begun.get('paused')!.end();
-  begun.clear();
+  finishAfter(500, 'paused');
   for (let nth = 0; nth < 20; nth++) enter('paused', `paused ${nth}`);
   time.advance(1500);
-  expect(begun.size).toBe(5);
-  for (const tenant of ['a', 'b', 'c']) enter(tenant);
-  expect([...begun.keys()].slice(5)).toEqual(['a', 'b', 'c']);
+  for (const tenant of ['a', 'b', 'c', 'd', 'e']) enter(tenant);
+  expect(others()).toEqual(['a']);
+  finishAfter(500, 'a');
+  expect(others()).toEqual(['a', 'b']);
+  finishAfter(500, 'b');
+  finishAfter(500, 'c');
+  expect(others()).toEqual(['a', 'b', 'c', 'd', 'e']);
 });
 
 test('OPS-4: a tenant whose posts overtake all others does not hide that the store of ids is overloaded', () => {
