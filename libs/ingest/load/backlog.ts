@@ -1,8 +1,7 @@
 import { WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { Drain } from './drain.ts';
-import { Growth } from './growth.ts';
+import { Growth, type Plateau } from './growth.ts';
 import { InStores, type Response, type Window } from './in-stores.ts';
-import type { Plateau } from './plateau.ts';
 import { PostCount, windowsOf } from './post-count.ts';
 import { DEADLINE_MS, SATURATION_FACTOR, hasRoom } from './room.ts';
 
@@ -146,10 +145,9 @@ export class Backlog {
     return this.waiting.records - withoutRecords > recordsPerMs * RESERVE_MS;
   }
 
-  /** True if a late post of this size should be refused although there is room, so that the next one can be on time. */
-  hasBetterUse(records: number, nowMs: number): boolean {
-    const canBeOnTime = windowsOf(records) * this.unqueuedMs <= DEADLINE_MS;
-    return canBeOnTime && this.isRefusing(nowMs) && this.inStores.count > 0 && this.#isSaturated();
+  /** True if a late post of this size is not needed to keep the stores busy, and a newer one could be on time. */
+  hasBetterUse(records: number): boolean {
+    return this.inStores.count > 0 && this.#isSaturated() && windowsOf(records) * this.unqueuedMs <= DEADLINE_MS;
   }
 
   /** Each refusal prolongs the overload. */
@@ -178,6 +176,7 @@ export class Backlog {
     return RISE.factor * this.#strainedRecordsPerMs * 2 ** ((nowMs - this.#strainedAtMs) / RISE.doublingMs);
   }
 
+  /** True if the windows of this backlog wait for each other. */
   #isSaturated(): boolean {
     const limitMs = Math.max(SATURATION_FACTOR * this.unqueuedMs, IMPOSED_FACTOR * this.#surroundings.imposedMs());
     return (this.inStores.speed?.windowMs ?? 0) >= limitMs;
@@ -185,6 +184,7 @@ export class Backlog {
 
   #hasOnlyLargerPosts(records: number): boolean {
     if (records <= WINDOW_RECORDS_MAX) return false;
-    return this.inStores.windows().every(({ postRecords }) => postRecords > LARGER_FACTOR * records);
+    for (const { postRecords } of this.inStores.windows()) if (postRecords <= LARGER_FACTOR * records) return false;
+    return true;
   }
 }

@@ -45,17 +45,12 @@ describe('OPS-4: ingest keeps three quarters of its rate during and after a peak
     [10_000, 20_000, 'stalling'],
     [50_000, 50_000, 'none'],
   ] as const)('of posts of %i records, at %i a second and with latency: %s', (records, capacity, latency) => {
-    const shares: number[] = [];
     for (const tenants of [1, 2, 10])
       forEachSeed((site) => {
         setIds(site, capacity, latency);
         runPeak(site, capacity, tenantsOf(tenants), records);
-        shares.push(shareKept(site, capacity));
+        expect(shareKept(site, capacity)).toBeGreaterThanOrEqual(0.75);
       }, 10);
-    // One post is a tenth of what fits into such a peak, so chance can cost one of the 30 runs a little more.
-    const [lowest, next] = shares.toSorted((a, b) => a - b);
-    expect(lowest).toBeGreaterThan(0.7);
-    expect(next).toBeGreaterThanOrEqual(0.75);
   });
 
   test.each([[[100, 1000, 4000]], [[200, 800, 1500, 3000, 6000]], [[1024, 10_000]]])(

@@ -1,6 +1,8 @@
 /** A busy process needs up to two seconds to read a burst of small posts. */
 const BURST_MS = 2500;
 const SAMPLE_MS = 250;
+/** Several posts can end before their senders post again. */
+const DIP_FACTOR = 0.9;
 
 interface Sample {
   readonly atMs: number;
@@ -43,5 +45,18 @@ export class Growth {
 
   #recentPosts(posts: number): number {
     return posts - this.#samples[0]!.posts;
+  }
+}
+
+/** Senders that wait for each response keep the number of posts constant. Independent senders hardly ever do. */
+export class Plateau {
+  /** Since when each new post has only replaced one that had ended. */
+  sinceMs = 0;
+  #posts = 0;
+
+  recordArrival(posts: number, nowMs: number): void {
+    if (posts > 1 && posts <= this.#posts && posts >= DIP_FACTOR * this.#posts) return;
+    this.#posts = posts;
+    this.sinceMs = nowMs;
   }
 }

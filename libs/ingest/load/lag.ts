@@ -5,8 +5,8 @@ import type { Window } from './in-stores.ts';
 const OVERTAKING_MS_MIN = 50;
 /** Its tenant lags if the window is still in the stores after this long. */
 const STUCK_MS = 1000;
-/** It also lags if so many full windows in a row take this multiple of another tenant's just before. */
-const SLOWER = { windows: 5, factor: 1.2 };
+/** It also lags if so many full windows in a row are this much slower than another tenant's just before. */
+export const SLOWER = { windows: 5, factor: 1.2, msMin: 20 };
 
 interface FullWindow<Tenant> {
   readonly tenant: Tenant;
@@ -76,7 +76,7 @@ export class Lag<Tenant extends object> {
     this.#last = { tenant, ms, endMs: nowMs };
     const before = this.#slowerInRow.get(tenant) ?? 0;
     if (other === null || other.tenant === tenant || other.endMs < window.sinceMs) return before;
-    const inRow = ms > SLOWER.factor * other.ms ? before + 1 : 0;
+    const inRow = ms > Math.max(SLOWER.factor * other.ms, other.ms + SLOWER.msMin) ? before + 1 : 0;
     this.#slowerInRow.set(tenant, inRow);
     return inRow;
   }

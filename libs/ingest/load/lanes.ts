@@ -1,10 +1,10 @@
 import { Backlog, type Candidate, MEMORY_MS, type Surroundings } from './backlog.ts';
 import type { Response, Window } from './in-stores.ts';
-import { Lag } from './lag.ts';
+import { Lag, SLOWER } from './lag.ts';
 import type { PostCount } from './post-count.ts';
 
-/** One window is clearly slower than another if it takes this multiple of its time, and this much more. */
-const CLEARLY_SLOWER = { factor: 1.5, ms: 50 };
+/** A lagging tenant has caught up if its window takes at most this multiple of the common time, and this much more. */
+const CAUGHT_UP = { factor: 1.5, ms: 50 };
 /** So many waiting posts can be one tenant's by chance. */
 const CHANCE_POSTS = 2;
 
@@ -32,9 +32,9 @@ export class Lane extends Backlog {
     this.pool.recordStrain(nowMs);
   }
 
-  /** True if most of the pool's line is this tenant's. */
+  /** True if over two thirds of the pool's line are this tenant's. */
   get fillsLine(): boolean {
-    return this.waiting.posts > CHANCE_POSTS && 2 * this.waiting.posts > this.pool.waiting.posts;
+    return this.waiting.posts > CHANCE_POSTS && 3 * this.waiting.posts > 2 * this.pool.waiting.posts;
   }
 }
 
@@ -106,9 +106,10 @@ export class Lanes {
   completeWindow(lane: Lane, window: Window, response: Response): void {
     const { nowMs, records } = response;
     const wasOvertaken = this.#lag.isOvertaken(window);
-    const isOwnWait = response.isOwnWait && (wasOvertaken || lane.inStores.count === lane.pool.inStores.count);
-    lane.pool.complete(window, response);
-    lane.complete(window, { ...response, isOwnWait });
+    const isPoolWait = response.isOwnWait && !this.#mayWaitBehindOtherPool(lane.pool, nowMs - window.sinceMs);
+    const isLaneWait = isPoolWait && (wasOvertaken || lane.inStores.count === lane.pool.inStores.count);
+    lane.pool.complete(window, { ...response, isOwnWait: isPoolWait });
+    lane.complete(window, { ...response, isOwnWait: isLaneWait });
     for (const lagging of this.#lag.complete(lane, window, records, nowMs)) move(lagging, this.#lagging, nowMs);
     if (!wasOvertaken && this.#hasCaughtUp(lane, nowMs - window.sinceMs, nowMs)) move(lane, this.common, nowMs);
   }
@@ -119,11 +120,20 @@ export class Lanes {
     this.#lag.remove(window);
   }
 
+  /** If the windows of both pools take about the same time, each may be the reason why those of the other are slow. */
+  #mayWaitBehindOtherPool(pool: Pool, windowMs: number): boolean {
+    const { speed, count } = (pool === this.common ? this.#lagging : this.common).inStores;
+    if (speed === null || count === 0) return false;
+    return Math.max(windowMs / speed.windowMs, speed.windowMs / windowMs) < CAUGHT_UP.factor;
+  }
+
   #hasCaughtUp(lane: Lane, windowMs: number, nowMs: number): boolean {
     if (lane.pool === this.common || lane.isRefusing(nowMs) || this.#lag.wasSlower(lane)) return false;
+    // One stall of the others can make an overloaded queue look quick.
+    if (lane.waiting.posts > CHANCE_POSTS) return false;
     const [oldest] = lane.inStores.windows();
     if (oldest !== undefined && this.#lag.isOvertaken(oldest)) return false;
-    return !isClearlySlower(windowMs, this.common.inStores.speed?.windowMs ?? 0);
+    return windowMs <= CAUGHT_UP.factor * (this.common.inStores.speed?.windowMs ?? 0) + CAUGHT_UP.ms;
   }
 }
 
@@ -134,11 +144,8 @@ function mayOvertake(lane: Lane, nowMs: number): boolean {
   const { speed, respondedAtMs } = lane.inStores;
   if (speed === null || nowMs - respondedAtMs > MEMORY_MS) return true;
   const [oldest] = inStores.windows();
-  return isClearlySlower(Math.max(heaviest.inStores.speed?.windowMs ?? 0, nowMs - oldest!.sinceMs), speed.windowMs);
-}
-
-function isClearlySlower(ms: number, thanMs: number): boolean {
-  return ms > CLEARLY_SLOWER.factor * thanMs + CLEARLY_SLOWER.ms;
+  const heaviestMs = Math.max(heaviest.inStores.speed?.windowMs ?? 0, nowMs - oldest!.sinceMs);
+  return heaviestMs > SLOWER.factor * speed.windowMs;
 }
 
 function weigh(lane: Lane): void {

@@ -1,11 +1,13 @@
 import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import type { Backlog } from './backlog.ts';
+import { Plateau } from './growth.ts';
 import type { Window } from './in-stores.ts';
 import { type Lane, Lanes } from './lanes.ts';
-import { Plateau } from './plateau.ts';
 import { PostCount, windowsOf } from './post-count.ts';
 import { DEADLINE_MS } from './room.ts';
 
+/** A post that has waited less is late only because of the stores, so a newer one would be late too. */
+const LATE_WAIT_MS_MIN = 1500;
 /** Windows wait for each other if they take twice their unqueued time, and this much more. */
 const CROWDED_MS = 100;
 
@@ -127,7 +129,7 @@ export class Line {
     const refuses = (backlog: Backlog) =>
       mustWait
         ? backlog.isOverloaded(waitedMs, nowMs) && (isLate(oldest) || backlog.hasReserve(records, nowMs))
-        : isLate(oldest) && backlog.hasBetterUse(records, nowMs);
+        : isLate(oldest) && backlog.isRefusing(nowMs) && backlog.hasBetterUse(records);
     const refusedBy = this.#lanes.judgesOf(lane, nowMs).findLast(refuses);
     if (refusedBy !== undefined) return { lane, post: oldest, rank: oldest.sinceMs, refusedBy };
     if (mustWait) return null;
@@ -135,9 +137,12 @@ export class Line {
     // A late post ranks as if it had arrived at its deadline.
     const lateRank = oldest.sinceMs + DEADLINE_MS;
     const timely = posts.find((post) => !isLate(post));
-    if (timely === undefined || timely.sinceMs >= lateRank)
-      return { lane, post: oldest, rank: lateRank, refusedBy: null };
-    return { lane, post: timely, rank: timely.sinceMs, refusedBy: null };
+    if (timely !== undefined && timely.sinceMs < lateRank)
+      return { lane, post: timely, rank: timely.sinceMs, refusedBy: null };
+    // Until then, a late batch does not take the room of one that is yet to arrive.
+    const isLateBatch = records > WINDOW_RECORDS_MAX && waitedMs > LATE_WAIT_MS_MIN;
+    if (isLateBatch && nowMs < lateRank && lane.pool.hasBetterUse(records)) return null;
+    return { lane, post: oldest, rank: lateRank, refusedBy: null };
   }
 
   #begin(lane: Lane, post: PostCount): PostProgress {

@@ -24,8 +24,8 @@ export interface Occupancy {
 
 /**
  * Little's law gives the limit: the rate of the stores times the time that a window may take. If the stores have spare
- * capacity, their rate rises with each post, and so does the limit. Otherwise further posts wait in the line, where they
- * can still be refused.
+ * capacity, their rate rises with each post, and so does the limit. Otherwise further posts wait in the line, where
+ * they can still be refused.
  */
 export function hasRoom(occupancy: Occupancy): boolean {
   const { aheadRecords, windowRecords, recordsPerMs, unqueuedMs } = occupancy;
