@@ -20,6 +20,7 @@ export class Lag<Tenant extends object> {
   readonly #inOrder = new Map<Window, Tenant>();
   /** Those that have, until they are reported as stuck. */
   readonly #overtaken = new Map<Window, { readonly tenant: Tenant; readonly atMs: number }>();
+  /** How many full windows in a row were slower than another tenant's. Negative for those that were not. */
   readonly #slowerInRow = new WeakMap<Tenant, number>();
   #last: FullWindow<Tenant> | null = null;
 
@@ -39,6 +40,11 @@ export class Lag<Tenant extends object> {
   /** True if the last full window of the tenant was slower than that of another. */
   wasSlower(tenant: Tenant): boolean {
     return (this.#slowerInRow.get(tenant) ?? 0) > 0;
+  }
+
+  /** True if its full windows have been as quick as those of others for so long that this is no chance. */
+  keepsUp(tenant: Tenant): boolean {
+    return (this.#slowerInRow.get(tenant) ?? 0) <= -SLOWER.windows;
   }
 
   /** The stores have responded to a window that had so many records. Returns the tenants that turn out to lag. */
@@ -76,7 +82,10 @@ export class Lag<Tenant extends object> {
     this.#last = { tenant, ms, endMs: nowMs };
     const before = this.#slowerInRow.get(tenant) ?? 0;
     if (other === null || other.tenant === tenant || other.endMs < window.sinceMs) return before;
-    const inRow = ms > Math.max(SLOWER.factor * other.ms, other.ms + SLOWER.msMin) ? before + 1 : 0;
+    const inRow =
+      ms > Math.max(SLOWER.factor * other.ms, other.ms + SLOWER.msMin)
+        ? Math.max(before, 0) + 1
+        : Math.min(before, 0) - 1;
     this.#slowerInRow.set(tenant, inRow);
     return inRow;
   }

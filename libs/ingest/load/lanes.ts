@@ -128,7 +128,9 @@ export class Lanes {
   }
 
   #hasCaughtUp(lane: Lane, windowMs: number, nowMs: number): boolean {
-    if (lane.pool === this.common || lane.isRefusing(nowMs) || this.#lag.wasSlower(lane)) return false;
+    if (lane.pool === this.common) return false;
+    if (this.#lag.keepsUp(lane)) return true;
+    if (lane.isRefusing(nowMs) || this.#lag.wasSlower(lane)) return false;
     // One stall of the others can make an overloaded queue look quick.
     if (lane.waiting.posts > CHANCE_POSTS) return false;
     const [oldest] = lane.inStores.windows();
