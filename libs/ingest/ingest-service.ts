@@ -217,8 +217,13 @@ export class IngestService {
     const first = await raw.next();
     if (first.done === true) return null;
     const size = estimateRecords(post.body, first.value);
-    const progress = await new Promise<PostProgress | null>((resolve) => this.load.enter(post.tenant, size, resolve));
+    const isOneByOne = size > 1 && windows.publishesOneByOne;
+    const progress = await new Promise<PostProgress | null>((resolve) => {
+      if (isOneByOne) this.load.enterOneByOne(post.tenant, size, resolve);
+      else this.load.enter(post.tenant, size, resolve);
+    });
     if (progress === null) return OVERLOADED;
+    const onResponse = isOneByOne ? () => progress.advance(1) : undefined;
     const opened: (readonly RawRecord[])[] = [];
     const open = (records: readonly RawRecord[]) => {
       opened.push(records);
@@ -231,7 +236,7 @@ export class IngestService {
     // Windows with only rejected records do no I/O. The pause lets other requests run between them.
     const openLater = async () => (await Promise.all([openNext(), this.#parts.pause()]))[0];
     const close = async (window: OpenedWindow): Promise<Failure | null> => {
-      const end = await windows.close(window);
+      const end = await windows.close(window, onResponse);
       const ofWindow = opened.shift() ?? [];
       if (haveStoresResponded(window, end)) progress.advance(ofWindow.length);
       else progress.fail();

@@ -12,6 +12,13 @@ export const MEMORY_MS = 10_000;
 const SILENCE_MS_MAX = 8000;
 /** A large post need not wait for posts that are all this many times larger. */
 const LARGER_FACTOR = 4;
+/**
+ * So many posts within this time of an empty backlog are a burst. If they were a peak, each would be so quick that all
+ * fit into the stores.
+ */
+const BURST = { posts: 8, ms: 1000 };
+/** Below this multiple of the time that larger posts impose, a few small ones add little to it. */
+const FEW_IMPOSED_FACTOR = 3;
 /** After this long on a plateau, throughput matters more than the deadline, and larger posts count as this size. */
 const PLATEAU = { ms: 8000, windowsPerPost: 4 };
 
@@ -94,9 +101,12 @@ export class Backlog {
     const windowRecords = Math.min(records, WINDOW_RECORDS_MAX);
     // A rate that was measured with single events says little about one large window.
     const aheadRecords = inStores.records - Math.max(0, oldest.records - windowRecords);
+    if (this.#isStrained(nowMs)) {
+      if (this.#drain.isActive) return true;
+    } else if (this.#needsNoRoom(records, aheadRecords, nowMs)) {
+      return false;
+    }
     if (inStores.speed === null) return aheadRecords >= WINDOW_RECORDS_MAX;
-    if (this.#drain.isActive && this.#isStrained(nowMs)) return true;
-    if (!this.#isStrained(nowMs) && this.#hasOnlyLargerPosts(records)) return false;
     const isOnPlateau = nowMs - Math.max(this.#surroundings.plateau.sinceMs, this.#strainedAtMs) >= PLATEAU.ms;
     return !hasRoom({
       aheadRecords,
@@ -179,11 +189,21 @@ export class Backlog {
   /** True if the windows of this backlog wait for each other. */
   #isSaturated(): boolean {
     const limitMs = Math.max(SATURATION_FACTOR * this.unqueuedMs, IMPOSED_FACTOR * this.#surroundings.imposedMs());
-    return (this.inStores.speed?.windowMs ?? 0) >= limitMs;
+    return this.inStores.speed !== null && this.inStores.speed.windowMs >= limitMs;
+  }
+
+  /** The measured rate is only what the last posts needed. So it must not hold back a load that shows no sign of harm. */
+  #needsNoRoom(records: number, aheadRecords: number, nowMs: number): boolean {
+    const windowMs = this.inStores.speed?.windowMs ?? 0;
+    const isBurst = this.open.posts >= BURST.posts && nowMs - this.#growth.sinceMs <= BURST.ms;
+    if (isBurst && !this.#isSaturated()) return true;
+    if (records > WINDOW_RECORDS_MAX) return this.inStores.speed !== null && this.#hasOnlyLargerPosts(records);
+    const [oldest] = this.inStores.windows();
+    const harmlessMs = Math.max(2 * this.unqueuedMs, FEW_IMPOSED_FACTOR * this.#surroundings.imposedMs());
+    return aheadRecords + records <= WINDOW_RECORDS_MAX && Math.max(windowMs, nowMs - oldest!.sinceMs) < harmlessMs;
   }
 
   #hasOnlyLargerPosts(records: number): boolean {
-    if (records <= WINDOW_RECORDS_MAX) return false;
     for (const { postRecords } of this.inStores.windows()) if (postRecords <= LARGER_FACTOR * records) return false;
     return true;
   }

@@ -47,7 +47,7 @@ export class InStores {
   isFailing = false;
   /** Oldest first. */
   readonly #starts = new Map<Window, Start>();
-  /** The only measurement is that of a window that a pause has caught. */
+  /** The only measurements are those of windows that a pause has caught. */
   #isProvisional = false;
   #completedRecords = 0;
   #silentSinceMs = -Infinity;
@@ -97,7 +97,7 @@ export class InStores {
       this.#isProvisional = !isAfterPause;
       const limitMs = Math.max(isOwnWait ? PAUSE_MS : 0, FIRST_POST_MS_MAX / windowsPerPost);
       this.speed = new Speed(sample, Math.min(sample.ms, limitMs));
-    } else if (isAfterPause || nowMs - pause.endMs > pause.ms) {
+    } else if (isAfterPause || this.#isProvisional || nowMs - pause.endMs > pause.ms) {
       // The windows that a pause has caught say nothing about the speed, unless the stores stay slow.
       speed.record(sample, this.count);
       const wasAlone = this.count === 1 && sample.records === response.records;

@@ -11,6 +11,9 @@ const LATE_WAIT_MS_MIN = 1500;
 /** Windows wait for each other if they take twice their unqueued time, and this much more. */
 const CROWDED_MS = 100;
 
+/** With more waiting tenants, each turn goes to the best of so many, in rotation. This bounds the cost of a post. */
+const LANES_PER_TURN = 32;
+
 /** A post whose records are being stored. */
 export interface PostProgress {
   /** The stores have responded to the next window, which had so many records. */
@@ -84,11 +87,16 @@ export class Line {
     const posts = this.#waiting.get(lane) ?? [];
     posts.push(post);
     this.#waiting.set(lane, posts);
-    this.move();
+    this.#move();
+  }
+
+  /** Looks at every waiting tenant. */
+  tick(): void {
+    for (let lanes = this.#waiting.size; lanes > 0; lanes -= LANES_PER_TURN) this.#move();
   }
 
   /** Begins or refuses each post whose turn has come. */
-  move(): void {
+  #move(): void {
     for (let turn = this.#nextTurn(); turn !== null; turn = this.#nextTurn()) {
       const { lane, post, refusedBy } = turn;
       const posts = this.#waiting.get(lane)!;
@@ -108,7 +116,14 @@ export class Line {
   #nextTurn(): Turn | null {
     const nowMs = this.#clock.monotonic();
     let next: Turn | null = null;
+    const rotates = this.#waiting.size > LANES_PER_TURN;
+    let lanes = 0;
     for (const [lane, posts] of this.#waiting) {
+      if (lanes++ === LANES_PER_TURN) break;
+      if (rotates) {
+        this.#waiting.delete(lane);
+        this.#waiting.set(lane, posts);
+      }
       // No post of the lane ranks before the arrival of its oldest one.
       if (next !== null && next.rank <= posts[0]!.sinceMs) continue;
       const turn = this.#turnIn(lane, posts, nowMs);
@@ -163,7 +178,7 @@ export class Line {
         left -= records;
         // The size is an estimate, so another window can follow any full one.
         window = left > 0 || records === WINDOW_RECORDS_MAX ? beginWindow() : null;
-        this.move();
+        this.#move();
       },
       fail: () => {
         if (window === null) return;
@@ -173,7 +188,7 @@ export class Line {
         if (window !== null) this.#lanes.removeWindow(lane, window);
         window = null;
         for (const { open } of lane.backlogs) open.subtract(post);
-        this.move();
+        this.#move();
       },
     };
   }

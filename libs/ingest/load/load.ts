@@ -4,6 +4,8 @@ import type { Failure } from '../settle.ts';
 
 /** A larger post is an import. */
 const BATCH_RECORDS_MAX = 64 * WINDOW_RECORDS_MAX;
+/** The same for a post whose records are published one by one. */
+const ONE_BY_ONE_BATCH_RECORDS_MAX = 1024;
 
 export const TICK_MS = 250;
 
@@ -26,6 +28,8 @@ export class Load {
   readonly #small: Line;
   readonly #batches: Line;
   readonly #imports: Line;
+  readonly #oneByOneBatches: Line;
+  readonly #oneByOneImports: Line;
   readonly #lines: readonly Line[];
   #isTicking = false;
 
@@ -35,7 +39,9 @@ export class Load {
     this.#small = new Line(clock, null);
     this.#batches = new Line(clock, this.#small);
     this.#imports = new Line(clock, this.#batches);
-    this.#lines = [this.#small, this.#batches, this.#imports];
+    this.#oneByOneBatches = new Line(clock, null);
+    this.#oneByOneImports = new Line(clock, this.#oneByOneBatches);
+    this.#lines = [this.#small, this.#batches, this.#imports, this.#oneByOneBatches, this.#oneByOneImports];
   }
 
   /**
@@ -52,19 +58,33 @@ export class Load {
    * `records` may be an estimate if the post has more than one window.
    */
   enter(tenant: string, records: number, onTurn: OnTurn): void {
-    const line = this.#lineFor(records);
-    line.enter(tenant, records, onTurn);
-    if (this.#sleeper !== null && !this.#isTicking && !line.isEmpty) void this.#tickWhileWaiting(this.#sleeper);
+    this.#join(this.#lineFor(records), tenant, records, onTurn);
+  }
+
+  /**
+   * Like `enter`, for a post that waits for each publish before the next. Its windows are long because of their round
+   * trips, which says nothing about the load. So each publish counts as a full window, and must be reported.
+   */
+  enterOneByOne(tenant: string, records: number, onTurn: OnTurn): void {
+    const line = records <= ONE_BY_ONE_BATCH_RECORDS_MAX ? this.#oneByOneBatches : this.#oneByOneImports;
+    this.#join(line, tenant, records * WINDOW_RECORDS_MAX, (progress) =>
+      onTurn(progress && { ...progress, advance: () => progress.advance(WINDOW_RECORDS_MAX) }),
+    );
   }
 
   /** While the stores are silent and no post arrives, nothing else moves the lines. */
   tick(): void {
-    for (const line of this.#lines) line.move();
+    for (const line of this.#lines) line.tick();
   }
 
   #lineFor(records: number): Line {
     if (records <= WINDOW_RECORDS_MAX) return this.#small;
     return records <= BATCH_RECORDS_MAX ? this.#batches : this.#imports;
+  }
+
+  #join(line: Line, tenant: string, records: number, onTurn: OnTurn): void {
+    line.enter(tenant, records, onTurn);
+    if (this.#sleeper !== null && !this.#isTicking && !line.isEmpty) void this.#tickWhileWaiting(this.#sleeper);
   }
 
   async #tickWhileWaiting(sleeper: Sleeper): Promise<void> {

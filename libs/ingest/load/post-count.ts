@@ -32,7 +32,7 @@ export class PostCount {
   }
 }
 
-/** A partial last window counts as a fraction. */
+/** A short last window waits in the stores as long as a full one. */
 export function windowsOf(records: number): number {
-  return Math.max(1, records / WINDOW_RECORDS_MAX);
+  return Math.ceil(records / WINDOW_RECORDS_MAX);
 }

@@ -48,9 +48,12 @@ describe('OPS-4: the service', () => {
     'refuses a lasting load of posts of %i records, and claims no id of a refused post',
     async (records, calls, atPeak) => {
       const { step, finish, refuses, responses, reserved } = slowService();
-      for (let nth = 0; nth < 30; nth++) await step(3, records, calls);
-      await step(3, records, 0);
-      expect(refuses()).toEqual(atPeak);
+      const verdicts = [];
+      for (let nth = 0; nth < 30; nth++) {
+        await step(3, records, calls);
+        verdicts.push(refuses());
+      }
+      expect(verdicts.filter(({ small, large }) => small || large).at(-1)).toEqual(atPeak);
       await finish();
       expect(refuses()).toEqual(NONE);
       const refused = responses.filter(({ status }) => status !== 200);
@@ -65,8 +68,8 @@ describe('OPS-4: the service', () => {
     const { step, finish, responses, waiting } = slowService();
     await step(1, 1, 1);
     for (let nth = 0; nth < 6; nth++) await step(3, 1, 0);
-    // The first call took half a second, so five more take the 2.5 seconds that a small post may wait in the store.
-    expect(waiting).toHaveLength(5);
+    // Those of the first second count as a burst.
+    expect(waiting).toHaveLength(9);
     await finish();
     expect(responses.map(({ status }) => status)).toEqual(Array(19).fill(200));
   });
@@ -80,7 +83,7 @@ describe('OPS-4: the service', () => {
       await step(0, 0, 0);
       inStore.push(waiting.length);
     }
-    expect(inStore.slice(-3)).toEqual([6, 9, 12]);
+    expect(inStore.slice(-3)).toEqual([9, 9, 12]);
   });
 
   test('holds no post back once the store fails', async () => {
