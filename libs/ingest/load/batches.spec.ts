@@ -36,6 +36,8 @@ describe('OPS-4: ingest keeps three quarters of its rate during and after a peak
   });
 
   test.each([
+    [257, 500, 'none'],
+    [520, 500, '50 ms'],
     [1024, 500, '300 ms'],
     [1024, 2000, 'stalling'],
     [4096, 2000, '200 ms'],
@@ -169,4 +171,14 @@ test.each([10_000, 50_000])('OPS-4: an import of %i records gets no slow batch r
     site.run(40);
     expect(site.refused).toEqual([]);
   }, 10);
+});
+
+test('OPS-4: a burst of batches begins at once on a store that is far away', () => {
+  forEachSeed((site) => {
+    site.ids.latencyMs = 1500;
+    for (let nth = 0; nth < 40; nth++) site.after(10 * nth, () => site.send({ tenant: TEN[nth % 10]!, records: 1000 }));
+    site.run(10);
+    expect(site.accepted).toHaveLength(40);
+    expect(site.timeouts).toBe(0);
+  });
 });

@@ -349,6 +349,17 @@ describe('OPS-4: ingest refuses nothing of', () => {
     });
   });
 
+  test.each([0, 10_000])(
+    'many single events beside an import that begins after %i ms and takes seconds a window',
+    (ms) => {
+      expectNoRefusal((site) => {
+        site.ids.recordsPerSec = 100;
+        site.sendAtRate(30, 40, TEN);
+        site.after(ms, () => site.sendBackToBack('t0', 15_000));
+      });
+    },
+  );
+
   test.each([
     [1, 1024],
     [8, 1000],
@@ -447,4 +458,13 @@ test('OPS-4: a window that responds after its post has thrown leaves no work beh
   // Work that was left behind would keep the next post out of stores whose speed is not known.
   enter(1024);
   expect(begun).toHaveLength(2);
+});
+
+test('OPS-4: after a cold start, posts do not wait for the limit to grow if the store is only far away', () => {
+  forEachSeed((site) => {
+    site.ids.latencyMs = 1400;
+    site.sendAtRate(200, 20, TEN);
+    site.run(20);
+    expect(site.slowestMs).toBeLessThan(3000);
+  });
 });

@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import type { Deduplicator } from '@tidemark/dedupe';
 import { Fault } from '@tidemark/kernel';
 import type { IngestResponse } from '../response.ts';
+import { fixedTables, openTable } from '../tables.ts';
 import { IngestWorld, NDJSON } from '../testing/world.ts';
 
 describe('OPS-4: the service', () => {
@@ -99,5 +100,51 @@ describe('OPS-4: the service', () => {
     for (let nth = 0; nth < 20; nth++) await step(3, 1, 1, new Fault('unavailable', 'no response'));
     expect(refuses()).toEqual(NONE);
     expect(responses.filter(({ isOverloaded }) => isOverloaded)).toEqual([]);
+  });
+});
+
+describe('OPS-4: batches for an ordered table', () => {
+  const STEP_MS = 20;
+
+  /** For so many seconds, sends two batches and two single events a second to a queue with so many publishes a step. */
+  async function run(secs: number, publishesPerStep: number) {
+    const waiting: (() => void)[] = [];
+    const world = new IngestWorld({
+      tables: fixedTables({ 0: [{ ...openTable('events'), ordered: true }] }),
+      broker: {
+        bodyBytesMax: 1e6,
+        leaseTerm: async () => 0n,
+        leaseOwner: async () => null,
+        publish: () => new Promise((resolve) => waiting.push(() => resolve({ kind: 'stored', seq: 1n }))),
+      },
+    });
+    const ends: { status: number; ms: number }[] = [];
+    const post = (records: number) => {
+      const sinceMs = world.time.monotonic();
+      void world
+        .post('{"amount":1}\n'.repeat(records), NDJSON)
+        .then(({ status }) => ends.push({ status, ms: world.time.monotonic() - sinceMs }));
+    };
+    for (let atMs = 0; atMs < 1000 * secs; atMs += STEP_MS) {
+      if (atMs % 500 === 0) for (const records of [1, 200]) post(records);
+      await setImmediate();
+      world.time.advance(STEP_MS);
+      for (const respond of waiting.splice(0, publishesPerStep)) respond();
+    }
+    return ends;
+  }
+
+  test('do not wait if only their round trips make them slow', async () => {
+    const ends = await run(20, Infinity);
+    expect(ends.length).toBeGreaterThan(65);
+    expect(ends.filter(({ status, ms }) => status !== 200 || ms > 4500)).toEqual([]);
+  });
+
+  test('are refused beyond the capacity of their queue, and the others end in time', async () => {
+    const ends = await run(40, 3);
+    const batchesInTime = ends.filter(({ status, ms }) => status === 200 && ms >= 4000 && ms < 10_000);
+    // The queue can take 30 of them.
+    expect(batchesInTime.length).toBeGreaterThan(0.75 * 30);
+    expect(ends.some(({ status }) => status === 503)).toBe(true);
   });
 });
