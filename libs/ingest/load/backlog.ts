@@ -192,7 +192,7 @@ export class Backlog {
     return this.inStores.speed !== null && this.inStores.speed.windowMs >= limitMs;
   }
 
-  /** The measured rate is only what the last posts needed. So it must not hold back a load that shows no sign of harm. */
+  /** The measured rate is only what the last posts needed. So it must not hold back a load that does no harm. */
   #needsNoRoom(records: number, aheadRecords: number, nowMs: number): boolean {
     const windowMs = this.inStores.speed?.windowMs ?? 0;
     const isBurst = this.open.posts >= BURST.posts && nowMs - this.#growth.sinceMs <= BURST.ms;
