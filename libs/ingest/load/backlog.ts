@@ -103,7 +103,7 @@ export class Backlog {
     const aheadRecords = inStores.records - Math.max(0, oldest.records - windowRecords);
     if (this.#isStrained(nowMs)) {
       if (this.#drain.isActive) return true;
-    } else if (this.#needsNoRoom(records, aheadRecords, nowMs)) {
+    } else if (this.#needsNoRoom(records, aheadRecords, oldest, nowMs)) {
       return false;
     }
     if (inStores.speed === null) return aheadRecords >= WINDOW_RECORDS_MAX;
@@ -193,14 +193,13 @@ export class Backlog {
   }
 
   /** The measured rate is only what the last posts needed. So it must not hold back a load that does no harm. */
-  #needsNoRoom(records: number, aheadRecords: number, nowMs: number): boolean {
+  #needsNoRoom(records: number, aheadRecords: number, oldest: Window, nowMs: number): boolean {
     const windowMs = this.inStores.speed?.windowMs ?? 0;
     const isBurst = this.open.posts >= BURST.posts && nowMs - this.#growth.sinceMs <= BURST.ms;
     if (isBurst && !this.#isSaturated()) return true;
     if (records > WINDOW_RECORDS_MAX) return this.inStores.speed !== null && this.#hasOnlyLargerPosts(records);
-    const [oldest] = this.inStores.windows();
     const harmlessMs = Math.max(2 * this.unqueuedMs, FEW_IMPOSED_FACTOR * this.#surroundings.imposedMs());
-    return aheadRecords + records <= WINDOW_RECORDS_MAX && Math.max(windowMs, nowMs - oldest!.sinceMs) < harmlessMs;
+    return aheadRecords + records <= WINDOW_RECORDS_MAX && Math.max(windowMs, nowMs - oldest.sinceMs) < harmlessMs;
   }
 
   #hasOnlyLargerPosts(records: number): boolean {

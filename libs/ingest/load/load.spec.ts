@@ -460,11 +460,17 @@ test('OPS-4: a window that responds after its post has thrown leaves no work beh
   expect(begun).toHaveLength(2);
 });
 
-test('OPS-4: after a cold start, posts do not wait for the limit to grow if the store is only far away', () => {
-  forEachSeed((site) => {
-    site.ids.latencyMs = 1400;
-    site.sendAtRate(200, 20, TEN);
-    site.run(20);
-    expect(site.slowestMs).toBeLessThan(3000);
-  });
-});
+test.each([
+  [200, 1800],
+  [600, 3000],
+])(
+  'OPS-4: after a cold start, %i posts a second do not wait for the limit if the store is only far away',
+  (rate, ms) => {
+    forEachSeed((site) => {
+      site.ids.latencyMs = 1400;
+      site.sendAtRate(rate, 20, TEN);
+      site.run(20);
+      expect(site.slowestMs).toBeLessThan(ms);
+    });
+  },
+);
