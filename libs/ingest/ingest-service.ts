@@ -14,6 +14,7 @@ import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admi
 import { type EndedRecord, type IngestResponse, Tally, refuse } from './response.ts';
 import { type Decoded, type RawRecord, type Records, decode } from './decode.ts';
 import { Erasures } from './erasures.ts';
+import { CpuQueue } from './load/cpu-queue.ts';
 import type { PostProgress } from './load/line.ts';
 import { Load, OVERLOADED } from './load/load.ts';
 import { misreading } from './misread.ts';
@@ -94,6 +95,7 @@ export class IngestService {
   /** Knows the posts in progress. Ask it before the body of another is read. */
   readonly load: Load;
   readonly #parts: Required<IngestParts>;
+  readonly #cpu: CpuQueue;
   readonly #log: LimitedLog;
   readonly #erasures: Erasures;
 
@@ -112,7 +114,8 @@ export class IngestService {
     };
     this.#log = new LimitedLog(this.#parts.log, parts.clock);
     this.signatures = new RefusedSignatures(parts.tables, parts.clock);
-    this.load = new Load(parts.clock, this.#parts.sleeper);
+    this.#cpu = new CpuQueue(this.#parts.pause);
+    this.load = new Load(parts.clock, this.#parts.sleeper, this.#cpu);
     this.#erasures = new Erasures(parts.broker, parts.clock);
   }
 
@@ -231,10 +234,10 @@ export class IngestService {
     };
     const openNext = async () => {
       const next = await raw.next();
-      return next.done === true ? null : open(next.value);
+      if (next.done === true) return null;
+      await this.#cpu.wait(next.value.length);
+      return open(next.value);
     };
-    // Windows with only rejected records do no I/O. The pause lets other requests run between them.
-    const openLater = async () => (await Promise.all([openNext(), this.#parts.pause()]))[0];
     const close = async (window: OpenedWindow): Promise<Failure | null> => {
       const end = await windows.close(window, onResponse);
       const ofWindow = opened.shift() ?? [];
@@ -248,7 +251,7 @@ export class IngestService {
       for (let window: OpenedWindow | null = await open(first.value); window !== null;) {
         const [ofWindow, next]: [Failure | null, OpenedWindow | null] = await Promise.all([
           close(window),
-          mayStore(window) ? openLater() : null,
+          mayStore(window) ? openNext() : null,
         ]);
         const failure = ofWindow ?? (next === null ? null : this.#tooManyFailures(tally, windows));
         if (failure !== null) {

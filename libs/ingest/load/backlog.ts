@@ -1,5 +1,6 @@
 import { WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { Drain } from './drain.ts';
+import type { FirstWindows } from './first-windows.ts';
 import { Growth, type Plateau } from './growth.ts';
 import { InStores, type Response, type Window } from './in-stores.ts';
 import { PostCount, windowsOf } from './post-count.ts';
@@ -40,6 +41,7 @@ const RISE = { factor: 1.5, doublingMs: 3000 };
 /** What a backlog knows of the posts outside it. */
 export interface Surroundings {
   readonly plateau: Plateau;
+  readonly firstWindows: FirstWindows;
   /** How long a window takes just because the windows of larger posts are in the stores. */
   imposedMs(): number;
 }
@@ -98,6 +100,7 @@ export class Backlog {
     const [oldest] = inStores.windows();
     if (oldest === undefined || inStores.isFailing) return false;
     if (Math.min(waitedMs, inStores.silentMs(nowMs)) >= SILENCE_MS_MAX) return false;
+    if (this.#surroundings.firstWindows.areEnough) return true;
     const windowRecords = Math.min(records, WINDOW_RECORDS_MAX);
     // A rate that was measured with single events says little about one large window.
     const aheadRecords = inStores.records - Math.max(0, oldest.records - windowRecords);
@@ -188,6 +191,7 @@ export class Backlog {
 
   /** True if the windows of this backlog wait for each other. */
   #isSaturated(): boolean {
+    if (this.#surroundings.firstWindows.areCpuBound) return true;
     const limitMs = Math.max(SATURATION_FACTOR * this.unqueuedMs, IMPOSED_FACTOR * this.#surroundings.imposedMs());
     return this.inStores.speed !== null && this.inStores.speed.windowMs >= limitMs;
   }

@@ -1,5 +1,7 @@
 import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import type { Backlog } from './backlog.ts';
+import type { CpuQueue } from './cpu-queue.ts';
+import { FirstWindows } from './first-windows.ts';
 import { Plateau } from './growth.ts';
 import type { Window } from './in-stores.ts';
 import { type Lane, Lanes } from './lanes.ts';
@@ -52,13 +54,17 @@ export class Line {
   readonly #smaller: Line | null;
   #larger: Line | null = null;
   readonly #plateau = new Plateau();
-  readonly #lanes = new Lanes({ plateau: this.#plateau, imposedMs: () => this.#imposedMs() });
+  readonly #firstWindows: FirstWindows;
+  readonly #lanes: Lanes;
   /** Oldest first. Only lanes with waiting posts are listed. */
   readonly #waiting = new Map<Lane, WaitingPost[]>();
 
   /** `smaller` is the line of the next smaller size class. */
-  constructor(clock: Clock, smaller: Line | null) {
+  constructor(clock: Clock, cpu: CpuQueue | null, smaller: Line | null) {
+    const firstWindows = new FirstWindows(cpu, clock, () => this.#move());
     this.#clock = clock;
+    this.#firstWindows = firstWindows;
+    this.#lanes = new Lanes({ plateau: this.#plateau, firstWindows, imposedMs: () => this.#imposedMs() });
     this.#smaller = smaller;
     if (smaller !== null) smaller.#larger = this;
   }
@@ -104,7 +110,8 @@ export class Line {
       if (posts.length === 0) this.#waiting.delete(lane);
       for (const { waiting } of lane.backlogs) waiting.subtract(post.count);
       if (refusedBy === null) {
-        post.onTurn(this.#begin(lane, post.count));
+        const progress = this.#begin(lane, post.count);
+        this.#firstWindows.add(post.count.records, () => post.onTurn(progress));
         continue;
       }
       refusedBy.recordRefusal(this.#clock.monotonic());

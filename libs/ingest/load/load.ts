@@ -1,4 +1,5 @@
 import { type Clock, type Sleeper, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
+import type { CpuQueue } from './cpu-queue.ts';
 import { Line, type OnTurn } from './line.ts';
 import type { Failure } from '../settle.ts';
 
@@ -33,14 +34,14 @@ export class Load {
   readonly #lines: readonly Line[];
   #isTicking = false;
 
-  /** Without a `sleeper`, the caller has to call `tick`. */
-  constructor(clock: Clock, sleeper: Sleeper | null = null) {
+  /** Without a `sleeper`, the caller has to call `tick`. Without a `cpu`, posts wait only for the stores. */
+  constructor(clock: Clock, sleeper: Sleeper | null = null, cpu: CpuQueue | null = null) {
     this.#sleeper = sleeper;
-    this.#small = new Line(clock, null);
-    this.#batches = new Line(clock, this.#small);
-    this.#imports = new Line(clock, this.#batches);
-    this.#oneByOneBatches = new Line(clock, null);
-    this.#oneByOneImports = new Line(clock, this.#oneByOneBatches);
+    this.#small = new Line(clock, cpu, null);
+    this.#batches = new Line(clock, cpu, this.#small);
+    this.#imports = new Line(clock, cpu, this.#batches);
+    this.#oneByOneBatches = new Line(clock, cpu, null);
+    this.#oneByOneImports = new Line(clock, cpu, this.#oneByOneBatches);
     this.#lines = [this.#small, this.#batches, this.#imports, this.#oneByOneBatches, this.#oneByOneImports];
   }
 
