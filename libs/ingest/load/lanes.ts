@@ -32,9 +32,11 @@ export class Lane extends Backlog {
     this.pool.recordStrain(nowMs);
   }
 
-  /** True if over two thirds of the pool's line are this tenant's. */
+  /** True if over two thirds of the pool's line are this tenant's, and it is not just the last behind a burst. */
   get fillsLine(): boolean {
-    return this.waiting.posts > CHANCE_POSTS && 3 * this.waiting.posts > 2 * this.pool.waiting.posts;
+    const { waiting, open } = this.pool;
+    const hasMostWaiting = this.waiting.posts > CHANCE_POSTS && 3 * this.waiting.posts > 2 * waiting.posts;
+    return hasMostWaiting && 2 * this.open.posts > open.posts;
   }
 }
 
