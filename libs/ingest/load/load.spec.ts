@@ -341,7 +341,17 @@ describe('OPS-4: ingest refuses nothing of', () => {
     });
   });
 
-  test.each([2000, 100])('a large import beside single events, on a store of %i records a second', (capacity) => {
+  test('500 posts at a cold start that take 20 seconds, or of the tenants that wait behind them', () => {
+    expectNoRefusal((site) => {
+      site.ids.recordsPerSec = 25;
+      site.sendAtRate(25 / 6, 40, TEN);
+      pause(site, site.ids, 0, 2000);
+      for (let nth = 0; nth < 500; nth++)
+        site.after(4 * nth, () => site.send({ tenant: `t${nth % 200}`, records: 1, timeoutMs: 60_000 }));
+    });
+  });
+
+  test.each([2000, 100, 50])('a large import beside single events, on a store of %i records a second', (capacity) => {
     expectNoRefusal((site) => {
       site.ids.recordsPerSec = capacity;
       site.sendAtRate(capacity / 20, 40, ['t0', 't1']);
