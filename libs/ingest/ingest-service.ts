@@ -114,7 +114,7 @@ export class IngestService {
     };
     this.#log = new LimitedLog(this.#parts.log, parts.clock);
     this.signatures = new RefusedSignatures(parts.tables, parts.clock);
-    this.#cpu = new CpuQueue(this.#parts.pause);
+    this.#cpu = new CpuQueue(parts.clock, this.#parts.pause);
     this.load = new Load(parts.clock, this.#parts.sleeper, this.#cpu);
     this.#erasures = new Erasures(parts.broker, parts.clock);
   }

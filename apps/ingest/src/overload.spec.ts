@@ -40,6 +40,20 @@ test('OPS-4: a post that is refused in the line gets the same response, metric a
   }
 });
 
+test('OPS-4: both kinds of refusal tell the sender when the service has scheduled its retry', async () => {
+  const ingest = await startVendors();
+  try {
+    const { load } = ingest.service;
+    jest.spyOn(load, 'scheduleRetryMs').mockReturnValueOnce(6200).mockReturnValueOnce(30_000);
+    jest.spyOn(load, 'refuses').mockReturnValueOnce(true);
+    jest.spyOn(load, 'enter').mockImplementation((_tenant, _records, onTurn) => onTurn(null));
+    const retryAfter = async () => (await ingest.post('{"id":"a"}', {}, '?table=plain')).headers.get('retry-after');
+    expect([await retryAfter(), await retryAfter()]).toEqual(['7', '30']);
+  } finally {
+    await ingest.close();
+  }
+});
+
 test('OPS-4: a post is judged by the tenant of its route or header, and by whether its body may be large', async () => {
   const ingest = await startVendors();
   try {

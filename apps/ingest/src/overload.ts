@@ -12,13 +12,13 @@ type Request = Pick<FastifyRequest, 'method' | 'headers' | 'params'>;
 
 /** Refuses posts while ingest is beyond its capacity, so that those already admitted end in time (OPS-4). */
 export class Overload {
-  readonly #load: Pick<Load, 'refuses'>;
+  readonly #load: Pick<Load, 'refuses' | 'scheduleRetryMs'>;
   readonly #clock: Clock;
   readonly #fixes: readonly string[];
   #refusedAtMs = -Infinity;
 
   /** `settings` are those that limit the calls to the stores in use. */
-  constructor(load: Pick<Load, 'refuses'>, clock: Clock, settings: readonly string[]) {
+  constructor(load: Pick<Load, 'refuses' | 'scheduleRetryMs'>, clock: Clock, settings: readonly string[]) {
     this.#load = load;
     this.#clock = clock;
     this.#fixes = [...settings.map((setting) => `raise ${setting}`), 'send batches'];
@@ -31,6 +31,10 @@ export class Overload {
     if (typeof tenant !== 'string' || !this.#load.refuses(tenant, mayBeLarge(request))) return false;
     this.#refusedAtMs = this.#clock.monotonic();
     return true;
+  }
+
+  scheduleRetryMs(): number {
+    return this.#load.scheduleRetryMs();
   }
 
   /** Returns the response, unless the service has refused the post in its line. That counts like any other refusal. */

@@ -61,7 +61,7 @@ export class Line {
 
   /** `smaller` is the line of the next smaller size class. */
   constructor(clock: Clock, cpu: CpuQueue | null, smaller: Line | null) {
-    const firstWindows = new FirstWindows(cpu, clock, () => this.#move());
+    const firstWindows = new FirstWindows(cpu, () => this.#move());
     this.#clock = clock;
     this.#firstWindows = firstWindows;
     this.#lanes = new Lanes({ plateau: this.#plateau, firstWindows, imposedMs: () => this.#imposedMs() });

@@ -1,5 +1,5 @@
 import { type Clock, type Sleeper, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
-import type { CpuQueue } from './cpu-queue.ts';
+import { type CpuQueue, RETRY_AFTER } from './cpu-queue.ts';
 import { Line, type OnTurn } from './line.ts';
 import type { Failure } from '../settle.ts';
 
@@ -14,7 +14,7 @@ export const TICK_MS = 250;
 export const OVERLOADED: Failure = {
   status: 503,
   error: 'too many requests are waiting for the database',
-  retryAfterMs: 1000,
+  retryAfterMs: RETRY_AFTER.msMin,
   outcome: 'not-done',
   isOverloaded: true,
 };
@@ -26,6 +26,7 @@ export const OVERLOADED: Failure = {
  */
 export class Load {
   readonly #sleeper: Sleeper | null;
+  readonly #cpu: CpuQueue | null;
   readonly #small: Line;
   readonly #batches: Line;
   readonly #imports: Line;
@@ -37,11 +38,13 @@ export class Load {
   /** Without a `sleeper`, the caller has to call `tick`. Without a `cpu`, posts wait only for the stores. */
   constructor(clock: Clock, sleeper: Sleeper | null = null, cpu: CpuQueue | null = null) {
     this.#sleeper = sleeper;
+    this.#cpu = cpu;
     this.#small = new Line(clock, cpu, null);
     this.#batches = new Line(clock, cpu, this.#small);
     this.#imports = new Line(clock, cpu, this.#batches);
-    this.#oneByOneBatches = new Line(clock, cpu, null);
-    this.#oneByOneImports = new Line(clock, cpu, this.#oneByOneBatches);
+    // Their round trips limit these posts before the CPU does.
+    this.#oneByOneBatches = new Line(clock, null, null);
+    this.#oneByOneImports = new Line(clock, null, this.#oneByOneBatches);
     this.#lines = [this.#small, this.#batches, this.#imports, this.#oneByOneBatches, this.#oneByOneImports];
   }
 
@@ -52,6 +55,11 @@ export class Load {
   refuses(tenant: string, mayBeLarge: boolean): boolean {
     const lines = mayBeLarge ? this.#lines.filter((line) => line.isUsedBy(tenant)) : [this.#small];
     return lines.length > 0 && lines.every((line) => line.refuses(tenant));
+  }
+
+  /** The `Retry-After` of a refusal. Call it once for each. */
+  scheduleRetryMs(): number {
+    return this.#cpu?.scheduleRetryMs() ?? RETRY_AFTER.msMin;
   }
 
   /**

@@ -111,8 +111,8 @@ export class HttpLoad {
   }
 
   /** Throws a Fault `overloaded`, for a request that would wait too long for its store. */
-  refuseForStore(): never {
-    throw this.#refusal('store');
+  refuseForStore(retryAfterMs?: number): never {
+    throw this.#refusal('store', retryAfterMs);
   }
 
   /**
@@ -201,9 +201,9 @@ export class HttpLoad {
     return this.traffic.requests + this.#abandoned.size > connectionsMax ? 'requests' : undefined;
   }
 
-  #refusal(bound: Bound): Fault {
+  #refusal(bound: Bound, retryAfterMs = RETRY_AFTER_MS): Fault {
     this.#refused.inc({ bound });
-    return new Fault('overloaded', WORDS[bound], { retryAfterMs: RETRY_AFTER_MS });
+    return new Fault('overloaded', WORDS[bound], { retryAfterMs });
   }
 }
 

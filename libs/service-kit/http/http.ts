@@ -38,8 +38,7 @@ export interface HttpOptions {
   readonly routeBodyBytesMax?: Readonly<Record<string, number>>;
   /** Called before the body is read; an answer refuses the request. */
   readonly admit?: (request: FastifyRequest) => HttpResponse | undefined;
-  /** Called before the body is read; true refuses the request with a 503. */
-  readonly isStoreBusy?: ((request: FastifyRequest) => boolean) | undefined;
+  readonly overload?: StoreOverload | undefined;
   /** The answer to a fault. Default: JSON with `error`. */
   readonly faultResponse?: (fault: Fault, request: Pick<FastifyRequest, 'url'>) => HttpResponse;
   /** A request with other query parameters gets a warning with its answer. Default: no warnings. */
@@ -49,6 +48,14 @@ export interface HttpOptions {
   /** Headers of every answer. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly bounds?: Partial<HttpBounds>;
+}
+
+/** Decides which requests get a 503 because the service is beyond its capacity. */
+interface StoreOverload {
+  /** Called before the body is read. */
+  refuses(request: FastifyRequest): boolean;
+  /** Called once for each refusal. Returns its `Retry-After`. */
+  scheduleRetryMs(): number;
 }
 
 declare module 'fastify' {
@@ -165,7 +172,7 @@ export function endPart(request: FastifyRequest, route: string, fault: Fault | n
   request.server.endPart(request, route, fault);
 }
 
-/** Counts and throws the same refusal as `isStoreBusy`, for a request whose body has been read. */
+/** Counts and throws the same refusal as `overload`, for a request whose body has been read. */
 export function refuseForStore(request: FastifyRequest): never {
   return request.server.refuseForStore();
 }
@@ -237,7 +244,7 @@ function addHooks(fastify: FastifyInstance, layer: HttpLayer): void {
     observe(request, request.routeOptions.url ?? 'none', request.countedStatus ?? reply.statusCode);
     done();
   });
-  fastify.decorate('refuseForStore', () => load.refuseForStore());
+  fastify.decorate('refuseForStore', () => load.refuseForStore(options.overload?.scheduleRetryMs()));
   fastify.decorate('endPart', (request: FastifyRequest, route: string, fault: Fault | null) => {
     if (fault !== null && isWithheld(fault)) logFault(parts.log, request, fault);
     observe(request, route, fault === null ? 200 : layer.toResponse(fault, request).status);
@@ -263,7 +270,7 @@ async function refusalOf(
   const stopped = refused ?? routes.refusal(request, toResponse);
   if (stopped !== undefined) return stopped;
   refuseEncoded(request, reply, options.compressedBodies ?? false);
-  if (options.isStoreBusy?.(request)) load.refuseForStore();
+  if (options.overload?.refuses(request)) refuseForStore(request);
   const refusal = options.admit?.(request);
   if (refusal !== undefined) return refusal;
   load.reserveBody(request, reply);

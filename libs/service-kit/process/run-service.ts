@@ -60,7 +60,7 @@ export interface OpenService {
   readonly layouts?: Partitions;
   /** Called before the body of a request is read; an answer refuses the request. */
   readonly admit?: HttpOptions['admit'];
-  readonly isStoreBusy?: HttpOptions['isStoreBusy'];
+  readonly overload?: HttpOptions['overload'];
   /** Origins whose pages may use the service from a browser. Default: those of TIDEMARK_CORS_ORIGINS. */
   readonly cors?: CorsOrigins | undefined;
   /** Background loops. Each must end soon after `stopping` aborts; one that ends or fails before ends the process. */
@@ -184,7 +184,7 @@ async function start<S extends SettingsShape & typeof sharedSettings>(service: S
     {
       ...service.http,
       ...(open.admit && { admit: open.admit }),
-      isStoreBusy: open.isStoreBusy,
+      overload: open.overload,
       bounds: boundsOf(shared),
     },
     {

@@ -36,7 +36,7 @@ export async function startIngest(tables: Tables = defaultTables, more: Partial<
       ...ingest.http,
       bounds,
       admit: admitRequests(service, time, more.gate?.cors ?? []),
-      isStoreBusy: (request) => overload.refuses(request),
+      overload,
     },
     { ...parts, ...more },
   );

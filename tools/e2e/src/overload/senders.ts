@@ -62,7 +62,8 @@ export class Senders {
         this.accepted += count;
         return;
       }
-      await after(retryAfterMs + backoffMs(attempt, { baseMs: 1000, ceilingMs: 8000 }, this.#random));
+      const waitMs = retryAfterMs + backoffMs(attempt, { baseMs: 1000, ceilingMs: 8000 }, this.#random);
+      await after(waitMs, null, { ref: false });
     }
   }
 
