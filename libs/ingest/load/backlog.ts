@@ -18,6 +18,8 @@ const LARGER_FACTOR = 4;
  * fit into the stores.
  */
 const BURST = { posts: 8, ms: 1000 };
+/** With fewer posts than a burst has, the stores may serve one at a time. The last must still end within this time. */
+const SERIAL_MS_MAX = 7000;
 /** Below this multiple of the time that larger posts impose, a few small ones add little to it. */
 const FEW_IMPOSED_FACTOR = 3;
 /** After this long on a plateau, throughput matters more than the deadline, and larger posts count as this size. */
@@ -91,7 +93,7 @@ export class Backlog {
     const { windowsPerPost } = this.open;
     const speed = this.inStores.complete(window, response, this.unqueuedMs, windowsPerPost);
     this.#growth.recordResponse(this.open.posts, nowMs);
-    this.#drain.update(speed, windowsPerPost, this.#isStrained(nowMs), nowMs);
+    this.#drain.update(speed, windowsPerPost, this.isStrained(nowMs), nowMs);
   }
 
   /** True if the post has to wait. */
@@ -104,7 +106,7 @@ export class Backlog {
     const windowRecords = Math.min(records, WINDOW_RECORDS_MAX);
     // A rate that was measured with single events says little about one large window.
     const aheadRecords = inStores.records - Math.max(0, oldest.records - windowRecords);
-    if (this.#isStrained(nowMs)) {
+    if (this.isStrained(nowMs)) {
       if (this.#drain.isActive) return true;
     } else if (this.#needsNoRoom(records, aheadRecords, oldest, nowMs)) {
       return false;
@@ -131,6 +133,11 @@ export class Backlog {
 
   isRefusing(nowMs: number): boolean {
     return nowMs - this.#refusedAtMs < CALM_MS;
+  }
+
+  /** True if it refuses posts, or one of its lanes does. */
+  isStrained(nowMs: number): boolean {
+    return nowMs - this.#strainedAtMs < CALM_MS;
   }
 
   /**
@@ -180,12 +187,8 @@ export class Backlog {
     this.#strainedAtMs = this.#refusedAtMs;
   }
 
-  #isStrained(nowMs: number): boolean {
-    return nowMs - this.#strainedAtMs < CALM_MS;
-  }
-
   #recordsPerMsMax(nowMs: number): number {
-    if (!this.#isStrained(nowMs)) return Infinity;
+    if (!this.isStrained(nowMs)) return Infinity;
     return RISE.factor * this.#strainedRecordsPerMs * 2 ** ((nowMs - this.#strainedAtMs) / RISE.doublingMs);
   }
 
@@ -202,6 +205,8 @@ export class Backlog {
     const isBurst = this.open.posts >= BURST.posts && nowMs - this.#growth.sinceMs <= BURST.ms;
     if (isBurst && !this.#isSaturated()) return true;
     if (records > WINDOW_RECORDS_MAX) return this.inStores.speed !== null && this.#hasOnlyLargerPosts(records);
+    const { count } = this.inStores;
+    if (count < BURST.posts && (count + 1) * this.unqueuedMs > SERIAL_MS_MAX) return false;
     const harmlessMs = Math.max(2 * this.unqueuedMs, FEW_IMPOSED_FACTOR * this.#surroundings.imposedMs());
     return aheadRecords + records <= WINDOW_RECORDS_MAX && Math.max(windowMs, nowMs - oldest.sinceMs) < harmlessMs;
   }

@@ -36,6 +36,20 @@ describe('OPS-4: ingest keeps three quarters of its rate during and after a peak
   });
 
   test.each([
+    [1, 0.5],
+    [8, 5],
+  ])('of posts of %i records on a store that serves %d a second, in nearly every peak', (records, capacity) => {
+    const shares: number[] = [];
+    forEachSeed((site) => {
+      setIds(site, capacity, '100 ms');
+      runPeak(site, capacity, TEN, records);
+      shares.push(shareKept(site, capacity));
+    }, 50);
+    // The peak has so few posts that chance can leave it short of them.
+    expect(shares.filter((share) => share < 0.75).length).toBeLessThanOrEqual(2);
+  });
+
+  test.each([
     [257, 500, 'none'],
     [520, 500, '50 ms'],
     [1024, 500, '300 ms'],

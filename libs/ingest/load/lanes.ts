@@ -2,6 +2,7 @@ import { Backlog, type Candidate, MEMORY_MS, type Surroundings } from './backlog
 import type { Response, Window } from './in-stores.ts';
 import { Lag, SLOWER } from './lag.ts';
 import type { PostCount } from './post-count.ts';
+import { DEADLINE_MS } from './room.ts';
 
 /** A lagging tenant has caught up if its window takes at most this multiple of the common time, and this much more. */
 const CAUGHT_UP = { factor: 1.5, ms: 50 };
@@ -98,6 +99,11 @@ export class Lanes {
     if (lane.isRefusing(nowMs) || lane.fillsLine || pool === this.#lagging) judges.push(lane);
     if (pool.isRefusing(nowMs) || !pool.heaviest?.fillsLine) judges.push(pool);
     return judges;
+  }
+
+  /** True if the post has missed its deadline behind the same stores for which another tenant is being refused. */
+  sharesOverload({ pool }: Lane, { records, waitedMs }: Candidate, nowMs: number): boolean {
+    return pool === this.common && waitedMs >= DEADLINE_MS && pool.isStrained(nowMs) && pool.hasBetterUse(records);
   }
 
   beginWindow(lane: Lane, window: Window): void {

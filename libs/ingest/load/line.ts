@@ -152,7 +152,8 @@ export class Line {
       mustWait
         ? backlog.isOverloaded(waitedMs, nowMs) && (isLate(oldest) || backlog.hasReserve(records, nowMs))
         : isLate(oldest) && backlog.isRefusing(nowMs) && backlog.hasBetterUse(records);
-    const refusedBy = this.#lanes.judgesOf(lane, nowMs).findLast(refuses);
+    const sharesOverload = this.#lanes.sharesOverload(lane, { records, waitedMs }, nowMs);
+    const refusedBy = this.#lanes.judgesOf(lane, nowMs).findLast(refuses) ?? (sharesOverload ? lane : undefined);
     if (refusedBy !== undefined) return { lane, post: oldest, rank: oldest.sinceMs, refusedBy };
     if (mustWait) return null;
 

@@ -1,0 +1,89 @@
+/** Simulated peaks on random stores. It prints the table of docs/operating/known-limits.md. */
+import { WINDOW_RECORDS_MAX } from '@tidemark/kernel';
+import { SeededRandom } from '@tidemark/kernel/testing';
+import { tenantsOf } from '../testing/load-cases.ts';
+import { LoadSimulation } from '../testing/load-simulation.ts';
+
+const RUNS = 300;
+/** Below the capacity of the simulated queues. */
+const CAPACITY_MAX = 50_000;
+const WINDOW_MS_MAX = { latency: 600, work: 2000 };
+
+/** A post of a random size that takes a time in this range on idle stores, partly as work and partly as latency. */
+function drawPost(random: SeededRandom, fromMs: number, toMs: number) {
+  for (;;) {
+    const records = pick(random, [1, 8, 100, 256, 600, 1024, 2000, 4096, 10_000]);
+    const postMs = fromMs + (toMs - fromMs) * random.fraction();
+    const workMs = postMs * (0.1 + 0.9 * random.fraction());
+    const windows = Math.ceil(records / WINDOW_RECORDS_MAX);
+    const latencyMs = (postMs - workMs) / windows;
+    const capacity = (1000 * records) / workMs;
+    if (latencyMs <= WINDOW_MS_MAX.latency && workMs / windows <= WINDOW_MS_MAX.work && capacity <= CAPACITY_MAX)
+      return { records, latencyMs, capacity };
+  }
+}
+
+const pick = <T>(random: SeededRandom, values: readonly T[]): T =>
+  values[Math.floor(values.length * random.fraction())]!;
+
+/** A constant, varying or stalling latency with this average. */
+function drawLatency(random: SeededRandom, ms: number): () => number {
+  const varyingMs = Math.min(ms, 60);
+  const stalledMs = Math.min(ms, 40);
+  return pick(random, [
+    () => ms,
+    () => ms - varyingMs - varyingMs * Math.log(1 - random.fraction()),
+    () => ms - stalledMs + (random.fraction() < stalledMs / 800 ? 800 : 0),
+  ]);
+}
+
+/** Returns the lower share of the capacity during and after the peak. */
+function runPeak(seed: number, fromMs: number, toMs: number, timeoutMs: number): number {
+  const random = new SeededRandom(seed);
+  const { records, latencyMs, capacity } = drawPost(random, fromMs, toMs);
+  const tenants = tenantsOf(pick(random, [1, 2, 10]));
+  const site = new LoadSimulation(seed);
+  site.timeoutMs = timeoutMs;
+  site.ids.recordsPerSec = capacity;
+  site.ids.extraMs = drawLatency(random, latencyMs);
+  // Each post comes at a random moment of its own interval. Independent arrivals could leave the peak far too low.
+  const runAt = (share: number, secs: number) => {
+    const gapMs = (1000 * records) / (share * capacity);
+    for (let nth = 0; nth < Math.round((1000 * secs) / gapMs); nth++)
+      site.after((nth + random.fraction()) * gapMs, () => site.send({ tenant: pick(random, tenants), records }));
+    site.run(secs);
+  };
+  runAt(0.5, 10);
+  runAt(3, 20);
+  runAt(0.5, 40);
+  site.run(30);
+  return Math.min(site.usefulRate(10, 30), site.usefulRate(30, 70)) / capacity;
+}
+
+function measure(fromMs: number, toMs: number, timeoutMs: number) {
+  const shares = Array.from({ length: RUNS }, (_, nth) => runPeak(toMs + nth, fromMs, toMs, timeoutMs));
+  shares.sort((a, b) => a - b);
+  const below = shares.filter((share) => share < 0.75).length;
+  const median = shares[RUNS / 2]!;
+  const figures = { fromMs, toMs, timeoutMs, median: median.toFixed(2), lowest: shares[0]!.toFixed(2), below };
+  process.stderr.write(`${JSON.stringify(figures)}\n`);
+  return { median, below };
+}
+
+describe.each([10_000, 30_000])('OPS-4: for senders that wait %i ms, ingest keeps 75 %% of its rate', (timeoutMs) => {
+  test.each([
+    [100, 1000],
+    [1000, 3000],
+  ])('in every peak of posts that take %i to %i ms on idle stores', (fromMs, toMs) => {
+    expect(measure(fromMs, toMs, timeoutMs).below).toBe(0);
+  });
+
+  test('in most peaks of posts that take 3 to 5 seconds', () => {
+    expect(measure(3000, 5000, timeoutMs).median).toBeGreaterThan(0.75);
+  });
+});
+
+test('OPS-4: slower posts keep the rate in most peaks only if their senders wait longer', () => {
+  measure(5000, 9000, 10_000);
+  expect(measure(5000, 9000, 30_000).median).toBeGreaterThan(0.75);
+});
