@@ -47,8 +47,8 @@ export class Overload {
   warnings(): string[] {
     if (this.#clock.monotonic() - this.#refusedAtMs >= WARNING_MS) return [];
     return [
-      `posts get a 503, because more arrive than ingest can store: ${this.#fixes.join(', ')}, or find out why the ` +
-        'queue or the store of ids is slow. This ends a minute after the last refusal',
+      `posts get a 503, because more arrive than ingest can store: ${this.#fixes.join(', ')}, or find out whether ` +
+        'the queue, the store of ids or its own CPU is slow. This ends a minute after the last refusal',
     ];
   }
 }
