@@ -61,6 +61,8 @@ export interface IngestParts {
   readonly tracer?: Tracer;
   /** Lets other requests run during long work without I/O. */
   readonly pause?: () => Promise<void>;
+  /** How many connections the process has accepted so far. */
+  readonly acceptedConnections?: () => number;
 }
 
 export type IngestRequest = RequestHead & Arrival;
@@ -110,11 +112,13 @@ export class IngestService {
       metrics: noMetrics,
       tracer: untraced,
       pause: () => Promise.resolve(),
+      acceptedConnections: () => 0,
       ...parts,
     };
     this.#log = new LimitedLog(this.#parts.log, parts.clock);
     this.signatures = new RefusedSignatures(parts.tables, parts.clock);
-    this.#cpu = new CpuQueue(parts.clock, this.#parts.pause);
+    const { pause, acceptedConnections } = this.#parts;
+    this.#cpu = new CpuQueue(parts.clock, { serveOthers: pause, acceptedConnections });
     this.load = new Load(parts.clock, this.#parts.sleeper, this.#cpu);
     this.#erasures = new Erasures(parts.broker, parts.clock);
   }

@@ -322,7 +322,7 @@ test('OPS-4: other requests run between the windows of a long request, also when
   let pauses = 0;
   const world = new IngestWorld({ pause: async () => void pauses++ });
   const { body } = await world.post('1\n'.repeat(10 * 256), NDJSON);
-  expect([body.failed, pauses]).toEqual([2560, 20]);
+  expect([body.failed, pauses]).toEqual([2560, 10]);
 });
 
 test('ING-6: the default lease fits into the duplicate window', () => {

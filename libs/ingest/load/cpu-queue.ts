@@ -1,19 +1,23 @@
 import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 
 /** Windows that begin together share their commits. A longer round would only make their posts slower. */
-const ROUND = { ms: 150, recordsMax: 16 * WINDOW_RECORDS_MAX };
+const ROUND = { ms: 150, recordsMin: 4 * WINDOW_RECORDS_MAX, recordsMax: 16 * WINDOW_RECORDS_MAX };
 
-/**
- * A pause accepts up to three connections. To refuse a post on one costs about as much as to store 16 records. So these
- * refusals take at most about a quarter of the CPU.
- */
-const RECORDS_PER_PAUSE = 128;
-/** While the CPU is the limit, retries are spaced so that the pauses can accept their connections. */
+/** A refusal costs about as much as 16 records. So those on new connections take about a quarter of the CPU at most. */
+const RECORDS_PER_CONNECTION = 48;
+/** While the CPU is the limit, retries are spaced so that their connections can be accepted. */
 const RECORDS_PER_RETRY = 2 * WINDOW_RECORDS_MAX;
 export const RETRY_AFTER = { msMin: 1000, msMax: 30_000 };
 
 /** The CPU is the limit once windows have waited for it this long without a break. */
 const BUSY_MS = 1000;
+
+export interface EventLoop {
+  /** Resolves after a few turns. */
+  serveOthers(): Promise<void>;
+  /** Counts from the start of the process. */
+  acceptedConnections(): number;
+}
 
 interface WaitingWindow {
   readonly records: number;
@@ -27,22 +31,21 @@ interface Rounds {
 }
 
 /**
- * Lets windows begin in rounds, with pauses after each (OPS-4). Node accepts one connection per turn of the event loop.
- * If all turns were long, an overload would wait in the kernel, where it can be neither counted nor refused. A pause
- * with nothing else to do takes microseconds.
+ * Lets windows begin in rounds, and accepts the waiting connections after each (OPS-4). Node accepts one per turn of the
+ * event loop. If all turns were long, an overload would wait in the kernel, where it can be neither counted nor refused.
  */
 export class CpuQueue {
   readonly #clock: Clock;
-  readonly #pause: () => Promise<void>;
+  readonly #loop: EventLoop;
   /** Oldest first. */
   readonly #waiting = new Set<WaitingWindow>();
   /** Null while the queue is idle. */
   #rounds: Rounds | null = null;
   #lastRetryAtMs = -Infinity;
 
-  constructor(clock: Clock, pause: () => Promise<void>) {
+  constructor(clock: Clock, loop: EventLoop) {
     this.#clock = clock;
-    this.#pause = pause;
+    this.#loop = loop;
   }
 
   /** True if the CPU limits the rate, and not the stores. */
@@ -52,7 +55,7 @@ export class CpuQueue {
 
   /** A round takes no more windows once it has so many records. */
   get roundRecords(): number {
-    return Math.min(ROUND.recordsMax, ROUND.ms / this.#msPerRecord);
+    return Math.min(ROUND.recordsMax, Math.max(ROUND.recordsMin, ROUND.ms / this.#msPerRecord));
   }
 
   get #msPerRecord(): number {
@@ -83,12 +86,22 @@ export class CpuQueue {
     this.#rounds = rounds;
     while (this.#waiting.size > 0) {
       const records = this.#beginRound();
-      const pauses = Math.max(1, Math.round(records / RECORDS_PER_PAUSE));
-      for (let nth = 0; nth < pauses; nth++) await this.#pause();
+      await this.#serveOthers(records / RECORDS_PER_CONNECTION);
       rounds.records += records;
       rounds.ms = this.#clock.monotonic() - sinceMs;
     }
     this.#rounds = null;
+  }
+
+  /** Goes on while connections are waiting, until so many are accepted. */
+  async #serveOthers(connectionsMax: number): Promise<void> {
+    const limit = this.#loop.acceptedConnections() + connectionsMax;
+    for (;;) {
+      const before = this.#loop.acceptedConnections();
+      await this.#loop.serveOthers();
+      const accepted = this.#loop.acceptedConnections();
+      if (accepted === before || accepted >= limit) return;
+    }
   }
 
   /** Returns the records of the round. */

@@ -3,7 +3,7 @@ import { CPU_CAPACITY, CpuSimulation } from '../testing/cpu-simulation.ts';
 const PATIENT_MS = 600_000;
 
 describe('OPS-4: if its own CPU is the limit, ingest', () => {
-  test.each([250, 1000])('refuses a peak of posts of %i records early, and keeps its rate', async (records) => {
+  test.each([300, 1000])('refuses a peak of posts of %i records early, and keeps its rate', async (records) => {
     const site = new CpuSimulation();
     const runAt = async (share: number, secs: number) => {
       site.sendAtRate(share * CPU_CAPACITY, secs, records);
@@ -14,6 +14,14 @@ describe('OPS-4: if its own CPU is the limit, ingest', () => {
     expect(Math.min(...shares)).toBeGreaterThanOrEqual(0.75);
     expect(site.timeouts).toBe(0);
     expect([Math.min(...site.refusalsMs), Math.max(...site.refusalsMs)]).toEqual([1000, 30_000]);
+  });
+
+  test('refuses a peak that begins at a cold start, although no window was ever quick', async () => {
+    const site = new CpuSimulation();
+    site.sendAtRate(3 * CPU_CAPACITY, 15, 300);
+    await site.run(15);
+    expect(site.refusalsMs).not.toEqual([]);
+    expect(site.timeouts).toBe(0);
   });
 
   test('leaves smaller posts alone, because their refusals would cost more than a quarter of its rate', async () => {

@@ -111,7 +111,7 @@ export class Line {
       for (const { waiting } of lane.backlogs) waiting.subtract(post.count);
       if (refusedBy === null) {
         const progress = this.#begin(lane, post.count);
-        this.#firstWindows.add(post.count.records, () => post.onTurn(progress));
+        this.#firstWindows.add(() => post.onTurn(progress));
         continue;
       }
       refusedBy.recordRefusal(this.#clock.monotonic());

@@ -351,11 +351,20 @@ describe('OPS-4: ingest refuses nothing of', () => {
     });
   });
 
-  test.each([2000, 100, 50])('a large import beside single events, on a store of %i records a second', (capacity) => {
+  test.each([2000, 100])('a large import beside single events, on a store of %i records a second', (capacity) => {
     expectNoRefusal((site) => {
       site.ids.recordsPerSec = capacity;
       site.sendAtRate(capacity / 20, 40, ['t0', 't1']);
       site.sendBackToBack('t0', 50_000);
+    });
+  });
+
+  test('single events beside an import whose first window already takes over five seconds', () => {
+    expectNoRefusal((site) => {
+      site.ids.recordsPerSec = 50;
+      site.sendAtRate(2.5, 100, TEN);
+      site.sendBackToBack('t0', 10_000);
+      site.run(60);
     });
   });
 

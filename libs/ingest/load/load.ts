@@ -39,7 +39,8 @@ export class Load {
   constructor(clock: Clock, sleeper: Sleeper | null = null, cpu: CpuQueue | null = null) {
     this.#sleeper = sleeper;
     this.#cpu = cpu;
-    this.#small = new Line(clock, cpu, null);
+    // Small posts do not wait for the CPU. To refuse a peak of them would take over a quarter of it.
+    this.#small = new Line(clock, null, null);
     this.#batches = new Line(clock, cpu, this.#small);
     this.#imports = new Line(clock, cpu, this.#batches);
     // Their round trips limit these posts before the CPU does.

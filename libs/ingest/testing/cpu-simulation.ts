@@ -26,12 +26,14 @@ export class CpuSimulation {
   readonly refusalsMs: number[] = [];
   timeouts = 0;
   acceptedRecords = 0;
+  #connections = 0;
   readonly #acceptQueue: (() => Promise<void>)[] = [];
   readonly #turnWaiters: (() => void)[] = [];
   readonly #world = new IngestWorld({
     pause: async () => {
       for (let turn = 0; turn < TURNS_PER_PAUSE; turn++) await this.#nextTurn();
     },
+    acceptedConnections: () => this.#connections,
     broker: {
       bodyBytesMax: 1e6,
       leaseTerm: async () => 0n,
@@ -95,6 +97,7 @@ export class CpuSimulation {
   /** Returns null if the post is accepted, and otherwise its `Retry-After`. */
   async #serve(records: number): Promise<number | null> {
     const { load } = this.#world.service;
+    this.#connections++;
     this.#world.time.advance(CONNECTION_MS);
     if (load.refuses('0', records > WINDOW_RECORDS_MAX)) return load.scheduleRetryMs();
     const { status } = await this.#world.post('{}\n'.repeat(records), NDJSON);

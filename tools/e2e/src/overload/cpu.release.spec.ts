@@ -32,7 +32,7 @@ test('OPS-4: in a peak of batches that exceeds its CPU, ingest refuses posts, an
 
 test('OPS-4: ingest refuses nothing of 500 batches at once, each on a new connection', async () => {
   await using site = await deployIngest();
-  using senders = new Senders(site, TEN, 250);
+  using senders = new Senders(site, TEN, 300);
   for (let nth = 0; nth < 500; nth++) void senders.send();
   await untilPasses(async () => expect(senders.accepted).toBe(senders.sent.length));
   expect([...senders.failures]).toEqual([]);
