@@ -194,7 +194,6 @@ export class Backlog {
 
   /** True if the windows of this backlog wait for each other. */
   #isSaturated(): boolean {
-    if (this.#surroundings.firstWindows.areCpuBound) return true;
     const limitMs = Math.max(SATURATION_FACTOR * this.unqueuedMs, IMPOSED_FACTOR * this.#surroundings.imposedMs());
     return this.inStores.speed !== null && this.inStores.speed.windowMs >= limitMs;
   }

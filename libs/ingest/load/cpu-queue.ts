@@ -31,8 +31,8 @@ interface Rounds {
 }
 
 /**
- * Lets windows begin in rounds, and accepts the waiting connections after each (OPS-4). Node accepts one per turn of the
- * event loop. If all turns were long, an overload would wait in the kernel, where it can be neither counted nor refused.
+ * Lets windows begin in rounds, and accepts the waiting connections after each (OPS-4). Node accepts one per turn of
+ * the event loop. If all turns were long, an overload would wait in the kernel, where it cannot be refused.
  */
 export class CpuQueue {
   readonly #clock: Clock;
@@ -46,11 +46,6 @@ export class CpuQueue {
   constructor(clock: Clock, loop: EventLoop) {
     this.#clock = clock;
     this.#loop = loop;
-  }
-
-  /** True if the CPU limits the rate, and not the stores. */
-  get isSaturated(): boolean {
-    return this.#rounds !== null && this.#rounds.ms >= BUSY_MS;
   }
 
   /** A round takes no more windows once it has so many records. */
@@ -72,7 +67,7 @@ export class CpuQueue {
 
   /** Returns how long the sender of a refused post should wait. */
   scheduleRetryMs(): number {
-    if (!this.isSaturated) return RETRY_AFTER.msMin;
+    if (this.#rounds === null || this.#rounds.ms < BUSY_MS) return RETRY_AFTER.msMin;
     const nowMs = this.#clock.monotonic();
     const retryAtMs = Math.max(this.#lastRetryAtMs, nowMs) + RECORDS_PER_RETRY * this.#msPerRecord;
     const retryAfterMs = Math.min(retryAtMs - nowMs, RETRY_AFTER.msMax);

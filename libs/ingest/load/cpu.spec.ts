@@ -16,7 +16,7 @@ describe('OPS-4: if its own CPU is the limit, ingest', () => {
     expect([Math.min(...site.refusalsMs), Math.max(...site.refusalsMs)]).toEqual([1000, 30_000]);
   });
 
-  test('refuses a peak that begins at a cold start, although no window was ever quick', async () => {
+  test('refuses a peak that begins at a cold start', async () => {
     const site = new CpuSimulation();
     site.sendAtRate(3 * CPU_CAPACITY, 15, 300);
     await site.run(15);

@@ -18,10 +18,6 @@ export class FirstWindows {
     return this.#cpu !== null && this.#count * WINDOW_RECORDS_MAX >= this.#cpu.roundRecords / 2;
   }
 
-  get areCpuBound(): boolean {
-    return this.#cpu !== null && this.#count > 0 && this.#cpu.isSaturated;
-  }
-
   /** Calls `begin` when the CPU has time for the window. */
   add(begin: () => void): void {
     if (this.#cpu === null) return begin();
