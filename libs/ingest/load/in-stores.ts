@@ -2,7 +2,7 @@ import { type Sample, Speed } from './speed.ts';
 
 /** The stores have paused if they respond to nothing for this long, and for twice the time of a window. */
 const PAUSE_MS = 1000;
-/** A silence that begins so soon after a pause is not another one: the stores keep stalling, and that is their speed. */
+/** A silence that begins so soon after a pause is not a pause: the stores keep stalling, and that is their speed. */
 const PAUSE_GAP_MS_MIN = 5000;
 /** The stores have moved away, and not paused, if each window takes as long as the silence, within this fraction. */
 const DISTANCE_TOLERANCE = 0.2;
