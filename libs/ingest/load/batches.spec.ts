@@ -1,8 +1,6 @@
 /** Posts that take seconds each. Only a few of them fit into the time for which a sender waits. */
-import { STORES, TEN, forEachSeed, pause, runPeak, tenantsOf } from '../testing/load-cases.ts';
-import type { LoadSimulation } from '../testing/load-simulation.ts';
-
-const PATIENT_MS = 600_000;
+import { STORES, TEN, forEachSeed, pause, runPeak, shareKept, tenantsOf } from '../testing/load-cases.ts';
+import { type LoadSimulation, PATIENT_MS } from '../testing/load-simulation.ts';
 
 const LATENCIES = {
   none: () => 0,
@@ -18,12 +16,6 @@ const LATENCIES = {
 function setIds(site: LoadSimulation, recordsPerSec: number, latency: keyof typeof LATENCIES): void {
   site.ids.recordsPerSec = recordsPerSec;
   site.ids.extraMs = () => LATENCIES[latency](site);
-}
-
-/** The lower rate during and after a peak from second 10 to second 30. It first lets the last posts end. */
-function shareKept(site: LoadSimulation, capacity: number): number {
-  site.run(10);
-  return Math.min(site.usefulRate(10, 30), site.usefulRate(30, 70)) / capacity;
 }
 
 describe('OPS-4: ingest keeps three quarters of its rate during and after a peak', () => {

@@ -1,6 +1,5 @@
 import { CPU_CAPACITY, CpuSimulation } from '../testing/cpu-simulation.ts';
-
-const PATIENT_MS = 600_000;
+import { PATIENT_MS } from '../testing/load-simulation.ts';
 
 describe('OPS-4: if its own CPU is the limit, ingest', () => {
   test.each([300, 1000])('refuses a peak of posts of %i records early, and keeps its rate', async (records) => {

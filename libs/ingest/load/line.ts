@@ -147,12 +147,13 @@ export class Line {
     const isLate = ({ sinceMs, count }: WaitingPost) =>
       nowMs - sinceMs + windowMs * windowsOf(count.records) > DEADLINE_MS;
 
-    const mustWait = this.#lanes.mustWait(lane, { records, waitedMs }, nowMs);
+    const candidate = { records, waitedMs };
+    const mustWait = this.#lanes.mustWait(lane, candidate, nowMs);
     const refuses = (backlog: Backlog) =>
       mustWait
         ? backlog.isOverloaded(waitedMs, nowMs) && (isLate(oldest) || backlog.hasReserve(records, nowMs))
         : isLate(oldest) && backlog.isRefusing(nowMs) && backlog.hasBetterUse(records);
-    const sharesOverload = this.#lanes.sharesOverload(lane, { records, waitedMs }, nowMs);
+    const sharesOverload = this.#lanes.sharesOverload(lane, candidate, nowMs);
     const refusedBy = this.#lanes.judgesOf(lane, nowMs).findLast(refuses) ?? (sharesOverload ? lane : undefined);
     if (refusedBy !== undefined) return { lane, post: oldest, rank: oldest.sinceMs, refusedBy };
     if (mustWait) return null;

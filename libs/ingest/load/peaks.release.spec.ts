@@ -1,7 +1,7 @@
 /** Simulated peaks on random stores. It prints the table of docs/operating/known-limits.md. */
 import { WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
-import { tenantsOf } from '../testing/load-cases.ts';
+import { shareKept, tenantsOf } from '../testing/load-cases.ts';
 import { LoadSimulation } from '../testing/load-simulation.ts';
 
 const RUNS = 300;
@@ -38,7 +38,7 @@ function drawLatency(random: SeededRandom, ms: number): () => number {
 }
 
 /** Returns the lower share of the capacity during and after the peak. */
-function runPeak(seed: number, fromMs: number, toMs: number, timeoutMs: number): number {
+function runRandomPeak(seed: number, fromMs: number, toMs: number, timeoutMs: number): number {
   const random = new SeededRandom(seed);
   const { records, latencyMs, capacity } = drawPost(random, fromMs, toMs);
   const tenants = tenantsOf(pick(random, [1, 2, 10]));
@@ -56,12 +56,11 @@ function runPeak(seed: number, fromMs: number, toMs: number, timeoutMs: number):
   runAt(0.5, 10);
   runAt(3, 20);
   runAt(0.5, 40);
-  site.run(30);
-  return Math.min(site.usefulRate(10, 30), site.usefulRate(30, 70)) / capacity;
+  return shareKept(site, capacity, 30);
 }
 
 function measure(fromMs: number, toMs: number, timeoutMs: number) {
-  const shares = Array.from({ length: RUNS }, (_, nth) => runPeak(toMs + nth, fromMs, toMs, timeoutMs));
+  const shares = Array.from({ length: RUNS }, (_, nth) => runRandomPeak(toMs + nth, fromMs, toMs, timeoutMs));
   shares.sort((a, b) => a - b);
   const below = shares.filter((share) => share < 0.75).length;
   const median = shares[RUNS / 2]!;

@@ -33,3 +33,9 @@ export function runPeak(
   site.send({ tenant: tenants[0]!, records });
   return { during: runAt(3, 20), after: runAt(0.5, 40) };
 }
+
+/** The lower rate during and after a peak from second 10 to second 30. The last posts first get `secs` to end. */
+export function shareKept(site: LoadSimulation, capacity: number, secs = 10): number {
+  site.run(secs);
+  return Math.min(site.usefulRate(10, 30), site.usefulRate(30, 70)) / capacity;
+}

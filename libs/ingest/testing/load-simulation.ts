@@ -4,6 +4,8 @@ import type { PostProgress } from '../load/line.ts';
 import { Load, TICK_MS as LOAD_TICK_MS } from '../load/load.ts';
 
 const TICK_MS = 10;
+/** The timeout of a sender that waits for any response. */
+export const PATIENT_MS = 600_000;
 
 /** A store that serves its calls in their order. */
 export class SimulatedStore {
@@ -102,7 +104,7 @@ export class LoadSimulation {
   /** Sends the next post as soon as the one before is accepted. */
   sendBackToBack(tenant: string, records: number): void {
     const onAccepted = () => this.after(20 * this.random.fraction(), () => this.sendBackToBack(tenant, records));
-    this.send({ tenant, records, timeoutMs: 600_000, onAccepted });
+    this.send({ tenant, records, timeoutMs: PATIENT_MS, onAccepted });
   }
 
   after(ms: number, action: () => void): void {
