@@ -14,7 +14,8 @@ import { type Admitted, type Refusal, type RequestHead, type TablesRequest, admi
 import { type EndedRecord, type IngestResponse, Tally, refuse } from './response.ts';
 import { type Decoded, type RawRecord, type Records, decode } from './decode.ts';
 import { Erasures } from './erasures.ts';
-import { CpuQueue } from './load/cpu-queue.ts';
+import type { LoopCounters } from './load/connection-budget.ts';
+import { Cpu } from './load/cpu.ts';
 import type { PostProgress } from './load/line.ts';
 import { Load, OVERLOADED } from './load/load.ts';
 import { misreading } from './misread.ts';
@@ -61,8 +62,7 @@ export interface IngestParts {
   readonly tracer?: Tracer;
   /** Lets other requests run during long work without I/O. */
   readonly pause?: () => Promise<void>;
-  /** How many connections the process has accepted so far. */
-  readonly acceptedConnections?: () => number;
+  readonly loopCounters?: LoopCounters;
 }
 
 export type IngestRequest = RequestHead & Arrival;
@@ -73,7 +73,7 @@ type Target = Pick<Admitted, 'tenant' | 'table' | 'permit'> | AdmittedSender;
 
 interface Post {
   readonly tenant: string;
-  readonly body: Uint8Array;
+  readonly request: Arrival;
   readonly records: Records;
 }
 
@@ -85,6 +85,8 @@ interface Arrival {
   readonly traceparent?: string | undefined;
   /** The answer also says whether a duplicate is a repeat (ING-13), and in a dry run how a record would be stored. */
   readonly hasDetails?: boolean;
+  /** True once no response can reach the sender. */
+  readonly hasSenderLeft?: () => boolean;
 }
 
 /**
@@ -97,7 +99,7 @@ export class IngestService {
   /** Knows the posts in progress. Ask it before the body of another is read. */
   readonly load: Load;
   readonly #parts: Required<IngestParts>;
-  readonly #cpu: CpuQueue;
+  readonly #cpu: Cpu;
   readonly #log: LimitedLog;
   readonly #erasures: Erasures;
 
@@ -112,13 +114,12 @@ export class IngestService {
       metrics: noMetrics,
       tracer: untraced,
       pause: () => Promise.resolve(),
-      acceptedConnections: () => 0,
+      loopCounters: { acceptedConnections: () => 0, cpuMs: () => 0, idleMs: () => 0 },
       ...parts,
     };
     this.#log = new LimitedLog(this.#parts.log, parts.clock);
     this.signatures = new RefusedSignatures(parts.tables, parts.clock);
-    const { pause, acceptedConnections } = this.#parts;
-    this.#cpu = new CpuQueue(parts.clock, { serveOthers: pause, acceptedConnections });
+    this.#cpu = new Cpu(parts.clock, { ...this.#parts.loopCounters, serveOthers: this.#parts.pause });
     this.load = new Load(parts.clock, this.#parts.sleeper, this.#cpu);
     this.#erasures = new Erasures(parts.broker, parts.clock);
   }
@@ -160,8 +161,8 @@ export class IngestService {
   /**
    * Processes the records in windows of at most 256, one after the other; the ids of the next window are claimed while
    * one is published. If a window fails, its error is the answer, nothing of later windows is published, and their ids
-   * are released. Runs to its end even if the client has gone. A table with totals keeps as rejects what the response
-   * would hide (ING-15).
+   * are released. Once begun, it runs to its end even if the client has gone. A table with totals keeps as rejects
+   * what the response would hide (ING-15).
    */
   async ingest(request: IngestRequest): Promise<IngestResponse> {
     const admission = this.admit(request);
@@ -171,7 +172,7 @@ export class IngestService {
     const tally = new Tally(request);
     const rejects = this.#rejectsOf(admission, request, request.hasDetails ? 'details' : decoded.kind);
     const failure = await this.#store(
-      { tenant: admission.tenant, body: request.body, records: decoded },
+      { tenant: admission.tenant, request, records: decoded },
       tally,
       this.#windowsOf(admission, request),
       rejects,
@@ -212,7 +213,7 @@ export class IngestService {
     const windows = this.#windowsOf(admission, request);
     const rejects = this.#rejectsOf(admission, request, 'sender');
     const tally = new Tally();
-    const failure = await this.#store({ tenant: admission.tenant, body, records: decoded }, tally, windows, rejects);
+    const failure = await this.#store({ tenant: admission.tenant, request, records: decoded }, tally, windows, rejects);
     if (failure !== null) return refuse(failure.status, failure.error, failure);
     if (rejects.refusal === null) return tally.batch();
     return refuse(413, rejects.refusal, { outcome: windows.hasQueued ? 'partly' : 'not-done' });
@@ -223,13 +224,18 @@ export class IngestService {
     const raw = windowsOf(post.records, this.#parts.windowRecordsMax, this.#parts.pause);
     const first = await raw.next();
     if (first.done === true) return null;
-    const size = estimateRecords(post.body, first.value);
+    const size = estimateRecords(post.request.body, first.value);
     const isOneByOne = size > 1 && windows.publishesOneByOne;
     const progress = await new Promise<PostProgress | null>((resolve) => {
       if (isOneByOne) this.load.enterOneByOne(post.tenant, size, resolve);
       else this.load.enter(post.tenant, size, resolve);
     });
     if (progress === null) return OVERLOADED;
+    // Some senders leave without waiting for a response, so their posts are dropped only in an overload.
+    if (post.request.hasSenderLeft?.() && progress.isOverloaded()) {
+      progress.end();
+      return OVERLOADED;
+    }
     const onResponse = isOneByOne ? () => progress.advance(1) : undefined;
     const opened: (readonly RawRecord[])[] = [];
     const open = (records: readonly RawRecord[]) => {
@@ -239,7 +245,7 @@ export class IngestService {
     const openNext = async () => {
       const next = await raw.next();
       if (next.done === true) return null;
-      await this.#cpu.wait(next.value.length);
+      await this.#cpu.batches.wait(next.value.length);
       return open(next.value);
     };
     const close = async (window: OpenedWindow): Promise<Failure | null> => {

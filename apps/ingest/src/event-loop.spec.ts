@@ -1,6 +1,9 @@
 import { once } from 'node:events';
+import { execFile } from 'node:child_process';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { acceptedConnections } from './event-loop.ts';
+import { loopCounters } from './event-loop.ts';
+
+const { acceptedConnections, cpuMs, idleMs } = loopCounters;
 
 test('OPS-4: Node reports each connection that a server accepts', async () => {
   await using server = createServer((socket) => socket.end()).listen(0, '127.0.0.1');
@@ -8,4 +11,18 @@ test('OPS-4: Node reports each connection that a server accepts', async () => {
   const before = acceptedConnections();
   await once(connect((server.address() as AddressInfo).port, '127.0.0.1').resume(), 'close');
   expect(acceptedConnections()).toBe(before + 1);
+});
+
+test('OPS-4: the counters of CPU time and idle time are in milliseconds, and only one grows at a time', async () => {
+  const read = () => ({ cpu: cpuMs(), idle: idleMs(), wall: performance.now() });
+  const start = read();
+  while (cpuMs() < start.cpu + 20);
+  const busy = read();
+  expect(busy.idle).toBe(start.idle);
+  expect(busy.wall - start.wall).toBeGreaterThan(10);
+
+  await once(execFile(process.execPath, ['--version']), 'close');
+  const end = read();
+  expect(end.idle).toBeGreaterThan(busy.idle);
+  expect(end.idle - busy.idle).toBeLessThan(end.wall - busy.wall);
 });

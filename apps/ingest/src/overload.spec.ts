@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { deliveryOf, startVendors } from './testing/vendors.ts';
 
 test('OPS-4: an overload refuses the posts of all routes, and causes a warning for a minute', async () => {
@@ -62,12 +64,80 @@ test('OPS-4: a post is judged by the tenant of its route or header, and by wheth
     await ingest.post('{}'.padEnd(10_000), { 'x-tenant-id': 'acme' });
     await ingest.post('{}', { 'content-encoding': 'gzip' });
     await fetch(`${ingest.url}/v1/in/globex/orders`, { method: 'POST', body: '{}', headers: { 'x-tenant-id': 'a' } });
-    expect(refuses.mock.calls).toEqual([
+    expect(refuses.mock.calls.map((call) => call.slice(0, 2))).toEqual([
       ['0', false],
       ['acme', true],
       ['0', true],
       ['globex', false],
     ]);
+  } finally {
+    await ingest.close();
+  }
+});
+
+/** A connection that sends the head and the body of each post in one packet. */
+function connectTo(url: string) {
+  const socket = connect(Number(new URL(url).port), '127.0.0.1');
+  const send = (route = '/v1/ingest?table=plain') =>
+    socket.write(`POST ${route} HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n{}`);
+  const post = async () => {
+    send();
+    return String(await once(socket, 'data'));
+  };
+  return { socket, send, post };
+}
+
+test('OPS-4: a connection counts as open once a post is stored, and a refusal closes it', async () => {
+  const ingest = await startVendors();
+  try {
+    const { load } = ingest.service;
+    const refuses = jest.spyOn(load, 'refuses');
+    const served = Promise.withResolvers<void>();
+    const recordServed = jest.spyOn(load, 'recordServedConnection').mockImplementation(served.resolve);
+    const { post } = connectTo(ingest.url);
+    expect([await post(), await post()]).toEqual(Array(2).fill(expect.stringMatching(/^HTTP.1.1 200/)));
+    expect(recordServed).not.toHaveBeenCalled();
+    refuses.mockReturnValue(true);
+    expect(await post()).toMatch(/^HTTP.1.1 503.*connection: close/is);
+    expect(refuses.mock.calls.map(([, , isOpen]) => isOpen)).toEqual([false, true, true]);
+    await served.promise;
+    expect(recordServed).toHaveBeenCalledTimes(1);
+  } finally {
+    await ingest.close();
+  }
+});
+
+test('OPS-4: a flood of connections causes a warning for a minute, even if nothing is refused', async () => {
+  const ingest = await startVendors();
+  try {
+    jest.spyOn(ingest.service.load, 'floodedAtMs', 'get').mockReturnValue(ingest.time.monotonic());
+    expect(ingest.overload.warnings()).toEqual([expect.stringContaining("ingest's CPU is full")]);
+    ingest.time.advance(60_000);
+    expect(ingest.overload.warnings()).toEqual([]);
+  } finally {
+    await ingest.close();
+  }
+});
+
+test.each([
+  ['ingest', '/v1/ingest?table=plain'],
+  ['receive', '/v1/in/0/plain'],
+] as const)('OPS-4: `%s` can tell when its sender has left', async (method, route) => {
+  const ingest = await startVendors();
+  try {
+    const arrived = Promise.withResolvers<() => boolean>();
+    const response = Promise.withResolvers<never>();
+    jest.spyOn(ingest.service, method).mockImplementation(({ hasSenderLeft }) => {
+      arrived.resolve(hasSenderLeft!);
+      return response.promise;
+    });
+    const { socket, send } = connectTo(ingest.url);
+    send(route);
+    const hasSenderLeft = await arrived.promise;
+    expect(hasSenderLeft()).toBe(false);
+    await once(socket.end().resume(), 'close');
+    expect(hasSenderLeft()).toBe(true);
+    response.resolve({ status: 200, body: '{}', headers: {} } as never);
   } finally {
     await ingest.close();
   }

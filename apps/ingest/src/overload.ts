@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { FastifyRequest } from 'fastify';
 import { type IngestResponse, type Load, readTenant } from '@tidemark/ingest';
 import type { Clock } from '@tidemark/kernel';
@@ -8,17 +9,20 @@ const WARNING_MS = 60_000;
 /** A smaller body hardly has more records than one window. */
 const LARGE_BODY_BYTES_MIN = 8192;
 
-type Request = Pick<FastifyRequest, 'method' | 'headers' | 'params'>;
+type Request = Pick<FastifyRequest, 'method' | 'headers' | 'params' | 'socket'>;
+type Judge = Pick<Load, 'refuses' | 'scheduleRetryMs' | 'recordServedConnection' | 'floodedAtMs'>;
 
 /** Refuses posts while ingest is beyond its capacity, so that those already admitted end in time (OPS-4). */
 export class Overload {
-  readonly #load: Pick<Load, 'refuses' | 'scheduleRetryMs'>;
+  readonly #load: Judge;
   readonly #clock: Clock;
   readonly #fixes: readonly string[];
+  /** The connections that have had a post which was not refused. */
+  readonly #open = new WeakSet<Socket>();
   #refusedAtMs = -Infinity;
 
   /** `settings` are those that limit the calls to the stores in use. */
-  constructor(load: Pick<Load, 'refuses' | 'scheduleRetryMs'>, clock: Clock, settings: readonly string[]) {
+  constructor(load: Judge, clock: Clock, settings: readonly string[]) {
     this.#load = load;
     this.#clock = clock;
     this.#fixes = [...settings.map((setting) => `raise ${setting}`), 'send batches'];
@@ -28,9 +32,10 @@ export class Overload {
     if (request.method !== 'POST') return false;
     const params = request.params as { readonly tenant?: string };
     const tenant = readTenant(params.tenant ?? request.headers['x-tenant-id']);
-    if (typeof tenant !== 'string' || !this.#load.refuses(tenant, mayBeLarge(request))) return false;
-    this.#refusedAtMs = this.#clock.monotonic();
-    return true;
+    if (typeof tenant !== 'string') return false;
+    const refuses = this.#load.refuses(tenant, mayBeLarge(request), this.#open.has(request.socket));
+    if (refuses) this.#refusedAtMs = this.#clock.monotonic();
+    return refuses;
   }
 
   scheduleRetryMs(): number {
@@ -39,19 +44,36 @@ export class Overload {
 
   /** Returns the response, unless the service has refused the post in its line. That counts like any other refusal. */
   checked(request: FastifyRequest, response: IngestResponse): IngestResponse {
-    if (!response.isOverloaded) return response;
-    this.#refusedAtMs = this.#clock.monotonic();
-    return refuseForStore(request);
+    if (response.isOverloaded) {
+      this.#refusedAtMs = this.#clock.monotonic();
+      return refuseForStore(request);
+    }
+    const { socket } = request;
+    if (!this.#open.has(socket)) socket.once('close', () => this.#load.recordServedConnection());
+    this.#open.add(socket);
+    return response;
   }
 
   warnings(): string[] {
-    if (this.#clock.monotonic() - this.#refusedAtMs >= WARNING_MS) return [];
-    return [
-      `posts get a 503, because more arrive than ingest can store: ${this.#fixes.join(', ')}, or find out whether ` +
-        'the queue, the store of ids or its own CPU is slow. This ends a minute after the last refusal',
-    ];
+    const isRecent = (atMs: number) => this.#clock.monotonic() - atMs < WARNING_MS;
+    const warnings = [];
+    if (isRecent(this.#refusedAtMs)) {
+      warnings.push(
+        `posts get a 503, because more arrive than ingest can store: ${this.#fixes.join(', ')}, or find out whether ` +
+          'the queue, the store of ids or its own CPU is slow. This ends a minute after the last refusal',
+      );
+    }
+    if (isRecent(this.#load.floodedAtMs)) {
+      warnings.push(
+        "ingest's CPU is full, so new connections wait and their senders can time out: add replicas or CPU, send " +
+          'batches, or keep connections open. This ends a minute after it has caught up',
+      );
+    }
+    return warnings;
   }
 }
+
+export const hasSenderLeft = ({ socket }: Request): boolean => !socket.writable;
 
 /** The size of a chunked or compressed body is not known before it is read. */
 function mayBeLarge({ headers }: Request): boolean {

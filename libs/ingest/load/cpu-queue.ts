@@ -1,23 +1,14 @@
 import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
+import type { ConnectionBudget } from './connection-budget.ts';
 
 /** Windows that begin together share their commits. A longer round would only make their posts slower. */
-const ROUND = { ms: 150, recordsMin: 4 * WINDOW_RECORDS_MAX, recordsMax: 16 * WINDOW_RECORDS_MAX };
+const ROUND = { ms: 150, recordsMin: 4 * WINDOW_RECORDS_MAX, recordsMax: 16 * WINDOW_RECORDS_MAX, windowsMax: 128 };
 
-/** A refusal costs about as much as 16 records. So those on new connections take about a quarter of the CPU at most. */
-const RECORDS_PER_CONNECTION = 48;
-/** While the CPU is the limit, retries are spaced so that their connections can be accepted. */
-const RECORDS_PER_RETRY = 2 * WINDOW_RECORDS_MAX;
-export const RETRY_AFTER = { msMin: 1000, msMax: 30_000 };
+/** Refusals on so many new connections cost a third as much as a full window. A peak of batches needs fewer. */
+const CONNECTIONS_PER_WINDOW = 5.3;
 
 /** The CPU is the limit once windows have waited for it this long without a break. */
 const BUSY_MS = 1000;
-
-export interface EventLoop {
-  /** Resolves after a few turns. */
-  serveOthers(): Promise<void>;
-  /** Counts from the start of the process. */
-  acceptedConnections(): number;
-}
 
 interface WaitingWindow {
   readonly records: number;
@@ -28,29 +19,31 @@ interface WaitingWindow {
 interface Rounds {
   ms: number;
   records: number;
+  windows: number;
 }
 
-/**
- * Lets windows begin in rounds, and accepts the waiting connections after each (OPS-4). Node accepts one per turn of
- * the event loop. If all turns were long, an overload would wait in the kernel, where it cannot be refused.
- */
+/** Lets windows begin in rounds, so that the event loop has short turns for new connections between them (OPS-4). */
 export class CpuQueue {
   readonly #clock: Clock;
-  readonly #loop: EventLoop;
+  readonly #connections: ConnectionBudget;
   /** Oldest first. */
   readonly #waiting = new Set<WaitingWindow>();
   /** Null while the queue is idle. */
   #rounds: Rounds | null = null;
-  #lastRetryAtMs = -Infinity;
 
-  constructor(clock: Clock, loop: EventLoop) {
+  constructor(clock: Clock, connections: ConnectionBudget) {
     this.#clock = clock;
-    this.#loop = loop;
+    this.#connections = connections;
   }
 
   /** A round takes no more windows once it has so many records. */
   get roundRecords(): number {
     return Math.min(ROUND.recordsMax, Math.max(ROUND.recordsMin, ROUND.ms / this.#msPerRecord));
+  }
+
+  /** The time that a window takes on average. 0 unless the CPU is the limit. */
+  get busyMsPerWindow(): number {
+    return this.#rounds === null || this.#rounds.ms < BUSY_MS ? 0 : this.#rounds.ms / this.#rounds.windows;
   }
 
   get #msPerRecord(): number {
@@ -65,49 +58,38 @@ export class CpuQueue {
     });
   }
 
-  /** Returns how long the sender of a refused post should wait. */
-  scheduleRetryMs(): number {
-    if (this.#rounds === null || this.#rounds.ms < BUSY_MS) return RETRY_AFTER.msMin;
-    const nowMs = this.#clock.monotonic();
-    const retryAtMs = Math.max(this.#lastRetryAtMs, nowMs) + RECORDS_PER_RETRY * this.#msPerRecord;
-    const retryAfterMs = Math.min(retryAtMs - nowMs, RETRY_AFTER.msMax);
-    this.#lastRetryAtMs = nowMs + retryAfterMs;
-    return Math.max(RETRY_AFTER.msMin, retryAfterMs);
-  }
-
   async #run(): Promise<void> {
-    const rounds = { ms: 0, records: 0 };
+    const rounds = { ms: 0, records: 0, windows: 0 };
     const sinceMs = this.#clock.monotonic();
     this.#rounds = rounds;
     while (this.#waiting.size > 0) {
-      const records = this.#beginRound();
-      await this.#serveOthers(records / RECORDS_PER_CONNECTION);
-      rounds.records += records;
+      const sizes = this.#beginRound();
+      await this.#connections.acceptWaiting(sumOf(sizes.map(connectionsPaidBy)));
+      rounds.records += sumOf(sizes);
+      rounds.windows += sizes.length;
       rounds.ms = this.#clock.monotonic() - sinceMs;
     }
     this.#rounds = null;
   }
 
-  /** Goes on while connections are waiting, until so many are accepted. */
-  async #serveOthers(connectionsMax: number): Promise<void> {
-    const limit = this.#loop.acceptedConnections() + connectionsMax;
-    for (;;) {
-      const before = this.#loop.acceptedConnections();
-      await this.#loop.serveOthers();
-      const accepted = this.#loop.acceptedConnections();
-      if (accepted === before || accepted >= limit) return;
-    }
-  }
-
-  /** Returns the records of the round. */
-  #beginRound(): number {
+  /** Returns the records of each window of the round. */
+  #beginRound(): number[] {
+    const sizes = [];
     let records = 0;
     for (const window of this.#waiting) {
-      if (records >= this.roundRecords) break;
+      if (records >= this.roundRecords || sizes.length === ROUND.windowsMax) break;
       this.#waiting.delete(window);
       records += window.records;
+      sizes.push(window.records);
       window.begin();
     }
-    return records;
+    return sizes;
   }
+}
+
+const sumOf = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0);
+
+/** Less than in proportion: a peak of much smaller posts takes all that it gets, and still cannot be refused whole. */
+function connectionsPaidBy(records: number): number {
+  return CONNECTIONS_PER_WINDOW * (records / WINDOW_RECORDS_MAX) ** 2;
 }

@@ -65,6 +65,11 @@ export class InStores {
     return nowMs - this.#silentSinceMs;
   }
 
+  /** True if they have paused within so much time, or may be pausing now. */
+  hasPausedWithin(ms: number, nowMs: number): boolean {
+    return nowMs - this.pause.endMs < ms || (this.count > 0 && this.silentMs(nowMs) > PAUSE_MS);
+  }
+
   /** The window is measured from now on, even if it began in another backlog. */
   add(window: Window, nowMs: number): void {
     if (this.count === 0) this.#silentSinceMs = nowMs;

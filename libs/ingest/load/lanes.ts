@@ -86,6 +86,18 @@ export class Lanes {
     return this.mustWait(known ?? new Lane(this.#surroundings, this.common), post, nowMs) ? refusing : [];
   }
 
+  hasRecentlyPaused(nowMs: number): boolean {
+    return [this.common, this.#lagging].some(({ inStores }) => inStores.hasPausedWithin(MEMORY_MS, nowMs));
+  }
+
+  /** The tenant's pool. If one tenant has over two thirds of its posts, then its lane, or null for the others. */
+  crowdOf(tenant: string): Backlog | null {
+    const lane = this.#lanes.get(tenant);
+    const pool = lane?.pool ?? this.common;
+    if (pool.heaviest === null || 3 * pool.heaviest.open.posts <= 2 * pool.open.posts) return pool;
+    return pool.heaviest === lane ? lane : null;
+  }
+
   mustWait(lane: Lane, post: Candidate, nowMs: number): boolean {
     const { pool } = lane;
     if (pool === this.#lagging && lane.isFull(post, nowMs)) return true;

@@ -2,6 +2,7 @@ import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import type { Backlog } from './backlog.ts';
 import type { CpuQueue } from './cpu-queue.ts';
 import { FirstWindows } from './first-windows.ts';
+import { type Newcomer, refuserInFlood } from './flood.ts';
 import { Plateau } from './growth.ts';
 import type { Window } from './in-stores.ts';
 import { type Lane, Lanes } from './lanes.ts';
@@ -18,6 +19,8 @@ const LANES_PER_TURN = 32;
 
 /** A post whose records are being stored. */
 export interface PostProgress {
+  /** True if posts that wait for the same stores are being refused. */
+  isOverloaded(): boolean;
   /** The stores have responded to the next window, which had so many records. */
   advance(records: number): void;
   /** A store has failed to respond to the next window. */
@@ -84,6 +87,13 @@ export class Line {
     const backlog = refusing.find((full) => full.hasReserve(0, nowMs));
     if (backlog !== undefined) backlog.recordRefusal(nowMs);
     return backlog !== undefined;
+  }
+
+  refusesInFlood(post: Newcomer): boolean {
+    const nowMs = this.#clock.monotonic();
+    const backlog = refuserInFlood(this.#lanes, post, nowMs);
+    backlog?.recordRefusal(nowMs);
+    return backlog !== null;
   }
 
   enter(tenant: string, records: number, onTurn: OnTurn): void {
@@ -179,6 +189,7 @@ export class Line {
     };
     let window: Window | null = beginWindow();
     return {
+      isOverloaded: () => lane.backlogs.some((backlog) => backlog.isRefusing(this.#clock.monotonic())),
       advance: (records) => {
         if (window === null) return;
         const nowMs = this.#clock.monotonic();

@@ -1,5 +1,5 @@
 import { type Clock, type Sleeper, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
-import { type CpuQueue, RETRY_AFTER } from './cpu-queue.ts';
+import { type Cpu, RETRY_AFTER } from './cpu.ts';
 import { Line, type OnTurn } from './line.ts';
 import type { Failure } from '../settle.ts';
 
@@ -26,7 +26,7 @@ export const OVERLOADED: Failure = {
  */
 export class Load {
   readonly #sleeper: Sleeper | null;
-  readonly #cpu: CpuQueue | null;
+  readonly #cpu: Cpu | null;
   readonly #small: Line;
   readonly #batches: Line;
   readonly #imports: Line;
@@ -36,14 +36,12 @@ export class Load {
   #isTicking = false;
 
   /** Without a `sleeper`, the caller has to call `tick`. Without a `cpu`, posts wait only for the stores. */
-  constructor(clock: Clock, sleeper: Sleeper | null = null, cpu: CpuQueue | null = null) {
+  constructor(clock: Clock, sleeper: Sleeper | null = null, cpu: Cpu | null = null) {
     this.#sleeper = sleeper;
     this.#cpu = cpu;
-    // Small posts do not wait for the CPU. To refuse a peak of them would take over a quarter of it.
     this.#small = new Line(clock, null, null);
-    this.#batches = new Line(clock, cpu, this.#small);
-    this.#imports = new Line(clock, cpu, this.#batches);
-    // Their round trips limit these posts before the CPU does.
+    this.#batches = new Line(clock, cpu?.batches ?? null, this.#small);
+    this.#imports = new Line(clock, cpu?.batches ?? null, this.#batches);
     this.#oneByOneBatches = new Line(clock, null, null);
     this.#oneByOneImports = new Line(clock, null, this.#oneByOneBatches);
     this.#lines = [this.#small, this.#batches, this.#imports, this.#oneByOneBatches, this.#oneByOneImports];
@@ -53,9 +51,22 @@ export class Load {
    * For a post whose body has not been read. `mayBeLarge`: it may have more than one window. Its size is then taken to
    * be one that the tenant has recently posted.
    */
-  refuses(tenant: string, mayBeLarge: boolean): boolean {
+  refuses(tenant: string, mayBeLarge: boolean, isOnOpenConnection = true): boolean {
     const lines = mayBeLarge ? this.#lines.filter((line) => line.isUsedBy(tenant)) : [this.#small];
-    return lines.length > 0 && lines.every((line) => line.refuses(tenant));
+    const isFlooded = (line: Line) => line === this.#small && this.#cpu?.connections.isFlooded === true;
+    const refuses = (line: Line) =>
+      line.refuses(tenant) || (isFlooded(line) && line.refusesInFlood({ tenant, isOnOpenConnection }));
+    return lines.length > 0 && lines.every(refuses);
+  }
+
+  /** Call it when a connection closes that has had a post stored. */
+  recordServedConnection(): void {
+    this.#cpu?.connections.refund();
+  }
+
+  /** When more connections last arrived than the CPU could afford, on the monotonic clock. */
+  get floodedAtMs(): number {
+    return this.#cpu?.connections.floodedAtMs ?? -Infinity;
   }
 
   /** The `Retry-After` of a refusal. Call it once for each. */
@@ -68,7 +79,8 @@ export class Load {
    * `records` may be an estimate if the post has more than one window.
    */
   enter(tenant: string, records: number, onTurn: OnTurn): void {
-    this.#join(this.#lineFor(records), tenant, records, onTurn);
+    const line = this.#lineFor(records);
+    this.#join(line, tenant, records, line === this.#small ? this.#afterCpu(records, onTurn) : onTurn);
   }
 
   /**
@@ -77,8 +89,9 @@ export class Load {
    */
   enterOneByOne(tenant: string, records: number, onTurn: OnTurn): void {
     const line = records <= ONE_BY_ONE_BATCH_RECORDS_MAX ? this.#oneByOneBatches : this.#oneByOneImports;
+    const begin = this.#afterCpu(Math.min(records, WINDOW_RECORDS_MAX), onTurn);
     this.#join(line, tenant, records * WINDOW_RECORDS_MAX, (progress) =>
-      onTurn(progress && { ...progress, advance: () => progress.advance(WINDOW_RECORDS_MAX) }),
+      begin(progress && { ...progress, advance: () => progress.advance(WINDOW_RECORDS_MAX) }),
     );
   }
 
@@ -90,6 +103,14 @@ export class Load {
   #lineFor(records: number): Line {
     if (records <= WINDOW_RECORDS_MAX) return this.#small;
     return records <= BATCH_RECORDS_MAX ? this.#batches : this.#imports;
+  }
+
+  /** The line takes this wait for a part of the time in the stores, so a full CPU is like any slow store to it. */
+  #afterCpu(records: number, onTurn: OnTurn): OnTurn {
+    return (progress) => {
+      if (progress === null || this.#cpu === null) onTurn(progress);
+      else void this.#cpu.smallPosts.wait(records).then(() => onTurn(progress));
+    };
   }
 
   #join(line: Line, tenant: string, records: number, onTurn: OnTurn): void {

@@ -270,7 +270,11 @@ async function refusalOf(
   const stopped = refused ?? routes.refusal(request, toResponse);
   if (stopped !== undefined) return stopped;
   refuseEncoded(request, reply, options.compressedBodies ?? false);
-  if (options.overload?.refuses(request)) refuseForStore(request);
+  if (options.overload?.refuses(request)) {
+    // Otherwise its sender could post again at once, and refusals could take all the time.
+    reply.header('connection', 'close');
+    refuseForStore(request);
+  }
   const refusal = options.admit?.(request);
   if (refusal !== undefined) return refusal;
   load.reserveBody(request, reply);

@@ -17,23 +17,41 @@ async function deployIngest(): Promise<Deployment> {
   return site;
 }
 
-test('OPS-4: in a peak of batches that exceeds its CPU, ingest refuses posts, and lets no sender time out', async () => {
-  await using site = await deployIngest();
-  using senders = new Senders(site, TEN, 1000);
+async function runPeak(site: Deployment, records: number): Promise<Set<string>> {
+  using senders = new Senders(site, TEN, records);
   const capacity = await senders.measureCapacity();
   const atPeak = await senders.sendAtRate(3 * capacity);
   const afterPeak = await senders.sendAtRate(capacity / 2);
-  process.stderr.write(`accepted events a second: ${JSON.stringify({ capacity, atPeak, afterPeak })}\n`);
+  process.stderr.write(`accepted events a second: ${JSON.stringify({ records, capacity, atPeak, afterPeak })}\n`);
+  return new Set([...senders.failures].map((failure) => failure.replace(/\d+$/, '1')));
+}
 
-  expect(senders.failures).toContain(REFUSED);
-  const withoutDelay = [...senders.failures].map((failure) => failure.replace(/\d+$/, '1'));
-  expect(new Set(withoutDelay)).toEqual(new Set([REFUSED]));
-}, 600_000);
+test.each([1000, 250])(
+  'OPS-4: in a peak of posts of %i records that exceeds its CPU, ingest refuses posts, and lets no sender time out',
+  async (records) => {
+    await using site = await deployIngest();
+    expect(await runPeak(site, records)).toEqual(new Set([REFUSED]));
+  },
+  600_000,
+);
 
-test('OPS-4: ingest refuses nothing of 500 batches at once, each on a new connection', async () => {
+test('OPS-4: in a flood of small posts, ingest refuses some, and warns that the other senders can time out', async () => {
   await using site = await deployIngest();
-  using senders = new Senders(site, TEN, 300);
-  for (let nth = 0; nth < 500; nth++) void senders.send();
-  await untilPasses(async () => expect(senders.accepted).toBe(senders.sent.length));
-  expect([...senders.failures]).toEqual([]);
+  expect(await runPeak(site, 100)).toContain(REFUSED);
+  await untilPasses(async () => {
+    const response = await fetch(`http://${site.env.INGEST_ADDR}/readyz`);
+    expect(await response.text()).toContain("ingest's CPU is full");
+  });
 }, 600_000);
+
+test.each([300, 250])(
+  'OPS-4: ingest refuses none of 500 posts of %i records on new connections',
+  async (records) => {
+    await using site = await deployIngest();
+    using senders = new Senders(site, TEN, records);
+    for (let nth = 0; nth < 500; nth++) void senders.send();
+    await untilPasses(async () => expect(senders.accepted).toBe(senders.sent.length));
+    expect([...senders.failures]).toEqual([]);
+  },
+  600_000,
+);

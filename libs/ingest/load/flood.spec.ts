@@ -1,0 +1,101 @@
+import { setImmediate } from 'node:timers/promises';
+import { ManualCpu } from '../testing/manual-cpu.ts';
+import { IngestWorld } from '../testing/world.ts';
+import type { PostProgress } from './line.ts';
+import { Load } from './load.ts';
+
+/** A flooded ingest whose posts begin at once. 32 of them take `postMs` at a time. */
+async function floodedLoad(postMs = 100) {
+  const { time, cpu } = new ManualCpu();
+  const isFlooded = jest.spyOn(cpu.connections, 'isFlooded', 'get').mockReturnValue(true);
+  jest.spyOn(cpu.smallPosts, 'wait').mockResolvedValue();
+  const load = new Load(time, null, cpu);
+  const inStores: PostProgress[] = [];
+  const enter = async (posts: number, tenants = ['a', 'b']) => {
+    for (let nth = 0; nth < posts; nth++)
+      load.enter(tenants[nth % tenants.length]!, 1, (progress) => progress && inStores.push(progress));
+    await setImmediate();
+  };
+  const serve = async (posts: number, ms = postMs) => {
+    await enter(posts);
+    time.advance(ms);
+    for (const progress of inStores.splice(0)) {
+      progress.advance(1);
+      progress.end();
+    }
+  };
+  for (let nth = 0; nth < 20; nth++) await serve(32);
+  /** On a new connection, and on an open one. */
+  const refuses = (tenant = 'a') => [load.refuses(tenant, false, false), load.refuses(tenant, false, true)];
+  return { time, load, isFlooded, inStores, enter, serve, refuses };
+}
+
+describe('OPS-4: in a flood of connections, ingest', () => {
+  test.each([
+    ['near', 1, 3300],
+    ['far', 300, 66],
+  ])('refuses posts once it has enough for %s stores, first those on new connections', async (_, postMs, enough) => {
+    const { enter, refuses } = await floodedLoad(postMs);
+    await enter(0.5 * enough);
+    expect(refuses()).toEqual([false, false]);
+    await enter(0.5 * enough);
+    expect(refuses()).toEqual([true, false]);
+    await enter(enough);
+    expect(refuses()).toEqual([true, true]);
+  });
+
+  test('keeps 32 posts, however low the rate has been', async () => {
+    const { enter, serve, refuses } = await floodedLoad();
+    for (let nth = 0; nth < 20; nth++) await serve(1);
+    await enter(32);
+    expect(refuses()).toEqual([false, false]);
+    await enter(1);
+    expect(refuses()).toEqual([true, false]);
+  });
+
+  test('refuses only the tenant that has most of the posts', async () => {
+    const { enter, refuses } = await floodedLoad();
+    await enter(200, ['a', 'a', 'a', 'b']);
+    expect([refuses('a'), refuses('b'), refuses('new')].flat()).toEqual([true, true, false, false, false, false]);
+  });
+
+  test('refuses nothing during a pause of the stores, or for ten seconds after it', async () => {
+    const paused = await floodedLoad();
+    await paused.enter(200);
+    paused.time.advance(3000);
+    expect(paused.refuses()).toEqual([false, false]);
+
+    const { enter, serve, refuses } = await floodedLoad();
+    await serve(32, 3000);
+    for (let nth = 0; nth < 98; nth++) await serve(32);
+    await enter(200);
+    expect(refuses()).toEqual([false, false]);
+    await serve(0);
+    await serve(32);
+    await enter(2000);
+    expect(refuses()).toEqual([true, true]);
+  });
+
+  test('counts as overloaded from its first refusal, and refuses nothing once the flood has ended', async () => {
+    const { isFlooded, inStores, enter, refuses } = await floodedLoad();
+    await enter(200);
+    expect(inStores[0]!.isOverloaded()).toBe(false);
+    refuses();
+    expect(inStores[0]!.isOverloaded()).toBe(true);
+    isFlooded.mockReturnValue(false);
+    expect(refuses()).toEqual([false, false]);
+  });
+});
+
+test.each([
+  [false, true, 200],
+  [true, false, 200],
+  [true, true, 503],
+])('OPS-4: if the sender has left (%s) in an overload (%s), its post ends with %i', async (hasLeft, isOver, status) => {
+  const world = new IngestWorld();
+  const progress = { isOverloaded: () => isOver, advance: jest.fn(), fail: jest.fn(), end: jest.fn() };
+  jest.spyOn(world.service.load, 'enter').mockImplementation((_tenant, _records, onTurn) => onTurn(progress));
+  expect(await world.post('{"event_id":"a"}', { hasSenderLeft: () => hasLeft })).toMatchObject({ status });
+  expect(await world.queuedIds()).toEqual(status === 200 ? ['a'] : []);
+  expect(progress.end).toHaveBeenCalledTimes(1);
+});

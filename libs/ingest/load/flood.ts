@@ -1,0 +1,33 @@
+import type { Backlog } from './backlog.ts';
+import type { Lanes } from './lanes.ts';
+
+/** Posts for this long, and at least so many, keep the CPU busy. Stores that are far away need a multiple of theirs. */
+const ENOUGH = { ms: 100, posts: 32, unqueuedFactor: 2 };
+/**
+ * A post on a new connection has waited in the kernel, and its sender may have left. So open connections keep their
+ * place, up to this multiple of enough posts.
+ */
+const OPEN_CONNECTION_FACTOR = 2;
+
+/** A post whose body has not been read. */
+export interface Newcomer {
+  readonly tenant: string;
+  /** False if it may be the first on its connection. */
+  readonly isOnOpenConnection: boolean;
+}
+
+/**
+ * In a flood, more connections arrive than ingest can afford to accept. The backlog then grows in the kernel, and the
+ * line never sees it grow (OPS-4). Returns the backlog that refuses the post, or null if it is needed.
+ */
+export function refuserInFlood(lanes: Lanes, { tenant, isOnOpenConnection }: Newcomer, nowMs: number): Backlog | null {
+  // The connections may be those that a pause has left behind.
+  if (lanes.hasRecentlyPaused(nowMs)) return null;
+  const backlog = lanes.crowdOf(tenant);
+  if (backlog === null || backlog.inStores.speed === null) return null;
+  const factor = isOnOpenConnection ? OPEN_CONNECTION_FACTOR : 1;
+  const enoughMs = Math.max(ENOUGH.ms, ENOUGH.unqueuedFactor * backlog.unqueuedMs);
+  const { posts, records } = backlog.open;
+  const hasEnough = posts > factor * ENOUGH.posts && records > factor * enoughMs * backlog.inStores.speed.recordsPerMs;
+  return hasEnough ? backlog : null;
+}
