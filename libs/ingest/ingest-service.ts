@@ -273,7 +273,7 @@ export class IngestService {
       }
       return null;
     } finally {
-      progress.end();
+      progress.end(post.request.hasSenderLeft?.());
     }
   }
 

@@ -102,7 +102,7 @@ export class Backlog {
     const [oldest] = inStores.windows();
     if (oldest === undefined || inStores.isFailing) return false;
     if (Math.min(waitedMs, inStores.silentMs(nowMs)) >= SILENCE_MS_MAX) return false;
-    if (this.#surroundings.firstWindows.areEnough) return true;
+    if (this.#surroundings.firstWindows.areEnough || inStores.count >= this.postsMax(nowMs)) return true;
     const windowRecords = Math.min(records, WINDOW_RECORDS_MAX);
     // A rate that was measured with single events says little about one large window.
     const aheadRecords = inStores.records - Math.max(0, oldest.records - windowRecords);
@@ -185,6 +185,11 @@ export class Backlog {
   /** The overloaded lane has left. */
   endStrainByLane(): void {
     this.#strainedAtMs = this.#refusedAtMs;
+  }
+
+  /** A limit on the posts in the stores, whatever their speed. */
+  protected postsMax(_nowMs: number): number {
+    return Infinity;
   }
 
   #recordsPerMsMax(nowMs: number): number {

@@ -3,6 +3,7 @@ import type { Response, Window } from './in-stores.ts';
 import { Lag, SLOWER } from './lag.ts';
 import type { PostCount } from './post-count.ts';
 import { DEADLINE_MS } from './room.ts';
+import { type EndedPost, Timeouts } from './timeouts.ts';
 
 /** A lagging tenant has caught up if its window takes at most this multiple of the common time, and this much more. */
 const CAUGHT_UP = { factor: 1.5, ms: 50 };
@@ -13,6 +14,19 @@ const CHANCE_POSTS = 2;
 class Pool extends Backlog {
   /** The lane that had the most posts when it last got one. */
   heaviest: Lane | null = null;
+  readonly timeouts = new Timeouts<Lane>();
+
+  recordEnd(lane: Lane, post: EndedPost, nowMs: number): void {
+    const { speed, pause, isFailing } = this.inStores;
+    // Fewer posts would not have helped against a pause or a failure.
+    if (speed === null || isFailing || pause.endMs > post.beganMs) return;
+    const hasSenderLeft = post.hasSenderLeft && this.isStrained(nowMs);
+    this.timeouts.record(lane, { ...post, hasSenderLeft }, speed.recordsPerMs, nowMs);
+  }
+
+  protected override postsMax(nowMs: number): number {
+    return this.timeouts.postsMax(nowMs);
+  }
 }
 
 /** The backlog of one tenant. Its posts also count in its pool. */
@@ -161,7 +175,8 @@ export class Lanes {
 
 /** True if one other tenant has all the pool's windows, and nothing shows that the lane would wait behind them. */
 function mayOvertake(lane: Lane, nowMs: number): boolean {
-  const { heaviest, inStores } = lane.pool;
+  const { heaviest, inStores, timeouts } = lane.pool;
+  if (timeouts.areShared(nowMs)) return false;
   if (heaviest === null || heaviest === lane || heaviest.inStores.count < inStores.count) return false;
   const { speed, respondedAtMs } = lane.inStores;
   if (speed === null || nowMs - respondedAtMs > MEMORY_MS) return true;

@@ -26,7 +26,7 @@ export interface PostProgress {
   /** A store has failed to respond to the next window. */
   fail(): void;
   /** Call it once, however the post has ended. A window that responds later is ignored. */
-  end(): void;
+  end(hasSenderLeft?: boolean): void;
 }
 
 /** Gets null if the post is refused. */
@@ -180,6 +180,7 @@ export class Line {
   }
 
   #begin(lane: Lane, post: PostCount): PostProgress {
+    const beganMs = this.#clock.monotonic();
     let left = post.records;
     const beginWindow = (): Window => {
       const records = left > 0 ? Math.min(left, WINDOW_RECORDS_MAX) : WINDOW_RECORDS_MAX;
@@ -204,7 +205,9 @@ export class Line {
         if (window === null) return;
         for (const { inStores } of lane.backlogs) inStores.fail(window);
       },
-      end: () => {
+      end: (hasSenderLeft = false) => {
+        const ended = { records: post.records, beganMs, hasSenderLeft };
+        if (left < post.records) lane.pool.recordEnd(lane, ended, this.#clock.monotonic());
         if (window !== null) this.#lanes.removeWindow(lane, window);
         window = null;
         for (const { open } of lane.backlogs) open.subtract(post);

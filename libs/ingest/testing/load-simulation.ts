@@ -177,9 +177,11 @@ export class LoadSimulation {
       post.onAccepted?.();
     };
     if (!this.obeysRule) return this.#store(post, null, respond);
-    this.#load.enter(post.tenant, post.records, (progress) =>
-      progress === null ? refuse() : this.#store(post, progress, respond),
-    );
+    this.#load.enter(post.tenant, post.records, (progress) => {
+      if (progress === null) refuse();
+      else if (!isWaiting && progress.isOverloaded()) progress.end();
+      else this.#store(post, { ...progress, end: () => progress.end(!isWaiting) }, respond);
+    });
   }
 
   #store(

@@ -1,0 +1,54 @@
+import { forEachSeed, runPeak, tenantsOf } from '../testing/load-cases.ts';
+import { IngestWorld } from '../testing/world.ts';
+import { Timeouts } from './timeouts.ts';
+
+test.each([1, 10])('OPS-4: after a peak by %i tenants, batches of 6 seconds no longer all time out', (tenants) => {
+  forEachSeed((site) => {
+    site.ids.recordsPerSec = 10_000 / 6;
+    runPeak(site, site.ids.recordsPerSec, tenantsOf(tenants), 10_000);
+    site.run(10);
+    expect(site.usefulRate(40, 70)).toBeGreaterThan(0.75 * site.ids.recordsPerSec);
+  }, 5);
+});
+
+/** Ends a post of 4,000 records at `nowMs`. The stores complete one record in a millisecond. */
+function end(timeouts: Timeouts<string>, tenant: string, ms: number, nowMs: number, hasSenderLeft = true): number {
+  timeouts.record(tenant, { records: 4000, beganMs: nowMs - ms, hasSenderLeft }, 1, nowMs);
+  return timeouts.postsMax(nowMs);
+}
+
+test('OPS-4: only a sender that has left a late post causes a limit, which lasts for a minute', () => {
+  const timeouts = new Timeouts<string>();
+  expect([end(timeouts, 'a', 12_000, 0, false), end(timeouts, 'a', 9000, 0)]).toEqual([Infinity, Infinity]);
+  expect(end(timeouts, 'a', 12_000, 0)).toBe(2);
+  expect([timeouts.postsMax(59_999), timeouts.postsMax(60_000)]).toEqual([2, Infinity]);
+});
+
+test('OPS-4: the limit ends when a post is so quick that one more would fit', () => {
+  const timeouts = new Timeouts<string>();
+  end(timeouts, 'a', 12_000, 0);
+  expect([end(timeouts, 'a', 7000, 1, false), end(timeouts, 'a', 6000, 2, false)]).toEqual([2, Infinity]);
+});
+
+test('OPS-4: timeouts are shared only if two tenants have had some while the limit lasted', () => {
+  const timeouts = new Timeouts<string>();
+  const areSharedAfter = (tenant: string, nowMs: number) =>
+    end(timeouts, tenant, 12_000, nowMs) && timeouts.areShared(nowMs);
+  const shared = [areSharedAfter('a', 0), areSharedAfter('a', 1), areSharedAfter('b', 2), areSharedAfter('b', 3)];
+  expect([...shared, timeouts.areShared(70_000), areSharedAfter('a', 70_000)]).toEqual([
+    false,
+    false,
+    true,
+    true,
+    false,
+    false,
+  ]);
+});
+
+test('OPS-4: the service reports whether the sender of a stored post had left', async () => {
+  const world = new IngestWorld();
+  const progress = { isOverloaded: () => false, advance: jest.fn(), fail: jest.fn(), end: jest.fn() };
+  jest.spyOn(world.service.load, 'enter').mockImplementation((_tenant, _records, onTurn) => onTurn(progress));
+  for (const hasLeft of [false, true]) await world.post('{}', { hasSenderLeft: () => hasLeft });
+  expect(progress.end.mock.calls).toEqual([[false], [true]]);
+});
