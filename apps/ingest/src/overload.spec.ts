@@ -122,23 +122,29 @@ test('OPS-4: a flood of connections causes a warning for a minute, even if nothi
 test.each([
   ['ingest', '/v1/ingest?table=plain'],
   ['receive', '/v1/in/0/plain'],
-] as const)('OPS-4: `%s` can tell when its sender has left', async (method, route) => {
-  const ingest = await startVendors();
-  try {
-    const arrived = Promise.withResolvers<() => boolean>();
-    const response = Promise.withResolvers<never>();
-    jest.spyOn(ingest.service, method).mockImplementation(({ hasSenderLeft }) => {
-      arrived.resolve(hasSenderLeft!);
-      return response.promise;
-    });
-    const { socket, send } = connectTo(ingest.url);
-    send(route);
-    const hasSenderLeft = await arrived.promise;
-    expect(hasSenderLeft()).toBe(false);
-    await once(socket.end().resume(), 'close');
-    expect(hasSenderLeft()).toBe(true);
-    response.resolve({ status: 200, body: '{}', headers: {} } as never);
-  } finally {
-    await ingest.close();
-  }
-});
+] as const)(
+  'OPS-4: `%s` can tell when its sender has left, and the connection counts as served',
+  async (method, route) => {
+    const ingest = await startVendors();
+    try {
+      const arrived = Promise.withResolvers<() => boolean>();
+      const response = Promise.withResolvers<never>();
+      jest.spyOn(ingest.service, method).mockImplementation(({ hasSenderLeft }) => {
+        arrived.resolve(hasSenderLeft!);
+        return response.promise;
+      });
+      const { socket, send } = connectTo(ingest.url);
+      send(route);
+      const hasSenderLeft = await arrived.promise;
+      expect(hasSenderLeft()).toBe(false);
+      await once(socket.end().resume(), 'close');
+      expect(hasSenderLeft()).toBe(true);
+      const refunded = Promise.withResolvers<void>();
+      jest.spyOn(ingest.service.load, 'recordServedConnection').mockImplementation(refunded.resolve);
+      response.resolve({ status: 200, body: '{}', headers: {} } as never);
+      await refunded.promise;
+    } finally {
+      await ingest.close();
+    }
+  },
+);

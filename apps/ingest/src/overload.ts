@@ -48,9 +48,7 @@ export class Overload {
       this.#refusedAtMs = this.#clock.monotonic();
       return refuseForStore(request);
     }
-    const { socket } = request;
-    if (!this.#open.has(socket)) socket.once('close', () => this.#load.recordServedConnection());
-    this.#open.add(socket);
+    if (!this.#open.has(request.socket)) this.#addOpen(request.socket);
     return response;
   }
 
@@ -70,6 +68,13 @@ export class Overload {
       );
     }
     return warnings;
+  }
+
+  #addOpen(socket: Socket): void {
+    this.#open.add(socket);
+    // Some senders close it without waiting for the response.
+    if (socket.closed) this.#load.recordServedConnection();
+    else socket.once('close', () => this.#load.recordServedConnection());
   }
 }
 

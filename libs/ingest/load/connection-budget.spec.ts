@@ -43,3 +43,12 @@ test('OPS-4: a flood begins when connections have waited for four seconds, and e
   await acceptRound(loop, 100);
   expect(connections.isFlooded).toBe(false);
 });
+
+test('OPS-4: a burst after a quiet time does not continue an earlier flood', async () => {
+  const loop = new ManualCpu();
+  await acceptRound(loop);
+  await acceptRound(loop, 4000);
+  loop.time.advance(2000);
+  await acceptRound(loop);
+  expect(loop.cpu.connections.isFlooded).toBe(false);
+});

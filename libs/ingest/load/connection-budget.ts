@@ -11,6 +11,8 @@ const CREDIT_MAX = 600;
 const CONNECTIONS_PER_PAUSE = 2;
 /** It is a flood once connections have waited this long without a break, and the budget is spent. */
 const FLOOD_MS = 4000;
+/** Without a round for this long, nothing has kept connections waiting. */
+const BREAK_MS = 1000;
 
 /** They count from the start of the process. */
 export interface LoopCounters {
@@ -39,6 +41,7 @@ export class ConnectionBudget {
   #balance = 0;
   #refunds = 0;
   #waitingSinceMs = Infinity;
+  #lastWaitingAtMs = -Infinity;
   #isFlooded = false;
   #floodedAtMs = -Infinity;
 
@@ -68,6 +71,7 @@ export class ConnectionBudget {
   /** Call it after a round has begun. So many connections may be accepted even without credit. */
   async acceptWaiting(connectionsMin: number): Promise<void> {
     const loop = this.#loop;
+    if (this.#clock.monotonic() - this.#lastWaitingAtMs > BREAK_MS) this.#endWaiting();
     const first = loop.acceptedConnections();
     let limit: number | undefined;
     for (let before = first; ; before = loop.acceptedConnections()) {
@@ -76,12 +80,17 @@ export class ConnectionBudget {
       if (accepted - before < CONNECTIONS_PER_PAUSE) break;
       const nowMs = this.#clock.monotonic();
       this.#waitingSinceMs = Math.min(this.#waitingSinceMs, nowMs);
+      this.#lastWaitingAtMs = nowMs;
       limit ??= Math.max(accepted + this.#updateCredit(), first + connectionsMin);
       if (accepted < limit) continue;
       this.#isFlooded = nowMs - this.#waitingSinceMs >= FLOOD_MS;
       if (this.#isFlooded) this.#floodedAtMs = nowMs;
       return;
     }
+    this.#endWaiting();
+  }
+
+  #endWaiting(): void {
     this.#waitingSinceMs = Infinity;
     this.#isFlooded = false;
   }

@@ -13,8 +13,10 @@ test.each([
   [256, 1, [17, 33]],
   [256, 500, [5, 9]],
   [1, 1, [129, 257]],
+  [1, 500, [129, 257]],
+  [1, 50, [129, 257, 514]],
 ])('OPS-4: rounds of windows of %i that take %i ms are followed by rounds up to %j', async (records, ms, totals) => {
-  const { loop, begun } = withWindows(300, records);
+  const { loop, begun } = withWindows(2000, records);
   for (const total of totals) {
     await loop.step(ms);
     expect(begun.windows).toBe(total);

@@ -2,7 +2,9 @@ import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import type { ConnectionBudget } from './connection-budget.ts';
 
 /** Windows that begin together share their commits. A longer round would only make their posts slower. */
-const ROUND = { ms: 150, recordsMin: 4 * WINDOW_RECORDS_MAX, recordsMax: 16 * WINDOW_RECORDS_MAX, windowsMax: 128 };
+const ROUND = { ms: 150, recordsMin: 4 * WINDOW_RECORDS_MAX, recordsMax: 16 * WINDOW_RECORDS_MAX };
+/** Cheap posts get long rounds. Otherwise an import would leave too little CPU time for the single events beside it. */
+const ROUND_WINDOWS = { min: 128, max: 512 };
 
 /** Refusals on so many new connections cost a third as much as a full window. A peak of batches needs fewer. */
 const CONNECTIONS_PER_WINDOW = 5.3;
@@ -46,6 +48,12 @@ export class CpuQueue {
     return this.#rounds === null || this.#rounds.ms < BUSY_MS ? 0 : this.#rounds.ms / this.#rounds.windows;
   }
 
+  get #roundWindows(): number {
+    const rounds = this.#rounds;
+    if (rounds === null || rounds.ms < ROUND.ms) return ROUND_WINDOWS.min;
+    return Math.min(ROUND_WINDOWS.max, Math.max(ROUND_WINDOWS.min, (ROUND.ms * rounds.windows) / rounds.ms));
+  }
+
   get #msPerRecord(): number {
     return this.#rounds === null || this.#rounds.ms === 0 ? 0 : this.#rounds.ms / this.#rounds.records;
   }
@@ -77,7 +85,7 @@ export class CpuQueue {
     const sizes = [];
     let records = 0;
     for (const window of this.#waiting) {
-      if (records >= this.roundRecords || sizes.length === ROUND.windowsMax) break;
+      if (records >= this.roundRecords || sizes.length >= this.#roundWindows) break;
       this.#waiting.delete(window);
       records += window.records;
       sizes.push(window.records);

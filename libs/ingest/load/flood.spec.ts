@@ -1,11 +1,13 @@
 import { setImmediate } from 'node:timers/promises';
 import { ManualCpu } from '../testing/manual-cpu.ts';
 import { IngestWorld } from '../testing/world.ts';
+import { Backlog } from './backlog.ts';
 import type { PostProgress } from './line.ts';
 import { Load } from './load.ts';
+import { Speed } from './speed.ts';
 
 /** A flooded ingest whose posts begin at once. 32 of them take `postMs` at a time. */
-async function floodedLoad(postMs = 100) {
+async function floodedLoad(postMs = 100, hasRefused = true) {
   const { time, cpu } = new ManualCpu();
   const isFlooded = jest.spyOn(cpu.connections, 'isFlooded', 'get').mockReturnValue(true);
   jest.spyOn(cpu.smallPosts, 'wait').mockResolvedValue();
@@ -25,10 +27,13 @@ async function floodedLoad(postMs = 100) {
     }
   };
   for (let nth = 0; nth < 20; nth++) await serve(32);
+  if (hasRefused) jest.spyOn(Backlog.prototype, 'isRefusing').mockReturnValue(true);
   /** On a new connection, and on an open one. */
   const refuses = (tenant = 'a') => [load.refuses(tenant, false, false), load.refuses(tenant, false, true)];
   return { time, load, isFlooded, inStores, enter, serve, refuses };
 }
+
+afterEach(() => jest.restoreAllMocks());
 
 describe('OPS-4: in a flood of connections, ingest', () => {
   test.each([
@@ -59,29 +64,31 @@ describe('OPS-4: in a flood of connections, ingest', () => {
     expect([refuses('a'), refuses('b'), refuses('new')].flat()).toEqual([true, true, false, false, false, false]);
   });
 
-  test('refuses nothing during a pause of the stores, or for ten seconds after it', async () => {
-    const paused = await floodedLoad();
-    await paused.enter(200);
+  test('begins no refusals during a pause of the stores, or for ten seconds after it', async () => {
+    const paused = await floodedLoad(100, false);
+    await paused.enter(2100);
     paused.time.advance(3000);
     expect(paused.refuses()).toEqual([false, false]);
 
-    const { enter, serve, refuses } = await floodedLoad();
+    const { time, enter, serve, refuses } = await floodedLoad(100, false);
     await serve(32, 3000);
     for (let nth = 0; nth < 98; nth++) await serve(32);
-    await enter(200);
+    await enter(2100);
     expect(refuses()).toEqual([false, false]);
-    await serve(0);
-    await serve(32);
-    await enter(2000);
+    time.advance(200);
     expect(refuses()).toEqual([true, true]);
   });
 
-  test('counts as overloaded from its first refusal, and refuses nothing once the flood has ended', async () => {
-    const { isFlooded, inStores, enter, refuses } = await floodedLoad();
-    await enter(200);
-    expect(inStores[0]!.isOverloaded()).toBe(false);
-    refuses();
-    expect(inStores[0]!.isOverloaded()).toBe(true);
+  test.each([
+    ['2,000 posts', 1, 2000],
+    ['4 seconds of work', 0.25, 1000],
+  ])('begins to refuse only beyond %s, and ends with the flood', async (_, recordsPerMs, posts) => {
+    const { isFlooded, inStores, enter, refuses } = await floodedLoad(1, false);
+    await enter(posts);
+    jest.spyOn(Speed.prototype, 'recordsPerMs', 'get').mockReturnValue(recordsPerMs);
+    expect([refuses(), inStores[0]!.isOverloaded()]).toEqual([[false, false], false]);
+    await enter(1);
+    expect([refuses(), inStores[0]!.isOverloaded()]).toEqual([[true, true], true]);
     isFlooded.mockReturnValue(false);
     expect(refuses()).toEqual([false, false]);
   });

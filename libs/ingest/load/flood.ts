@@ -1,6 +1,11 @@
 import type { Backlog } from './backlog.ts';
 import type { Lanes } from './lanes.ts';
 
+/**
+ * The first refusal needs a backlog of more posts or more work than this. With less, the connections may be those of a
+ * burst that is done, or of senders that wait for each response.
+ */
+const FIRST_REFUSAL = { posts: 2000, ms: 4000 };
 /** Posts for this long, and at least so many, keep the CPU busy. Stores that are far away need a multiple of theirs. */
 const ENOUGH = { ms: 100, posts: 32, unqueuedFactor: 2 };
 /**
@@ -21,13 +26,14 @@ export interface Newcomer {
  * line never sees it grow (OPS-4). Returns the backlog that refuses the post, or null if it is needed.
  */
 export function refuserInFlood(lanes: Lanes, { tenant, isOnOpenConnection }: Newcomer, nowMs: number): Backlog | null {
-  // The connections may be those that a pause has left behind.
-  if (lanes.hasRecentlyPaused(nowMs)) return null;
   const backlog = lanes.crowdOf(tenant);
   if (backlog === null || backlog.inStores.speed === null) return null;
+  const { posts, records } = backlog.open;
+  const workMs = records / backlog.inStores.speed.recordsPerMs;
+  const isLong = posts > FIRST_REFUSAL.posts || workMs > FIRST_REFUSAL.ms;
+  // A pause leaves both a long backlog and waiting connections behind.
+  if (!backlog.isRefusing(nowMs) && (!isLong || lanes.hasRecentlyPaused(nowMs))) return null;
   const factor = isOnOpenConnection ? OPEN_CONNECTION_FACTOR : 1;
   const enoughMs = Math.max(ENOUGH.ms, ENOUGH.unqueuedFactor * backlog.unqueuedMs);
-  const { posts, records } = backlog.open;
-  const hasEnough = posts > factor * ENOUGH.posts && records > factor * enoughMs * backlog.inStores.speed.recordsPerMs;
-  return hasEnough ? backlog : null;
+  return posts > factor * ENOUGH.posts && workMs > factor * enoughMs ? backlog : null;
 }
