@@ -78,10 +78,12 @@ test('OPS-4: a post is judged by the tenant of its route or header, and by wheth
 /** A connection that sends the head and the body of each post in one packet. */
 function connectTo(url: string) {
   const socket = connect(Number(new URL(url).port), '127.0.0.1');
-  const send = (route = '/v1/ingest?table=plain') =>
-    socket.write(`POST ${route} HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n{}`);
-  const post = async () => {
-    send();
+  const send = (route = '/v1/ingest?table=plain', body = '{}') => {
+    const headers = `host: a\r\ncontent-type: application/json\r\ncontent-length: ${body.length}`;
+    socket.write(`POST ${route} HTTP/1.1\r\n${headers}\r\n\r\n${body}`);
+  };
+  const post = async (body?: string) => {
+    send(undefined, body);
     return String(await once(socket, 'data'));
   };
   return { socket, send, post };
@@ -98,7 +100,8 @@ test('OPS-4: a connection counts as open once a post is stored, and a refusal cl
     expect([await post(), await post()]).toEqual(Array(2).fill(expect.stringMatching(/^HTTP.1.1 200/)));
     expect(recordServed).not.toHaveBeenCalled();
     refuses.mockReturnValue(true);
-    expect(await post()).toMatch(/^HTTP.1.1 503.*connection: close/is);
+    // Without a body, the request is complete when it is refused, as a small one can be.
+    expect(await post('')).toMatch(/^HTTP.1.1 503.*connection: close/is);
     expect(refuses.mock.calls.map(([, , isOpen]) => isOpen)).toEqual([false, true, true]);
     await served.promise;
     expect(recordServed).toHaveBeenCalledTimes(1);

@@ -81,7 +81,7 @@ describe('OPS-4: in a flood of connections, ingest', () => {
 
   test.each([
     ['2,000 posts', 1, 2000],
-    ['4 seconds of work', 0.25, 1000],
+    ['2 seconds of work', 0.5, 1000],
   ])('begins to refuse only beyond %s, and ends with the flood', async (_, recordsPerMs, posts) => {
     const { isFlooded, inStores, enter, refuses } = await floodedLoad(1, false);
     await enter(posts);

@@ -5,7 +5,7 @@ import type { Lanes } from './lanes.ts';
  * The first refusal needs a backlog of more posts or more work than this. With less, the connections may be those of a
  * burst that is done, or of senders that wait for each response.
  */
-const FIRST_REFUSAL = { posts: 2000, ms: 4000 };
+const FIRST_REFUSAL = { posts: 2000, ms: 2000 };
 /** Posts for this long, and at least so many, keep the CPU busy. Stores that are far away need a multiple of theirs. */
 const ENOUGH = { ms: 100, posts: 32, unqueuedFactor: 2 };
 /**

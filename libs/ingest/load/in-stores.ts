@@ -65,9 +65,10 @@ export class InStores {
     return nowMs - this.#silentSinceMs;
   }
 
-  /** True if they have paused within so much time, or may be pausing now. */
-  hasPausedWithin(ms: number, nowMs: number): boolean {
-    return nowMs - this.pause.endMs < ms || (this.count > 0 && this.silentMs(nowMs) > PAUSE_MS);
+  /** True if a pause of at least `leastMs` has ended within `withinMs`, or is going on. */
+  hasPaused(leastMs: number, withinMs: number, nowMs: number): boolean {
+    if (this.count > 0 && this.silentMs(nowMs) >= leastMs) return true;
+    return this.pause.ms >= leastMs && nowMs - this.pause.endMs < withinMs;
   }
 
   /** The window is measured from now on, even if it began in another backlog. */

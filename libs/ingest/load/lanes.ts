@@ -9,6 +9,8 @@ import { type EndedPost, Timeouts } from './timeouts.ts';
 const CAUGHT_UP = { factor: 1.5, ms: 50 };
 /** So many waiting posts can be one tenant's by chance. */
 const CHANCE_POSTS = 2;
+/** A shorter silence can be ingest's own, while a slow CPU accepts a burst of connections. */
+const LONG_PAUSE_MS = 2000;
 
 /** The backlog of several tenants. */
 class Pool extends Backlog {
@@ -101,7 +103,7 @@ export class Lanes {
   }
 
   hasRecentlyPaused(nowMs: number): boolean {
-    return [this.common, this.#lagging].some(({ inStores }) => inStores.hasPausedWithin(MEMORY_MS, nowMs));
+    return [this.common, this.#lagging].some(({ inStores }) => inStores.hasPaused(LONG_PAUSE_MS, MEMORY_MS, nowMs));
   }
 
   /** The tenant's pool. If one tenant has over two thirds of its posts, then its lane, or null for the others. */

@@ -5,6 +5,7 @@ import { Timeouts } from './timeouts.ts';
 test.each([1, 10])('OPS-4: after a peak by %i tenants, batches of 6 seconds no longer all time out', (tenants) => {
   forEachSeed((site) => {
     site.ids.recordsPerSec = 10_000 / 6;
+    site.ids.latencyMs = 30;
     runPeak(site, site.ids.recordsPerSec, tenantsOf(tenants), 10_000);
     site.run(10);
     expect(site.usefulRate(40, 70)).toBeGreaterThan(0.75 * site.ids.recordsPerSec);
