@@ -1,5 +1,8 @@
+import { ManualTime } from '@tidemark/kernel/testing';
 import { forEachSeed, runPeak, tenantsOf } from '../testing/load-cases.ts';
 import { IngestWorld } from '../testing/world.ts';
+import type { PostProgress } from './line.ts';
+import { Load } from './load.ts';
 import { Timeouts } from './timeouts.ts';
 
 test.each([1, 10])('OPS-4: after a peak by %i tenants, batches of 6 seconds no longer all time out', (tenants) => {
@@ -10,6 +13,25 @@ test.each([1, 10])('OPS-4: after a peak by %i tenants, batches of 6 seconds no l
     site.run(10);
     expect(site.usefulRate(40, 70)).toBeGreaterThan(0.75 * site.ids.recordsPerSec);
   }, 5);
+});
+
+test('OPS-4: the limit holds back the second batch that would otherwise begin', () => {
+  const countBegun = () => {
+    const time = new ManualTime();
+    const load = new Load(time);
+    const begun: PostProgress[] = [];
+    const enter = () => load.enter('a', 1000, (progress) => begun.push(progress!));
+    enter();
+    time.advance(100);
+    begun[0]!.advance(256);
+    enter();
+    return begun.length;
+  };
+  expect(countBegun()).toBe(2);
+  const postsMax = jest.spyOn(Timeouts.prototype, 'postsMax').mockReturnValue(1);
+  const limited = countBegun();
+  postsMax.mockRestore();
+  expect(limited).toBe(1);
 });
 
 /** Ends a post of 4,000 records at `nowMs`. The stores complete one record in a millisecond. */
