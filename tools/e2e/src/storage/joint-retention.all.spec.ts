@@ -119,6 +119,8 @@ siteTest('ING-2: tables share a transaction, and each id is swept after its own 
   for (const table of Object.keys(RETENTIONS_MS)) await site.post(table, ['first']);
   const ids = Array.from({ length: 300 }, (_, nth) => `id-${nth}`);
   await Promise.all([
+    // The first post has a round of the CPU to itself, and the others share the next.
+    site.post('forever', ['second']),
     site.post('hour', ids.slice(0, 150)),
     site.post('hour', ids.slice(150)),
     site.post('two_hours', ids.slice(0, 20)),
@@ -127,8 +129,8 @@ siteTest('ING-2: tables share a transaction, and each id is swept after its own 
   expect(site.reserve).not.toHaveBeenCalled();
   expect(await site.select('SELECT max(count) FROM queue_batches')).toEqual([325]);
   const claimSizes = await site.select('SELECT count(*) FROM dedupe_ids GROUP BY claim ORDER BY 1');
-  expect(claimSizes).toEqual([1, 1, 1, 5, 20, 44, 256]);
-  for (const left of [27, 6]) {
+  expect(claimSizes).toEqual([1, 1, 1, 1, 5, 20, 44, 256]);
+  for (const left of [28, 7]) {
     await site.advanceDatabase(HOUR_MS);
     await until(async () => {
       site.time.advance(10_000);
