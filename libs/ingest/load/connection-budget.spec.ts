@@ -1,9 +1,9 @@
 import { ManualCpu } from '../testing/manual-cpu.ts';
 
 /** Returns how many connections are accepted before the next round, if the kernel has no end of them. */
-async function acceptRound(loop: ManualCpu, msPerCall = 0): Promise<number> {
+async function acceptRound(loop: ManualCpu, msPerCall = 0, isCheap = false): Promise<number> {
   const round = { hasEnded: false, connections: 0 };
-  void loop.cpu.connections.acceptWaiting(0).then(() => (round.hasEnded = true));
+  void loop.cpu.connections.acceptWaiting(0, isCheap).then(() => (round.hasEnded = true));
   for (; !round.hasEnded; round.connections += 2) await loop.step(msPerCall, 2);
   return round.connections;
 }
@@ -12,6 +12,19 @@ test('OPS-4: a burst of connections is accepted at once, however long ingest was
   const loop = new ManualCpu();
   loop.counters.idleMs = 60_000;
   expect([await acceptRound(loop), await acceptRound(loop)]).toEqual([602, 2]);
+});
+
+test('OPS-4: cheap posts wait for new connections only after 256 of them without a break', async () => {
+  const loop = new ManualCpu();
+  const acceptCheapRounds = async (rounds: number) => {
+    const counts = new Set<number>();
+    for (let nth = 0; nth < rounds; nth++) counts.add(await acceptRound(loop, 0, true));
+    return [...counts];
+  };
+  expect(await acceptCheapRounds(100)).toEqual([2]);
+  loop.time.advance(2000);
+  expect(await acceptCheapRounds(128)).toEqual([2]);
+  expect(await acceptCheapRounds(1)).toEqual([144]);
 });
 
 test('OPS-4: CPU time, idle time and served connections pay for new ones, and the clock does not', async () => {

@@ -9,6 +9,11 @@ const MS_PER_CONNECTION = { cpu: 5, idle: 0.7 };
 const CREDIT_MAX = 600;
 /** `serveOthers` accepts at least so many, unless the kernel has run out of them. */
 const CONNECTIONS_PER_PAUSE = 2;
+/**
+ * Senders open new connections while theirs have no response. If cheap posts waited for these, that would cause ever
+ * more of them. So they wait only for a crowd: more than so many connections without a break.
+ */
+const CROWD_CONNECTIONS = 256;
 /** It is a flood once connections have waited this long without a break, and the budget is spent. */
 const FLOOD_MS = 4000;
 /** Without a round for this long, nothing has kept connections waiting. */
@@ -40,6 +45,8 @@ export class ConnectionBudget {
   /** The earned minus the accepted connections of the whole process, when the credit was last updated. */
   #balance = 0;
   #refunds = 0;
+  /** The count of accepted connections when none last waited. */
+  #acceptedBeforeWaiting = 0;
   #waitingSinceMs = Infinity;
   #lastWaitingAtMs = -Infinity;
   #isFlooded = false;
@@ -68,8 +75,11 @@ export class ConnectionBudget {
     this.#refunds++;
   }
 
-  /** Call it after a round has begun. So many connections may be accepted even without credit. */
-  async acceptWaiting(connectionsMin: number): Promise<void> {
+  /**
+   * Call it after a round has begun. So many connections may be accepted even without credit. `isCheap`: the posts of
+   * the round cost less than new connections for them would.
+   */
+  async acceptWaiting(connectionsMin: number, isCheap = false): Promise<void> {
     const loop = this.#loop;
     if (this.#clock.monotonic() - this.#lastWaitingAtMs > BREAK_MS) this.#endWaiting();
     const first = loop.acceptedConnections();
@@ -81,6 +91,7 @@ export class ConnectionBudget {
       const nowMs = this.#clock.monotonic();
       this.#waitingSinceMs = Math.min(this.#waitingSinceMs, nowMs);
       this.#lastWaitingAtMs = nowMs;
+      if (isCheap && accepted - this.#acceptedBeforeWaiting <= CROWD_CONNECTIONS) return;
       limit ??= Math.max(accepted + this.#updateCredit(), first + connectionsMin);
       if (accepted < limit) continue;
       this.#isFlooded = nowMs - this.#waitingSinceMs >= FLOOD_MS;
@@ -91,6 +102,7 @@ export class ConnectionBudget {
   }
 
   #endWaiting(): void {
+    this.#acceptedBeforeWaiting = this.#loop.acceptedConnections();
     this.#waitingSinceMs = Infinity;
     this.#isFlooded = false;
   }

@@ -8,6 +8,8 @@ const ROUND_WINDOWS = { min: 128, max: 512 };
 
 /** Refusals on so many new connections cost a third as much as a full window. A peak of batches needs fewer. */
 const CONNECTIONS_PER_WINDOW = 5.3;
+/** A new connection costs about as much as so many records. */
+const RECORDS_PER_CONNECTION = 16;
 
 /** The CPU is the limit once windows have waited for it this long without a break. */
 const BUSY_MS = 1000;
@@ -72,7 +74,8 @@ export class CpuQueue {
     this.#rounds = rounds;
     while (this.#waiting.size > 0) {
       const sizes = this.#beginRound();
-      await this.#connections.acceptWaiting(sumOf(sizes.map(connectionsPaidBy)));
+      const isCheap = sumOf(sizes) < RECORDS_PER_CONNECTION * sizes.length;
+      await this.#connections.acceptWaiting(sumOf(sizes.map(connectionsPaidBy)), isCheap);
       rounds.records += sumOf(sizes);
       rounds.windows += sizes.length;
       rounds.ms = this.#clock.monotonic() - sinceMs;
