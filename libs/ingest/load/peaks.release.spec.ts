@@ -1,41 +1,10 @@
 /** Simulated peaks on random stores. It prints the table of docs/operating/known-limits.md. */
-import { WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { shareKept, tenantsOf } from '../testing/load-cases.ts';
 import { LoadSimulation } from '../testing/load-simulation.ts';
+import { drawLatency, drawPost, pick, sendEvenly } from '../testing/random-loads.ts';
 
 const RUNS = 300;
-/** Below the capacity of the simulated queues. */
-const CAPACITY_MAX = 50_000;
-const WINDOW_MS_MAX = { latency: 600, work: 2000 };
-
-/** A post of a random size that takes a time in this range on idle stores, partly as work and partly as latency. */
-function drawPost(random: SeededRandom, fromMs: number, toMs: number) {
-  for (;;) {
-    const records = pick(random, [1, 8, 100, 256, 600, 1024, 2000, 4096, 10_000]);
-    const postMs = fromMs + (toMs - fromMs) * random.fraction();
-    const workMs = postMs * (0.1 + 0.9 * random.fraction());
-    const windows = Math.ceil(records / WINDOW_RECORDS_MAX);
-    const latencyMs = (postMs - workMs) / windows;
-    const capacity = (1000 * records) / workMs;
-    if (latencyMs <= WINDOW_MS_MAX.latency && workMs / windows <= WINDOW_MS_MAX.work && capacity <= CAPACITY_MAX)
-      return { records, latencyMs, capacity };
-  }
-}
-
-const pick = <T>(random: SeededRandom, values: readonly T[]): T =>
-  values[Math.floor(values.length * random.fraction())]!;
-
-/** A constant, varying or stalling latency with this average. */
-function drawLatency(random: SeededRandom, ms: number): () => number {
-  const varyingMs = Math.min(ms, 60);
-  const stalledMs = Math.min(ms, 40);
-  return pick(random, [
-    () => ms,
-    () => ms - varyingMs - varyingMs * Math.log(1 - random.fraction()),
-    () => ms - stalledMs + (random.fraction() < stalledMs / 800 ? 800 : 0),
-  ]);
-}
 
 /** Returns the lower share of the capacity during and after the peak. */
 function runRandomPeak(seed: number, fromMs: number, toMs: number, timeoutMs: number): number {
@@ -46,11 +15,9 @@ function runRandomPeak(seed: number, fromMs: number, toMs: number, timeoutMs: nu
   site.timeoutMs = timeoutMs;
   site.ids.recordsPerSec = capacity;
   site.ids.extraMs = drawLatency(random, latencyMs);
-  // Each post comes at a random moment of its own interval. Independent arrivals could leave the peak far too low.
   const runAt = (share: number, secs: number) => {
     const gapMs = (1000 * records) / (share * capacity);
-    for (let nth = 0; nth < Math.round((1000 * secs) / gapMs); nth++)
-      site.after((nth + random.fraction()) * gapMs, () => site.send({ tenant: pick(random, tenants), records }));
+    sendEvenly(site, gapMs, secs, () => ({ tenant: pick(random, tenants), records }), random);
     site.run(secs);
   };
   runAt(0.5, 10);
