@@ -16,7 +16,7 @@ import { type Decoded, type RawRecord, type Records, decode } from './decode.ts'
 import { Erasures } from './erasures.ts';
 import type { LoopCounters } from './load/connection-budget.ts';
 import { Cpu } from './load/cpu.ts';
-import type { PostProgress } from './load/line.ts';
+import type { PostProgress } from './load/begun-post.ts';
 import { Load, OVERLOADED } from './load/load.ts';
 import { misreading } from './misread.ts';
 import { type IngestMetrics, LimitedLog, WindowNotes, noMetrics, silentLog } from './observe.ts';
@@ -245,6 +245,7 @@ export class IngestService {
     const openNext = async () => {
       const next = await raw.next();
       if (next.done === true) return null;
+      await new Promise<void>((resolve) => progress.takeTurn(resolve));
       await this.#cpu.batches.wait(next.value.length);
       return open(next.value);
     };

@@ -1,4 +1,5 @@
 import { WINDOW_RECORDS_MAX } from '@tidemark/kernel';
+import { BestRate } from './best-rate.ts';
 import { Drain } from './drain.ts';
 import type { FirstWindows } from './first-windows.ts';
 import { Growth, type Plateau } from './growth.ts';
@@ -25,8 +26,15 @@ const FEW_IMPOSED_FACTOR = 3;
 /** After this long on a plateau, throughput matters more than the deadline, and larger posts count as this size. */
 const PLATEAU = { ms: 8000, windowsPerPost: 4 };
 
+/** A backlog is behind if it has more posts and more work than this, and than this multiple of the unqueued time. */
+const BEHIND = { posts: 2, ms: 250, unqueuedFactor: 2 };
+
 /** An overload begins when a post has waited for `heldMs`, and lasting growth has added so many posts and this wait. */
 const OVERLOAD = { heldMs: 4000, posts: 4, waitMs: 7000 };
+/** After so long a wait, the stores count as saturated. If they were once slower, their windows do not show it. */
+const SATURATED_WAIT_MS = 20_000;
+/** The wait of an overload assumes at least this fraction of the best recent rate. The rest may be chance. */
+const BEST_RATE_FRACTION = 0.8;
 /** A pause adds its length to that wait, up to this much, until the backlog is empty. */
 const PAUSE_ALLOWANCE_MS_MAX = 2000;
 /** Up to this multiple of the time that larger posts impose, the backlog's own windows are not the cause. */
@@ -60,9 +68,12 @@ export class Backlog {
   readonly open = new PostCount();
   readonly waiting = new PostCount();
   readonly inStores = new InStores();
+  /** The records of the open posts that are done. */
+  storedRecords = 0;
   readonly #surroundings: Surroundings;
   readonly #drain = new Drain();
   #growth = new Growth(0);
+  #bestRate = new BestRate();
   #refusedAtMs = -Infinity;
   /** When one of its posts was last refused, which may be due to the overload of only that post's lane. */
   #strainedAtMs = -Infinity;
@@ -77,21 +88,37 @@ export class Backlog {
     return Math.max(this.inStores.speed?.unqueuedMs ?? 0, this.#surroundings.imposedMs());
   }
 
+  /** Those of its posts that a burst or a pause does not explain. */
+  get lastingPosts(): number {
+    return this.#growth.lastingPosts(this.open.posts);
+  }
+
   /** `waiting` are those of the `open` posts that are in the line. */
   add(open: PostCount, waiting: PostCount, nowMs: number): void {
     if (this.open.posts === 0) {
       this.#growth = new Growth(nowMs);
-      if (nowMs - this.inStores.respondedAtMs > MEMORY_MS) this.inStores.speed = null;
+      if (nowMs - this.inStores.respondedAtMs > MEMORY_MS) {
+        this.inStores.speed = null;
+        this.#bestRate = new BestRate();
+      }
     }
     this.open.add(open);
     this.waiting.add(waiting);
     this.#growth.recordArrival(this.open.posts);
   }
 
+  /** For a post that has ended after so many records. */
+  remove(post: PostCount, storedRecords: number): void {
+    this.open.subtract(post);
+    this.storedRecords -= storedRecords;
+  }
+
   complete(window: Window, response: Response): void {
     const { nowMs } = response;
     const { windowsPerPost } = this.open;
     const speed = this.inStores.complete(window, response, this.unqueuedMs, windowsPerPost);
+    this.storedRecords += response.records;
+    this.#bestRate.record(speed.recordsPerMs, nowMs);
     this.#growth.recordResponse(this.open.posts, nowMs);
     this.#drain.update(speed, windowsPerPost, this.isStrained(nowMs), nowMs);
   }
@@ -149,14 +176,26 @@ export class Backlog {
     const { open } = this;
     const { speed, pause } = this.inStores;
     const [oldest] = this.inStores.windows();
-    if (speed === null || oldest === undefined || waitedMs < OVERLOAD.heldMs || !this.#isSaturated()) return false;
+    if (speed === null || oldest === undefined || waitedMs < OVERLOAD.heldMs) return false;
+    if (waitedMs < SATURATED_WAIT_MS && !this.#isSaturated()) return false;
     // The growth may come from a paused queue, while others respond.
     if (nowMs - oldest.sinceMs > 2 * speed.windowMs + STUCK_MS) return false;
-    const lastingPosts = this.#growth.lastingPosts(open.posts);
-    const lastingMs = (lastingPosts * open.records) / open.posts / speed.recordsPerMs;
+    const { lastingPosts } = this;
+    const recordsPerMs = Math.max(speed.recordsPerMs, BEST_RATE_FRACTION * this.#bestRate.recordsPerMs);
+    // The batches of a burst take turns, so none may end for a long time, however much of them is done.
+    const storedMs = Math.max(0, this.storedRecords / recordsPerMs - DEADLINE_MS / 2);
+    const lastingMs = (lastingPosts * open.records) / open.posts / recordsPerMs - storedMs;
     const ownMs = (open.windowsPerPost - 1) * this.unqueuedMs;
     const pauseMs = pause.endMs > this.#growth.sinceMs ? Math.min(pause.ms, PAUSE_ALLOWANCE_MS_MAX) : 0;
     return lastingPosts >= OVERLOAD.posts && lastingMs > OVERLOAD.waitMs + ownMs + pauseMs;
+  }
+
+  /** True if its posts wait for long, and not just because the stores are far away. */
+  get isBehind(): boolean {
+    const { speed } = this.inStores;
+    if (speed === null) return false;
+    const ms = this.open.records / this.#bestRate.recordsPerMs;
+    return this.open.posts > BEHIND.posts && ms > Math.max(BEHIND.ms, BEHIND.unqueuedFactor * speed.unqueuedMs);
   }
 
   /** True if the line keeps the stores busy even without so many of its records. */

@@ -1,6 +1,9 @@
 /** Posts that take seconds each. Only a few of them fit into the time for which a sender waits. */
+import { SeededRandom } from '@tidemark/kernel/testing';
 import { STORES, TEN, forEachSeed, pause, runPeak, shareKept, tenantsOf } from '../testing/load-cases.ts';
-import { type LoadSimulation, PATIENT_MS } from '../testing/load-simulation.ts';
+import { LoadSimulation, PATIENT_MS } from '../testing/load-simulation.ts';
+
+type Chance = Pick<LoadSimulation, 'random'>;
 
 const LATENCIES = {
   none: () => 0,
@@ -9,8 +12,8 @@ const LATENCIES = {
   '200 ms': () => 200,
   '300 ms': () => 300,
   /** 80 ms on average. */
-  varying: (site: LoadSimulation) => 20 - 60 * Math.log(1 - site.random.fraction()),
-  stalling: (site: LoadSimulation) => (site.random.fraction() < 0.05 ? 800 : 10),
+  varying: ({ random }: Chance) => 20 - 60 * Math.log(1 - random.fraction()),
+  stalling: ({ random }: Chance) => (random.fraction() < 0.05 ? 800 : 10),
 };
 
 function setIds(site: LoadSimulation, recordsPerSec: number, latency: keyof typeof LATENCIES): void {
@@ -105,6 +108,18 @@ describe.each([1, 2, 10])('OPS-4: under a lasting overload by %i tenants, ingest
     });
   });
 
+  test('if the store took six seconds for each post, and has come closer', () => {
+    const site = new LoadSimulation(3);
+    site.ids.recordsPerSec = 200;
+    site.ids.latencyMs = 6000;
+    site.after(40_000, () => (site.ids.latencyMs = 10));
+    site.sendAtRate(300, 90, tenants);
+    site.run(39);
+    expect(site.refused.length).toBeGreaterThan(0);
+    site.run(31);
+    expect(site.run(20)).toBeGreaterThan(0.75 * 200);
+  });
+
   test('if the store was so far away that no batch was on time, and has come closer', () => {
     forEachSeed((site) => {
       site.ids.recordsPerSec = 2000;
@@ -167,6 +182,21 @@ describe('OPS-4: ingest refuses no batch that takes 8 seconds on idle stores', (
       expect(site.refused.filter(({ tenant }) => tenant !== 'slow')).toEqual([]);
     }, 10);
   });
+});
+
+test.each([
+  ['varying', 2],
+  ['stalling', 22],
+] as const)('OPS-4: with a %s latency, a low rate after a pause is not taken for the capacity', (latency, seed) => {
+  const site = new LoadSimulation(seed);
+  const random = new SeededRandom(seed + 999);
+  site.timeoutMs = PATIENT_MS;
+  site.ids.recordsPerSec = 20_000;
+  site.ids.extraMs = () => LATENCIES[latency]({ random });
+  site.sendAtRate(14_000, 35, TEN, 10_000);
+  pause(site, site.ids, 10_000, 3000);
+  site.run(40);
+  expect(site.refused).toEqual([]);
 });
 
 test.each([10_000, 50_000])('OPS-4: an import of %i records gets no slow batch refused', (records) => {

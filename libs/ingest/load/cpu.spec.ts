@@ -64,8 +64,29 @@ describe('OPS-4: if its own CPU is the limit, ingest', () => {
   ])('refuses nothing of a burst of %i posts of %i records', async (posts, records) => {
     const site = new CpuSimulation();
     for (let nth = 0; nth < posts; nth++) site.send({ records, timeoutMs: PATIENT_MS });
-    await site.run(25);
+    // The kernel retries a connection after 1, 3, 7, 15 and 31 seconds.
+    await site.run(35);
     expect([site.acceptedRecords, site.refusalsMs]).toEqual([posts * records, []]);
+  });
+
+  test('refuses none of the single events that need 90 % of it, from a cold start and beside an import', async () => {
+    const site = new CpuSimulation();
+    site.keepsConnections = true;
+    site.sendAtRate(0.9, 25, { records: 1 });
+    await site.run(3);
+    site.send({ records: 50_000, timeoutMs: PATIENT_MS });
+    expect(await site.run(22)).toBeGreaterThan(0.85 * capacityFor(1));
+    expect([site.timeouts, site.refusalsMs, site.hasWarned]).toEqual([0, [], false]);
+  });
+
+  test('refuses none of the single events that need 80 % of it, after a pause of three seconds', async () => {
+    const site = new CpuSimulation();
+    site.keepsConnections = true;
+    site.sendAtRate(0.8, 50, { records: 1, timeoutMs: PATIENT_MS });
+    await site.run(3);
+    site.pause(3000);
+    expect(await site.run(47)).toBeGreaterThan(0.75 * capacityFor(1));
+    expect(site.refusalsMs).toEqual([]);
   });
 
   test('refuses no sender that waits for each response, and no single event beside them', async () => {

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualCpu } from '../testing/manual-cpu.ts';
 import { IngestWorld } from '../testing/world.ts';
 import { Backlog } from './backlog.ts';
-import type { PostProgress } from './line.ts';
+import type { PostProgress } from './begun-post.ts';
 import { Load } from './load.ts';
 import { Speed } from './speed.ts';
 
@@ -64,7 +64,7 @@ describe('OPS-4: in a flood of connections, ingest', () => {
     expect([refuses('a'), refuses('b'), refuses('new')].flat()).toEqual([true, true, false, false, false, false]);
   });
 
-  test('begins no refusals during a pause of the stores, or for ten seconds after it', async () => {
+  test('begins no refusals during a pause of the stores, or for 30 seconds after it', async () => {
     const paused = await floodedLoad(100, false);
     await paused.enter(2100);
     paused.time.advance(3000);
@@ -72,7 +72,7 @@ describe('OPS-4: in a flood of connections, ingest', () => {
 
     const { time, enter, serve, refuses } = await floodedLoad(100, false);
     await serve(32, 3000);
-    for (let nth = 0; nth < 98; nth++) await serve(32);
+    for (let nth = 0; nth < 298; nth++) await serve(32);
     await enter(2100);
     expect(refuses()).toEqual([false, false]);
     time.advance(200);
@@ -100,7 +100,13 @@ test.each([
   [true, true, 503],
 ])('OPS-4: if the sender has left (%s) in an overload (%s), its post ends with %i', async (hasLeft, isOver, status) => {
   const world = new IngestWorld();
-  const progress = { isOverloaded: () => isOver, advance: jest.fn(), fail: jest.fn(), end: jest.fn() };
+  const progress = {
+    isOverloaded: () => isOver,
+    takeTurn: jest.fn(),
+    advance: jest.fn(),
+    fail: jest.fn(),
+    end: jest.fn(),
+  };
   jest.spyOn(world.service.load, 'enter').mockImplementation((_tenant, _records, onTurn) => onTurn(progress));
   expect(await world.post('{"event_id":"a"}', { hasSenderLeft: () => hasLeft })).toMatchObject({ status });
   expect(await world.queuedIds()).toEqual(status === 200 ? ['a'] : []);

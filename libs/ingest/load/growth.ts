@@ -26,7 +26,7 @@ export class Growth {
   }
 
   recordArrival(posts: number): void {
-    this.#jumpPosts = Math.max(this.#jumpPosts, this.#recentPosts(posts));
+    this.#jumpPosts = Math.max(this.#jumpPosts, posts - Math.min(...this.#samples.map((sample) => sample.posts)));
   }
 
   recordResponse(posts: number, nowMs: number): void {

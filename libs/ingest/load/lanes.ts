@@ -9,14 +9,23 @@ import { type EndedPost, Timeouts } from './timeouts.ts';
 const CAUGHT_UP = { factor: 1.5, ms: 50 };
 /** So many waiting posts can be one tenant's by chance. */
 const CHANCE_POSTS = 2;
-/** A shorter silence can be ingest's own, while a slow CPU accepts a burst of connections. */
-const LONG_PAUSE_MS = 2000;
+/**
+ * A shorter silence can be ingest's own, while a slow CPU accepts a burst of connections. A CPU that is 75 % busy needs
+ * up to `recoveryMs` for the posts and the new connections of a pause of three seconds.
+ */
+const LONG_PAUSE = { ms: 2000, recoveryMs: 30_000 };
 
 /** The backlog of several tenants. */
 class Pool extends Backlog {
   /** The lane that had the most posts when it last got one. */
   heaviest: Lane | null = null;
   readonly timeouts = new Timeouts<Lane>();
+  readonly isCommon: boolean;
+
+  constructor(surroundings: Surroundings, kind: 'common' | 'lagging') {
+    super(surroundings);
+    this.isCommon = kind === 'common';
+  }
 
   recordEnd(lane: Lane, post: EndedPost, nowMs: number): void {
     const { speed, pause, isFailing } = this.inStores;
@@ -42,6 +51,11 @@ export class Lane extends Backlog {
 
   get backlogs(): readonly Backlog[] {
     return [this, this.pool];
+  }
+
+  /** In the common pool, its posts also pile up behind another tenant's burst, while those of the pool get fewer. */
+  override get lastingPosts(): number {
+    return this.pool.isCommon ? Math.min(super.lastingPosts, this.pool.lastingPosts) : super.lastingPosts;
   }
 
   override recordRefusal(nowMs: number): void {
@@ -72,8 +86,8 @@ export class Lanes {
 
   constructor(surroundings: Surroundings) {
     this.#surroundings = surroundings;
-    this.common = new Pool(surroundings);
-    this.#lagging = new Pool(surroundings);
+    this.common = new Pool(surroundings, 'common');
+    this.#lagging = new Pool(surroundings, 'lagging');
   }
 
   get openPosts(): number {
@@ -103,7 +117,8 @@ export class Lanes {
   }
 
   hasRecentlyPaused(nowMs: number): boolean {
-    return [this.common, this.#lagging].some(({ inStores }) => inStores.hasPaused(LONG_PAUSE_MS, MEMORY_MS, nowMs));
+    const { ms, recoveryMs } = LONG_PAUSE;
+    return [this.common, this.#lagging].some(({ inStores }) => inStores.hasPaused(ms, recoveryMs, nowMs));
   }
 
   /** The tenant's pool. If one tenant has over two thirds of its posts, then its lane, or null for the others. */
@@ -196,6 +211,8 @@ function move(lane: Lane, to: Pool, nowMs: number): void {
   if (from === to) return;
   from.open.subtract(lane.open);
   from.waiting.subtract(lane.waiting);
+  from.storedRecords -= lane.storedRecords;
+  to.storedRecords += lane.storedRecords;
   if (from.heaviest === lane) from.heaviest = null;
   if (lane.isRefusing(nowMs)) from.endStrainByLane();
   lane.pool = to;

@@ -1,5 +1,6 @@
 import { type Clock, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import type { Backlog } from './backlog.ts';
+import { type LineParts, type PostProgress, beginPost } from './begun-post.ts';
 import type { CpuQueue } from './cpu-queue.ts';
 import { FirstWindows } from './first-windows.ts';
 import { type Newcomer, refuserInFlood } from './flood.ts';
@@ -8,6 +9,7 @@ import type { Window } from './in-stores.ts';
 import { type Lane, Lanes } from './lanes.ts';
 import { PostCount, windowsOf } from './post-count.ts';
 import { DEADLINE_MS } from './room.ts';
+import type { Yielding } from './yielding.ts';
 
 /** A post that has waited less is late only because of the stores, so a newer one would be late too. */
 const LATE_WAIT_MS_MIN = 1500;
@@ -16,18 +18,6 @@ const CROWDED_MS = 100;
 
 /** With more waiting tenants, each turn goes to the best of so many, in rotation. This bounds the cost of a post. */
 const LANES_PER_TURN = 32;
-
-/** A post whose records are being stored. */
-export interface PostProgress {
-  /** True if posts that wait for the same stores are being refused. */
-  isOverloaded(): boolean;
-  /** The stores have responded to the next window, which had so many records. */
-  advance(records: number): void;
-  /** A store has failed to respond to the next window. */
-  fail(): void;
-  /** Call it once, however the post has ended. A window that responds later is ignored. */
-  end(hasSenderLeft?: boolean): void;
-}
 
 /** Gets null if the post is refused. */
 export type OnTurn = (progress: PostProgress | null) => void;
@@ -59,21 +49,34 @@ export class Line {
   readonly #plateau = new Plateau();
   readonly #firstWindows: FirstWindows;
   readonly #lanes: Lanes;
+  readonly #parts: LineParts;
   /** Oldest first. Only lanes with waiting posts are listed. */
   readonly #waiting = new Map<Lane, WaitingPost[]>();
 
   /** `smaller` is the line of the next smaller size class. */
-  constructor(clock: Clock, cpu: CpuQueue | null, smaller: Line | null) {
+  constructor(clock: Clock, yielding: Yielding, cpu: CpuQueue | null, smaller: Line | null) {
     const firstWindows = new FirstWindows(cpu, () => this.#move());
     this.#clock = clock;
     this.#firstWindows = firstWindows;
     this.#lanes = new Lanes({ plateau: this.#plateau, firstWindows, imposedMs: () => this.#imposedMs() });
+    this.#parts = {
+      clock,
+      lanes: this.#lanes,
+      yielding,
+      isOwnWait: (window, nowMs) => !this.#isCrowdedBySmaller(window, nowMs) && !this.#isBehindImport(),
+      move: () => this.#move(),
+    };
     this.#smaller = smaller;
     if (smaller !== null) smaller.#larger = this;
   }
 
   get isEmpty(): boolean {
     return this.#waiting.size === 0;
+  }
+
+  /** The backlog of the tenants that do not lag. */
+  get common(): Backlog {
+    return this.#lanes.common;
   }
 
   isUsedBy(tenant: string): boolean {
@@ -120,7 +123,7 @@ export class Line {
       if (posts.length === 0) this.#waiting.delete(lane);
       for (const { waiting } of lane.backlogs) waiting.subtract(post.count);
       if (refusedBy === null) {
-        const progress = this.#begin(lane, post.count);
+        const progress = beginPost(this.#parts, lane, post.count);
         this.#firstWindows.add(() => post.onTurn(progress));
         continue;
       }
@@ -179,48 +182,16 @@ export class Line {
     return { lane, post: oldest, rank: lateRank, refusedBy: null };
   }
 
-  #begin(lane: Lane, post: PostCount): PostProgress {
-    const beganMs = this.#clock.monotonic();
-    let left = post.records;
-    const beginWindow = (): Window => {
-      const records = left > 0 ? Math.min(left, WINDOW_RECORDS_MAX) : WINDOW_RECORDS_MAX;
-      const window = { records, postRecords: post.records, sinceMs: this.#clock.monotonic() };
-      this.#lanes.beginWindow(lane, window);
-      return window;
-    };
-    let window: Window | null = beginWindow();
-    return {
-      isOverloaded: () => lane.backlogs.some((backlog) => backlog.isRefusing(this.#clock.monotonic())),
-      advance: (records) => {
-        if (window === null) return;
-        const nowMs = this.#clock.monotonic();
-        const isOwnWait = !this.#isCrowdedBySmaller(window, nowMs);
-        this.#lanes.completeWindow(lane, window, { nowMs, records, isOwnWait });
-        left -= records;
-        // The size is an estimate, so another window can follow any full one.
-        window = left > 0 || records === WINDOW_RECORDS_MAX ? beginWindow() : null;
-        this.#move();
-      },
-      fail: () => {
-        if (window === null) return;
-        for (const { inStores } of lane.backlogs) inStores.fail(window);
-      },
-      end: (hasSenderLeft = false) => {
-        const ended = { records: post.records, beganMs, hasSenderLeft };
-        if (left < post.records) lane.pool.recordEnd(lane, ended, this.#clock.monotonic());
-        if (window !== null) this.#lanes.removeWindow(lane, window);
-        window = null;
-        for (const { open } of lane.backlogs) open.subtract(post);
-        this.#move();
-      },
-    };
-  }
-
   #imposedMs(): number {
     if (this.#larger === null) return 0;
     const { speed, count } = this.#larger.#lanes.common.inStores;
     const imposedMs = speed === null ? 0 : Math.min(speed.windowMs, count * speed.unqueuedMs);
     return Math.max(imposedMs, this.#larger.#imposedMs());
+  }
+
+  /** Small posts must not take the time of its windows for the distance of the stores. It would then not yield. */
+  #isBehindImport(): boolean {
+    return this.#smaller === null && this.#imposedMs() > 0;
   }
 
   /** True if smaller posts have filled the stores, and used more of them than the window. */

@@ -1,5 +1,5 @@
 import { ManualTime } from '@tidemark/kernel/testing';
-import type { PostProgress } from './line.ts';
+import type { PostProgress } from './begun-post.ts';
 import { Load } from './load.ts';
 import { STORES, TEN, forEachSeed, pause, runPeak, tenantsOf } from '../testing/load-cases.ts';
 import { LoadSimulation } from '../testing/load-simulation.ts';
@@ -338,6 +338,25 @@ describe('OPS-4: ingest refuses nothing of', () => {
       for (const startMs of [5000, 20_000])
         for (let nth = 0; nth < 500; nth++)
           site.after(startMs + (nth * ms) / 500, () => site.send({ tenant: `t${nth % tenants}`, records: 1 }));
+    });
+  });
+
+  test('500 posts of another tenant, behind which the posts of one tenant pile up', () => {
+    expectNoRefusal((site) => {
+      site.timeoutMs = 600_000;
+      site.ids.recordsPerSec = 25;
+      site.ids.latencyMs = 100;
+      site.sendAtRate(20, 40, ['t0']);
+      for (let nth = 0; nth < 500; nth++) site.after(5000 + 4 * nth, () => site.send({ tenant: 't1', records: 1 }));
+    });
+  });
+
+  test('the batches behind 500 batches at once, which take turns and so end together', () => {
+    expectNoRefusal((site) => {
+      site.timeoutMs = 600_000;
+      site.ids.recordsPerSec = 30_000;
+      site.sendAtRate(15_000, 40, TEN, 4096);
+      for (let nth = 0; nth < 500; nth++) site.after(5000, () => site.send({ tenant: `t${nth % 10}`, records: 4096 }));
     });
   });
 

@@ -1,6 +1,7 @@
 import { type Clock, type Sleeper, WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { type Cpu, RETRY_AFTER } from './cpu.ts';
 import { Line, type OnTurn } from './line.ts';
+import { Yielding } from './yielding.ts';
 import type { Failure } from '../settle.ts';
 
 /** A larger post is an import. */
@@ -27,6 +28,7 @@ export const OVERLOADED: Failure = {
 export class Load {
   readonly #sleeper: Sleeper | null;
   readonly #cpu: Cpu | null;
+  readonly #yielding: Yielding;
   readonly #small: Line;
   readonly #batches: Line;
   readonly #imports: Line;
@@ -39,11 +41,18 @@ export class Load {
   constructor(clock: Clock, sleeper: Sleeper | null = null, cpu: Cpu | null = null) {
     this.#sleeper = sleeper;
     this.#cpu = cpu;
-    this.#small = new Line(clock, null, null);
-    this.#batches = new Line(clock, cpu?.batches ?? null, this.#small);
-    this.#imports = new Line(clock, cpu?.batches ?? null, this.#batches);
-    this.#oneByOneBatches = new Line(clock, null, null);
-    this.#oneByOneImports = new Line(clock, null, this.#oneByOneBatches);
+    const yielding = new Yielding({
+      clock,
+      cpu: cpu?.smallPosts ?? null,
+      small: () => this.#small.common,
+      onHold: () => this.#startTicking(),
+    });
+    this.#yielding = yielding;
+    this.#small = new Line(clock, yielding, null, null);
+    this.#batches = new Line(clock, yielding, cpu?.batches ?? null, this.#small);
+    this.#imports = new Line(clock, yielding, cpu?.batches ?? null, this.#batches);
+    this.#oneByOneBatches = new Line(clock, yielding, null, null);
+    this.#oneByOneImports = new Line(clock, yielding, null, this.#oneByOneBatches);
     this.#lines = [this.#small, this.#batches, this.#imports, this.#oneByOneBatches, this.#oneByOneImports];
   }
 
@@ -98,6 +107,7 @@ export class Load {
   /** While the stores are silent and no post arrives, nothing else moves the lines. */
   tick(): void {
     for (const line of this.#lines) line.tick();
+    this.#yielding.update();
   }
 
   #lineFor(records: number): Line {
@@ -115,12 +125,16 @@ export class Load {
 
   #join(line: Line, tenant: string, records: number, onTurn: OnTurn): void {
     line.enter(tenant, records, onTurn);
-    if (this.#sleeper !== null && !this.#isTicking && !line.isEmpty) void this.#tickWhileWaiting(this.#sleeper);
+    if (!line.isEmpty) this.#startTicking();
+  }
+
+  #startTicking(): void {
+    if (this.#sleeper !== null && !this.#isTicking) void this.#tickWhileWaiting(this.#sleeper);
   }
 
   async #tickWhileWaiting(sleeper: Sleeper): Promise<void> {
     this.#isTicking = true;
-    while (this.#lines.some((line) => !line.isEmpty)) {
+    while (!this.#yielding.isEmpty || this.#lines.some((line) => !line.isEmpty)) {
       await sleeper.sleep(TICK_MS);
       this.tick();
     }

@@ -38,6 +38,7 @@ export class CpuSimulation {
   #connections = 0;
   #idleConnections = 0;
   #idleMs = 0;
+  #pause: Promise<void> | null = null;
   readonly #acceptQueue: (() => Promise<void>)[] = [];
   readonly #readable: (() => Promise<void>)[] = [];
   readonly #turnWaiters: (() => void)[] = [];
@@ -56,7 +57,7 @@ export class CpuSimulation {
       leaseOwner: async () => null,
       publish: async () => {
         this.#world.time.advance(RECORD_MS);
-        await this.#nextTurn();
+        await (this.#pause ?? this.#nextTurn());
         return { kind: 'stored', seq: 1n };
       },
     },
@@ -98,6 +99,13 @@ export class CpuSimulation {
     if (!isOnOpenConnection) return connect(1000);
     this.#idleConnections--;
     this.#readable.push(serve);
+  }
+
+  /** The stores respond to nothing for so long. */
+  pause(ms: number): void {
+    this.#pause = this.#world.time.sleep(ms).then(() => {
+      this.#pause = null;
+    });
   }
 
   /** `share` is a multiple of the capacity for posts of this size. */

@@ -1,6 +1,6 @@
 import { WINDOW_RECORDS_MAX, backoffMs } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import type { PostProgress } from '../load/line.ts';
+import type { PostProgress } from '../load/begun-post.ts';
 import { Load, TICK_MS as LOAD_TICK_MS } from '../load/load.ts';
 
 const TICK_MS = 10;
@@ -191,15 +191,15 @@ export class LoadSimulation {
   ): void {
     const windows: StoredWindow[] = [];
     const storeNext = (left: number): void => {
-      if (left === 0) {
-        progress?.end();
-        return respond(windows);
-      }
       const window = Math.min(left, WINDOW_RECORDS_MAX);
       const onPublished = () => {
         windows.push({ atMs: this.#tick * TICK_MS, records: window });
         progress?.advance(window);
-        storeNext(left - window);
+        if (left === window) {
+          progress?.end();
+          respond(windows);
+        } else if (progress === null) storeNext(left - window);
+        else progress.takeTurn(() => storeNext(left - window));
       };
       this.#call(this.ids, window, () => this.#call(this.queue(tenant), window, onPublished));
     };
