@@ -106,6 +106,19 @@ test('OPS-4: ingest refuses nothing of a burst at its start, an import beside si
   expect(await overloadWarnings(site)).toEqual([]);
 }, 600_000);
 
+test('OPS-4: an import gets no single event refused, even if these need most of the capacity', async () => {
+  await using site = await deployIngest(16);
+  using senders = new Senders(site, TEN);
+  using importer = new Senders(site, [SLOW_TENANT], 3000, 600_000);
+  ids.add(delay(100));
+  const capacity = await senders.measureCapacity(48);
+  void importer.send();
+  const rate = await senders.sendAtRate(0.75 * capacity, 50);
+  process.stderr.write(`single events a second: ${JSON.stringify({ capacity, rate })}\n`);
+  expect([...senders.failures, ...importer.failures]).toEqual([]);
+  await expectAllStored(site, senders, importer);
+}, 600_000);
+
 test('OPS-4: with its default timeouts, ingest refuses nothing while DynamoDB pauses for three seconds', async () => {
   await using site = await deployIngest(64, { INGEST_DEDUPE_TIMEOUT_MS: undefined });
   using senders = new Senders(site, TEN);

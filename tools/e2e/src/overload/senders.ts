@@ -35,15 +35,17 @@ export class Senders {
   readonly #site: Deployment;
   readonly #tenants: readonly string[];
   readonly #eventsPerPost: number;
+  readonly #timeoutMs: number;
   readonly #random = new SeededRandom(1);
   readonly #agent = new Agent({ keepAlive: true });
   #posts = 0;
   #isStopped = false;
 
-  constructor(site: Deployment, tenants: readonly string[], eventsPerPost = 1) {
+  constructor(site: Deployment, tenants: readonly string[], eventsPerPost = 1, timeoutMs = SENDER_TIMEOUT_MS) {
     this.#site = site;
     this.#tenants = tenants;
     this.#eventsPerPost = eventsPerPost;
+    this.#timeoutMs = timeoutMs;
   }
 
   /** Resolves when one new post is accepted. */
@@ -67,13 +69,13 @@ export class Senders {
     }
   }
 
-  /** Twelve senders keep the stores busy, without overloading them. */
-  measureCapacity(): Promise<number> {
+  /** So many senders keep the stores busy, without overloading them. */
+  measureCapacity(senders = 12): Promise<number> {
     return this.#measureRate(async (endMs) => {
       const sendInTurn = async () => {
         while (performance.now() < endMs) await this.send();
       };
-      await Promise.all(Array.from({ length: 12 }, sendInTurn));
+      await Promise.all(Array.from({ length: senders }, sendInTurn));
     });
   }
 
@@ -104,7 +106,7 @@ export class Senders {
   /** Returns null after a success, and otherwise how long ingest asks the sender to wait. */
   async #request(method: string, route: string, headers = {}, sent?: string): Promise<number | null> {
     try {
-      const signal = AbortSignal.timeout(SENDER_TIMEOUT_MS);
+      const signal = AbortSignal.timeout(this.#timeoutMs);
       const url = `http://${this.#site.env.INGEST_ADDR}${route}`;
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
         request(url, { method, headers, signal, agent: this.#agent }, resolve).on('error', reject).end(sent);
