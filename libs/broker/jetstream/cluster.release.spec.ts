@@ -95,6 +95,32 @@ clusterTest(
 );
 
 clusterTest(
+  'BRK-4: with the default timeouts, a publish outlasts the freeze of the server that it was sent to',
+  async (cluster) => {
+    spec = new SpecBroker(cluster.endpoints, { replicas: 3 });
+    await spec.start();
+    const stream = `${spec.prefix}_INGEST_${TENANT}`;
+    const leader = await cluster.leaderOf(stream);
+    const follower = cluster.members.find((member) => member !== leader)!;
+    const defaults = {
+      connectTimeoutMs: undefined,
+      reconnectWaitMs: undefined,
+      timeoutMs: undefined,
+      patienceMs: undefined,
+    };
+    // It learns of the other servers from this one.
+    const broker = await spec.open({ ...defaults, servers: follower.server.endpoint });
+    await broker.openQueue(TENANT, 1n << 30n);
+    follower.server.pause();
+    const outcome = await publish(broker, 'a', 'key').finally(() => follower.server.resume());
+    expect(outcome.kind).toBe('stored');
+    await cluster.inStep(stream);
+    expect(await storedIn(cluster.endpoints, stream)).toHaveLength(1);
+  },
+  120_000,
+);
+
+clusterTest(
   'BRK-5: messages that a consumer without a leader has not acked stay, even in a full queue',
   async (cluster) => {
     spec = new SpecBroker(cluster.endpoints, { replicas: 3 });

@@ -296,8 +296,11 @@ class Unanswered {
   }
 }
 
-/** A server that does not answer is given up after about two of them. */
-const PING_INTERVAL_MS = 5000;
+/**
+ * A server that does not answer is given up after two to three of them. The client may then try that server once more,
+ * for `CONNECT_TIMEOUT_MS`. Both must fit into the time for which a publish is retried.
+ */
+const PING_INTERVAL_MS = 2500;
 const CONNECT_TIMEOUT_MS = 5000;
 const RECONNECT_WAIT_MS = 2000;
 
