@@ -57,6 +57,8 @@ export const isCsv = (input: Input, { format }: Reading): boolean =>
 export type LastOps = Record<'stored' | 'duplicate', string | null>;
 
 const BATCH_RECORDS_MAX = 1024;
+/** A busy ingest slows an import down. After a timeout, the records of a post would be reported as duplicates. */
+const POST_MS_MAX = 300_000;
 /** A dry run remembers at most this many ids for comparison, which take about 80 MB. */
 export const FIRSTS_MAX = 500_000;
 /** A real run remembers ids only to name the line of the first record, so fewer will do. */
@@ -103,7 +105,12 @@ export class Upload {
   constructor(api: Api, options: UploadOptions, table: Table) {
     this.table = table;
     this.#api = api;
-    this.#client = connectIngest({ ...api.connection, tenant: options.tenant, table: options.table });
+    this.#client = connectIngest({
+      ...api.connection,
+      tenant: options.tenant,
+      table: options.table,
+      timeoutMs: POST_MS_MAX,
+    });
     this.#options = options;
     this.#ids = new Ids(table, options.id, options.allowMissingIds);
   }
