@@ -93,6 +93,11 @@ export class Backlog {
     return this.#growth.lastingPosts(this.open.posts);
   }
 
+  /** True if enough posts have piled up for an overload. */
+  get isGrowing(): boolean {
+    return this.lastingPosts >= OVERLOAD.posts;
+  }
+
   /** `waiting` are those of the `open` posts that are in the line. */
   add(open: PostCount, waiting: PostCount, nowMs: number): void {
     if (this.open.posts === 0) {
@@ -180,14 +185,13 @@ export class Backlog {
     if (waitedMs < SATURATED_WAIT_MS && !this.#isSaturated()) return false;
     // The growth may come from a paused queue, while others respond.
     if (nowMs - oldest.sinceMs > 2 * speed.windowMs + STUCK_MS) return false;
-    const { lastingPosts } = this;
     const recordsPerMs = Math.max(speed.recordsPerMs, BEST_RATE_FRACTION * this.#bestRate.recordsPerMs);
     // The batches of a burst take turns, so none may end for a long time, however much of them is done.
     const storedMs = Math.max(0, this.storedRecords / recordsPerMs - DEADLINE_MS / 2);
-    const lastingMs = (lastingPosts * open.records) / open.posts / recordsPerMs - storedMs;
+    const lastingMs = (this.lastingPosts * open.records) / open.posts / recordsPerMs - storedMs;
     const ownMs = (open.windowsPerPost - 1) * this.unqueuedMs;
     const pauseMs = pause.endMs > this.#growth.sinceMs ? Math.min(pause.ms, PAUSE_ALLOWANCE_MS_MAX) : 0;
-    return lastingPosts >= OVERLOAD.posts && lastingMs > OVERLOAD.waitMs + ownMs + pauseMs;
+    return this.isGrowing && lastingMs > OVERLOAD.waitMs + ownMs + pauseMs;
   }
 
   /** True if its posts wait for long, and not just because the stores are far away. */

@@ -33,7 +33,8 @@ export interface LineParts {
 export function beginPost(line: LineParts, lane: Lane, post: PostCount): PostProgress {
   const { clock, lanes, yielding } = line;
   const beganMs = clock.monotonic();
-  let turnMs = beganMs;
+  const currentTurn = () => ({ atMs: clock.monotonic(), smallPosts: yielding.smallPosts });
+  let turn = currentTurn();
   let left = post.records;
   const beginWindow = (): Window => {
     const records = left > 0 ? Math.min(left, WINDOW_RECORDS_MAX) : WINDOW_RECORDS_MAX;
@@ -45,11 +46,11 @@ export function beginPost(line: LineParts, lane: Lane, post: PostCount): PostPro
   return {
     isOverloaded: () => lane.backlogs.some((backlog) => backlog.isRefusing(clock.monotonic())),
     takeTurn: (open) => {
-      const sinceMs = clock.monotonic();
-      const lastMs = sinceMs - turnMs;
-      turnMs = sinceMs;
+      const before = turn;
+      turn = currentTurn();
+      const sinceMs = turn.atMs;
       const openAfterWait = () => {
-        turnMs = clock.monotonic();
+        turn = currentTurn();
         // The wait says nothing about the stores.
         if (window !== null && window.sinceMs >= sinceMs) {
           lanes.removeWindow(lane, window);
@@ -57,7 +58,14 @@ export function beginPost(line: LineParts, lane: Lane, post: PostCount): PostPro
         }
         open();
       };
-      if (!yielding.holds({ lastMs, postMs: sinceMs - beganMs, pool: lane.pool, open: openAfterWait })) open();
+      const next = {
+        lastMs: sinceMs - before.atMs,
+        smallPostsBefore: before.smallPosts,
+        postMs: sinceMs - beganMs,
+        pool: lane.pool,
+        open: openAfterWait,
+      };
+      if (!yielding.holds(next)) open();
     },
     advance: (records) => {
       if (window === null) return;

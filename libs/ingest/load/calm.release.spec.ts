@@ -48,8 +48,11 @@ const CASES: [string, (random: SeededRandom) => RandomPost, (run: Run) => void][
   [
     'an import beside single events',
     singleEvent,
-    ({ site, random, atMs }) =>
-      site.after(atMs, () => site.sendBackToBack('t0', pick(random, [2000, 10_000, 100_000]))),
+    ({ site, random, atMs }) => {
+      const records = pick(random, [1024, 2000, 10_000, 100_000]);
+      for (let left = pick(random, [1, 1, 2, 3]); left > 0; left--)
+        site.after(atMs, () => site.sendBackToBack('t0', records));
+    },
   ],
   [
     "the tenants beside another's slow queue",

@@ -93,7 +93,7 @@ test('OPS-4: during a peak of single events, a batch is still on time', () => {
 
 describe('OPS-4: beside small posts that do not end, a window', () => {
   /** Each large post has had one window of a second. Returns how long the next one of the first post waits. */
-  async function measureWaitMs(largePosts: number): Promise<number> {
+  async function measureWaitMs(largePosts: number, newSmallPosts = 50): Promise<number> {
     const time = new ManualTime();
     const load = new Load(time, time);
     const begun: PostProgress[] = [];
@@ -105,6 +105,7 @@ describe('OPS-4: beside small posts that do not end, a window', () => {
     for (let nth = 0; nth < 100; nth++) enter(1);
     begun.length = 0;
     for (let nth = 0; nth < largePosts; nth++) enter(50_000);
+    for (let nth = 0; nth < newSmallPosts; nth++) enter(1);
     time.advance(1000);
     await setImmediate();
     const open = jest.fn();
@@ -118,10 +119,10 @@ describe('OPS-4: beside small posts that do not end, a window', () => {
   }
 
   test('waits for eight times as long as the one before took', async () => {
-    expect([await measureWaitMs(1), await measureWaitMs(4)]).toEqual([8000, 8000]);
+    expect([await measureWaitMs(1), await measureWaitMs(5)]).toEqual([8000, 8000]);
   });
 
-  test('does not wait if there are five large posts', async () => {
-    expect(await measureWaitMs(5)).toBe(0);
+  test('does not wait if no more of them have piled up during the one before', async () => {
+    expect(await measureWaitMs(1, 0)).toBe(0);
   });
 });

@@ -5,8 +5,6 @@ import { DEADLINE_MS } from './room.ts';
 
 /** A window waits for at most this multiple of the time of the one before. So its post keeps a ninth of its speed. */
 const WAIT_FACTOR = 8;
-/** More large posts at once are not one import, and waiting could get them refused. */
-const LARGE_POSTS_MAX = 4;
 /** Small posts that take more than this multiple of a full window wait for something else, such as their queue. */
 const SAME_STORES_FACTOR = 2;
 
@@ -16,16 +14,12 @@ const SAME_STORES_FACTOR = 2;
  */
 const IN_VAIN = { leftFraction: 0.95, ms: 60_000, factor: 1.5 };
 
-interface Wait {
-  readonly untilMs: number;
-  /** Their number at its start. */
-  readonly smallPosts: number;
-}
-
 /** The next window of a large post. */
 export interface NextWindow {
   /** The time of the window before. */
   readonly lastMs: number;
+  /** `smallPosts` before that window. */
+  readonly smallPostsBefore: number;
   /** How long ago its post began. */
   readonly postMs: number;
   /** The backlog that its post is in. */
@@ -49,7 +43,10 @@ export interface YieldingParts {
  */
 export class Yielding {
   readonly #parts: YieldingParts;
-  readonly #waiting = new Map<NextWindow, Wait>();
+  /** With the time at which each has waited long enough. */
+  readonly #waiting = new Map<NextWindow, number>();
+  /** The number of small posts when a window was last held. */
+  #smallPostsAtHold = 0;
   #inVain = { smallPosts: 0, atMs: -Infinity };
 
   constructor(parts: YieldingParts) {
@@ -60,12 +57,17 @@ export class Yielding {
     return this.#waiting.size === 0;
   }
 
+  get smallPosts(): number {
+    return this.#parts.small().open.posts;
+  }
+
   /** Returns false if the window need not wait. Otherwise its `open` is called later. */
   holds(window: NextWindow): boolean {
     const small = this.#parts.small();
     const nowMs = this.#parts.clock.monotonic();
-    if (!isNeeded(window, small) || !this.#mayHelp(window, small, nowMs)) return false;
-    this.#waiting.set(window, { untilMs: nowMs + WAIT_FACTOR * window.lastMs, smallPosts: small.open.posts });
+    if (!isNeeded(window, small, nowMs) || !this.#mayHelp(window, small, nowMs)) return false;
+    this.#waiting.set(window, nowMs + WAIT_FACTOR * window.lastMs);
+    this.#smallPostsAtHold = small.open.posts;
     this.#parts.onHold();
     return true;
   }
@@ -75,26 +77,33 @@ export class Yielding {
     if (this.isEmpty) return;
     const nowMs = this.#parts.clock.monotonic();
     const small = this.#parts.small();
-    for (const [window, { untilMs, smallPosts }] of this.#waiting) {
-      if (isNeeded(window, small)) {
+    for (const [window, untilMs] of this.#waiting) {
+      if (isNeeded(window, small, nowMs)) {
         if (nowMs < untilMs) continue;
-        // Refusals keep the number of posts steady, whether or not the wait helps.
-        const isInVain = small.open.posts >= IN_VAIN.leftFraction * smallPosts && !small.isStrained(nowMs);
-        if (isInVain) this.#inVain = { smallPosts: small.open.posts, atMs: nowMs };
+        if (this.#wasInVain(window, small, nowMs)) this.#inVain = { smallPosts: small.open.posts, atMs: nowMs };
       }
       this.#waiting.delete(window);
       window.open();
     }
   }
 
-  #mayHelp({ lastMs, postMs }: NextWindow, small: Backlog, nowMs: number): boolean {
+  #wasInVain({ pool }: NextWindow, small: Backlog, nowMs: number): boolean {
+    // The number of small posts says nothing while refusals keep it steady, or while other imports go on.
+    if (small.isStrained(nowMs) || this.#waiting.size < pool.open.posts) return false;
+    return small.open.posts >= IN_VAIN.leftFraction * this.#smallPostsAtHold;
+  }
+
+  #mayHelp({ lastMs, smallPostsBefore, postMs }: NextWindow, small: Backlog, nowMs: number): boolean {
     const isCpuFull = (this.#parts.cpu?.busyMsPerWindow ?? 0) > 0;
     if (!isCpuFull && small.inStores.speed!.windowMs > SAME_STORES_FACTOR * lastMs) return false;
     // In an overload, each wait lasts to its end. A batch that can still be on time must not miss its deadline by that.
     if (small.isStrained(nowMs)) return postMs > DEADLINE_MS;
+    // A window can also be slow because of its own queue.
+    if (!isCpuFull && small.open.posts <= smallPostsBefore) return false;
     return nowMs - this.#inVain.atMs >= IN_VAIN.ms || small.open.posts > IN_VAIN.factor * this.#inVain.smallPosts;
   }
 }
 
-const isNeeded = ({ pool }: NextWindow, small: Backlog): boolean =>
-  small.isBehind && pool.open.posts <= LARGE_POSTS_MAX;
+/** Waiting must not get the large posts refused instead. */
+const isNeeded = ({ pool }: NextWindow, small: Backlog, nowMs: number): boolean =>
+  small.isBehind && !pool.isGrowing && !pool.isStrained(nowMs);
