@@ -79,10 +79,10 @@ describe('OPS-4: if its own CPU is the limit, ingest', () => {
     expect([site.timeouts, site.refusalsMs, site.hasWarned]).toEqual([0, [], false]);
   });
 
-  test('refuses none of the single events that need 80 % of it, after a pause of three seconds', async () => {
+  test('refuses none of the single events that need 83 % of it, after a pause of three seconds', async () => {
     const site = new CpuSimulation();
     site.keepsConnections = true;
-    site.sendAtRate(0.8, 50, { records: 1, timeoutMs: PATIENT_MS });
+    site.sendAtRate(0.83, 50, { records: 1, timeoutMs: PATIENT_MS });
     await site.run(3);
     site.pause(3000);
     expect(await site.run(47)).toBeGreaterThan(0.75 * capacityFor(1));

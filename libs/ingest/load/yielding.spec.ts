@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { TEN, forEachSeed } from '../testing/load-cases.ts';
 import { LoadSimulation, PATIENT_MS } from '../testing/load-simulation.ts';
+import { Backlog } from './backlog.ts';
 import type { PostProgress } from './begun-post.ts';
 import { Load, TICK_MS } from './load.ts';
 
@@ -19,6 +20,17 @@ describe('OPS-4: an import gets no single event refused', () => {
       site.after(8000, () => site.sendBackToBack('importer', records));
       site.run(60);
       expect([site.refused.length, site.timeouts]).toEqual([0, 0]);
+    });
+  });
+
+  test('nor do five imports at once', () => {
+    forEachSeed((site) => {
+      site.timeoutMs = PATIENT_MS;
+      site.ids.recordsPerSec = 150;
+      site.sendAtRate(125, 80, TEN);
+      for (let nth = 0; nth < 5; nth++) site.after(8000, () => site.sendBackToBack('importer', 100_000));
+      site.run(80);
+      expect(site.refused).toHaveLength(0);
     });
   });
 
@@ -91,25 +103,29 @@ test('OPS-4: during a peak of single events, a batch is still on time', () => {
   });
 });
 
-describe('OPS-4: beside small posts that do not end, a window', () => {
-  /** Each large post has had one window of a second. Returns how long the next one of the first post waits. */
-  async function measureWaitMs(largePosts: number, newSmallPosts = 50): Promise<number> {
+describe('OPS-4: beside small posts that do not end, the window after one of a second', () => {
+  /** Returns how long it waits. */
+  async function measureWaitMs({ imports = 1, smallPosts = 50, silentMs = 0 }): Promise<number> {
     const time = new ManualTime();
     const load = new Load(time, time);
     const begun: PostProgress[] = [];
-    const enter = (records: number) => load.enter('t0', records, (progress) => begun.push(progress!));
-    enter(1);
+    const enter = (posts: number, records: number) => {
+      for (let nth = 0; nth < posts; nth++) load.enter('t0', records, (progress) => begun.push(progress!));
+    };
+    enter(1, 1);
     time.advance(10);
     begun[0]!.advance(1);
     begun.pop()!.end();
-    for (let nth = 0; nth < 100; nth++) enter(1);
+    enter(100, 1);
+    time.advance(silentMs);
     begun.length = 0;
-    for (let nth = 0; nth < largePosts; nth++) enter(50_000);
-    for (let nth = 0; nth < newSmallPosts; nth++) enter(1);
+    enter(imports, 50_000);
+    const first = begun[0]!;
+    enter(smallPosts, 1);
     time.advance(1000);
     await setImmediate();
     const open = jest.fn();
-    begun[0]!.takeTurn(open);
+    first.takeTurn(open);
     let waitMs = 0;
     for (; open.mock.calls.length === 0 && waitMs < 60_000; waitMs += TICK_MS) {
       time.advance(TICK_MS);
@@ -118,11 +134,20 @@ describe('OPS-4: beside small posts that do not end, a window', () => {
     return waitMs;
   }
 
-  test('waits for eight times as long as the one before took', async () => {
-    expect([await measureWaitMs(1), await measureWaitMs(5)]).toEqual([8000, 8000]);
+  test.each([1, 5])('waits for eight seconds in one of %i imports', async (imports) => {
+    expect(await measureWaitMs({ imports })).toBe(8000);
   });
 
-  test('does not wait if no more of them have piled up during the one before', async () => {
-    expect(await measureWaitMs(1, 0)).toBe(0);
+  test('does not wait if no more of them have piled up', async () => {
+    expect(await measureWaitMs({ smallPosts: 0 })).toBe(0);
+  });
+
+  test('does not wait if they were stuck long before, and so wait for something else', async () => {
+    expect(await measureWaitMs({ silentMs: 2000 })).toBe(0);
+  });
+
+  test('does not wait if imports pile up too', async () => {
+    using _ = jest.spyOn(Backlog.prototype, 'isGrowing', 'get').mockReturnValue(true);
+    expect(await measureWaitMs({})).toBe(0);
   });
 });

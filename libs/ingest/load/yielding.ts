@@ -95,7 +95,8 @@ export class Yielding {
 
   #mayHelp({ lastMs, smallPostsBefore, postMs }: NextWindow, small: Backlog, nowMs: number): boolean {
     const isCpuFull = (this.#parts.cpu?.busyMsPerWindow ?? 0) > 0;
-    if (!isCpuFull && small.inStores.speed!.windowMs > SAME_STORES_FACTOR * lastMs) return false;
+    const smallMs = Math.max(small.inStores.speed!.windowMs, small.inStores.silentMs(nowMs));
+    if (!isCpuFull && smallMs > SAME_STORES_FACTOR * lastMs) return false;
     // In an overload, each wait lasts to its end. A batch that can still be on time must not miss its deadline by that.
     if (small.isStrained(nowMs)) return postMs > DEADLINE_MS;
     // A window can also be slow because of its own queue.
