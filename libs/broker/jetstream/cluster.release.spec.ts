@@ -102,14 +102,8 @@ clusterTest(
     const stream = `${spec.prefix}_INGEST_${TENANT}`;
     const leader = await cluster.leaderOf(stream);
     const follower = cluster.members.find((member) => member !== leader)!;
-    const defaults = {
-      connectTimeoutMs: undefined,
-      reconnectWaitMs: undefined,
-      timeoutMs: undefined,
-      patienceMs: undefined,
-    };
     // It learns of the other servers from this one.
-    const broker = await spec.open({ ...defaults, servers: follower.server.endpoint });
+    const broker = await spec.openWithDefaults(follower.server.endpoint);
     await broker.openQueue(TENANT, 1n << 30n);
     follower.server.pause();
     const outcome = await publish(broker, 'a', 'key').finally(() => follower.server.resume());

@@ -6,6 +6,8 @@ import { Backlog } from './backlog.ts';
 import type { PostProgress } from './begun-post.ts';
 import { Load, TICK_MS } from './load.ts';
 
+afterEach(() => jest.restoreAllMocks());
+
 const importedBy = (site: LoadSimulation) => site.accepted.filter(({ tenant }) => tenant === 'importer').length;
 
 describe('OPS-4: an import gets no single event refused', () => {
@@ -147,7 +149,7 @@ describe('OPS-4: beside small posts that do not end, the window after one of a s
   });
 
   test('does not wait if imports pile up too', async () => {
-    using _ = jest.spyOn(Backlog.prototype, 'isGrowing', 'get').mockReturnValue(true);
+    jest.spyOn(Backlog.prototype, 'isGrowing', 'get').mockReturnValue(true);
     expect(await measureWaitMs({})).toBe(0);
   });
 });

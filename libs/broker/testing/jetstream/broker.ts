@@ -37,7 +37,16 @@ export class SpecBroker implements BrokerHarness {
     this.#options = options;
   }
 
-  async open(options: Partial<JetStreamBrokerOptions> = {}): Promise<Broker> {
+  open(options: Partial<JetStreamBrokerOptions> = {}): Promise<Broker> {
+    return this.#connect({ reconnectWaitMs: 100, ...PATIENT, ...this.#options, ...options });
+  }
+
+  /** With the timeouts of production. */
+  openWithDefaults(servers: string): Promise<Broker> {
+    return this.#connect({ ...this.#options, servers });
+  }
+
+  async #connect(options: Partial<JetStreamBrokerOptions>): Promise<Broker> {
     const note = (fields: object, message: string) => void this.log.push({ message, fields });
     const broker = await connectJetStreamBroker({
       servers: this.#servers,
@@ -46,9 +55,6 @@ export class SpecBroker implements BrokerHarness {
       sleeper: realTime,
       random: chance,
       log: { info: note, warn: note },
-      reconnectWaitMs: 100,
-      ...PATIENT,
-      ...this.#options,
       ...options,
     });
     this.#opened.push(broker);
