@@ -1,6 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
 import { ManualCpu } from '../testing/manual-cpu.ts';
-import { IngestWorld } from '../testing/world.ts';
 import { Backlog } from './backlog.ts';
 import type { PostProgress } from './begun-post.ts';
 import { Load } from './load.ts';
@@ -92,23 +91,4 @@ describe('OPS-4: in a flood of connections, ingest', () => {
     isFlooded.mockReturnValue(false);
     expect(refuses()).toEqual([false, false]);
   });
-});
-
-test.each([
-  [false, true, 200],
-  [true, false, 200],
-  [true, true, 503],
-])('OPS-4: if the sender has left (%s) in an overload (%s), its post ends with %i', async (hasLeft, isOver, status) => {
-  const world = new IngestWorld();
-  const progress = {
-    isOverloaded: () => isOver,
-    takeTurn: jest.fn(),
-    advance: jest.fn(),
-    fail: jest.fn(),
-    end: jest.fn(),
-  };
-  jest.spyOn(world.service.load, 'enter').mockImplementation((_tenant, _records, onTurn) => onTurn(progress));
-  expect(await world.post('{"event_id":"a"}', { hasSenderLeft: () => hasLeft })).toMatchObject({ status });
-  expect(await world.queuedIds()).toEqual(status === 200 ? ['a'] : []);
-  expect(progress.end).toHaveBeenCalledTimes(1);
 });

@@ -148,3 +148,34 @@ describe('OPS-4: batches for an ordered table', () => {
     expect(ends.some(({ status }) => status === 503)).toBe(true);
   });
 });
+
+/** A service whose posts all begin at once, with this progress. */
+function withProgress(isOverloaded: boolean) {
+  const world = new IngestWorld();
+  const progress = {
+    isOverloaded: () => isOverloaded,
+    takeTurn: jest.fn(),
+    advance: jest.fn(),
+    fail: jest.fn(),
+    end: jest.fn(),
+  };
+  jest.spyOn(world.service.load, 'enter').mockImplementation((_tenant, _records, onTurn) => onTurn(progress));
+  return { world, progress };
+}
+
+test.each([
+  [false, true, 200],
+  [true, false, 200],
+  [true, true, 503],
+])('OPS-4: if the sender has left (%s) in an overload (%s), its post ends with %i', async (hasLeft, isOver, status) => {
+  const { world, progress } = withProgress(isOver);
+  expect(await world.post('{"event_id":"a"}', { hasSenderLeft: () => hasLeft })).toMatchObject({ status });
+  expect(await world.queuedIds()).toEqual(status === 200 ? ['a'] : []);
+  expect(progress.end).toHaveBeenCalledTimes(1);
+});
+
+test('OPS-4: the service reports whether the sender of a stored post had left', async () => {
+  const { world, progress } = withProgress(false);
+  for (const hasLeft of [false, true]) await world.post('{}', { hasSenderLeft: () => hasLeft });
+  expect(progress.end.mock.calls).toEqual([[false], [true]]);
+});

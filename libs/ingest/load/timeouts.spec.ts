@@ -1,6 +1,5 @@
 import { ManualTime } from '@tidemark/kernel/testing';
 import { forEachSeed, runPeak, tenantsOf } from '../testing/load-cases.ts';
-import { IngestWorld } from '../testing/world.ts';
 import type { PostProgress } from './begun-post.ts';
 import { Load } from './load.ts';
 import { Timeouts } from './timeouts.ts';
@@ -66,18 +65,4 @@ test('OPS-4: timeouts are shared only if two tenants have had some while the lim
     false,
     false,
   ]);
-});
-
-test('OPS-4: the service reports whether the sender of a stored post had left', async () => {
-  const world = new IngestWorld();
-  const progress = {
-    isOverloaded: () => false,
-    takeTurn: jest.fn(),
-    advance: jest.fn(),
-    fail: jest.fn(),
-    end: jest.fn(),
-  };
-  jest.spyOn(world.service.load, 'enter').mockImplementation((_tenant, _records, onTurn) => onTurn(progress));
-  for (const hasLeft of [false, true]) await world.post('{}', { hasSenderLeft: () => hasLeft });
-  expect(progress.end.mock.calls).toEqual([[false], [true]]);
 });
