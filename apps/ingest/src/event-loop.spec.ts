@@ -21,7 +21,8 @@ test('OPS-4: the counters of CPU time and idle time are in milliseconds, and onl
   expect(busy.idle).toBe(start.idle);
   expect(busy.wall - start.wall).toBeGreaterThan(10);
 
-  await once(execFile(process.execPath, ['--version']), 'close');
+  // On a busy machine, the child can end before this process runs again. The loop has then never been idle.
+  while (idleMs() === busy.idle) await once(execFile(process.execPath, ['--version']), 'close');
   const end = read();
   expect(end.idle).toBeGreaterThan(busy.idle);
   expect(end.idle - busy.idle).toBeLessThan(end.wall - busy.wall);
