@@ -5,6 +5,7 @@ import { readWarningHeader } from '@tidemark/wire/warning-header';
 import { sum } from '../health/survey.ts';
 import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
 import { waitForQueue } from '../kit/queue.ts';
+import { retrying } from '../kit/retrying-api.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 import { topicOf } from '../reading/pages.ts';
 import { marksIn, waitForFold } from '../reading/wait.ts';
@@ -18,34 +19,35 @@ const WAIT_SECS = 2;
  * an event that became a dead letter never arrives. Resolves to the watermark, or to their sum if there are partitions.
  */
 export async function waitUntilFolded(
-  relay: Api,
-  fold: Api,
+  relayApi: Api,
+  foldApi: Api,
   stream: string,
   report: Progress,
   last?: LastOps,
 ): Promise<bigint> {
-  let goal = last?.stored ? `min_op=${last.stored}` : null;
+  const relay = retrying(relayApi);
+  const fold = retrying(foldApi);
+  let opId = last?.stored ?? null;
   for (;;) {
-    if (goal !== null) {
-      const answer = await fold.send('GET', `${streamRoute(stream)}/watermark?${goal}&wait=${WAIT_SECS}`);
-      if (answer.status !== 200 && answer.status !== 504) throw fold.refusal(answer);
-      const { folded_through, partitions } = fold.jsonOf<FoldedThrough>(answer);
+    if (opId !== null) {
+      const response = await fold.send('GET', `${streamRoute(stream)}/watermark?min_op=${opId}&wait=${WAIT_SECS}`);
+      if (response.status !== 200 && response.status !== 504) throw fold.refusal(response);
+      const { folded_through, partitions } = fold.jsonOf<FoldedThrough>(response);
       if (partitions) return waitForPartitions(relay, fold, stream, report);
-      if (answer.status === 200) return BigInt(folded_through);
+      if (response.status === 200) return BigInt(folded_through);
       report(`waiting for the documents: ${stream} is folded through ${folded_through}`);
-      if (goal.startsWith('min_seq')) continue;
     }
-    const answer = await relay.send('GET', `/v1/intake?wait=${goal === null ? WAIT_SECS : 0}`);
+    const response = await relay.send('GET', `/v1/intake?wait=${opId === null ? WAIT_SECS : 0}`);
     // To wait for an op, the right to read its stream is enough.
-    if (answer.status === 403 && last?.duplicate) goal ??= `min_op=${last.duplicate}`;
-    if (answer.status === 403 && goal !== null) continue;
-    if (answer.status !== 200) throw relay.refusal(answer);
-    const { pending } = relay.jsonOf<Intake>(answer);
-    const ends = pending === 0 ? await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`) : null;
-    if (ends?.partitions) return waitForFold(fold, stream, 'head', report);
-    if (ends !== null) goal = `min_seq=${ends.head}`;
-    else report(`waiting for the relay: ${pending} events are queued`);
+    if (response.status === 403) opId ??= last?.duplicate ?? null;
+    if (response.status === 403 && opId !== null) continue;
+    if (response.status !== 200) throw relay.refusal(response);
+    const { pending } = relay.jsonOf<Intake>(response);
+    if (pending === 0) break;
+    report(`waiting for the relay: ${pending} events are queued`);
   }
+  const { head, partitions } = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  return waitForFold(fold, stream, partitions ? 'head' : BigInt(head), report);
 }
 
 /** Partitions have no common order, so the last event says nothing about the others. */
@@ -67,13 +69,14 @@ const BEGIN_MS_MAX = 10_000;
  * view.
  */
 export async function waitForTotals(
-  fold: Api,
+  api: Api,
   stream: string,
   seq: bigint,
   table: Table,
   report: Progress,
 ): Promise<void> {
   if (seq === 0n || Object.keys(table.totals ?? {}).length === 0) return;
+  const fold = retrying(api);
   for (let busyMs = performance.now(); ; await setTimeout(LOOK_EVERY_MS)) {
     const { revisions, build, ...marks } = await markOf(fold, stream);
     const hasTotals = (revisions['(totals)'] ?? -1) >= (table.revision ?? 0);
@@ -101,7 +104,8 @@ const PAGE = 500;
 /**
  * Returns warnings about what the stream's documents and totals lack. `hasNew` means that this run has stored events.
  */
-export async function warningsAbout(fold: Api, stream: string, table: Table, hasNew: boolean): Promise<string[]> {
+export async function warningsAbout(api: Api, stream: string, table: Table, hasNew: boolean): Promise<string[]> {
+  const fold = retrying(api);
   const { not_folded = {} } = await markOf(fold, stream);
   const notFolded = Object.entries(not_folded).map(
     ([domain, ops]) =>
