@@ -39,11 +39,10 @@ pooledTest('behind a pooler, no session is left listening to the channel of the 
   expect(await channelsBehind(pooler)).toEqual([expect.stringMatching(/^tidemark_probe_/)]);
 });
 
-pooledTest('a direct listener gets its notifications, but no probe of any release', async (_pooler, postgres) => {
+pooledTest('a direct listener gets its notifications, but not its probe', async (_pooler, postgres) => {
   const { connection, listener, payloads } = await listenerOf(postgres, new ManualTime());
   expect(await listener.start()).toBe(true);
-  for (const payload of ['?0123456789abcdef', 'appended'])
-    await connection.read({ text: `SELECT pg_notify('news', $1)`, values: [payload] });
+  await connection.read({ text: `SELECT pg_notify('news', $1)`, values: ['appended'] });
   await until(() => payloads.includes('appended'));
   expect(payloads).toEqual(['appended']);
 });

@@ -16,8 +16,6 @@ export interface ListenOptions {
   onReconnect(): void;
 }
 
-/** Begins the payload with which older releases probe on the caller's channel. */
-const OLDER_PROBE = '?';
 /** How long a notification may take from the pool to the listening connection. */
 const PROBE_MS_MAX = 5000;
 const RECONNECT = { baseMs: 100, ceilingMs: 10_000 };
@@ -62,7 +60,7 @@ export class PostgresListener {
     const client = new connection.pool.Client();
     this.#client = client;
     client.on('notification', ({ channel: from, payload = '' }) => {
-      if (from === channel && !payload.startsWith(OLDER_PROBE)) onPayload(payload);
+      if (from === channel) onPayload(payload);
     });
     client.on('error', () => {});
     const ended = new Promise<void>((resolve) => client.once('end', resolve));

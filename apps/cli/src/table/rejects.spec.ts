@@ -41,15 +41,15 @@ async function print(values: readonly string[], options = '', ends: object = { f
   return table(`rejects calls print --relay ${server.url} ${options}`.trim()).finally(() => server.close());
 }
 
-test('turning rejects off says to upgrade first, and turning them on leaves a file that 0.5.0 reads', async () => {
-  expect(await table('rejects calls off')).toMatchObject({ code: 0, stdout: like(/upgrade all services/) });
+test('turning rejects off says what is lost, and turning them on restores the file', async () => {
+  expect(await table('rejects calls off')).toMatchObject({ code: 0, stdout: like(/no longer notice a reused id/) });
   expect(readTable(place)).toEqual({ ...TABLE, keep_rejects: false });
   await table('rejects calls on');
   expect(readTable(place)).toEqual(TABLE);
 });
 
 test('ignored fields are added at the end, and the member goes with the last one', async () => {
-  expect(await table('repeats calls sent_at')).toMatchObject({ code: 0, stdout: like(/upgrade all services/) });
+  expect(await table('repeats calls sent_at')).toMatchObject({ code: 0, stdout: like(/stored from now on/) });
   await table('repeats calls /meta/try,sent_at');
   expect(readTable(place).ignore_in_repeats).toEqual(['sent_at', '/meta/try']);
   expect(await table('repeats calls other --remove')).toMatchObject({ code: 5 });

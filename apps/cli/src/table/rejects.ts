@@ -13,9 +13,6 @@ import { folderOfTables, listOf, tenantOf } from './commands.ts';
 import { fileOf, parseTable, readTable, type TablePlace, UNWRITTEN, writeTable } from './files.ts';
 import { hasTableNamedLikeRejects, NAME_TAKEN } from './risks.ts';
 
-const upgradeFirst = (member: string): string =>
-  `upgrade all services before they read this file: releases before 0.6.0 refuse "${member}"`;
-
 export async function rejects(call: Call): Promise<void> {
   const [table, action] = call.args;
   if (!table || (action !== 'on' && action !== 'off' && action !== 'print'))
@@ -42,7 +39,6 @@ function notesOnDropping(place: TablePlace): string[] {
     'invoices no longer notice a reused id, or a refused record of a batch: senders must check their responses',
     ...(hasSender ? ["the sender's route still keeps the records that it refuses"] : []),
     `earlier rejects stay until tidemark erase ${streamName(place.tenant, rejectsTable(place.table))}`,
-    upgradeFirst('keep_rejects'),
   ];
 }
 
@@ -117,7 +113,7 @@ export function repeats(call: Call): void {
   const file = writeTable(place, { ...members, ignore_in_repeats: ignored.length === 0 ? undefined : ignored });
   const notes = removes
     ? ['a repeat of a record that was stored while these fields were ignored now counts as another record']
-    : ['this applies to records that are stored from now on', upgradeFirst('ignore_in_repeats')];
+    : ['this applies to records that are stored from now on'];
   const stream = streamName(place.tenant, table);
   if (call.json) sayJson({ stream, ignore_in_repeats: ignored, written: [file], notes });
   else sayAll([`wrote ${file}: a repeat may differ in: ${ignored.join(', ') || 'no field'}`, ...notes]);
