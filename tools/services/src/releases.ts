@@ -13,8 +13,10 @@ export const THIRD_RELEASE = 'db912913';
 export const FOURTH_RELEASE = '90d8b1ae';
 /** Version 0.4.0. It has no saved invoices, no action `insert`, and no `ordered` or `except` in a webhook. */
 export const FIFTH_RELEASE = 'd4874e7c';
-/** Version 0.5.0: the only release that may run beside this build, and that a deployment may roll back to. */
-export const LAST_RELEASE = 'e71836ff';
+/** Version 0.5.0. It has no rollups or ids of whole rows, keeps rejects only for senders, and reports no restores. */
+export const SIXTH_RELEASE = 'e71836ff';
+/** Version 0.6.0: the only release that may run beside this build, and that a deployment may roll back to. */
+export const LAST_RELEASE = 'a2b392e1';
 /** The commits whose data and clients this build must work with, oldest first. */
 export const RELEASES = [
   FIRST_RELEASE,
@@ -22,6 +24,7 @@ export const RELEASES = [
   THIRD_RELEASE,
   FOURTH_RELEASE,
   FIFTH_RELEASE,
+  SIXTH_RELEASE,
   LAST_RELEASE,
 ] as const;
 export type Release = (typeof RELEASES)[number];

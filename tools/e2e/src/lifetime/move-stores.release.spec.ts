@@ -10,6 +10,7 @@ import {
   FOURTH_RELEASE,
   LAST_RELEASE,
   SECOND_RELEASE,
+  SIXTH_RELEASE,
   THIRD_RELEASE,
 } from '@tidemark/tools-services';
 import { postgresAndDynamodbTests } from '@tidemark/tools-services/testing';
@@ -142,10 +143,11 @@ bothTest(
 );
 
 describe('relays', () => {
-  const builds = { current, last: '', fifth: '', fourth: '', third: '', second: '', first: '' };
+  const builds = { current, last: '', sixth: '', fifth: '', fourth: '', third: '', second: '', first: '' };
   beforeAll(async () => {
     await buildServices();
     [builds.last, builds.first] = [await buildRelease(LAST_RELEASE), await buildRelease(FIRST_RELEASE)];
+    builds.sixth = await buildRelease(SIXTH_RELEASE);
     builds.fifth = await buildRelease(FIFTH_RELEASE);
     builds.fourth = await buildRelease(FOURTH_RELEASE);
     builds.third = await buildRelease(THIRD_RELEASE);

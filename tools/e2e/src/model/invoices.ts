@@ -47,7 +47,7 @@ export async function checkInvoices(model: Model, site: Deployment): Promise<voi
     await checkInvoice(model, site, { customer: 'c1', arrivals });
   const rows = totalOf(model);
   const warns = isRevenueOutdated(model) || (rows.length === 0 && countedSales(model).length > 0);
-  const accept = model.isUpgraded && model.restores > 0 ? [`--accept=restores=${model.restores}`] : [];
+  const accept = model.restores > 0 ? [`--accept=restores=${model.restores}`] : [];
   const command = ['query', 'sales', 'revenue', '--by=customer', '--strict', '--json', ...accept];
   const { code, stdout, stderr } = await site.run(...command);
   const lines = rows.map((row) => `${JSON.stringify(row)}\n`);

@@ -284,7 +284,7 @@ export function totalOf(model: Model): object[] {
 }
 
 /** What `--strict` must ask to accept, sorted. */
-export function causesOf({ strays, restores, isUpgraded }: Model, { customer, arrivals }: Invoice): string[] {
+export function causesOf({ strays, restores }: Model, { customer, arrivals }: Invoice): string[] {
   const concerning = strays.filter(
     (stray) => arrivals === 'now' && (customer === null || stray.customer === null || stray.customer === customer),
   );
@@ -292,8 +292,8 @@ export function causesOf({ strays, restores, isUpgraded }: Model, { customer, ar
     Map.groupBy(concerning, ({ cause }) => cause),
     ([cause, { length }]) => `${cause}=${length}`,
   );
-  // A restore may have lost any earlier event. The previous release does not report it.
-  if (restores > 0 && isUpgraded && arrivals !== 'later') causes.push(`restores=${restores}`);
+  // A restore may have lost any earlier event.
+  if (restores > 0 && arrivals !== 'later') causes.push(`restores=${restores}`);
   return causes.sort();
 }
 

@@ -1,4 +1,4 @@
-import { FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
+import { FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
 import { connect } from 'nats';
 import { untilPasses } from '../testing/deployment.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
@@ -25,6 +25,7 @@ describe.each([
   [THIRD_RELEASE, 'dynamodb'],
   [FOURTH_RELEASE, 'sqlite'],
   [FIFTH_RELEASE, 'sqlite'],
+  [SIXTH_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'postgres'],
   [LAST_RELEASE, 'dynamodb'],

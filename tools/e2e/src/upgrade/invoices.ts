@@ -1,4 +1,4 @@
-/** Two builds take turns on one folder of invoices. */
+/** Builds take turns on one folder of invoices. */
 import { globSync, readFileSync } from 'node:fs';
 import type { CallsSite } from '../partitions/job.ts';
 
@@ -11,9 +11,8 @@ const TABLE = {
 const CAUSES = ['misdated', 'missing', 'rejects', 'undated', 'ungrouped'];
 const ACCEPT_ONE_OF_EACH = `--accept=${CAUSES.map((cause) => `${cause}=1`).join()}`;
 
-/** The site's build begins the folder. Each build continues after the other, and keeps what the other has accepted. */
-export async function takeTurnsOnInvoices(site: CallsSite, other: string): Promise<void> {
-  const first = site.build;
+/** The site's build begins the folder. Each further build continues it, and keeps what was accepted before. */
+export async function takeTurnsOnInvoices(site: CallsSite, second: string, third: string = site.build): Promise<void> {
   site.writeTable(TABLE);
   await site.start();
   await sendCall(site, '2026-01-10', 100);
@@ -23,7 +22,7 @@ export async function takeTurnsOnInvoices(site: CallsSite, other: string): Promi
   expect(january).toEqual(['2026-01 acme 2 100', '2026-01 null 1 7']);
   const begun = readInvoices(site);
 
-  await site.switchTo(other);
+  await site.switchTo(second);
   expect(await bill(site, '2026-01')).toEqual(january);
   await sendCall(site, '2026-01-11', 1);
   await sendCall(site, '2026-02-10', 200);
@@ -36,7 +35,7 @@ export async function takeTurnsOnInvoices(site: CallsSite, other: string): Promi
   expect(march).toEqual(['2026-03 acme 2 300', '2026-03 null 1 7']);
   const continued = readInvoices(site);
 
-  await site.switchTo(first);
+  await site.switchTo(third);
   expect(await bill(site, '2026-03')).toEqual(march);
   await sendCall(site, '2026-02-11', 2);
   await sendCall(site, '2026-04-10', 400);

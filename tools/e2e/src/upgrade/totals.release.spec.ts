@@ -3,7 +3,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
-import { FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SECOND_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
+import {
+  FIFTH_RELEASE,
+  FOURTH_RELEASE,
+  LAST_RELEASE,
+  SECOND_RELEASE,
+  SIXTH_RELEASE,
+  THIRD_RELEASE,
+} from '@tidemark/tools-services';
 import { RIDES, awaitTotal, checkedList, rideOp, writeRidesTable } from '../fold/rides.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { pushOps } from '../testing/relay-tails.ts';
@@ -78,7 +85,7 @@ function withTotals(): NodeJS.ProcessEnv {
   return { TIDEMARK_TABLES_DIR };
 }
 
-test.each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, LAST_RELEASE] as const)(
+test.each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, LAST_RELEASE] as const)(
   'TOT-4: the last release and this build both continue the totals that %s began',
   async (release) => {
     const env = withTotals();
