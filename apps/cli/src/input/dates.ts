@@ -6,8 +6,11 @@ export type DateOrder = (typeof DATE_ORDERS)[number];
 const MONTHS = 'january february march april may june july august september october november december'.split(' ');
 /** Matches the three parts of a date, and the time after them. */
 const DATE = /^(\d{1,4}|[a-z]{3,9})[ ./-]{1,2}(\d\d?|[a-z]{3,9})[ ,./-]{1,2}(\d{1,4})\.?(?:(?:,? |T)(.+))?$/i;
+/** Matches 20260401, and the month 2026-04. */
+const SHORT_DATE = /^((?:19|20)\d\d)(?:(\d\d)(\d\d)|[/-](\d\d))$/;
+const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*\.?,? /i;
 /** Matches the hour, the minute, the seconds, the half of the day, and the offset. */
-const TIME = /^(\d\d?):(\d\d)(:\d\d(?:[.,]\d+)?)? ?(?:([ap])\.?m\.?)? ?(Z|UTC|[+-][\d:]+)?$/i;
+const TIME = /^(\d\d?):(\d\d)(:\d\d(?:[.,]\d+)?)? ?(?:([ap])\.?m\.?)? ?(Z|UTC|GMT|[+-][\d:]+)?$/i;
 /** As in POSIX, years with two digits run from 1969 to 2068. */
 const CENTURY_PIVOT = 69;
 
@@ -20,7 +23,7 @@ export function toIsoDate(text: string, order: DateOrder): string | null {
     dmy: { day: first, month: second, year: third },
     ymd: { year: first, month: second, day: third },
   };
-  const { year, month, day } = layouts[evidentOrder(first, second, order)];
+  const { year, month, day } = layouts[evidentOrder(first, second, third, order)];
   const time = clock === undefined ? '' : toIsoTime(clock);
   if (time === null) return null;
   const iso = `${fullYear(year)}-${twoDigits(monthByName(month) ?? month)}-${twoDigits(day)}${time}`;
@@ -29,19 +32,23 @@ export function toIsoDate(text: string, order: DateOrder): string | null {
 
 /** Returns the order in which a date is read whatever order is given, or null if the given one matters. */
 export function findFixedOrder(text: string): DateOrder | null {
-  const [first, second] = splitDate(text);
-  if (!first || !second) return null;
-  const order = evidentOrder(first, second, 'ymd');
-  return DATE_ORDERS.every((given) => evidentOrder(first, second, given) === order) ? order : null;
+  const [first, second, third] = splitDate(text);
+  if (!first || !second || !third) return null;
+  const order = evidentOrder(first, second, third, 'ymd');
+  return DATE_ORDERS.every((given) => evidentOrder(first, second, third, given) === order) ? order : null;
 }
 
-const splitDate = (text: string): string[] => DATE.exec(text.trim().replace(/\s+/g, ' '))?.slice(1) ?? [];
+function splitDate(text: string): string[] {
+  const bare = text.trim().replace(/\s+/g, ' ').replace(WEEKDAY, '');
+  const [year, month, day = '01'] = SHORT_DATE.exec(bare)?.slice(1).filter(Boolean) ?? [];
+  return year && month ? [year, month, day] : (DATE.exec(bare)?.slice(1) ?? []);
+}
 
 /** A leading year with four digits, or the name of a month, shows the order by itself. */
-function evidentOrder(first: string, second: string, given: DateOrder): DateOrder {
+function evidentOrder(first: string, second: string, third: string, given: DateOrder): DateOrder {
   if (/^\d{4}$/.test(first)) return 'ymd';
   if (monthByName(first) !== null) return 'mdy';
-  return monthByName(second) !== null && given === 'mdy' ? 'dmy' : given;
+  return monthByName(second) !== null && (given === 'mdy' || third.length === 4) ? 'dmy' : given;
 }
 
 function monthByName(name: string): number | null {
@@ -53,7 +60,7 @@ function toIsoTime(text: string): string | null {
   const [, hour, minute, seconds = ':00', half, offset = ''] = TIME.exec(text.toUpperCase()) ?? [];
   if (hour === undefined || (half && Number(hour) > 12)) return null;
   const hourOfDay = half ? (Number(hour) % 12) + (half === 'P' ? 12 : 0) : hour;
-  return `T${twoDigits(hourOfDay)}:${minute}${seconds}${offset === 'UTC' ? 'Z' : offset}`;
+  return `T${twoDigits(hourOfDay)}:${minute}${seconds}${offset.replace(/UTC|GMT/, 'Z')}`;
 }
 
 function fullYear(year: string): string {

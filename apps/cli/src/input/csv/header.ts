@@ -90,14 +90,32 @@ function belowTitles(file: string, found: Header, readings: readonly Header[], {
   throw new Problem(`${file}:${found.line}: this row names ${idColumn}, but the rows above it look like data: ${cure}`);
 }
 
-/** Without an id to go by, a title is narrower than most rows, and is a single cell or stands apart. */
+/**
+ * Without an id to go by, a title is narrower than the table. It is a single cell, or in a block of such narrow rows
+ * above an empty line.
+ */
 function firstBelowTitles(rows: readonly Header[]): Header {
+  const endsBlock = rows.map((row, at) => {
+    const next = rows[at + 1];
+    return next !== undefined && (next.line > row.line + 1 || !filledIn(next));
+  });
   const usual = rows.map(filledIn).sort((a, b) => a - b)[rows.length >> 1] ?? 0;
-  const standsApart = (row: Header, next?: Header) =>
-    next !== undefined && (next.line > row.line + 1 || !filledIn(next));
-  const isTitle = (row: Header, at: number) =>
-    filledIn(row) < usual && (filledIn(row) <= 1 || standsApart(row, rows[at + 1])) && !isIndexed(row);
+  // A short table may have fewer rows than its titles.
+  const lastBlock = rows.slice(endsBlock.lastIndexOf(true) + 1).filter((row) => filledIn(row) > 0);
+  const width = Math.max(usual, tableWidth(lastBlock));
+  const isNarrow = (row: Header): boolean => filledIn(row) < width && !isIndexed(row);
+  function isTitle(row: Header, at: number): boolean {
+    if (filledIn(row) <= 1) return isNarrow(row);
+    const end = endsBlock.indexOf(true, at);
+    return end >= 0 && rows.slice(at, end + 1).every(isNarrow);
+  }
   return rows.find((row, at) => !isTitle(row, at)) ?? rows[0]!;
+}
+
+/** Returns 0 unless the rows are a header and at least one record, all with the same number of cells. */
+function tableWidth([header, ...records]: readonly Header[]): number {
+  if (header === undefined || records.length === 0) return 0;
+  return records.every(({ names }) => names.length === header.names.length) ? filledIn(header) : 0;
 }
 
 /** Returns true for a header with an unnamed column of row numbers and one other column. */
