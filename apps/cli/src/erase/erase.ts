@@ -15,6 +15,7 @@ import {
 } from './erase-parts.ts';
 import { effectsOnReceivers } from './receivers.ts';
 import {
+  adding,
   complain,
   confirmByTyping,
   EXIT,
@@ -60,10 +61,24 @@ async function run(call: Call): Promise<void> {
   const candidates = candidatesOf(call, target.tenant);
   const found = await withProgress((report) => find(holders, candidates, report)).catch(adding('nothing was erased'));
   if (call.flags.has('documents-only')) return eraseDocuments(call, holders, found);
-  const streams = found.map(({ stream }) => stream);
-  (await effectsOnReceivers(holders.relay, streams).catch(adding('nothing was erased'))).forEach(complain);
-  if (!call.flags.has('yes')) await confirm(holders, found).catch(adding('nothing was erased'));
-  await withProgress((report) => eraseAll(call, holders, found, report));
+  await confirm(call, holders, found).catch(adding('nothing was erased'));
+  const oldBytes = await withProgress((report) => eraseAll(call, holders, found, report));
+  if (oldBytes.length > 0) throw new Problem([...oldBytes, 'run the command again when that has ended']);
+}
+
+/** Asks as `erase` does, and returns the function that erases the table. A table that was never used needs neither. */
+export async function prepareErasure(
+  call: Call,
+  holders: Holders,
+  stream: string,
+): Promise<(report: Progress) => Promise<void>> {
+  const found = await fetchFound(holders, stream);
+  if (!found.some(({ isKnown }) => isKnown)) return async () => {};
+  await confirm(call, holders, found);
+  return async (report) => {
+    const oldBytes = await eraseAll(call, holders, found, report);
+    for (const line of oldBytes) complain(`note: ${line}`);
+  };
 }
 
 async function eraseDocuments({ json }: Call, { fold }: Holders, [named, ...rejects]: Found): Promise<void> {
@@ -95,7 +110,7 @@ async function find(holders: Holders, candidates: readonly string[], report: Pro
   for (const stream of candidates) {
     try {
       await drainQueue(holders, stream, report);
-      const found: Found = [await fetchStreamContents(holders, stream), ...(await rejectsOf(holders, stream))];
+      const found = await fetchFound(holders, stream);
       if (found.some(({ isKnown }) => isKnown)) known.push(found);
     } catch (error) {
       // A token may have rights on only one of the two meanings.
@@ -111,6 +126,10 @@ async function find(holders: Holders, candidates: readonly string[], report: Pro
   throw usage(`${name} is both a table and a stream: give --table ${name} or --stream ${name}`);
 }
 
+async function fetchFound(holders: Holders, stream: string): Promise<Found> {
+  return [await fetchStreamContents(holders, stream), ...(await rejectsOf(holders, stream))];
+}
+
 async function rejectsOf(holders: Holders, stream: string): Promise<Holdings[]> {
   const topic = holders.hasIngest ? parseStreamName(stream) : null;
   if (topic === null) return [];
@@ -120,7 +139,10 @@ async function rejectsOf(holders: Holders, stream: string): Promise<Holdings[]> 
   return [];
 }
 
-async function confirm(holders: Holders, found: Found): Promise<void> {
+async function confirm({ flags }: Call, holders: Holders, found: Found): Promise<void> {
+  const streams = found.map(({ stream }) => stream);
+  (await effectsOnReceivers(holders.relay, streams)).forEach(complain);
+  if (flags.has('yes')) return;
   complain(`This erases permanently, at ${holders.relay.url}:`);
   for (const one of found) complain(`  ${one.stream}: ${describe(holders, one)}`);
   const { stream } = found[0];
@@ -137,8 +159,8 @@ function describe(holders: Holders, { stream, ops, deadLetters, machines, kinds,
   return [...parts, `the presence of ${counted(machines, 'machine')}`].join(', ');
 }
 
-/** Names each part when it is gone. A failure names all that are left. */
-async function eraseAll({ json }: Call, holders: Holders, found: Found, report: Progress): Promise<void> {
+/** Names each part when it is gone. A failure names all that are left. Returns where erased bytes remain in files. */
+async function eraseAll({ json }: Call, holders: Holders, found: Found, report: Progress): Promise<string[]> {
   const steps: { readonly stream: string; readonly part: Part }[] = [];
   const oldBytes = new Set<string>();
   const onOldBytes = (reason: string) => oldBytes.add(`erased, but a file still has the old bytes: ${reason}`);
@@ -157,12 +179,5 @@ async function eraseAll({ json }: Call, holders: Holders, found: Found, report: 
   if (!holders.hasIngest) complain('queued events, dead letters and rejects were not checked, because of --no-ingest');
   if (!json && parseStreamName(found[0].stream) !== null)
     complain('exported files keep their events until the next tidemark export');
-  if (oldBytes.size > 0) throw new Problem([...oldBytes, 'run the command again when that has ended']);
+  return [...oldBytes];
 }
-
-/** Returns a handler that rethrows the same problem with more lines. */
-const adding =
-  (...lines: string[]) =>
-  (error: unknown): never => {
-    throw error instanceof Problem ? new Problem([...error.lines, ...lines], error.exitCode) : error;
-  };

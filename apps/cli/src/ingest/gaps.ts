@@ -14,8 +14,8 @@ export class Gaps {
   readonly #found = new Map<string, Gap>();
   readonly #arrivedAt = new Date().toISOString();
 
-  constructor(rules: readonly TotalRule[]) {
-    this.#totals = rules.map((rule) => new Total(sumEveryAmount(rule)));
+  constructor(totals: readonly Total[]) {
+    this.#totals = totals.map(({ rule }) => new Total(sumEveryAmount(rule)));
   }
 
   check(place: Place, record: JsonValue): void {
@@ -53,11 +53,14 @@ interface Gap {
 }
 
 /** Reads the totals verbatim, because a number in a `where` may have more digits than a double. */
-export async function fetchRules(ingest: Api, tenant: string, table: string): Promise<readonly TotalRule[]> {
+export async function fetchTotals(ingest: Api, tenant: string, table: string): Promise<Total[]> {
   const { tables } = await ingest.verbatim<TableList>('/v1/tables', { headers: { 'x-tenant-id': tenant } });
   const text = JSON.stringify({ totals: tables.find(({ name }) => name === table)?.totals });
   const parsed = parseTenant(tenant, new Map([[tableFileName(table), { kind: 'text', text }]]), LENIENT_RULES);
-  if (parsed.kind === 'good') return rulesWithoutRollups(parsed.settings.tables.get(table)?.fold.totals ?? []);
+  if (parsed.kind === 'good') {
+    const rules = rulesWithoutRollups(parsed.settings.tables.get(table)?.fold.totals ?? []);
+    return rules.map((rule) => new Total(rule));
+  }
   complain(`warning: the totals are not checked (${parsed.problems.join('; ')}): use the same version as ingest`);
   return [];
 }

@@ -10,7 +10,7 @@ import {
   writeJson,
 } from '@tidemark/wire';
 import type { HeaderOptions } from '../input/csv/header.ts';
-import type { Entry, Readable } from '../input/input.ts';
+import type { Entry, Readable, Unreadable } from '../input/input.ts';
 import { usage } from '../kit/terminal.ts';
 import { WHOLE_ROW } from './row-ids.ts';
 import type { Table } from './table.ts';
@@ -18,9 +18,11 @@ import type { Table } from './table.ts';
 /** A record that can be posted. `id` is the text of its id, or null if it has none. */
 export interface Identified extends Readable {
   readonly id: string | null;
+  /** The record as ingest stores it, if ingest was asked. The table's `timestamps` and `grants` can change it. */
+  readonly storedText?: string;
 }
 
-export type Checked = Identified | { readonly line: number; readonly error: string };
+export type Checked = Identified | Unreadable;
 
 /** Finds the id of each record, and copies that of `--id` to the id field of the table. */
 export class Ids {

@@ -8,8 +8,8 @@ import { printedBy } from '../testing/printed.ts';
 const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-ingest-'));
 const CALLS = [
   '{"event_id":1,"at":"2017-06-15","day":"2017-06-15","org":"a","n":1,"price":1,"account":9007199254740993}',
-  '{"event_id":2,"at":"16/06/2017","day":"2017-06-16","org":"a","n":1,"price":"1,5"}',
-  '{"event_id":2,"at":"16/06/2017","day":"2017-06-16","org":"a","n":1,"price":"1,5"}',
+  '{"event_id":2,"at":"16/06/2017","day":"2017-06-16","org":"a","n":1,"price":"free"}',
+  '{"event_id":2,"at":"16/06/2017","day":"2017-06-16","org":"a","n":1,"price":"free"}',
   '{"event_id":3,"at":"17/06/2017","day":"2017-06-17","org":"a","n":"1","price":1}',
 ];
 const FILES = {

@@ -1,105 +1,160 @@
-import { type JsonObject, readJson } from '@tidemark/wire';
-import { shortened } from '../kit/terminal.ts';
+import { RefusedQuery } from '@tidemark/billing';
+import { keyOf } from '@tidemark/fold/group-id';
+import { counted } from '@tidemark/kernel/counted';
+import { readJson } from '@tidemark/wire';
+import { asProblem, complain, Problem, type Progress, shortened } from '../kit/terminal.ts';
 import type { Identified } from './ids.ts';
-import { WHOLE_ROW } from './row-ids.ts';
-import type { StoredGroups } from './stored-groups.ts';
-import { propertiesOf, type Table } from './table.ts';
-import type { Objection, Times } from './times.ts';
+import type { Job } from './job.ts';
+import { type DatedTotal, findDatedTotals, StoredCounts } from './stored-counts.ts';
+import type { FileObserver } from './upload.ts';
 
-/** The new rows of a file. Two arrays of numbers take less memory than an object for each row. */
-interface NewRows {
-  readonly lines: number[];
-  readonly timesMs: number[];
+/** The value of the total's first field, which usually names the customer. */
+type Key = string | null;
+
+interface Position {
+  /** The start of the period. */
+  readonly ms: number;
+  readonly key: Key;
 }
 
 /**
- * Looks for signs that a file repeats stored rows in another form. With ids from the whole row, such rows are new, and
- * count twice.
+ * Warns if a file with ids from whole rows restates stored rows, which then count twice. An export that only adds rows
+ * repeats all that the table has for its customers and periods, so its duplicates must equal the stored counts.
  */
-export class Overlap {
-  readonly #times: Times | null;
-  readonly #storedGroups: StoredGroups | null;
-  /** The columns from which the table was made. Empty if they are unknown. */
-  readonly #known: ReadonlySet<string>;
-  readonly #asWritten: NewRows = { lines: [], timesMs: [] };
-  readonly #rewritten: NewRows = { lines: [], timesMs: [] };
-  readonly #duplicates = { count: 0, rewritten: 0, firstMs: Infinity, lastMs: -Infinity };
-  #changedColumns: Objection | null = null;
-  #hasHeader = false;
-  #hasNewRows = false;
+export class Overlap implements FileObserver {
+  readonly #file: string;
+  readonly #dated: DatedTotal;
+  readonly #stored: StoredCounts;
+  /** The position of the first field in the total's `by`, or -1. */
+  readonly #keyAt: number;
+  /** The stored events minus the file's duplicates, by period and key. */
+  readonly #differences = new Map<number, Map<Key, number>>();
+  readonly #keys = new Set<Key>();
+  #batch = new Map<Identified, Position>();
+  /** The periods whose stored counts have been read. */
+  #span: { readonly fromMs: number; readonly toMs: number } | null = null;
+  #firstNewMs = Infinity;
+  #hasFailed = false;
 
-  constructor(table: Table, times: Times | null, storedGroups: StoredGroups | null) {
-    this.#times = times;
-    this.#storedGroups = storedGroups;
-    this.#known = new Set(table.id_field === WHOLE_ROW ? propertiesOf(table.schema).keys() : []);
+  /** If the file cannot be checked, this says why and returns null. The import does not depend on the check. */
+  static async open(file: string, job: Job, progress: Progress): Promise<Overlap | null> {
+    try {
+      const [dated] = findDatedTotals(job.totals);
+      if (dated === undefined) throw new Problem('define a total with tidemark table total, --every and --time');
+      if (job.fromLine > 1) throw new Problem('run the command once more without --from-line');
+      const stored = new StoredCounts(job.target, job.table);
+      await stored.catchUp(progress);
+      return new Overlap(file, dated, stored);
+    } catch (error) {
+      sayUnchecked(file, error);
+      return null;
+    }
   }
 
-  /** A JSON record may leave out any field, so only a header shows that a column was removed. */
-  addHeader(line: number, names: readonly string[]): void {
-    const removed = [...this.#known].filter((name) => !names.includes(name));
-    this.#changedColumns = this.#compareColumns(line, names, removed);
-    this.#hasHeader = true;
+  private constructor(file: string, dated: DatedTotal, stored: StoredCounts) {
+    this.#file = file;
+    this.#dated = dated;
+    this.#stored = stored;
+    this.#keyAt = dated.total.by.findIndex(({ periods }) => periods === null);
   }
 
+  /** Reads the counts of a period before the file adds to it. A pipe does not show its span in advance. */
   async beforePost(rows: readonly Identified[]): Promise<void> {
-    await this.#storedGroups?.sample(rows);
+    const { total, periods } = this.#dated;
+    this.#batch = new Map();
+    if (this.#hasFailed) return;
+    for (const row of rows.filter(({ rowId }) => rowId !== undefined)) {
+      const values =
+        total.place({ seq: 0n, record: readJson(row.storedText ?? row.text), arrivedAt: '' })?.values ?? [];
+      const start = values[total.timeAt];
+      const key = keyOf(values[this.#keyAt] ?? null);
+      if (typeof start === 'string') this.#batch.set(row, { ms: Date.parse(start), key });
+    }
+    const starts = Array.from(this.#batch.values(), ({ ms }) => ms);
+    if (starts.length === 0) return;
+    const fromMs = Math.min(...starts);
+    const lastStart = periods.textOf(Math.max(...starts))!;
+    const toMs = Date.parse(periods.startAfter(lastStart) ?? lastStart);
+    const known = this.#span ?? { fromMs, toMs: fromMs };
+    this.#span = { fromMs: Math.min(fromMs, known.fromMs), toMs: Math.max(toMs, known.toMs) };
+    try {
+      await this.#readCounts(fromMs, known.fromMs);
+      await this.#readCounts(known.toMs, toMs);
+    } catch (error) {
+      this.#hasFailed = true;
+      sayUnchecked(this.#file, error);
+    }
   }
 
-  addNew({ line, text, isRewritten }: Identified): void {
-    const record = readJson(text) as JsonObject;
-    this.#hasNewRows = true;
-    this.#storedGroups?.addNew(line, record);
-    if (!this.#hasHeader) this.#changedColumns ??= this.#compareColumns(line, [...record.members.keys()], []);
-    const timeMs = this.#times?.readMs(record) ?? null;
-    if (timeMs === null) return;
-    const rows = isRewritten ? this.#rewritten : this.#asWritten;
-    rows.lines.push(line);
-    rows.timesMs.push(timeMs);
+  count(row: Identified, isNew: boolean): void {
+    const position = this.#batch.get(row);
+    if (position === undefined) return;
+    this.#keys.add(position.key);
+    if (isNew) this.#firstNewMs = Math.min(this.#firstNewMs, position.ms);
+    else this.#add(position, -1);
   }
 
-  addDuplicate({ text, isRewritten }: Identified): void {
-    const record = readJson(text);
-    this.#storedGroups?.addDuplicate(record);
-    const duplicates = this.#duplicates;
-    duplicates.count++;
-    if (isRewritten) duplicates.rewritten++;
-    const timeMs = this.#times?.readMs(record) ?? null;
-    if (timeMs === null) return;
-    duplicates.firstMs = Math.min(duplicates.firstMs, timeMs);
-    duplicates.lastMs = Math.max(duplicates.lastMs, timeMs);
+  /** Call this after the last row of the file. */
+  report(): void {
+    if (this.#hasFailed) return;
+    const found = [...this.#differences]
+      // A rolling export begins within a period, and repeats only a part of it.
+      .filter(([ms]) => ms !== this.#span?.fromMs || ms === this.#firstNewMs)
+      .sort(([a], [b]) => a - b)
+      .flatMap(([ms, byKey]) => Array.from(byKey, ([key, difference]) => ({ ms, key, difference })))
+      .filter(({ key }) => this.#keys.has(key));
+    const surplus = found.filter(({ difference }) => difference > 0);
+    const uncounted = found.filter(({ difference }) => difference < 0);
+    const subject = `${this.#file}: warning: the total ${this.#dated.total.rule.name}`;
+    if (surplus.length > 0)
+      complain(
+        `${subject} also counts ${this.#describe(surplus, 'that this file lacks')}. If the export has changed or ` +
+          'withdrawn rows, the total is wrong: import the latest export of every month with --replace. If the rows ' +
+          'are from another source, give each source its own table',
+      );
+    if (uncounted.length > 0)
+      complain(
+        `${subject} does not count ${this.#describe(uncounted, 'that this file repeats')}, as after a void. To ` +
+          'count them, undo the void, and import the latest export of every month with --replace',
+      );
   }
 
-  /** Call this after the last row. */
-  findWarning(): Objection | null {
-    return this.#findWarningInFile() ?? this.#storedGroups?.findWarning() ?? null;
+  async #readCounts(fromMs: number, toMs: number): Promise<void> {
+    if (fromMs >= toMs) return;
+    const { total, periods } = this.#dated;
+    const range = { from: periods.textOf(fromMs)!, to: periods.textOf(toMs)! };
+    const by = total.by[this.#keyAt]?.field?.text;
+    try {
+      const counts = await this.#stored.query(total, { ...range, window: periods.every, by });
+      for (const { start, key, count } of counts) this.#add({ ms: Date.parse(start), key }, count);
+    } catch (error) {
+      // Split a range that has too many rows for one query.
+      const middleMs = Date.parse(periods.startOf(periods.textOf((fromMs + toMs) / 2))!);
+      if (!(error instanceof RefusedQuery) || middleMs <= fromMs) throw error;
+      await this.#readCounts(fromMs, middleMs);
+      await this.#readCounts(middleMs, toMs);
+    }
   }
 
-  #findWarningInFile(): Objection | null {
-    const { count, rewritten, firstMs, lastMs } = this.#duplicates;
-    if (count === 0) return this.#hasNewRows ? this.#changedColumns : null;
-    // If no duplicate needed --dates, the earlier import has refused the rows that do, and this one completes it.
-    const candidates = rewritten > 0 ? [this.#asWritten, this.#rewritten] : [this.#asWritten];
-    const lines = candidates
-      .flatMap((rows) => rows.lines.filter((_, at) => rows.timesMs[at]! >= firstMs && rows.timesMs[at]! <= lastMs))
-      .sort((a, b) => a - b);
-    const [line] = lines;
-    if (line === undefined) return null;
-    const rows = lines.length === 1 ? 'this new row is' : `${lines.length} new rows, from this one on, are`;
-    const message =
-      `${rows} dated among rows that were imported before. Rows that were only missing need nothing, but a row ` +
-      'that the export has changed counts twice: remove its old version with tidemark table void';
-    return { line, message };
+  #add({ ms, key }: Position, count: number): void {
+    const byKey = this.#differences.get(ms) ?? new Map<Key, number>();
+    const difference = (byKey.get(key) ?? 0) + count;
+    if (difference === 0) byKey.delete(key);
+    else byKey.set(key, difference);
+    this.#differences.set(ms, byKey);
   }
 
-  #compareColumns(line: number, names: readonly string[], removed: readonly string[]): Objection | null {
-    if (this.#known.size === 0) return null;
-    const added = names.filter((name) => !this.#known.has(name));
-    const changed = [...added, ...removed].filter((name) => name !== WHOLE_ROW);
-    if (changed.length === 0) return null;
-    const message =
-      `the file and the table's schema differ in ${shortened(changed.join(', '))}, so rows that were imported with ` +
-      'other columns count twice: if there are any, remove them with tidemark table void. To end this warning, list ' +
-      'the columns of the file in the schema';
-    return { line, message };
+  #describe(found: readonly (Position & { difference: number })[], which: string): string {
+    const { periods } = this.#dated;
+    const { ms, key } = found[0]!;
+    const rows = found.reduce((sum, { difference }) => sum + Math.abs(difference), 0);
+    const owner = key === null ? '' : ` for ${shortened(JSON.stringify(key), 80)}`;
+    return `${counted(rows, 'earlier row')} ${which}, first${owner} in the ${periods.every} of ${periods.textOf(ms)}`;
   }
+}
+
+function sayUnchecked(file: string, error: unknown): void {
+  const problem = asProblem(error);
+  if (problem === null) throw error;
+  complain(`${file}: note: not checked for restated rows, which would count twice: ${problem.message}`);
 }

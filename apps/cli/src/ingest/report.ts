@@ -15,16 +15,20 @@ export class Report {
   gaps: Gaps | null = null;
   readonly #json: boolean;
   readonly #isDryRun: boolean;
+  readonly #isCheck: boolean;
   #failures = 0;
   #records = 0;
 
-  constructor(json: boolean, isDryRun: boolean) {
+  /** A `check` precedes an import, and prints only what is wrong. */
+  constructor(json: boolean, kind: 'import' | 'dry-run' | 'check') {
     this.#json = json;
-    this.#isDryRun = isDryRun;
+    this.#isDryRun = kind === 'dry-run';
+    this.#isCheck = kind === 'check';
   }
 
   /** The JSON lines of a real run are its failures and its counts, and programs rely on that. */
   found({ file, line }: Place, columns: readonly Column[]): void {
+    if (this.#isCheck) return;
     const typed = columns.map(({ name, type }) => ({ name, type: type.types.join(' or ') }));
     const names = typed.map(({ name, type }) => (type === 'text' ? name : `${name} (${type})`));
     const text = `${file}:${line}: columns ${shortened(names.join(', '), CHARS_SHOWN)}`;
@@ -35,9 +39,13 @@ export class Report {
 
   valid({ file, line }: Place, record: JsonValue): void {
     this.gaps?.check({ file, line }, record);
-    if (++this.#records > RECORDS_SHOWN) return;
+    if (this.#isCheck || ++this.#records > RECORDS_SHOWN) return;
     if (this.#json) say(`{"file":${JSON.stringify(file)},"line":${line},"stored":${writeJson(record)}}`);
     else say(`${file}:${line}: ${shortened(writeJson(record), CHARS_SHOWN)}`);
+  }
+
+  note(file: string, text: string): void {
+    if (!this.#isCheck) complain(`${file}: note: ${text}`);
   }
 
   refused(failure: Failure): void {
@@ -87,5 +95,5 @@ const differentLines = (count: number, stream: string): string[] => [
   `${count === 1 ? '1 record has the id of a different one' : `${count} records have the ids of different ones`}, and the first with an id stays:`,
   '  if only several columns make a record unique, name them all in --id A,B or in the id_field of the table',
   '  if these are records of another kind, give them their own table: tidemark table add NAME --from FILE',
-  `  to replace an earlier import, empty the table first: tidemark erase ${stream}`,
+  `  to replace an earlier import, give all its files with --replace, or empty the table first: tidemark erase ${stream}`,
 ];

@@ -21,14 +21,7 @@ const TABLE = {
   totals: { usage: { by: [{ field: 'at', every: 'day' }], sum: ['n'] } },
 };
 let stored: Set<string>;
-/** The bodies of the total's groups, by the day with which their id begins. */
-let groups: Record<string, object>;
-let foldStatus: number;
-beforeEach(() => {
-  stored = new Set();
-  groups = {};
-  foldStatus = 200;
-});
+beforeEach(() => void (stored = new Set()));
 
 /** Acts as ingest, and remembers the ids for the rest of the test. */
 function store(record: string, idField: string): object {
@@ -50,18 +43,14 @@ async function respond(request: IncomingMessage, table: typeof TABLE): Promise<o
 async function ingest(content: string, options = '', table = TABLE) {
   const server = createServer((request, response) => {
     response.setHeader('content-type', 'application/json');
-    const [, day] = /documents\/usage\/([\d-]{10})/.exec(request.url!) ?? [];
-    if (day !== undefined)
-      return void response
-        .writeHead(groups[day] ? foldStatus : 404)
-        .end(JSON.stringify({ fields: { body: groups[day] } }));
+    if (request.url?.startsWith('/v1/intake')) return void response.writeHead(403).end('needs observe');
     void respond(request, table).then((body) => response.end(JSON.stringify(body)));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const file = path.join(folder, /^[[{]/.test(content) ? 'export.json' : 'export.csv');
   writeFileSync(file, content);
-  const args = ['ingest', file, '--ingest', url, '--fold', url, ...options.split(' ').filter(Boolean)];
+  const args = ['ingest', file, '--ingest', url, '--relay', url, '--fold', url, ...options.split(' ').filter(Boolean)];
   return printedBy(args).finally(() => server.close());
 }
 
@@ -95,7 +84,7 @@ test('rows above --from-line count as occurrences', async () => {
 
 test('each file counts its own occurrences, and the command says so', async () => {
   const printed = await ingest(TWICE, path.join(folder, 'export.csv'));
-  expect(printed).toMatchObject({ code: 0, stderr: like(/^note: .*join the parts.*\n$/) });
+  expect(printed).toMatchObject({ code: 0, stderr: like(/^note: .*join the parts/) });
   expect(stored.size).toBe(2);
 });
 
@@ -113,49 +102,17 @@ test('--id whole-row fills another id field, unless the record has a field of th
 });
 
 test.each([
-  ['at,n\n2026-04-01,1\n2026-04-03,3\n2026-04-04,4\n', /^$/],
-  ['at,n\n2026-04-01,1\n2026-04-02,9\n2026-04-03,3\n', /^\S+:3: warning: this new row is dated among .*table void\n$/],
-  ['at,n\n2026-04-01,9\n2026-04-03,9\n2026-04-01,1\n2026-04-03,3\n', /:2: warning: 2 new rows/],
-  ['at,n,tag\n2026-04-01,1,\n', /:1: warning: .* differ in tag, /],
-  ['at\n2026-04-01\n', /:1: warning: .* differ in n, /],
-  ['{"at":"2026-04-01","tag":1}', /:1: warning: .* differ in tag, /],
-])('after an earlier export, %j is reported as %s', async (content, stderr) => {
-  await ingest('at,n\n2026-04-01,1\n2026-04-02,2\n2026-04-03,3\n');
-  expect(await ingest(content)).toMatchObject({ code: 0, stderr: like(stderr) });
-});
-
-describe('after an export of two days, whose total can be read', () => {
-  const RESAVED = 'at,n\n2026-04-01,0.8\n2026-04-02,1.500\n2026-04-03,7\n';
-  beforeEach(async () => {
-    await ingest('at,n\n2026-04-01,0.80\n2026-04-02,1.50\n');
-    groups = { '2026-04-01': { count: 1, sum: { n: 0.8 } }, '2026-04-02': { count: 1, sum: { n: 1.5 } } };
-  });
-
-  test.each([
-    ['a copy with other digits', RESAVED, /^\S+:2: warning: no row is a duplicate, .* in 2 of 2 compared groups.*\n$/],
-    ['a finished last day', 'at,n\n2026-04-01,0.80\n2026-04-02,4.00\n', /^\S+:3: warning: .* does not repeat.*\n$/],
-    ['a longer export', 'at,n\n2026-04-01,0.80\n2026-04-02,1.50\n2026-04-03,4.00\n', /^$/],
-    ['the next export, which begins within a day', 'at,n\n2026-04-02,0.25\n2026-04-03,1.50\n', /^$/],
-    ['the export of another source', 'at,n\n2026-04-01,0.8\n2026-04-02,3\n', /^$/],
-  ])('%s', async (_, content, stderr) => {
-    expect(await ingest(content)).toMatchObject({ code: 0, stderr: like(stderr) });
-  });
-
-  test.each([403, 503])('a %i of the fold-worker does not disturb the import', async (status) => {
-    foldStatus = status;
-    expect(await ingest(RESAVED)).toMatchObject({ code: 0, stdout: like(/accepted +3/), stderr: '' });
-  });
+  ['', /403: needs observe/],
+  ['--from-line 2', /once more without --from-line/],
+])('an import with %j that cannot look for restated rows says why, and stores its rows', async (options, why) => {
+  const printed = await ingest(TWICE, options);
+  expect(printed).toMatchObject({ code: 0, stderr: like(/^\S+ note: not checked for restated rows.*\n$/) });
+  expect([printed.stderr, stored.size]).toEqual([like(why), 2]);
 });
 
 test('a table of whole rows refuses other ids, with which its rows would count twice', async () => {
   expect(await ingest(TWICE, '--id at,n')).toMatchObject({ code: 2, stderr: like(/from whole rows.*leave it out/) });
   expect(stored.size).toBe(0);
-});
-
-test('--dates completes an import without a warning', async () => {
-  const content = 'at,n\n2026-04-01 10:15:00,1\n2026-04-02 9:15:00,2\n2026-04-02 10:15:00,3\n';
-  expect(await ingest(content)).toMatchObject({ code: 1, stdout: like(/accepted +2/) });
-  expect(await ingest(content, '--dates ymd')).toMatchObject({ code: 0, stdout: like(/accepted +1/), stderr: '' });
 });
 
 test('each refusal of a file without ids names the choice, which needs no new member in the table', async () => {

@@ -1,139 +1,82 @@
-import { minus } from '@tidemark/fold/decimal';
-import type { Event, Figures, Group, Placed, Total } from '@tidemark/fold/total';
-import { type JsonValue, readJson, writeJson } from '@tidemark/wire';
-import { type Api, segment, streamRoute } from '../kit/api.ts';
-import { Problem } from '../kit/terminal.ts';
-import type { Identified } from './ids.ts';
-import type { Objection } from './times.ts';
+import { countOf } from '@tidemark/billing';
+import { keyOf } from '@tidemark/fold/group-id';
+import type { Periods } from '@tidemark/fold/periods';
+import type { Total } from '@tidemark/fold/total';
+import { type Field, type QueryParameters, streamName } from '@tidemark/wire';
+import type { StreamEnds } from '@tidemark/wire/responses';
+import type { Target } from '../context/contexts.ts';
+import { type Api, streamRoute } from '../kit/api.ts';
+import { waitForQueue } from '../kit/queue.ts';
+import { retrying } from '../kit/retrying-api.ts';
+import { Problem, type Progress, usage } from '../kit/terminal.ts';
+import { requestTotal } from '../query/request.ts';
+import { waitForFold } from '../reading/wait.ts';
+import type { Table } from './table.ts';
+import { waitForTotals } from './wait.ts';
 
-const GROUPS_PER_PERIOD = 4;
-const LOOKUPS_MAX = 500;
-const LOOKUP_MS_MAX = 3000;
-
-/** A group that had events before the import. */
-interface Sample {
-  readonly period: string;
-  readonly stored: Figures;
-  /** The figures of the file's new rows. */
-  readonly added: Group;
-  /** The line of the first of those rows. */
-  line: number;
+/** A total that counts by the events' own time. */
+export interface DatedTotal {
+  readonly total: Total;
+  readonly time: Field;
+  readonly periods: Periods;
 }
 
-/**
- * Compares a file's new rows with what a total had before, in a few groups of each period. That finds changed rows in
- * periods where the file has no duplicates to compare them with.
- */
-export class StoredGroups {
+export interface StoredCount {
+  /** The start of the window. */
+  readonly start: string;
+  /** The value of the field in `by`. Null if the query has none. */
+  readonly key: string | null;
+  readonly count: number;
+}
+
+/** Totals without a `where` come first, because they count every row. */
+export function findDatedTotals(totals: readonly Total[]): DatedTotal[] {
+  const dated = totals.flatMap((total) => {
+    const { field, periods } = total.by[total.timeAt] ?? {};
+    return field && periods ? { total, time: field, periods } : [];
+  });
+  return dated.sort((a, b) => a.total.where.length - b.total.where.length);
+}
+
+/** Reads how many events a table has. Needs `read` on the table, and `observe` on its tenant. */
+export class StoredCounts {
+  readonly stream: string;
+  readonly #tenant: string;
+  readonly #table: Table;
+  readonly #relay: Api;
   readonly #fold: Api;
-  readonly #route: string;
-  readonly #total: Total;
-  readonly #samples = new Map<string, Sample>();
-  readonly #seenPeriods = new Set<string>();
-  readonly #periodsWithDuplicates = new Set<string>();
-  #lookupsLeft = LOOKUPS_MAX;
+  #isUnused = false;
 
-  /** Returns null unless a total has sums, and groups by the time of a row but not by its arrival. */
-  static create(fold: Api, stream: string, totals: readonly Total[]): StoredGroups | null {
-    const total = totals.find(({ timeAt, arrivalAt, rule }) => timeAt >= 0 && arrivalAt < 0 && rule.sum.length > 0);
-    return total === undefined ? null : new StoredGroups(fold, stream, total);
+  constructor({ api, tenant, named }: Target, table: Table) {
+    // A service without an address is that of this machine, which may belong to another deployment.
+    const given = (['ingest', 'relay', 'fold'] as const).filter((service) => named.includes(service));
+    if (given.length > 0 && given.length < 3) throw usage('give all of --ingest, --relay and --fold');
+    this.stream = streamName(tenant, table.name);
+    this.#tenant = tenant;
+    this.#table = table;
+    this.#relay = retrying(api('relay'));
+    this.#fold = retrying(api('fold'));
   }
 
-  private constructor(fold: Api, stream: string, total: Total) {
-    this.#fold = fold;
-    this.#route = `${streamRoute(stream)}/documents/${segment(total.rule.name)}`;
-    this.#total = total;
+  /** Waits until the totals have every event that was acknowledged before the call. */
+  async catchUp(progress: Progress): Promise<void> {
+    const { stream } = this;
+    if (!(await waitForQueue(this.#relay, this.#tenant, progress)))
+      throw new Problem(`${this.#relay.url} does not show its queue: give a relay with RELAY_INTAKE=on as --relay`);
+    const { head, partitions } = await this.#relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+    const seq = await waitForFold(this.#fold, stream, partitions ? 'head' : BigInt(head), progress);
+    await waitForTotals(this.#fold, stream, seq, this.#table, progress);
+    this.#isUnused = seq === 0n;
   }
 
-  /** Call this before the rows are posted. It reads only new periods, to which the file has not added anything yet. */
-  async sample(rows: readonly Identified[]): Promise<void> {
-    if (this.#lookupsLeft === 0) return;
-    const periods = new Map<string, Map<string, Group>>();
-    for (const { text } of rows) {
-      const place = this.#place(readJson(text));
-      if (place === null || this.#seenPeriods.has(place.period)) continue;
-      const { placed, period } = place;
-      const groups = periods.get(period) ?? new Map<string, Group>();
-      if (groups.size < GROUPS_PER_PERIOD) groups.set(placed.id, this.#total.begin(placed));
-      periods.set(period, groups);
-    }
-    for (const [period, groups] of periods) {
-      this.#seenPeriods.add(period);
-      for (const added of groups.values()) {
-        const stored = await this.#fetchFigures(added.id);
-        if (stored !== null) this.#samples.set(added.id, { period, stored, added, line: Infinity });
-      }
-    }
-  }
-
-  addNew(line: number, record: JsonValue): void {
-    const place = this.#samples.size > 0 ? this.#place(record) : null;
-    const sample = place && this.#samples.get(place.placed.id);
-    if (!place || !sample) return;
-    this.#total.add(sample.added, place.event, place.placed);
-    sample.line = Math.min(sample.line, line);
-  }
-
-  addDuplicate(record: JsonValue): void {
-    const place = this.#place(record);
-    if (place !== null) this.#periodsWithDuplicates.add(place.period);
-  }
-
-  /** Call this after the last row. */
-  findWarning(): Objection | null {
-    const samples = [...this.#samples.values()].filter(
-      ({ period, added }) => added.count > 0n && !this.#periodsWithDuplicates.has(period),
-    );
-    const total = `the total ${this.#total.rule.name}`;
-    if (this.#periodsWithDuplicates.size > 0) {
-      const message =
-        `${total} already had events in the period and group of this new row, which the file does not repeat. ` +
-        'If the export has changed them, they count twice: remove the old ones with tidemark table void';
-      return warningAt(samples, message);
-    }
-    // Another source may have usage in the same groups, but hardly the same figures in most of them.
-    const equal = samples.filter(({ stored, added }) => this.#areEqual(stored, added));
-    const message =
-      `no row is a duplicate, but ${total} already had the count and sums of the new rows in ${equal.length} of ` +
-      `${samples.length} compared groups. If the file repeats an earlier one in another form, as after a ` +
-      'spreadsheet has saved it, those rows count twice: remove one version with tidemark table void';
-    return 2 * equal.length > samples.length ? warningAt(equal, message) : null;
-  }
-
-  /** Returns null for a record that the total leaves out, or that has no time. */
-  #place(record: JsonValue): { event: Event; placed: Placed; period: string } | null {
-    const event = { seq: 0n, record, arrivedAt: '' };
-    const placed = this.#total.place(event);
-    const start = placed?.values[this.#total.timeAt] ?? null;
-    return placed === null || start === null ? null : { event, placed, period: writeJson(start) };
-  }
-
-  /** Sums are compared as numbers, so 0.80 equals 0.8. */
-  #areEqual(stored: Figures, added: Figures): boolean {
-    const hasEqualSums = this.#total.rule.sum.every((_, at) => {
-      const [a, b] = [stored.results[at], added.results[at]];
-      return a && b ? minus(a, b).units === 0n : a === b;
+  /** The query has a `window`, and at most one field in `by`. */
+  async query(total: Total, parameters: QueryParameters): Promise<StoredCount[]> {
+    if (this.#isUnused) return [];
+    const source = { api: this.#fold, stream: this.stream, kind: total.rule.name };
+    const { rows } = await requestTotal(source, parameters, { head: null });
+    return rows.map((row) => {
+      const [start, key = null] = row.members.values();
+      return { start: String(start), key: parameters.by ? keyOf(key) : null, count: Number(countOf(row)) };
     });
-    return stored.count === added.count && hasEqualSums;
-  }
-
-  /** An import needs neither a fold-worker nor the permission to read, so a failure only ends the lookups. */
-  async #fetchFigures(id: string): Promise<Figures | null> {
-    if (this.#lookupsLeft === 0) return null;
-    this.#lookupsLeft--;
-    try {
-      const response = await this.#fold.send('GET', `${this.#route}/${segment(id)}`, { timeoutMs: LOOKUP_MS_MAX });
-      if (response.status === 404) return null;
-      if (response.status !== 200) throw this.#fold.refusal(response);
-      const { fields } = this.#fold.verbatimOf<{ fields: { body: object } }>(response);
-      return this.#total.figuresOf(JSON.stringify(fields.body));
-    } catch (error) {
-      if (!(error instanceof Problem)) throw error;
-      this.#lookupsLeft = 0;
-      return null;
-    }
   }
 }
-
-const warningAt = (samples: readonly Sample[], message: string): Objection | null =>
-  samples.length === 0 ? null : { line: Math.min(...samples.map(({ line }) => line)), message };

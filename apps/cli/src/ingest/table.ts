@@ -32,11 +32,25 @@ export interface Schema {
   readonly allOf?: readonly Schema[];
   readonly anyOf?: readonly Schema[];
   readonly oneOf?: readonly Schema[];
+  readonly not?: Schema;
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
   readonly format?: string;
   readonly pattern?: string;
   readonly minLength?: number;
+}
+
+const NOT_NULL: Schema = { not: { type: 'null' } };
+
+/** Returns a schema that gives CSV cells and exported columns a type, but accepts values of other types too. */
+export function suggestType(type: string | readonly string[], { allowsNull = true } = {}): Schema {
+  return { anyOf: [{ type }, allowsNull ? {} : NOT_NULL] };
+}
+
+/** Returns the type of a schema that `suggestType` has made. */
+export function suggestedType({ anyOf: [first, second] = [] }: Schema): Schema['type'] {
+  const others = JSON.stringify(second);
+  return others === '{}' || others === JSON.stringify(NOT_NULL) ? first?.type : undefined;
 }
 
 /** What the cells of a CSV file must become to fit the schema. A column that may be text stays text. */
@@ -91,8 +105,9 @@ function columnTypeOf(parts: readonly Schema[]): ColumnType {
   const allowed = new Set(parts.flatMap(typesIn));
   const fitting = CELL_TYPES.filter(([, ...names]) => names.some((name) => allowed.has(name))).map(([type]) => type);
   const types: CellType[] = fitting.length === 0 || fitting[0] === 'text' ? ['text'] : fitting;
-  if (allowed.has('null')) return { types, empty: 'null' };
-  return { types, empty: types[0] === 'text' && parts.every(allowsEmptyText) ? 'text' : 'absent' };
+  const allowsText = parts.some((part) => suggestedType(part) !== undefined);
+  if (allowed.has('null')) return { types, allowsText, empty: 'null' };
+  return { types, allowsText, empty: types[0] === 'text' && parts.every(allowsEmptyText) ? 'text' : 'absent' };
 }
 
 const valuesIn = (schema: Schema): readonly unknown[] | undefined =>

@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
-import { Total } from '@tidemark/fold/total';
-import type { TotalRule } from '@tidemark/tables';
+import type { Total } from '@tidemark/fold/total';
 import { recordMeets, type Where } from '@tidemark/views';
 import {
   type Field,
   findIn,
+  JsonNumber,
   JsonObject,
   jsonSpan,
   type JsonValue,
@@ -39,15 +39,13 @@ const ORDER_NAMES = { mdy: 'month', dmy: 'day', ymd: 'year' } as const;
 
 /** Checks and rewrites the fields in which the totals of a table expect a time. */
 export class Times {
-  readonly totals: readonly Total[];
   readonly #uses: readonly Use[];
   readonly #options: Options;
   /** The fields of the id for which no warning was printed yet. */
   #ids: readonly Field[];
 
-  constructor(rules: readonly TotalRule[], ids: readonly Field[], options: Options) {
-    this.totals = rules.map((rule) => new Total(rule));
-    this.#uses = this.totals.flatMap((total) =>
+  constructor(totals: readonly Total[], ids: readonly Field[], options: Options) {
+    this.#uses = totals.flatMap((total) =>
       total.by.flatMap(({ field, periods }) => (field && periods ? { total, field } : [])),
     );
     this.#ids = ids;
@@ -71,11 +69,11 @@ export class Times {
         text = `${text.slice(0, span.start)}"${iso}"${text.slice(span.end)}`;
         this.#warnIfId(field);
       } else if (!allowUndated && recordMeets(readJson(text), otherConditions(total, field))) {
-        const what = `${describe(field, value)}, which --dates ${dates} cannot read`;
+        const what = `${describeValue(field, value)}, which --dates ${dates} cannot read`;
         return { line: entry.line, error: `${what}: correct it, or give --allow-undated` };
       }
     }
-    return text === entry.text ? entry : { ...entry, text, isRewritten: true };
+    return text === entry.text ? entry : { ...entry, text };
   }
 
   /** Finds a date that exists only with day and month swapped. The file's other dates would then be misread. */
@@ -87,17 +85,8 @@ export class Times {
       for (const { field, value } of this.#unreadableTexts(text)) {
         if (toIsoDate(value, dates) !== null || toIsoDate(value, other) === null) continue;
         const fix = `give --dates ${other}, or correct this line`;
-        return { line, message: `${describe(field, value)}, which has the ${ORDER_NAMES[other]} first: ${fix}` };
+        return { line, message: `${describeValue(field, value)}, which has the ${ORDER_NAMES[other]} first: ${fix}` };
       }
-    return null;
-  }
-
-  /** Returns the time of a record by the first total that can read one. A time without an offset counts as UTC. */
-  readMs(record: JsonValue): number | null {
-    for (const { field } of this.#uses) {
-      const time = readTime(valueAt(record, field));
-      if (time !== null) return time.wallMs - (time.offsetMs ?? 0);
-    }
     return null;
   }
 
@@ -150,12 +139,13 @@ export class Times {
     return this.#uses.every(isAbsent) ? { line: first.line, message } : null;
   }
 
-  /** Skips numbers, which the table's `timestamps` may turn into times. */
+  /** Skips numbers other than dates such as 20260401, because the table's `timestamps` may turn them into times. */
   #unreadableTexts(text: string): { total: Total; field: Field; value: string }[] {
     const record = readJson(text);
     return this.#uses.flatMap((use) => {
-      const value = valueAt(record, use.field);
-      return typeof value === 'string' && /\D/.test(value) && readTime(value) === null ? { ...use, value } : [];
+      const value = writtenText(valueAt(record, use.field));
+      if (value === null || readTime(value) !== null) return [];
+      return Number.isNaN(Number(value)) || toIsoDate(value, 'ymd') !== null ? { ...use, value } : [];
     });
   }
 
@@ -169,21 +159,26 @@ export class Times {
   }
 }
 
-/** A condition on the time itself would leave out the very records whose time is unreadable. */
-function otherConditions(total: Total, time: Field): Where {
-  return total.where.filter(({ field }) => field !== time.text);
+/** A condition on the field itself would leave out the very records in which it is unreadable. */
+export function otherConditions(total: Total, { text }: Field): Where {
+  return total.where.filter(({ field }) => field !== text);
 }
 
-function valueAt(record: JsonValue, field: Field): JsonValue {
+function writtenText(value: JsonValue): string | null {
+  if (value instanceof JsonNumber) return value.text;
+  return typeof value === 'string' ? value : null;
+}
+
+export function valueAt(record: JsonValue, field: Field): JsonValue {
   const found = findIn(record, field);
   return found.kind === 'value' ? found.value : null;
 }
 
-const describe = (field: Field, value: JsonValue): string =>
+export const describeValue = (field: Field, value: JsonValue): string =>
   `${JSON.stringify(field.text)} is ${shortened(writeJson(value), 60)}`;
 
 function describeUnreadable({ total, field }: Use, values: readonly JsonValue[]): string {
-  const what = `${describe(field, values[0] ?? null)}, which the total ${total.rule.name} cannot read as a time`;
+  const what = `${describeValue(field, values[0] ?? null)}, which the total ${total.rule.name} cannot read as a time`;
   return `${what}: ${suggestOrder(values)}; ${ALLOW_UNDATED}`;
 }
 
@@ -204,12 +199,12 @@ function findMisspelled(record: JsonValue, { path: [name = ''] }: Field): string
 
 /** Names the orders that can read the most values. The choice among them is the user's. */
 function suggestOrder(values: readonly JsonValue[]): string {
-  const texts = values.filter((value) => typeof value === 'string');
+  const texts = values.flatMap((value) => writtenText(value) ?? []);
   const counts = DATE_ORDERS.map((order) => texts.filter((text) => toIsoDate(text, order) !== null).length);
   const most = Math.max(...counts);
   if (most === 0) return 'write times like 2026-03-17 or 2026-03-17T10:00:00Z';
-  const fixed = DATE_ORDERS.find((order) => texts.every((text) => findFixedOrder(text) === order));
-  if (fixed !== undefined) return `give --dates ${fixed}`;
+  const fixed = texts.map(findFixedOrder);
+  if (!fixed.includes(null)) return `give --dates ${fixed[0]}`;
   const orders = DATE_ORDERS.filter((_, at) => counts[at] === most);
   return `give ${orders.map((order) => `--dates ${order} if the ${ORDER_NAMES[order]} comes first`).join(', or ')}`;
 }

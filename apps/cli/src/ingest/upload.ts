@@ -6,10 +6,9 @@ import type { Column } from '../input/csv/columns.ts';
 import { type Entry, type Input, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import { Problem, type Progress, shortened } from '../kit/terminal.ts';
+import type { Amounts } from './amounts.ts';
 import { type Checked, type Identified, Ids } from './ids.ts';
-import { Overlap } from './overlap.ts';
 import { RowIds } from './row-ids.ts';
-import type { StoredGroups } from './stored-groups.ts';
 import { columnTypesOf, findTable, type Table } from './table.ts';
 import type { Objection, Times } from './times.ts';
 
@@ -32,6 +31,8 @@ export interface UploadOptions {
   readonly id?: string | undefined;
   /** Records are checked, and counted as accepted if they are valid. Nothing is stored. */
   readonly isDryRun?: boolean;
+  /** Lets a dry run fail for all that an import would refuse. Otherwise it only warns about times. */
+  readonly isStrict?: boolean;
   /** When it aborts, no more requests are begun. */
   readonly stop?: AbortSignal;
   readonly refused: (failure: Failure) => void;
@@ -39,6 +40,7 @@ export interface UploadOptions {
   readonly valid?: (place: Place, record: JsonValue) => void;
   readonly found?: (header: Place, columns: readonly Column[]) => void;
   readonly warn?: (place: Place, text: string) => void;
+  readonly note?: (file: string, text: string) => void;
 }
 
 /** How an input is read. */
@@ -49,6 +51,12 @@ export interface Reading {
   readonly decimal?: 'point' | 'comma' | undefined;
   /** Records that begin before this line are skipped. */
   readonly fromLine?: number;
+}
+
+/** Sees the records of one file that do not fail. */
+export interface FileObserver {
+  beforePost?(rows: readonly Identified[]): Promise<void>;
+  count(row: Identified, isNew: boolean): void;
 }
 
 export const isCsv = (input: Input, { format }: Reading): boolean =>
@@ -86,14 +94,14 @@ export class Upload {
   sending: Promise<void> | null = null;
   /** Set if the table has totals. */
   times: Times | null = null;
-  /** Set if the import can read the totals. Each file needs its own result. */
-  createStoredGroups: (() => StoredGroups | null) | null = null;
+  /** Set if the totals have amounts. Each pass over a file needs its own result. */
+  createAmounts: (() => Amounts) | null = null;
   readonly #api: Api;
   readonly #client: IngestClient;
   readonly #options: UploadOptions;
   readonly #ids: Ids;
-  /** Belongs to the file that is being posted. Set if the ids are made from whole rows. */
-  #overlap: Overlap | null = null;
+  /** Belongs to the file that is being posted. */
+  #observer: FileObserver | null = null;
   /** The first record of each id, keyed by a hash of the id. */
   readonly #firsts = new Map<bigint, Place & { readonly fingerprint?: bigint }>();
 
@@ -127,48 +135,61 @@ export class Upload {
     return this.#ids.isWholeRow;
   }
 
-  /** Reads a file ahead of its import. If it is sorted, a wrong `--dates` shows only on the 13th of a month. */
-  async checkDateOrder(input: Input, reading: Reading, report: Progress): Promise<void> {
-    for await (const entries of this.#read(input, reading, {})) {
+  /**
+   * Reads a file ahead of its import, and refuses it if `--dates` or `--decimal` does not fit. That may show only in a
+   * late row, such as the 13th of a month, when misread rows would be stored already.
+   */
+  async checkNotation(input: Input, reading: Reading, report: Progress): Promise<void> {
+    const amounts = this.createAmounts?.();
+    for await (const entries of this.#read(input, reading, amounts)) {
       this.#options.stop?.throwIfAborted();
-      report(`checking the dates of ${input.name}`, input.share());
-      const objection = this.times?.findWrongOrder(entries);
+      report(`checking ${input.name}`, input.share());
+      const objection = this.#findWrongNotation(entries, this.#rewrite(entries, amounts));
       if (objection) return this.#refuse(input.name, objection);
     }
   }
 
-  async post(input: Input, reading: Reading, report: Progress): Promise<void> {
+  async post(input: Input, reading: Reading, report: Progress, observer: FileObserver | null = null): Promise<void> {
     const { name: file } = input;
     const { fromLine = 1 } = reading;
     const rowIds = this.#ids.isWholeRow ? new RowIds() : null;
-    // The rows above --from-line are stored already, and would look like those of another file.
-    const storedGroups = fromLine === 1 ? this.createStoredGroups?.() : null;
-    this.#overlap = rowIds && new Overlap(this.table, this.times, storedGroups ?? null);
+    const amounts = this.createAmounts?.();
+    this.#observer = observer;
     let isFirstBatch = true;
-    try {
-      for await (const all of this.#read(input, reading, this.#options)) {
-        // The rows above --from-line count as occurrences too, so that the others get the ids of a whole import.
-        const entries = all.map((entry) => rowIds?.add(entry) ?? entry).filter(({ line }) => line >= fromLine);
-        for (let at = 0; at < entries.length; at += BATCH_RECORDS_MAX) {
-          this.reached = { file, line: entries[at]!.line };
-          this.#options.stop?.throwIfAborted();
-          report(`${this.records} records, reading ${file}`, input.share());
-          const raw = entries.slice(at, at + BATCH_RECORDS_MAX);
-          if (!input.isFile) this.#refuse(file, this.times?.findWrongOrder(raw));
-          const identified = raw.map((entry) => this.#ids.check(this.times?.rewrite(entry) ?? entry));
-          const batch = await this.#checkTimes(file, identified, isFirstBatch);
-          isFirstBatch &&= identified.every((entry) => 'error' in entry);
-          await this.#overlap?.beforePost(batch.filter((entry) => 'text' in entry));
-          this.#options.stop?.throwIfAborted();
-          this.sending = this.#send(file, batch).finally(() => (this.sending = null));
-          await this.sending;
-        }
+    for await (const all of this.#read(input, reading, amounts, this.#options)) {
+      // The rows above --from-line count as occurrences too, so that the others get the ids of a whole import.
+      const entries = all.map((entry) => rowIds?.add(entry) ?? entry).filter(({ line }) => line >= fromLine);
+      for (let at = 0; at < entries.length; at += BATCH_RECORDS_MAX) {
+        this.reached = { file, line: entries[at]!.line };
+        this.#options.stop?.throwIfAborted();
+        report(`${this.records} records, reading ${file}`, input.share());
+        const raw = entries.slice(at, at + BATCH_RECORDS_MAX);
+        const rewritten = this.#rewrite(raw, amounts);
+        if (!input.isFile || this.#options.isStrict) this.#refuse(file, this.#findWrongNotation(raw, rewritten));
+        const identified = rewritten.map((entry) => this.#ids.check(entry));
+        const batch = await this.#checkTimes(file, identified, isFirstBatch);
+        isFirstBatch &&= identified.every((entry) => 'error' in entry);
+        await observer?.beforePost?.(batch.filter((entry) => 'text' in entry));
+        this.#options.stop?.throwIfAborted();
+        this.sending = this.#send(file, batch).finally(() => (this.sending = null));
+        await this.sending;
       }
-    } finally {
-      // The next run finds only duplicates among these rows, so an import that breaks off must warn too.
-      const warning = this.#overlap?.findWarning();
-      if (warning) this.#options.warn?.({ file, line: warning.line }, warning.message);
     }
+    for (const note of amounts?.describeCurrencies() ?? []) this.#options.note?.(file, note);
+  }
+
+  /** Times come first, because the `where` of a total may select the amounts by them. */
+  #rewrite(entries: readonly Entry[], amounts: Amounts | undefined): Entry[] {
+    return entries.map((entry) => this.times?.rewrite(entry) ?? entry).map((entry) => amounts?.rewrite(entry) ?? entry);
+  }
+
+  #findWrongNotation(raw: readonly Entry[], rewritten: readonly Entry[]): Objection | null {
+    const failure = rewritten.filter((entry) => 'error' in entry).find(({ concernsFile }) => concernsFile);
+    return failure ? { line: failure.line, message: failure.error } : (this.times?.findWrongOrder(raw) ?? null);
+  }
+
+  get #onlyWarns(): boolean {
+    return this.#options.isDryRun === true && !this.#options.isStrict;
   }
 
   /** Fails the records that would be undated, and refuses a file whose first batch shows that all of them would. */
@@ -185,9 +206,10 @@ export class Upload {
     }
     return batch.map((entry) => {
       const text = stored.get(entry);
-      const error = text === undefined ? null : times.explainUndated(text);
-      if (error === null) return entry;
-      if (!this.#options.isDryRun) return { line: entry.line, error };
+      if (text === undefined) return entry;
+      const error = times.explainUndated(text);
+      if (error === null) return { ...entry, storedText: text };
+      if (!this.#onlyWarns) return { line: entry.line, error };
       this.undated ??= { count: 0, first: { file, line: entry.line }, error };
       this.undated.count++;
       return entry;
@@ -211,10 +233,10 @@ export class Upload {
   #refuse(file: string, objection: Objection | null = null): void {
     if (objection === null) return;
     const { line, message } = objection;
-    if (this.#options.isDryRun) return this.#options.warn?.({ file, line }, `an import would be refused: ${message}`);
+    if (this.#onlyWarns) return this.#options.warn?.({ file, line }, `an import would be refused: ${message}`);
     const { reached, counts } = this;
     const state =
-      reached && counts.accepted > 0
+      reached && counts.accepted > 0 && !this.#options.isDryRun
         ? `only the records before ${reached.file}:${reached.line} were stored`
         : 'nothing was stored';
     throw new Problem([`${file}:${line}: ${message}`, state]);
@@ -223,7 +245,8 @@ export class Upload {
   #read(
     input: Input,
     reading: Reading,
-    { found, warn }: Pick<UploadOptions, 'found' | 'warn'>,
+    amounts: Amounts | undefined,
+    { found, warn }: Pick<UploadOptions, 'found' | 'warn'> = {},
   ): AsyncIterable<readonly Entry[]> {
     const { name: file } = input;
     const bytes = utf8Of(input, reading.encoding);
@@ -234,9 +257,9 @@ export class Upload {
       decimal: reading.decimal,
       types: columnTypesOf(this.table.schema),
       keepsCells: this.#ids.isWholeRow,
-      found: (line, columns) => {
-        const names = columns.map(({ name }) => name);
-        this.#overlap?.addHeader(line, names);
+      amounts: amounts?.columnNames,
+      found: (line, columns, decimal) => {
+        amounts?.useColumns(columns, decimal);
         found?.({ file, line }, columns);
       },
       warn: (line, text) => warn?.({ file, line }, text),
@@ -266,7 +289,7 @@ export class Upload {
       case 'refused':
         return this.#fail(place, outcome.reason);
       case 'valid':
-        return this.#countValid(place, entry, readJson(outcome.record ?? entry.text));
+        return this.#countValid(place, { ...entry, storedText: outcome.record ?? entry.text });
       case 'stored':
         this.#countNew(entry);
         if (entry.id === null && outcome.op === null) this.withoutId++;
@@ -283,7 +306,8 @@ export class Upload {
   }
 
   /** A dry run claims no ids, so the records of the run are compared here. */
-  #countValid(place: Place, entry: Identified, record: JsonValue): void {
+  #countValid(place: Place, entry: Identified & { storedText: string }): void {
+    const record = readJson(entry.storedText);
     const id = this.#ids.storedId(record);
     if (id !== null) {
       const [key, fingerprint] = [fingerprintOf(id), fingerprintOf(record)];
@@ -299,12 +323,12 @@ export class Upload {
 
   #countNew(entry: Identified): void {
     this.counts.accepted++;
-    if (entry.rowId !== undefined) this.#overlap?.addNew(entry);
+    this.#observer?.count(entry, true);
   }
 
   #countDuplicate(entry: Identified): void {
     this.counts.duplicates++;
-    if (entry.rowId !== undefined) this.#overlap?.addDuplicate(entry);
+    this.#observer?.count(entry, false);
   }
 
   #failDifferent(place: Place, id: string | null, first: Place | undefined): void {

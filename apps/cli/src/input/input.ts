@@ -19,7 +19,14 @@ export interface Input {
 }
 
 /** A record of an input as JSON text, or why it cannot be read. `line` is where it begins. */
-export type Entry = Readable | { readonly line: number; readonly error: string };
+export type Entry = Readable | Unreadable;
+
+export interface Unreadable {
+  readonly line: number;
+  readonly error: string;
+  /** Whether the error shows that other records of the file may be misread, as with a wrong decimal mark. */
+  readonly concernsFile?: boolean;
+}
 
 export interface Readable {
   readonly line: number;
@@ -28,8 +35,6 @@ export interface Readable {
   readonly cells?: JsonObject;
   /** The id that was made from the whole row. */
   readonly rowId?: string;
-  /** Whether `--dates` has changed the text. */
-  readonly isRewritten?: boolean;
 }
 
 const CHUNK_BYTES = 256 * 1024;
@@ -57,7 +62,7 @@ export function openInput(file: string, errorPrefix = ''): Input {
 const NOT_TEXT = {
   '504b0304': 'a ZIP file or a workbook: unpack it, or save the sheet as CSV',
   d0cf11e0: 'a workbook: save the sheet as CSV',
-  '50415231': 'a Parquet file: export it as NDJSON',
+  '50415231': `a Parquet file: convert it, as with duckdb -c "COPY (FROM 'export.parquet') TO 'export.csv'"`,
   '28b52ffd': 'compressed with zstd: unpack it',
   fd377a58: 'compressed with xz: unpack it',
   '425a6839': 'compressed with bzip2: unpack it',

@@ -192,7 +192,7 @@ test.each<[string, How['decimal'], string | RegExp]>([
   ['+.5', undefined, '0.5'],
   ['0.250', undefined, '0.250'],
   ['NA', undefined, 'null'],
-  ['1.250', undefined, /may mean 1250: give --decimal comma, or --decimal point/],
+  ['1.250', undefined, /may mean 1250: if so, give --decimal comma, and otherwise --decimal point/],
   ['12,50', undefined, /not a number such as -1234.5: give --decimal comma$/],
   ['1.25', 'comma', /not a number such as -1234,5: give --decimal point$/],
   ['.', undefined, /not a number such as -1234.5$/],
@@ -264,6 +264,19 @@ test('without an id, titles are skipped, and a header that looks like data is na
     '6 {"a":"4","b":"5","c":"6"}',
   ]);
   expect(await csv(['Ann,10', 'Bob,20'], how)).toEqual([like(/^2 \{/), like(/^1 \? .*looks like data/)]);
+});
+
+test.each([
+  [['Account,4711', 'Service,Gas', '']],
+  [['Account,4711,', 'Service,Gas,', ',,']],
+  [['Usage', '', 'Name,Ann', 'Account,4711', 'Service,Gas', '', 'From,April', 'To,May', '']],
+])('the block %j above the header is a title', async (title) => {
+  const entries = await csv([...title, 'a,b,c', '1,2,3'], { allowMissingIds: true });
+  expect(entries).toEqual([`${title.length + 2} {"a":"1","b":"2","c":"3"}`]);
+});
+
+test('rows above an empty line within the table are no title', async () => {
+  expect(await csv(['a,b,c', '1,,', '', '4,5,6', '7,8,9'], { allowMissingIds: true })).toHaveLength(3);
 });
 
 test('the header is found by all columns of an id', async () => {

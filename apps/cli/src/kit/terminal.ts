@@ -25,6 +25,14 @@ export function asProblem(error: unknown): Problem | null {
   return cause && new Problem([...cause.lines, 'events may be missing, so nothing was printed'], cause.exitCode);
 }
 
+/** Returns a handler that rethrows the same problem with more lines. */
+export const adding =
+  (...lines: string[]) =>
+  (error: unknown): never => {
+    const problem = asProblem(error);
+    throw problem === null ? error : new Problem([...problem.lines, ...lines], problem.exitCode);
+  };
+
 export const usage = (line: string): Problem => new Problem(line, EXIT.usage);
 
 export const messageOf = (error: unknown): string => (error as Partial<Error> | null)?.message ?? String(error);

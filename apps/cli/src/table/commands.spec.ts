@@ -149,6 +149,9 @@ test('--require makes fields of the proposed schema required and not null', asyn
   await add('seats,/data/type');
   expect(readTable({ ...place, table: 'plans' }).schema).toMatchObject({
     required: ['seats', 'data'],
-    properties: { seats: { type: ['number'] }, data: { type: 'object', required: ['type'] } },
+    properties: {
+      seats: { anyOf: [{ type: ['number'] }, { not: { type: 'null' } }] },
+      data: { type: 'object', required: ['type'] },
+    },
   });
 });

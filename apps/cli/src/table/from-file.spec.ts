@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { columnsOf } from '../export/columns.ts';
 import { csvRecords } from '../input/csv/records.ts';
 import { columnTypesOf } from '../ingest/table.ts';
 import { openInput, utf8Of } from '../input/input.ts';
@@ -66,6 +67,11 @@ test.each<[cells: string[], values: string]>([
   expect(await stored(cells)).toBe(values);
 });
 
+test('an export gives columns their proposed types', async () => {
+  const { schema } = await propose('a.csv', ['id,n,paid', 'a,1.5,true']);
+  expect(columnsOf({ schema: schema as object }, []).map(({ type }) => type)).toEqual(['text', 'decimal', 'boolean']);
+});
+
 test('where commas may be decimal, numbers are proposed only if they have one meaning', async () => {
   expect(await stored(['12,50', '980'], ';')).toBe('"12,50" "980"');
   expect(await stored(['1.250', '980'], ';')).toBe('"1.250" "980"');
@@ -121,13 +127,13 @@ test('with --allow-missing-ids, records that lack a part of the id are counted i
   expect(stderr).toHaveBeenCalledWith(expect.stringMatching(/2 of the records .*line 3 has no value in user.* again/));
 });
 
-test('members of JSON have every type that occurs, and none if that could refuse a record', async () => {
+test('members of JSON have every type that occurs, and may have any other', async () => {
   const lines = ['{"id":1,"a":"007","b":[],"c":null,"d":1e999,"__proto__":1}', '{"id":2,"a":7,"d":1}', '{"id":'];
   const { schema, notes } = await propose('a.ndjson', lines);
   expect(schema?.properties).toEqual({
-    id: { type: ['number', 'null'] },
-    a: { type: ['number', 'string', 'null'] },
-    b: { type: ['array', 'null'] },
+    id: { anyOf: [{ type: ['number', 'null'] }, {}] },
+    a: { anyOf: [{ type: ['number', 'string', 'null'] }, {}] },
+    b: { anyOf: [{ type: ['array', 'null'] }, {}] },
     c: {},
     d: {},
   });

@@ -3,6 +3,7 @@ import { type JsonObject, readJson } from '@tidemark/wire';
 import { csvRecords } from '../input/csv/records.ts';
 import type { Decimal } from '../input/csv/cells.ts';
 import { JOIN_PARTS, WHOLE_ROW } from '../ingest/row-ids.ts';
+import { suggestType } from '../ingest/table.ts';
 import { isCsv } from '../ingest/upload.ts';
 import { type Entry, openInput, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
@@ -35,10 +36,7 @@ export interface Proposal {
   readonly notes: readonly string[];
 }
 
-/**
- * Reads the whole file as `tidemark ingest` will, so that no record fails under the schema that did not fail without
- * it.
- */
+/** Reads the whole file as `tidemark ingest` will. The proposed types refuse nothing, since later files may differ. */
 export async function proposeFromFile(file: string, options: Options): Promise<Proposal> {
   const sample = new Sample(file, options);
   return withProgress(async (report) => {
@@ -134,7 +132,7 @@ function schemaOf(types: Types): object | undefined {
   if (types === null) return undefined;
   const properties = [...types].map(([name, [type, ...more]]) => [
     name,
-    { type: more.length > 0 ? [type, ...more] : type },
+    type === undefined ? {} : suggestType(more.length > 0 ? [type, ...more] : type),
   ]);
   return { type: 'object', properties: Object.fromEntries(properties) };
 }

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { rejectsTable, writtenIdField } from '@tidemark/tables';
 import type { TableFile } from '@tidemark/tables/files';
 import { parseWhere, placeOf } from '@tidemark/views';
-import { isRequired, type Schema } from '../ingest/table.ts';
+import { isRequired, type Schema, suggestedType, suggestType } from '../ingest/table.ts';
 import { fileOf, type TablePlace } from './files.ts';
 
 /** A way in which a sender's change would falsify the totals of a table without any warning. */
@@ -40,8 +40,10 @@ export function findRisks({ requireId, idField, fold, written, rejects }: TableF
 /** Returns a copy of the schema that also refuses records in which the field is absent or null. */
 export function requireField(schema: Schema, [name, ...rest]: readonly string[]): Schema {
   if (name === undefined) {
-    const types = [schema.type ?? ['string', 'number', 'boolean', 'object', 'array']].flat();
-    return { ...schema, type: types.filter((type) => type !== 'null') };
+    const suggested = suggestedType(schema);
+    const allowed = suggested ?? schema.type ?? ['string', 'number', 'boolean', 'object', 'array'];
+    const types = [allowed].flat().filter((type) => type !== 'null');
+    return suggested === undefined ? { ...schema, type: types } : suggestType(types, { allowsNull: false });
   }
   const { required = [], properties = {} } = schema;
   return {

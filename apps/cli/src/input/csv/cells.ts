@@ -9,6 +9,8 @@ export interface ColumnType {
   readonly types: readonly CellType[];
   /** What an empty cell becomes: an empty text, null, or no member. */
   readonly empty: 'text' | 'null' | 'absent';
+  /** Whether a cell that fits no type stays text. Otherwise its row fails. */
+  readonly allowsText?: boolean;
 }
 
 export const TEXT: ColumnType = { types: ['text'], empty: 'text' };
@@ -26,12 +28,12 @@ export type CellValue = { readonly json: string | null } | { readonly error: str
 /** What R, databases and spreadsheets write for a missing value. */
 const MISSING = /^(NA|N\/A|n\/a|#N\/A|NULL|null|\\N)$/;
 
-export function valueOf(cell: string, { types, empty }: ColumnType, decimal: Decimal): CellValue {
+export function valueOf(cell: string, { types, empty, allowsText }: ColumnType, decimal: Decimal): CellValue {
   if (types[0] === 'text' && (cell !== '' || empty === 'text')) return { json: JSON.stringify(cell) };
   const bare = trimmed(cell);
   if (bare === '' || MISSING.test(bare)) return { json: empty === 'null' ? 'null' : null };
-  const values = types.map((type) => (type === 'number' ? numberOf(bare, decimal) : otherOf(bare, type)));
-  return values.find((value) => 'json' in value) ?? values[0]!;
+  const values = types.map((type) => (type === 'number' ? parseNumber(textOf(bare), decimal) : otherOf(bare, type)));
+  return values.find((value) => 'json' in value) ?? (allowsText ? { json: JSON.stringify(cell) } : values[0]!);
 }
 
 /** A cell such as 1.234 means over a thousand with decimal commas, and about one with decimal points. */
@@ -47,10 +49,12 @@ const NUMBER: Readonly<Record<Decimal, RegExp>> = {
   comma: /^([+-]?)(0|[1-9]\d*|[1-9]\d{0,2}(?:[.'’ \xa0\u202f]\d{3})+|(?=,))(?:,(\d+))?([eE][+-]?\d+)?$/,
 };
 
-function numberOf(bytes: string, decimal: Decimal): CellValue {
-  const cell = textOf(bytes);
-  if (decimal === 'unsure' && isAmbiguous(cell))
-    return { error: `may mean ${cell.replace('.', '')}: give --decimal comma, or --decimal point` };
+/** Returns the decimal marks with which the text is a number. */
+export const findDecimalMarks = (text: string): Decimal[] =>
+  (['comma', 'point'] as const).filter((mark) => NUMBER[mark].test(text));
+
+export function parseNumber(cell: string, decimal: Decimal): { readonly json: string } | { readonly error: string } {
+  if (decimal === 'unsure' && isAmbiguous(cell)) return { error: describeAmbiguous(cell) };
   const match = NUMBER[decimal].exec(cell);
   if (match === null) return { error: whyNoNumber(cell, decimal) };
   const [, sign, whole = '', fraction, exponent = ''] = match;
@@ -58,8 +62,15 @@ function numberOf(bytes: string, decimal: Decimal): CellValue {
   return { json: `${sign === '-' ? '-' : ''}${digits}${fraction === undefined ? '' : `.${fraction}`}${exponent}` };
 }
 
+function describeAmbiguous(cell: string): string {
+  const [thousands, fraction] = cell.includes('.') ? ['comma', 'point'] : ['point', 'comma'];
+  const whole = cell.replace(/[.,]/, '');
+  return `may mean ${whole}: if so, give --decimal ${thousands}, and otherwise --decimal ${fraction}`;
+}
+
 function whyNoNumber(cell: string, decimal: Decimal): string {
-  const marks = (['comma', 'point'] as const).filter((mark) => NUMBER[mark].test(cell));
+  if (isAmbiguous(cell.replace(',', '.'))) return describeAmbiguous(cell);
+  const marks = findDecimalMarks(cell);
   const cure = marks.length === 0 ? '' : `: give ${marks.map((mark) => `--decimal ${mark}`).join(', or ')}`;
   return `is not a number such as ${decimal === 'comma' ? '-1234,5' : '-1234.5'}${cure}`;
 }

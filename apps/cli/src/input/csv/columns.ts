@@ -1,5 +1,6 @@
 import { JsonObject } from '@tidemark/wire';
 import { type Entry, entryOf } from '../input.ts';
+import { splitMoney } from '../money.ts';
 import { Problem, shortened } from '../../kit/terminal.ts';
 import { type CellValue, type ColumnType, type Decimal, isAmbiguous, NUMBERS, TEXT, valueOf } from './cells.ts';
 import type { Header } from './header.ts';
@@ -13,6 +14,8 @@ export interface ColumnOptions {
   readonly types?: ReadonlyMap<string, ColumnType>;
   /** The decimal mark of numbers. Without it, only numbers that have one meaning are read. */
   readonly decimal?: 'point' | 'comma' | undefined;
+  /** Columns whose texts the caller reads as amounts, such as `$1.50`. */
+  readonly amounts?: readonly string[] | undefined;
   /** Whether each entry also gets its `cells`. */
   readonly keepsCells?: boolean;
 }
@@ -42,12 +45,13 @@ export class Columns {
   readonly #keys: readonly string[];
   readonly decimal: Decimal;
   readonly #note: Note;
+  readonly #amounts: readonly string[];
   readonly #keepsCells: boolean;
 
   constructor(
     file: string,
     header: Header,
-    { numbers, types, decimal, keepsCells = false }: ColumnOptions,
+    { numbers, types, decimal, amounts = [], keepsCells = false }: ColumnOptions,
     note: Note,
   ) {
     const names = header.names.map((name, at) => header.ids.get(at) ?? textOf(name));
@@ -64,6 +68,7 @@ export class Columns {
     this.#keys = header.names.map((name, at) => `${JSON.stringify(header.ids.has(at) ? bytesOf(names[at]!) : name)}:`);
     this.decimal = decimal ?? (header.delimiter === ';' ? 'unsure' : 'plain');
     this.#note = note;
+    this.#amounts = amounts;
     this.#keepsCells = keepsCells;
   }
 
@@ -102,12 +107,16 @@ export class Columns {
     const cell = isId ? trimmed(given) : given;
     if (isId && ROUNDED.test(cell)) return { error: 'is a rounded id: export the column as text' };
     if (isId && TOTAL.test(cell)) return { error: 'is treated as a row of sums, not as an id: remove the row' };
-    if (this.decimal === 'unsure' && !isId && type.types[0] === 'text' && isAmbiguous(cell)) {
+    const isAmount = this.#amounts.includes(name);
+    const mayStayText = type.types[0] === 'text' || type.allowsText;
+    if (this.decimal === 'unsure' && !isId && !isAmount && mayStayText && isAmbiguous(cell)) {
       const cure = `if it means ${cell.replace('.', '')}, give --numbers ${name} --decimal comma`;
       this.#note(`point in ${name}`, line, `a total reads the point of ${quoted(cell)} as a decimal point; ${cure}`);
     }
     const value = valueOf(cell, type, this.decimal);
-    return 'error' in value ? { error: `in the column ${name} ${value.error}` } : value;
+    if (!('error' in value)) return value;
+    if (isAmount && isMoney(textOf(trimmed(cell)))) return { json: JSON.stringify(cell) };
+    return { error: `in the column ${name} ${value.error}` };
   }
 
   /** pandas and R write the number of each row into a first column without a name. */
@@ -119,5 +128,7 @@ export class Columns {
     return { json: null };
   }
 }
+
+const isMoney = (text: string): boolean => /\d/.test(text) && splitMoney(text).number !== text;
 
 const quoted = (cell: string): string => JSON.stringify(textOf(trimmed(cell)).slice(0, 80));

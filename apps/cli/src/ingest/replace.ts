@@ -1,0 +1,162 @@
+// `tidemark ingest --replace`: a dry run, an erasure and an import. It keeps no state, so a rerun completes it.
+import { Periods } from '@tidemark/fold/periods';
+import { counted } from '@tidemark/kernel/counted';
+import { recordMeets } from '@tidemark/views';
+import { readJson } from '@tidemark/wire';
+import { shellWord } from '../kit/shell.ts';
+import { Problem, type Progress, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
+import type { Identified } from './ids.ts';
+import { createUpload, type Job } from './job.ts';
+import { Report } from './report.ts';
+import { type DatedTotal, findDatedTotals, StoredCounts } from './stored-counts.ts';
+import { valueAt } from './times.ts';
+import { FIRSTS_MAX, type Upload } from './upload.ts';
+
+interface Tally extends DatedTotal {
+  readonly months: Periods;
+  /** The rows that the total will count, by month. A month has 0 if the total's `where` leaves all its rows out. */
+  readonly counts: Map<string, number>;
+}
+
+/** The earliest and the latest time in a file. */
+interface Range {
+  readonly file: string;
+  firstMs: number;
+  lastMs: number;
+}
+
+interface MonthCounts {
+  readonly total: string;
+  readonly month: string;
+  readonly stored: number;
+  /** Undefined if the files have no row of this month. */
+  readonly inFiles: number | undefined;
+}
+
+/** Compares a table with the files that replace it, before the erasure and after the import. */
+export class Replacement {
+  readonly #stored: StoredCounts;
+  readonly #tallies: readonly Tally[];
+  readonly #dryRun: Upload;
+
+  /** Prints the count of each month before and after. Throws if the files cannot replace the table. */
+  static async check(job: Job): Promise<Replacement> {
+    const report = new Report(job.call.json, 'check');
+    const dryRun = await createUpload(job, report, { isDryRun: true, isStrict: true });
+    const replacement = new Replacement(job, dryRun);
+    await withProgress((progress) => replacement.#checkFiles(job, progress));
+    report.gaps?.report();
+    await replacement.#checkMonths(job.call.json);
+    return replacement;
+  }
+
+  private constructor({ target, table, totals }: Job, dryRun: Upload) {
+    if (table.void_entries)
+      throw new Problem(
+        '--replace: the table has void entries, whose rows would count again: remove unwanted rows from the files, ' +
+          'and the entries with tidemark table void --undo',
+      );
+    this.#tallies = findDatedTotals(totals).map((dated) => ({
+      ...dated,
+      months: new Periods('month', dated.periods.zone),
+      counts: new Map(),
+    }));
+    if (this.#tallies.length === 0)
+      throw new Problem(
+        '--replace: the table has no total by event time, so its months cannot be compared with the files: ' +
+          'define one with tidemark table total, --every and --time',
+      );
+    this.#stored = new StoredCounts(target, table);
+    this.#dryRun = dryRun;
+  }
+
+  /** Counts the rows in a dry run, and throws unless all can be imported. */
+  async #checkFiles({ inputs, reading }: Job, progress: Progress): Promise<void> {
+    const dryRun = this.#dryRun;
+    const ranges: Range[] = [];
+    for (const input of inputs) {
+      const range = { file: input.name, firstMs: Infinity, lastMs: -Infinity };
+      await dryRun.post(input, reading, progress, { count: (row, isNew) => this.#count(range, row, isNew) });
+      const other = ranges.find(({ firstMs, lastMs }) => firstMs <= range.lastMs && range.firstMs <= lastMs);
+      if (other !== undefined)
+        throw new Problem(
+          `--replace: the times of ${other.file} and ${range.file} overlap, so restated rows would count twice: ` +
+            'give only the newest export, or join the files if they are parts of one',
+        );
+      ranges.push(range);
+    }
+    const { failed } = dryRun.counts;
+    if (failed > 0) throw new Problem(`--replace: ${counted(failed, 'record')} cannot be imported`);
+    if (dryRun.records === 0)
+      throw new Problem(`--replace: the files have no records; ${this.#howToErase('all rows')}`);
+  }
+
+  async #checkMonths(json: boolean): Promise<void> {
+    const months = await withProgress((progress) => this.#compare(progress));
+    const rows = months.map(({ total, month, stored, inFiles = 0 }) => ({
+      total,
+      month,
+      before: stored,
+      after: inFiles,
+    }));
+    if (json) rows.forEach((row) => sayJson(row));
+    else sayTable([['total', 'month', 'before', 'after'], ...rows.map((row) => Object.values(row))]);
+    const lost = new Set(months.filter(({ inFiles }) => inFiles === undefined).map(({ month }) => month));
+    if (lost.size > 0)
+      throw new Problem(
+        `--replace: the table has events in ${[...lost].join(', ')}, but the files have none: give the latest ` +
+          `export of every month; ${this.#howToErase('a month')}`,
+      );
+  }
+
+  /** Waits for the totals, and throws unless they count the rows of the files and no others. */
+  async verify({ counts }: Upload, progress: Progress): Promise<void> {
+    if (counts.failed > 0) throw new Problem(`${counted(counts.failed, 'record')} failed after the erasure`);
+    const months = await this.#compare(progress);
+    const expected = this.#dryRun.counts;
+    // Beyond its limit of ids, the dry run has counted repeated records as new ones.
+    if (expected.accepted > FIRSTS_MAX && counts.duplicates > expected.duplicates) return;
+    const wrong = months.find(({ stored, inFiles = 0 }) => stored !== inFiles);
+    if (wrong === undefined) return;
+    const { total, month, stored, inFiles = 0 } = wrong;
+    throw new Problem(
+      `the total ${total} counts ${counted(stored, 'event')} in ${month}, but the files had ${inFiles}: ` +
+        'stop whatever else writes to the table or the files, and see tidemark doctor',
+    );
+  }
+
+  #count(range: Range, row: Identified, isNew: boolean): void {
+    const record = readJson(row.storedText ?? row.text);
+    let ms: number | null = null;
+    for (const { total, time, months, counts } of this.#tallies) {
+      const value = valueAt(record, time);
+      ms ??= months.instantOf(value);
+      const start = months.startOf(value);
+      if (start === null || !isNew) continue;
+      const month = monthOf(start);
+      counts.set(month, (counts.get(month) ?? 0) + (recordMeets(record, total.where) ? 1 : 0));
+    }
+    if (ms === null) return;
+    range.firstMs = Math.min(range.firstMs, ms);
+    range.lastMs = Math.max(range.lastMs, ms);
+  }
+
+  async #compare(progress: Progress): Promise<MonthCounts[]> {
+    await this.#stored.catchUp(progress);
+    const compared: MonthCounts[] = [];
+    for (const { total, counts } of this.#tallies) {
+      const rows = await this.#stored.query(total, { window: 'month' });
+      const stored = new Map(rows.map(({ start, count }) => [monthOf(start), count]));
+      const months = [...new Set([...stored.keys(), ...counts.keys()])].sort();
+      for (const month of months)
+        compared.push({ total: total.rule.name, month, stored: stored.get(month) ?? 0, inFiles: counts.get(month) });
+    }
+    return compared;
+  }
+
+  #howToErase(what: string): string {
+    return `to drop ${what} on purpose, empty the table with tidemark erase ${shellWord(this.#stored.stream)}`;
+  }
+}
+
+const monthOf = (start: string): string => start.slice(0, 7);

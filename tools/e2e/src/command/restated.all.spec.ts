@@ -1,0 +1,162 @@
+// Exports that restate their rows: the warning of a plain import, and --replace.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, request as forward } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { buildServices } from '../testing/service-process.ts';
+import { billRestatedExports, COSTS, csvOf, daysOf, VendorSite } from './vendor-site.ts';
+
+jest.setTimeout(300_000);
+
+const like = expect.stringMatching;
+const FIRST = csvOf('2026-04-01,acme,1', '2026-04-01,acme,2', '2026-04-02,acme,3', '2026-04-03,acme,4');
+const LATER_EXPORTS: [table: string, content: string, stderr: RegExp][] = [
+  [
+    'grown',
+    FIRST.replace(',4', ',10'),
+    /1 earlier row that this file lacks, first for "acme" in the day of 2026-04-03/,
+  ],
+  ['discounted', daysOf('04', [9, 9, 9]), /4 earlier rows that this file lacks.*--replace.*its own table\n$/],
+  ['withdrawn', FIRST.replace('2026-04-02,acme,3\n', ''), /1 earlier row .*2026-04-02/],
+  ['taxed', FIRST.replace(',1', ',1.5'), /1 earlier row .*2026-04-01/],
+  ['longer', `${FIRST}2026-04-03,acme,5\n2026-04-04,acme,6\n`, /^$/],
+  ['rolling', FIRST.replace('2026-04-01,acme,1\n', ''), /^$/],
+  ['neighbour', daysOf('04', [1, 2], 'globex'), /^$/],
+  ['wider', 'date,customer,tag,cost\n2026-05-01,acme,a,1\n', /^$/],
+];
+/** Has three batches, each of which widens the span of the file. */
+const LARGE = csvOf(...Array.from({ length: 3000 }, (_, n) => `2026-04-0${[4, 7, 1][Math.floor(n / 1100)]},acme,1`));
+
+let site: VendorSite;
+beforeAll(async () => {
+  await buildServices();
+  site = await VendorSite.create();
+  for (const table of ['kept', 'killed', 'voided', 'large', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
+    site.saveTable(table, COSTS);
+  site.saveTable('split', { ...COSTS, id_field: ['date', 'customer'], partitions: 2 });
+  site.saveTable('undated', { ...COSTS, totals: { usage: { by: [{ every: 'day' }], sum: ['cost'] } } });
+  site.write('first.csv', FIRST);
+  site.write('large.csv', LARGE);
+  await site.start();
+});
+afterAll(() => site.remove());
+
+describe('a plain import', () => {
+  test.each(LATER_EXPORTS)('warns only if stored rows are not repeated: %s', async (table, content, stderr) => {
+    site.write('later.csv', content);
+    expect(await site.command(`ingest first.csv --table ${table}`)).toMatchObject({ code: 0, stderr: '' });
+    expect(await site.command(`ingest later.csv --table ${table}`)).toMatchObject({ code: 0, stderr: like(stderr) });
+  });
+
+  test('compares the whole span of an unsorted file, but not with its own earlier batches', async () => {
+    await site.succeed('ingest first.csv --table large');
+    const { stderr } = await site.command('ingest large.csv --table large');
+    expect(stderr).toMatch(/^large.csv: warning: .* 3 earlier rows that this file lacks.*\n$/);
+  });
+
+  test('does not warn when --dates completes it', async () => {
+    site.write('hours.csv', csvOf('2026-04-01 10:15,acme,1', '2026-04-02 9:15,acme,2', '2026-04-02 10:15,acme,3'));
+    const line = 'ingest hours.csv --table completed';
+    expect(await site.command(line)).toMatchObject({ code: 1, stdout: like(/accepted +2/) });
+    expect(await site.command(`${line} --dates ymd`)).toMatchObject({
+      code: 0,
+      stdout: like(/accepted +1/),
+      stderr: '',
+    });
+  });
+
+  test('warns of voided rows, and --replace refuses their table', async () => {
+    await site.succeed('ingest so-far.csv --table voided --wait');
+    await site.succeed('table void voided --where {"customer":"acme"} --reason restated --yes');
+    const { stderr } = await site.command('ingest final.csv --table voided');
+    expect(stderr).toMatch(/does not count 1 earlier row that this file repeats.*after a void/);
+    const refused = await site.command('ingest final.csv --table voided --replace --yes');
+    expect(refused).toMatchObject({ code: 1, stderr: like(/void entries.*\nnothing was erased/) });
+  });
+
+  test('says that it cannot check a table without event times, which --replace refuses', async () => {
+    const line = 'ingest first.csv --table undated';
+    expect(await site.command(line)).toMatchObject({ code: 0, stderr: like(/not checked for restated rows.*--time/) });
+    const stderr = like(/no total by event time.*\nnothing was erased/);
+    expect(await site.command(`${line} --replace --yes`)).toMatchObject({ code: 1, stderr });
+  });
+});
+
+test.each(['costs', 'split'])('--replace bills the latest exports of %s', (table) => billRestatedExports(site, table));
+
+test('--replace erases nothing if it refuses, or in a dry run', async () => {
+  site.write('empty.csv', csvOf());
+  site.write('words.csv', `${FIRST}2026-04-04,acme,12 GB\n`);
+  site.write('commas.csv', `${FIRST}2026-04-04,acme,"1,50"\n`);
+  site.write('undated.csv', `${FIRST}soon,acme,1\n`);
+  await site.succeed('ingest so-far.csv --table kept');
+  const cases: [string, number, RegExp][] = [
+    ['may.csv --yes', 1, /has events in 2026-04, but the files have none.*tidemark erase 0.kept/],
+    ['words.csv --yes', 1, /:6: .*"12 GB".*\n.*1 record cannot be imported/],
+    ['commas.csv --yes', 1, /:6: .*--decimal comma/],
+    ['undated.csv --yes', 1, /:6: .*"soon"/],
+    ['empty.csv --yes', 1, /no records/],
+    ['so-far.csv final.csv --yes', 1, /times of so-far.csv and final.csv overlap/],
+    ['- --yes', 2, /cannot read stdin twice/],
+    ['final.csv --from-line 3 --yes', 2, /leave out --from-line/],
+    [`final.csv --ingest ${site.urls.ingest} --yes`, 2, /all of --ingest, --relay and --fold/],
+    ['final.csv', 2, /add --yes/],
+    ['final.csv --dry-run --yes', 0, /^dry run/],
+  ];
+  for (const [args, code, why] of cases) {
+    const ended = await site.command(`ingest ${args} --table kept --replace`);
+    expect(ended).toMatchObject({ code, stderr: like(why) });
+    expect(ended.stderr).toContain('nothing was erased');
+  }
+  expect(await site.sum('kept')).toBe('3,24');
+});
+
+describe('a replacement', () => {
+  const ERASES_VIEWS = /^DELETE \/fold/;
+  const STORES = /^POST \/ingest(?!.*validate)/;
+
+  /** Runs the command through a gateway, which calls `disturb` instead of forwarding the nth request that matches. */
+  async function runDisturbed(pattern: RegExp, nth: number, disturb: (pid: number) => unknown) {
+    let matches = 0;
+    const gateway = createServer((request, response) => {
+      const { method, url = '', headers } = request;
+      if (pattern.test(`${method} ${url}`) && ++matches === nth)
+        return void Promise.resolve(disturb(child.pid!)).then(() => response.writeHead(503).end());
+      const target = url.replace(/^\/(\w+)/, (_, service: 'ingest' | 'relay' | 'fold') => site.urls[service]);
+      const sent = forward(target, { method, headers }, (got) =>
+        got.pipe(response.writeHead(got.statusCode!, got.headers)),
+      );
+      request.pipe(sent.on('error', () => response.destroy()));
+    });
+    await once(gateway.listen(0, '127.0.0.1'), 'listening');
+    const { port } = gateway.address() as AddressInfo;
+    const services = ['ingest', 'relay', 'fold'].map((name) => `--${name} http://127.0.0.1:${port}/${name}`);
+    const line = `ingest large.csv --replace --yes --table killed ${services.join(' ')}`;
+    await site.succeed('ingest final.csv --table killed --replace --yes');
+    const child = spawn(process.execPath, ['tidemark.mjs', ...line.split(' ')], { cwd: site.folder, env: {} });
+    try {
+      const [stderr, [code, signal]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
+      await site.succeed(line);
+      expect(await site.sum('killed')).toBe('3000,3000');
+      return { code, signal, stderr: stderr.replace(`tidemark ${line}`, 'THE COMMAND') };
+    } finally {
+      gateway.close().closeAllConnections();
+    }
+  }
+
+  test.each([
+    ['SIGKILL', ERASES_VIEWS, 1, /^$/],
+    ['SIGKILL', STORES, 2, /^exported files.*\n$/],
+    ['SIGINT', STORES, 2, /interrupted\nthe table may be incomplete.*: THE COMMAND\n$/],
+  ])('that gets %s at %s is completed by the same command', async (signal, pattern, nth, stderr) => {
+    const ended = await runDisturbed(pattern, nth, (pid) => process.kill(pid, signal));
+    expect(ended).toMatchObject({ signal, stderr: like(stderr) });
+  });
+
+  test('fails if another import has added rows meanwhile', async () => {
+    const ended = await runDisturbed(STORES, 2, () => site.succeed('ingest final.csv --table killed'));
+    const stderr = like(/counts 3004 events in 2026-04, but the files had 3000.*\n.*THE COMMAND\n$/);
+    expect(ended).toMatchObject({ code: 1, stderr });
+  });
+});
