@@ -28,7 +28,7 @@ export function areCountsOutdated(header: Header, last: Header, unstored: readon
 
 const hasOtherVoids = (a: Header, b: Header): boolean => !isDeepStrictEqual(a.definition.void, b.definition.void);
 
-/** Returns null if 0.5.0 saved one of the invoices, or served its queries. */
+/** Returns null if 0.5.0 saved one of the invoices. */
 function hasOtherDefinition({ definition: a }: Header, { definition: b }: Header): boolean | null {
   return a.total === undefined || b.total === undefined ? null : a.total !== b.total;
 }

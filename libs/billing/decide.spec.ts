@@ -33,7 +33,7 @@ describe('INV-3: the verdict', () => {
     ['a first month', [HONEST]],
     ['a late event', [HONEST, LATE]],
     ['a late event after another total was added', [HONEST, { ...LATE, ...REVISED }]],
-    ['a late event with a fold-worker of 0.5.0', [HONEST, { ...LATE, ...OLD_WORKER }]],
+    ['a late event after an invoice of 0.5.0', [OLD_WORKER, LATE]],
     ['a new revision without adjustments', [OLD_WORKER, REVISED]],
     ['a quiet month of one customer', [ACME, { ...ACME, ...SILENT }]],
     ['a second quiet month', [HONEST, SILENT, SILENT]],
@@ -151,7 +151,6 @@ describe('INV-3: the verdict', () => {
 test.each<[Month[], RegExp[]]>([
   [[{ nowMs: Date.parse('2025-02-01') }], []],
   [[{ nowMs: Date.parse('2025-01-31') }], [/has not ended/]],
-  [[{ unstored: { knowsRestores: false } }], [/does not report restores/]],
   [[history(9)], [/leaves out 9 earlier events/]],
   [[{ strays: { history: null } }], [/only those before 2002/]],
   [[HONEST, VOID], [/voids changed/]],

@@ -43,13 +43,9 @@ export function decideInvoice(facts: Facts): Decision {
 }
 
 /** Says what the verdict does not cover. */
-function noteLimits({ nowMs, unstored }: Facts, { query, bounds }: Header): string[] {
-  const notes: string[] = [];
-  if (Date.parse(bounds.to) > nowMs)
-    notes.push(`the period ${labelOf(query)} has not ended, and can be billed after ${bounds.to}`);
-  if (!unstored.knowsRestores)
-    notes.push('this relay does not report restores: the first invoice after its upgrade will check for them');
-  return notes;
+function noteLimits({ nowMs }: Facts, { query, bounds }: Header): string[] {
+  if (Date.parse(bounds.to) <= nowMs) return [];
+  return [`the period ${labelOf(query)} has not ended, and can be billed after ${bounds.to}`];
 }
 
 function findFlaws({ job, columns, own, open, response, unstored, watermark }: Facts): Flaws {

@@ -49,6 +49,6 @@ export const countEvents = ({ rows }: Result): bigint => rows.reduce((sum, row) 
 export function boundsOf({ scope, cutoff }: Result['body']): Period {
   const { from, to } = scope?.period ?? { from: scope?.arrived_from, to: cutoff };
   if (from !== undefined && to !== undefined) return { from, to };
-  const needs = 'a token with the permissions read and observe, and services of 0.5.0 or newer';
+  const needs = 'a token with the permissions read and observe, and services of 0.6.0 or newer';
   throw new BillingError('denied', `an invoice needs ${needs}: tidemark doctor shows both`);
 }

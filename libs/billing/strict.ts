@@ -8,7 +8,7 @@ import type { Unstored } from './unstored.ts';
 export function findUnchecked(stream: string, body: Result['body'], unstored: Unstored | null): QueryWarning[] {
   const { scope, warnings, more } = body;
   if (warnings === undefined || unstored?.isRelayOld)
-    return [{ message: 'services before 0.4.0 cannot tell whether a result is complete: upgrade all services' }];
+    return [{ message: 'services before 0.6.0 cannot tell whether a result is complete: upgrade all services' }];
   if (more) return [{ message: '--limit left out rows: raise it, or leave it out' }];
   if (!scope?.old_format) return [];
   const what = 'version 0.2.0 began this total, so it cannot tell whether events lack an amount';

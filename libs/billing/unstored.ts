@@ -11,13 +11,11 @@ export interface Unstored {
   readonly warnings: readonly UnstoredWarning[];
   /** The seq through which every reject was reported, or concerns no later period either. */
   readonly rejectsThrough: bigint;
-  /** A relay of 0.3.0 reports no losses of its queue, and its own clock can falsify the age of queued events. */
+  /** A relay before 0.6.0 does not report restores, so events may be lost without a warning. */
   readonly isRelayOld: boolean;
-  /** False for a relay of 0.5.0. */
-  readonly knowsRestores: boolean;
 }
 
-export const NONE_UNSTORED: Unstored = { warnings: [], rejectsThrough: 0n, isRelayOld: false, knowsRestores: true };
+export const NONE_UNSTORED: Unstored = { warnings: [], rejectsThrough: 0n, isRelayOld: false };
 
 /**
  * Finds acknowledged events that concern a read, but are not in the table's log (QRY-8). Call it when the queue has
@@ -33,8 +31,7 @@ export async function findUnstored(search: Search): Promise<Unstored> {
   return {
     warnings,
     rejectsThrough: rejects.rejectsThrough,
-    isRelayOld: intake === null,
-    knowsRestores: intake?.restores !== undefined,
+    isRelayOld: intake?.restores === undefined,
   };
 }
 

@@ -306,7 +306,7 @@ describe('INV-3: only a new flaw fails an invoice', () => {
       const time = `2025-01-1${seq}T00:00:00Z`;
       const value = JSON.stringify({ id: '0'.repeat(64), error: 'e', text: `{"n":${seq}}` });
       Object.assign(site.relay, {
-        '/intake/0/events': { has_rejects: true, former_dead_letters: 0, queue_losses: [time] },
+        '/intake/0/events': { has_rejects: true, former_dead_letters: 0, queue_losses: [time], restores: [] },
         '_rejected/head': { head: seq, floor: seq - 1, erased_through: 0 },
         '_rejected/ops': { ops: [{ value, wall_clock: time }], next: seq },
         '/dead-letters/0': { dead_letters: [{ id: 7, table: 'events', parked_at: time }], next: null },

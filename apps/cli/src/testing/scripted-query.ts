@@ -17,4 +17,4 @@ export async function query(options: string, routes: Routes): Promise<Printed & 
 
 export const bodyOf = (value: object) => json(JSON.stringify(value));
 export const intakeOf = (more = {}) =>
-  bodyOf({ has_rejects: false, former_dead_letters: 0, queue_losses: [], ...more });
+  bodyOf({ has_rejects: false, former_dead_letters: 0, queue_losses: [], restores: [], ...more });
