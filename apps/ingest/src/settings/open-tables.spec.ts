@@ -95,7 +95,7 @@ test('the check of the tables passes valid files, and names an invalid one or a 
 async function poster(tables: Tables) {
   const store = new MemoryDedupeStore({ clock: time, random: new SeededRandom(1) });
   const deduplicator = new MemoryDeduplicator(store);
-  const service = new IngestService({ deduplicator, broker, tables, clock: time, leaseMs: 30_000 });
+  const service = new IngestService({ deduplicator, broker, tables, clock: time, sleeper: time, leaseMs: 30_000 });
   return async (id: string, tenant = '0') => {
     const body = Buffer.from(JSON.stringify({ event_id: id }));
     const head = { tenant, table: 't', contentType: 'application/json' };

@@ -18,7 +18,7 @@ export async function startIngest(tables: Tables = defaultTables, more: Partial<
   const broker = new MemoryBroker({ clock: time, sleeper: time });
   for (const tenant of tables.tenants()) await broker.openQueue(tenant, 1n << 30n);
   const deduplicator = new MemoryDeduplicator(new MemoryDedupeStore({ clock: time, random: new SeededRandom(1) }));
-  const service = new IngestService({ deduplicator, broker, tables, clock: time, leaseMs: 30_000 });
+  const service = new IngestService({ deduplicator, broker, tables, clock: time, sleeper: time, leaseMs: 30_000 });
   const metrics = new Metrics('ingest');
   const parts = { log: createLog('ingest', 'silent'), metrics, clock: time, stopping: new AbortController().signal };
   const probes = {

@@ -57,6 +57,7 @@ function siteTest(title: string, run: (site: Site) => Promise<void>): void {
       publishJointly: broker.jointlyWith(deduplicator.committedIds),
       tables: fixedTables({ '0': tables }),
       clock: time,
+      sleeper: time,
       leaseMs: 30_000,
       log: { info: ignore, warn: ignore, error: ignore },
       metrics: { count: ignore, rejected: ignore, kept: ignore, unsigned: ignore, published: ignore, window: ignore },

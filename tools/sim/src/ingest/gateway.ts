@@ -109,6 +109,7 @@ export class Gateway {
         broker: this.#backends.brokerOf(this),
         tables: fixedTables({ '0': [{ ...openTable('events'), retentionMs }] }),
         clock: this.process,
+        sleeper: this.process,
         leaseMs,
         windowRecordsMax: 3,
       }),

@@ -80,6 +80,7 @@ export class PartitionWorld {
       broker: overriding(broker, { publish }),
       tables: fixedTables({ 0: [{ ...openTable('calls'), partitions }] }),
       clock: time,
+      sleeper: time,
       leaseMs: 5000,
     });
     const head = { tenant: '0', table: 'calls', contentType: 'application/json', receivedMs: time.now() };
