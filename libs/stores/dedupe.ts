@@ -48,8 +48,6 @@ export async function openDeduplicator(
         ...dynamodbConfig(settings),
         table: settings.INGEST_DEDUPE_TABLE,
         timeoutMs: settings.INGEST_DEDUPE_TIMEOUT_MS,
-        // Some senders never retry, so a pause of three seconds must not fail their posts.
-        pauseMsMax: 4000,
         reserveConcurrency: settings.INGEST_DEDUPE_CONCURRENCY,
         metrics: use.tableMetrics(),
         clock,

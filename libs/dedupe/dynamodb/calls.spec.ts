@@ -28,7 +28,7 @@ function callsOf(answers: (() => unknown)[], more: Partial<TableCallsOptions> = 
     send: async () => answers[Math.min(asked++, answers.length - 1)]!() as never,
   };
   const sleep = (ms: number, signal?: AbortSignal) => {
-    if (ms === 250) return time.sleep(ms, signal);
+    if (ms >= 250) return time.sleep(ms, signal);
     waits.push(ms);
     return Promise.resolve();
   };
@@ -42,18 +42,19 @@ const refuse = (error: Error) => () => {
 
 const never = () => new Promise(() => {});
 
-test('OPS-4: a last attempt with a longer timeout outlasts a pause of the table', async () => {
-  const pause = time.sleep(3000);
-  const calls = callsOf([() => pause.then(() => ({}))], { sleeper: time });
-  const sent = Promise.allSettled([
-    calls.send('put_item', PUT, 'not-done'),
-    calls.send('put_item', PUT, 'not-done', 4000),
-  ]);
-  for (let step = 0; step < 60; step++) {
-    await new Promise((resolve) => setImmediate(resolve));
+test.each([
+  [200, 1],
+  [300, 2],
+  [3000, 3],
+])('OPS-4: a call to a table that takes %i ms succeeds with attempt %i', async (ms, attempts) => {
+  const respond = jest.fn(() => time.sleep(ms).then(() => ({})));
+  const sent = callsOf([respond]).send('delete_item', PUT, 'not-done');
+  for (let step = 0; step < 100; step++) {
+    await new Promise(setImmediate);
     time.advance(50);
   }
-  expect((await sent).map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
+  expect(await sent).toEqual({ kind: 'done', output: {} });
+  expect(respond).toHaveBeenCalledTimes(attempts);
 });
 
 test('DDP-6: what passes is tried three times, and the throttle is the cause', async () => {
@@ -96,9 +97,9 @@ test('DDP-6: each attempt has a deadline, and the fault’s cause is what the ta
   const thrown = sdkError('InternalServerError');
   const throttledThenSilent = callsOf([refuse(thrown), never]).send('put_item', PUT, 'unknown');
   const both = Promise.allSettled([silent, throttledThenSilent]);
-  for (let attempt = 0; attempt < 3; attempt++) {
+  for (const ms of [250, 1000, 4000]) {
     await new Promise(setImmediate);
-    time.advance(250);
+    time.advance(ms);
   }
   const reasons = (await both).map((one) => (one.status === 'rejected' ? one.reason : null));
   expect(reasons[0]).toMatchObject({ code: 'unavailable', outcome: 'unknown', cause: { name: 'DeadlinePassed' } });

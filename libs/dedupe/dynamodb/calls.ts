@@ -18,7 +18,7 @@ export interface TableCallsOptions extends Runtime {
   readonly client: DynamoClient;
   readonly table: string;
   readonly metrics: DynamodbDedupeMetrics;
-  /** The time limit of each attempt. */
+  /** The time limit of each attempt, unless `TIMEOUTS_MS_MIN` is higher. */
   readonly timeoutMs: number;
   readonly attemptsMax: number;
 }
@@ -55,6 +55,11 @@ export interface DynamodbDedupeMetrics {
 }
 
 const BACKOFF_BASE_MS = 25;
+/**
+ * The lowest time limits of the first three attempts. The table executes abandoned attempts too, so equal limits would
+ * only multiply the writes of a slow table. The third outlasts a pause of three seconds, for senders that never retry.
+ */
+const TIMEOUTS_MS_MIN = [0, 1000, 4000];
 
 /**
  * Calls to one table. Passing errors (throttling, a lost connection, a late answer) are retried after a jittered wait;
@@ -70,21 +75,17 @@ export class TableCalls {
     this.#options = options;
   }
 
-  /**
-   * `outcome`: that of the fault, since a call without an answer may have been executed. The last attempt waits at
-   * least `lastTimeoutMs`.
-   */
+  /** `outcome`: that of the fault, since a call without an answer may have been executed. */
   async send<Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
     operation: TableOperation,
     command: DynamoCommand<Input, Output>,
     outcome: Outcome,
-    lastTimeoutMs = 0,
   ): Promise<TableResult<Output>> {
     const { clock, metrics } = this.#options;
     const startMs = clock.monotonic();
     const ended = (how: RequestOutcome) => metrics.request(operation, how, clock.monotonic() - startMs);
     try {
-      const answer = await this.#attempts(command, lastTimeoutMs);
+      const answer = await this.#attempts(command);
       ended(answer.kind === 'done' ? 'ok' : answer.kind);
       return answer;
     } catch (thrown) {
@@ -96,7 +97,6 @@ export class TableCalls {
 
   async #attempts<Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
     command: DynamoCommand<Input, Output>,
-    lastTimeoutMs: number,
   ): Promise<TableResult<Output>> {
     const { client, sleeper, random, timeoutMs, attemptsMax } = this.#options;
     const backoff = { baseMs: BACKOFF_BASE_MS, ceilingMs: timeoutMs / (2 * (attemptsMax - 1)) };
@@ -114,8 +114,9 @@ export class TableCalls {
     };
     let attempts = 0;
     const attemptInTime = () => {
+      const timeoutMsMin = TIMEOUTS_MS_MIN[attempts] ?? 0;
       attempts++;
-      return withinTimeout(sleeper, attempts < attemptsMax ? timeoutMs : Math.max(timeoutMs, lastTimeoutMs), attempt);
+      return withinTimeout(sleeper, Math.max(timeoutMs, timeoutMsMin), attempt);
     };
     try {
       return await withRetries(rules, undefined, attemptInTime);
@@ -168,6 +169,11 @@ export function isPassing(thrown: unknown): boolean {
 /** Whether `TableCalls.send` failed because the table is throttled. */
 export function isThrottled(thrown: unknown): boolean {
   return responseKindOf(asFault(thrown).cause) === 'throttled';
+}
+
+/** Whether `TableCalls.send` failed because none of its attempts got a response in time. */
+export function isTimedOut(thrown: unknown): boolean {
+  return asFault(thrown).cause instanceof DeadlinePassed;
 }
 
 /** Every correct table accepts these calls, so a rejected one means that the table is another one than expected. */

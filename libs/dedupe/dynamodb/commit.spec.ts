@@ -50,6 +50,18 @@ describe('a commit', () => {
     expect(table.sent).toHaveLength(8);
   });
 
+  test('DDP-6: gives up on a silent table within 11 seconds', async () => {
+    const table = new ScriptedTable(() => new Promise(() => {}));
+    const store = await table.open();
+    const fault = store.commit(claims(1), 0).catch((thrown: unknown) => thrown);
+    for (let ms = 0; ms < 11_000; ms += 50) {
+      await new Promise(setImmediate);
+      table.time.advance(50);
+    }
+    expect(await fault).toMatchObject({ code: 'unavailable', outcome: 'unknown' });
+    expect(table.sent).toHaveLength(6);
+  });
+
   test('DDP-6: waits between its rounds with full jitter, 25 ms doubling to 200', async () => {
     const waits: number[] = [];
     const table = new ScriptedTable(({ input }) => ({ UnprocessedItems: input.RequestItems }));

@@ -1,6 +1,6 @@
 import { BatchWriteItemCommand, DeleteItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb';
 import { asFault, backoffMs, type Clock, Fault, type Random, type Semaphore, type Sleeper } from '@tidemark/kernel';
-import { type DynamodbDedupeMetrics, isThrottled, type TableCalls, throwJoined } from './calls.ts';
+import { type DynamodbDedupeMetrics, isThrottled, isTimedOut, type TableCalls, throwJoined } from './calls.ts';
 import { claimItem, type Item, PENDING, secondsDown, tokenValue } from './table.ts';
 
 export interface ReleaseParts {
@@ -19,6 +19,8 @@ export interface CommitParts extends ReleaseParts {
 /** Items of one BatchWriteItem. */
 const CHUNK_ITEMS = 25;
 const ATTEMPTS_MAX = 8;
+/** A call that times out takes over 5 seconds, and a commit should end within the lease of its claims. */
+const TIMEOUTS_MAX = 2;
 export const BACKOFF = { baseMs: 25, ceilingMs: 200 };
 
 /**
@@ -41,7 +43,9 @@ async function commitChunk(parts: CommitParts, chunk: readonly Item[], attemptsM
   let left = chunk;
   let cause: unknown;
   let attempt = 0;
-  for (let failures = 0; attempt < attemptsMax && failures < ATTEMPTS_MAX; attempt++) {
+  let failures = 0;
+  let timeouts = 0;
+  for (; attempt < attemptsMax && failures < ATTEMPTS_MAX && timeouts < TIMEOUTS_MAX; attempt++) {
     if (attempt > 0) await sleeper.sleep(backoffMs(attempt - 1, BACKOFF, random));
     try {
       left = await settleSlots.run(() => writeBatch(parts, left));
@@ -49,6 +53,7 @@ async function commitChunk(parts: CommitParts, chunk: readonly Item[], attemptsM
     } catch (thrown) {
       if (asFault(thrown).code !== 'unavailable') throw thrown;
       if (!isThrottled(thrown)) failures++;
+      if (isTimedOut(thrown)) timeouts++;
       cause = thrown;
     }
     if (left.length === 0) return;

@@ -124,7 +124,7 @@ describe('a reserve', () => {
       const reserving = store.reserve([keyOf('a')], LEASE_MS);
       for (const { arrived } of attempts) {
         await arrived;
-        table.time.advance(250);
+        table.time.advance(4000);
       }
       await expect(reserving).rejects.toMatchObject({ ...UNAVAILABLE, cause: { name: 'DeadlinePassed' } });
       attempts[0]!.release();

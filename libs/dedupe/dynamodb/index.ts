@@ -65,10 +65,8 @@ export interface DynamodbDedupeParts {
   readonly random: Random;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamodbDedupeMetrics;
-  /** The time limit of each attempt of a call to DynamoDB. The default is 250. */
+  /** The time limit of a call's first attempt, and the lowest of its retries. The default is 250. */
   readonly timeoutMs?: number;
-  /** The last attempt of a claim waits at least this long, so that it outlasts a pause of the table. Default 0. */
-  readonly pauseMsMax?: number;
   /** The maximum number of attempts of one call. The default is 3. */
   readonly attemptsMax?: number;
   /** Puts in flight, of all reserves together; as many commits and releases run beside them. Default 64. */

@@ -20,7 +20,6 @@ export interface ReserveParts extends ReleaseParts {
   readonly breaker: ReserveBreaker;
   /** The slots that the puts of all reserves share. */
   readonly putSlots: Semaphore;
-  readonly pauseMsMax?: number;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -93,7 +92,7 @@ async function putOne(parts: ReserveParts, id: StoredId, { leaseMs, retentionMs 
 }
 
 async function putClaim(
-  { calls, pauseMsMax }: ReserveParts,
+  { calls }: ReserveParts,
   { key, stored }: StoredId,
   held: Held,
   endMs: number,
@@ -109,7 +108,7 @@ async function putClaim(
     ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
   });
   try {
-    const answer = await calls.send('put_item', command, 'not-done', pauseMsMax);
+    const answer = await calls.send('put_item', command, 'not-done');
     const inTheWay = answer.kind === 'done' ? undefined : answer.held;
     const status = answer.kind === 'done' ? 'claimed' : statusOf(inTheWay, token);
     const answered = { kind: 'answered', held, inTheWay } as const;

@@ -19,7 +19,7 @@ export const ingestStoreSettings = {
     .describe('the dedupe store; `embedded` (in TIDEMARK_DATA) serves one process, the others any number'),
   INGEST_DEDUPE_TABLE: tableName.default('tidemark_dedupe').describe('DynamoDB table of ids'),
   INGEST_DEDUPE_TIMEOUT_MS: integer({ min: 10, max: 60_000, default: 250 }).describe(
-    'timeout per DynamoDB attempt, in milliseconds; 503 after three, of which the last waits at least 4 seconds for a claim',
+    'timeout per DynamoDB attempt, in milliseconds; the second waits at least 1 second, and the third and last at least 4',
   ),
   INGEST_DEDUPE_CONCURRENCY: integer({ min: 1, max: 10_000, default: 64 }).describe(
     'maximum concurrent DynamoDB calls claiming ids',
