@@ -31,6 +31,7 @@ export const RELEASE_LIST = [
   'compose/dynamodb',
   'every-release/short',
   'kubernetes/postgres-upgrade',
+  'full-cpu',
   'variations',
   'packages',
 ];
@@ -44,6 +45,7 @@ const RELEASE_SPECS = {
   moto: /\/moto\.release\./,
   nats: /\/lost-nats\.release\./,
   growth: /\/e2e\/src\/growth\/.*\.release\./,
+  fullCpu: /\/overload\/cpu\.release\./,
   everyRelease: /\/every-release\.release\./,
 };
 /** All other `*.long.spec.ts` belong to `long`. */
@@ -90,6 +92,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   takeover: specPart('two replicas of each service, with every link to a store cut in turn', RELEASE_SPECS.takeover),
   moto: specPart('the whole product on a second DynamoDB, with the policies of docker/aws', RELEASE_SPECS.moto),
   alerts: specPart('every alert and its runbook on a live Prometheus', RELEASE_SPECS.alerts),
+  'full-cpu': specPart("peaks that exceed ingest's CPU; needs an idle machine", RELEASE_SPECS.fullCpu),
   variations: { about: 'further variations of cases that the gate has, and tests of the tools', steps: variationSteps },
   'every-release': { about: 'the data and the programs of every release with this build', steps: everyReleaseSteps },
   installs: specPart('the package and the client from a packed file or git; generated clients', RELEASE_SPECS.installs),
