@@ -144,13 +144,14 @@ function tableText(table: TableSettings): string {
   return `${JSON.stringify(describe(table)).slice(0, -1)}${written.join('')}}`;
 }
 
-const describe = ({ name, idField, requireId, retentionMs, ordered, schema, sender }: TableSettings): ListedTable => ({
-  name,
-  id_field: writtenIdField(idField),
-  require_id: requireId,
-  retention_secs: retentionMs === 0 ? null : retentionMs / 1000,
-  ordered,
-  schema_hash: schema?.hash ?? null,
+const describe = (table: TableSettings): ListedTable => ({
+  name: table.name,
+  id_field: writtenIdField(table.idField),
+  require_id: table.requireId,
+  dedupe: table.dedupe ? undefined : false,
+  retention_secs: table.retentionMs === 0 ? null : table.retentionMs / 1000,
+  ordered: table.ordered,
+  schema_hash: table.schema?.hash ?? null,
   /** Left out for a table without one. */
-  sender: sender === null ? undefined : { format: sender.format },
+  sender: table.sender === null ? undefined : { format: table.sender.format },
 });

@@ -89,7 +89,8 @@ export class WindowNotes {
   readonly #metrics: IngestMetrics;
   readonly #tenant: string;
   readonly #table: string;
-  readonly #idField: string;
+  /** Null if the table reads no ids. */
+  readonly #idField: string | null;
   readonly #clock: Clock;
   /** Start times of the windows that have not ended. They end in their order. */
   readonly #startedMs: number[] = [];
@@ -105,7 +106,7 @@ export class WindowNotes {
     this.#clock = clock;
     this.#tenant = tenant;
     this.#table = table.name;
-    this.#idField = table.idField.text;
+    this.#idField = table.dedupe ? table.idField.text : null;
   }
 
   prepared(records: readonly Prepared[]): void {
@@ -118,6 +119,7 @@ export class WindowNotes {
     ).length;
     if (missing === 0) return;
     this.#count('missing_id', missing);
+    if (this.#idField === null) return;
     this.#log.warn(this.#fields({ id_field: this.#idField, records: missing }), 'records without dedupe id');
   }
 

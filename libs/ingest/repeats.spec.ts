@@ -79,3 +79,13 @@ test('ING-13: records are compared, and shown by a dry run, with their rewritten
   expect(await send('ingest', 'ann', utc)).toEqual({ duplicate: true, content: 'same' });
   expect(await send('ingest', 'bob', local)).toEqual({ duplicate: true, content: 'different' });
 });
+
+test('a table without deduplication stores and counts repeats, claims no id, and logs no warning', async () => {
+  const world = new IngestWorld({ tables: fixedTables({ 0: [{ ...openTable('events'), dedupe: false }] }) });
+  const reserve = jest.spyOn(world.dedupe, 'reserve');
+  for (const id of ['"a"', '"a"', '{}']) expect((await world.post(`{"event_id":${id}}`)).body).toEqual({ ok: true });
+  expect(await world.queuedIds()).toEqual([null, null, null]);
+  expect(reserve).not.toHaveBeenCalled();
+  expect([world.counts, world.lines]).toEqual([{ stored: 3, missing_id: 3 }, []]);
+  expect(world.service.listTables({ tenant: '0', mayReach: () => true }).body).toContain('"dedupe":false');
+});

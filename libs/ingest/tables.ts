@@ -33,6 +33,8 @@ export interface TableSettings {
   readonly entity: Field | null;
   /** True if a record without id is rejected. False if it is accepted, but not deduplicated. */
   readonly requireId: boolean;
+  /** If false, every record counts as having no id. */
+  readonly dedupe: boolean;
   /** How long an id is remembered. 0 means forever. */
   readonly retentionMs: number;
   /** If true, events are published one by one. Otherwise, when one is refused, a later one can already be stored. */
@@ -82,6 +84,7 @@ export const openTable = (name: string): TableSettings => ({
   idField: memberField('event_id'),
   entity: null,
   requireId: false,
+  dedupe: true,
   retentionMs: 0,
   ordered: false,
   partitions: 0,

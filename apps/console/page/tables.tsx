@@ -44,6 +44,12 @@ async function fetchTables(tenant: string, action: 'read' | 'write'): Promise<re
 
 const idOf = ({ id_field: field }: TableFile): string => [field].flat().join(', ');
 
+function describeWindow({ dedupe, retention_secs: secs }: TableFile): string {
+  if (dedupe === false) return 'none: repeats are stored';
+  if (secs === null) return 'for ever';
+  return typeof secs === 'bigint' ? `for ${duration(1000n * secs)}` : `for ${jsonText(secs)} s`;
+}
+
 export function Tables({ chosen }: { chosen: string | undefined }) {
   const granted = useContext(Session).caller.grants.flatMap(({ tenants }) =>
     tenants === '*' ? DEFAULT_TENANT : tenants,
@@ -163,18 +169,13 @@ function Totals({ tenant, table }: { tenant: string; table: TableFile }) {
 }
 
 function Definition({ table }: { table: TableFile }) {
-  const { retention_secs: secs, indexed = [], revision = 0n, schema = null } = table;
+  const { indexed = [], revision = 0n, schema = null } = table;
   return (
     <Card title="Schema">
       <Facts
         of={{
           Id: <Text of={idOf(table)} />,
-          'Dedupe window':
-            typeof secs === 'bigint'
-              ? `for ${duration(1000n * secs)}`
-              : secs === null
-                ? 'for ever'
-                : `for ${jsonText(secs)} s`,
+          'Dedupe window': describeWindow(table),
           Indexed: <Text of={indexed.join(', ') || 'nothing'} />,
           ...(table.documents === false && { Documents: 'off in the table file' }),
           Revision: count(revision),

@@ -84,7 +84,7 @@ export class MeterReports {
   noteWithoutId(idField: string): void {
     if (this.#limiter.admit('no_id') === null) return;
     const problem = `the table does not read ids from ${idField}, so a retry would count twice`;
-    this.#report(this.buildError('no_id', `${problem}: set idField to the table's id_field`));
+    this.#report(this.buildError('no_id', `${problem}: set idField to the table's id_field, and keep dedupe on`));
   }
 
   noteRefused(refused: readonly { readonly text: string; readonly reason: string }[]): void {

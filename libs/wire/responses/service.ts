@@ -29,6 +29,8 @@ export interface ListedTable<Schema = unknown, Total = unknown> {
   name: string;
   id_field: string | readonly string[];
   require_id: boolean;
+  /** Present only if the table has turned deduplication off. */
+  dedupe?: false | undefined;
   /** Null means that ids are remembered forever. */
   retention_secs: number | null;
   ordered: boolean;

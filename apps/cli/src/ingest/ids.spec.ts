@@ -1,3 +1,4 @@
+import { readJson } from '@tidemark/wire';
 import { Ids } from './ids.ts';
 
 function checked(idField: string | string[], given: string | undefined, text: string): string {
@@ -34,4 +35,14 @@ test.each<[string | string[], string, string]>([
   ['/a/b', 'c', 'cannot fill /a/b'],
 ])('a table with the id field %j cannot take --id %s', (idField, given, message) => {
   expect(() => checked(idField, given, '{}')).toThrow(message);
+});
+
+test.each(['id', 'whole-row'])('without deduplication, the field %s is no id, which an import must allow', (name) => {
+  const table = { name: 't', id_field: name, dedupe: false } as const;
+  const entry = { line: 1, text: `{"${name}":"a"}` };
+  const ids = new Ids(table, undefined, true);
+  expect(ids.check(entry)).toEqual({ ...entry, id: null });
+  expect([ids.storedId(readJson(entry.text)), ids.isWholeRow, ids.fields]).toEqual([null, false, []]);
+  expect(() => new Ids(table, undefined, false)).toThrow('nothing was stored: give --allow-missing-ids');
+  expect(() => new Ids(table, name, true)).toThrow('instead of --id');
 });

@@ -36,8 +36,12 @@ export class Ids {
    */
   readonly #given: { readonly whole: Field; readonly parts: readonly Field[] } | null;
   readonly #allowMissing: boolean;
+  /** False if the table ignores ids, so that no record has one. */
+  readonly #dedupes: boolean;
 
   constructor(table: Table, given: string | undefined, allowMissing: boolean) {
+    this.#dedupes = table.dedupe !== false;
+    if (!this.#dedupes) checkOptionsWithoutDedupe(table, given, allowMissing);
     const own = [table.id_field].flat();
     const parts = given?.split(/, */) ?? own;
     const isOwn = given === undefined || given === table.id_field || parts.join() === own.join();
@@ -45,7 +49,7 @@ export class Ids {
     this.#given = isOwn ? null : { whole: fieldOf(given), parts: parts.map(fieldOf) };
     this.#allowMissing = allowMissing;
     const idParts = (this.#given?.parts ?? this.#own).map(({ text, path }) => (path.length === 1 ? path[0]! : text));
-    this.isWholeRow = parts.join() === WHOLE_ROW;
+    this.isWholeRow = this.#dedupes && parts.join() === WHOLE_ROW;
     const allowMissingIds = allowMissing || this.isWholeRow;
     this.columns = { idColumn: isOwn ? idParts.join() : given, idParts, allowMissingIds };
     if (isOwn) return;
@@ -63,6 +67,7 @@ export class Ids {
 
   /** The fields from which the id is taken. */
   get fields(): readonly Field[] {
+    if (!this.#dedupes) return [];
     return this.#given?.parts ?? this.#own;
   }
 
@@ -70,6 +75,7 @@ export class Ids {
     if ('error' in entry) return entry;
     const { line, text } = entry;
     if (Buffer.byteLength(text) >= INGEST_BODY_BYTES_MAX) return { line, error: 'the record is longer than 16 MiB' };
+    if (!this.#dedupes) return { line, text, id: null };
     const record = readJson(text) as JsonObject;
     if (entry.rowId !== undefined && !record.members.has(WHOLE_ROW))
       return this.#withId(entry, record, entry.rowId, entry.rowId);
@@ -92,6 +98,7 @@ export class Ids {
 
   /** Returns the id of a record as the table stores it, or null if it has none. */
   storedId(record: JsonValue): string | null {
+    if (!this.#dedupes) return null;
     const parts = this.#own.map((field) => idText(valueAt(record, field)));
     const texts = parts.flatMap((part) => (part.kind === 'id' ? part.text : []));
     return texts.length === parts.length ? joined(texts) : null;
@@ -118,6 +125,12 @@ export class Ids {
       this.#given === null ? `"id_field": ${JSON.stringify(inner)} in the file of the table` : `--id '${inner}'`;
     return `${field.text}: ${reason}; a JSON pointer names a field inside of it, as in ${cure}`;
   }
+}
+
+function checkOptionsWithoutDedupe({ name }: Table, given: string | undefined, allowMissing: boolean): void {
+  const problem = `the table ${name} has "dedupe": false, so it ignores ids and a second run stores the records again`;
+  if (given !== undefined) throw usage(`${problem}; nothing was stored: give --allow-missing-ids instead of --id`);
+  if (!allowMissing) throw usage(`${problem}; nothing was stored: give --allow-missing-ids`);
 }
 
 function fieldOf(text: string): Field {

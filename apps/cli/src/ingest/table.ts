@@ -4,7 +4,10 @@ import type { Api } from '../kit/api.ts';
 import type { CellType, ColumnType } from '../input/csv/cells.ts';
 import { EXIT, Problem, usage } from '../kit/terminal.ts';
 
-export type Table = Pick<ListedTable<Schema>, 'name' | 'id_field' | 'schema' | 'revision' | 'totals' | 'void_entries'>;
+export type Table = Pick<
+  ListedTable<Schema>,
+  'name' | 'id_field' | 'dedupe' | 'schema' | 'revision' | 'totals' | 'void_entries'
+>;
 
 /** Fails if the service is unreachable, or the caller cannot write to the table (with `?for=read`: read it). */
 export async function findTable(api: Api, tenant: string, table: string, query = ''): Promise<Table> {

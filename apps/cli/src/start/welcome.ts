@@ -70,7 +70,7 @@ async function tablesIn(folder: string): Promise<Table[]> {
       const { name, idField, entity, retentionMs, written, fold } = table;
       const isPlain = idField.text === 'event_id' && entity === null && retentionMs === 0 && written.schema === 'null';
       const hasDocuments = fold.documents !== false;
-      const takesHello = tenant === '0' && name === 'events' && isPlain && hasDocuments;
+      const takesHello = tenant === '0' && name === 'events' && isPlain && table.dedupe && hasDocuments;
       return { tenant, name, hasDocuments, firstTotal: fold.totals[0]?.name, takesHello };
     });
   });
