@@ -39,6 +39,7 @@ test('indexes and totals name members as the id does, and a period is in UTC and
         ],
         sum: [member('fare')],
         min: [],
+        latest: [],
         max: [member('minutes')],
       },
     ],

@@ -1,3 +1,4 @@
+export * from './aggregates.ts';
 export * from './fields-read.ts';
 export * from './fold-rules.ts';
 export * from './ingest-rules.ts';

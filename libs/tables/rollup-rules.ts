@@ -1,4 +1,5 @@
 // Finds the rollups among parsed totals. rollups.ts has the written form, and also runs in the console's page.
+import { byAggregate } from './aggregates.ts';
 import type { TotalRule } from './fold-rules.ts';
 import { findAllRollups, type WrittenTotal } from './rollups.ts';
 
@@ -13,17 +14,14 @@ export function rulesWithoutRollups(rules: readonly TotalRule[]): TotalRule[] {
 }
 
 /** The result is only for comparisons: each value in its `where` is JSON text, so that numbers keep their digits. */
-function toWritten({ where, by, sum, min, max, latest = [] }: TotalRule): WrittenTotal {
+function toWritten(rule: TotalRule): WrittenTotal {
+  const { where, by } = rule;
   const asText = (_: string, value: unknown, context?: { readonly source?: string }) => context?.source ?? value;
-  const names = (fields: TotalRule['sum']) => fields.map(({ text }) => text);
   return {
     where: where === null ? undefined : JSON.parse(where, asText),
     by: by.map((grouping) =>
       grouping.kind === 'member' ? grouping.field.text : { ...grouping, field: grouping.field?.text },
     ),
-    sum: names(sum),
-    min: names(min),
-    max: names(max),
-    latest: names(latest),
+    ...byAggregate((aggregate) => rule[aggregate]?.map(({ text }) => text)),
   };
 }

@@ -1,3 +1,4 @@
+import { AGGREGATES, type Measured } from '@tidemark/tables/aggregates';
 import { csvText, looksLikeFormula } from '@tidemark/wire/csv';
 import type { QueryRow } from '@tidemark/wire/responses';
 import { valueAt } from './columns.ts';
@@ -10,10 +11,8 @@ export interface PeriodRule {
   readonly zone?: string;
 }
 
-const OPERATIONS = ['sum', 'min', 'max', 'latest'] as const;
-
 /** The rule of a total, as it stands in its table's file. */
-export interface TotalRule extends Readonly<Partial<Record<(typeof OPERATIONS)[number], readonly string[]>>> {
+export interface TotalRule extends Measured<string> {
   readonly by?: readonly (string | PeriodRule)[];
   readonly where?: unknown;
 }
@@ -54,7 +53,7 @@ export function monthRange(timeZone: string, nowMs: number, monthsAgo: number): 
 
 /** The results of a total as `order` names them, the sums first. */
 export function measuresOf(rule: TotalRule): string[] {
-  const results = OPERATIONS.flatMap((operation) => (rule[operation] ?? []).map((field) => `${operation}.${field}`));
+  const results = AGGREGATES.flatMap((operation) => (rule[operation] ?? []).map((field) => `${operation}.${field}`));
   return results.toSpliced(rule.sum?.length ?? 0, 0, 'count');
 }
 

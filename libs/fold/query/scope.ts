@@ -16,7 +16,7 @@ export function scopeOf(plan: Plan): QueryScope {
     ...(arrivedFrom && { arrived_from: arrivedFrom }),
     ...(field && periods && from && { period: { field: field.text, zone: periods.zone, from, ...(to && { to }) } }),
     ...(rule.where !== null && { where: rule.where }),
-    ...(!countsGaps && (rule.sum.length > 0 || rule.where !== null) && { old_format: true }),
+    ...(!countsGaps && (Boolean(rule.sum?.length) || rule.where !== null) && { old_format: true }),
   };
 }
 

@@ -83,7 +83,7 @@ export function figureWarnings(total: Total, { unreadable, missing }: Figures): 
     warnings.push({ cause: 'unreadable', count, field, message: unreadableText(total, field, count) });
   for (const [field, count] of missing ?? []) {
     const message = `in ${eventsText(count)} ${named(field)} is missing, and adds nothing`;
-    if (total.rule.sum.some(({ text }) => text === field)) warnings.push({ cause: 'missing', count, field, message });
+    if (total.rule.sum?.some(({ text }) => text === field)) warnings.push({ cause: 'missing', count, field, message });
   }
   return warnings;
 }

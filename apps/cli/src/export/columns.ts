@@ -1,3 +1,4 @@
+import { measuredFields, type WrittenTotal } from '@tidemark/tables';
 import { type Field, type JsonValue, memberField, parseField, readJson } from '@tidemark/wire';
 import { propertiesOf, type Schema, type Table, typesIn } from '../ingest/table.ts';
 import { usage } from '../kit/terminal.ts';
@@ -26,10 +27,6 @@ export const OWN_COLUMNS = {
   _record: 'text',
 } as const;
 
-interface Total extends Partial<Record<'sum' | 'min' | 'max' | 'latest', readonly string[]>> {
-  readonly by: readonly (string | { readonly field?: string; readonly zone?: string })[];
-}
-
 export function parseColumns(list: string | undefined): Unnamed[] {
   return (list?.split(',') ?? []).map((item) => {
     const [, text = '', given] = /^(.*):(\w+)$/s.exec(item) ?? [];
@@ -45,13 +42,13 @@ export function columnsOf(table: Pick<Table, 'schema' | 'totals'>, requested: re
   const known = ({ path }: Field) => columns.get(JSON.stringify(path));
   const set = (one: Unnamed) => columns.set(JSON.stringify(one.field.path), { ...known(one.field), ...one });
   for (const [name, parts] of propertiesOf(table.schema)) set({ field: memberField(name), type: typeOf(parts) });
-  for (const { by, sum = [], min = [], max = [], latest = [] } of Object.values(table.totals ?? {}) as Total[]) {
-    for (const one of by) {
+  for (const total of Object.values(table.totals ?? {}) as WrittenTotal[]) {
+    for (const one of total.by) {
       const field = parseField(typeof one === 'string' ? one : (one.field ?? ''));
       if (field && typeof one !== 'string') set({ field, type: 'time', zone: known(field)?.zone ?? one.zone });
       else if (field && !known(field)) set({ field, type: 'text' });
     }
-    for (const field of [...sum, ...min, ...max, ...latest].flatMap((text) => parseField(text) ?? []))
+    for (const field of measuredFields(total).flatMap((text) => parseField(text) ?? []))
       if ((known(field)?.type ?? 'text') === 'text') set({ field, type: 'decimal' });
   }
   requested.forEach(set);

@@ -1,5 +1,5 @@
 import { type Event, Total } from '@tidemark/fold/total';
-import { rulesWithoutRollups, type TotalRule } from '@tidemark/tables';
+import { measuredFields, rulesWithoutRollups, type TotalRule } from '@tidemark/tables';
 import { LENIENT_RULES, parseTenant, tableFileName } from '@tidemark/tables/files';
 import { placeOf } from '@tidemark/views';
 import { type GapReason, type JsonValue, findIn } from '@tidemark/wire';
@@ -65,9 +65,9 @@ export async function fetchTotals(ingest: Api, tenant: string, table: string): P
   return [];
 }
 
-/** `findGaps` looks only at sums, but `min`, `max` and `latest` skip the same values. */
+/** `findGaps` looks only at sums, but the other aggregates skip the same values. */
 function sumEveryAmount(rule: TotalRule): TotalRule {
-  return { ...rule, sum: [...rule.sum, ...rule.min, ...rule.max, ...(rule.latest ?? [])] };
+  return { ...rule, sum: measuredFields(rule) };
 }
 
 /** Reports the gaps that a total counts, and two more that only the records show. */

@@ -172,7 +172,7 @@ function buildLookalikes(rollup: TotalRule): TotalRule[] {
     { ...rollup, name: 'other_zone', by: [{ ...time, zone: 'Africa/Abidjan' }, ...others] },
     { ...rollup, name: 'other_time', by: [{ ...time, field: memberField('sent') }, ...others] },
     { ...rollup, name: 'other_where', where: '{"paid":false}' },
-    { ...rollup, name: 'other_sum', sum: rollup.sum.toReversed() },
+    { ...rollup, name: 'other_sum', sum: rollup.sum?.toReversed() },
   ];
 }
 
