@@ -47,14 +47,14 @@ describe('documents', () => {
   test('shows a total in columns, and warns of all that it lacks', async () => {
     const total = (id: string) => document(id, '{"count":3,"sum":{"fare":0.30},"unreadable":{"fare":2}}');
     const { stdout, stderr } = await tidemark('documents 0.rides per_customer', {
-      '/per_customer': page([total('Al'), total('Bo')]),
+      '/per_customer': warning(page([total('Al'), total('Bo')]), '"fare" is unreadable'),
       '/lag': body({ lag_ops: 5 }),
       '/watermark': body({ floor: 3, skipped: [[4, 5]], build: { epoch: 2 } }),
     });
     expect(stdout).toMatch(/^id {2}count {2}sum.fare {2}unreadable.fare\nAl +3 +0.30 +2\nBo /);
     expect(stderr.trimEnd().split('\n')).toEqual([
+      'warning: "fare" is unreadable',
       '2 documents',
-      like(/^warning: per_customer cannot read fare in 4 of the events/),
       like(/^warning: per_customer is only complete through seq 7: 5 ops/),
       like(/^warning: 0.rides is being rebuilt/),
       like(/^warning: per_customer may lack events up to seq 3/),
@@ -62,13 +62,10 @@ describe('documents', () => {
     ]);
   });
 
-  test('names the members that no group of a total has a value of, unless only some groups were read', async () => {
-    const total = (id: string, tip: string) =>
-      document(id, `{"custmer":null,"count":1,"sum":{"fre":null,"tip":${tip}}}`);
-    const routes = { '/per': page([total('a', '1'), total('b', 'null')]) };
-    const { stderr } = await tidemark('documents 0.rides per --json', routes);
-    expect(stderr.match(/(?<=no event of per has the field )\w+/g)).toEqual(['custmer', 'fre']);
-    expect((await tidemark('documents 0.rides per --json --after 0', routes)).stderr).toBe('');
+  test('warns only once of a field that no group of a total has', async () => {
+    const groups = page([document('null', '{"custmer":null,"count":1}')]);
+    const { stderr } = await tidemark('documents 0.rides per --json', { '/per': warning(groups, 'no "custmer"') });
+    expect(stderr).toBe('warning: no "custmer"\n');
   });
 
   test('says why a filter found nothing, unless a later page found something', async () => {

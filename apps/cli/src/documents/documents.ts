@@ -120,7 +120,6 @@ async function show(call: Call, source: Source, id: string): Promise<void> {
   else sayJson(api.verbatimOf(answer), call.json ? 0 : 2);
   if (isExport(call)) doubts.sayWatermark(page.foldedThrough, page.isSplit);
   doubts.note(page.documents);
-  doubts.sayUnreadable({ withCounts: true });
   await doubts.sayIncomplete(page.foldedThrough, false);
 }
 
@@ -208,7 +207,7 @@ class Listing {
   }
 
   async sayEnd(): Promise<void> {
-    const { args, json, values } = this.#call;
+    const { args, json } = this.#call;
     const isEmpty = this.count === 0;
     const ofKind = isEmpty && args.length === 2 ? ` of the kind ${this.#source.kind}` : '';
     const rest = this.#after === null ? '' : `; continue with ${shellOption('after', this.#after)}`;
@@ -217,8 +216,6 @@ class Listing {
     if (!this.#isSplit && (isExport(this.#call) || this.#pageCount > 1))
       this.#doubts.sayMoved(this.#foldedThrough ?? 0n, this.#lastSeq);
     if (isEmpty) this.#doubts.warn(this.#whyEmpty);
-    this.#doubts.sayUnreadable({ withCounts: true });
-    if (this.#after === null && !('where' in values || 'after' in values)) this.#doubts.sayAbsent();
     await this.#doubts.sayIncomplete(this.#foldedThrough ?? 0n, isEmpty);
   }
 }

@@ -24,8 +24,9 @@ export async function follow(call: Call, source: Source, id: string | undefined,
   const meets = filterOf(source, call.values.where);
   const shown = new Shown((document) => (id === undefined || document.id === id) && meets(document));
   const [print, doubts] = [printerOf(call, source), new DocumentWarnings(source)];
-  // Waits for --min-seq, reports a wrong address at once, and tells why a filter finds nothing.
-  const query = new URLSearchParams([...wait, ['limit', '1']]);
+  // Waits for --min-seq, reports a wrong address at once, and tells why a filter finds nothing. The fold-worker needs
+  // several groups to warn of a field that a total never finds.
+  const query = new URLSearchParams([...wait, ['limit', '100']]);
   if (call.values.where !== undefined) query.set('where', call.values.where);
   doubts.warn(pageOf(api, await api.send('GET', `${listRoute(source)}?${query}`)).warning);
   let [left, isLive] = [Number(wholeOption(call, 'limit', 1n) ?? Infinity), false];
@@ -38,13 +39,12 @@ export async function follow(call: Call, source: Source, id: string | undefined,
     }
     doubts.warn(page.warning);
     doubts.note(changed);
-    doubts.sayUnreadable({ withCounts: false });
+    doubts.sayUnreadable(changed);
     left -= changed.length;
     if (!(await flush()) || left <= 0) return;
     if (isLive || !page.isComplete) continue;
     isLive = true;
     if (shown.count === 0) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
-    if (id === undefined && call.values.where === undefined) doubts.sayAbsent();
     await doubts.sayIncomplete(page.foldedThrough, shown.count === 0);
     if (!call.json) complain(`${counted(shown.count, 'document')}; waiting for changes, Ctrl-C ends`);
   }

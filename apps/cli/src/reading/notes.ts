@@ -1,5 +1,5 @@
 import { someOf } from '@tidemark/kernel/shortened';
-import { JsonNumber, JsonObject, type JsonValue, parseStreamName } from '@tidemark/wire';
+import { JsonObject, parseStreamName } from '@tidemark/wire';
 import type { Kinds, Lag, Paged, StreamHead, Watermark } from '@tidemark/wire/responses';
 import { type Api, streamRoute, type Read, type Request } from '../kit/api.ts';
 import { complain, Problem } from '../kit/terminal.ts';
@@ -48,11 +48,7 @@ export async function sayWhatExists(
 /** Collects the warnings about the documents that pass it. */
 export class DocumentWarnings {
   readonly #source: Source;
-  /** The number of amounts that the totals could not read, by member. */
-  readonly #unreadable = new Map<string, bigint>();
   readonly #warnings = new Set<string>();
-  /** For each member that totals group by or measure, whether any total had a value for it. */
-  readonly #hasValue = new Map<string, boolean>();
   readonly #hasWaited: boolean;
   #hasTotals: boolean;
 
@@ -70,34 +66,19 @@ export class DocumentWarnings {
   }
 
   note(documents: readonly Document[]): void {
+    this.#hasTotals ||= documents.some((document) => totalOf(this.#source, document) !== null);
+  }
+
+  /** Warns once of each field that these groups could not read. A page of changes has no such warning. */
+  sayUnreadable(documents: readonly Document[]): void {
+    const fix =
+      'the column unreadable shows their groups; amounts look like 12.50, and times like 2026-01-31T12:00:00Z';
     for (const document of documents) {
-      const total = totalOf(this.#source, document);
-      this.#hasTotals ||= total !== null;
-      for (const [member, value] of total === null ? [] : namedIn(total))
-        this.#hasValue.set(member, value !== null || this.#hasValue.get(member) === true);
-      const unreadable = total?.get('unreadable');
+      const unreadable = totalOf(this.#source, document)?.get('unreadable');
       if (!(unreadable instanceof JsonObject)) continue;
-      for (const [member, count] of unreadable.members)
-        if (count instanceof JsonNumber && /^\d+$/.test(count.text))
-          this.#unreadable.set(member, (this.#unreadable.get(member) ?? 0n) + BigInt(count.text));
+      for (const field of unreadable.members.keys())
+        this.warn(`${this.#source.kind} cannot read ${field} in some events, and leaves it out there: ${fix}`);
     }
-  }
-
-  /** Warns of each member once. The count is left out where the same total passes again and again. */
-  sayUnreadable({ withCounts }: { withCounts: boolean }): void {
-    for (const [member, count] of this.#unreadable) {
-      const events = withCounts ? `${count} of the events` : 'some events';
-      const cure =
-        'the column unreadable shows their groups; amounts look like 12.50, and times like 2026-01-31T12:00:00Z';
-      this.warn(`${this.#source.kind} cannot read ${member} in ${events}, and leaves it out there: ${cure}`);
-    }
-  }
-
-  /** Call this after all groups. A member for which no group has a value is probably misspelled. */
-  sayAbsent(): void {
-    for (const [member, hasValue] of this.#hasValue)
-      if (!hasValue && !this.#unreadable.has(member))
-        this.warn(`no event of ${this.#source.kind} has the field ${member}: check its name in the file of the table`);
   }
 
   sayWatermark(foldedThrough: bigint, isSplit: boolean): void {
@@ -140,14 +121,4 @@ export class DocumentWarnings {
     for (const [domain, ops] of Object.entries((isEmpty && mark?.not_folded) || {}))
       this.warn(`no reducer folded ${ops} ops of the domain ${domain} in ${stream}; see tidemark fold status`);
   }
-}
-
-/** The members of records that a total groups by or measures, each with its value there. */
-function namedIn(total: JsonObject['members']): (readonly [string, JsonValue])[] {
-  return [...total].flatMap(([name, value]): (readonly [string, JsonValue])[] => {
-    if (name === 'count' || name === 'unreadable') return [];
-    return ['sum', 'min', 'max', 'latest'].includes(name) && value instanceof JsonObject
-      ? [...value.members]
-      : [[name, value]];
-  });
 }
