@@ -169,7 +169,12 @@ describe('a request', () => {
 
   test('ends when its receiver hangs or hangs up, or the relay stops', async () => {
     const reasonOf = (text: string) => ({ reason: expect.stringMatching(`^127.0.0.1:\\d+ ${text}`) });
-    expect(await ask(() => {}, { answerMs: 10 })).toMatchObject(reasonOf('gave no response within 0.01 s$'));
+    // The time runs out only once the receiver has the request.
+    jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
+    const timedOut = await ask(() => jest.advanceTimersByTime(10), { answerMs: 10 }).finally(() =>
+      jest.useRealTimers(),
+    );
+    expect(timedOut).toMatchObject({ ...reasonOf('gave no response within 0.01 s$'), cause: 'timeout', requests: 2 });
     expect(await ask((request) => request.socket.destroy())).toMatchObject(reasonOf('closed the connection'));
     const stop = new AbortController();
     expect(await ask(() => stop.abort(), { answerMs: 600_000 }, stop)).toMatchObject({ kind: 'unanswered' });
