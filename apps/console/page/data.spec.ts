@@ -1,10 +1,20 @@
 import { COLUMNS_MAX, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
 import { ZERO, decimalOf, decimalText, shareOf, ticksOf } from './decimal.ts';
-import { type Row, amountOf, combineRows, csvOf, keysOf, monthRange } from './groups.ts';
+import { type Row, amountOf, combineRows, csvOf, keysOf, monthRange, startOfLastTwoMonths } from './groups.ts';
 import { isRejectText, streamOf, topicOf } from './names.ts';
 import { jsonText, parseJson } from './text.ts';
 
 const parsed = <Value = object[]>(text: string) => parseJson(text) as Value;
+
+test.each([
+  [['2026-01-31', '2026-02-10', '2026-03-01', '2026-03-02'], '2026-02-01'],
+  [['2025-06-30', '2025-09-01'], '2025-06-01'],
+  [['2026-03-02', '2062-03-02', '2099-01-01'], '2026-03-01'],
+  [[], undefined],
+])('in March 2026, the explorer of the days %j opens on %s', (days, from) => {
+  const rows = days.map((day) => parsed<Row>(`{"time":"${day}T00:00:00+01:00","count":1}`));
+  expect(startOfLastTwoMonths(rows, Date.parse('2026-03-15'))).toBe(from);
+});
 
 test.each([
   ['UTC', 0, '2025-12-01', '2026-01-01'],

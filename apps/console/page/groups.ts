@@ -42,6 +42,16 @@ export function recentFrom({ every }: PeriodRule, nowMs: number): string {
   return every === 'month' ? `${date.slice(0, 7)}-01` : date.slice(0, 10);
 }
 
+/**
+ * Returns the first day of the last two months that have one of these days, so that the explorer's top list is read
+ * from the rollup by month. Days in the future do not count, since misdated events would hide the real usage.
+ */
+export function startOfLastTwoMonths(days: readonly Row[], nowMs: number): string | undefined {
+  const starts = days.flatMap((row) => keysOf(row)[0] ?? []).filter((start) => Date.parse(start) <= nowMs);
+  const months = [...new Set(starts.map((start) => `${start.slice(0, 7)}-01`))];
+  return months.at(-2) ?? months[0];
+}
+
 /** The range of the current month in a zone, or of one that is `monthsAgo` earlier. Its end is excluded. */
 export function monthRange(timeZone: string, nowMs: number, monthsAgo: number): { from: string; to: string } {
   const now = (part: 'year' | 'month') =>

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import type { QueryParameters, QueryResponse } from '@tidemark/wire/responses';
 import { exchange, path, withQuery } from './api.ts';
 import { stampOf } from './folded.ts';
-import { type TotalRule, fieldsOf, keysOf, measuresOf, periodOf, recentFrom } from './groups.ts';
+import { type TotalRule, fieldsOf, keysOf, measuresOf, periodOf, recentFrom, startOfLastTwoMonths } from './groups.ts';
 import { type Loading, paced, useChanging } from './state.ts';
 import { jsonText, visible } from './text.ts';
 import { Bars, OverTime } from './total-charts.tsx';
@@ -84,6 +84,7 @@ export function Total({ total, explorer }: { total: NamedTotal; explorer: string
     : { by, order: `-${measure}`, limit: '10' };
   const found = useQuery(total, asked, always);
   const from = found.value?.asked.from;
+  const exploreFrom = period?.every === 'day' ? startOfLastTwoMonths(found.value?.rows ?? [], Date.now()) : from;
   return (
     <Card
       title={name}
@@ -103,7 +104,7 @@ export function Total({ total, explorer }: { total: NamedTotal; explorer: string
       </Rows>
       <footer>
         <span>{from ? `Since ${from}` : found.value?.more && 'The ten highest'}</span>
-        <a href={withQuery(explorer, { measure, from })}>Explore</a>
+        <a href={withQuery(explorer, { measure, from: exploreFrom })}>Explore</a>
       </footer>
     </Card>
   );

@@ -17,6 +17,11 @@ export const CALL_MS_MAX = 15_000;
 /** This is four times the page size of a service, to allow for JSON escapes. */
 const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
 
+const QUERY_ROUTE = /^\/v1\/streams\/[^/]+\/totals\//;
+const SLOW_QUERY =
+  `the query was stopped after ${CALL_MS_MAX / 1000} s: choose whole months or a shorter range, ` +
+  'add missing rollups with tidemark table rollup, or use tidemark query, which waits longer';
+
 /** `*` is one segment, as encodeURIComponent writes it. */
 function routes(...own: string[]): RegExp {
   const any = ['GET /readyz', 'GET /v1/(caller|stats)', ...own].join('|').replaceAll('*', "[\\w.!~*'()%-]+");
@@ -65,6 +70,8 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
   const signal = AbortSignal.timeout(CALL_MS_MAX);
   const ask = (one: Call) =>
     exchange(new URL(settings[service.setting]), one, signal).catch(({ code, message }: NodeJS.ErrnoException) => {
+      // The page retries after a 502, which would keep the fold-worker busy with a query that never finishes.
+      if (signal.aborted && QUERY_ROUTE.test(one.path)) return refusal(422, SLOW_QUERY);
       const reason = signal.aborted ? `no response within ${CALL_MS_MAX / 1000} s` : (code ?? message);
       const isUndone = one.method === 'GET' || code === 'ECONNREFUSED' || code === 'ENOTFOUND';
       const error = `cannot reach ${name} (${reason}): check that it runs at ${service.setting}`;

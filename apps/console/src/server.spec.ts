@@ -107,6 +107,22 @@ test('a drop whose answer is lost may have been done, and is not sent again', as
   expect([status, headers['tidemark-outcome'], seen.length]).toEqual([502, 'unknown', 1]);
 });
 
+test.each([
+  ['totals/usage?by=customer', 422, 'choose whole months or a shorter range'],
+  ['watermark', 502, 'no response within 15 s'],
+])('only a query is refused for good when its time runs out: %s gets %i', async (route, status, message) => {
+  const timeout = new AbortController();
+  const response = Promise.withResolvers<HttpResponse>();
+  const { ask } = await start({}, () => {
+    timeout.abort();
+    return response.promise;
+  });
+  jest.spyOn(AbortSignal, 'timeout').mockReturnValueOnce(timeout.signal);
+  const refusal = await ask(api(`/v1/streams/0.calls/${route}`, 'fold-worker'));
+  response.resolve(json('{}'));
+  expect(refusal).toMatchObject({ status, body: expect.stringContaining(message) });
+});
+
 test('requests above the limit are refused at once, and open ones are answered before the console closes', async () => {
   const [full, slow] = [Promise.withResolvers<void>(), Promise.withResolvers<HttpResponse>()];
   let count = 0;

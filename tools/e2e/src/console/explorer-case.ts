@@ -47,6 +47,8 @@ export async function listMonths(browser: Browser, customers: number): Promise<v
     await page.waitForSelector('.columns');
     expect(await page.evaluate(`document.querySelectorAll('.totals .card').length`)).toBe(1);
     await page.click('text=Explore');
+    await shows('.bars li', shown(11 * customers));
+    expect(page.url()).toContain(`from=${dayBefore.slice(0, 7)}-01`);
     await page.fill('[name=to]', '2020-01-01');
     await page.click('text=Last month');
     await shows('.bars li', shown(10 * customers));
