@@ -11,6 +11,7 @@ describe('the rollups of a total', () => {
     const total = { ...shared, by: ['customer', at('day'), 'model'], own: { customer: { claim: 'org' } } };
     expect(deriveRollups('usage', total)).toStrictEqual({
       'usage--rollup-month': { ...shared, by: [at('month'), 'customer', 'model'] },
+      'usage--rollup-all': { ...shared, by: [at('day')] },
     });
   });
 
@@ -19,6 +20,11 @@ describe('the rollups of a total', () => {
       'usage--rollup-month': { by: [at('month'), { every: 'month' }] },
       'usage--rollup-day': { by: [at('day'), { every: 'day' }] },
     });
+  });
+
+  it('include a summary by hour at least, which keeps the arrival', () => {
+    const rollups = deriveRollups('usage', { by: ['customer', at('minute'), { every: 'day' }] });
+    expect(rollups['usage--rollup-all']).toStrictEqual({ by: [at('hour'), { every: 'day' }] });
   });
 
   it.each<[string, WrittenTotal['by']]>([

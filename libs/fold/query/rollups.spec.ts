@@ -19,6 +19,7 @@ const HOURLY = totalBy('usage', time('hour'), 'customer');
 const DAILY = totalBy('usage', time('day'), 'customer');
 const BY_DAY = totalBy('by_day', time('day'), 'customer');
 const BY_MONTH = totalBy('by_month', time('month'), 'customer');
+const SUMMARY = totalBy('summary', time('day'));
 const MARCH = { from: '2026-03-01', to: '2026-04-01' };
 const ACME = { where: '{"customer":"acme"}' };
 
@@ -64,6 +65,29 @@ test.each<[QueryParameters, string]>([
 ])('QRY-9: the query %j reads the total %s', async (parameters, read) => {
   const { query } = await createTable([HOURLY, BY_DAY, BY_MONTH]);
   expect(await query(parameters)).toMatchObject({ read, definition: describeTotal(HOURLY) });
+});
+
+test.each<[QueryParameters, string]>([
+  [{}, 'summary'],
+  [{ from: '2026-03-10', window: 'day' }, 'summary'],
+  [{ ...MARCH, by: 'customer' }, 'by_month'],
+  [{ ...MARCH, distinct: 'customer' }, 'by_month'],
+  [{ ...ACME, window: 'day' }, 'usage'],
+])('QRY-9: beside a summary, the query %j reads the total %s', async (parameters, read) => {
+  const { query } = await createTable([DAILY, BY_MONTH, SUMMARY]);
+  expect(await query(parameters)).toMatchObject({ read, definition: describeTotal(DAILY), warnings: [] });
+});
+
+test("QRY-6: a customer never reads the summary, which has other customers' usage", async () => {
+  const usage = { ...DAILY, own: [{ field: 'customer', claim: 'org' }] };
+  const { query } = await createTable([usage, SUMMARY], 0, [{}, { customer: 'globex' }]);
+  expect(await query({ window: 'day' }, {}, 'globex')).toMatchObject({ read: 'usage', rows: [{ count: 1 }] });
+});
+
+test('QRY-9: a summary does not serve latest in a split table', async () => {
+  const totals = [DAILY, SUMMARY].map((total) => ({ ...total, latest: [field('units')] }));
+  const { query } = await createTable(totals, 2, [{}, { customer: 'globex' }]);
+  expect(await query(MARCH)).toMatchObject({ read: 'usage', rows: [{ latest: { units: 1 } }] });
 });
 
 test.each<[string, Partial<TotalRule>]>([
@@ -131,10 +155,11 @@ test('QRY-2: the refusal of too many groups names the command for rollups only i
   const other = 'use a total with fewer fields or longer periods';
   const without = await createTable([DAILY], 0, records);
   await expect(without.query(MARCH, { groupsMax: 2 })).rejects.toThrow(command);
-  await expect(without.query({ from: '2026-03-02' }, { groupsMax: 2 })).rejects.toThrow(other);
+  await expect(without.query({ from: '2026-03-02', by: 'customer' }, { groupsMax: 2 })).rejects.toThrow(other);
   const { query } = await createTable([DAILY, BY_MONTH], 0, records);
   expect(await query(MARCH, { groupsMax: 2 })).toMatchObject({ rows: [{ count: 3 }] });
-  await expect(query(MARCH, { groupsMax: 1 })).rejects.toThrow(other);
+  await expect(query({ ...MARCH, by: 'customer' }, { groupsMax: 1 })).rejects.toThrow(other);
+  await expect(query({ window: 'day' }, { groupsMax: 2 })).rejects.toThrow(command);
 });
 
 test.each([

@@ -1,8 +1,9 @@
 // The time and memory of `tidemark invoice` for large months, on SQLite. Each invoice is checked against its events.
 // Linux only.
-//   node tools/bench/src/invoices.ts [--quick] [models] [hourly] [years]
+//   node tools/bench/src/invoices.ts [--quick] [models] [cycle] [hourly] [years]
 //
 //   models  a month of 10,000 customers by day and four models
+//   cycle   the same from the 10th to the 10th, which no rollup serves
 //   hourly  a month of 1,400 customers by hour
 //   years   the 24th month of 10,000 customers, with all earlier months open. An invoice reads one group of the rollup
 //           for each customer and month, however many events it has, so each has only one. The invoices 2 to 23 are
@@ -26,6 +27,8 @@ interface Case {
   readonly by: string;
   /** The number of the invoice that is measured. */
   readonly months: number;
+  /** The options for a period that is no calendar month. */
+  readonly range?: readonly string[];
 }
 
 const { values: flags, positionals: words } = parseArgs({
@@ -42,6 +45,13 @@ const CASES: Readonly<Record<string, Case>> = {
     calls: createCalls(listTimes(startOfMonth(1), 31, 24), scaled(10_000), 4, true),
     by: 'customer,model',
     months: 1,
+  },
+  cycle: {
+    usage: { ...DAILY, by: [...DAILY.by, 'model'] },
+    calls: createCalls(listTimes('2024-01-10T00:00:00Z', 31, 24), scaled(10_000), 4, true),
+    by: 'customer,model',
+    months: 1,
+    range: ['--from', '2024-01-10', '--to', '2024-02-10'],
   },
   hourly: {
     usage: { ...DAILY, by: [{ field: 'time', every: 'hour' }, 'customer'] },
@@ -67,7 +77,7 @@ const RUN_COMMAND = `
   const status = process.getBuiltinModule('fs').readFileSync('/proc/self/status', 'utf8');
   console.error(/VmHWM:\\s*(\\d+)/.exec(status)[1]);`;
 
-async function measure({ usage, calls, by, months }: Case): Promise<string[]> {
+async function measure({ usage, calls, by, months, range }: Case): Promise<string[]> {
   const site = new Site();
   try {
     await site.start('sqlite', usage);
@@ -79,7 +89,8 @@ async function measure({ usage, calls, by, months }: Case): Promise<string[]> {
     const fold = await site.startService(build, 'fold-worker');
     const folder = path.join(site.folder, 'invoices');
     const bill = (number: number) => {
-      const period = ['--month', startOfMonth(number).slice(0, 7), ...(number === 1 ? ['--first'] : [])];
+      const bounds = range ?? ['--month', startOfMonth(number).slice(0, 7)];
+      const period = [...bounds, ...(number === 1 ? ['--first'] : [])];
       const services = ['--relay', relay.endpoint, '--fold', fold.endpoint];
       const args = [COMMAND, 'invoice', 'calls', 'usage', folder, '--by', by, '--json', ...period, ...services];
       const options = { cwd: site.folder, env: { HOME: site.folder }, maxBuffer: 2 ** 28 };

@@ -1,4 +1,4 @@
-// Queries over HTTP on the README's total with its rollup, beside the last release and beside GROUP BY on an indexed
+// Queries over HTTP on the README's total with its rollups, beside the last release and beside GROUP BY on an indexed
 // table of the events. Linux only.
 //   node tools/bench/src/queries.ts [--quick] [sqlite] [postgres] [daily] [busy] [monthly]
 //   node tools/bench/src/queries.ts --publish
@@ -27,7 +27,14 @@ interface Question {
   readonly name: string;
   readonly from: string;
   readonly to: string;
-  readonly selects: 'top ten' | 'everyone' | 'one customer';
+  readonly selects: 'top ten' | 'everyone' | 'one customer' | 'days';
+}
+
+interface ResultRow {
+  readonly customer?: string;
+  readonly time?: string;
+  readonly count: number;
+  readonly sum: { readonly price: number };
 }
 
 /** What answers a question, and the servers whose CPU time that takes. */
@@ -61,13 +68,14 @@ const EVERYONE: Question = { name: "every customer's month", ...MARCH, selects: 
 const ONE_MONTH: Question = { name: "one customer's month", ...MARCH, selects: 'one customer' };
 const TOP_TEN_OF_CYCLE: Question = { name: 'the top ten, 28th to 28th', ...BILLING_CYCLE, selects: 'top ten' };
 const ONE_CYCLE: Question = { name: 'one customer, 28th to 28th', ...BILLING_CYCLE, selects: 'one customer' };
+const CHART: Question = { name: 'a chart by day, 28th to 28th', ...BILLING_CYCLE, selects: 'days' };
 const CUSTOMER = customerOf(7);
 
 function describeShape(name: (typeof SHAPES)[number], store: Store): Shape {
   const days = listTimes('2026-02-28T12:00:00Z', 32, 24);
   const scaled = (customers: number): number => (flags.quick ? customers / 10 : customers);
   const customers = scaled(store === 'sqlite' ? 10_000 : 3000);
-  const questions = [TOP_TEN, EVERYONE, ONE_MONTH, TOP_TEN_OF_CYCLE, ONE_CYCLE];
+  const questions = [TOP_TEN, EVERYONE, ONE_MONTH, CHART, TOP_TEN_OF_CYCLE, ONE_CYCLE];
   switch (name) {
     case 'daily':
       return { customers, days, eventsPerDay: 1, questions };
@@ -108,6 +116,8 @@ async function compare(
 ): Promise<Times> {
   const database = postgres ? [postgres] : [];
   const sql = writeSql(question);
+  // Each question gets the index that suits it.
+  if (question.selects === 'days') await table.sql('CREATE INDEX by_day ON events (day, cents)');
   const expected = await table.sql(sql);
   const measureWorker = async (worker: Server): Promise<number> => {
     const connection = await Connection.open(worker.endpoint);
@@ -128,6 +138,7 @@ async function compare(
       released: await measureWorker(workers.released),
       sql: await measureTurn({ servers: database, isInProcess: true, run: () => table.sql(sql) }),
     });
+  await table.sql('DROP INDEX IF EXISTS by_day');
   const medianOf = (name: keyof Times): number => median(rounds.map((round) => round[name]));
   return { current: medianOf('current'), released: medianOf('released'), sql: medianOf('sql') };
 }
@@ -136,14 +147,15 @@ function writeSql({ from, to, selects }: Question): string {
   const customer = selects === 'one customer' ? `AND customer = '${CUSTOMER}'` : '';
   const order = selects === 'top ten' ? '3 DESC, 1 LIMIT 10' : '1';
   const where = `day >= '${from}' AND day < '${to}' ${customer}`;
-  return `SELECT customer, count(*), sum(cents) FROM events WHERE ${where} GROUP BY 1 ORDER BY ${order}`;
+  const key = selects === 'days' ? 'day' : 'customer';
+  return `SELECT ${key}, count(*), sum(cents) FROM events WHERE ${where} GROUP BY 1 ORDER BY ${order}`;
 }
 
 function writeUrl({ from, to, selects }: Question): string {
   const parameters = new URLSearchParams({
     from,
     to,
-    by: 'customer',
+    ...(selects === 'days' ? { window: 'day' } : { by: 'customer' }),
     ...(selects === 'top ten' && { order: '-sum.price', limit: '10' }),
     ...(selects === 'one customer' && { where: JSON.stringify({ customer: CUSTOMER }) }),
   });
@@ -166,10 +178,12 @@ async function measureTurn({ servers, isInProcess, run }: Contender): Promise<nu
 }
 
 function check(text: string, expected: readonly unknown[][]): void {
-  const { rows } = JSON.parse(text) as { rows?: { customer: string; count: number; sum: { price: number } }[] };
+  const { rows } = JSON.parse(text) as { rows?: ResultRow[] };
   assert.ok(rows?.length, text);
   assert.deepEqual(
-    rows.map(({ customer, count, sum }) => [customer, count, Math.round(100 * sum.price)].join()),
+    rows.map(({ customer, time, count, sum }) =>
+      [customer ?? time?.slice(0, 10), count, Math.round(100 * sum.price)].join(),
+    ),
     expected.map((row) => row.join()),
   );
 }

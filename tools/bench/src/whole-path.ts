@@ -45,7 +45,8 @@ Ids and systems apply to batches and singly. Steady, waiting and lone run withou
 
   --release         also runs the last release; in batches and singly with documents, and for at most 300,000 events
   --against FOLDER  also runs the built services of another checkout
-  --no-rollups      also runs this build with the total alone, which shows what its rollup costs
+  --no-rollups      also runs this build with the total alone, which shows what its rollups cost
+  --no-summary      also runs this build without the total's summary
   --events NUMBER   ends the batches after so many events, with one table below 600,000; also bounds singly and backlog
   --rate NUMBER     events a second in steady, from 10 to 9999
   --tenants NUMBER  spreads the events of steady at random over so many tenants, from 1 to 9999
@@ -123,6 +124,7 @@ console.log(machineLine());
 const checkouts = [await thisBuild(flags.profile)];
 if (flags.against !== undefined) checkouts.push({ name: 'other checkout', folder: path.resolve(flags.against) });
 if (flags['no-rollups']) checkouts.push({ ...checkouts[0]!, name: 'no rollups', lacksRollups: true });
+if (flags['no-summary']) checkouts.push({ ...checkouts[0]!, name: 'no summary', lacksSummary: true });
 const release = flags.release ? [await lastRelease()] : [];
 const builds = [...checkouts, ...release];
 if (publishMode === null) {
@@ -144,6 +146,7 @@ function readArguments() {
   const options = {
     release: flag,
     'no-rollups': flag,
+    'no-summary': flag,
     quick: flag,
     help: flag,
     events: text,

@@ -23,10 +23,10 @@ export function notesOnTotal(table: TableFile<null>, rule: TotalRule): string[] 
  * rollup's periods of arrival, and those are in UTC.
  */
 export function describeRollups(rule: TotalRule, rollups: readonly string[]): string {
-  const names = rollups.join(' and ');
+  const names = rollups.join(', ');
   const zone = mainPeriod(rule)?.zone;
   const hasOtherZone = rule.by.some((one) => one.kind === 'period' && one.every !== 'month' && one.zone !== zone);
-  if (!hasOtherZone) return `queries of whole months will use ${names}, written with it`;
+  if (!hasOtherZone) return `wrote ${names} too, which queries will use where they can`;
   return (
     `wrote ${names} too, but with --zone and --arrival, whole months may still be read from ${rule.name} itself: ` +
     'to make them fast, give --arrival month or leave it out'

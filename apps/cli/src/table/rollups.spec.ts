@@ -2,10 +2,11 @@ import { EXIT } from '../kit/terminal.ts';
 import { createTableFolder, removeTableFolder, table } from '../testing/table-folder.ts';
 import { readTable, type TablePlace, totalsIn, writeTable } from './files.ts';
 
-const [MONTH, DAY] = ['usage--rollup-month', 'usage--rollup-day'];
+const [MONTH, DAY, ALL] = ['usage--rollup-month', 'usage--rollup-day', 'usage--rollup-all'];
 const BY_DAY = 'total calls usage --every day --time at --by customer';
 const BY_HOUR = 'total calls usage --every hour --time at --by customer';
 const usageBy = (every: string) => ({ by: [{ field: 'at', every }, 'customer'] });
+const summaryBy = (every: string) => ({ by: [{ field: 'at', every }] });
 
 let place: TablePlace;
 
@@ -20,17 +21,26 @@ const has = expect.stringContaining;
 const plainTotals = (length: number) => Object.fromEntries(Array.from({ length }, (_, nth) => [`t${nth}`, { by: [] }]));
 
 test('a new total gets its rollups, and a change replaces them', async () => {
-  expect(await table(BY_HOUR)).toMatchObject({ code: 0, stdout: has(`${MONTH} and ${DAY}`) });
-  expect(totals()).toEqual({ usage: usageBy('hour'), [DAY]: usageBy('day'), [MONTH]: usageBy('month') });
+  expect(await table(BY_HOUR)).toMatchObject({ code: 0, stdout: has(`${MONTH}, ${DAY}, ${ALL}`) });
+  expect(totals()).toEqual({
+    usage: usageBy('hour'),
+    [DAY]: usageBy('day'),
+    [MONTH]: usageBy('month'),
+    [ALL]: summaryBy('hour'),
+  });
   await table(`${BY_DAY} --sum price`);
   const sum = ['price'];
-  expect(totals()).toEqual({ usage: { ...usageBy('day'), sum }, [MONTH]: { ...usageBy('month'), sum } });
+  expect(totals()).toEqual({
+    usage: { ...usageBy('day'), sum },
+    [MONTH]: { ...usageBy('month'), sum },
+    [ALL]: { ...summaryBy('day'), sum },
+  });
   expect(discard()).toEqual({ revision: 2, kinds: [DAY] });
 });
 
 test.each([
-  ['--arrival day', 'whole months will use'],
-  ['--zone Europe/Berlin --arrival month', 'whole months will use'],
+  ['--arrival day', 'queries will use'],
+  ['--zone Europe/Berlin --arrival month', 'queries will use'],
   ['--zone Europe/Berlin --arrival day', 'may still be read from usage itself'],
 ])('with %s, the command promises only what the rollup can do', async (options, promise) => {
   expect((await table(`${BY_DAY} ${options}`)).stdout).toContain(promise);
@@ -41,7 +51,7 @@ test('a removal takes the rollups along and confirms them, but no total that onl
   await table(BY_HOUR);
   expect(await table('total calls usage --remove --yes')).toMatchObject({ code: 0, stdout: has(MONTH) });
   expect(Object.keys(totals())).toEqual(['monthly']);
-  expect(discard()).toEqual({ revision: 2, kinds: ['usage', MONTH, DAY] });
+  expect(discard()).toEqual({ revision: 2, kinds: ['usage', MONTH, DAY, ALL] });
 });
 
 test('a total with the name of a rollup is kept, unless table rollup is forced', async () => {
@@ -67,16 +77,24 @@ test.each([
   expect(Object.keys(totals())).toEqual(['usage']);
 });
 
+test('a total that lacks only its summary gets it from table rollup, and not from its own definition', async () => {
+  writeTable(place, { totals: { usage: usageBy('day'), [MONTH]: usageBy('month') } });
+  expect((await table(BY_DAY)).stdout).toMatch(/has this total already.*tidemark table rollup calls usage adds it/s);
+  expect(Object.keys(totals())).toEqual(['usage', MONTH]);
+  expect((await table('rollup calls usage')).stdout).toContain(`added ${ALL}, revision 1`);
+});
+
 test('table rollup adds the rollups once, with all digits of a condition', async () => {
   await table(`${BY_HOUR} --where {"account":9007199254740993}`);
   const written = JSON.stringify(totals());
-  expect(written.match(/9007199254740993/g)).toHaveLength(3);
+  expect(written.match(/9007199254740993/g)).toHaveLength(4);
   await table(`total calls ${MONTH} --remove`);
   await table(`total calls ${DAY} --remove`);
+  await table(`total calls ${ALL} --remove`);
   const added = JSON.parse((await table('rollup calls usage --json')).stdout) as unknown;
-  expect(added).toMatchObject({ total: 'usage', rollups: [MONTH, DAY], revision: 4, notes: [] });
+  expect(added).toMatchObject({ total: 'usage', rollups: [MONTH, DAY, ALL], revision: 5, notes: [] });
   expect(await table('rollup calls usage')).toMatchObject({ code: 0, stdout: has('already') });
-  expect(JSON.stringify([readTable(place).revision, totals()])).toBe(`[4,${written}]`);
+  expect(JSON.stringify([readTable(place).revision, totals()])).toBe(`[5,${written}]`);
 });
 
 test.each([
@@ -88,12 +106,13 @@ test.each([
   expect(await table(`rollup calls ${name}`)).toMatchObject({ code, stderr: has(why) });
 });
 
-test('a table holds 16 totals of its user, which displace the rollups by day first', async () => {
-  writeTable(place, { totals: plainTotals(13) });
+test('a table holds 16 totals of its user, which displace the summary first and the months last', async () => {
+  writeTable(place, { totals: plainTotals(12) });
   await table(BY_HOUR);
+  expect((await table('total calls first')).stdout).toContain(`${ALL} was removed to make room`);
   expect((await table('total calls a')).stdout).toContain(`${DAY} was removed to make room`);
   expect((await table('total calls b --every day')).stdout).toContain('no room for b--rollup-month');
-  expect(Object.keys(totals())).toEqual([...Object.keys(plainTotals(13)), 'usage', 'a', 'b']);
+  expect(Object.keys(totals())).toEqual([...Object.keys(plainTotals(12)), 'usage', 'first', 'a', 'b']);
   expect(await table('total calls c')).toMatchObject({ code: EXIT.usage, stderr: has('at most 16 totals') });
 });
 

@@ -68,14 +68,14 @@ export const table: Group = {
       run: async (call) => (await work()).total(call),
     },
     rollup: {
-      summary: 'give an existing total the rollups that make whole months fast; this rebuilds the table',
+      summary: 'give an existing total the rollups that make queries faster; this rebuilds the table',
       args: 'TABLE TOTAL',
       options: {
         force: "replace a total that has a rollup's name; accept an outdated file, or a change that cannot apply",
         ...targetOptions('relay', 'fold'),
       },
       notes: [
-        'A rollup repeats a total by month or by day. Queries and invoices use it without being told.',
+        'A rollup repeats a total by month, by day, or without its fields. Queries and invoices use it by themselves.',
         'tidemark table total writes the rollups of a new or changed total itself.',
         'Example:',
         '  tidemark table rollup calls usage',

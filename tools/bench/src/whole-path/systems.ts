@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { buildRelease } from '@tidemark/tools-e2e/release';
+import { type WrittenTotal, rollupName } from '@tidemark/tables';
 import { LAST_RELEASE, type Server } from '@tidemark/tools-services';
 import { readmeTotal, withRollups } from '../measure/readme-total.ts';
 import { getJson, nodeServer, ownServer } from '../peers/processes.ts';
@@ -39,6 +40,7 @@ export interface Build {
   readonly profiles?: string | undefined;
   /** Its table has only the total itself. */
   readonly lacksRollups?: boolean;
+  readonly lacksSummary?: boolean;
 }
 
 const streamOf = (tenant: number): string => `${tenant}.events`;
@@ -68,7 +70,7 @@ export class Tidemark implements System {
   readonly events: Events;
   readonly tenants: Tenants;
   readonly #hasDocuments: boolean;
-  readonly #totals: object;
+  readonly #totals: Record<string, WrittenTotal>;
   #tables: string | undefined;
   readonly #build: Build;
   readonly #store: Store;
@@ -79,6 +81,7 @@ export class Tidemark implements System {
     this.tenants = new Tenants(tenants);
     this.#hasDocuments = hasDocuments;
     this.#totals = build.lacksRollups ? { usage: USAGE } : withRollups(USAGE);
+    if (build.lacksSummary) delete this.#totals[rollupName('usage', 'all')];
     this.#build = build;
     this.#store = store;
   }
@@ -130,10 +133,10 @@ export class Tidemark implements System {
       this.events.verify(`${this.name}, log`, this.#logs()),
       this.#hasDocuments && this.events.verify(`${this.name}, documents`, this.#documents('events')),
     ]);
-    for (const name of Object.keys(this.#totals)) await this.#verifyTotal(name);
+    for (const [name, { by }] of Object.entries(this.#totals)) await this.#verifyTotal(name, by.includes('customer'));
   }
 
-  async #verifyTotal(name: string): Promise<void> {
+  async #verifyTotal(name: string, hasCustomers: boolean): Promise<void> {
     const totals: Totals = new Map();
     for await (const page of this.#documents(name))
       for (const text of page) {
@@ -145,7 +148,9 @@ export class Tidemark implements System {
         const [countBefore, centsBefore] = totals.get(customer) ?? [0, 0];
         totals.set(customer, [countBefore + count, centsBefore + Math.round(100 * sum.amount)]);
       }
-    assert.deepEqual(totals, this.events.totals, `${this.name}: the total ${name} is wrong`);
+    const message = `${this.name}: the total ${name} is wrong`;
+    if (hasCustomers) assert.deepEqual(totals, this.events.totals, message);
+    else assert.deepEqual(addUp(totals), addUp(this.events.totals), message);
   }
 
   async stop(): Promise<void> {
@@ -282,4 +287,13 @@ export class Baseline implements System {
       after = rows.at(-1)!.seq;
     }
   }
+}
+
+function addUp(totals: Totals): { count: number; cents: number } {
+  const sum = { count: 0, cents: 0 };
+  for (const [count, cents] of totals.values()) {
+    sum.count += count;
+    sum.cents += cents;
+  }
+  return sum;
 }

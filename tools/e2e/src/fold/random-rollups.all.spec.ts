@@ -1,4 +1,4 @@
 import { MemoryViews } from '@tidemark/views/testing';
 import { TITLE, compareWithRollups } from './random-rollups.ts';
 
-test(`${TITLE}, on the memory model`, () => compareWithRollups(new MemoryViews(), 12, 30), 120_000);
+test(`${TITLE}, on the memory model`, () => compareWithRollups(new MemoryViews(), 12, 40), 120_000);

@@ -50,6 +50,7 @@ class Choices {
 /** Also checks that the comparison is not idle: many queries must have read a rollup, and many must have warnings. */
 export async function compareWithRollups(views: Views, seeds: number, queriesPerSeed: number): Promise<void> {
   let fromRollups = 0;
+  let fromSummaries = 0;
   let warned = 0;
   for (let seed = 1; seed <= seeds; seed++) {
     const choices = new Choices(seed);
@@ -64,10 +65,12 @@ export async function compareWithRollups(views: Views, seeds: number, queriesPer
       const { response, kinds } = await tables.queryWithRollups(query);
       expect({ asked, response }).toEqual({ asked, response: expected });
       if (kinds.some((kind) => kind.includes('--rollup-'))) fromRollups++;
+      if (kinds.includes('usage--rollup-all')) fromSummaries++;
       if (response.warnings?.length) warned++;
     }
   }
   expect(fromRollups).toBeGreaterThan(0.2 * seeds * queriesPerSeed);
+  expect(fromSummaries).toBeGreaterThan(0.05 * seeds * queriesPerSeed);
   expect(warned).toBeGreaterThan(0.2 * seeds * queriesPerSeed);
 }
 
@@ -108,7 +111,7 @@ async function foldTables(views: Views, choices: Choices, seed: number, total: W
   } as const;
   const tables = new MemoryTables()
     .put(plain, { ...rules, totals: [usage] })
-    .put(rolled, { ...rules, totals: [usage, ...rollups, ...buildLookalikes(rollups[0]!)] });
+    .put(rolled, { ...rules, totals: [usage, ...rollups, ...[rollups[0]!, rollups.at(-1)!].flatMap(buildLookalikes)] });
 
   const opStore = new MemoryOpStore();
   const changes = new MemoryChangeLog();
@@ -166,13 +169,13 @@ function ruleOf(name: string, { where, by, sum = [], min = [], max = [], latest 
 }
 
 /** Each would give other rows than the rollup. Their names sort before its name, so a planner meets them first. */
-function buildLookalikes(rollup: TotalRule): TotalRule[] {
+function buildLookalikes(rollup: TotalRule, nth: number): TotalRule[] {
   const [time, ...others] = rollup.by as [Grouping & { kind: 'period' }, ...Grouping[]];
   return [
-    { ...rollup, name: 'other_zone', by: [{ ...time, zone: 'Africa/Abidjan' }, ...others] },
-    { ...rollup, name: 'other_time', by: [{ ...time, field: memberField('sent') }, ...others] },
-    { ...rollup, name: 'other_where', where: '{"paid":false}' },
-    { ...rollup, name: 'other_sum', sum: rollup.sum?.toReversed() },
+    { ...rollup, name: `other_zone_${nth}`, by: [{ ...time, zone: 'Africa/Abidjan' }, ...others] },
+    { ...rollup, name: `other_time_${nth}`, by: [{ ...time, field: memberField('sent') }, ...others] },
+    { ...rollup, name: `other_where_${nth}`, where: '{"paid":false}' },
+    { ...rollup, name: `other_sum_${nth}`, sum: rollup.sum?.toReversed() },
   ];
 }
 
@@ -209,7 +212,7 @@ function chooseParameters(choices: Choices, { by }: WrittenTotal): QueryParamete
     `{"customer":[${choices.pick(ASKED_CUSTOMERS)},${choices.pick(ASKED_CUSTOMERS)}]}`,
     ...(fields.includes('model') ? ['{"model":1}', '{"customer":"acme","model":"a"}'] : ['{"customer":"acme"}']),
   ];
-  return {
+  const parameters = {
     from: choices.maybe(0.7, from),
     to: choices.maybe(0.7, to),
     arrived_from: choices.maybe(hasArrival ? 0.15 : 0, choices.pick(['2026-10-01', '2026-10-02'])),
@@ -221,6 +224,8 @@ function chooseParameters(choices: Choices, { by }: WrittenTotal): QueryParamete
     order: choices.maybe(0.4, choices.pick(['-sum.price', 'sum.units', 'count', '-count'])),
     limit: choices.maybe(0.4, choices.pick(['1', '3', '10'])),
   };
+  const withoutFields = { ...parameters, by: undefined, distinct: undefined, where: undefined };
+  return choices.maybe(0.2, withoutFields) ?? parameters;
 }
 
 /** Adds each kind that is read to `kinds`, and shortens the pages. */

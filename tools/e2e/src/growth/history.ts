@@ -56,6 +56,7 @@ export async function beginHistory(site: CountedSite): Promise<void> {
   await site.command(`table total calls usage ${daily} --by user --arrival day`);
   // The history is written with SQL, which fills only the totals themselves.
   await site.command('table total calls usage--rollup-month --remove');
+  await site.command('table total calls usage--rollup-all --remove');
   await site.command(`table total calls late --first-arrival day ${daily}`);
   await site.command('table index calls customer');
   await site.command('table add faulty');

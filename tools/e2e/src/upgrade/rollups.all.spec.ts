@@ -56,8 +56,31 @@ test('OPS-5: the last release folds the rollups beside this build, and after a r
 
   await site.switchTo(current);
   await expectJanuary(site.urls.fold, 'usage', 15);
+  const summary = await site.get('fold-worker', '/v1/streams/0.calls/totals/usage--rollup-all');
+  expect(summary).toMatchObject({ rows: [{ count: 15, sum: { seconds: 150 } }] });
   expect(await site.get('fold-worker', '/v1/streams/0.calls/watermark')).toMatchObject({ epoch: 1, build: null });
   await run(site, 'log verify --views');
+});
+
+test('a summary needs no review of the next invoice, even if that is read from it', async () => {
+  await using site = await CallsSite.on('sqlite');
+  const invoice = (options: string) => site.run(...`invoice calls usage invoices --json ${options}`.split(' '));
+  await run(site, 'table add calls');
+  await run(site, TOTAL);
+  await run(site, 'table total calls usage--rollup-all --remove');
+  await site.start();
+  await site.send([...callsOn('2026-01-11'), { event_id: 'flawed', customer: 'globex', time: '2026-01-11T10:00:00Z' }]);
+  expect(await invoice('--from 2026-01-10 --to 2026-02-10 --first --accept missing=1')).toMatchObject({ code: 0 });
+
+  await run(site, 'table rollup calls usage');
+  await site.send(callsOn('2026-02-11'));
+  await untilPasses(async () => {
+    const mark = await site.get('fold-worker', '/v1/streams/0.calls/watermark');
+    expect(mark).toMatchObject({ revisions: { '(totals)': 3 }, build: null });
+  });
+  const next = await invoice('--from 2026-02-10 --to 2026-03-10');
+  expect(next).toMatchObject({ code: 0 });
+  expect(JSON.parse(next.stdout)).toMatchObject({ adjustment: false, count: 3, sum: { seconds: 30 } });
 });
 
 test('rollups that come later need no review of the next invoice, and repeat no flaw', async () => {
