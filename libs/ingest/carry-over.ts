@@ -8,6 +8,7 @@ interface CarryParts {
 /**
  * In a table with a retention, the op id of a record depends on when it was first posted. A restore makes ingest accept
  * a record again that the log may still have, so the record must keep its op id, or it would be stored twice (LIF-16).
+ * For one deduplication window after a restore or failover, that costs each new id two more calls to the id store.
  *
  * Returns the claims with the occurrences that their ids were committed with under one of the `earlier` numbers of
  * erasures. If it rejects, it has released the claims.

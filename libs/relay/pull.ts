@@ -49,6 +49,7 @@ const LAYOUTS_MAX = 5000;
 /**
  * Serves the ops after a cursor: at once, as soon as there are some (long poll), or as they come (server-sent events).
  * Where a split table's old stream ends, it throws {@link Partitioned} instead of returning an empty page.
+ * That check costs an empty pull of any table one more read.
  */
 export class PullService {
   readonly #options: PullServiceOptions;

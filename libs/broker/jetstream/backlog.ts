@@ -11,7 +11,10 @@ const TOPIC = 'queued';
 const TELL_EVERY_MS = 250;
 /** A queue counts as waiting for so long after news of it, which covers the publishes that were not told. */
 const NEWS_MS = 1000;
-/** Idle queues that one call of `waiting` checks, each in its turn. */
+/**
+ * Idle queues that one call of `waiting` checks, each in its turn. If ingest's notification is lost, an event waits up
+ * to half a second for each such number of tenants.
+ */
 const IDLE_CHECKS = 16;
 /** Fewer of partitions, which are many, and whose publishers all send news. */
 const IDLE_PARTITION_CHECKS = 1;

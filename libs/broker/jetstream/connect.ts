@@ -416,8 +416,14 @@ function read(file: string, parse = (text: string): string => text): string {
  */
 const OLDEST = '2.10.23';
 /**
- * The oldest version that is known to have none of these defects: a consumer that is ahead of its stream skips new
- * messages, an updated stream gets a new creation time at a restart, and a cluster forgets or uses up message ids.
+ * The oldest version that is known to have none of these defects:
+ * - After lost writes, a consumer is ahead of its stream, and skips as many new messages as were lost.
+ * - An updated stream gets a new creation time at a restart, so its redelivered events without an id look new.
+ * - Before 2.11, a cluster can forget message ids at a change of leader.
+ * - Before 2.14, a cluster remembers the id of a refused message for up to two minutes. Its retry gets a 503 even if
+ *   the queue has room again.
+ * - A 2.10.27 may not join its cluster ("no suitable peers for placement", or "JetStream is not current with the meta
+ *   leader"). Restart the server that the leader's `/jsz` lacks or lists as not current.
  */
 const RECOMMENDED = '2.15.1';
 

@@ -1,7 +1,7 @@
 /**
  * A segment is NDJSON in gzip. The first line describes it; each further line is `{"seq":1,"op":{...}}` with the op as
  * a pull returns it. chain(n) = SHA-256(chain(op before), line n without its line feed), so the chain does not depend
- * on where segments end.
+ * on where segments end. It starts as 32 zero bytes. A reader checks the digest or the chain of each segment.
  */
 import { createHash, type Hash, hash, subtle } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';

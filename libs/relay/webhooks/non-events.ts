@@ -25,6 +25,7 @@ export function isPassedOver(one: SequencedOp, stream: string, payload: Payload 
 /**
  * Recognises other ops that were pushed to a table. In an application's own stream such ops are the events, which a
  * misspelt field must not drop. A name like `shop.orders` fits both, so only an event in the stream proves a table.
+ * So an op that is about none of the table's records stops the webhook while no event is within a page of it.
  */
 export class StrayOps {
   readonly #log: BatchLog;

@@ -3,7 +3,10 @@ import type { DatabaseFacts } from '@tidemark/stores/maintenance';
 type Holder = DatabaseFacts['vacuumHolders'][number];
 
 const SECONDS_MAX = 600;
-/** The limit where Postgres tells no time. A busy server passes a lower one within a standby's normal delay. */
+/**
+ * The limit where Postgres tells no time: for slots, for standbys, and without `pg_read_all_stats` for the sessions of
+ * other roles. A busy server passes a lower one within a standby's normal delay.
+ */
 const TRANSACTIONS_MAX = 100_000;
 
 /** Describes the oldest of what has held back vacuum for long, or returns null if nothing has. */
