@@ -1,3 +1,5 @@
+import Big from 'big.js';
+import { Decimal } from 'decimal.js';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { broken, httpResponse, type Script, ScriptedService, type Seen } from '../testing/service.ts';
 import { connectIngest, connectMeter, type MeterError, type MeterOptions, type ServiceError } from './index.ts';
@@ -68,7 +70,7 @@ describe('recording', () => {
   const circular: Record<string, unknown> = {};
   circular.self = circular;
   test.each<[string, unknown, string]>([
-    ['an id without a time', { event_id: 'a' }, 'its own event_id needs its own time'],
+    ['an id without a time', { event_id: 'a' }, 'its own event_id needs its own time: give the time of the work'],
     ['an empty id', { event_id: '', time: 1 }, 'event_id must be a number or a string'],
     ['a time of null', { time: null }, 'time must be a number or a string'],
     ['NaN', { usage: { tokens: NaN } }, 'its field "tokens" is NaN'],
@@ -78,8 +80,8 @@ describe('recording', () => {
     ['a function', { tokens: () => 1 }, 'has the type Function'],
     ['a Map', new Map([['tokens', 1]]), 'it has the type Map'],
     ['a cycle', circular, 'circular'],
-    ['half a surrogate pair', { name: '😀'.slice(0, 1) }, 'was not recorded'],
-    ['half a surrogate pair in text', '{"name":"\ud83d"}', 'half a surrogate pair'],
+    ['half a surrogate pair in an id', { event_id: '😀'.slice(0, 1), time: 1 }, 'event_id has half a surrogate pair'],
+    ['such an id in text', '{"event_id":"\ud83d","time":1}', 'event_id has half a surrogate pair'],
     ['deep nesting', `{"a":${'['.repeat(600)}${']'.repeat(600)}}`, 'was not recorded'],
     ['two objects', '{}\n{}', 'was not recorded'],
     ['a list', [{}], 'must be an object'],
@@ -104,6 +106,51 @@ describe('recording', () => {
     await connectIngest(service.options).postOne(event).catch(String);
     const text = '{"event_id":"#1","time":"##2","bytes":[18446744073709551616,-1],"price":5}';
     expect(service.seen.flatMap(linesOf)).toEqual([text, text, text]);
+  });
+
+  test.each([
+    ['decimal.js', (text: string) => new Decimal(text)],
+    ['big.js', (text: string) => new Big(text)],
+  ])('a number of %s loses its exponent, except in the id and in a plain post', async (_, decimal) => {
+    const { meter, service } = createMeter();
+    const price = decimal('0.02').div(1e6).mul(12);
+    const others = ['0.25', '-1e21', '1e5000'].map((text) => decimal(text));
+    meter.record({ event_id: price, time: 1n, price, others, code: '1e5', inner: { event_id: price } });
+    await meter.flush();
+    await connectIngest(service.options).post([{ price }]);
+    expect(service.seen.flatMap(linesOf).map((line) => JSON.parse(line))).toEqual([
+      {
+        event_id: '2.4e-7',
+        time: 1,
+        price: '0.00000024',
+        others: ['0.25', '-1000000000000000000000', '1e+5000'],
+        code: '1e5',
+        inner: { event_id: '0.00000024' },
+      },
+      { price: '2.4e-7' },
+    ]);
+  });
+
+  const cut = 'ok😀'.slice(0, 3);
+  test.each<[string, object | string, object]>([
+    ['beside a bigint', { event_id: 'a', time: 1n, title: cut }, { time: 1, title: 'ok\ufffd' }],
+    ['in a name and a list', { [cut]: ['😀😀'.slice(1)] }, { 'ok\ufffd': ['\ufffd😀'] }],
+    ['in JSON text', `{"title":"${cut}"}`, { title: 'ok\ufffd' }],
+    ['beside other escapes', '{"title":"\\\\ud83d\\uD83D\\uD83D\\uDE00"}', { title: '\\ud83d\ufffd😀' }],
+  ])('half an emoji %s is recorded as U+FFFD', async (_, event, expected) => {
+    const { meter, stored } = createMeter();
+    meter.record(event);
+    await meter.flush();
+    expect(Array.from(stored, (line) => JSON.parse(line))).toMatchObject([expected]);
+  });
+
+  test('a table that is undefined is reported once, but one that is left out is not', async () => {
+    const { meter, service, errors, recordMany } = createMeter(undefined, { table: undefined as never });
+    recordMany(2);
+    await meter.close();
+    await connectMeter({ ...service.options, onError: (error) => errors.push(error) }).close();
+    expect(errors).toMatchObject([{ kind: 'no_table', message: expect.stringContaining('go to the table events') }]);
+    expect(service.seen).toMatchObject([{ url: 'http://service/v1/ingest?table=events' }]);
   });
 
   test('a full meter throws, and takes events again when it has posted', async () => {

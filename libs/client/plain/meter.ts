@@ -96,6 +96,7 @@ export class Meter {
       onError,
       onReported: () => this.#updateExitHooks(),
     });
+    if ('table' in options && options.table == null) this.#reports.noteWithoutTable();
   }
 
   /**

@@ -10,27 +10,33 @@ interface Stamp {
   readonly time: string;
 }
 
-/** Sees each field after its `toJSON`, and the object that has the field. */
-type FieldCheck = (name: string, value: unknown, holder: Readonly<Record<string, unknown>>) => void;
+/** Gets each field after its `toJSON`, and the object that has the field. Returns the value to write. */
+type Replacer = (name: string, value: unknown, holder: Readonly<Record<string, unknown>>) => unknown;
 
 /** JSON.stringify leaves these out, or writes them as `{}`. */
 const LOST_TYPE = /^\[object (\w*Function|Symbol|Map|Set|Promise)\]$/;
+/** No total could add an amount with a longer exponent, and its digits could fill the memory. */
+const WITH_EXPONENT = /^-?[\d.]+e[+-]?\d{1,3}$/i;
+/** The escape of a surrogate pair, of half a pair (which is captured), or the start of any other escape. */
+const ESCAPE = /\\ud[89ab][\da-f]{2}\\ud[c-f][\da-f]{2}|(\\ud[89a-f][\da-f]{2})|\\./gi;
 
 /** Like JSON.stringify, but a bigint becomes a number with all its digits. A string is taken to be JSON already. */
-export function recordText(record: object | string, check?: FieldCheck): string {
+export function recordText(record: object | string, replace: Replacer = (_, value) => value): string {
   if (typeof record === 'string') return record;
   let hasBigint = false;
-  const text = JSON.stringify(record, function (this: Record<string, unknown>, name, value: unknown) {
-    check?.(name, value, this);
-    if (typeof value !== 'bigint') return value;
-    hasBigint = true;
-    return 0;
-  });
+  const stringify = (mark: string): string =>
+    JSON.stringify(record, function (this: Record<string, unknown>, name, given: unknown) {
+      const value = replace(name, given, this);
+      if (typeof value !== 'bigint') return value;
+      hasBigint = true;
+      return mark + value;
+    });
+  const text = stringify('');
   if (!hasBigint) return text;
   // Node 20 has no JSON.rawJSON. So each bigint is written as a string with a mark that no other string has.
   let mark = '#';
   while (text.includes(mark)) mark += mark;
-  const marked = JSON.stringify(record, (_, value: unknown) => (typeof value === 'bigint' ? mark + value : value));
+  const marked = stringify(mark);
   return marked.replace(/"(#+)(-?\d+)"/g, (whole, found: string, digits: string) => (found === mark ? digits : whole));
 }
 
@@ -39,8 +45,13 @@ export function recordText(record: object | string, check?: FieldCheck): string 
  * TypeError for an event that ingest cannot read, or that would lose a value on its way.
  */
 export function eventText(event: object | string, { idField, timeField, id, time }: Stamp): string {
-  const text = recordText(event, checkField)?.trim();
+  const given = recordText(event, createReplacer(idField))?.trim() ?? 'null';
+  const text = replaceHalfPairs(given);
   const members = readMembers(text);
+  // A replacement in the id could give two events the same one.
+  const ownId = members.get(idField);
+  if (text !== given && typeof ownId === 'string' && ownId !== JSON.parse(given)[idField])
+    throw invalid(`${idField} has half a surrogate pair`);
   for (const name of [idField, timeField]) {
     const value = members.get(name);
     const isUsable = value === undefined || value instanceof JsonNumber || (typeof value === 'string' && value !== '');
@@ -48,27 +59,46 @@ export function eventText(event: object | string, { idField, timeField, id, time
   }
   if (members.has(idField)) {
     if (members.has(timeField)) return text;
-    throw invalid(`an event with its own ${idField} needs its own ${timeField}, so that its repeats are equal`);
+    const fix = 'give the time of the work, which is the same in every retry, and not that of this call';
+    throw invalid(`an event with its own ${idField} needs its own ${timeField}: ${fix}`);
   }
   const added = JSON.stringify({ [idField]: id, ...(!members.has(timeField) && { [timeField]: time }) });
   return members.size === 0 ? added : `${added.slice(0, -1)},${text.slice(1)}`;
 }
 
-const checkField: FieldCheck = (name, value, holder) => {
+/** Checks each field, and writes a decimal object without an exponent, because totals add no text that has one. */
+function createReplacer(idField: string): Replacer {
+  let event: unknown;
+  return (name, value, holder) => {
+    // The first call is for the event itself.
+    event ??= value;
+    checkField(name, value, holder);
+    const isId = holder === event && name === idField;
+    if (isId || typeof value !== 'string' || !WITH_EXPONENT.test(value)) return value;
+    const source = holder[name] as { toFixed?: unknown };
+    return typeof source.toFixed === 'function' ? source.toFixed() : value;
+  };
+}
+
+function checkField(name: string, value: unknown, holder: Readonly<Record<string, unknown>>): void {
   const field = name === '' ? 'it' : `its field ${JSON.stringify(name)}`;
   if (typeof value === 'number' && !Number.isFinite(value)) throw invalid(`${field} is ${value}`);
   if (value === null && typeOf(holder[name]) === '[object Date]') throw invalid(`${field} is an invalid Date`);
   const [, lostType] = LOST_TYPE.exec(typeOf(value)) ?? [];
   if (lostType !== undefined) throw invalid(`${field} has the type ${lostType}, which JSON cannot hold`);
-};
+}
 
 const typeOf = (value: unknown): string => Object.prototype.toString.call(value);
 
-/** Uses the reader of ingest, which also refuses half a surrogate pair and too deep nesting. */
-function readMembers(text: string | undefined): ReadonlyMap<string, JsonValue> {
+/** Writes U+FFFD for each half of a surrogate pair, which a cut inside an emoji leaves and ingest refuses. */
+function replaceHalfPairs(json: string): string {
+  return json.toWellFormed().replace(ESCAPE, (escape, half?: string) => (half === undefined ? escape : '\ufffd'));
+}
+
+/** Uses the reader of ingest, which also refuses too deep nesting. */
+function readMembers(text: string): ReadonlyMap<string, JsonValue> {
   try {
-    if (text?.isWellFormed() === false) throw invalid('it has half a surrogate pair');
-    const value = readJson(text ?? 'null');
+    const value = readJson(text);
     if (value instanceof JsonObject) return value.members;
   } catch (thrown) {
     throw thrown instanceof Fault ? invalid(thrown.message) : thrown;
