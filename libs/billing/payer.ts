@@ -1,6 +1,6 @@
 // Guesses which field of a total says who pays.
 
-export const namesCustomer = (field: string): boolean => /customer/i.test(field);
+const namesCustomer = (field: string): boolean => /customer/i.test(field);
 
 /**
  * Returns the `--by` to suggest for a first invoice, or undefined for a total that is grouped only by time.

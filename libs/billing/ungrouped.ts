@@ -2,7 +2,6 @@
 import { counted } from '@tidemark/kernel/counted';
 import type { QueryParameters, QueryWarning } from '@tidemark/wire';
 import { parseFilter, writeFilter } from './filter.ts';
-import { namesCustomer } from './payer.ts';
 import { countEvents, type Result, type RunQuery, warningsIn } from './result.ts';
 import { countIn, findColumns, keyColumnsOf, readQueryRows } from './rows.ts';
 
@@ -29,8 +28,7 @@ function findPayerFields({ by, where }: QueryParameters, result: Result): string
   // The name of a field may contain a comma. Its column has that name too, unless a figure such as `count` has it.
   const [column = ''] = keyColumnsOf(findColumns(result));
   const first = by.startsWith(column) ? column : by.replace(/,.*/s, '');
-  // If the rows are clearly by customer, the filter selects a kind of usage, and its fields may be optional.
-  return namesCustomer(first) ? [first] : [...new Set([first, ...filtered])];
+  return [...new Set([first, ...filtered])];
 }
 
 async function countUngrouped(run: RunQuery, query: QueryParameters, result: Result, field: string): Promise<bigint> {

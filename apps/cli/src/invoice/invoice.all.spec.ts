@@ -333,12 +333,20 @@ describe('INV-3: usage that no invoice would bill', () => {
       (await site.run(`invoice events usage --month 2025-01 --dry-run ${options}`)).stderr;
     expect(await draft('--by customer')).toMatch(/--accept ungrouped.customer=2,undated=1\n/);
     expect(await draft(`--by model ${ACME}`)).toMatch(/ungrouped.customer=3/);
-    expect(await draft('--by customer --where {"plan":"pro"} --accept empty=1')).not.toMatch(/ungrouped.plan/);
+    expect(await draft('--by customer --where {"plan":"pro"} --accept empty=1')).toMatch(/ungrouped.plan=\d/);
     expect(await draft(ACME)).toMatch(/--accept ungrouped.customer=3\n/);
     expect(await draft('--where {"customer":[null,"","acme"]}')).toMatch(/--accept undated=1\n/);
     expect(await draft(`${ACME} --accept ungrouped.customer`)).toMatch(/not saved\n/);
     const query = await site.run(`query events usage --from 2025-01-01 ${ACME} --strict`);
     expect(query.code).toBe(0);
+  });
+
+  test.each(['customer', 'account'])('an event without a field of the filter, in an invoice by %s', async (payer) => {
+    await site.define([usageTotal({ by: [payer, 'plan', period()] })]);
+    await site.send(inFeb({ [payer]: 'a', plan: 'pro', price: 10 }), inFeb({ [payer]: 'a', tier: 'pro', price: 500 }));
+    const line = `invoice events usage PLACE --by ${payer} --where {"plan":"pro"} --month 2025-02 --first --csv`;
+    expect(await site.run(line)).toMatchObject({ code: 1, stderr: expect.stringContaining('ungrouped.plan=1') });
+    expect(await rowsOf(site.run(`${line} --accept ungrouped.plan`))).toEqual([`${FEB},false,a,1,10`]);
   });
 
   test('a filter that drops a customer with usage, or adds one with earlier usage', async () => {
