@@ -24,6 +24,7 @@ export {
   periodOptions,
 } from './period.ts';
 export { guessPayerField } from './payer.ts';
+export { identifyReject } from './rejects.ts';
 export { countOf, type Result, type Warning, warningsIn } from './result.ts';
 export { describeSums, findColumns, parseFigures } from './rows.ts';
 export { completeQuery, findPosition } from './sequence.ts';

@@ -5,7 +5,6 @@ import { counted } from '@tidemark/kernel/counted';
 import { shortened } from '@tidemark/kernel/shortened';
 import { parseReject, rejectsTable } from '@tidemark/tables';
 import { streamName } from '@tidemark/wire';
-import { quoted } from '@tidemark/wire/checks';
 import type { StreamEnds } from '@tidemark/wire/responses';
 import type { Read } from './result.ts';
 import { ARRIVAL_LAG_MS, type Search, type UnstoredWarning } from './search.ts';
@@ -29,8 +28,7 @@ export async function findRejects(search: Search): Promise<{ warnings: UnstoredW
     const subject = counted(count, `rejected record of ${table} is`, `rejected records of ${table} are`);
     const what = `${subject} not included (the last: ${shortened(lastError)})`;
     const review = `review them with tidemark documents ${stream}`;
-    const recover = `to bill them, correct and import the output of tidemark table rejects ${quoted(table)} print --new-ids`;
-    const message = `${what}: ${review}; ${recover}; then accept them, or ${fix}`;
+    const message = `${what}: ${review}, and import those that are unbilled usage; then accept them, or ${fix}`;
     warnings.push({ cause: 'rejects', count, message, ids });
   }
   // Retention deletes the oldest ops, so the first that remains tells how recent the deleted ones can be.
@@ -94,5 +92,6 @@ async function scanRejects(
   };
 }
 
-const identifyReject = (value: string, arrivedAt: string): string =>
+/** The id under which an invoice remembers that it has accepted the reject. */
+export const identifyReject = (value: string, arrivedAt: string): string =>
   `reject ${hash('sha256', arrivedAt + value).slice(0, 20)}`;

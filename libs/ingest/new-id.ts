@@ -6,6 +6,11 @@ import { rewrite } from './field.ts';
 import { objectOrNull } from './senders/record-text.ts';
 
 const SUFFIX_CHARS = 16;
+/** It ends an id, or one part of the JSON array that is the id of several fields. */
+const SUFFIX = new RegExp(`~[0-9a-f]{${SUFFIX_CHARS}}(?="|$)`);
+
+/** Returns the id that a record had reused before `withNewId`. Any other id stays as it is. */
+export const withoutNewSuffix = (id: string): string => id.replace(SUFFIX, '');
 
 /** The last field of the id that no total reads, so that a new value changes no usage. */
 export function findSpareIdField(idField: IdField, { totals }: Pick<FoldRules, 'totals'>): Field | undefined {

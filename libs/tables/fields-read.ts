@@ -8,3 +8,10 @@ export function fieldsReadBy(total: TotalRule): Field[] {
   const tested = parseWhere(total.where ?? '{}').map((condition) => placeOf(condition.field));
   return [...tested, ...total.by.flatMap((grouping) => grouping.field ?? []), ...measuredFields(total)];
 }
+
+/** The fields that the totals read, except the times of their periods, which some senders stamp on each retry. */
+export function usageFieldsOf(totals: readonly TotalRule[]): Field[] {
+  const periods = totals.flatMap(({ by }) => by).filter(({ kind }) => kind === 'period');
+  const times = periods.map(({ field }) => field?.text);
+  return totals.flatMap(fieldsReadBy).filter(({ text }) => !times.includes(text));
+}

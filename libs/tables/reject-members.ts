@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Field } from '@tidemark/wire';
-import { fieldsReadBy } from './fields-read.ts';
+import { usageFieldsOf } from './fields-read.ts';
 import type { TotalRule } from './fold-rules.ts';
 import { field } from './members.ts';
 import { rulesWithoutRollups } from './rollup-rules.ts';
@@ -18,8 +18,7 @@ export const rejectMembers = {
 
 /**
  * Reports each ignored field that is, or contains, an amount, a group or a condition of a total. Records that differ
- * in it are other usage, and would be dropped as repeats. The time of a period may be ignored, because some senders
- * stamp each retry.
+ * in it are other usage, and would be dropped as repeats.
  */
 export function checkIgnoredFields(
   ignored: readonly Field[],
@@ -28,9 +27,8 @@ export function checkIgnoredFields(
 ): void {
   if (ignored.length === 0) return;
   for (const total of rulesWithoutRollups(totals)) {
-    const { name, by } = total;
-    const times = by.flatMap((grouping) => (grouping.kind === 'period' ? (grouping.field?.text ?? []) : []));
-    for (const used of fieldsReadBy(total).filter(({ text }) => !times.includes(text))) {
+    const { name } = total;
+    for (const used of usageFieldsOf([total])) {
       if (!ignored.some(({ path }) => path.every((step, at) => step === used.path[at]))) continue;
       const message = `the total ${name} reads ${JSON.stringify(used.text)}, so a record that differs in it is no repeat`;
       context.addIssue({ code: 'custom', path: ['ignore_in_repeats'], message });

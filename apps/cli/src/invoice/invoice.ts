@@ -194,7 +194,10 @@ async function draft(call: Call, request: Request, ledger: Ledger): Promise<Outc
 async function decide(call: Call, request: Request, ledger: Ledger): Promise<{ result: Invoice; fix: string | null }> {
   const { invoice: result, notes, verdict } = decideInvoice(await collectFacts(request.services, request, ledger));
   for (const note of notes) complain(`note: ${note}`);
-  return { result, fix: printVerdict(verdict, { call, query: { where: request.query.where } }) };
+  const { tenant, table, where } = request.query;
+  const invoices = request.destination !== undefined && ledger.headers.length === 0 ? null : request.destination;
+  const origin = { call, stream: streamName(tenant, table), query: { where }, invoices };
+  return { result, fix: printVerdict(verdict, origin) };
 }
 
 /** The first invoice fixes `--by` for its folder, so a forgotten one is cheapest to repair now. */

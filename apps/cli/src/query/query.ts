@@ -20,7 +20,7 @@ import { topicOf } from '../reading/pages.ts';
 import { connectServices, waitApisOf } from '../reading/services.ts';
 import { printRows } from './print.ts';
 import { fetchWatermark, requestTotal } from './request.ts';
-import { printVerdict } from './verdict.ts';
+import { printVerdict, suggestRecovery } from './verdict.ts';
 
 export const query: Command = {
   summary: 'aggregate a total: over a range, by window or field, with top N and distinct counts',
@@ -99,7 +99,12 @@ async function run(call: Call): Promise<number> {
     { ...source, api: target.api('fold') },
     { isTotal: true, hasWaited: apis !== null },
   );
-  if (!isStrict) for (const { message } of warnings) notes.warn(message);
+  const origin = { call, stream, query: parameters };
+  if (!isStrict)
+    for (const warning of warnings) {
+      notes.warn(warning.message);
+      suggestRecovery(warning, origin);
+    }
   // A customer's token gets no seqs.
   if (body.folded_through !== undefined) {
     const foldedThrough = BigInt(body.folded_through);
@@ -111,7 +116,7 @@ async function run(call: Call): Promise<number> {
   const heldRebuild = findHeldRebuild(await fetchWatermark(source));
   noteOpenRange(body.scope?.period?.to ?? parameters.to);
   const causes = [...warnings, ...findUnchecked(stream, body, unstored), ...heldRebuild];
-  const fix = printVerdict(judge(causes, accepted), { call, query: parameters });
+  const fix = printVerdict(judge(causes, accepted), origin);
   if (fix === null) return EXIT.ok;
   complain(`--strict: do not bill this result, which may be incomplete: ${fix}`);
   return EXIT.failed;

@@ -3,11 +3,15 @@ import type { QueryParameters } from '@tidemark/wire';
 import type { Call } from '../kit/command.ts';
 import { shellCommand, shellOption } from '../kit/shell.ts';
 import { complain } from '../kit/terminal.ts';
+import { topicOf } from '../reading/pages.ts';
 
 /** The command whose result was judged. */
 interface Origin {
   readonly call: Call;
+  readonly stream: string;
   readonly query: QueryParameters;
+  /** The place of the earlier invoices. Null if there are none, and undefined if the command does not know. */
+  readonly invoices?: string | null | undefined;
 }
 
 /** Whether `query --events` takes this value. */
@@ -20,11 +24,27 @@ export function printVerdict({ warnings, failure }: Verdict, origin: Origin): st
     complain(`${warning.isAccepted ? 'accepted' : 'warning'}: ${warning.message}`);
     const command = warning.isAccepted ? null : eventsCommand(warning, origin);
     if (command !== null) complain(`  list them with: ${command}`);
+    if (!warning.isAccepted) suggestRecovery(warning, origin);
   }
   if (failure === null) return null;
   for (const note of failure.notes) complain(`note: ${note}`);
   if (failure.accept === null) return 'fix the causes above';
   return `fix the causes above, or review them and give ${shellOption('accept', failure.accept)}`;
+}
+
+/** If the warning is about rejects, prints the command that recovers their usage. */
+export function suggestRecovery({ cause }: Warning, { call, stream, query, invoices }: Origin): void {
+  const topic = topicOf(stream);
+  if (cause !== 'rejects' || topic === null) return;
+  const connection = ['endpoint', 'context', 'relay', 'token-file'].map((name) => [name, call.values[name]]);
+  const command = shellCommand(['table', 'rejects', topic.table, 'print', '--new-ids', '--skip-retries'], {
+    invoices: invoices ?? undefined,
+    where: query.where,
+    tenant: topic.tenant === '0' ? undefined : topic.tenant,
+    ...Object.fromEntries(connection),
+  });
+  complain(`  to bill them, review and import the output of: ${command}`);
+  if (invoices === undefined) complain('  if invoices have accepted some of them, add --invoices with their folder');
 }
 
 /** The command that prints the events of a warning, or null if the warning is not about events in the log. */

@@ -35,8 +35,12 @@ function aReject(text: string, bytes = text.length): string {
 async function print(values: readonly string[], options = '', ends: object = { floor: 0 }): Promise<Printed> {
   const head = { head: 9, erased_through: 0, ...ends };
   const page = { ops: values.map((value) => ({ value })), next: 9 };
+  const routes: Record<string, object> = {
+    '/v1/streams/0.calls_rejected/head': head,
+    '/v1/streams/0.calls/head': { head: 5, floor: 5 },
+  };
   const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async ({ url = '' }) =>
-    json(JSON.stringify(url.endsWith('0.calls_rejected/head') ? head : page)),
+    json(JSON.stringify(routes[url] ?? page)),
   );
   return table(`rejects calls print --relay ${server.url} ${options}`.trim()).finally(() => server.close());
 }
@@ -84,6 +88,28 @@ test('--new-ids is refused if it would move usage to another group', async () =>
   expect(await print([], '--new-ids')).toMatchObject({ code: 2, stderr: like(/would change the usage/) });
 });
 
+test('--new-ids alone warns that it may print retries', async () => {
+  expect((await print([aReject('{"id":"a"}')], '--new-ids')).stderr).toMatch(/1 record .* --skip-retries/);
+});
+
+test('--skip-retries prints a record whose stored record is gone, and says so', async () => {
+  const rejects = [1, 2].map((attempt) => aReject(`{"id":"a","attempt":${attempt}}`));
+  const { code, stdout, stderr } = await print(rejects, '--new-ids --skip-retries');
+  expect([code, JSON.parse(stdout)]).toEqual([0, { id: like(/^a~/), attempt: 1 }]);
+  expect(stderr).toMatch(/^printed 1 record .* the difference is unknown.*; 1 id: a$/m);
+  expect(stderr).toMatch(/^left out 1 record .* an earlier reject; different fields: attempt; 1 id: a$/m);
+});
+
+test('options that could not do their job are refused before anything is printed', async () => {
+  const rejects = [aReject('{"id":"a"}')];
+  expect(await print(rejects, `--invoices ${root}/mistyped`)).toMatchObject({ code: 5, stdout: '' });
+  expect(await print(rejects, '--where acme')).toMatchObject({ code: 2, stdout: '' });
+  expect(await print(rejects, '--skip-retries')).toMatchObject({ code: 2, stderr: like(/needs --new-ids/) });
+  expect(await table('rejects calls off --invoices x')).toMatchObject({ code: 2, stderr: like(/has no effect/) });
+  writeTable(place, { id_field: 'id' });
+  expect(await print(rejects, '--new-ids --skip-retries')).toMatchObject({ code: 2, stderr: like(/has no total/) });
+});
+
 test('ING-15: doctor and the commands say that a table keeps no rejects if another has their name', async () => {
   expect(await meteringNotes(process.env)).toEqual([]);
   const added = await table('add calls_rejected');
@@ -104,5 +130,7 @@ test.each([
 ])('doctor names rejects that outlive a rule that deletes %j, in the table %j', async (streams, members, count) => {
   writeTable(place, members);
   const file = writeMembers(path.join(root, 'retention.json'), { rules: [{ streams, age: '7d', then: 'delete' }] });
-  expect(await leftRejectsNotes({ ...process.env, RELAY_RETENTION_FILE: file })).toHaveLength(count);
+  const notes = await leftRejectsNotes({ ...process.env, RELAY_RETENTION_FILE: file });
+  expect(notes).toHaveLength(count);
+  for (const note of notes) expect(note).toMatchObject({ cure: like(/^recover .* tidemark erase$/) });
 });

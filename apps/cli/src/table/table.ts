@@ -1,6 +1,7 @@
 import { PERIODS, SENDER_FORMATS } from '@tidemark/tables';
 import { targetOptions } from '../context/contexts.ts';
 import type { Group } from '../kit/command.ts';
+import { ENDPOINT_OPTION } from '../kit/place.ts';
 
 /** Loaded only when a subcommand runs, because the schemas of the files would slow down every other command. */
 const work = () => import('./commands.ts');
@@ -109,13 +110,18 @@ export const table: Group = {
       args: 'TABLE print|on|off',
       options: {
         'new-ids': 'with print: give a new id to each record whose id is missing, or belongs to another record',
+        'skip-retries': "with --new-ids: leave out records that repeat an id and its usage; reads the table's log",
+        'invoices PLACE': 'with print: leave out the rejects that the invoices in this folder or bucket have accepted',
+        'where JSON': 'with print: leave out the rejects outside this filter and the filters of --invoices',
+        ...ENDPOINT_OPTION,
         ...targetOptions('relay'),
       },
       notes: [
         'A table with totals keeps such records in TABLE_rejected, where they fail its invoices.',
         'print writes NDJSON for tidemark ingest, and needs the permission read on the rejects.',
+        '--skip-retries also needs read on the table.',
         'Examples:',
-        '  tidemark table rejects calls print --new-ids > recovered.ndjson',
+        '  tidemark table rejects calls print --new-ids --skip-retries --invoices invoices > recovered.ndjson',
         '  tidemark table rejects calls off',
       ],
       run: async (call) => (await import('./rejects.ts')).rejects(call),

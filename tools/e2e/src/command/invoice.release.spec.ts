@@ -2,8 +2,11 @@ import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { LAST_RELEASE } from '@tidemark/tools-services';
 import { S3_BUCKET, S3_CREDENTIALS, s3Tests } from '@tidemark/tools-services/testing';
+import { findRejectsCommand } from '../testing/advice.ts';
 import { Deployment } from '../testing/deployment.ts';
+import { buildRelease } from '../testing/release.ts';
 import { root } from '../testing/root.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { BillingYear } from './billing-year.ts';
@@ -40,6 +43,28 @@ s3Test(
   "INV-1: a year's invoices in a bucket add up, also after ops were deleted",
   ({ endpoint }) =>
     new BillingYear(site, 2, [`s3://${S3_BUCKET}/billing`, '--endpoint', endpoint]).run({ deletesOps: true }),
+  MS_MAX,
+);
+
+s3Test(
+  "the suggested command knows the previous release's retries, and what its invoices in a bucket have accepted",
+  async ({ endpoint }) => {
+    site.build = await buildRelease(LAST_RELEASE);
+    site.set({ TIDEMARK_DATA: site.path('data'), TIDEMARK_TABLES_DIR: site.path('tables') });
+    const usage = { by: [{ field: 'time', every: 'month' }], sum: ['n'] };
+    site.saveTable('calls', { id_field: 'id', totals: { usage } });
+    await site.start();
+    const send = (time: string, amounts: number[]) =>
+      site.post('ingest', '/v1/ingest?table=calls', { body: amounts.map((n) => ({ id: 'a', time, n })) });
+    const invoice = ['invoice', 'calls', 'usage', `s3://${S3_BUCKET}/rejects`, '--endpoint', endpoint];
+    await send('2025-01-05', [1, 10]);
+    await send('2025-02-05', [1, 100]);
+    await site.tidemark(...invoice, '--month=2025-01', '--first', '--accept=rejects=1');
+
+    await site.switchTo(root);
+    const { stderr } = await site.run(...invoice, '--month=2025-02');
+    expect(JSON.parse(await site.tidemark(...findRejectsCommand(stderr)!))).toMatchObject({ n: 100 });
+  },
   MS_MAX,
 );
 

@@ -1,0 +1,54 @@
+// Says which rejects `table rejects print` has printed or left out, and why.
+import type { Review } from '@tidemark/ingest/reject-review';
+import { counted } from '@tidemark/kernel/counted';
+import { someOf } from '@tidemark/kernel/shortened';
+
+export type Outcome = Review | { readonly kind: 'accepted' | 'filtered' | 'unchecked' };
+
+const LEFT_OUT = {
+  accepted: 'that an earlier invoice has accepted',
+  filtered: 'that --where rules out',
+  imported: 'that the table already has under a new id',
+  retry: 'with the id and the usage of a stored record',
+  repeat: 'with the id and the usage of an earlier reject',
+};
+
+const REASONS: Record<Outcome['kind'], string> = {
+  ...LEFT_OUT,
+  other: 'with the id of a stored record, but other usage',
+  refused: 'that the table has refused: correct each before the import',
+  no_id: 'without an id, so retries cannot be recognised: delete any retry before the import',
+  unknown: 'whose stored record is not in the log, so the difference is unknown: delete any retry before the import',
+  unchecked: 'with a new id, under which a retry would be billed twice: --skip-retries leaves retries out',
+};
+
+const RETRIES_NOTE =
+  'note: separate events with one id and equal usage look like retries: to bill such events, take their lines from ' +
+  'the output without --skip-retries';
+
+export const isPrinted = ({ kind }: Outcome): boolean => !(kind in LEFT_OUT);
+
+/** Counts the rejects by their outcome, and by the fields in which they differ. */
+export class RejectsReport {
+  readonly #byReason = new Map<string, { readonly verb: string; readonly ids: Set<string>; count: number }>();
+  #hasRetries = false;
+
+  add(outcome: Outcome): void {
+    const fields = 'fields' in outcome ? `; different fields: ${someOf(outcome.fields) || 'none'}` : '';
+    const reason = REASONS[outcome.kind] + fields;
+    const verb = isPrinted(outcome) ? 'printed' : 'left out';
+    const group = this.#byReason.get(reason) ?? { verb, ids: new Set(), count: 0 };
+    this.#byReason.set(reason, group);
+    group.count++;
+    if ('id' in outcome) group.ids.add(outcome.id);
+    if (outcome.kind === 'retry' || outcome.kind === 'repeat') this.#hasRetries = true;
+  }
+
+  lines(): string[] {
+    const lines = Array.from(this.#byReason, ([reason, { verb, ids, count }]) => {
+      const named = ids.size === 0 ? '' : `; ${counted(ids.size, 'id')}: ${someOf([...ids])}`;
+      return `${verb} ${counted(count, 'record')} ${reason}${named}`;
+    });
+    return this.#hasRetries ? [...lines, RETRIES_NOTE] : lines;
+  }
+}

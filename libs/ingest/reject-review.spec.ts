@@ -1,0 +1,80 @@
+import { type Reject, sameIdError, type TotalRule } from '@tidemark/tables';
+import { memberField, parseField } from '@tidemark/wire';
+import { withNewId } from './new-id.ts';
+import type { IdRules } from './prepare.ts';
+import { RejectReview, type Review } from './reject-review.ts';
+
+const ID = memberField('id');
+const TIME = memberField('time');
+const USAGE: TotalRule = {
+  name: 'usage',
+  where: '{"status":200}',
+  by: [
+    { kind: 'member', field: memberField('customer') },
+    { kind: 'period', field: TIME, every: 'day', zone: 'UTC' },
+  ],
+  sum: [parseField('/data/n')!],
+  min: [],
+  max: [],
+};
+const STORED = { id: 'a', customer: 'acme', time: '2026-01-05T10:00:00Z', status: 200, data: { n: 5 } };
+const LATER = { time: '2026-02-01T00:00:00Z' };
+const OTHER = { data: { n: 6 } };
+const TWO_FIELDS = { idField: { text: 'id,time', fields: [ID, TIME] } };
+
+const recordWith = (fields: object): string => JSON.stringify({ ...STORED, ...fields });
+
+function rejectWith(fields: object, error = sameIdError('id')): Reject {
+  const text = recordWith(fields);
+  return { id: 'f'.repeat(64), error, text, bytes: text.length };
+}
+
+function reviewAll(rejects: Reject[], stored = [recordWith({})], rules: Partial<IdRules> = {}): Review[] {
+  const table = { dedupe: true, idField: ID, requireId: true, timestamps: [], fold: { totals: [USAGE] }, ...rules };
+  const review = new RejectReview(table, ID);
+  for (const reject of rejects) review.watch(reject);
+  for (const text of ['not json', '{}', ...stored]) review.addStored(text);
+  return rejects.map((reject) => review.review(reject));
+}
+
+const kindsOf = (reviews: Review[]): string[] => reviews.map(({ kind }) => kind);
+
+test.each([
+  [{}, 'retry', []],
+  [{ ...LATER, attempt: 2 }, 'retry', ['time', 'attempt']],
+  [{ data: { n: 5, trace: 'x' } }, 'retry', ['data']],
+  [{ ...LATER, ...OTHER }, 'other', ['time', 'data']],
+  [{ customer: 'globex' }, 'other', ['customer']],
+  [{ status: undefined }, 'other', ['status']],
+])('a record that differs by %j is: %s', (changes, kind, fields) => {
+  expect(reviewAll([rejectWith(changes)])).toEqual([{ kind, id: 'a', fields }]);
+});
+
+test('rejects repeat each other only with the same id and usage, also if the stored record is gone', () => {
+  const rejects = [OTHER, { ...OTHER, ...LATER }, { ...OTHER, id: 'b' }].map((fields) => rejectWith(fields));
+  expect(kindsOf(reviewAll(rejects))).toEqual(['other', 'repeat', 'unknown']);
+  expect(kindsOf(reviewAll(rejects, []))).toEqual(['unknown', 'repeat', 'unknown']);
+});
+
+test.each([{}, TWO_FIELDS, { dedupe: false }])(
+  'a recovered record covers its retries, also if its reject was erased (%#)',
+  (rules) => {
+    const first = rejectWith(OTHER);
+    const retry = rejectWith({ ...OTHER, attempt: 2 });
+    const recovered = withNewId(first, ID);
+    expect(kindsOf(reviewAll([retry], [recordWith({}), recovered], rules))).toEqual(['repeat']);
+    const corrected = recovered.replace('"n":6', '"n":1');
+    expect(kindsOf(reviewAll([first, retry], [recordWith({}), corrected], rules))).toEqual(['imported', 'repeat']);
+  },
+);
+
+test('a timestamp is compared as the table stores it, also in an id', () => {
+  const retry = rejectWith({ time: '2026-01-05T11:00:00+01:00', attempt: 2 });
+  const rules = { ...TWO_FIELDS, timestamps: [{ ...TIME, epoch: null }] };
+  expect(reviewAll([retry], undefined, rules)).toMatchObject([{ kind: 'retry', fields: ['attempt'] }]);
+});
+
+test('a record that was refused for another reason is never taken for a retry', () => {
+  const rejects = [{}, { id: undefined }, { id: undefined }].map((fields) => rejectWith(fields, 'refused'));
+  expect(kindsOf(reviewAll(rejects))).toEqual(['refused', 'no_id', 'no_id']);
+});

@@ -1,0 +1,108 @@
+/** Tells which rejects under a reused id are retries, and which are other usage. No I/O. */
+import { SAME_ID } from '@tidemark/kernel';
+import { type FoldRules, type Reject, usageFieldsOf } from '@tidemark/tables';
+import { type Field, type JsonObject, type JsonValue, findIn, fingerprintOf } from '@tidemark/wire';
+import { withNewId, withoutNewSuffix } from './new-id.ts';
+import { type IdRules, readAsStored } from './prepare.ts';
+
+export type Review =
+  /** The record broke a rule of the table, and keeps its id. */
+  | { readonly kind: 'refused' }
+  /** The record has no id by which a retry could be recognised. */
+  | { readonly kind: 'no_id' }
+  /** The table has the record under its new id. */
+  | { readonly kind: 'imported'; readonly id: string }
+  /** The log lacks the record that has taken the id. */
+  | { readonly kind: 'unknown'; readonly id: string }
+  /**
+   * A `retry` has the usage of a stored record, a `repeat` that of an earlier reject, and `other` neither. `fields` are
+   * the top-level fields in which the two records differ.
+   */
+  | { readonly kind: 'retry' | 'repeat' | 'other'; readonly id: string; readonly fields: readonly string[] };
+
+/** The records that were sent under one id, by their usage. */
+interface Uses {
+  readonly stored: Map<bigint, JsonObject>;
+  readonly rejected: Map<bigint, JsonObject>;
+}
+
+/** Call `watch` for all rejects, then `addStored` for the table's records, and then `review` for each reject. */
+export class RejectReview {
+  readonly #table: IdRules;
+  readonly #newIdField: Field;
+  readonly #usageFields: readonly Field[];
+  readonly #usesById = new Map<string, Uses>();
+  readonly #importedIds = new Set<string>();
+
+  constructor(table: IdRules & { readonly fold: Pick<FoldRules, 'totals'> }, newIdField: Field) {
+    // The table may have stopped deduplicating since it kept these rejects.
+    this.#table = { ...table, dedupe: true };
+    this.#newIdField = newIdField;
+    this.#usageFields = usageFieldsOf(table.fold.totals);
+  }
+
+  get needsStoredRecords(): boolean {
+    return this.#usesById.size > 0;
+  }
+
+  watch(reject: Reject): void {
+    const reused = this.#readReused(reject);
+    if (reused !== null) this.#usesOf(reused.id);
+  }
+
+  /** Keeps the record only if a watched reject has its id, or the id that it had before it was recovered. */
+  addStored(text: string): void {
+    const read = readAsStored(text, this.#table);
+    if (read === null) return;
+    const { id, record } = read;
+    this.#usesById.get(id)?.stored.set(this.#usageOf(record), record);
+    const oldId = withoutNewSuffix(id);
+    if (oldId === id || !this.#usesById.has(oldId)) return;
+    this.#importedIds.add(id);
+    // A recovered record stands for its reject, which may have been erased since.
+    this.#usesOf(oldId).rejected.set(this.#usageOf(record), record);
+  }
+
+  /** Remembers the reject, so that a later one with its id and usage is a `repeat`. */
+  review(reject: Reject): Review {
+    const renamed = withNewId(reject, this.#newIdField);
+    const reused = this.#readReused(reject);
+    if (reused === null) return { kind: renamed === reject.text ? 'refused' : 'no_id' };
+    const { id, record } = reused;
+    const { stored, rejected } = this.#usesOf(id);
+    const usage = this.#usageOf(record);
+    const earlier = rejected.get(usage);
+    rejected.set(usage, record);
+
+    if (this.#importedIds.has(readAsStored(renamed, this.#table)?.id ?? '')) return { kind: 'imported', id };
+    const original = stored.get(usage);
+    if (original !== undefined) return { kind: 'retry', id, fields: findDifferences(record, original) };
+    if (earlier !== undefined) return { kind: 'repeat', id, fields: findDifferences(record, earlier) };
+    const [owner] = stored.values();
+    return owner === undefined
+      ? { kind: 'unknown', id }
+      : { kind: 'other', id, fields: findDifferences(record, owner) };
+  }
+
+  #readReused({ error, text }: Reject): ReturnType<typeof readAsStored> {
+    return error.startsWith(SAME_ID) ? readAsStored(text, this.#table) : null;
+  }
+
+  #usesOf(id: string): Uses {
+    const uses = this.#usesById.get(id) ?? { stored: new Map(), rejected: new Map() };
+    this.#usesById.set(id, uses);
+    return uses;
+  }
+
+  #usageOf(record: JsonObject): bigint {
+    const values = this.#usageFields.map((field) => findIn(record, field));
+    return fingerprintOf(values.map((found) => (found.kind === 'value' ? found.value : null)));
+  }
+}
+
+function findDifferences({ members: a }: JsonObject, { members: b }: JsonObject): string[] {
+  const contentOf = (value: JsonValue | undefined): bigint | null =>
+    value === undefined ? null : fingerprintOf(value);
+  const names = new Set([...a.keys(), ...b.keys()]);
+  return [...names].filter((name) => contentOf(a.get(name)) !== contentOf(b.get(name)));
+}
