@@ -91,6 +91,7 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   'post a refused record': thenBilled({ ...sendingFlawed(['amount as text'], 2), isPossible: isUpgraded }),
   'omit the customer': thenBilled({ ...sendingFlawed(['no customer'], 2), isPossible: isUpgraded }),
   'post a flawed record': thenBilled(sendingFlawed(['unreadable time', 'unset clock', 'no amount'], 3)),
+  'retry with a later time': { weight: 2, isConcurrent: true, isPossible: isUpgraded, run: retryLater },
   'stop the sender': { weight: 2, isPossible: canNoticeSilence, run: stopSender },
   'change the filter': {
     weight: 3,
@@ -185,6 +186,19 @@ function sendFlawed(model: Model, site: Deployment, pick: Pick, flaw: Flaw): Pro
   const customer = flaw === 'no customer' ? null : pick(customersOf(ledger));
   const flawed = addRecord(ledger, { customer, period, flaw, ...(flaw === 'reused id' && { id }) });
   return send(model, site, [sound, flawed]);
+}
+
+/** The retried batch may have a record under a reused id, whose two rejects then repeat each other. */
+async function retryLater(model: Model, site: Deployment, pick: Pick): Promise<void> {
+  const { ledger } = model;
+  const customer = pick(customersOf(ledger));
+  const sound = addRecord(ledger, { customer });
+  const batch = [sound];
+  if (pick([false, true])) batch.push(addRecord(ledger, { customer, id: sound.id, flaw: 'reused id' }));
+  await send(model, site, batch);
+  await send(model, site, batch, { isStampedLater: true });
+  ledger.incidents.push('a retry with a later time');
+  assert.ok(await bill(model, site), 'a retry with a later time was not reported');
 }
 
 /** Only a whole period without events is noticed, after one with events, in a folder for all customers. */

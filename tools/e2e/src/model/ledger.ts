@@ -1,8 +1,9 @@
 // What a sender knows about its usage, and what it may expect of the invoices. Like model.ts it imports nothing of the
-// product, and it knows none of the causes for which an invoice fails. There are two rules:
+// product, and it knows none of the causes for which an invoice fails. There are three rules:
 //
 // 1. A record that got a 200, and whose period was billed, is in the invoices once, or an invoice has failed for it.
 // 2. A period with usage and without a mishap is billed without `--accept`.
+// 3. The advice of a failed invoice recovers the usage under reused ids, except what the operator has dismissed.
 
 export const CUSTOMERS: readonly string[] = ['acme', 'globex', 'initech'];
 
@@ -35,6 +36,8 @@ export interface Usage {
   isBackedUp: boolean;
   /** The operator has accepted an invoice that failed when this record was already in trouble. */
   isExcused: boolean;
+  /** The operator could have recovered it, and has accepted the invoice without doing so. */
+  isDismissed: boolean;
 }
 
 export interface Ledger {
@@ -88,6 +91,7 @@ export function addRecord(ledger: Ledger, fields: Partial<Usage> & Pick<Usage, '
     fate: 'kept',
     isBackedUp: false,
     isExcused: false,
+    isDismissed: false,
     ...fields,
   };
   ledger.records.push(record);
@@ -106,7 +110,7 @@ export function restore({ records, incidents }: Ledger): void {
 /** Returns the lost records. Once they are sent again, no earlier failure excuses them. */
 export function resendLost(ledger: Ledger): Usage[] {
   const lost = ledger.records.filter((record) => record.fate === 'lost');
-  for (const record of lost) Object.assign(record, { fate: 'kept', isExcused: false });
+  for (const record of lost) Object.assign(record, { fate: 'kept', isExcused: false, isDismissed: false });
   return lost;
 }
 
@@ -139,6 +143,12 @@ export function countTroubles(ledger: Ledger): number {
   return new Set(troubles).size;
 }
 
+/** Rule 3: the records that the next invoice must bill if the operator follows its advice. */
+export function findRecoverable(ledger: Ledger): Usage[] {
+  const reusing = findTroubled(ledger).filter(({ flaw, fate }) => flaw === 'reused id' && fate === 'kept');
+  return reusing.filter((record) => !isLeftOut(ledger, record));
+}
+
 /** The operator accepts a failure of the next invoice. That excuses neither a sound record nor a later one. */
 export function acceptFailure(ledger: Ledger): void {
   for (const record of ledger.records) {
@@ -148,7 +158,7 @@ export function acceptFailure(ledger: Ledger): void {
 }
 
 /** Rule 1: adds the rows of the next invoice, and returns what is then wrong with the invoices. */
-export function addInvoice(ledger: Ledger, rows: readonly Row[]): string[] {
+export function addInvoice(ledger: Ledger, rows: readonly Row[], recovered: readonly Usage[] = []): string[] {
   const { records, sums } = ledger;
   for (const row of rows) sums.set(groupOf(row), (sums.get(groupOf(row)) ?? 0n) + row.amount);
 
@@ -164,6 +174,7 @@ export function addInvoice(ledger: Ledger, rows: readonly Row[]): string[] {
     const isBilled = times === 1n && record.customer !== null;
     if (!isBilled && isDue(ledger, record) && !record.isExcused)
       errors.push(`${describe(record)} is not billed, and no invoice has failed for it`);
+    if (!isBilled && recovered.includes(record)) errors.push(`${describe(record)} was not recovered`);
     if (times === 1n && isForbidden(ledger, record)) errors.push(`${describe(record)} must not be billed`);
   }
   for (const [group, rest] of unexplained) if (rest !== 0n) errors.push(`nobody sent ${rest} for ${group}`);

@@ -1,5 +1,6 @@
 // The table `meter` of the billing sequences: its file, its sender, and the operator who runs its invoices.
 import { strict as assert } from 'node:assert';
+import { findRejectsCommand } from '../testing/advice.ts';
 import { type Deployment, untilPasses } from '../testing/deployment.ts';
 import { same } from './check.ts';
 import * as rules from './ledger.ts';
@@ -8,6 +9,7 @@ import type { Meter, Model } from './model.ts';
 
 const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
 
+const DAYS = ['01T00:00:00', '15T12:00:00', '28T23:59:59'];
 const FIRST_YEAR = 2015;
 const monthOf = (period: number): string => new Date(Date.UTC(FIRST_YEAR, period)).toISOString().slice(0, 7);
 const periodOf = (date: string): number => (Number(date.slice(0, 4)) - FIRST_YEAR) * 12 + Number(date.slice(5, 7)) - 1;
@@ -57,15 +59,20 @@ export async function reviseMeter(meter: Meter, site: Deployment): Promise<void>
   });
 }
 
-/** Posts one batch, and like most senders reads only the status. */
-export async function send({ meter }: Model, site: Deployment, records: readonly Usage[]): Promise<void> {
+/** Posts one batch, and like most senders reads only the status. A retry may be stamped with a later time. */
+export async function send(
+  { meter }: Model,
+  site: Deployment,
+  records: readonly Usage[],
+  { isStampedLater = false } = {},
+): Promise<void> {
   if (records.length === 0) return;
   const body = records.map(({ id, digit, customer, period, isBillable, flaw }) => ({
     event_id: id,
     request: digit,
     customer: customer ?? undefined,
     model: digit % 2 === 0 ? 'small' : 'large',
-    time: `${monthOf(period)}-${['01T00:00:00Z', '15T12:00:00Z', '28T23:59:59Z'][digit % 3]}`,
+    time: `${monthOf(period)}-${DAYS[digit % 3]}${isStampedLater ? '.500' : ''}Z`,
     billable: isBillable,
     amount: rawJSON(`1e${digit}`),
     ...(flaw !== null && FLAWED_FIELDS[flaw]),
@@ -82,31 +89,57 @@ export async function settle(_model: Model, site: Deployment): Promise<void> {
 }
 
 /**
- * Bills the next period, and checks both rules of the ledger. After a failure it gives the `--accept` that the message
- * suggests, whatever that names. Returns whether it had to.
+ * Bills the next period, and checks the rules of the ledger. After a failure it recovers the rejects, except in every
+ * third period, and gives the `--accept` that the message suggests, whatever that names. Returns whether it had to.
  */
 export async function bill(model: Model, site: Deployment): Promise<boolean> {
   const { ledger, meter } = model;
-  const first = await runInvoice(ledger, site, ledger.hasFreeTier ? 'ungrouped.customer' : null);
+  const declared = ledger.hasFreeTier ? 'ungrouped.customer' : null;
+  const first = await runInvoice(ledger, site, declared);
   let saved = first;
+  let recovered: Usage[] = [];
   if (first.code !== 0) {
-    const suggested = [...first.stderr.matchAll(/ give --accept[ =]'?([^\s']+)/g)].at(-1)?.[1];
-    assert.ok(first.code === 1 && suggested !== undefined, `the invoice cannot be accepted:\n${first.stderr}`);
+    let suggested = readSuggestion(first);
     assert.ok(rules.findMishaps(ledger).length > 0, `a period without a mishap needs --accept:\n${first.stderr}`);
     same(first.stdout, '', 'the rows of an invoice that failed');
     const counted = [...suggested.matchAll(/=(\d+)/g)].reduce((sum, [, count]) => sum + Number(count), 0);
     const mishaps = rules.findMishaps(ledger).join('\n');
     assert.ok(counted >= rules.countTroubles(ledger), `the failure hides some of these:\n${mishaps}\n${first.stderr}`);
 
+    const command = findRejectsCommand(first.stderr);
+    // The advice of the previous release bills retries.
+    if (command !== null && model.isUpgraded && rules.currentPeriod(ledger) % 3 !== 1) {
+      recovered = rules.findRecoverable(ledger);
+      await recoverRejects(ledger, site, command);
+      suggested = readSuggestion(await runInvoice(ledger, site, declared));
+    } else for (const record of rules.findRecoverable(ledger)) record.isDismissed = true;
+
     rules.acceptFailure(ledger);
     saved = await runInvoice(ledger, site, suggested);
     same(saved.code, 0, `the exit code with the suggested --accept:\n${saved.stderr}`);
   }
-  const errors = rules.addInvoice(ledger, parseRows(saved.stdout));
+  const errors = rules.addInvoice(ledger, parseRows(saved.stdout), recovered);
   assert.ok(errors.length === 0, `${errors.join('\n')}\n${saved.stderr}`);
   meter.isLastInvoiceOld = !model.isUpgraded;
   meter.invoices[first.code === 0 ? 'passed' : 'accepted']++;
   return first.code !== 0;
+}
+
+function readSuggestion({ code, stderr }: { code: number; stderr: string }): string {
+  const suggested = [...stderr.matchAll(/ give --accept[ =]'?([^\s']+)/g)].at(-1)?.[1];
+  assert.ok(code === 1 && suggested !== undefined, `the invoice cannot be accepted:\n${stderr}`);
+  return suggested;
+}
+
+/** Imports what the command prints, without a review. Only the records that the schema would refuse are left out. */
+async function recoverRejects({ records }: Ledger, site: Deployment, command: readonly string[]): Promise<void> {
+  const printed = await site.tidemark(...command);
+  const lines = printed.split('\n').filter((line) => line !== '' && typeof JSON.parse(line).amount !== 'string');
+  const dismissed = lines.filter((line) => records[JSON.parse(line).request]?.isDismissed);
+  same(dismissed, [], 'the printed rejects that an earlier invoice has accepted');
+  if (lines.length === 0) return;
+  site.write('recovered.ndjson', lines.join('\n'));
+  await site.tidemark('ingest', 'recovered.ndjson', '--table', 'meter');
 }
 
 function runInvoice(ledger: Ledger, site: Deployment, accept: string | null): ReturnType<Deployment['run']> {
