@@ -84,6 +84,16 @@ test("QRY-6: a customer never reads the summary, which has other customers' usag
   expect(await query({ window: 'day' }, {}, 'globex')).toMatchObject({ read: 'usage', rows: [{ count: 1 }] });
 });
 
+test('QRY-9: a summary keeps an hour whose first half the clocks skip', async () => {
+  const zone = 'Australia/Lord_Howe';
+  const totals = [totalBy('usage', time('minute', zone), 'customer'), totalBy('summary', time('hour', zone))];
+  const { query } = await createTable(totals, 0, [{ time: '2026-10-04T02:45:00+11:00' }]);
+  expect(await query({ window: 'hour' })).toMatchObject({
+    read: 'summary',
+    rows: [{ time: '2026-10-04T02:00:00+11:00' }],
+  });
+});
+
 test('QRY-9: a summary does not serve latest in a split table', async () => {
   const totals = [DAILY, SUMMARY].map((total) => ({ ...total, latest: [field('units')] }));
   const { query } = await createTable(totals, 2, [{}, { customer: 'globex' }]);
