@@ -28,6 +28,7 @@ interface Site {
   /** The clock of ingest. Both clocks begin a second before the boundary. */
   readonly time: ManualTime;
   readonly reserve: jest.SpyInstance;
+  readonly load: IngestService['load'];
   advanceDatabase(ms: number): Promise<unknown>;
   post(table: string, ids: readonly string[]): Promise<Result[]>;
   /** Returns the first column as numbers. */
@@ -67,6 +68,7 @@ function siteTest(title: string, run: (site: Site) => Promise<void>): void {
       await run({
         time,
         reserve: jest.spyOn(deduplicator, 'reserve'),
+        load: service.load,
         advanceDatabase: (ms) => client.query('UPDATE spec_clock SET ms = ms + $1', [ms]),
         async post(table, ids) {
           const body = Buffer.from(JSON.stringify(ids.map((id) => ({ event_id: id }))));
@@ -118,6 +120,10 @@ for (const ahead of ['ingest', 'the database'])
 siteTest('ING-2: tables share a transaction, and each id is swept after its own retention', async (site) => {
   // Ingest then knows the erasures of each table, so the later requests reach the queue together.
   for (const table of Object.keys(RETENTIONS_MS)) await site.post(table, ['first']);
+  // Posts begin together only if the stores have recently completed as many records.
+  const earlier = await site.load.enter('0', 1);
+  earlier?.advance(1000);
+  earlier?.end();
   const ids = Array.from({ length: 300 }, (_, nth) => `id-${nth}`);
   await Promise.all([
     // The first post has a round of the CPU to itself, and the others share the next.
