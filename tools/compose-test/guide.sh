@@ -7,8 +7,17 @@ set -m
 trap 'for job in $(jobs -p); do kill -- "-$job" 2>/dev/null || true; done' EXIT
 guide_folder=$(dirname "${BASH_SOURCE[0]}")
 
-# An engine that the test started has no bridge, so its builds use the network of the host.
+# Removes the tags that `up --build` is about to replace, so that it cannot depend on an earlier command's images.
+remove_tags() {
+  local tag
+  for tag in tidemark-{relay,ingest,fold-worker}:latest; do
+    if [[ -n $(command docker images --quiet "$tag") ]]; then command docker image rm --force "$tag" >&2; fi
+  done
+}
+
 docker() {
+  if [[ $* == compose*' up --build'* ]]; then remove_tags; fi
+  # An engine that the test started has no bridge, so its builds use the network of the host.
   if [[ $GUIDE_HOST_NETWORK != true ]]; then
     command docker "$@"
   elif [[ $1 == build ]]; then
