@@ -65,7 +65,8 @@ export class Amounts {
       const span = jsonSpan(text, field.path);
       if (span === null || text[span.start] !== '"') continue;
       const value = JSON.parse(text.slice(span.start, span.end)) as string;
-      if (!/\d/.test(value) || !totals.some((total) => isCounted(text, total, field))) continue;
+      const hasDigits = /\d/.test(value) || splitMoney(value).number === '0';
+      if (!hasDigits || !totals.some((total) => isCounted(text, total, field))) continue;
       const parsed = this.#parse(amount, value);
       const { line } = entry;
       if ('error' in parsed) return { ...parsed, line, error: `${describeValue(field, value)}, which ${parsed.error}` };
@@ -99,7 +100,10 @@ export class Amounts {
     amount.currency ??= currency;
     if (currency !== null && currency !== amount.currency) {
       const what = `is in ${currency}, while earlier amounts are in ${amount.currency}`;
-      return { error: `${what}: move the currency into a field of its own, and group by it`, concernsFile: true };
+      return {
+        error: `${what}: remove the signs, and let the total group by a field with the currency`,
+        concernsFile: true,
+      };
     }
     const decimal = amountOf(new JsonNumber(parsed.json));
     return decimal

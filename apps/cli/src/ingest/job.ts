@@ -57,6 +57,7 @@ export async function createUpload(job: Job, report: Report, overrides: Partial<
     id: call.values.id,
     allowMissingIds: call.flags.has('allow-missing-ids'),
     isDryRun: job.isDryRun,
+    filters: totals.flatMap(({ where }) => where.map(({ field }) => field)),
     refused: (failure) => report.refused(failure),
     valid: (place, record) => report.valid(place, record),
     note: (file, text) => report.note(file, text),

@@ -108,9 +108,9 @@ export class Overlap implements FileObserver {
     const subject = `${this.#file}: warning: the total ${this.#dated.total.rule.name}`;
     if (surplus.length > 0)
       complain(
-        `${subject} also counts ${this.#describe(surplus, 'that this file lacks')}. If the export has changed or ` +
-          'withdrawn rows, the total is wrong: import the latest export of every month with --replace. If the rows ' +
-          'are from another source, give each source its own table',
+        `${subject} also counts ${this.#describe(surplus, 'that this file lacks')}. If the file only continues ` +
+          'earlier ones, that is right. If it changes or withdraws their rows, the total is wrong: import the latest ' +
+          'export of every month with --replace. If they are from another source, give each source its own table',
       );
     if (uncounted.length > 0)
       complain(

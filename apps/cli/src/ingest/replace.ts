@@ -4,7 +4,7 @@ import { counted } from '@tidemark/kernel/counted';
 import { recordMeets } from '@tidemark/views';
 import { readJson } from '@tidemark/wire';
 import { shellWord } from '../kit/shell.ts';
-import { Problem, type Progress, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
+import { complain, Problem, type Progress, sayJson, sayTable, withProgress } from '../kit/terminal.ts';
 import type { Identified } from './ids.ts';
 import { createUpload, type Job } from './job.ts';
 import { Report } from './report.ts';
@@ -38,6 +38,7 @@ export class Replacement {
   readonly #stored: StoredCounts;
   readonly #tallies: readonly Tally[];
   readonly #dryRun: Upload;
+  readonly #ranges: Range[] = [];
 
   /** Prints the count of each month before and after. Throws if the files cannot replace the table. */
   static async check(job: Job): Promise<Replacement> {
@@ -47,6 +48,7 @@ export class Replacement {
     await withProgress((progress) => replacement.#checkFiles(job, progress));
     report.gaps?.report();
     await replacement.#checkMonths(job.call.json);
+    await replacement.#checkPartialMonths();
     return replacement;
   }
 
@@ -73,7 +75,7 @@ export class Replacement {
   /** Counts the rows in a dry run, and throws unless all can be imported. */
   async #checkFiles({ inputs, reading }: Job, progress: Progress): Promise<void> {
     const dryRun = this.#dryRun;
-    const ranges: Range[] = [];
+    const ranges = this.#ranges;
     for (const input of inputs) {
       const range = { file: input.name, firstMs: Infinity, lastMs: -Infinity };
       await dryRun.post(input, reading, progress, { count: (row, isNew) => this.#count(range, row, isNew) });
@@ -101,11 +103,38 @@ export class Replacement {
     }));
     if (json) rows.forEach((row) => sayJson(row));
     else sayTable([['total', 'month', 'before', 'after'], ...rows.map((row) => Object.values(row))]);
+    if (this.#tallies.every(({ total }) => total.where.length > 0))
+      complain('note: these counts lack the events that the "where" of each total leaves out, which are erased too');
     const lost = new Set(months.filter(({ inFiles }) => inFiles === undefined).map(({ month }) => month));
     if (lost.size > 0)
       throw new Problem(
         `--replace: the table has events in ${[...lost].join(', ')}, but the files have none: give the latest ` +
           `export of every month; ${this.#howToErase('a month')}`,
+      );
+  }
+
+  /**
+   * A file can reach into a month without being its export, as a rolling export or one in another zone does. Throws if
+   * such a month has events on a day outside the ranges of all files.
+   */
+  async #checkPartialMonths(): Promise<void> {
+    const { total, periods } = this.#tallies[0]!;
+    if (periods.every === 'month') return;
+    const ranges = this.#ranges
+      .filter(({ firstMs, lastMs }) => firstMs <= lastMs)
+      .map(({ firstMs, lastMs }) => ({ first: dayOf(periods.textOf(firstMs)!), last: dayOf(periods.textOf(lastMs)!) }));
+    const partial = ranges
+      .flatMap(({ first, last }) => (monthOf(first) === monthOf(last) ? [] : [first, last]))
+      .map(monthOf);
+    if (partial.length === 0) return;
+    const stored = await this.#stored.query(total, { window: 'day' });
+    const lost = stored
+      .map(({ start }) => dayOf(start))
+      .find((day) => partial.includes(monthOf(day)) && !ranges.some(({ first, last }) => first <= day && day <= last));
+    if (lost !== undefined)
+      throw new Problem(
+        `--replace: the table has events on ${lost}, but the files cover only a part of that month: give the latest ` +
+          `export of every month; ${this.#howToErase('days')}`,
       );
   }
 
@@ -159,4 +188,5 @@ export class Replacement {
   }
 }
 
+const dayOf = (start: string): string => start.slice(0, 10);
 const monthOf = (start: string): string => start.slice(0, 7);

@@ -33,6 +33,8 @@ export interface UploadOptions {
   readonly isDryRun?: boolean;
   /** Lets a dry run fail for all that an import would refuse. Otherwise it only warns about times. */
   readonly isStrict?: boolean;
+  /** The fields by which the `where` of a total selects records. */
+  readonly filters?: readonly string[];
   /** When it aborts, no more requests are begun. */
   readonly stop?: AbortSignal;
   readonly refused: (failure: Failure) => void;
@@ -258,6 +260,7 @@ export class Upload {
       types: columnTypesOf(this.table.schema),
       keepsCells: this.#ids.isWholeRow,
       amounts: amounts?.columnNames,
+      filters: this.#options.filters,
       found: (line, columns, decimal) => {
         amounts?.useColumns(columns, decimal);
         found?.({ file, line }, columns);

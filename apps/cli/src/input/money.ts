@@ -18,6 +18,8 @@ export function splitMoney(text: string): Money {
   const trimmed = text.trim();
   const currency = CURRENCY.exec(trimmed)?.[0] ?? null;
   const rest = trimmed.replace(CURRENCY, '').trim();
+  // The accounting format of spreadsheets writes zero as a dash.
+  if (currency !== null && rest === '-') return { currency, number: '0' };
   const negated = NEGATIVE.exec(rest)?.slice(1).find(Boolean);
   return { currency, number: negated === undefined ? rest : `-${negated.trim()}` };
 }

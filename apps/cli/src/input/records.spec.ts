@@ -2,7 +2,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import fc from 'fast-check';
 import { type CsvOptions, csvRecords } from './csv/records.ts';
-import { columnTypesOf } from '../ingest/table.ts';
+import { columnTypesOf, suggestType } from '../ingest/table.ts';
 import { utf8Of } from './input.ts';
 import { jsonRecords } from './json-records.ts';
 import { messageOf } from '../kit/terminal.ts';
@@ -273,6 +273,29 @@ test.each([
 ])('the block %j above the header is a title', async (title) => {
   const entries = await csv([...title, 'a,b,c', '1,2,3'], { allowMissingIds: true });
   expect(entries).toEqual([`${title.length + 2} {"a":"1","b":"2","c":"3"}`]);
+});
+
+test('a narrower part of the table is no title', async () => {
+  const entries = await csv(['a,b', '1,2', '', 'a,b,c', '4,5,6'], { allowMissingIds: true });
+  expect(entries).toEqual(['2 {"a":"1","b":"2"}', like(/^5 ! .*column 3/)]);
+});
+
+test('a cell that does not fit a suggested type stays text, unless a total would then miss its row', async () => {
+  const types = columnTypesOf({ properties: { n: suggestType('number'), paid: suggestType('boolean') } });
+  const rows = ['event_id,n,paid', 'a,"1,5",yes', 'b,1,WAHR', 'c,timeout,no'];
+  const last = '4 {"event_id":"c","n":"timeout","paid":false}';
+  expect(await csv(rows, { types })).toEqual([
+    '2 {"event_id":"a","n":"1,5","paid":true}',
+    '3 {"event_id":"b","n":1,"paid":"WAHR"}',
+    last,
+    like(/^2 \? stored as text: .*--decimal comma/),
+  ]);
+  expect(await csv(rows, { types, filters: ['n', 'paid'] })).toEqual([
+    like(/^2 ! .*--decimal comma/),
+    like(/^3 ! .*neither true nor false/),
+    last,
+    like(/^4 \? stored as text/),
+  ]);
 });
 
 test('rows above an empty line within the table are no title', async () => {

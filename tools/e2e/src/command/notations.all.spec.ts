@@ -74,6 +74,10 @@ test('a required field with a proposed type must have a value', async () => {
 });
 
 test('a schema that demands numbers gets them from amounts with a currency, and still refuses words', async () => {
+  site.write('strict.csv', costs('1.250', '"2,50"'));
+  expect((await site.command('ingest strict.csv --table strict')).stderr).toMatch(
+    /--decimal comma\nnothing was stored/,
+  );
   site.write('strict.csv', costs('€1.50', 'Included'));
   const stderr = like(/:3: .*"Included".*\n.*the currency € is dropped/);
   expect(await site.command('ingest strict.csv --table strict')).toMatchObject({ code: 1, stderr });

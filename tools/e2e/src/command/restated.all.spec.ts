@@ -87,12 +87,14 @@ test.each(['costs', 'split'])('--replace bills the latest exports of %s', (table
 
 test('--replace erases nothing if it refuses, or in a dry run', async () => {
   site.write('empty.csv', csvOf());
+  site.write('rolling.csv', csvOf('2026-04-30,acme,1', '2026-05-29,acme,1'));
   site.write('words.csv', `${FIRST}2026-04-04,acme,12 GB\n`);
   site.write('commas.csv', `${FIRST}2026-04-04,acme,"1,50"\n`);
   site.write('undated.csv', `${FIRST}soon,acme,1\n`);
   await site.succeed('ingest so-far.csv --table kept');
   const cases: [string, number, RegExp][] = [
     ['may.csv --yes', 1, /has events in 2026-04, but the files have none.*tidemark erase 0.kept/],
+    ['rolling.csv --yes', 1, /has events on 2026-04-01, but the files cover only a part of that month/],
     ['words.csv --yes', 1, /:6: .*"12 GB".*\n.*1 record cannot be imported/],
     ['commas.csv --yes', 1, /:6: .*--decimal comma/],
     ['undated.csv --yes', 1, /:6: .*"soon"/],

@@ -1,4 +1,5 @@
 import { JsonObject, readJson, writeJson } from '@tidemark/wire';
+import type { Unreadable } from '../input.ts';
 import { bytesOf, textOf, trimmed } from './rows.ts';
 
 export type CellType = 'text' | 'number' | 'boolean' | 'json';
@@ -23,17 +24,17 @@ export const NUMBERS: ColumnType = { types: ['number'], empty: 'null' };
 export type Decimal = 'point' | 'comma' | 'plain' | 'unsure';
 
 /** The cell as JSON text, or null if it becomes no member. An error is worded to continue a sentence about the cell. */
-export type CellValue = { readonly json: string | null } | { readonly error: string };
+export type CellValue = { readonly json: string | null } | Omit<Unreadable, 'line'>;
 
 /** What R, databases and spreadsheets write for a missing value. */
 const MISSING = /^(NA|N\/A|n\/a|#N\/A|NULL|null|\\N)$/;
 
-export function valueOf(cell: string, { types, empty, allowsText }: ColumnType, decimal: Decimal): CellValue {
+export function valueOf(cell: string, { types, empty }: ColumnType, decimal: Decimal): CellValue {
   if (types[0] === 'text' && (cell !== '' || empty === 'text')) return { json: JSON.stringify(cell) };
   const bare = trimmed(cell);
   if (bare === '' || MISSING.test(bare)) return { json: empty === 'null' ? 'null' : null };
   const values = types.map((type) => (type === 'number' ? parseNumber(textOf(bare), decimal) : otherOf(bare, type)));
-  return values.find((value) => 'json' in value) ?? (allowsText ? { json: JSON.stringify(cell) } : values[0]!);
+  return values.find((value) => 'json' in value) ?? values[0]!;
 }
 
 /** A cell such as 1.234 means over a thousand with decimal commas, and about one with decimal points. */

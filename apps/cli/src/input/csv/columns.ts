@@ -2,7 +2,16 @@ import { JsonObject } from '@tidemark/wire';
 import { type Entry, entryOf } from '../input.ts';
 import { splitMoney } from '../money.ts';
 import { Problem, shortened } from '../../kit/terminal.ts';
-import { type CellValue, type ColumnType, type Decimal, isAmbiguous, NUMBERS, TEXT, valueOf } from './cells.ts';
+import {
+  type CellValue,
+  type ColumnType,
+  type Decimal,
+  findDecimalMarks,
+  isAmbiguous,
+  NUMBERS,
+  TEXT,
+  valueOf,
+} from './cells.ts';
 import type { Header } from './header.ts';
 import { bytesOf, textOf, trimmed } from './rows.ts';
 
@@ -16,6 +25,8 @@ export interface ColumnOptions {
   readonly decimal?: 'point' | 'comma' | undefined;
   /** Columns whose texts the caller reads as amounts, such as `$1.50`. */
   readonly amounts?: readonly string[] | undefined;
+  /** Columns by which the `where` of a total selects rows. */
+  readonly filters?: readonly string[] | undefined;
   /** Whether each entry also gets its `cells`. */
   readonly keepsCells?: boolean;
 }
@@ -46,12 +57,13 @@ export class Columns {
   readonly decimal: Decimal;
   readonly #note: Note;
   readonly #amounts: readonly string[];
+  readonly #filters: readonly string[];
   readonly #keepsCells: boolean;
 
   constructor(
     file: string,
     header: Header,
-    { numbers, types, decimal, amounts = [], keepsCells = false }: ColumnOptions,
+    { numbers, types, decimal, amounts = [], filters = [], keepsCells = false }: ColumnOptions,
     note: Note,
   ) {
     const names = header.names.map((name, at) => header.ids.get(at) ?? textOf(name));
@@ -69,6 +81,7 @@ export class Columns {
     this.decimal = decimal ?? (header.delimiter === ';' ? 'unsure' : 'plain');
     this.#note = note;
     this.#amounts = amounts;
+    this.#filters = filters;
     this.#keepsCells = keepsCells;
   }
 
@@ -93,7 +106,7 @@ export class Columns {
     for (const [at, cell] of cells.entries()) {
       const column = this.all[at];
       const value = column?.name ? this.#valueOf(line, column, cell) : this.#unnamed(line, at, trimmed(cell));
-      if ('error' in value) return { line, error: `${quoted(cell)} ${value.error}` };
+      if ('error' in value) return { ...value, line, error: `${quoted(cell)} ${value.error}` };
       if (value.json !== null) members.push(this.#keys[at] + value.json);
     }
     const entry = entryOf(line, `{${members.join()}}`);
@@ -103,20 +116,35 @@ export class Columns {
     return { line, text: entry.text, cells: new JsonObject(written) };
   }
 
-  #valueOf(line: number, { name, type, isId }: Column, given: string): CellValue {
+  #valueOf(line: number, column: Column, given: string): CellValue {
+    const { name, type, isId } = column;
     const cell = isId ? trimmed(given) : given;
     if (isId && ROUNDED.test(cell)) return { error: 'is a rounded id: export the column as text' };
     if (isId && TOTAL.test(cell)) return { error: 'is treated as a row of sums, not as an id: remove the row' };
     const isAmount = this.#amounts.includes(name);
-    const mayStayText = type.types[0] === 'text' || type.allowsText;
-    if (this.decimal === 'unsure' && !isId && !isAmount && mayStayText && isAmbiguous(cell)) {
+    if (this.decimal === 'unsure' && !isId && !isAmount && type.types[0] === 'text' && isAmbiguous(cell)) {
       const cure = `if it means ${cell.replace('.', '')}, give --numbers ${name} --decimal comma`;
       this.#note(`point in ${name}`, line, `a total reads the point of ${quoted(cell)} as a decimal point; ${cure}`);
     }
     const value = valueOf(cell, type, this.decimal);
-    if (!('error' in value)) return value;
-    if (isAmount && isMoney(textOf(trimmed(cell)))) return { json: JSON.stringify(cell) };
-    return { error: `in the column ${name} ${value.error}` };
+    return 'error' in value ? this.#unfit(line, column, cell, `in the column ${name} ${value.error}`) : value;
+  }
+
+  /** Decides whether a cell that does not fit the type of its column stays text. */
+  #unfit(line: number, { name, type }: Column, cell: string, error: string): CellValue {
+    const text = textOf(trimmed(cell));
+    const { number } = splitMoney(text);
+    const isNumber = type.types.includes('number') && findDecimalMarks(number).length > 0;
+    const needsMark = isNumber && number === text;
+    const asText = { json: JSON.stringify(cell) };
+    if (this.#amounts.includes(name))
+      return type.allowsText || (isNumber && !needsMark) ? asText : { error, concernsFile: needsMark };
+    const isFilter = this.#filters.includes(name);
+    // As text, 1,250 or WAHR would fail the condition that it meets, and no invoice would notice.
+    if (isFilter && (isNumber || type.types.includes('boolean'))) return { error, concernsFile: needsMark };
+    if (!type.allowsText) return { error };
+    if (isFilter || isNumber) this.#note(`text in ${name}`, line, `stored as text: ${quoted(cell)} ${error}`);
+    return asText;
   }
 
   /** pandas and R write the number of each row into a first column without a name. */
@@ -128,7 +156,5 @@ export class Columns {
     return { json: null };
   }
 }
-
-const isMoney = (text: string): boolean => /\d/.test(text) && splitMoney(text).number !== text;
 
 const quoted = (cell: string): string => JSON.stringify(textOf(trimmed(cell)).slice(0, 80));

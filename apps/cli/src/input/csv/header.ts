@@ -109,7 +109,11 @@ function firstBelowTitles(rows: readonly Header[]): Header {
     const end = endsBlock.indexOf(true, at);
     return end >= 0 && rows.slice(at, end + 1).every(isNarrow);
   }
-  return rows.find((row, at) => !isTitle(row, at)) ?? rows[0]!;
+  const header = rows.find((row, at) => !isTitle(row, at)) ?? rows[0]!;
+  // A block that names the same columns is an earlier part of the table, and skipping it would lose its rows.
+  const sharesColumns = ({ names }: Header): boolean =>
+    names.filter((name) => name !== '' && header.names.includes(name)).length > 1;
+  return rows.slice(0, rows.indexOf(header)).find(sharesColumns) ?? header;
 }
 
 /** Returns 0 unless the rows are a header and at least one record, all with the same number of cells. */
