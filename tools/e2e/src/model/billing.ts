@@ -34,7 +34,7 @@ function sendingFlawed(flaws: readonly Flaw[], weight: number): Action {
   return { weight, isConcurrent: true, run: (model, site, pick) => sendFlawed(model, site, pick, pick(flaws)) };
 }
 
-/** The previous release overlooks most mishaps, so they wait for the upgrade. */
+/** Rejects wait for the upgrade, because the previous release suggests a recovery that can bill them twice. */
 export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   post: {
     weight: 2,
@@ -61,8 +61,6 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   },
   invoice: { weight: 3, isConcurrent: true, run: invoice },
   'add a chart': thenBilled({
-    // The previous release saves too little to tell a new total from a change of the billed one.
-    isPossible: (model) => model.isUpgraded && !model.meter.isLastInvoiceOld,
     async run(model, site, pick) {
       await postUsage(model, site, pick);
       model.meter.charts++;
@@ -72,7 +70,6 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   }),
   'use a free tier': thenBilled({
     isConcurrent: true,
-    isPossible: isUpgraded,
     run(model, site) {
       model.ledger.hasFreeTier = true;
       return send(model, site, [addRecord(model.ledger, { customer: null })]);
@@ -89,14 +86,13 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   },
   'reuse an id': thenBilled({ ...sendingFlawed(['reused id'], 2), isPossible: isUpgraded }),
   'post a refused record': thenBilled({ ...sendingFlawed(['amount as text'], 2), isPossible: isUpgraded }),
-  'omit the customer': thenBilled({ ...sendingFlawed(['no customer'], 2), isPossible: isUpgraded }),
+  'omit the customer': thenBilled(sendingFlawed(['no customer'], 2)),
   'post a flawed record': thenBilled(sendingFlawed(['unreadable time', 'unset clock', 'no amount'], 3)),
   'retry with a later time': { weight: 2, isConcurrent: true, isPossible: isUpgraded, run: retryLater },
   'stop the sender': { weight: 2, isPossible: canNoticeSilence, run: stopSender },
   'change the filter': {
     weight: 3,
     isConcurrent: true,
-    isPossible: isUpgraded,
     async run(model, site, pick) {
       const { ledger } = model;
       if (pick([false, true])) await postUsage(model, site, pick);
@@ -107,18 +103,18 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   },
   void: thenBilled({
     weight: 3,
-    isPossible: (model) => model.isUpgraded && keptOf(model.ledger).some(isStored),
+    isPossible: (model) => keptOf(model.ledger).some(isStored),
     run: voidRecord,
   }),
   erase: thenBilled({
-    isPossible: (model) => model.isUpgraded && hasRecords(model),
+    isPossible: hasRecords,
     async run(model, site) {
       await site.tidemark('erase', 'meter', '--yes');
       rules.erase(model.ledger);
     },
   }),
   'back up': { isPossible: hasRecords, run: backUp },
-  restore: thenBilled({ weight: 2, isPossible: isUpgraded, run: restore }),
+  restore: thenBilled({ weight: 2, run: restore }),
   'resend what was lost': {
     weight: 2,
     isConcurrent: true,
@@ -208,7 +204,7 @@ function canNoticeSilence(model: Model): boolean {
   const isUnfiltered = filter === null && filters.at(-1) === null;
   const hadUsage = model.meter.silentPeriod !== period - 1;
   const isSilent = records.every((record) => record.period !== period);
-  return model.isUpgraded && isUnfiltered && hadUsage && isSilent;
+  return isUnfiltered && hadUsage && isSilent;
 }
 
 /** For a whole period the sender sends nothing, or renames the field by which the total selects records. */

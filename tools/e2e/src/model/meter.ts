@@ -120,7 +120,6 @@ export async function bill(model: Model, site: Deployment): Promise<boolean> {
   }
   const errors = rules.addInvoice(ledger, parseRows(saved.stdout), recovered);
   assert.ok(errors.length === 0, `${errors.join('\n')}\n${saved.stderr}`);
-  meter.isLastInvoiceOld = !model.isUpgraded;
   meter.invoices[first.code === 0 ? 'passed' : 'accepted']++;
   return first.code !== 0;
 }

@@ -99,8 +99,6 @@ export interface Meter {
   isSplit: boolean;
   /** The last period in which the sender was silent. */
   silentPeriod: number | null;
-  /** The previous release has made the last invoice. */
-  isLastInvoiceOld: boolean;
   readonly invoices: { passed: number; accepted: number };
 }
 
@@ -160,7 +158,6 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
       voids: [],
       isSplit: false,
       silentPeriod: null,
-      isLastInvoiceOld: false,
       invoices: { passed: 0, accepted: 0 },
     },
     ledger: newLedger(),
