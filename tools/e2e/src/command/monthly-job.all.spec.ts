@@ -20,7 +20,8 @@ const SCRIPT_TABLES = [
 ];
 const COMMAND = `"${process.execPath}" "${root}/tools/launcher/tidemark.mjs" "$@"`;
 const DAY_MS = 86_400_000;
-const REJECT = { event_id: 'r', time: '2026-04-05', customer: 'acme', price: '1,5' };
+/** It lacks the id that the table requires. */
+const REJECT = { time: '2026-04-05', customer: 'acme', price: 1.5 };
 const CUSTOMERS = ['acme', ...'bcdefghij'];
 
 let site: Site;
