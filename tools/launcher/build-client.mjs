@@ -79,7 +79,11 @@ for (const { fileName } of output) {
 
 await writeFile(path.join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
 await copyFile(path.join(root, 'LICENSE'), path.join(folder, 'LICENSE'));
-const page = await readFile(path.join(root, 'docs/protocol/client.md'), 'utf8');
+const clientPage = await readFile(path.join(root, 'docs/protocol/client.md'), 'utf8');
+const meterPage = await readFile(path.join(root, 'docs/meter.md'), 'utf8');
+const page = `${clientPage}\n${meterPage}`
+  .replaceAll('(../meter.md)', '(#the-meter)')
+  .replaceAll('(protocol/client.md#', '(#');
 const ownPage = page.replaceAll(/(?<=['`])tidemark\/client/g, '@tidemark/client');
 // The package does not have the other pages.
 await writeFile(path.join(folder, 'README.md'), ownPage.replace(/\[([^\]]+)\]\((?!#|https?:)[^)]*\)/g, '$1'));

@@ -10,9 +10,18 @@ export const IN_CONTAINERS: readonly string[] = Object.values(CONTAINER_GUIDES);
 
 /** Pages beside the guides that are for reading or for looking up, and have no steps to follow. */
 export const NOT_GUIDES: readonly string[] = [
-  ...['README', 'commands', 'errors', 'glossary', 'guarantees', 'invoices', 'queries', 'reducers', 'when-to-use'].map(
-    (name) => `docs/${name}.md`,
-  ),
+  ...[
+    'README',
+    'commands',
+    'errors',
+    'glossary',
+    'guarantees',
+    'invoices',
+    'meter',
+    'queries',
+    'reducers',
+    'when-to-use',
+  ].map((name) => `docs/${name}.md`),
   ...['alerts', 'configuration', 'high-availability', 'known-limits', 'metrics', 'performance', 'sizing'].map(
     (name) => `docs/operating/${name}.md`,
   ),
