@@ -61,6 +61,9 @@ interface Term {
  * The leases are in the broker, so a relay that has lost only the log could keep them forever. It leaves its seat
  * instead, and abandons its queues if another relay stays seated. In an outage for all, nobody does, and nothing moves.
  *
+ * Just after a relay has crashed, the next event of a tenant whose queue was empty may wait 1.5 seconds for another
+ * relay.
+ *
  * All of this only decides who asks for a lease. Order depends on the lease alone, which every release respects.
  */
 export class SharedIntake {

@@ -1,5 +1,8 @@
 // node test-dynamodb-local.mjs SPEC...: tests of the gate on Amazon's DynamoDB Local and on a Postgres with an English
 // collation, for npm run test:release. It downloads what it needs, and runs itself again in a new network namespace.
+//
+// The step checks the emulator's version and the database's sort order, and fails a spec that never connects to its
+// server.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { tmpdir } from 'node:os';

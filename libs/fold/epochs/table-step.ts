@@ -1,11 +1,37 @@
 /**
- * Decides, without I/O, what becomes of a build in view of its whole table (FLD-7). docs/internals/architecture.md
- * draws the states.
+ * Decides, without I/O, what becomes of a build in view of its whole table (FLD-7).
  *
  * Each stream of a table has a shown epoch, which readers see, and may have a build, which is to replace it. Each epoch
  * has the revision and the "totals" of some version of the table's file: its totals, void entries and `documents`.
  * A query adds up all streams, so they must end with the same totals. But each stream switches by itself, and a stream
  * from which retention has deleted ops cannot start a build.
+ *
+ *     building ── catches up ──▶ waiting for other streams ── all are ready ──▶ switching ──▶ shown
+ *        │                         │        │         ▲
+ *        │                         │   a switch would │
+ *        │                         │   lose data      │ --accept-loss
+ *        │                         │        ▼         │
+ *        │                         │        held back ┘
+ *        ▼                         ▼        │
+ *        └──────▶ abandoned ◀──────┴────────┘
+ *
+ * - building: It folds the log from the first op, and has not reached the shown epoch.
+ * - waiting for other streams: It has caught up, so later deletions cannot stop it. An unsplit table passes this state
+ *   at once.
+ * - held back: Some build of the table cannot read ops that its shown epoch has counted, or would drop a last copy. All
+ *   builds of the table wait for an operator.
+ * - switching: All streams are ready for new totals, or one already shows them. A cancellation is refused, and a newer
+ *   file waits for its own rebuild.
+ * - abandoned: An operator cancelled it, the file or the reducers changed, ops that it needs were deleted, or another
+ *   stream will not get its totals. A new build starts if the file asks for one and every stream can follow.
+ *
+ * A build skips waiting and is never held back if it is for an erasure, or if another stream already shows its new
+ * totals. The build after a restore is never held back either, and waits only if it also changes the totals.
+ *
+ * No write covers two streams. So a process that has decided to abandon a build or to remove a total, and then pauses,
+ * may do so after another stream has switched. A further rebuild repairs that, unless ops were deleted too; then an
+ * operator must act (docs/partitions.md). Preventing it would need a stored decision for the whole table.
+ * `libs/fold/testing/random-rebuilds.ts` tests the rules with two workers and seeded delays.
  */
 import type { FoldRules } from '@tidemark/tables';
 import type { StoredMark } from '@tidemark/views';

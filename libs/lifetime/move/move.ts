@@ -54,6 +54,9 @@ export interface Moved extends MoveCounts {
  *     copy and compare ─▶ seal the source ─▶ copy and compare the rest ─▶ open the target
  *                         └────────────── no store takes writes ──────────────┘
  *
+ * In SQLite and Postgres, triggers refuse every write to a sealed log. On DynamoDB the move waits 30 seconds, after
+ * which every relay must recheck the seal before it appends.
+ *
  * The process may die at any point. All that the next run needs to know is in the two stores.
  */
 export async function moveLog(options: MoveOptions): Promise<Moved> {

@@ -1,6 +1,24 @@
 // Tidemark and its peers at one job: take a JSON event of 300 bytes over the network, answer when it is durable, keep
-// the order of each stream, survive a retry. The method is in docs/operating/performance.md. Tables go to stdout,
+// the order of each stream, survive a retry. The results are in docs/operating/performance.md. Tables go to stdout,
 // progress to stderr. Linux only.
+//
+// All servers use the same disk and one Node client process. After a warm-up of 30,000 single and 100,000 batched
+// events, the systems take turns. Each writer has one connection and stream, and awaits each response; four send the
+// batches. "One client" is `tidemark/client` or `@redis/client`. The reader parses 5,120 events. `strace` confirms that
+// every system syncs each event of a single writer.
+//
+// - Tidemark relay: defaults; the event is the `value` of an op. A retry is recognised by: op id.
+// - Tidemark ingest: defaults, but a lease of 10 s; it responds when the event is queued. A retry is recognised by:
+//   event id.
+// - Durable Streams: the Node server, which its makers recommend for development only. A retry is recognised by:
+//   producer's sequence number.
+// - Redis streams: `appendfsync always`; a batch is a pipeline. A retry is recognised by: `XADD IDMP`, among the last
+//   256 ids.
+// - JetStream: one server, `sync_interval: always`, a stream for each writer. A retry is recognised by: message id, for
+//   two minutes.
+// - emmett: a library in the client, on Postgres with `synchronous_commit=on`. A retry is recognised by: expected
+//   version.
+// - bare INSERT: one prepared statement and one index, on such a Postgres. A retry is recognised by: unique key.
 import { publish, PUBLISH_HELP, readPublishMode } from './measure/publish.ts';
 import {
   compare,

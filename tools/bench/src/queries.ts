@@ -2,6 +2,8 @@
 // table of the events. Linux only.
 //   node tools/bench/src/queries.ts [--quick] [sqlite] [postgres] [daily] [busy] [monthly]
 //   node tools/bench/src/queries.ts --publish
+//
+// The first query after a start takes longer, until its code is compiled.
 import { strict as assert } from 'node:assert';
 import { parseArgs } from 'node:util';
 import type { Server } from '@tidemark/tools-services';

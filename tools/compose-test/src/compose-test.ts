@@ -1,3 +1,8 @@
+// Clients post, repeat, push and read while replicas are killed. The whole log and all views, including a partitioned
+// table, must then match the responses. No waiting read may be stale or exceed 55 seconds, and no client may exhaust
+// its default retries.
+//
+// A separate process removes containers, networks, volumes and tags, even after `kill -9`.
 import { ServerAbsent, requireRelease } from '@tidemark/tools-services';
 import type { Arguments } from './arguments.ts';
 import { makeBaseImages } from './base-images.ts';

@@ -1,3 +1,6 @@
+// The test follows docs/test-your-application.md. It installs the packed file in a copy of the example project, and
+// runs that project's tests with Compose and with `tidemark start`. The part `installs` of the release list puts the
+// same service through an outage and a SIGTERM. Both times the total must equal the requests that were served.
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';

@@ -1,3 +1,18 @@
+// The test installs the chart with each preset, `postgres` and `aws` with two replicas of every service. A pod posts,
+// pushes and reads continuously, and records every failed request, even if a retry succeeded.
+//
+// Requests that may fail under load:
+// - rolling updates, a drain of the node: none.
+// - an upgrade that forgets the table files, refused and then forced (`postgres`): none.
+// - a pod is killed or runs out of memory: those on its connections, and repeats whose ids it still claims.
+// - Postgres restarts, the NATS leader is killed, DNS stops for 20 s: all, but no service may restart.
+//
+// A 504 to a waiting read does not count as a failure. All clients must survive each fault. The final comparison also
+// checks each client's op order. The NetworkPolicies must block calls from another namespace, and calls of a service to
+// a pod that is not its store.
+//
+// Finally it installs the previous release, and under the same load upgrades it, rolls back and upgrades again. Only
+// `dev` may fail requests meanwhile.
 import { mkdir } from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,3 +1,6 @@
+// Compares a quiet Postgres for one tenant and for 1,000 tenants with 100,000 streams. One pass of each periodic scan
+// in ten minutes adds about 10 statements a second at the larger size (calculated). Postgres counts them, without
+// `BEGIN`, `SET` and `COMMIT`.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Server } from '@tidemark/tools-services';
 import { median } from '../measure/median.ts';

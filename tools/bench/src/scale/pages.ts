@@ -1,3 +1,5 @@
+// On Postgres and SQLite, scans read up to 1,000 streams at a time. Retention and the workers' reports read 250, then
+// pause for up to 200 ms to let requests through.
 import { strict as assert } from 'node:assert';
 import { execFile } from 'node:child_process';
 import path from 'node:path';

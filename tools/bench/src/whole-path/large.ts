@@ -1,4 +1,13 @@
 // Imitates a Postgres whose indexes have far more pages than its cache, and than events arrive between two checkpoints.
+//
+// The benchmark imitates a large database on Postgres 15 with 600,000 keys in each index, 16 MB of `shared_buffers` and
+// a checkpoint every 500 events. Events of 287 bytes arrive in batches of 20, in a table with documents and the
+// README's total. The figures are medians of three turns. A page is read if it is not in `shared_buffers`.
+//
+// Each event adds a random key to three indexes: those of ids, op ids and documents. After a checkpoint, Postgres
+// writes a whole page to its write-ahead log (WAL) when that page first changes. Once an index has far more pages than
+// events arrive between two checkpoints, nearly every event does so. With the default checkpoints and a steady rate,
+// that takes less than a week.
 import type { Server } from '@tidemark/tools-services';
 import pg from 'pg';
 import { median } from '../measure/median.ts';

@@ -1,3 +1,9 @@
+// Measures single events at a steady rate. The CPU time includes the database, and a request that waits for the total
+// after every 25th event. Postgres counts its own syncs and transactions, including reads. On SQLite, `strace` counts
+// the syncs in a separate turn. It slows the services, so more events share a sync than they would without it.
+//
+// With many tenants, costs are medians of three turns of ten seconds, which differ from them by up to about a tenth.
+// Times are medians too.
 import { strict as assert } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectMeter, type MeterError } from '@tidemark/libs-client/plain';

@@ -1,3 +1,5 @@
+// moto gets one request at a time, because it does not isolate transactions. It ignores the template's time to live and
+// point-in-time recovery.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { ListTablesCommand } from '@aws-sdk/client-dynamodb';

@@ -1,3 +1,9 @@
+// `npm start` or `tidemark start` restarts the services in the background and waits for readiness. On a page without
+// either, they start first. `postgres://` URLs of localhost, `nats://localhost:4222` and `http://localhost:8000`
+// (DynamoDB Local) are mapped to test servers, and all other ports of localhost to free ones.
+//
+// The tutorial's steps end where the browser begins; `todo.release.spec.ts` and `todo-gateway.release.spec.ts` test the
+// rest.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';

@@ -1,3 +1,13 @@
+// The three services run on Postgres with a history of 2,000 events and of 20,000, the latter with stale and with fresh
+// statistics. Postgres counts the rows and index entries that each operation reads in each table: a start, the
+// background tasks, `status`, a scrape, the queries of the billing guide, an append, a new timeline, and an erasure
+// beside an open snapshot. At the larger size an operation may read twice as many rows, plus 500. In a table that it
+// declares as `linear`, it may read 15 times as many, or the whole table eight times. The number of streams and tenants
+// stays the same; a benchmark varies that.
+//
+// A second test sends two equal rounds of events to a table whose ops and ids expire, and which keeps no documents. No
+// table may have more rows after the second round than after the first. `view_seq_bounds` does grow, but only by one
+// row for about a million seqs.
 import { untilPasses } from '../testing/deployment.ts';
 import { root } from '../testing/root.ts';
 import { type Servers, startServers } from '../testing/servers.ts';

@@ -1,4 +1,20 @@
 // The actions of the billing sequences. Most mishaps are billed at once, so that each must fail an invoice by itself.
+//
+// Each record's amount is another power of ten, so the digits of a sum show how often each was billed.
+//
+// - Mishaps: a reused id; a retry with a later time; a refused record in a batch; a record without a customer, an
+//   amount or a usable time; a sender that stops or renames a field; a filter that leaves usage out; a void; an
+//   erasure; a restore.
+// - Honest: late events; true repeats; a second total; a declared free tier; a flawed record that is dated after the
+//   period; closing periods; kills; a split; a move; the upgrade.
+//
+// When an invoice fails for rejects, the test imports the output of the suggested command, except in every third
+// period. After any failure, the test gives the `--accept` that the message suggests, and that run must pass. This
+// excuses only the records that were in trouble by then, never a sound one. So that one mishap cannot hide another,
+// most are billed at once, and the suggested counts must add up to at least the number of mishaps that cost usage.
+//
+// The sequences stay within the guarantees. Their sender stops only for a whole period of a folder without `--where`.
+// While the previous release runs, they have no mishap that causes a reject.
 import { strict as assert } from 'node:assert';
 import { until } from '@tidemark/kernel/testing';
 import type { Deployment } from '../testing/deployment.ts';

@@ -1,3 +1,13 @@
+// The seed chooses the first store (SQLite, Postgres, or DynamoDB with NATS), and an even seed begins on the previous
+// release.
+//
+// At the end `doctor --strict` must warn exactly if the model is unhealthy, apart from its warning of an old NATS
+// server.
+//
+// Posts come with rejects, dead letters and undated events, and `query --strict` must name exactly those that concern
+// an invoice. Two of three voids are written into the table's file directly, because the command waits a minute.
+//
+// SQLite logs have packs of two ops, but a seed that is divisible by 4 begins with a log in the format of 0.2.0.
 import fc from 'fast-check';
 import { root } from '../testing/root.ts';
 import { ACTIONS, type Action, type Pick, install } from './actions.ts';

@@ -1,4 +1,6 @@
-/** The embedded stores run in ingest's process, so its CPU is the limit. Run this file alone. */
+// The embedded stores run in ingest's process, so its CPU is the limit. Run this file alone.
+//
+// A peak must let no sender time out if posts have 250 or 1,000 records. With 100, ingest must refuse some and warn.
 import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { REFUSED, Senders } from './senders.ts';

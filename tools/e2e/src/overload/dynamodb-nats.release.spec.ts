@@ -1,4 +1,8 @@
-/** Proxies keep the capacity so small that a small machine can exceed it, and its own speed hardly matters. */
+// Proxies keep the capacity so small that a small machine can exceed it, and its own speed hardly matters.
+//
+// On DynamoDB and NATS the peak of peak.release.spec.ts runs three times: with slow ids, with slow ids and batches, and
+// with one tenant's slow queue, beside tenants that must not be refused. Further tests allow no refusal in a burst, an
+// import, a pause of all queues, or a pause of DynamoDB or Postgres.
 import { setTimeout as after } from 'node:timers/promises';
 import { type FaultProxy, delay, startFaultProxy } from '@tidemark/tools-services';
 import { Deployment, untilPasses } from '../testing/deployment.ts';

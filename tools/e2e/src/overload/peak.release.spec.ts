@@ -1,4 +1,9 @@
-/** A slow link keeps the capacity so small that a small machine can exceed it, and its own speed hardly matters. */
+// A slow link keeps the capacity so small that a small machine can exceed it, and its own speed hardly matters.
+//
+// On Postgres, 200 tenants post single events, and a proxy adds 150 ms to each round trip. The test measures what one
+// ingest can accept, sends three times that for 20 seconds, and then half of it. Ingest must stay ready, respond within
+// 10 seconds, and keep 75 % of its rate. Two relays must empty the queues while the database is still slow. Then each
+// tenant's log and total are compared with its events. The gate checks that a burst of 500 posts is not refused.
 import { once } from 'node:events';
 import path from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';

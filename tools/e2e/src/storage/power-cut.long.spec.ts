@@ -1,3 +1,7 @@
+// The test runs the embedded stores on a loop device over a temporary file. It kills the services under load and
+// continues on a copy of that file, which lacks everything that was only in the page cache. The totals must then equal
+// the acknowledged events, both with an archiving rule and just after a rule has deleted ops. A control replaces
+// `fsync` with a function that does nothing, and must lose events.
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';

@@ -1,3 +1,10 @@
+// Two replicas of each service run with the default leases, and reach each store through a proxy of their own. Each
+// case silences one link, kills a host behind silent links, or isolates one NATS server of three. While that lasts, new
+// events of a plain and a split table must reach the log, their total and their webhook within two minutes. Then the
+// links heal and deliver what they have held back, and every event is checked.
+//
+// A proxy answers TCP keepalives, so these cases cannot show that Postgres ends a dead host's sessions. A test of the
+// driver checks the settings for that.
 import { strict as assert } from 'node:assert';
 import { until } from '@tidemark/kernel/testing';
 import { untilReady } from '../testing/deployment.ts';

@@ -30,7 +30,7 @@ interface Table {
   readonly documents: Map<string, string>;
   erased: boolean;
   /**
-   * Begins its ids. An erasure is forgotten when the broker changes (docs/operating/known-limits.md), so an erased
+   * Begins its ids. An erasure is forgotten when the broker changes (docs/operating/running.md), so an erased
    * table gets others then.
    */
   ids: string;
