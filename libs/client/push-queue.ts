@@ -16,6 +16,7 @@ const PAUSE_MS_MAX = 300_000;
 /**
  * Decides which pushes of a client share a request: small ones of the same turn, in the order of their calls. None
  * waits for the answer to another (RLY-24), so the relay can store many pushes to one stream with one sync.
+ * Behind a buffering gateway, however, the pushes of a request finish together.
  */
 export class PushQueue {
   readonly service: Service;

@@ -53,6 +53,10 @@ export const connectMeter = (options: MeterOptions): Meter => new Meter(options)
 /**
  * Takes events without waiting, and keeps each in memory until ingest has responded to it. An event's text is fixed
  * when it is recorded, so it counts once however often it is posted.
+ *
+ * The meter obeys `Retry-After` for up to a minute, except that `close` tries once more shortly before its deadline. If
+ * a gateway refuses a whole batch, the meter halves it, and keeps back only the events that fail alone. Those lose
+ * their place in the order.
  */
 export class Meter {
   readonly #ingest: IngestClient;

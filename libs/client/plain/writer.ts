@@ -11,7 +11,12 @@ import { bigintOf, int64, type Int64, only } from './values.ts';
 export interface WriterOptions extends Partial<Pick<World, 'clock' | 'random'>> {
   /**
    * The stream that its ops are for. They go to no other, and it neither shows nor pushes those of other streams in
-   * the same state. Default: an op is for the stream of this writer's next push.
+   * the same state. Default: an op is for the stream of this writer's next push, even if that push fails.
+   *
+   * Without this option, an op can reach the wrong stream. It goes to the stream of the writer's last push if the
+   * writer ends before it pushes again, as when its tab is closed, or if the state is too full to note the new stream.
+   * If the writer ends before its first push, the op goes with the next push of any writer with the same state and
+   * name.
    */
   readonly stream?: string;
   /**
@@ -108,7 +113,10 @@ export class Writer {
 
   /**
    * Writes a field of the document `id` of a kind: any value that JSON can hold. Readers of the document get it back as
-   * it is. The op is kept in the state until it is pushed.
+   * it is. The op is kept in the state until it is pushed. A value nested deeper than 512 comes back as its JSON text.
+   *
+   * Throws a TypeError for NaN, an infinity, a Map, a Set, a lone surrogate, an empty kind or id, and a name above
+   * 1,024 bytes.
    */
   set(kind: string, id: string, field: string, value: unknown): Op {
     const refuse = (what: string) => {
@@ -165,6 +173,13 @@ export class Writer {
   /**
    * Call it with the pages or documents that you read and the ops that you pull: your next write then wins over them,
    * even if another clock is ahead.
+   *
+   * A lamport that is far in the future raises only your writes to its document, so the wrong time does not spread.
+   * The writer raises the lamports of all its writes only if it cannot tell which document is affected:
+   *
+   * - the lamport comes from a deletion in a list or snapshot;
+   * - more than 1,000 documents have such a lamport; or
+   * - the op is not a `set` or `delete` in the domain `task`.
    */
   saw(seen: Seen | SeenPage): void {
     this.#lamports.saw('documents' in seen ? sightingsOfPage(seen) : sightingsOf(seen), this.#nowMs());
@@ -190,6 +205,10 @@ export class Writer {
   /**
    * Pushes the ops that wait for the stream, by default that of the options. Never rejects for a relay that fails: see
    * {@link Pushed.error}.
+   *
+   * When an op deletes or replaces a record of a table, the push raises its lamport, and later ones, to microseconds.
+   * It recognises a table's stream by the name `<any>.<kind>` and an event among ten ops that it reads, or by the name
+   * alone if it cannot read them.
    */
   async push(relay: Target, stream?: string, options: CallOptions = {}): Promise<Pushed> {
     const to = this.#assign(stream);

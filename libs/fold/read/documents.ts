@@ -88,7 +88,8 @@ export async function deletedLamportOf(
 
 /**
  * A page of the documents that meet the conditions. If the first page is empty, `warning` may say what is wrong with
- * them.
+ * them: it names a field that the first 1,000 documents lack or have only with another type. Any page warns if it
+ * skipped a document only for a type.
  */
 export async function findDocuments(
   views: Views,
