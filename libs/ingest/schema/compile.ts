@@ -163,7 +163,10 @@ const COMPARING: readonly FuncKeywordDefinition[] = [
   },
 ];
 
-/** Replaces the keyword of the engine, which divides doubles and so refuses 19.99 as a multiple of 0.01. */
+/**
+ * Replaces the keyword of the engine, which divides doubles and so refuses 19.99 as a multiple of 0.01. This one is
+ * exact for decimals of up to 15 digits.
+ */
 const MULTIPLE_OF: FuncKeywordDefinition = {
   keyword: 'multipleOf',
   type: 'number',

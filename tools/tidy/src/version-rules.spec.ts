@@ -5,6 +5,7 @@ test('a new version reaches every copy, and a package with a version of its own 
     'docker/Dockerfile': `ARG APP\nARG VERSION=${version}\n`,
     'docker/kubernetes/chart/Chart.yaml': `apiVersion: v2\nversion: ${version}\nappVersion: ${version}\n`,
     'docs/protocol/relay.openapi.json': `{\n  "info": {\n    "version": "${version}"\n  }\n}`,
+    'docs/examples/invoice-cronjob.yaml': `image: tidemark-relay:${version}`,
     'docs/a.md': `Tag tidemark-$app:${version}, or install tidemark-client-${version}.tgz. 0.1.0 cannot.`,
   });
   const tree = (given: object) => Object.entries(given).map(([path, text]) => ({ path, text }));
@@ -14,7 +15,7 @@ test('a new version reaches every copy, and a package with a version of its own 
     'libs/wire/package.json': '{"version":"1.0.0"}',
   });
   expect(withVersion(files)).toEqual(tree(texts('1.0.0')));
-  expect(versionRules(files)).toHaveLength(5);
+  expect(versionRules(files)).toHaveLength(6);
 });
 
 test.each([

@@ -141,7 +141,8 @@ test('QRY-8: the script of 0.4.0 bills each event once, and a reject fails only 
 }, 120_000);
 
 test("INV-3: the guide's job and its CronJob bill from the script's total, and a reject is accepted once", async () => {
-  const [container] = YAML.parse(/```yaml\n([^]*?)```/.exec(GUIDE)![1]!).spec.jobTemplate.spec.template.spec.containers;
+  const manifest = readFileSync(path.join(root, 'docs/examples/invoice-cronjob.yaml'), 'utf8');
+  const [container] = YAML.parse(manifest).spec.jobTemplate.spec.template.spec.containers;
   const cronJob = [...container.command, ...container.args]
     .join(' ')
     .replace('http://tidemark-relay:8787', site.urls.relay)

@@ -189,7 +189,7 @@ serverTests('postgres')(
     try {
       await client.query(RELEASED_VIEW);
       expect(await read()).toEqual([expectedRow(COUNT)]);
-      await client.query(/```sql\n([^`]+)```/.exec(readFileSync(path.join(root, 'docs/totals.md'), 'utf8'))![1]!);
+      await client.query(readFileSync(path.join(root, 'docs/examples/total-view.sql'), 'utf8'));
       expect(await read()).toEqual([expectedRow(COUNT)]);
 
       const views = await connect();
