@@ -71,6 +71,17 @@ test('an import warns of the records that the next one would store again', async
   expect(dryRun.stderr).toMatch(/^warning: 1 of the valid records had no id/);
 });
 
+test.each<[string, Routes[string], RegExp]>([
+  ['a.json', { results: [{ index: 1, ok: true }] }, /^warning: 1 of the records would be stored again/],
+  ['a.json --dry-run', { results: [{ index: 1, valid: true }] }, /dry run: nothing was stored\n$/],
+  ['a.json', 400, /--from-line 1; .* is stored twice/],
+])('without deduplication, an import of %s does not advise ids or a rerun after %j', async (line, response, advice) => {
+  const tables = { tables: [{ name: 'events', id_field: 'event_id', dedupe: false }] };
+  const { stderr } = await ingest(`${line} --allow-missing-ids`, { tables, ingest: response });
+  expect(stderr).toMatch(advice);
+  expect(stderr).not.toMatch(/\bids?\b|command again/);
+});
+
 test.each([
   ['a.json --numbers n', 2, /^--numbers: is for CSV/],
   ['a.json --decimal comma', 2, /^--decimal: is for CSV/],

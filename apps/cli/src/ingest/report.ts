@@ -3,6 +3,7 @@ import type { Column } from '../input/csv/columns.ts';
 import { NO_OBJECT } from '../input/json-records.ts';
 import { complain, say, sayJson, sayTable, shortened } from '../kit/terminal.ts';
 import type { Gaps } from './gaps.ts';
+import type { Table } from './table.ts';
 import { type Failure, FIRSTS_MAX, type Place, type Upload } from './upload.ts';
 
 const FAILURES_SHOWN = 20;
@@ -58,7 +59,7 @@ export class Report {
     else if (this.#failures === FAILURES_SHOWN + 1) complain('more records fail: --json lists all of them');
   }
 
-  end(stream: string, { counts, repeats, withoutId, undated }: Upload): void {
+  end(stream: string, { table, counts, repeats, withoutId, undated }: Upload): void {
     const { accepted, duplicates, failed } = counts;
     const { different, unchecked } = repeats;
     const summary = this.#isDryRun
@@ -68,7 +69,7 @@ export class Report {
     else sayTable(Object.entries(summary));
     if (different > 0) differentLines(different, stream).forEach(complain);
     if (unchecked > 0) complain(`warning: ${unchecked} ${UNCHECKED}`);
-    if (withoutId > 0) complain(`warning: ${withoutId} ${this.#isDryRun ? VALID_WITHOUT_ID : STORED_WITHOUT_ID}`);
+    if (withoutId > 0) complain(`warning: ${withoutId} ${this.#explainMissingIds(table)}`);
     if (!this.#isDryRun) return;
     this.gaps?.report();
     if (undated !== null) {
@@ -76,11 +77,18 @@ export class Report {
       const records = count === 1 ? 'this record' : `${count} records, from this one on`;
       complain(`${first.file}:${first.line}: warning: an import would refuse ${records}: ${error}`);
     }
+    if (table.dedupe === false) return complain('dry run: nothing was stored');
     const among = accepted > FIRSTS_MAX ? `the first ${FIRSTS_MAX} ids of the files` : 'those of the files';
     complain(`dry run: nothing was stored; ids were compared with ${among}, not with those in the table`);
   }
+
+  #explainMissingIds({ dedupe }: Table): string {
+    if (dedupe === false) return WITHOUT_DEDUPE;
+    return this.#isDryRun ? VALID_WITHOUT_ID : STORED_WITHOUT_ID;
+  }
 }
 
+const WITHOUT_DEDUPE = 'of the records would be stored again by each import, because the table has "dedupe": false';
 const VALID_WITHOUT_ID =
   'of the valid records had no id, so each import would store them again: ' +
   'give them ids before the first import, as with --id whole-row';

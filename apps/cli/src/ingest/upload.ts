@@ -74,6 +74,7 @@ export const FIRSTS_MAX = 500_000;
 /** A real run remembers ids only to name the line of the first record, so fewer will do. */
 const PLACES_MAX = 100_000;
 const AGAIN = 'run the command again, and records with ids are not stored twice';
+export const STORES_REPEATS = 'the table has "dedupe": false, so a stored record that is sent again is stored twice';
 
 /** Posts records to one table in their order, one request at a time. */
 export class Upload {
@@ -282,9 +283,18 @@ export class Upload {
       else if (answered < outcomes.length) this.#count(place, entry, outcomes[answered++]!);
       else if (error !== null) {
         const state = error.outcome === 'not-done' || isDryRun ? 'none is stored' : 'some may be stored';
-        throw this.#api.failure(error, `of the records from ${file}:${entry.line} on, ${state}: ${AGAIN}`);
+        throw this.#api.failure(
+          error,
+          `of the records from ${file}:${entry.line} on, ${state}: ${this.#howToRetry(place)}`,
+        );
       }
     }
+  }
+
+  #howToRetry({ line }: Place): string {
+    if (this.table.dedupe !== false) return AGAIN;
+    if (this.#options.isDryRun) return 'run the command again';
+    return `to continue, import that file and any later ones with --from-line ${line}; ${STORES_REPEATS}`;
   }
 
   #count(place: Place, entry: Identified, outcome: DetailedOutcome): void {

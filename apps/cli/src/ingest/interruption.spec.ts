@@ -1,0 +1,11 @@
+import type { Input } from '../input/input.ts';
+import { howToGoOn } from './interruption.ts';
+import type { Upload } from './upload.ts';
+
+test.each([
+  [undefined, /--from-line 7; records with ids are not stored twice$/],
+  [false, /--from-line 7; the table has "dedupe": false, .* is stored twice$/],
+])('an interrupted import says what happens to repeats if dedupe is %s', (dedupe, advice) => {
+  const upload = { table: { dedupe }, reached: { file: 'a.json', line: 7 }, sending: null } as Upload;
+  expect(howToGoOn(upload, [{ name: 'a.json' } as Input]).at(-1)).toMatch(advice);
+});
