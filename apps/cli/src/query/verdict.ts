@@ -32,7 +32,7 @@ export function printVerdict({ warnings, failure }: Verdict, origin: Origin): st
   return `fix the causes above, or review them and give ${shellOption('accept', failure.accept)}`;
 }
 
-/** If the warning is about rejects, prints the command that recovers their usage. */
+/** If the warning is about rejects, prints the commands that recover their usage. */
 export function suggestRecovery({ cause }: Warning, { call, stream, query, invoices }: Origin): void {
   const topic = topicOf(stream);
   if (cause !== 'rejects' || topic === null) return;
@@ -45,6 +45,15 @@ export function suggestRecovery({ cause }: Warning, { call, stream, query, invoi
   });
   complain(`  to bill them, review and import the output of: ${command}`);
   if (invoices === undefined) complain('  if invoices have accepted some of them, add --invoices with their folder');
+  const importCommand = shellCommand(['ingest', 'FILE'], {
+    table: topic.table,
+    // Even 0 is given, because the import would take the context's tenant.
+    tenant: topic.tenant,
+    context: call.values.context,
+    ingest: call.values.relay === undefined ? undefined : 'URL',
+    'token-file': call.values['token-file'],
+  });
+  complain(`  import it before you accept them: ${importCommand}`);
 }
 
 /** The command that prints the events of a warning, or null if the warning is not about events in the log. */

@@ -2,7 +2,6 @@
 import { identifyReject, type Ledger, parseFilter, readLedger } from '@tidemark/billing';
 import { Concerns } from '@tidemark/fold/concerns';
 import { findSpareIdField, withNewId } from '@tidemark/ingest/new-id';
-import { RejectReview } from '@tidemark/ingest/reject-review';
 import { counted } from '@tidemark/kernel/counted';
 import { type Reject, parseReject, rejectsTable } from '@tidemark/tables';
 import { type Field, isEventOf, streamName } from '@tidemark/wire';
@@ -16,6 +15,7 @@ import { readTableLog } from '../reading/table-log.ts';
 import { readToHead } from '../reading/to-head.ts';
 import { folderOfTables, tenantOf } from './commands.ts';
 import { fileOf, parseTable, readTable } from './files.ts';
+import { RejectReview } from './reject-review.ts';
 import { isPrinted, type Outcome, RejectsReport } from './rejects-report.ts';
 
 interface LoggedReject extends Reject {

@@ -1,7 +1,7 @@
 // Says which rejects `table rejects print` has printed or left out, and why.
-import type { Review } from '@tidemark/ingest/reject-review';
 import { counted } from '@tidemark/kernel/counted';
 import { someOf } from '@tidemark/kernel/shortened';
+import type { Review } from './reject-review.ts';
 
 export type Outcome = Review | { readonly kind: 'accepted' | 'filtered' | 'unchecked' };
 
@@ -23,8 +23,8 @@ const REASONS: Record<Outcome['kind'], string> = {
 };
 
 const RETRIES_NOTE =
-  'note: separate events with one id and equal usage look like retries: to bill such events, take their lines from ' +
-  'the output without --skip-retries';
+  'note: separate events with one id and equal usage look like retries, and so do those that correct a time or ' +
+  'replace a voided event: to bill such events, take their lines from the output without --skip-retries';
 
 export const isPrinted = ({ kind }: Outcome): boolean => !(kind in LEFT_OUT);
 

@@ -150,7 +150,9 @@ test("the invoice's command prints no retry, no accepted reject and none of anot
     'left out 1 record that --where rules out',
     expect.stringContaining('without --skip-retries'),
   ]);
-  await site.tidemark('ingest', site.write('recovered.ndjson', stdout), '--table=calls', '--tenant=eu');
+  const failed = await site.run(...invoice, '--month=2026-02');
+  const [, importOptions] = /tidemark ingest FILE (.*)/.exec(failed.stderr)!;
+  await site.tidemark('ingest', site.write('recovered.ndjson', stdout), ...importOptions!.split(' '));
   const nothingLeft = { code: 0, stdout: '', stderr: expect.stringContaining('nothing to import') };
   expect(await followAdvice('--month=2026-02')).toEqual(nothingLeft);
   const rows = await site.tidemark(...invoice, '--month=2026-02', '--accept=rejects=4', '--json');

@@ -1,7 +1,7 @@
+import { withNewId } from '@tidemark/ingest/new-id';
+import type { IdRules } from '@tidemark/ingest/prepare';
 import { type Reject, sameIdError, type TotalRule } from '@tidemark/tables';
 import { memberField, parseField } from '@tidemark/wire';
-import { withNewId } from './new-id.ts';
-import type { IdRules } from './prepare.ts';
 import { RejectReview, type Review } from './reject-review.ts';
 
 const ID = memberField('id');
@@ -48,6 +48,20 @@ test.each([
   [{ status: undefined }, 'other', ['status']],
 ])('a record that differs by %j is: %s', (changes, kind, fields) => {
   expect(reviewAll([rejectWith(changes)])).toEqual([{ kind, id: 'a', fields }]);
+});
+
+test.each([
+  [5, '5', 'retry'],
+  ['1.50', '1.5', 'retry'],
+  [2.4e-7, '0.00000024', 'retry'],
+  [5, '50', 'other'],
+  ['2.4e-7', '0.00000024', 'other'],
+])('amounts are compared by what they add: after %j, %j is: %s', (stored, n, kind) => {
+  expect(kindsOf(reviewAll([rejectWith({ data: { n } })], [recordWith({ data: { n: stored } })]))).toEqual([kind]);
+});
+
+test('groups are not compared as amounts', () => {
+  expect(kindsOf(reviewAll([rejectWith({ customer: '007' })], [recordWith({ customer: '7' })]))).toEqual(['other']);
 });
 
 test('rejects repeat each other only with the same id and usage, also if the stored record is gone', () => {

@@ -1,9 +1,10 @@
-/** Tells which rejects under a reused id are retries, and which are other usage. No I/O. */
+// Tells which rejects under a reused id are retries, and which are other usage. No I/O.
+import { amountOf, decimalText } from '@tidemark/fold/decimal';
+import { withNewId, withoutNewSuffix } from '@tidemark/ingest/new-id';
+import { type IdRules, readAsStored } from '@tidemark/ingest/prepare';
 import { SAME_ID } from '@tidemark/kernel';
-import { type FoldRules, type Reject, usageFieldsOf } from '@tidemark/tables';
-import { type Field, type JsonObject, type JsonValue, findIn, fingerprintOf } from '@tidemark/wire';
-import { withNewId, withoutNewSuffix } from './new-id.ts';
-import { type IdRules, readAsStored } from './prepare.ts';
+import { type FoldRules, measuredFields, type Reject, usageFieldsOf } from '@tidemark/tables';
+import { type Field, JsonNumber, type JsonObject, type JsonValue, findIn, fingerprintOf } from '@tidemark/wire';
 
 export type Review =
   /** The record broke a rule of the table, and keeps its id. */
@@ -31,6 +32,7 @@ export class RejectReview {
   readonly #table: IdRules;
   readonly #newIdField: Field;
   readonly #usageFields: readonly Field[];
+  readonly #amountFields: ReadonlySet<Field>;
   readonly #usesById = new Map<string, Uses>();
   readonly #importedIds = new Set<string>();
 
@@ -39,6 +41,7 @@ export class RejectReview {
     this.#table = { ...table, dedupe: true };
     this.#newIdField = newIdField;
     this.#usageFields = usageFieldsOf(table.fold.totals);
+    this.#amountFields = new Set(table.fold.totals.flatMap((total) => measuredFields(total)));
   }
 
   get needsStoredRecords(): boolean {
@@ -95,8 +98,14 @@ export class RejectReview {
   }
 
   #usageOf(record: JsonObject): bigint {
-    const values = this.#usageFields.map((field) => findIn(record, field));
-    return fingerprintOf(values.map((found) => (found.kind === 'value' ? found.value : null)));
+    const values = this.#usageFields.map((field) => {
+      const found = findIn(record, field);
+      if (found.kind !== 'value') return null;
+      // 5 and "5.00" add the same to a total.
+      const amount = this.#amountFields.has(field) ? amountOf(found.value) : null;
+      return amount === null ? found.value : new JsonNumber(decimalText(amount));
+    });
+    return fingerprintOf(values);
   }
 }
 
